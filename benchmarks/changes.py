@@ -1,10 +1,11 @@
-"""Measure what the comparison of changed settings adds to the deployment of an unchanged site.
+"""Measure how much the comparison of settings slows the deployment of an unchanged site.
 
-    .venv/bin/python benchmarks/changes.py [SITE [OPTION…]]
+Usage: .venv/bin/python benchmarks/changes.py [SITE [OPTION…]]
 
-SITE is a deployed site, and the options are those of `b2ct deploy`. Without it, the containers of
-benchmarks/deploy.py are deployed first. The comparison is timed within each run, because two runs
-on a shared machine differ by more than it takes. The exit code is 1 if it adds more than the aim.
+SITE is a deployed site, and the options are those of `b2ct deploy`. Without SITE, the containers of
+benchmarks/deploy.py are deployed first. The comparison is timed within each run, because on a
+shared computer two runs differ by more than the comparison takes. The exit code is 1 if the
+overhead exceeds the target.
 """
 
 from __future__ import annotations
@@ -17,18 +18,18 @@ from unittest import mock
 from b2ct.cli import main as b2ct
 from b2ct.deploy.session import Session
 
-AIM = 0.10
+MAX_OVERHEAD = 0.10
 
 
 def measure(arguments: list[str]) -> tuple[float, float]:
-    """Return the seconds of a deployment, and of the comparison in it."""
-    compare = Session._changed_settings
-    spans = []
+    """Run `b2ct deploy`; return its total seconds and the seconds spent comparing settings."""
+    changed_settings = Session._changed_settings
+    durations = []
 
     def timed(*args: object) -> object:
         start = time.monotonic()
-        settings = compare(*args)
-        spans.append(time.monotonic() - start)
+        settings = changed_settings(*args)
+        durations.append(time.monotonic() - start)
         return settings
 
     start = time.monotonic()
@@ -38,14 +39,14 @@ def measure(arguments: list[str]) -> tuple[float, float]:
     ):
         try:
             b2ct(["deploy", *arguments])
-        except SystemExit as end:
-            if end.code:
+        except SystemExit as exit_request:
+            if exit_request.code:
                 raise
-    return time.monotonic() - start, sum(spans)
+    return time.monotonic() - start, sum(durations)
 
 
-def in_containers() -> None:
-    """Deploy a site of containers, and run this program beside them."""
+def measure_in_containers() -> None:
+    """Deploy a site of containers, and run this benchmark against it."""
     from deploy import site
 
     with site() as hosts:
@@ -54,17 +55,20 @@ def in_containers() -> None:
 
 
 def main() -> int:
-    """Measure and print the table."""
+    """Print the overhead with and without `--full`; return 1 if it exceeds the target."""
     if not sys.argv[1:]:
-        in_containers()
+        measure_in_containers()
         return 0
     print("| unchanged site | deploy, s | comparison, s | adds | aim |\n|---|---|---|---|---|")
-    shares = []
+    overheads = []
     for title, options in {"`deploy --full`": ["--full"], "`deploy`": []}.items():
         total_s, comparison_s = measure([*sys.argv[1:], *options])
-        shares.append(comparison_s / (total_s - comparison_s))
-        print(f"| {title} | {total_s:.1f} | {comparison_s:.2f} | {shares[-1]:.1%} | {AIM:.0%} |")
-    return int(max(shares) > AIM)
+        overheads.append(comparison_s / (total_s - comparison_s))
+        print(
+            f"| {title} | {total_s:.1f} | {comparison_s:.2f} | {overheads[-1]:.1%} |"
+            f" {MAX_OVERHEAD:.0%} |"
+        )
+    return int(max(overheads) > MAX_OVERHEAD)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,13 @@
-"""Measure `b2ct deploy` against an earlier commit, and how its controller grows with the site.
+"""Compare `b2ct deploy` with an earlier commit, and measure how it scales with the site.
 
     .venv/bin/python benchmarks/deploy.py [--against COMMIT] [--hypervisors 5 50]
 
-The hosts are containers with systemd, and share the cores of this machine with the controller.
-They have Debian 12 and OpenNebula 7.4; tests/opennebula/README.md tells how to give the real
-packages. The first table is of a control node and two hypervisors, which a cache joins before the
-small changes. In the second, the hypervisors have Debian's packages already, as after an
-installation from a system image. The time to create the containers is not included. Give an option
-without a value to leave its part out.
+The hosts are containers with systemd, and share the local CPU cores with the controller. They have
+Debian 12 and OpenNebula 7.4; tests/opennebula/README.md explains how to supply the real packages.
+The first table is for a control node and two hypervisors; a cache node is added before the small
+changes. In the second, the hypervisors already have Debian's packages, as after an installation
+from a system image. The time to create the containers is not included. Give an option without a
+value to skip its table.
 """
 
 from __future__ import annotations
@@ -39,21 +39,22 @@ from tests.containers.session import Session  # noqa: E402 - needs the path
 from tests.containers.watching import sampled  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
-LINE = "7.4"
-FIRST = "first deployment"
-FULL = "`--full`, nothing to change"
-SAME = "nothing has changed"
-#: A small change of site.yml: a text, and what replaces it.
-SMALL = {
+OPENNEBULA_VERSION = "7.4"
+FIRST_ROW = "first deployment"
+FULL_ROW = "`--full`, nothing to change"
+UNCHANGED_ROW = "nothing has changed"
+#: Small changes of site.yml, by row title: the old text and its replacement.
+SMALL_CHANGES = {
     "one more user": ("\nopennebula:", "\nopennebula:\n  users: {ada: {}}"),
     "one line of squid's settings": ("memory: 64MiB", "memory: 65MiB"),
     "one line of oned.conf": ("\nopennebula:", "\nopennebula:\n  settings: {MAX_CONN: 100}"),
 }
-_RATIO = "ratio | at equal speed"
-#: Scenarios start a program for each address of their packages. Real sites have plain values.
+_RATIO_COLUMNS = "ratio | at equal speed"
+#: Scenarios run a lookup program for each package URL. Real sites have literal values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
 
-#: Without it, fifty hosts would keep the controller from the cores for an hour, with apt.
+#: An image with preinstalled packages. Otherwise apt on fifty hosts would starve the controller of
+#: CPU for an hour.
 images.ALL["installed"] = replace(
     images.ALL["debian12"],
     name="installed",
@@ -62,21 +63,22 @@ images.ALL["installed"] = replace(
         *("gpg", "qemu-system-x86", "unattended-upgrades"),
     ),
 )
-_INSTALLED = {
+_INSTALLED_HOST_VARS = {
     "test_image": "installed",
     "test_commands": ["rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*"],
 }
 
 
 @dataclass(frozen=True)
-class Measured:
-    """What one command has used."""
+class Measurement:
+    """The time and memory that one command used."""
 
     wall_s: float
     controller_s: float
     hosts_s: float
     controller_mb: float
-    #: What a fixed loop has taken meanwhile. A shared machine's speed changes twofold in minutes.
+    #: The mean time of a fixed calibration loop during the command. The speed of a shared computer
+    #: can change twofold within minutes.
     loop_ms: float
 
     @property
@@ -84,17 +86,17 @@ class Measured:
         """The CPU time of controller and hosts together."""
         return self.controller_s + self.hosts_s
 
-    def against(self, other: Measured) -> str:
-        """Return two cells: the ratio of the wall times, and that at the same speed of the loop."""
+    def ratio_cells(self, other: Measurement) -> str:
+        """Return two table cells: the wall time ratio, raw and corrected for CPU speed."""
         ratio = self.wall_s / other.wall_s
         return f"{ratio:.2f} | {ratio * other.loop_ms / self.loop_ms:.2f}"
 
 
 def _loop_time() -> Iterator[float]:
-    """Yield the CPU time of a short loop."""
-    begun = time.thread_time()
-    sum(number * number for number in range(50_000))
-    yield time.thread_time() - begun
+    """Yield the CPU time of a short calibration loop."""
+    started_at = time.thread_time()
+    sum(n * n for n in range(50_000))
+    yield time.thread_time() - started_at
 
 
 @dataclass
@@ -106,12 +108,12 @@ class Site:
     environment: dict[str, str]
 
     def at(self, commit: str) -> Site:
-        """Return the same site with the b2ct and collection of a commit, and today's libraries."""
+        """Return this site with b2ct and the collection from ``commit``, and current libraries."""
         collections = self.session.folder / "collections" / commit
         tree = collections / "ansible_collections/b2ct/cloud"
         tree.mkdir(parents=True)
-        packed = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
-        subprocess.run(["tar", "-x", "-C", tree], input=packed, check=True)
+        archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
+        subprocess.run(["tar", "-x", "-C", tree], input=archive, check=True)
         subprocess.run([sys.executable, "-m", "compileall", "-q", tree / "b2ct"], check=True)
         paths = {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
         return replace(self, environment=self.environment | paths)
@@ -119,41 +121,55 @@ class Site:
     @contextmanager
     def without(self, *nodes: str) -> Iterator[None]:
         """Leave some nodes out of site.yml until the block ends."""
-        whole = self.file.read_text()
-        text = yaml.safe_load(whole)
-        text["nodes"] = {name: one for name, one in text["nodes"].items() if name not in nodes}
+        original_text = self.file.read_text()
+        settings = yaml.safe_load(original_text)
+        settings["nodes"] = {
+            name: node for name, node in settings["nodes"].items() if name not in nodes
+        }
         if "cache1" in nodes:
-            del text["squid"], text["cvmfs"], text["hardware"]["cache"]
-        self.file.write_text(yaml.safe_dump(text, sort_keys=False))
+            del settings["squid"], settings["cvmfs"], settings["hardware"]["cache"]
+        self.file.write_text(yaml.safe_dump(settings, sort_keys=False))
         yield
-        self.file.write_text(whole)
+        self.file.write_text(original_text)
 
     def run(self, *argv: str | Path) -> str:
-        """Run a command that must succeed."""
-        done = self.session.run([str(word) for word in argv], extra=self.environment,
+        """Run a command and return its stdout; exit if it fails or falls back to plain ssh."""
+        result = self.session.run([str(arg) for arg in argv], extra=self.environment,
                                 capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
-        if done.returncode or "plain ssh is used" in done.stderr:
-            raise SystemExit(f"{argv}: code {done.returncode}\n{done.stdout[-3000:]}{done.stderr}")
-        return done.stdout
+        if result.returncode or "plain ssh is used" in result.stderr:
+            raise SystemExit(
+                f"{argv}: code {result.returncode}\n{result.stdout[-3000:]}{result.stderr}"
+            )
+        return result.stdout
 
-    def measure(self, command: str, *words: str, changes: bool = False) -> Measured:
-        """Measure a command of b2ct, which must change something, or else nothing."""
-        print(f"b2ct {command}", *words, file=sys.stderr, flush=True)
-        before = usage.cpu_seconds(self.session)
-        begun = time.monotonic()
-        with usage.controller_memory(self.session) as samples, sampled(_loop_time, 0.5) as loops:
-            said = self.run("b2ct", command, self.file, "--json", *words)
-        wall = time.monotonic() - begun
-        after = usage.cpu_seconds(self.session)
+    def measure(self, command: str, *args: str, changes: bool = False) -> Measurement:
+        """Run a b2ct command and return its time and memory use.
+
+        A deployment must change something if ``changes`` is true, and nothing otherwise.
+        """
+        print(f"b2ct {command}", *args, file=sys.stderr, flush=True)
+        cpu_before = usage.cpu_seconds(self.session)
+        started_at = time.monotonic()
+        with (
+            usage.controller_memory(self.session) as memory_samples,
+            sampled(_loop_time, 0.5) as loop_times,
+        ):
+            output = self.run("b2ct", command, self.file, "--json", *args)
+        wall_s = time.monotonic() - started_at
+        cpu_after = usage.cpu_seconds(self.session)
         if command == "deploy":
-            rows = [json.loads(line) for line in said.splitlines()]
-            changed = [row for row in rows if row.get("status") == "changed" and "host" in row]
+            events = [json.loads(line) for line in output.splitlines()]
+            changed = [
+                event for event in events if event.get("status") == "changed" and "host" in event
+            ]
             if bool(changed) != changes:
-                raise SystemExit(f"b2ct deploy {' '.join(words)} changed: {changed}")
-        cpu = after[0] - before[0], after[1] - before[1]
-        used = Measured(wall, *cpu, max(samples) / 1e6, statistics.mean(loops) * 1000)
-        print(f"  {used}", file=sys.stderr, flush=True)
-        return used
+                raise SystemExit(f"b2ct deploy {' '.join(args)} changed: {changed}")
+        cpu = cpu_after[0] - cpu_before[0], cpu_after[1] - cpu_before[1]
+        measurement = Measurement(
+            wall_s, *cpu, max(memory_samples) / 1e6, statistics.mean(loop_times) * 1000
+        )
+        print(f"  {measurement}", file=sys.stderr, flush=True)
+        return measurement
 
 
 @contextmanager
@@ -166,86 +182,104 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
         session.start()
         folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
         for file in folder.glob("host_vars/*.yml"):
-            text = file.read_text().replace("/7.0/", f"/{LINE}/")
-            file.write_text(_LOOKUP.sub(lambda it: which.answer(it[1]).strip(), text))
+            text = file.read_text().replace("/7.0/", f"/{OPENNEBULA_VERSION}/")
+            file.write_text(_LOOKUP.sub(lambda match: which.answer(match[1]).strip(), text))
         with (folder / "group_vars/all.yml").open("a") as variables:
             variables.write("vault_opennebula_user_passwords: {ada: correct-horse-battery}\n")
-        _grow(folder, hypervisors, yaml.safe_dump(_INSTALLED) if installed else "")
+        _set_hypervisors(
+            folder, hypervisors, yaml.safe_dump(_INSTALLED_HOST_VARS) if installed else ""
+        )
         environment = {
             **environment_of(releases, session),
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
-            "ANSIBLE_FORKS": str(forks_for(hypervisors + 1)),  # the scenarios have their own
+            "ANSIBLE_FORKS": str(forks_for(hypervisors + 1)),  # override the scenarios' value
             "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
         }
         (session.folder / "molecule").mkdir(exist_ok=True)
-        made = Site(session, folder / "site.yml", environment)
+        container_site = Site(session, folder / "site.yml", environment)
         for playbook in ("shared/create.yml", "opennebula/prepare.yml"):
-            made.run("ansible-playbook", "--inventory", folder, SCENARIOS / playbook)
-        yield made
+            container_site.run("ansible-playbook", "--inventory", folder, SCENARIOS / playbook)
+        yield container_site
     finally:
         session.stop()
 
 
-def _grow(folder: Path, hypervisors: int, more_variables: str) -> None:
-    text = yaml.safe_load((folder / "site.yml").read_text())
-    like = text["nodes"]["node2"]
+def _set_hypervisors(folder: Path, hypervisors: int, extra_variables: str) -> None:
+    """Rewrite the inventory to have control1, cache1 and the given number of hypervisors."""
+    settings = yaml.safe_load((folder / "site.yml").read_text())
+    model_node = settings["nodes"]["node2"]
     variables = (folder / "host_vars/node2.yml").read_text()
-    text["nodes"] = {name: text["nodes"][name] for name in ("control1", "cache1")}
-    text["opennebula"]["version"] = LINE
-    for number in range(1, hypervisors + 1):
-        text["nodes"][f"node{number}"] = like | {
+    settings["nodes"] = {name: settings["nodes"][name] for name in ("control1", "cache1")}
+    settings["opennebula"]["version"] = OPENNEBULA_VERSION
+    for index in range(1, hypervisors + 1):
+        settings["nodes"][f"node{index}"] = model_node | {
             "roles": ["hypervisor"],
-            "addresses": {"service": f"10.89.0.{100 + number}"},
+            "addresses": {"service": f"10.89.0.{100 + index}"},
         }
-        (folder / f"host_vars/node{number}.yml").write_text(variables + more_variables)
-    (folder / "site.yml").write_text(yaml.safe_dump(text, sort_keys=False))
+        (folder / f"host_vars/node{index}.yml").write_text(variables + extra_variables)
+    (folder / "site.yml").write_text(yaml.safe_dump(settings, sort_keys=False))
 
 
-def _rounds(hosts: Site) -> dict[str, Measured]:
+def _measure_deployments(hosts: Site) -> dict[str, Measurement]:
+    """Measure the first deployment, an unchanged site (median of three) and `--full`."""
     with hosts.without("cache1"):
         first = hosts.measure("deploy", changes=True)
-        same = sorted((hosts.measure("deploy") for _ in range(3)), key=lambda one: one.wall_s)[1]
-        return {FIRST: first, SAME: same, FULL: hosts.measure("deploy", "--full")}
+        unchanged = sorted(
+            (hosts.measure("deploy") for _ in range(3)), key=lambda measurement: measurement.wall_s
+        )[1]
+        return {
+            FIRST_ROW: first,
+            UNCHANGED_ROW: unchanged,
+            FULL_ROW: hosts.measure("deploy", "--full"),
+        }
 
 
-def against(commit: str) -> Iterator[str]:
-    """Yield the table of three hosts."""
+def comparison_table(commit: str) -> Iterator[str]:
+    """Yield the lines of a table that compares this checkout with ``commit`` on three hosts."""
     with site() as hosts:
-        now = _rounds(hosts)
-        hosts.measure("deploy", changes=True)  # the cache joins
-        for what, texts in SMALL.items():
-            hosts.file.write_text(hosts.file.read_text().replace(*texts))
-            now[what] = hosts.measure("deploy", changes=True)
+        current = _measure_deployments(hosts)
+        hosts.measure("deploy", changes=True)  # adds the cache node
+        for title, replacement in SMALL_CHANGES.items():
+            hosts.file.write_text(hosts.file.read_text().replace(*replacement))
+            current[title] = hosts.measure("deploy", changes=True)
     with site() as hosts:
-        then = _rounds(hosts.at(commit))
+        earlier = _measure_deployments(hosts.at(commit))
     yield (
-        f"| deploy | wall s | controller, CPU s | hosts, CPU s | against, s | {_RATIO} |"
+        f"| deploy | wall s | controller, CPU s | hosts, CPU s | against, s | {_RATIO_COLUMNS} |"
         " controller's CPU, ratio | its memory, ratio |"
     )
     yield "|---|---|---|---|---|---|---|---|---|"
-    for what, one in now.items():
-        name, other = (commit, then[what]) if what in then else ("its `--full`", then[FULL])
-        ratio = f"{name}: {other.wall_s:.0f} | {one.against(other)}"
-        figures = f"{one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f}"
-        cpu = one.controller_s / other.controller_s
-        memory = one.controller_mb / other.controller_mb
-        yield f"| {what} | {figures} | {ratio} | {cpu:.2f} | {memory:.2f} |"
+    for title, measurement in current.items():
+        baseline_name, baseline = (
+            (commit, earlier[title]) if title in earlier else ("its `--full`", earlier[FULL_ROW])
+        )
+        ratio = f"{baseline_name}: {baseline.wall_s:.0f} | {measurement.ratio_cells(baseline)}"
+        figures = (
+            f"{measurement.wall_s:.0f} | {measurement.controller_s:.0f} | {measurement.hosts_s:.0f}"
+        )
+        cpu_ratio = measurement.controller_s / baseline.controller_s
+        memory_ratio = measurement.controller_mb / baseline.controller_mb
+        yield f"| {title} | {figures} | {ratio} | {cpu_ratio:.2f} | {memory_ratio:.2f} |"
 
 
-def growth(counts: Sequence[int]) -> Iterator[str]:
-    """Yield the table of the first deployment, and of one more, for each number of hypervisors."""
-    yield f"| hypervisors | wall s | controller, CPU s | its MB | one more, wall s | {_RATIO} |"
+def scaling_table(counts: Sequence[int]) -> Iterator[str]:
+    """Yield a table: for each site size, the first deployment and adding one hypervisor."""
+    yield (
+        "| hypervisors | wall s | controller, CPU s | its MB | one more, wall s |"
+        f" {_RATIO_COLUMNS} |"
+    )
     yield "|---|---|---|---|---|---|---|"
-    least = None
+    baseline = None
     for count in sorted(counts):
         with site(count + 1, installed=True) as hosts, hosts.without("cache1"):
             with hosts.without(f"node{count + 1}"):
                 first = hosts.measure("deploy", changes=True)
-            more = hosts.measure("deploy", changes=True)
-        least = least or more
+            one_added = hosts.measure("deploy", changes=True)
+        baseline = baseline or one_added
         yield (
             f"| {count} | {first.wall_s:.0f} | {first.controller_s:.0f} |"
-            f" {first.controller_mb:.0f} | {more.wall_s:.0f} | {more.against(least)} |"
+            f" {first.controller_mb:.0f} | {one_added.wall_s:.0f} |"
+            f" {one_added.ratio_cells(baseline)} |"
         )
 
 
@@ -260,8 +294,8 @@ def main() -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
     print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.told()}\n")
     if options.against:
-        print(*against(options.against), "", sep="\n", flush=True)
-    for line in growth(options.hypervisors) if options.hypervisors else ():
+        print(*comparison_table(options.against), "", sep="\n", flush=True)
+    for line in scaling_table(options.hypervisors) if options.hypervisors else ():
         print(line, flush=True)
     print(f"\nload at the end: {os.getloadavg()[0]:.1f}")
 

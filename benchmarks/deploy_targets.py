@@ -8,7 +8,7 @@
     site        the first deployment and an unchanged site, against the commit
 
 The hosts are the containers of benchmarks/deploy.py. Both commits use the installed libraries. The
-exit code is 1 if a ratio of wall times misses its target. On a busy machine, read the CPU ratio.
+exit code is 1 if a ratio of wall times misses its target. On a busy host, read the CPU ratio.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from typing import NamedTuple
 import yaml
 from deploy import Site, site, usage, which
 
-USERS = 300
-#: The allowance for "no slower".
-NOISE = 1.1
+USER_COUNT = 300
+#: The largest ratio that still counts as "no slower", to allow for noise.
+NO_SLOWER_RATIO = 1.1
 
 
 class Cost(NamedTuple):
@@ -58,8 +58,8 @@ ROWS = {
         Comparison("`--full`, until its first task ends", "result", "former result", None),
     ],
     "site": [
-        Comparison("first deployment", "first", "former first", NOISE),
-        Comparison("unchanged site", "unchanged", "former unchanged", NOISE),
+        Comparison("first deployment", "first", "former first", NO_SLOWER_RATIO),
+        Comparison("unchanged site", "unchanged", "former unchanged", NO_SLOWER_RATIO),
     ],
 }
 
@@ -69,15 +69,15 @@ def median(costs: Sequence[Cost]) -> Cost:
     return Cost(*map(statistics.median, zip(*costs, strict=True)))
 
 
-def deployment(hosts: Site, *, changes: bool = True) -> Cost:
+def measure_deployment(hosts: Site, *, changes: bool = True) -> Cost:
     """Measure one deployment."""
     measured = hosts.measure("deploy", changes=changes)
     return Cost(measured.wall_s, measured.cpu_s)
 
 
-def with_users(hosts: Site, count: int) -> Cost:
-    """Deploy the site with so many users, each with a password and a quota."""
-    names = [f"user{number}" for number in range(count)]
+def deploy_with_users(hosts: Site, count: int) -> Cost:
+    """Measure a deployment with ``count`` users, each with a password and a quota."""
+    names = [f"user{index}" for index in range(count)]
     settings = yaml.safe_load(hosts.file.read_text())
     settings["opennebula"]["users"] = {name: {"quota": {"vm": {"VMS": 10}}} for name in names}
     hosts.file.write_text(yaml.safe_dump(settings, sort_keys=False))
@@ -85,13 +85,13 @@ def with_users(hosts: Site, count: int) -> Cost:
     variables = yaml.safe_load(file.read_text())
     variables["vault_opennebula_user_passwords"] = {name: f"{name}-horse-battery" for name in names}
     file.write_text(yaml.safe_dump(variables))
-    return deployment(hosts)
+    return measure_deployment(hosts)
 
 
-def start_of_full(hosts: Site) -> dict[str, Cost]:
-    """Measure `--full` until its first events `stage` and `result`, and interrupt it there."""
+def measure_full_startup(hosts: Site) -> dict[str, Cost]:
+    """Time `deploy --full` until its first `stage` and `result` events, then interrupt it."""
     session = hosts.session
-    # A background job would inherit that SIGINT is ignored.
+    # Restore the default SIGINT handler: a background job would inherit an ignored SIGINT.
     argv = ["env", "--default-signal=INT", "b2ct", "deploy", str(hosts.file), "--full", "--json"]
     costs: dict[str, Cost] = {}
     cpu_before = sum(usage.cpu_seconds(session))
@@ -113,50 +113,59 @@ def start_of_full(hosts: Site) -> dict[str, Cost]:
     raise SystemExit("b2ct deploy --full ended before its first task")
 
 
-def starts_of_full(hosts: Site, former: Site, rounds: int) -> dict[str, Cost]:
-    """Let both commits take turns on one site, so that a busy moment hits both."""
+def compare_full_startups(hosts: Site, former: Site, rounds: int) -> dict[str, Cost]:
+    """Return the median start-up costs of `deploy --full` for both commits.
+
+    The commits alternate on one site, so that other load affects both.
+    """
     samples: dict[str, list[Cost]] = {}
     for _ in range(rounds):
         for prefix, version in (("", hosts), ("former ", former)):
-            for event, cost in start_of_full(version).items():
+            for event, cost in measure_full_startup(version).items():
                 samples.setdefault(prefix + event, []).append(cost)
     return {name: median(costs) for name, costs in samples.items()}
 
 
-def new_site(hosts: Site, rows: Collection[str], rounds: int) -> dict[str, Cost]:
-    """Deploy a site for the first time, and measure it unchanged if that row is selected."""
-    costs = {"first": deployment(hosts)}
+def measure_new_site(hosts: Site, rows: Collection[str], rounds: int) -> dict[str, Cost]:
+    """Measure the first deployment and, if the row `site` is selected, an unchanged site."""
+    costs = {"first": measure_deployment(hosts)}
     if "site" in rows:
-        costs["unchanged"] = median([deployment(hosts, changes=False) for _ in range(rounds)])
+        costs["unchanged"] = median(
+            [measure_deployment(hosts, changes=False) for _ in range(rounds)]
+        )
     return costs
 
 
 def user_costs(hosts: Site) -> dict[str, Cost]:
-    """Add users to a site that has none."""
-    with_users(hosts, 1)
-    costs = {"second user": with_users(hosts, 2)}
-    # So many are new. The last one then finds two more than its row says.
-    costs["users"] = with_users(hosts, 2 + USERS)
-    costs["last user"] = with_users(hosts, 3 + USERS)
+    """Measure adding the second user, 300 users at once, and then one more."""
+    deploy_with_users(hosts, 1)
+    costs = {"second user": deploy_with_users(hosts, 2)}
+    # Add exactly USER_COUNT new users. The last user is thus the 303rd, although its row says
+    # 301st.
+    costs["users"] = deploy_with_users(hosts, 2 + USER_COUNT)
+    costs["last user"] = deploy_with_users(hosts, 3 + USER_COUNT)
     return costs
 
 
 def measure(rows: Collection[str], commit: str, hypervisors: int, rounds: int) -> dict[str, Cost]:
-    """Return the measurements that some rows need."""
+    """Run the measurements that the selected table rows need, and return them by name."""
     with site(hypervisors) as hosts, hosts.without("cache1"):
-        costs = new_site(hosts, rows, rounds)
+        costs = measure_new_site(hosts, rows, rounds)
         if "full" in rows:
-            costs |= starts_of_full(hosts, hosts.at(commit), rounds)
+            costs |= compare_full_startups(hosts, hosts.at(commit), rounds)
         if "one-user" in rows or "many-users" in rows:
             costs |= user_costs(hosts)
-    for name, cost in costs.items():  # in case the other commit fails
+    for name, cost in costs.items():  # print now, in case the other commit fails
         print(f"{name}: {cost.wall_s:.1f} s, {cost.cpu_s:.1f} CPU s", file=sys.stderr)
     if "site" in rows or "many-users" in rows:
         with site(hypervisors) as hosts, hosts.without("cache1"):
             former = hosts.at(commit)
-            costs |= {f"former {key}": cost for key, cost in new_site(former, rows, rounds).items()}
+            costs |= {
+                f"former {key}": cost
+                for key, cost in measure_new_site(former, rows, rounds).items()
+            }
             if "many-users" in rows:
-                costs["former users"] = with_users(former, USERS)
+                costs["former users"] = deploy_with_users(former, USER_COUNT)
     return costs
 
 
@@ -164,15 +173,18 @@ def report(rows: Collection[str], costs: dict[str, Cost]) -> bool:
     """Print the table; return whether all targets are met."""
     print("| deploy | s | against, s | ratio | CPU s | against, CPU s | CPU ratio | target |")
     print("|---|---|---|---|---|---|---|---|")
-    met = True
-    for line in (line for row in rows for line in ROWS[row]):
-        cost = costs[line.cost]
-        baseline = costs[line.baseline]
+    all_met = True
+    for comparison in (comparison for row in rows for comparison in ROWS[row]):
+        cost = costs[comparison.cost]
+        baseline = costs[comparison.baseline]
         pairs = zip(cost, baseline, strict=True)
-        cells = " | ".join(f"{own:.1f} | {other:.1f} | {own / other:.2f}" for own, other in pairs)
-        print(f"| {line.title} | {cells} | {line.target or ''} |")
-        met &= line.target is None or cost.wall_s <= line.target * baseline.wall_s
-    return met
+        cells = " | ".join(
+            f"{value:.1f} | {baseline_value:.1f} | {value / baseline_value:.2f}"
+            for value, baseline_value in pairs
+        )
+        print(f"| {comparison.title} | {cells} | {comparison.target or ''} |")
+        all_met &= comparison.target is None or cost.wall_s <= comparison.target * baseline.wall_s
+    return all_met
 
 
 def main() -> int:

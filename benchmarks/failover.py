@@ -6,7 +6,7 @@ This starts the lab of a site, deploys the stage `ha`, and then repeatedly takes
 node while a client writes data. `kill` kills its QEMU process, like a power cut; `power`, `crash`
 and `switch` are those of `b2ct ha drill`. The result is a table with the time of each step, in
 seconds after the last write before the outage (median and maximum), and the number of acknowledged
-writes that were lost. `--running` uses a lab that is already running. Without KVM the machines are
+writes that were lost. `--running` uses a lab that is already running. Without KVM the VMs are
 emulated, so compare only the rows of one run. With B2CT_LAB_DEBIAN=13, they have Debian 13.
 """
 
@@ -43,41 +43,51 @@ def disruption_of(pair: LabPair, kind: str) -> Disruption:
 
 def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[DrillReport]]:
     """Run the drills of each kind, and return their reports."""
-    found: dict[str, list[DrillReport]] = {}
+    reports_by_kind: dict[str, list[DrillReport]] = {}
     for kind in kinds:
-        for number in range(1, count + 1):
+        for drill_number in range(1, count + 1):
             pair.wait_whole()
             load = os.getloadavg()[0]
             report = drills.run_drill(
                 pair.nodes, kind, disruption_of(pair, kind), lambda *_: None, limit_s=PATIENCE_S
             )
-            found.setdefault(kind, []).append(report)
-            there = report.phases.get("address answers", report.outage)
-            line = f"{kind} {number}: {there:.1f} / {report.outage:.1f} s, {len(report.lost)} lost"
+            reports_by_kind.setdefault(kind, []).append(report)
+            vip_outage_s = report.phases.get("address answers", report.outage)
+            line = (
+                f"{kind} {drill_number}: {vip_outage_s:.1f} / {report.outage:.1f} s,"
+                f" {len(report.lost)} lost"
+            )
             print(f"{line} (load {load:.1f})", file=sys.stderr, flush=True)
-    return found
+    return reports_by_kind
 
 
-def table(found: dict[str, list[DrillReport]]) -> str:
+def table(reports_by_kind: dict[str, list[DrillReport]]) -> str:
     """Return the medians and maxima of the reports as a Markdown table."""
-    heads = ["what", "drills", *_STEPS, "worst of both", "as before", "acknowledged", "lost"]
-    lines = [f"| {' | '.join(heads)} |", f"|{'---|' * len(heads)}"]
-    for kind, reports in found.items():
-        steps = [_median([one.phases[step] for one in reports if step in one.phases])
+    headers = ["what", "drills", *_STEPS, "worst of both", "as before", "acknowledged", "lost"]
+    lines = [f"| {' | '.join(headers)} |", f"|{'---|' * len(headers)}"]
+    for kind, reports in reports_by_kind.items():
+        steps = [_median([drill_report.phases[step] for drill_report in reports if step in drill_report.phases])
                  for step in _STEPS]  # fmt: skip
         worst = f"{_worst(reports, 'address answers')} / {_worst(reports, 'first answer')}"
-        back = _median([one.returned for one in reports if one.returned is not None])
-        sums = [sum(one.acknowledged for one in reports), sum(len(one.lost) for one in reports)]
-        words = [kind, str(len(reports)), *steps, worst, back, *map(str, sums)]
-        lines.append(f"| {' | '.join(words)} |")
+        recovery = _median(
+            [drill_report.returned for drill_report in reports if drill_report.returned is not None]
+        )
+        totals = [
+            sum(drill_report.acknowledged for drill_report in reports),
+            sum(len(drill_report.lost) for drill_report in reports),
+        ]
+        cells = [kind, str(len(reports)), *steps, worst, recovery, *map(str, totals)]
+        lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
 
 
 def _worst(reports: Sequence[DrillReport], step: str) -> str:
-    return f"{max(one.phases.get(step, 0.0) for one in reports):.1f}"
+    """Return the longest time of a failover step in any report, as a table cell."""
+    return f"{max(drill_report.phases.get(step, 0.0) for drill_report in reports):.1f}"
 
 
 def _median(values: Sequence[float]) -> str:
+    """Return the median as a table cell, which is empty if there are no values."""
     return f"{statistics.median(values):.1f}" if values else ""
 
 
@@ -116,13 +126,13 @@ def report(lab: Lab, kinds: Sequence[str], count: int) -> None:
     with open_lab_pair(lab) as pair:
         pair.wait_whole()
         assert pair.nodes.run(pair.active(), f"echo one > {MOUNT}/name").code == 0
-        found = measure(pair, kinds, count)
+        reports_by_kind = measure(pair, kinds, count)
         section = pair.nodes.pair.section
         print(
             f"{pair.nodes.pair.engine.value}, deadtime {section.deadtime} s, {lab.running.accel},"
             f" {os.cpu_count()} cores, load {os.getloadavg()[2]:.1f}. Seconds, medians.\n"
         )
-    print(table(found))
+    print(table(reports_by_kind))
 
 
 if __name__ == "__main__":

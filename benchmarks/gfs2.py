@@ -6,7 +6,7 @@ This starts the lab of a site and deploys the stage `storage`. `--running` uses 
 already running and has its datastore mounted. Each round runs on one node while the others are
 idle, then on all nodes at once. It writes and syncs a file and reads it without the cache; then it
 creates, stats and removes small files. The result is a table of medians and of ratios to ext4.
-Emulated machines are slow, so only the ratios are meaningful.
+Emulated VMs are slow, so only the ratios are meaningful.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
 from tests.lab.runs import lab_of, played  # noqa: E402
 
-SHARED = "/var/lib/one/datastores"
-OWN = "/var/tmp"
+GFS2_FOLDER = "/var/lib/one/datastores"
+EXT4_FOLDER = "/var/tmp"
 #: Runs on a node; prints the rates in MiB/s and files/s. Arguments: folder, MiB, files.
-WORK = r"""
+BENCHMARK_SCRIPT = r"""
 import json, os, shutil, sys, tempfile, time
 place, mib, files = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 folder = tempfile.mkdtemp(prefix="b2ct-bench-", dir=place)
@@ -68,58 +68,64 @@ print(json.dumps(found))
 """
 
 
-def on(lab: Lab, node: str, place: str, mib: int, files: int) -> dict[str, float]:
+def measure_node(lab: Lab, node: str, folder: str, mib: int, files: int) -> dict[str, float]:
     """Run the measurement on one node, and return its rates."""
-    command = f"python3 - {place} {mib} {files}"
-    done = lab.run(node, command, stdin=WORK, limit_s=3600)
-    if done.returncode:
-        raise SystemExit(f"{node}: {done.stderr.strip()}")
-    found: dict[str, float] = json.loads(done.stdout)
-    return found
+    command = f"python3 - {folder} {mib} {files}"
+    result = lab.run(node, command, stdin=BENCHMARK_SCRIPT, limit_s=3600)
+    if result.returncode:
+        raise SystemExit(f"{node}: {result.stderr.strip()}")
+    rates: dict[str, float] = json.loads(result.stdout)
+    return rates
 
 
 def measure(lab: Lab, rounds: int, mib: int, files: int) -> dict[str, list[dict[str, float]]]:
     """Measure all cases in each round, so that other load of the host affects all of them."""
     nodes = [guest.name for guest in lab.running.guests]
-    found: dict[str, list[dict[str, float]]] = {}
-    for number in range(1, rounds + 1):
-        print(f"round {number} (load {os.getloadavg()[0]:.1f})", file=sys.stderr, flush=True)
-        for case, place, used in (
-            ("ext4", OWN, nodes[:1]),
-            ("gfs2", SHARED, nodes[:1]),
-            (f"ext4, {len(nodes)} nodes", OWN, nodes),
-            (f"gfs2, {len(nodes)} nodes", SHARED, nodes),
+    rates_by_case: dict[str, list[dict[str, float]]] = {}
+    for round_number in range(1, rounds + 1):
+        print(f"round {round_number} (load {os.getloadavg()[0]:.1f})", file=sys.stderr, flush=True)
+        for case, folder, case_nodes in (
+            ("ext4", EXT4_FOLDER, nodes[:1]),
+            ("gfs2", GFS2_FOLDER, nodes[:1]),
+            (f"ext4, {len(nodes)} nodes", EXT4_FOLDER, nodes),
+            (f"gfs2, {len(nodes)} nodes", GFS2_FOLDER, nodes),
         ):
-            with ThreadPoolExecutor(len(used)) as pool:
+            with ThreadPoolExecutor(len(case_nodes)) as pool:
                 rates = list(
-                    pool.map(lambda node, place=place: on(lab, node, place, mib, files), used)
+                    pool.map(
+                        lambda node, folder=folder: measure_node(lab, node, folder, mib, files),
+                        case_nodes,
+                    )
                 )
             # The total rate of all nodes.
-            found.setdefault(case, []).append(
+            rates_by_case.setdefault(case, []).append(
                 {name: sum(rate[name] for rate in rates) for name in rates[0]}
             )
-    return found
+    return rates_by_case
 
 
-def table(found: dict[str, list[dict[str, float]]]) -> str:
+def table(rates_by_case: dict[str, list[dict[str, float]]]) -> str:
     """Return the medians, and the ratios of GFS2 to ext4, as a Markdown table."""
-    names = list(next(iter(found.values()))[0])
+    operations = list(next(iter(rates_by_case.values()))[0])
     units = {"write": "MiB/s", "read": "MiB/s"}
-    heads = [f"{name} {units.get(name, 'files/s')}" for name in names]
-    lines = [f"| file system | {' | '.join(heads)} |", f"|{'---|' * (len(names) + 1)}"]
-    middle = {
-        case: {name: statistics.median(one[name] for one in rounds) for name in names}
-        for case, rounds in found.items()
+    headers = [f"{operation} {units.get(operation, 'files/s')}" for operation in operations]
+    lines = [f"| file system | {' | '.join(headers)} |", f"|{'---|' * (len(operations) + 1)}"]
+    medians = {
+        case: {
+            operation: statistics.median(rates[operation] for rates in rounds)
+            for operation in operations
+        }
+        for case, rounds in rates_by_case.items()
     }
-    for case, values in middle.items():
-        words = [f"{values[name]:.1f}" for name in names]
+    for case, values in medians.items():
+        cells = [f"{values[operation]:.1f}" for operation in operations]
         if case.startswith("gfs2"):
-            plain = middle[case.replace("gfs2", "ext4")]
-            words = [
-                f"{word} ({values[name] / plain[name]:.2f} ×)"
-                for word, name in zip(words, names, strict=True)
+            ext4_values = medians[case.replace("gfs2", "ext4")]
+            cells = [
+                f"{cell} ({values[operation] / ext4_values[operation]:.2f} ×)"
+                for cell, operation in zip(cells, operations, strict=True)
             ]
-        lines.append(f"| {case} | {' | '.join(words)} |")
+        lines.append(f"| {case} | {' | '.join(cells)} |")
     return "\n".join(lines)
 
 

@@ -1,12 +1,12 @@
 """Time calls through the guard against direct ones, and watch the guard's memory.
 
-It runs as root on the front-end of a trial site with the real oned: it creates machines on hold,
-and leaves them there.
+Run it as root on the front-end of a trial site with the real oned. It creates VMs on hold, and
+leaves them there.
 
-Usage: ssh control1 sudo python3 - [MACHINES] < benchmarks/guard.py
+Usage: ssh control1 sudo python3 - [VM_COUNT] < benchmarks/guard.py
 
-Without a site, `python -m benchmarks.guard --simulated` measures only the calls beside large ones,
-with this checkout's guard and the simulated oned.
+Without a site, `python -m benchmarks.guard --simulated` measures only the latency under a flood of
+large calls, with this checkout's guard and the simulated oned.
 """
 
 import http.client
@@ -22,11 +22,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
-#: Clients that send calls at the size limit, and for how many seconds.
+#: The number of clients that send calls at the size limit, and for how many seconds they do.
 CLIENTS = 40
 LOAD_S = 15
-LARGE = f'A="{"x" * ((4 << 20) - 1000)}"'
-POOL = ("one.vmpool.info", -2, -1, -1, -1)
+LARGE_ATTRIBUTE = f'A="{"x" * ((4 << 20) - 1000)}"'
+VM_POOL_CALL = ("one.vmpool.info", -2, -1, -1, -1)
 #: A template of ordinary size, for the filter to parse.
 TEMPLATE = """CPU=1
 MEMORY=2048
@@ -41,32 +41,36 @@ EOF"]
 """
 
 
-def timed(endpoint, login, method, *arguments):
-    """Return seconds and bytes of a call. The answer is not parsed: that would hide the guard."""
+def timed_call(endpoint, login, method, *arguments):
+    """Return the seconds and the response size in bytes of an XML-RPC call.
+
+    The response is not parsed, because parsing would mask the guard's overhead.
+    """
     body = xmlrpc.client.dumps((login, *arguments), method).encode()
-    begun = time.perf_counter()
+    started_at = time.perf_counter()
     connection = http.client.HTTPConnection(urlsplit(endpoint).netloc)
     connection.request("POST", "/RPC2", body, {"Content-Type": "text/xml"})
-    answer = connection.getresponse().read()
-    seconds = time.perf_counter() - begun
+    response = connection.getresponse().read()
+    seconds = time.perf_counter() - started_at
     connection.close()
-    assert b"<boolean>1" in answer[:400], answer[:400]
-    return seconds, len(answer)
+    assert b"<boolean>1" in response[:400], response[:400]
+    return seconds, len(response)
 
 
 def peak_mb(pid):
+    """Return the peak resident memory of a process in MB."""
     status = Path(f"/proc/{pid}/status").read_text()
     return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) / 1024
 
 
 def send_large_calls(endpoint, refusals):
-    """Send calls with a wrong password from all clients, each without a pause."""
-    body = xmlrpc.client.dumps(("nobody:wrong", LARGE), "one.template.allocate").encode()
-    end = time.monotonic() + LOAD_S
+    """Flood the endpoint with large calls that have a wrong password; count the refusals."""
+    body = xmlrpc.client.dumps(("nobody:wrong", LARGE_ATTRIBUTE), "one.template.allocate").encode()
+    deadline = time.monotonic() + LOAD_S
 
     def client(_):
         count = 0
-        while time.monotonic() < end:
+        while time.monotonic() < deadline:
             connection = http.client.HTTPConnection(urlsplit(endpoint).netloc, timeout=300)
             connection.request("POST", "/RPC2", body)
             assert b"authenticated" in connection.getresponse().read()
@@ -78,53 +82,60 @@ def send_large_calls(endpoint, refusals):
         refusals.value = sum(clients.map(client, range(CLIENTS)))
 
 
-def small_calls(endpoint, login, seconds):
-    """Return the sorted milliseconds of calls during some seconds."""
-    end = time.monotonic() + seconds
+def time_small_calls(endpoint, login, seconds):
+    """Send small calls for ``seconds``, and return their sorted latencies in milliseconds."""
+    deadline = time.monotonic() + seconds
     times = []
-    while time.monotonic() < end:
-        times.append(timed(endpoint, login, "one.user.info", -1)[0] * 1000)
+    while time.monotonic() < deadline:
+        times.append(timed_call(endpoint, login, "one.user.info", -1)[0] * 1000)
         time.sleep(0.02)
     return sorted(times)
 
 
-def beside_large_calls(endpoint, login, pid):
-    """Print how a user's calls fare. Idle times are taken before and after the load."""
-    idle = small_calls(endpoint, login, 5)
-    forking = multiprocessing.get_context("fork")
-    refusals = forking.Value("i", 0)
-    load = forking.Process(target=send_large_calls, args=(endpoint, refusals))
-    load.start()
-    loaded = small_calls(endpoint, login, LOAD_S - 3)
-    begun = time.perf_counter()
+def measure_under_flood(endpoint, login, pid):
+    """Print the latency of a user's calls while other clients flood the guard.
+
+    The idle latency is measured before and after the flood.
+    """
+    idle = time_small_calls(endpoint, login, 5)
+    fork_context = multiprocessing.get_context("fork")
+    refusals = fork_context.Value("i", 0)
+    flood = fork_context.Process(target=send_large_calls, args=(endpoint, refusals))
+    flood.start()
+    loaded = time_small_calls(endpoint, login, LOAD_S - 3)
+    started_at = time.perf_counter()
     with xmlrpc.client.ServerProxy(endpoint) as oned:
-        done, template, *_ = oned.one.template.allocate(login, f"NAME=large-{pid}\n{LARGE}")
-        large_s = time.perf_counter() - begun
-        assert done, template
-        oned.one.template.delete(login, template, False)
-    load.join()
-    assert load.exitcode == 0
-    idle = sorted(idle + small_calls(endpoint, login, 5))
+        succeeded, template_id, *_ = oned.one.template.allocate(
+            login, f"NAME=large-{pid}\n{LARGE_ATTRIBUTE}"
+        )
+        large_s = time.perf_counter() - started_at
+        assert succeeded, template_id
+        oned.one.template.delete(login, template_id, False)
+    flood.join()
+    assert flood.exitcode == 0
+    idle = sorted(idle + time_small_calls(endpoint, login, 5))
     print(f"{CLIENTS} clients with a wrong password sent {refusals.value} calls of 4 MiB")
-    for name, share in (("median", 0.5), ("95th percentile", 0.95), ("slowest", 1)):
-        before, beside = (times[int(share * (len(times) - 1))] for times in (idle, loaded))
+    for name, quantile in (("median", 0.5), ("95th percentile", 0.95), ("slowest", 1)):
+        idle_ms, loaded_ms = (times[int(quantile * (len(times) - 1))] for times in (idle, loaded))
         print(
-            f"a small call, {name}: {beside:.1f} ms, idle {before:.1f} ms,"
-            f" {beside / before:.1f} x idle (aim 10)"
+            f"a small call, {name}: {loaded_ms:.1f} ms, idle {idle_ms:.1f} ms,"
+            f" {loaded_ms / idle_ms:.1f} x idle (aim 10)"
         )
     print(f"a user's call of 4 MiB beside them: {large_s:.1f} s")
     print(f"the guard's peak memory {peak_mb(pid):.1f} MB (aim 200)")
 
 
-def simulated():
+def measure_simulated():
+    """Run the flood benchmark with this checkout's guard and the simulated oned."""
     from tests.support.node.guard import started
 
     with tempfile.TemporaryDirectory() as folder, started(Path(folder)) as front:
         front.deploy()
-        beside_large_calls(front.filter, "ada:ada-s-own", front.process.pid)
+        measure_under_flood(front.filter, "ada:ada-s-own", front.process.pid)
 
 
-def on_front_end():
+def measure_on_front_end():
+    """Compare calls through the guard with direct calls to oned, then run the flood benchmark."""
     sys.path.insert(0, "/usr/lib/b2ct/b2ct_node.zip")
     from b2ct_node.client import Client
     from b2ct_node.programs.guard.relay import SECRET_FILE
@@ -132,42 +143,44 @@ def on_front_end():
     from b2ct_node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
 
     oned = Client(timeout=600)
-    machines = int(sys.argv[1]) if sys.argv[1:] else 10_000
-    for _ in range(machines - len(oned.info(*POOL))):
+    vm_count = int(sys.argv[1]) if sys.argv[1:] else 10_000
+    for _ in range(vm_count - len(oned.info(*VM_POOL_CALL))):
         oned.call("one.vm.allocate", "CPU=1\nMEMORY=64", True)
     claim = f"serveradmin:{oned.user}:"
     token = claim + Tokens(oned.auth_file).seal(f"{claim}{int(time.time()) + 7200}")
-    timed(GUARD_ENDPOINT, token, "one.system.version")
+    timed_call(GUARD_ENDPOINT, token, "one.system.version")
     argv = ["systemctl", "show", "--property=MainPID", "--value", "b2ct-guard"]
     pid = int(subprocess.check_output(argv))
     password = Path(oned.auth_file).read_text().strip()
-    ways = {
+    routes = {
         "guard": (GUARD_ENDPOINT, token),
         "direct": (oned.endpoint, claim + Path(SECRET_FILE).read_text().strip()),
         "filter": (FILTER_ENDPOINT, password),
         "password": (oned.endpoint, password),
     }
-    template = oned.call("one.template.allocate", f"NAME=benchmark-{int(time.time())}\n{TEMPLATE}")
-    read = ("one.template.info", template)
-    write = ("one.template.update", template, TEMPLATE, 0)
-    for call, rounds in ((read, 300), (write, 300), (POOL, 15)):
-        seconds = {way: [] for way in ways}
+    template_id = oned.call(
+        "one.template.allocate", f"NAME=benchmark-{int(time.time())}\n{TEMPLATE}"
+    )
+    read_call = ("one.template.info", template_id)
+    write_call = ("one.template.update", template_id, TEMPLATE, 0)
+    for call, rounds in ((read_call, 300), (write_call, 300), (VM_POOL_CALL, 15)):
+        seconds = {route: [] for route in routes}
         for _ in range(rounds):
-            for way, (endpoint, login) in ways.items():
-                took, size = timed(endpoint, login, *call)
-                seconds[way].append(took)
-        ms = {way: statistics.median(each) * 1000 for way, each in seconds.items()}
+            for route, (endpoint, login) in routes.items():
+                elapsed_s, size = timed_call(endpoint, login, *call)
+                seconds[route].append(elapsed_s)
+        median_ms = {route: statistics.median(timings) * 1000 for route, timings in seconds.items()}
         print(
             f"{call[0]}, {size / 1e6:.3f} MB:"
-            f" with a token {ms['guard']:.1f} ms,"
-            f" {ms['guard'] / ms['direct']:.2f} x direct (aim 1.3);"
-            f" with a password {ms['filter']:.1f} ms,"
-            f" {ms['filter'] / ms['password']:.2f} x direct (aim 1.6);"
+            f" with a token {median_ms['guard']:.1f} ms,"
+            f" {median_ms['guard'] / median_ms['direct']:.2f} x direct (aim 1.3);"
+            f" with a password {median_ms['filter']:.1f} ms,"
+            f" {median_ms['filter'] / median_ms['password']:.2f} x direct (aim 1.6);"
             f" the guard's peak memory {peak_mb(pid):.1f} MB"
         )
-    oned.call("one.template.delete", template)
-    beside_large_calls(FILTER_ENDPOINT, password, pid)
+    oned.call("one.template.delete", template_id)
+    measure_under_flood(FILTER_ENDPOINT, password, pid)
 
 
 if __name__ == "__main__":
-    simulated() if sys.argv[1:] == ["--simulated"] else on_front_end()
+    measure_simulated() if sys.argv[1:] == ["--simulated"] else measure_on_front_end()

@@ -1,10 +1,10 @@
-"""Measure the way of a virtual server from its install key to a login over ssh.
+"""Time the installation of a virtual server, from its USB key to an ssh login.
 
     .venv/bin/python benchmarks/install.py [--firmware bios uefi] [--mirror]
 
-The key has the system image of Debian 13, which is built first if necessary. The result is a table
-with the seconds of each step. Then the installed server reads as many bytes from the key as the
-image has, and writes as many as the system has: no way to copy the image can be faster than that.
+The USB key has the Debian 13 system image, which is built first if necessary. The result is a table
+with the seconds of each step. Then the installed server reads as many bytes from the USB key as the
+image has, and writes as many as the system has: this is the lower bound for copying the image.
 
 With --mirror it compares a server with one disk and one with a mirror and a data disk instead.
 """
@@ -27,17 +27,17 @@ from b2ct.system.ssh_keys import new_key, write_private  # noqa: E402
 from tests.boot.installer import archive  # noqa: E402
 from tests.boot.qemu import Drive, Firmware, Machine, free_port  # noqa: E402
 from tests.boot.ssh import Ssh  # noqa: E402
-from tests.support.installers import mirror_install as several  # noqa: E402
+from tests.support.installers import mirror_install  # noqa: E402
 from tests.support.installers.image_install import Server, prepare  # noqa: E402
 from tests.support.installers.vm_install import TARGET, machine_spec  # noqa: E402
 
-_COPY = "copy the system"
+_COPY_STEP = "copy the system"
 #: The steps of an installation, and the message that follows each.
 _STEPS = {
     "start from the key": "checking the system image",
     "verify the image, choose the disk": "installing on",
     "create the volumes": "copying the system",
-    _COPY: "configuring the system",
+    _COPY_STEP: "configuring the system",
     "boot loader and accounts": "server1 is ready",
 }
 _LIMIT_S = 1800
@@ -46,50 +46,51 @@ _LIMIT_S = 1800
 def measure(server: Server, ssh_key: Path, image: Manifest) -> dict[str, float]:
     """Install and start a server, and return its column of the table."""
     column: dict[str, float] = {}
-    begun = time.monotonic()
+    started_at = time.monotonic()
 
-    def ended(step: str) -> None:
-        column[step] = time.monotonic() - begun - sum(column.values())
+    def record_step(step: str) -> None:
+        column[step] = time.monotonic() - started_at - sum(column.values())
 
-    with Machine(server.spec("install"), server.folder) as machine:
+    with Machine(server.spec("install"), server.folder) as vm:
         for step, message in _STEPS.items():
-            machine.wait_for(f"b2ct: {message}", limit_s=_LIMIT_S)
-            ended(step)
-        machine.wait_exit(limit_s=_LIMIT_S)
-    installing_cpu_s = machine.cpu_s
+            vm.wait_for(f"b2ct: {message}", limit_s=_LIMIT_S)
+            record_step(step)
+        vm.wait_exit(limit_s=_LIMIT_S)
+    installing_cpu_s = vm.cpu_s
     port = free_port()
     ssh = Ssh(ssh_key, port)
     disk = Drive(server.folder / "right.img", "virtio", boot=True, serial=TARGET, keep_writes=True)
     spec = machine_spec("installed", (disk, Drive(server.stick, "usb")), port)
-    with Machine(dataclasses.replace(spec, firmware=server.firmware), server.folder) as machine:
-        # Only the first card leads to the host.
-        machine.qmp("set_link", name="net1", up=False)
-        ssh.wait(machine, _LIMIT_S)
-        ended("first start, until ssh answers")
+    with Machine(dataclasses.replace(spec, firmware=server.firmware), server.folder) as vm:
+        # Only the first NIC is connected to the host.
+        vm.qmp("set_link", name="net1", up=False)
+        ssh.wait(vm, _LIMIT_S)
+        record_step("first start, until ssh answers")
         column["from the key to ssh"] = sum(column.values())
-        limit = _read_and_write(ssh, image)
+        baseline_s = _time_read_and_write(ssh, image)
     return column | {
         "CPU s of the installation": installing_cpu_s,
-        "read the image, and write as much as the system has": limit,
-        "ratio of the copy to that": column[_COPY] / limit,
+        "read the image, and write as much as the system has": baseline_s,
+        "ratio of the copy to that": column[_COPY_STEP] / baseline_s,
     }
 
 
-def _read_and_write(ssh: Ssh, image: Manifest) -> float:
+def _time_read_and_write(ssh: Ssh, image: Manifest) -> float:
+    """Return the seconds that dd needs to read the image's size and write its unpacked size."""
     ssh.run("systemctl is-system-running --wait", check=False)
     script = f"""date +%s.%N
         dd if=/dev/sda of=/dev/null bs=1M count={image.size >> 20}
         dd if=/dev/zero of=/zeros bs=1M count={image.unpacked >> 20} conv=fsync
         date +%s.%N"""
-    begun, ended = map(float, ssh.run("sudo sh -e", given=script).split())
-    return ended - begun
+    started_at, ended_at = map(float, ssh.run("sudo sh -e", given=script).split())
+    return ended_at - started_at
 
 
 _VOLUMES = """volumes:
   root: {size: 4GiB, mount: /}
   images: {%s purpose: datastore, size: 200MiB, mount: /var/lib/one}
 """
-#: The hardware of each column, and its disks.
+#: For each disk layout: its hardware settings, and the serial numbers of its disks.
 _LAYOUTS = {
     "one disk": ("disk: {serial: SYS0}\n" + _VOLUMES % "", ("SYS0",)),
     "mirror and data disk": (
@@ -100,27 +101,30 @@ _LAYOUTS = {
 }
 
 
-def compare(folder: Path, public_key: str, firmware: Firmware) -> None:
-    """Print the time from the key to ssh for each layout, and the ratio."""
+def compare_layouts(folder: Path, public_key: str, firmware: Firmware) -> None:
+    """Print the time from USB key boot to ssh for each disk layout, and their ratio."""
     rows = {}
     for name, (hardware, disks) in _LAYOUTS.items():
         print(f"installing on {name} with {firmware.upper()}", file=sys.stderr)
-        key = several.prepare(folder, public_key, hardware)
-        server = several.Server(Path(tempfile.mkdtemp(dir=folder)), firmware)
+        usb_key = mirror_install.prepare(folder, public_key, hardware)
+        server = mirror_install.Server(Path(tempfile.mkdtemp(dir=folder)), firmware)
         for serial in disks:
             server.blank(serial, 16 << 10)
-        with Machine(server.spec("install", disks, key), server.folder) as installing:
+        with Machine(server.spec("install", disks, usb_key), server.folder) as installing:
             installing.wait_for("b2ct: server1 is ready", limit_s=_LIMIT_S)
             installing.wait_exit(limit_s=_LIMIT_S)
         with server.running("installed", disks, folder) as (starting, _):
             pass
         rows[name] = (installing.wall_s + starting.wall_s, installing.cpu_s + starting.cpu_s)
         print(f"{name}: {rows[name][0]:.0f} s, {rows[name][1]:.0f} CPU s", file=sys.stderr)
-    one, mirror = rows.values()
+    single_disk, mirror = rows.values()
     print(f"| {firmware.upper()}, from the key to ssh | s | CPU s of QEMU |\n|---|---|---|")
     for name, (wall_s, cpu_s) in rows.items():
         print(f"| {name} | {wall_s:.0f} | {cpu_s:.0f} |")
-    print(f"| ratio (target: 1.25) | {mirror[0] / one[0]:.2f} | {mirror[1] / one[1]:.2f} |")
+    print(
+        f"| ratio (target: 1.25) | {mirror[0] / single_disk[0]:.2f} |"
+        f" {mirror[1] / single_disk[1]:.2f} |"
+    )
 
 
 def main() -> None:
@@ -130,23 +134,23 @@ def main() -> None:
     parser.add_argument("--mirror", action="store_true", help="compare one disk with a mirror")
     options = parser.parse_args()
     firmwares = options.firmware
-    with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, ExitStack() as end:
+    with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, ExitStack() as stack:
         folder = Path(temporary)
-        pair = new_key("benchmark")
+        key_pair = new_key("benchmark")
         ssh_key = folder / "id"
-        write_private(ssh_key, pair.private)
-        ssh_key.with_suffix(".pub").write_text(pair.public)
+        write_private(ssh_key, key_pair.private)
+        ssh_key.with_suffix(".pub").write_text(key_pair.public)
         if options.mirror:
             for firmware in firmwares:
-                compare(folder, pair.public.strip(), firmware)
+                compare_layouts(folder, key_pair.public.strip(), firmware)
             return
-        made = prepare(folder, ssh_key, end.enter_context(archive()), other="control")
+        prepared = prepare(folder, ssh_key, stack.enter_context(archive()), other="control")
         columns = []
         for firmware in firmwares:
             print(f"installing with {firmware.upper()}", file=sys.stderr)
             (folder / firmware).mkdir()
-            server = Server(folder / firmware, firmware, made.key.out)
-            columns.append(measure(server, ssh_key, made.images[0].manifest))
+            server = Server(folder / firmware, firmware, prepared.key.out)
+            columns.append(measure(server, ssh_key, prepared.images[0].manifest))
     print(f"| step, in s | {' | '.join(firmwares).upper()} |\n|---|{'---|' * len(columns)}")
     for row in columns[0]:
         print(f"| {row} | {' | '.join(f'{column[row]:.1f}' for column in columns)} |")

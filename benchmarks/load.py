@@ -23,34 +23,37 @@ from b2ct.errors import ProblemsError  # noqa: E402
 from b2ct.load import load_site  # noqa: E402
 from benchmarks.sites import site_text  # noqa: E402
 
-COUNTS = (10, 100, 1_000, 5_000)
+NODE_COUNTS = (10, 100, 1_000, 5_000)
 
 
-def seconds(text: str, rounds: int) -> float:
+def median_load_time(text: str, rounds: int) -> float:
     """Return the median time to load a site file."""
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "site.yml"
         file.write_text(text)
-        taken = []
+        durations = []
         for _ in range(rounds):
-            begun = time.perf_counter()
+            started_at = time.perf_counter()
             with contextlib.suppress(ProblemsError):
                 load_site(file)
-            taken.append(time.perf_counter() - begun)
-        return statistics.median(taken)
+            durations.append(time.perf_counter() - started_at)
+        return statistics.median(durations)
 
 
 def table(rounds: int) -> str:
-    """Measure each size, and the largest also with a problem in each node, as a Markdown table."""
+    """Return a Markdown table of load times by site size, and with an error in every node."""
     lines = ["| load and check | s | µs a node | target |", "|---|---|---|---|"]
-    for count in COUNTS:
-        taken = seconds(site_text(count), rounds)
-        target = "< 5 s" if count == COUNTS[-1] else ""
-        lines.append(f"| {count:,} nodes | {taken:.3f} | {1e6 * taken / count:.0f} | {target} |")
-    broken = site_text(COUNTS[-1]).replace("roles: [hypervisor]", "roles: [hypervsor]")
-    taken = seconds(broken, rounds)
+    for count in NODE_COUNTS:
+        elapsed_s = median_load_time(site_text(count), rounds)
+        target = "< 5 s" if count == NODE_COUNTS[-1] else ""
+        lines.append(
+            f"| {count:,} nodes | {elapsed_s:.3f} | {1e6 * elapsed_s / count:.0f} | {target} |"
+        )
+    broken = site_text(NODE_COUNTS[-1]).replace("roles: [hypervisor]", "roles: [hypervsor]")
+    elapsed_s = median_load_time(broken, rounds)
     lines.append(
-        f"| {COUNTS[-1]:,} nodes, each with a fault | {taken:.3f} | {1e6 * taken / count:.0f} | |"
+        f"| {NODE_COUNTS[-1]:,} nodes, each with a fault | {elapsed_s:.3f} |"
+        f" {1e6 * elapsed_s / count:.0f} | |"
     )
     return "\n".join(lines)
 

@@ -1,13 +1,13 @@
-"""Start machines from one image with OpenNebula's own transfer drivers: LVM, and copies.
+"""Time starting VMs from one image with OpenNebula's LVM and ssh transfer drivers.
 
     .venv/bin/python benchmarks/lvm.py CHECKOUT [--release release-7.4.0] [--machines 20]
 
 CHECKOUT is a clone of https://github.com/OpenNebula/one; the drivers, the sudo rules and the cron
 job are taken from it. This starts two hypervisors in the lab, deploys the stage `storage`, and
 gives them what the role opennebula_node adds for LVM. oned does not run: the drivers get their
-arguments from this program, and the descriptions of machines from files. libvirt starts each
-machine as oneadmin, under AppArmor; its disk has a boot sector that writes to the serial port. At
-the end a node is restarted, and must have its volumes again.
+arguments from this program, and the VM descriptions from files. libvirt starts each VM as oneadmin,
+under AppArmor; its disk has a boot sector that writes to the serial port. At the end a node is
+restarted, and must have its volumes again.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ from tests.lab.runs import lab_of, played, until  # noqa: E402
 from tests.support.media.boot_sector import GREETING, SECTOR, domain  # noqa: E402
 
 NODES = ("control1", "node1")
-STORES = "/var/lib/one/datastores"
-IMAGE = f"{STORES}/1/image"
-MIB = 64
+DATASTORES = "/var/lib/one/datastores"
+IMAGE = f"{DATASTORES}/1/image"
+IMAGE_MIB = 64
 #: By transfer driver: the ID of the system datastore, and the image's source.
 DRIVERS = {"ssh": (0, IMAGE), "fs_lvm_ssh": (100, IMAGE), "lvm": (101, "vg-one-100/img-one-1")}
 SOURCES = (
@@ -47,8 +47,9 @@ SOURCES = (
     "share/pkgs/sudoers",
     "share/etc/cron.d",
 )
-#: What OpenNebula's packages and the role opennebula_node do; the archive is on standard input.
-INSTALL = r"""
+#: Sets up a node as OpenNebula's packages and the role opennebula_node would. Reads the source
+#: archive from standard input.
+INSTALL_SCRIPT = r"""
 set -eu
 mkdir /opt/one && cd /opt/one && base64 -d | tar -xz
 groupadd -g 9869 oneadmin
@@ -75,8 +76,9 @@ printf 'user = "oneadmin"\ngroup = "oneadmin"\ndynamic_ownership = 0\n' >>/etc/l
 systemctl start virtlogd.socket libvirtd
 virsh capabilities >/dev/null
 """
-#: In place of oned and its clients: each object is a file in /var/lib/one/objects.
-CLIENTS = r"""
+#: Replaces oned and its clients with fakes that read each object from a file in
+#: /var/lib/one/objects.
+FAKE_CLIENTS_SCRIPT = r"""
 mkdir /var/lib/one/objects
 printf '#!/bin/sh\ncat /var/lib/one/objects/vm-$3\n' >/usr/local/bin/onevm
 printf '#!/bin/sh\ncat /var/lib/one/objects/ds\n' >/usr/local/bin/onedatastore
@@ -99,10 +101,11 @@ module OpenNebula
 end
 END
 """
-#: The image as a file, half of it data, and as the volume into which the driver lvm imports it.
-IMPORT = f"""
-{{ base64 -d; head -c {MIB // 2}M /dev/urandom; }} >{IMAGE} && truncate -s {MIB}M {IMAGE} &&
-volume=vg-one-100/img-one-1 && sudo lvcreate -W n -L {MIB}M -n $volume -ky &&
+#: Creates the image as a file, half filled with data, and as the logical volume into which the
+#: driver lvm would import it.
+IMPORT_SCRIPT = f"""
+{{ base64 -d; head -c {IMAGE_MIB // 2}M /dev/urandom; }} >{IMAGE} && truncate -s {IMAGE_MIB}M {IMAGE} &&
+volume=vg-one-100/img-one-1 && sudo lvcreate -W n -L {IMAGE_MIB}M -n $volume -ky &&
 sudo lvchange -K -ay $volume && dd if={IMAGE} of=/dev/$volume bs=1M conv=fsync &&
 sudo lvchange -an $volume
 """
@@ -111,10 +114,10 @@ sudo lvchange -an $volume
 def run(lab: Lab, node: str, command: str, stdin: str | None = None, *, user: str = "root") -> str:
     """Return the output of a command that must succeed."""
     script = shlex.quote(f"cd / && export RUBYLIB=/usr/lib/one/ruby && {command}")
-    done = lab.run(node, f"runuser -u {user} -- sh -c {script}", stdin=stdin, limit_s=1800)
-    if done.returncode:
-        raise SystemExit(f"{node}: {command[:200]}\n{done.stdout}{done.stderr}")
-    return done.stdout.strip()
+    result = lab.run(node, f"runuser -u {user} -- sh -c {script}", stdin=stdin, limit_s=1800)
+    if result.returncode:
+        raise SystemExit(f"{node}: {command[:200]}\n{result.stdout}{result.stderr}")
+    return result.stdout.strip()
 
 
 def install(lab: Lab, checkout: Path, release: str) -> None:
@@ -123,71 +126,79 @@ def install(lab: Lab, checkout: Path, release: str) -> None:
     archive = base64.b64encode(
         subprocess.run(argv, capture_output=True, check=True).stdout
     ).decode()
-    of_role = yaml.safe_load((ROOT / "roles/opennebula_node/vars/Debian.yml").read_text())
-    key = run(lab, NODES[0], "ssh-keygen -qt ed25519 -N '' -f /root/key && cat /root/key")
+    role_vars = yaml.safe_load((ROOT / "roles/opennebula_node/vars/Debian.yml").read_text())
+    ssh_key = run(lab, NODES[0], "ssh-keygen -qt ed25519 -N '' -f /root/key && cat /root/key")
 
-    def on(node: str) -> None:
-        of_front = ["ruby", "file"] if node == NODES[0] else []
+    def install_on(node: str) -> None:
+        front_end_packages = ["ruby", "file"] if node == NODES[0] else []
         packages.install(
-            lab, node, "qemu-utils", *of_role["__opennebula_node_lvm_packages"], *of_front
+            lab,
+            node,
+            "qemu-utils",
+            *role_vars["__opennebula_node_lvm_packages"],
+            *front_end_packages,
         )
-        run(lab, node, f"KEY='{key}'\n{INSTALL}{CLIENTS}", archive)
+        run(lab, node, f"KEY='{ssh_key}'\n{INSTALL_SCRIPT}{FAKE_CLIENTS_SCRIPT}", archive)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(on, NODES))
-    run(lab, NODES[0], IMPORT, base64.b64encode(SECTOR).decode(), user="oneadmin")
+        list(pool.map(install_on, NODES))
+    run(lab, NODES[0], IMPORT_SCRIPT, base64.b64encode(SECTOR).decode(), user="oneadmin")
 
 
-def clone(lab: Lab, driver: str, number: int) -> None:
-    """Make the disk of a machine, as oned does in the state PROLOG."""
-    (store, source) = DRIVERS[driver]
-    node = NODES[number % 2]
-    machine = f"""<VM><ID>{number}</ID><STATE>3</STATE><LCM_STATE>1</LCM_STATE>
+def clone(lab: Lab, driver: str, vm_id: int) -> None:
+    """Create a VM's disk with the transfer driver, as oned does in the state PROLOG."""
+    (datastore_id, source) = DRIVERS[driver]
+    node = NODES[vm_id % 2]
+    vm_xml = f"""<VM><ID>{vm_id}</ID><STATE>3</STATE><LCM_STATE>1</LCM_STATE>
 <TEMPLATE><DISK><DISK_ID>0</DISK_ID><IMAGE_ID>1</IMAGE_ID><DATASTORE_ID>100</DATASTORE_ID>
-<SIZE>{MIB}</SIZE><ORIGINAL_SIZE>{MIB}</ORIGINAL_SIZE><TM_MAD>{driver}</TM_MAD></DISK></TEMPLATE>
-<HISTORY_RECORDS><HISTORY><HOSTNAME>{node}</HOSTNAME><DS_ID>{store}</DS_ID><TM_MAD>{driver}</TM_MAD>
+<SIZE>{IMAGE_MIB}</SIZE><ORIGINAL_SIZE>{IMAGE_MIB}</ORIGINAL_SIZE><TM_MAD>{driver}</TM_MAD></DISK></TEMPLATE>
+<HISTORY_RECORDS><HISTORY><HOSTNAME>{node}</HOSTNAME><DS_ID>{datastore_id}</DS_ID><TM_MAD>{driver}</TM_MAD>
 </HISTORY></HISTORY_RECORDS></VM>"""
     script = f"/var/lib/one/remotes/tm/{driver}/clone"
-    words = f"{NODES[0]}:{source} {node}:{STORES}/{store}/{number}/disk.0 {number} 1"
-    command = f"cat >/var/lib/one/objects/vm-{number} && runuser -u oneadmin -- {script} {words}"
-    run(lab, NODES[0], command, machine)
+    driver_args = f"{NODES[0]}:{source} {node}:{DATASTORES}/{datastore_id}/{vm_id}/disk.0 {vm_id} 1"
+    command = (
+        f"cat >/var/lib/one/objects/vm-{vm_id} && runuser -u oneadmin -- {script} {driver_args}"
+    )
+    run(lab, NODES[0], command, vm_xml)
 
 
-def start(lab: Lab, driver: str, number: int) -> None:
-    """Start a machine, and wait until it has run the boot sector of its disk."""
-    node = NODES[number % 2]
-    folder = f"{STORES}/{DRIVERS[driver][0]}/{number}"
-    kind, key = ("file", "file") if driver == "ssh" else ("block", "dev")
-    disk = f"""<disk type="{kind}"><driver name="qemu" type="raw" cache="none"/>
-<source {key}="{folder}/disk.0"/><target dev="vda"/></disk>"""
-    text = domain(f"one-{number}", disk, f"{folder}/serial")
+def start(lab: Lab, driver: str, vm_id: int) -> None:
+    """Start a VM, and wait until it has run the boot sector of its disk."""
+    node = NODES[vm_id % 2]
+    folder = f"{DATASTORES}/{DRIVERS[driver][0]}/{vm_id}"
+    disk_type, source_attribute = ("file", "file") if driver == "ssh" else ("block", "dev")
+    disk = f"""<disk type="{disk_type}"><driver name="qemu" type="raw" cache="none"/>
+<source {source_attribute}="{folder}/disk.0"/><target dev="vda"/></disk>"""
+    text = domain(f"one-{vm_id}", disk, f"{folder}/serial")
     run(lab, node, "virsh -c qemu:///system create /dev/stdin", text)
     until(
-        f"one-{number} has started",
+        f"one-{vm_id} has started",
         lambda: GREETING in run(lab, node, f"cat {folder}/serial"),
         limit_s=900,
     )
 
 
-def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, numbers: range) -> float:
-    """Return the seconds that a step takes for all machines.
+def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, vm_ids: range) -> float:
+    """Return the seconds that a step takes for all VMs.
 
-    Disks are made one at a time: in emulation, the driver lvm gives up waiting for its own lock.
+    Disks are cloned one at a time: under emulation, the driver lvm times out on its own lock.
     """
-    begun = time.monotonic()
+    started_at = time.monotonic()
     with ThreadPoolExecutor(1 if step is clone else 4) as pool:
-        list(pool.map(lambda number: step(lab, driver, number), numbers))
-    return time.monotonic() - begun
+        list(pool.map(lambda vm_id: step(lab, driver, vm_id), vm_ids))
+    return time.monotonic() - started_at
 
 
 def restart(lab: Lab, node: str) -> int:
     """Restart a node, and return the number of its volumes when all are active again."""
-    links = f"find {STORES} -name disk.0 -type l"
+    find_links = f"find {DATASTORES} -name disk.0 -type l"
     run(lab, node, "sync")
     lab.power(node, "reboot")
     lab.await_ssh(lab.running.guest(node))
-    until("the volumes are active", lambda: not run(lab, node, f"{links} -xtype l"), limit_s=900)
-    return len(run(lab, node, links).split())
+    until(
+        "the volumes are active", lambda: not run(lab, node, f"{find_links} -xtype l"), limit_s=900
+    )
+    return len(run(lab, node, find_links).split())
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -206,10 +217,10 @@ def main(arguments: Sequence[str] | None = None) -> None:
         played(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
         install(lab, options.checkout, options.release)
         print("| driver | making the disks | starting the machines |\n|---|---|---|", flush=True)
-        for turn, driver in enumerate(options.drivers):
-            numbers = range(turn * options.machines, (turn + 1) * options.machines)
-            disks, machines = (timed(step, lab, driver, numbers) for step in (clone, start))
-            print(f"| `{driver}` | {disks:.0f} s | {machines:.0f} s |", flush=True)
+        for index, driver in enumerate(options.drivers):
+            vm_ids = range(index * options.machines, (index + 1) * options.machines)
+            clone_s, start_s = (timed(step, lab, driver, vm_ids) for step in (clone, start))
+            print(f"| `{driver}` | {clone_s:.0f} s | {start_s:.0f} s |", flush=True)
             for node in NODES:
                 run(lab, node, "virsh list --name | xargs -rn1 virsh destroy")
         print(f"\nAfter a restart, {NODES[1]} has its {restart(lab, NODES[1])} volumes again.")

@@ -1,9 +1,9 @@
-"""Measure the plan of a drain, a backup and `b2ct status`, each beside its lower limit.
+"""Compare drain planning, a backup and `b2ct status` with their lower bounds.
 
     .venv/bin/python benchmarks/maintain.py [drain] [backup] [status] [--gb 5]
 
-`drain` asks the simulated oned, in a process of its own. `backup` saves a file of random bytes from
-this machine. `status` first deploys the scenario `site`, with four hosts, in containers.
+`drain` queries the simulated oned, in a separate process. `backup` saves a local file of random
+bytes. `status` first deploys the scenario `site`, with four hosts, in containers.
 """
 
 from __future__ import annotations
@@ -42,11 +42,11 @@ from iso_builder.progress import silent  # noqa: E402 - needs the path
 from tests.support.doubles.oned import Oned  # noqa: E402 - needs the path
 from tests.support.doubles.oned.stage import Stage  # noqa: E402 - needs the path
 
-HERE = Connection("localhost", local=True, become=False)
-POOLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
-#: Times one command on all nodes, and the status, in turn and each with new connections. b2ct's
-#: start is outside of both: it varies by more than they take.
-_IN_TURN = """import sys, time, pathlib
+LOCAL_CONNECTION = Connection("localhost", local=True, become=False)
+POOL_CALLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
+#: Alternately times a trivial command on all nodes and the status, each with new connections.
+#: b2ct's start-up is excluded, because it varies by more than either takes.
+_STATUS_TIMING_SCRIPT = """import sys, time, pathlib
 from b2ct.load import VaultOptions, read_site
 from b2ct.maintain.site import Login, open_site
 from b2ct.maintain.status import status
@@ -60,78 +60,84 @@ for work in (one, status) * 5:
         print(time.monotonic() - begun)"""
 
 
-def seconds(work: Callable[[], object], rounds: int = 3) -> float:
-    """Return the median time of some work."""
-    taken = []
+def median_seconds(work: Callable[[], object], rounds: int = 3) -> float:
+    """Call ``work`` ``rounds`` times, and return the median duration."""
+    durations = []
     for _ in range(rounds):
-        begun = time.monotonic()
+        started_at = time.monotonic()
         work()
-        taken.append(time.monotonic() - begun)
-    return statistics.median(taken)
+        durations.append(time.monotonic() - started_at)
+    return statistics.median(durations)
 
 
 def peak_mb() -> float:
-    """Return the largest memory of this process so far."""
+    """Return the peak resident memory of this process in MB."""
     return int(Path("/proc/self/status").read_text().split("VmHWM:")[1].split()[0]) / 1000
 
 
-def alone(work: Callable[..., str], *arguments: Any) -> str:
-    """Run something in a new process, whose memory is its own."""
+def run_in_new_process(work: Callable[..., str], *arguments: Any) -> str:
+    """Call ``work`` in a new process, so that its peak memory is measured separately."""
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         return pool.submit(work, *arguments).result()
 
 
 def _local_site(folder: Path) -> RunningSite:
+    """Return the example site with a single local connection instead of ssh."""
     loaded = read_site(ROOT / "inventories/example")
-    hosts = RemoteHosts(loaded.site, {"here": HERE}, folder)
-    return RunningSite(loaded, Fleet((), {}, lambda _: HERE), hosts, VaultOptions())
+    hosts = RemoteHosts(loaded.site, {"here": LOCAL_CONNECTION}, folder)
+    return RunningSite(loaded, Fleet((), {}, lambda _: LOCAL_CONNECTION), hosts, VaultOptions())
 
 
-def _plan(endpoint: str, login: Path) -> str:
+def _measure_drain_plan(endpoint: str, login: Path) -> str:
+    """Return table cells: seconds to plan a drain and to read the pools, their ratio, and MB."""
     with open_oned(_local_site(login).hosts, Frontend("here", endpoint, str(login), "")) as oned:
 
-        def drain() -> None:
+        def plan_drain() -> None:
             cloud = read_cloud(oned)
             assert (
                 len(plan_migrations(cloud, evacuation_goal(["node0"], cloud), Consents()).moves)
                 == 20
             )
 
-        planning = seconds(drain)
+        planning_s = median_seconds(plan_drain)
         memory = peak_mb()
-        reading = seconds(lambda: [oned.info(*call) for call in POOLS])
-    return f"{planning:.2f} | {reading:.2f} | {planning / reading:.2f} | {memory:.0f}"
+        reading_s = median_seconds(lambda: [oned.info(*call) for call in POOL_CALLS])
+    return f"{planning_s:.2f} | {reading_s:.2f} | {planning_s / reading_s:.2f} | {memory:.0f}"
 
 
 def drain(folder: Path, _options: argparse.Namespace) -> None:
     """Print the time to plan the drain of a host, for two sizes of a site."""
     (login := folder / "login").write_text("oneadmin:password\n")
     print("| hosts, machines | plan s | reading the pools s | ratio | MB |\n|---|---|---|---|---|")
-    for hosts in (5, 50):
+    for host_count in (5, 50):
         with Oned(login) as oned:
-            stage = Stage(oned, *(f"node{number}" for number in range(hosts)))
-            for number in range(hosts * 20):
-                stage.machine(f"node{number % hosts}", 0.5, 'SCHED_REQUIREMENTS="ID > -1"')
-            print(f"| {hosts}, {hosts * 20:,} | {alone(_plan, oned.endpoint, login)} |")
+            stage = Stage(oned, *(f"node{index}" for index in range(host_count)))
+            for index in range(host_count * 20):
+                stage.machine(f"node{index % host_count}", 0.5, 'SCHED_REQUIREMENTS="ID > -1"')
+            print(
+                f"| {host_count}, {host_count * 20:,} |"
+                f" {run_in_new_process(_measure_drain_plan, oned.endpoint, login)} |"
+            )
 
 
-def _save(folder: Path, file: Path) -> str:
+def _measure_backup(folder: Path, file: Path) -> str:
+    """Return table cells: backup seconds of b2ct and of tar with restic, their ratio, and MB."""
     restic = Restic(str(folder / "repository"), "password")
     environment = os.environ | {
         "RESTIC_REPOSITORY": restic.repository,
         "RESTIC_PASSWORD": "password",
     }
-    tool = f"tar -cS {file} 2>/dev/null | restic backup -q --stdin && restic dump latest /stdin"
+    pipeline = f"tar -cS {file} 2>/dev/null | restic backup -q --stdin && restic dump latest /stdin"
     times = []
     for work in (
-        partial(subprocess.check_call, f"{tool} | wc -c >&2", shell=True, env=environment),
+        partial(subprocess.check_call, f"{pipeline} | wc -c >&2", shell=True, env=environment),
         partial(
             BackupRun(_local_site(folder), restic, silent).save,
             BackupPart("a", "here", "", f"echo {file}"),
         ),
     ):
         restic.run("init")
-        times.append(seconds(work, 1))
+        times.append(median_seconds(work, 1))
         shutil.rmtree(restic.repository)
     return f"{times[1]:.0f} | {times[0]:.0f} | {times[1] / times[0]:.2f} | {peak_mb():.0f}"
 
@@ -143,7 +149,7 @@ def backup(folder: Path, options: argparse.Namespace) -> None:
     for size in (options.gb / 10, options.gb):
         with (folder / "image").open("wb") as file:
             file.writelines(os.urandom(10**6) for _ in range(int(size * 1000)))
-        print(f"| {size:g} | {alone(_save, folder, folder / 'image')} |")
+        print(f"| {size:g} | {run_in_new_process(_measure_backup, folder, folder / 'image')} |")
 
 
 def status(_folder: Path, _options: argparse.Namespace) -> None:
@@ -153,28 +159,31 @@ def status(_folder: Path, _options: argparse.Namespace) -> None:
     with site() as hosts:
         first = hosts.measure("deploy", changes=True)
         print(f"The first deployment took {first.cpu_s:.0f} CPU s.", file=sys.stderr)
-        # Exit code 1 is a result, too: the disk of this machine may be full.
-        ask = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
-        print(ask(), file=sys.stderr)
-        times = [float(it) for it in hosts.run("python", "-c", _IN_TURN, hosts.file).split()]
-    one = statistics.median(times[::2])
-    whole = statistics.median(times[1::2])
+        # Accept exit code 1 too: the local disk may be full.
+        run_status = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
+        print(run_status(), file=sys.stderr)
+        times = [
+            float(line)
+            for line in hosts.run("python", "-c", _STATUS_TIMING_SCRIPT, hosts.file).split()
+        ]
+    command_s = statistics.median(times[::2])
+    status_s = statistics.median(times[1::2])
     print("| status s | one command on all s | ratio |\n|---|---|---|")
-    print(f"| {whole:.2f} | {one:.2f} | {whole / one:.1f} |")
+    print(f"| {status_s:.2f} | {command_s:.2f} | {status_s / command_s:.1f} |")
 
 
 def main() -> None:
     """Print the tables."""
-    parts = {one.__name__: one for one in (drain, backup, status)}
+    benchmarks = {benchmark.__name__: benchmark for benchmark in (drain, backup, status)}
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("parts", nargs="*", choices=[[], *parts], metavar="PART")
+    parser.add_argument("parts", nargs="*", choices=[[], *benchmarks], metavar="PART")
     parser.add_argument("--gb", type=float, default=5)
     options = parser.parse_args()
-    for name in options.parts or parts:
+    for name in options.parts or benchmarks:
         with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
-            parts[name](Path(folder), options)
+            benchmarks[name](Path(folder), options)
         print(f"\nload: {os.getloadavg()[0]:.1f}\n", flush=True)
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class Case:
-    """A command to measure; it runs in its own folder, which is emptied before.
+    """A command to measure. Its output folder is emptied before each run.
 
     It is compared with the slowest of the cases in ``baselines``; ``target`` is the largest
     acceptable ratio.
@@ -47,21 +47,21 @@ def python(code: str, *arguments: str | Path) -> tuple[str, ...]:
 def measure(
     cases: Sequence[Case], folder: Path, *, rounds: int, before: Callable[[], None]
 ) -> list[Result]:
-    """Measure every case ``rounds`` times, round by round, so that a busy moment hits all.
+    """Run every case ``rounds`` times, interleaved so that other load affects all cases.
 
-    Between two runs the folder is emptied and the disk's queue is drained; ``before`` then
-    warms what shall be in the page cache. A command that fails ends the benchmark.
+    Before each run the folder is emptied, ``before`` warms the page cache, and pending writes are
+    synced. A command that fails ends the benchmark.
     """
     results = [Result(case) for case in cases]
     for _ in range(rounds):
         for result in results:
-            _empty(folder)
+            _empty_folder(folder)
             before()
             os.sync()
             seconds, peak = _run(result.case.argv, folder)
             result.seconds.append(seconds)
             result.peak_mb = max(result.peak_mb, peak)
-    _empty(folder)
+    _empty_folder(folder)
     return results
 
 
@@ -88,18 +88,19 @@ def table(results: Sequence[Result]) -> str:
 
 
 def _run(argv: tuple[str, ...], folder: Path) -> tuple[float, float]:
-    begun = time.monotonic()
+    """Run a command with ``folder`` as $OUT; return its seconds and its peak memory in MB."""
+    started_at = time.monotonic()
     # posix_spawn: a forked child would count this process's memory as its own.
     environment = {**os.environ, "OUT": str(folder)}
     pid = os.posix_spawnp(argv[0], argv, environment)
     _, status, usage = os.wait4(pid, 0)
-    seconds = time.monotonic() - begun
+    seconds = time.monotonic() - started_at
     if status:
         raise SystemExit(f"failed ({os.waitstatus_to_exitcode(status)}): {argv[0]} {argv[-1]}")
     return seconds, usage.ru_maxrss / 1000
 
 
-def _empty(folder: Path) -> None:
+def _empty_folder(folder: Path) -> None:
     for path in sorted(folder.rglob("*"), reverse=True):
         if path.is_dir() and not path.is_symlink():
             path.rmdir()

@@ -44,7 +44,7 @@ from iso_builder.build import build_iso
 build_iso(base, out / "install.iso", plan, media_check=MEDIA_CHECK)
 """
 )
-#: The base stands for the system image; it is not read as an ISO.
+#: The base file stands in for the system image; it is not read as an ISO.
 _DEBIAN_ISO = (
     _PLAN
     + """
@@ -83,7 +83,7 @@ sync "$OUT/key.img"
 
 
 def cases(base: Path) -> list[Case]:
-    """Return the cases for a base medium."""
+    """Return the commands to measure for a base ISO, with their baselines and targets."""
     size = str(base.stat().st_size + (128 << 20))
     root = str(ROOT)
     return [
@@ -136,27 +136,27 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--folder", type=Path, default=None, help="where to work (3 GB free)")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="b2ct-bench-", dir=options.folder) as name:
-        work = Path(name)
+    with tempfile.TemporaryDirectory(prefix="b2ct-bench-", dir=options.folder) as temporary:
+        work = Path(temporary)
         base = work / "base.iso"
         # Made in a separate process, so that its memory does not count for the measured ones.
-        make = python(
+        make_base_argv = python(
             "import sys; sys.path.insert(0, sys.argv[1]); from pathlib import Path\n"
             "from tests.support.media.bases import make_base\n"
             "make_base('el9', Path(sys.argv[2]), payload_mib=int(sys.argv[3]))",
             ROOT, base, str(options.mib),
         )  # fmt: skip
-        if os.spawnvp(os.P_WAIT, make[0], list(make)):
+        if os.spawnvp(os.P_WAIT, make_base_argv[0], list(make_base_argv)):
             raise SystemExit("the base cannot be made: run make setup-test first")
         out = work / "out"
         out.mkdir()
 
-        def warm() -> None:
+        def warm_page_cache() -> None:
             with base.open("rb", buffering=0) as handle:
                 while handle.read(8 << 20):
                     pass
 
-        results = measure(cases(base), out, rounds=options.rounds, before=warm)
+        results = measure(cases(base), out, rounds=options.rounds, before=warm_page_cache)
         size = base.stat().st_size
     print(f"Base of {size / 1e6:.0f} MB; {os.cpu_count()} cores, {platform.machine()}; "
           f"load {os.getloadavg()[0]:.1f}\n")  # fmt: skip

@@ -2,10 +2,9 @@
 
     .venv/bin/python benchmarks/render.py [--counts 10 100 1000 5000] [--rounds 3]
 
-`render and validate` is `b2ct.render.render_all`: template, pykickstart and b2ct's linter for
-every node. `bare parse` is what nobody can leave out: pykickstart reading the same texts, in
-as many processes, with nothing around it. The target is at most 1.3 times that, and growth
-that is linear in the number of nodes.
+`render and validate` is `b2ct.render.render_all`: template, pykickstart and b2ct's linter for every
+node. `bare parse` is the lower bound: pykickstart alone reads the same texts, in as many processes.
+The target is at most 1.3 times that, and growth that is linear in the number of nodes.
 """
 
 from __future__ import annotations
@@ -33,8 +32,8 @@ from b2ct.load import load_site  # noqa: E402
 from b2ct.render import NoHashes, render_all  # noqa: E402
 from benchmarks.sites import site_text  # noqa: E402
 
-COUNTS = (10, 100, 1_000, 5_000)
-TARGET = 1.3
+NODE_COUNTS = (10, 100, 1_000, 5_000)
+MAX_RATIO = 1.3
 
 
 def bare_parse(item: tuple[str, str]) -> None:
@@ -59,51 +58,51 @@ def bare_parse_all(items: list[tuple[str, str]], processes: int) -> None:
 
 def timed(work: Callable[[], object]) -> float:
     """Return the elapsed seconds of ``work``."""
-    begun = time.perf_counter()
+    started_at = time.perf_counter()
     work()
-    return time.perf_counter() - begun
+    return time.perf_counter() - started_at
 
 
-def row(count: int, rounds: int) -> str:
-    """Measure one size; b2ct and pykickstart alternate, so that other load affects both."""
+def table_row(count: int, rounds: int) -> str:
+    """Return the row for ``count`` nodes. The cases alternate, so other load affects both."""
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
         file = Path(folder) / "site.yml"
         file.write_text(site_text(count))
         site = load_site(file)
     # As in b2ct.render.run: below 24 nodes, starting a process costs more than it saves.
     processes = min(len(os.sched_getaffinity(0)), count // 24)
-    # Debian's preseeds have no handler of pykickstart.
+    # Skip Debian's preseed files, which have no pykickstart handler.
     texts = [
-        (text.release.handler, text.text)
-        for text in render_all(site, NoHashes())
-        if text.release.handler
+        (rendered.release.handler, rendered.text)
+        for rendered in render_all(site, NoHashes())
+        if rendered.release.handler
     ]
-    ours = []
-    bare = []
+    render_times = []
+    parse_times = []
     for _ in range(rounds):
-        bare.append(timed(lambda: bare_parse_all(texts, processes)))
-        ours.append(timed(lambda: render_all(site, NoHashes())))
-    middle = statistics.median(ours)
-    limit = statistics.median(bare)
+        parse_times.append(timed(lambda: bare_parse_all(texts, processes)))
+        render_times.append(timed(lambda: render_all(site, NoHashes())))
+    render_s = statistics.median(render_times)
+    parse_s = statistics.median(parse_times)
     return (
-        f"| {count:,} | {middle:.2f} | {limit:.2f} | {middle / limit:.2f} |"
-        f" ≤ {TARGET} | {1e3 * middle / count:.2f} |"
+        f"| {count:,} | {render_s:.2f} | {parse_s:.2f} | {render_s / parse_s:.2f} |"
+        f" ≤ {MAX_RATIO} | {1e3 * render_s / count:.2f} |"
     )
 
 
 def main() -> None:
     """Print a Markdown table, with one line for each size."""
-    arguments = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    arguments.add_argument("--counts", type=int, nargs="+", default=COUNTS)
-    arguments.add_argument("--rounds", type=int, default=3)
-    options = arguments.parse_args()
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--counts", type=int, nargs="+", default=NODE_COUNTS)
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
     print(
         f"Python {platform.python_version()}, {os.cpu_count()} cores, medians of {options.rounds}\n"
     )
     print("| nodes | render and validate s | bare parse s | ratio | target | ms a node |")
     print("|---|---|---|---|---|---|")
     for count in options.counts:
-        print(row(count, options.rounds), flush=True)
+        print(table_row(count, options.rounds), flush=True)
 
 
 if __name__ == "__main__":

@@ -7,8 +7,8 @@ from pathlib import Path
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories" / "example" / "site.yml"
 _EXAMPLE_NODES = 6
-_FIRST = int(IPv4Address("10.20.4.1"))
-_NAT = """\
+_FIRST_ADDRESS = int(IPv4Address("10.20.4.1"))
+_NAT_NETWORK = """\
   inner:
     purpose: private
     nat: true
@@ -20,25 +20,26 @@ _NAT = """\
 
 
 def site_text(count: int, *, nat: bool = False) -> str:
-    """Return the example site, with as many more hypervisors as make ``count`` nodes.
+    """Return the example site.yml, extended with hypervisors to ``count`` nodes in total.
 
     :param nat: add a network with NAT, which connects each hypervisor to all others.
     """
     text = EXAMPLE.read_text().replace("subnet: 10.20.0.0/24", "subnet: 10.20.0.0/16")
     if nat:
-        text = text.replace("\nnetworks:\n", f"\nnetworks:\n{_NAT}")
-    return text + "".join(_node(number) for number in range(count - _EXAMPLE_NODES))
+        text = text.replace("\nnetworks:\n", f"\nnetworks:\n{_NAT_NETWORK}")
+    return text + "".join(_hypervisor_yaml(index) for index in range(count - _EXAMPLE_NODES))
 
 
-def _node(number: int) -> str:
-    mac = f"52:54:01:{number >> 8 & 255:02x}:{number & 255:02x}"
-    cards = ("eno1", "ens1f0", "ens1f1")
-    macs = ", ".join(f'{card}: "{mac}:{place:02x}"' for place, card in enumerate(cards))
+def _hypervisor_yaml(index: int) -> str:
+    """Return the site.yml entry of a hypervisor with a unique serial, MACs and address."""
+    mac_prefix = f"52:54:01:{index >> 8 & 255:02x}:{index & 255:02x}"
+    nics = ("eno1", "ens1f0", "ens1f1")
+    macs = ", ".join(f'{nic}: "{mac_prefix}:{position:02x}"' for position, nic in enumerate(nics))
     return (
-        f"  hypervisor{number}:\n"
+        f"  hypervisor{index}:\n"
         f"    roles: [hypervisor]\n"
         f"    hardware: hypervisor\n"
-        f"    serial: CZ{number:08d}\n"
+        f"    serial: CZ{index:08d}\n"
         f"    macs: {{{macs}}}\n"
-        f"    addresses: {{service: {IPv4Address(_FIRST + number)}}}\n"
+        f"    addresses: {{service: {IPv4Address(_FIRST_ADDRESS + index)}}}\n"
     )

@@ -1,9 +1,9 @@
-"""Start many machines with the real oned: the scheduler's limits, and the caches of images.
+"""Start many VMs with the real oned, to measure the scheduler settings and the image cache.
 
     sudo ONE_LOCATION=/opt/one .venv/bin/python benchmarks/starts.py [--machines 1000] [PART...]
 
-ONE_LOCATION is a self-contained OpenNebula 7. Each case gets a new oned and MariaDB, in namespaces
-of their own. The hosts have the vendor's dummy drivers; images are really copied, over ssh.
+ONE_LOCATION is a self-contained OpenNebula 7. Each case gets a new oned and MariaDB, in their own
+namespaces. The hosts have OpenNebula's dummy drivers; images are really copied, over ssh.
 """
 
 from __future__ import annotations
@@ -25,81 +25,94 @@ from tests.opennebula.alone import RealCloud, isolate, settings_of
 from tests.support.waiting import until
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories/example"
-SMALL = {"NAME": "small", "CPU": 0.01, "MEMORY": 16}
-#: If no machine starts for so long, the scheduler hangs; the case then counts as an hour.
-HANGS_S = 180
+SMALL_VM = {"NAME": "small", "CPU": 0.01, "MEMORY": 16}
+#: If no VM starts for this long, the scheduler has stalled; the case then counts as an hour.
+STALL_TIMEOUT_S = 180
 HOUR_S = 3600
 IMAGE_MB = 32
 
 
 @contextmanager
-def cloud_with(*, tuned: bool) -> Iterator[RealCloud]:
+def temporary_cloud(*, tuned: bool) -> Iterator[RealCloud]:
+    """Yield a real oned with b2ct's settings if ``tuned``, or else OpenNebula's defaults."""
     settings = settings_of(load_site(EXAMPLE)) if tuned else {}
     with tempfile.TemporaryDirectory() as folder, RealCloud(Path(folder), settings) as cloud:
         yield cloud
 
 
-def burst(count: int, *, tuned: bool, paced: bool) -> tuple[float, int, int]:
-    """Submit machines without a pause; return seconds, how many run, and the most pending."""
-    with cloud_with(tuned=tuned) as cloud:
+def submit_burst(count: int, *, tuned: bool, paced: bool) -> tuple[float, int, int]:
+    """Submit VMs back to back; return seconds, running VMs, and the peak of pending VMs."""
+    with temporary_cloud(tuned=tuned) as cloud:
         cloud.start(5)
         user = cloud.user("belle")
-        template = cloud.template(SMALL)
+        template = cloud.template(SMALL_VM)
         if paced:
             cloud.dispatch(["belle"])
-        begun = time.monotonic()
-        most = 0
-        for number in range(count):
+        started_at = time.monotonic()
+        max_pending = 0
+        for index in range(count):
             user.call("one.template.instantiate", template, "", False, "", False)
-            most = max(most, cloud.states()[PENDING, 0]) if number % 100 == 99 else most
+            max_pending = (
+                max(max_pending, cloud.states()[PENDING, 0]) if index % 100 == 99 else max_pending
+            )
         running = 0
-        since = time.monotonic()
-        while running < count and time.monotonic() - since < HANGS_S:
+        progress_at = time.monotonic()
+        while running < count and time.monotonic() - progress_at < STALL_TIMEOUT_S:
             time.sleep(3)
             states = cloud.states()
             if states[ACTIVE, RUNNING] > running:
                 running = states[ACTIVE, RUNNING]
-                since = time.monotonic()
-            most = max(most, states[PENDING, 0])
-            print(f"{since - begun:.0f} s: {running} run", end="\r", file=sys.stderr, flush=True)
-        return since - begun if running == count else HOUR_S, running, most
+                progress_at = time.monotonic()
+            max_pending = max(max_pending, states[PENDING, 0])
+            print(
+                f"{progress_at - started_at:.0f} s: {running} run",
+                end="\r",
+                file=sys.stderr,
+                flush=True,
+            )
+        return progress_at - started_at if running == count else HOUR_S, running, max_pending
 
 
-def scheduler(count: int) -> Iterator[str]:
+def scheduler_table(count: int) -> Iterator[str]:
+    """Yield a table of the time to start ``count`` VMs, with default and tuned settings."""
     yield f"| {count} machines at once, five hosts | run | most pending | s | ratio | aim |"
     yield "|---|---|---|---|---|---|"
-    vendor = None
-    for what, tuned, paced, aim in (
+    baseline_s = None
+    for title, tuned, paced, target in (
         ("the vendor's settings", False, False, ""),
         ("b2ct's, machines of a user", True, False, ""),
         ("b2ct's, workers", True, True, "0.4"),
     ):
-        seconds, running, most = burst(count, tuned=tuned, paced=paced)
-        vendor = vendor or seconds
-        yield f"| {what} | {running} | {most} | {seconds:.0f} | {seconds / vendor:.2f} | {aim} |"
+        seconds, running, max_pending = submit_burst(count, tuned=tuned, paced=paced)
+        baseline_s = baseline_s or seconds
+        yield (
+            f"| {title} | {running} | {max_pending} | {seconds:.0f} | {seconds / baseline_s:.2f}"
+            f" | {target} |"
+        )
 
 
-def cache(_count: int) -> Iterator[str]:
+def cache_table(_count: int) -> Iterator[str]:
+    """Yield a table of the image transfers for 20 VMs, with and without the image cache."""
     yield "| 20 machines of one image, two hypervisors | images from the front-end | s | aim |"
     yield "|---|---|---|---|"
-    for what, percent, aim in (("without a cache", 0, ""), ("with b2ct's", 10, "2.1")):
-        with cloud_with(tuned=True) as cloud:
+    for title, percent, target in (("without a cache", 0, ""), ("with b2ct's", 10, "2.1")):
+        with temporary_cloud(tuned=True) as cloud:
             cloud.add_disks(2, 30 * IMAGE_MB)
             cloud.start(2, copies=True)
             if percent:
                 cloud.install_cache(percent)
             image = cloud.add_image("os", IMAGE_MB)
-            template = cloud.template(SMALL | {"DISK": {"IMAGE_ID": image}})
-            before = cloud.sent()
+            template = cloud.template(SMALL_VM | {"DISK": {"IMAGE_ID": image}})
+            sent_before = cloud.sent()
             for _ in range(20):
                 cloud.oned.call("one.template.instantiate", template, "", False, "", False)
-            seconds = until("all run", lambda it=cloud: len(it.running()) == 20, pause_s=1)
-            images = (cloud.sent() - before) / (IMAGE_MB << 20)
-        yield f"| {what} | {images:.2f} | {seconds:.0f} | {aim} |"
+            seconds = until("all run", lambda cloud=cloud: len(cloud.running()) == 20, pause_s=1)
+            images_sent = (cloud.sent() - sent_before) / (IMAGE_MB << 20)
+        yield f"| {title} | {images_sent:.2f} | {seconds:.0f} | {target} |"
 
 
 def main() -> None:
-    parts = {"scheduler": scheduler, "cache": cache}
+    parts = {"scheduler": scheduler_table, "cache": cache_table}
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -27,13 +27,16 @@ from b2ct.node.programs import usage  # noqa: E402
 from benchmarks.measure import Case, measure, table  # noqa: E402
 from tests.support.doubles.oned.year import END, Past, year  # noqa: E402
 
-#: With this, a record has 2 kB, like the smallest real ones.
+#: Pads each record to 2 kB, the size of the smallest real records.
 PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44))
 
 
-def summed(folder: Path, store: str, past: Past | None = None) -> None:
-    """Sum the replies of a folder; with ``past``, write them on the way."""
-    gc.disable()  # as its main() does
+def sum_usage(folder: Path, store: str, past: Past | None = None) -> None:
+    """Sum the usage from the oned replies recorded in ``folder``, and check the total.
+
+    With ``past``, first generate each reply from that history and record it.
+    """
+    gc.disable()  # as the usage program's main() does
 
     class Replay(usage.Client):
         def exchange(self, method, body, is_read_only):
@@ -51,22 +54,23 @@ def summed(folder: Path, store: str, past: Past | None = None) -> None:
 
 
 def prepare(folder: Path) -> None:
-    count = int(folder.name)
-    machines = year(count, count // 500)
+    """Write a year of accounting replies; the folder's name is the number of VMs."""
+    vm_count = int(folder.name)
+    vms = year(vm_count, vm_count // 500)
     folder.mkdir()
-    wall = sum(run.stop - run.start for one in machines for run in one.runs)
-    (folder / "truth").write_text(str(wall))
-    for first in range(0, count, 1000):
-        some = Past(machines[first : first + 1000], END, padding=PADDING)
-        (folder / f"{first}.xml").write_text(some.text("one.vmpool.accounting", 0, END))
-    summed(folder, str(folder / "usage.db"), Past(machines, END, padding=PADDING))
-    print(f"{count} machines: a store of {(folder / 'usage.db').stat().st_size / 1e6:.0f} MB")
+    total_wall_s = sum(run.stop - run.start for vm in vms for run in vm.runs)
+    (folder / "truth").write_text(str(total_wall_s))
+    for first in range(0, vm_count, 1000):
+        batch = Past(vms[first : first + 1000], END, padding=PADDING)
+        (folder / f"{first}.xml").write_text(batch.text("one.vmpool.accounting", 0, END))
+    sum_usage(folder, str(folder / "usage.db"), Past(vms, END, padding=PADDING))
+    print(f"{vm_count} machines: a store of {(folder / 'usage.db').stat().st_size / 1e6:.0f} MB")
 
 
 STEPS = {
     "prepare": prepare,
-    "parse": lambda folder: [len(fromstring(one.read_bytes())) for one in folder.glob("*.xml")],
-    "sum": lambda folder: summed(folder, f"{os.environ['OUT']}/usage.db"),
+    "parse": lambda folder: [len(fromstring(file.read_bytes())) for file in folder.glob("*.xml")],
+    "sum": lambda folder: sum_usage(folder, f"{os.environ['OUT']}/usage.db"),
 }
 
 
@@ -80,15 +84,24 @@ def main() -> None:
         STEPS[options.step[0]](Path(options.step[1]))
         return
     step = (sys.executable, __file__, "--step")
-    many = options.machines
-    few = options.machines // 10
+    large_count = options.machines
+    small_count = options.machines // 10
     with tempfile.TemporaryDirectory() as data, tempfile.TemporaryDirectory() as out:
-        for count in (many, few):
+        for count in (large_count, small_count):
             subprocess.run([*step, "prepare", f"{data}/{count}"], check=True)
         cases = [
-            Case(f"parse {many}", (*step, "parse", f"{data}/{many}")),
-            Case(f"sum {many}", (*step, "sum", f"{data}/{many}"), (f"parse {many}",), 3),
-            Case(f"sum {few}", (*step, "sum", f"{data}/{few}"), (f"sum {many}",)),
+            Case(f"parse {large_count}", (*step, "parse", f"{data}/{large_count}")),
+            Case(
+                f"sum {large_count}",
+                (*step, "sum", f"{data}/{large_count}"),
+                (f"parse {large_count}",),
+                3,
+            ),
+            Case(
+                f"sum {small_count}",
+                (*step, "sum", f"{data}/{small_count}"),
+                (f"sum {large_count}",),
+            ),
         ]
         print(table(measure(cases, Path(out), rounds=options.rounds, before=lambda: None)))
 

@@ -1,4 +1,4 @@
-"""What all tests share."""
+"""Configuration, hooks and fixtures shared by all tests."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ init_plugin_loader()
 # The tests read thousands of YAML texts. libyaml returns the same data in a tenth of the time.
 yaml.safe_load = partial(yaml.load, Loader=yaml.CSafeLoader)
 
-# How long one example takes depends on what else the machine does: no test asserts a time. The
-# examples are the same in each run, so a run that passed today passes tomorrow; `make fuzz` looks
-# for new ones.
+# Disable Hypothesis' deadline: an example's duration depends on the host's load, and no test
+# asserts a time. Derandomize, so that a run that passes today also passes tomorrow; `make fuzz`
+# looks for new examples.
 settings.register_profile("b2ct", deadline=None, derandomize=True)
 settings.register_profile("fuzz", deadline=None, print_blob=True)
 settings.load_profile(os.environ.get("B2CT_HYPOTHESIS", "b2ct"))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Let a deliberate change of a text rewrite its golden file; read the diff afterwards."""
+    """Add --update-golden, which rewrites the golden files; review the diff afterwards."""
     parser.addoption("--update-golden", action="store_true", help="write golden files anew")
 
 
@@ -41,12 +41,12 @@ def pytest_configure(config: pytest.Config) -> None:
     # A shell starts background jobs with SIGINT ignored; the tests of Ctrl-C would wait for ever.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     alias_python(config)
-    if not hasattr(config, "workerinput"):  # not in each process of xdist
+    if not hasattr(config, "workerinput"):  # only in xdist's main process
         config.pluginmanager.register(Guard(config.rootpath))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Start the longest test first: at the end, it would leave all processors but one idle."""
+    """Run tests marked ``longest`` first; if run last, they would leave the other CPUs idle."""
     items.sort(key=lambda item: item.get_closest_marker("longest") is None)
 
 
@@ -54,8 +54,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def compare_golden(request: pytest.FixtureRequest) -> Callable[..., None]:
     """Return a function that compares a text with a file in ``tests/golden``.
 
-    With ``base`` the file holds only what differs from that text, and no line numbers: they would
-    change with every line that both texts get.
+    With ``base``, the golden file holds only the diff from that text. The diff has no line numbers,
+    because they would change whenever both texts gain a line.
     """
 
     def compare(name: str, text: str, base: str | None = None) -> None:
@@ -72,19 +72,19 @@ def compare_golden(request: pytest.FixtureRequest) -> Callable[..., None]:
 
 
 @pytest.fixture(autouse=True)
-def _machine_costs(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Note what each virtual machine of a test cost, for the summary."""
+def _record_vm_costs(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Record the CPU and wall time of each QEMU VM that a test runs, for the summary."""
 
-    def note(machine: qemu.Machine) -> None:
-        request.node.user_properties.append(("machine", (machine.cpu_s, machine.wall_s)))
+    def record_cost(vm: qemu.Machine) -> None:
+        request.node.user_properties.append(("machine", (vm.cpu_s, vm.wall_s)))
 
-    qemu.on_end.append(note)
+    qemu.on_end.append(record_cost)
     yield
-    qemu.on_end.remove(note)
+    qemu.on_end.remove(record_cost)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Say how many virtual machines ran and what they cost."""
+    """Print how many QEMU VMs ran, and their CPU and wall time."""
     costs = [
         value
         for outcome in ("passed", "failed")
@@ -94,8 +94,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         if name == "machine"
     ]
     if costs:
-        cpu, wall = (sorted(column) for column in zip(*costs, strict=True))
+        cpu_times, wall_times = (sorted(column) for column in zip(*costs, strict=True))
         terminalreporter.write_line(
-            f"{len(costs)} virtual machines: {sum(cpu):.0f} CPU s in QEMU, "
-            f"{cpu[0]:.1f} to {cpu[-1]:.1f} each; {sum(wall):.0f} s from start to end"
+            f"{len(costs)} virtual machines: {sum(cpu_times):.0f} CPU s in QEMU, "
+            f"{cpu_times[0]:.1f} to {cpu_times[-1]:.1f} each; {sum(wall_times):.0f} s from"
+            " start to end"
         )

@@ -13,7 +13,7 @@ from b2ct.render.el.storage import needed_mib
 from b2ct.render.parts import MIB, MIN_REST_MIB, disk_rows, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
-from tests.support.doubles.fake_server import Machine, script
+from tests.support.doubles.fake_server import FakeServer, script
 from tests.support.installers.cases import example_values
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*mountpoint biosboot")]
@@ -54,12 +54,12 @@ def prepared(folder, major, shape):
     site = Site.model_validate(raw)
     node = site.resolved["control1"]
     rows = disk_rows(node, needed_mib(FACTS[major], node.groups[0].volumes))
-    machine = Machine(folder)
+    machine = FakeServer(folder)
     try:
         if efi:
             (folder / "sys/firmware/efi").mkdir(parents=True)
-        machine.card("eno1", "52:54:00:20:00:11")
-        machine.card("eno2", "52:54:00:20:00:12")
+        machine.nic("eno1", "52:54:00:20:00:11")
+        machine.nic("eno2", "52:54:00:20:00:12")
         for row in rows:
             _, _, _, mib, *_, name = row.split(",")
             machine.disk(name, int(mib) / 1024, serial=name)

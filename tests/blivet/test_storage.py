@@ -20,7 +20,7 @@ from b2ct.render.fragments import fragment_sets, kept_lines
 from b2ct.render.parts import MIB, MIN_REST_MIB, size_mib
 from tests.blivet.environment import ENVIRONMENTS
 from tests.blivet.layouts import Disk, layout
-from tests.support.doubles.fake_server import GIB, Machine, script
+from tests.support.doubles.fake_server import GIB, FakeServer, script
 from tests.support.installers.cases import example_values
 
 pytestmark = pytest.mark.slow
@@ -85,7 +85,7 @@ class Case:
     efi: bool
     hardware: Hardware
     volumes: dict[str, Volume]
-    machine: Machine
+    machine: FakeServer
 
     def disks(self) -> list[Disk]:
         nodes = self.machine.root / "dev"
@@ -123,14 +123,14 @@ def started(folder: Path, major: int, *, efi: bool, name: str) -> Case:
     facts = FACTS[major]
     pre, volumes = rendered(major, hardware.volumes)
     gib = hardware.gb * 10**9 / GIB if hardware.gb else needed_mib(facts, volumes) / 1024
-    machine = Machine(folder / f"{major}-{efi}-{name}")
+    machine = FakeServer(folder / f"{major}-{efi}-{name}")
     if efi:
         (machine.root / "sys/firmware/efi").mkdir(parents=True)
-    machine.card("eno1", "52:54:00:20:00:11")
-    machine.card("eno2", "52:54:00:20:00:12")
+    machine.nic("eno1", "52:54:00:20:00:11")
+    machine.nic("eno2", "52:54:00:20:00:12")
     machine.key()
     if hardware.paths:
-        machine.two_paths(*hardware.paths, gib=gib, serial="CHOSEN")
+        machine.multipath_disk(*hardware.paths, gib=gib, serial="CHOSEN")
     else:
         machine.disk(hardware.disk, gib, serial="CHOSEN")
     for other in hardware.others:

@@ -21,7 +21,7 @@ from b2ct.load import Secrets
 from tests.boot.installer import blank_disk, digest
 from tests.boot.qemu import Drive, Machine, free_port
 from tests.boot.ssh import Ssh
-from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
+from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_bmcs
 from tests.support.installers.image_install import STORE, site_text, ssh_key
 from tests.support.installers.vm_install import FIRST_MAC, TARGET, machine_spec, public
 from tests.support.waiting import until
@@ -82,7 +82,7 @@ def test_from_the_board_to_ssh(tmp_path: Path, ssh_key: Path, monkeypatch) -> No
     }
     (site / "group_vars/all.yml").write_text(json.dumps(login))
     with contextlib.ExitStack() as stack:
-        boards = stack.enter_context(emulated_boards(tmp_path / "boards", {"server1": FIRST_MAC}))
+        boards = stack.enter_context(emulated_bmcs(tmp_path / "boards", {"server1": FIRST_MAC}))
         pool = stack.enter_context(ThreadPoolExecutor(1))
         stack.callback(over.set)
         starts = []

@@ -25,7 +25,7 @@ from b2ct.model import Release, Site
 from b2ct.vendor.signature import extract_key
 from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
 from tests.boot.ssh import Ssh
-from tests.containers.vendor import Files
+from tests.containers.vendor import QuietFileHandler
 from tests.cvmfs import build as packages
 from tests.support.installers.image_install import STORE
 from tests.support.installers.worker_boot import ADDRESS, MAC, context
@@ -40,7 +40,7 @@ def image():
     """Build the image of the example site's workers by the command."""
     folder = packages.build() / "repo"
     signer = packages.VENDOR
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=folder))
+    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietFileHandler, directory=folder))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     address = f"http://127.0.0.1:{server.server_address[1]}/apt"
     signing = (signer.folder / signer.key_file).read_bytes()

@@ -1,4 +1,4 @@
 """Containers with systemd in which the roles are tested.
 
-README.md tells how.
+README.md explains how to use them.
 """

@@ -1,7 +1,7 @@
-"""A signed RPM repository whose packages carry Debian's programs under EL's names and paths.
+"""Build a signed RPM repository that repackages Debian's programs under EL's names and paths.
 
-tests/images/el/*.yml says what each package is made of (see README.md there). Each Debian package
-that one of them needs, and that none of them carries, becomes a package ``deb-<name>`` of its own.
+The recipes in tests/images/el/*.yml define each package (see README.md there). Each Debian
+dependency that no recipe contains becomes a separate package ``deb-<name>``.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ import yaml
 from tests.containers.places import CACHE, EL_REPOSITORIES, RECIPES, ROOT
 from tests.support.keys import agent
 
-_GPG = CACHE / "gpg"
+_GPG_HOME = CACHE / "gpg"
 _POOL = CACHE / "el-pool"
-#: Never carried: nothing in a test reads them.
-_DROPPED = (
+#: Left out of all packages, because no test reads them.
+_DROPPED_PATHS = (
     "/usr/share/doc", "/usr/share/man", "/usr/share/locale", "/usr/share/info",
     "/usr/share/lintian", "/usr/share/doc-base", "/usr/share/bug", "/etc/init.d", "/etc/default",
     "/usr/share/bash-completion", "/usr/share/zsh",
 )  # fmt: skip
-#: Debian's packages that have no place on EL.
-_FOREIGN = frozenset({"debconf", "ucf", "lsb-base", "sysvinit-utils", "init-system-helpers"})
-_MERGED = re.compile(r"^/(bin|sbin|lib|lib32|lib64|libx32)(?=/|$)")
+#: Debian packages that have no equivalent on EL.
+_DEBIAN_ONLY = frozenset({"debconf", "ucf", "lsb-base", "sysvinit-utils", "init-system-helpers"})
+_USR_MERGE_PREFIX = re.compile(r"^/(bin|sbin|lib|lib32|lib64|libx32)(?=/|$)")
 
 
 @dataclass(frozen=True)
 class Package:
-    """A package of the repository, as its recipe says."""
+    """The recipe of one package in the repository."""
 
     name: str
     from_: tuple[str, ...] = ()
@@ -56,9 +56,9 @@ class Package:
 
     @classmethod
     def read(cls, name: str, data: Mapping[str, Any]) -> Package:
-        """Read a recipe; an unknown key is an error."""
-        known = set(cls.__dataclass_fields__) - {"name", "from_"} | {"from"}
-        if unknown := set(data or {}) - known:
+        """Create a package from its YAML recipe; an unknown key is an error."""
+        allowed_keys = set(cls.__dataclass_fields__) - {"name", "from_"} | {"from"}
+        if unknown := set(data or {}) - allowed_keys:
             raise SystemExit(f"tests/images/el: {name} has unknown keys {sorted(unknown)}")
         values = {("from_" if key == "from" else key): value for key, value in data.items()}
         for key in ("from_", "drop", "requires", "provides"):
@@ -67,13 +67,13 @@ class Package:
 
     @property
     def digest(self) -> str:
-        """Give what tells two recipes apart."""
+        """A short hash that identifies the recipe."""
         return hashlib.sha256(repr(self).encode()).hexdigest()[:12]
 
 
 @dataclass(frozen=True)
 class BasePackages:
-    """A command that makes the packages of the image itself, and where it puts them."""
+    """The command that builds the image's preinstalled RPMs, and its output folder."""
 
     command: tuple[str, ...]
     folder: Path
@@ -83,59 +83,60 @@ class BasePackages:
 
 
 def key_file() -> Path:
-    """Give the file with the public key, made at first use."""
+    """Return the file with the public signing key; generate the key on first use."""
     file = CACHE / "RPM-GPG-KEY-baseos"
     if not file.exists():
-        _GPG.mkdir(parents=True, exist_ok=True)
-        _GPG.chmod(0o700)
+        _GPG_HOME.mkdir(parents=True, exist_ok=True)
+        _GPG_HOME.chmod(0o700)
         _gpg("--quick-generate-key", "b2ct tests (no real distribution)", "rsa3072", "sign", "0")
         text = _gpg("--armor", "--export")
-        # rpm reads what is there: never half a key.
+        # Write and rename, so that rpm never reads a partial key.
         (CACHE / "key.part").write_text(text)
         (CACHE / "key.part").rename(file)
     return file
 
 
 def public_key() -> str:
-    """Give the public key's text."""
+    """Return the public signing key in ASCII armor."""
     return key_file().read_text()
 
 
 def _gpg(*arguments: str) -> str:
-    base = ["gpg", "--homedir", str(_GPG), "--batch", "--yes", "--pinentry-mode", "loopback",
+    base = ["gpg", "--homedir", str(_GPG_HOME), "--batch", "--yes", "--pinentry-mode", "loopback",
             "--passphrase", ""]  # fmt: skip
-    with agent(_GPG):
-        done = subprocess.run([*base, *arguments], check=True, capture_output=True, text=True)
-    return done.stdout
+    with agent(_GPG_HOME):
+        result = subprocess.run([*base, *arguments], check=True, capture_output=True, text=True)
+    return result.stdout
 
 
 # --- the packages that the image has from the start -------------------------------------------
 
 
 def base_packages(folder: Path, state: Path) -> BasePackages:
-    """Give how to make packages without files that tell rpm what is there."""
-    made = folder / "base-rpms"
+    """Return the command that builds empty RPMs, which tell rpm what the image already has."""
+    rpm_folder = folder / "base-rpms"
     return BasePackages(
         (
             "env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.containers.el", "base",
-            str(state / "status"), str(made),
+            str(state / "status"), str(rpm_folder),
         ),
-        made,
+        rpm_folder,
     )  # fmt: skip
 
 
 def make_base(status: Path, target: Path, recipe: Path = RECIPES / "el-base.yml") -> None:
-    """Make them with the versions of dpkg's status file."""
-    versions = _versions(status.read_text())
+    """Build the empty base RPMs into ``target``, with the versions from dpkg's status file."""
+    versions = _dpkg_versions(status.read_text())
     specs = []
-    for name, said in yaml.safe_load(recipe.read_text()).items():
-        debian, *provides = said if isinstance(said, list) else [said]
-        specs.append(_Rpm(name, versions[debian], provides=tuple(provides)))
+    for name, entry in yaml.safe_load(recipe.read_text()).items():
+        debian_name, *provides = entry if isinstance(entry, list) else [entry]
+        specs.append(_Rpm(name, versions[debian_name], provides=tuple(provides)))
     target.mkdir()
-    _build(specs, target)
+    _build_rpms(specs, target)
 
 
-def _versions(status: str) -> dict[str, str]:
+def _dpkg_versions(status: str) -> dict[str, str]:
+    """Return the version of each package in the text of dpkg's status file."""
     return dict(re.findall(r"^Package: (\S+)\n(?:.+\n)*?Version: (\S+)", status, re.M))
 
 
@@ -144,7 +145,7 @@ def _versions(status: str) -> dict[str, str]:
 
 @dataclass(frozen=True)
 class _Rpm:
-    """What one RPM is made of; ``tree`` is a folder that holds its files."""
+    """The inputs for building one RPM; ``tree`` is a folder that holds its files."""
 
     name: str
     debian_version: str
@@ -157,18 +158,20 @@ class _Rpm:
 
     @property
     def version(self) -> str:
-        """Debian's version without epoch and revision, in characters that RPM takes."""
-        plain = self.debian_version.partition(":")[2] or self.debian_version
-        return re.sub(r"[^A-Za-z0-9.~^]", ".", plain.rpartition("-")[0] or plain)
+        """Debian's version without epoch and revision, limited to characters that RPM allows."""
+        without_epoch = self.debian_version.partition(":")[2] or self.debian_version
+        return re.sub(r"[^A-Za-z0-9.~^]", ".", without_epoch.rpartition("-")[0] or without_epoch)
 
 
-def _build(rpms: Iterable[_Rpm], target: Path, folders: frozenset[str] = frozenset()) -> None:
-    """Build, sign and put into ``target``; one rpmbuild makes them all."""
+def _build_rpms(
+    rpms: Iterable[_Rpm], target: Path, base_folders: frozenset[str] = frozenset()
+) -> None:
+    """Build the RPMs with a single rpmbuild call, sign them, and move them into ``target``."""
     rpms = list(rpms)
     if not rpms:
         return
-    with tempfile.TemporaryDirectory(dir=CACHE) as made:
-        work = Path(made)
+    with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
+        work = Path(temporary)
         spec = [
             "%global debug_package %{nil}", "%global __os_install_post %{nil}",
             "%global _build_id_links none", "%global __check_files %{nil}",
@@ -176,9 +179,9 @@ def _build(rpms: Iterable[_Rpm], target: Path, folders: frozenset[str] = frozens
             "Summary: tests", "License: various", "AutoReqProv: no", "%description", "tests",
         ]  # fmt: skip
         copies = []
-        for number, rpm in enumerate(rpms):
-            listing = work / f"files{number}"
-            listing.write_text(_listing(rpm, folders))
+        for index, rpm in enumerate(rpms):
+            listing = work / f"files{index}"
+            listing.write_text(_spec_file_list(rpm, base_folders))
             spec += [
                 f"%package -n {rpm.name}", f"Version: {rpm.version}", "Release: 1.el9",
                 f"Summary: {rpm.name} of the tests", "AutoReqProv: no",
@@ -194,163 +197,184 @@ def _build(rpms: Iterable[_Rpm], target: Path, folders: frozenset[str] = frozens
                 copies.append(f"cp -a {rpm.tree}/. %{{buildroot}}/")
         spec += ["%install", "mkdir -p %{buildroot}", *copies]
         (work / "el.spec").write_text("\n".join(spec) + "\n")
-        done = subprocess.run(
+        result = subprocess.run(
             ["rpmbuild", "-bb", "--quiet", "--define", f"_topdir {work}", "--define",
              f"_rpmdir {work}/out", "--define", f"_dbpath {work}/db", str(work / "el.spec")],
             check=False, capture_output=True, text=True,
         )  # fmt: skip
-        if done.returncode:
-            raise SystemExit(f"rpmbuild fails:\n{done.stderr[-3000:]}")
+        if result.returncode:
+            raise SystemExit(f"rpmbuild fails:\n{result.stderr[-3000:]}")
         files = sorted((work / "out").rglob("*.rpm"))
         _sign(files, work)
         for file in files:
             shutil.move(file, target / file.name)
 
 
-def _listing(rpm: _Rpm, folders: frozenset[str]) -> str:
+def _spec_file_list(rpm: _Rpm, base_folders: frozenset[str]) -> str:
+    """Return an RPM's ``%files`` list, leaving out the folders that the base image has."""
     if rpm.tree is None:
         return ""
     lines = []
     for path in sorted(rpm.tree.rglob("*")):
-        inside = "/" + str(path.relative_to(rpm.tree))
+        installed_path = "/" + str(path.relative_to(rpm.tree))
         if path.is_dir() and not path.is_symlink():
-            if inside not in folders:
-                lines.append(f'%dir "{inside}"')
-        elif inside in rpm.config:
-            lines.append(f'%config(noreplace) "{inside}"')
+            if installed_path not in base_folders:
+                lines.append(f'%dir "{installed_path}"')
+        elif installed_path in rpm.config:
+            lines.append(f'%config(noreplace) "{installed_path}"')
         else:
-            # rpm expands globs also in quotes.
-            lines.append('"' + re.sub(r"([*?\[\]{}\\])", r"\\\1", inside).replace("%", "%%") + '"')
+            # Escape glob characters: rpm expands them even in quotes.
+            lines.append(
+                '"' + re.sub(r"([*?\[\]{}\\])", r"\\\1", installed_path).replace("%", "%%") + '"'
+            )
     return "\n".join(lines) + "\n"
 
 
 def _sign(files: list[Path], work: Path) -> None:
     key_file()
-    with agent(_GPG):
-        done = subprocess.run(
-            ["rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define", f"_gpg_path {_GPG}",
+    with agent(_GPG_HOME):
+        result = subprocess.run(
+            ["rpmsign", "--define", (
+f"__gpg {shutil.which('gpg')}"
+), "--define", f"_gpg_path {_GPG_HOME}",
              "--define", "_gpg_name b2ct tests", "--define",
              "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
              "--define", f"_dbpath {work}/db", "--addsign", *map(str, files)],
             check=False, capture_output=True, text=True,
         )  # fmt: skip
-    if done.returncode:
-        raise SystemExit(f"rpmsign fails:\n{done.stderr[-2000:]}")
+    if result.returncode:
+        raise SystemExit(f"rpmsign fails:\n{result.stderr[-2000:]}")
 
 
 # --- the repository ---------------------------------------------------------------------------
 
 
 def recipes() -> dict[str, Package]:
-    """Read what the repository holds."""
-    found: dict[str, Package] = {}
+    """Return the package recipes in tests/images/el, by package name."""
+    packages: dict[str, Package] = {}
     for file in sorted((RECIPES / "el").glob("*.yml")):
         for name, data in (yaml.safe_load(file.read_text()) or {}).items():
-            if name in found:
+            if name in packages:
                 raise SystemExit(f"tests/images/el: {name} is described twice")
-            found[name] = Package.read(name, data)
-    return found
+            packages[name] = Package.read(name, data)
+    return packages
 
 
 def update(state: Path) -> Path:
-    """Give a repository made of the present recipes; ``state`` is that of the base image.
+    """Return the repository for the current recipes, and build it if it is not cached.
 
-    Several checkouts may share the cache, each with recipes of its own.
+    ``state`` is the base image's state folder. Several checkouts may share the cache, each with its
+    own recipes.
     """
     packages = recipes()
-    wanted = hashlib.sha256(
-        json.dumps([repr(packages), public_key(), state.name, _builder()]).encode()
+    digest = hashlib.sha256(
+        json.dumps([repr(packages), public_key(), state.name, _builder_digest()]).encode()
     ).hexdigest()
-    finished = EL_REPOSITORIES / wanted[:16]
-    if finished.exists():
-        return finished
+    repository = EL_REPOSITORIES / digest[:16]
+    if repository.exists():
+        return repository
     _POOL.mkdir(parents=True, exist_ok=True)
-    folders = frozenset(line[1:] for line in (state / "folders").read_text().splitlines())
-    carriers = {debian: package.name for package in packages.values() for debian in package.from_}
-    debian = _Apt(state)
-    closures = {name: debian.closure(package.from_) for name, package in packages.items()}
+    base_folders = frozenset(line[1:] for line in (state / "folders").read_text().splitlines())
+    rpm_name_by_deb = {deb: package.name for package in packages.values() for deb in package.from_}
+    apt_state = _Apt(state)
+    closures = {name: apt_state.closure(package.from_) for name, package in packages.items()}
     versions = {name: version for closure in closures.values() for name, version in closure.items()}
-    downloads = debian.download(versions)
-    key = hashlib.sha256((public_key() + _builder()).encode()).hexdigest()[:8]
-    with tempfile.TemporaryDirectory(dir=CACHE) as made:
-        work = Path(made)
-        content: list[Path] = []
-        batch: list[tuple[_Rpm, Path]] = []
+    downloads = apt_state.download(versions)
+    build_key = hashlib.sha256((public_key() + _builder_digest()).encode()).hexdigest()[:8]
+    with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
+        work = Path(temporary)
+        pool_entries: list[Path] = []
+        to_build: list[tuple[_Rpm, Path]] = []
         for name, version in sorted(versions.items()):
-            if name not in carriers:
-                pool = _POOL / f"deb-{name}_{version}_{key}".replace(":", ".")
-                content.append(pool)
-                if not pool.exists():
+            if name not in rpm_name_by_deb:
+                pool_entry = _POOL / f"deb-{name}_{version}_{build_key}".replace(":", ".")
+                pool_entries.append(pool_entry)
+                if not pool_entry.exists():
                     tree = _unpack(work / f"deb-{name}", [downloads[name]], Package(name))
-                    batch.append((_Rpm(f"deb-{name}", version, tree, **_scripts(tree, "")), pool))
+                    to_build.append(
+                        (
+                            _Rpm(f"deb-{name}", version, tree, **_post_scriptlet(tree, "")),
+                            pool_entry,
+                        )
+                    )
         for name, package in packages.items():
-            own = [f"{part}={versions.get(part)}" for part in package.from_]
-            needs = tuple(
+            deb_versions = [f"{deb}={versions.get(deb)}" for deb in package.from_]
+            requires = tuple(
                 sorted(
-                    {carriers.get(part, f"deb-{part}") for part in closures[name]} - {name}
+                    {rpm_name_by_deb.get(deb, f"deb-{deb}") for deb in closures[name]} - {name}
                     | set(package.requires)
                 )
             )
-            mark_own = hashlib.sha256(repr((own, needs, package, key)).encode()).hexdigest()[:16]
-            pool = _POOL / f"el-{name}_{mark_own}"
-            content.append(pool)
-            if not pool.exists():
-                debs = [downloads[part] for part in package.from_ if part in downloads]
+            package_digest = hashlib.sha256(
+                repr((deb_versions, requires, package, build_key)).encode()
+            ).hexdigest()[:16]
+            pool_entry = _POOL / f"el-{name}_{package_digest}"
+            pool_entries.append(pool_entry)
+            if not pool_entry.exists():
+                debs = [downloads[deb] for deb in package.from_ if deb in downloads]
                 tree = _unpack(work / f"el-{name}", debs, package)
-                version = package.version or next((versions[p] for p in package.from_), "1")
+                version = package.version or next((versions[deb] for deb in package.from_), "1")
                 rpm = _Rpm(
-                    name, version, tree, needs, package.provides, _config(tree),
-                    pre=_users(package) + package.pre, **_scripts(tree, package.post),
+                    name, version, tree, requires, package.provides, _config_files(tree),
+                    pre=_useradd_script(package) + package.pre, **_post_scriptlet(tree, package.post),
                 )  # fmt: skip
-                batch.append((rpm, pool))
-        _into_pool(batch, work, folders)
-        _publish(content, work, finished)
-    return finished
+                to_build.append((rpm, pool_entry))
+        _build_into_pool(to_build, work, base_folders)
+        _publish(pool_entries, work, repository)
+    return repository
 
 
-def _builder() -> str:
+def _builder_digest() -> str:
+    """Return a hash of this file, so that changing the builder invalidates the cache."""
     return hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:12]
 
 
-def _into_pool(batch: list[tuple[_Rpm, Path]], work: Path, folders: frozenset[str]) -> None:
+def _build_into_pool(
+    batch: list[tuple[_Rpm, Path]], work: Path, base_folders: frozenset[str]
+) -> None:
+    """Build a batch of RPMs, and move each atomically into its folder in the cache's pool."""
     out = work / "built"
     out.mkdir()
-    _build([rpm for rpm, _ in batch], out, folders)
-    for rpm, pool in batch:
-        part = work / "pool-part"
-        part.mkdir()
+    _build_rpms([rpm for rpm, _ in batch], out, base_folders)
+    for rpm, pool_entry in batch:
+        staging = work / "pool-part"
+        staging.mkdir()
         (file,) = out.glob(f"{rpm.name}-{rpm.version}-1.el9.*.rpm")
-        file.rename(part / file.name)
-        part.rename(pool)
+        file.rename(staging / file.name)
+        staging.rename(pool_entry)
 
 
-def _publish(content: list[Path], work: Path, finished: Path) -> None:
-    new = work / "repository"
-    new.mkdir()
-    for pool in content:
-        for file in pool.iterdir():
-            os.link(file, new / file.name)
+def _publish(pool_entries: list[Path], work: Path, target: Path) -> None:
+    """Link pooled RPMs into a new signed repository, and move it atomically to ``target``."""
+    staging = work / "repository"
+    staging.mkdir()
+    for pool_entry in pool_entries:
+        for file in pool_entry.iterdir():
+            os.link(file, staging / file.name)
     subprocess.run(
-        ["createrepo_c", "--quiet", "--no-database", "--simple-md-filenames", str(new)],
+        ["createrepo_c", "--quiet", "--no-database", "--simple-md-filenames", str(staging)],
         check=True, capture_output=True,
     )  # fmt: skip
-    _gpg("--armor", "--detach-sign", str(new / "repodata/repomd.xml"))
-    finished.parent.mkdir(exist_ok=True)
-    new.rename(finished)
+    _gpg("--armor", "--detach-sign", str(staging / "repodata/repomd.xml"))
+    target.parent.mkdir(exist_ok=True)
+    staging.rename(target)
 
 
-def hand_over(repository: Path, target: Path) -> None:
-    """Fill a session's folder, which its containers have mounted, with a repository's files."""
+def link_repository(repository: Path, target: Path) -> None:
+    """Replace the files in a session's mounted folder with hard links to a repository's files."""
     (target / "repodata").mkdir(parents=True, exist_ok=True)
-    wanted = {path.relative_to(repository) for path in repository.rglob("*") if path.is_file()}
+    relative_paths = {
+        path.relative_to(repository) for path in repository.rglob("*") if path.is_file()
+    }
     for path in target.rglob("*"):
         if path.is_file():
             path.unlink()
-    for name in wanted:
-        os.link(repository / name, target / name)
+    for relative_path in relative_paths:
+        os.link(repository / relative_path, target / relative_path)
 
 
 def _unpack(tree: Path, debs: Iterable[Path], package: Package) -> Path:
+    """Extract Debian packages into ``tree`` at EL's paths; add the recipe's files and links."""
     raw = tree.with_name(tree.name + "-raw")
     raw.mkdir()
     tree.mkdir()
@@ -358,32 +382,36 @@ def _unpack(tree: Path, debs: Iterable[Path], package: Package) -> Path:
         subprocess.run(["dpkg-deb", "--extract", str(deb), str(raw)], check=True)
     for path in sorted(raw.rglob("*")):
         if path.is_dir() and not path.is_symlink():
-            inside = _place("/" + str(path.relative_to(raw)), package)
-            if inside and not any(path.iterdir()):
-                (tree / inside[1:]).mkdir(parents=True, exist_ok=True)
-                shutil.copystat(path, tree / inside[1:])
+            el_path = _el_path("/" + str(path.relative_to(raw)), package)
+            if el_path and not any(path.iterdir()):
+                (tree / el_path[1:]).mkdir(parents=True, exist_ok=True)
+                shutil.copystat(path, tree / el_path[1:])
             continue
-        if inside := _place("/" + str(path.relative_to(raw)), package):
-            target = tree / inside[1:]
+        if el_path := _el_path("/" + str(path.relative_to(raw)), package):
+            target = tree / el_path[1:]
             target.parent.mkdir(parents=True, exist_ok=True)
             path.rename(target)
-    for place, said in package.files.items():
-        text, mode = (said, 0o644) if isinstance(said, str) else (said["content"], said["mode"])
-        target = tree / place[1:]
+    for file_path, file_spec in package.files.items():
+        text, mode = (
+            (file_spec, 0o644)
+            if isinstance(file_spec, str)
+            else (file_spec["content"], file_spec["mode"])
+        )
+        target = tree / file_path[1:]
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(text)
         target.chmod(int(mode, 8) if isinstance(mode, str) else mode)
-    for place, goal in package.links.items():
-        target = tree / place[1:]
+    for file_path, link_target in package.links.items():
+        target = tree / file_path[1:]
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.symlink_to(goal)
+        target.symlink_to(link_target)
     return tree
 
 
-def _place(path: str, package: Package) -> str | None:
-    """Say where EL has a file of Debian's; None where it has none."""
-    merged = _MERGED.sub(r"/usr/\1", path)
-    for prefix in sorted((*_DROPPED, *package.drop), key=len, reverse=True):
+def _el_path(path: str, package: Package) -> str | None:
+    """Return the EL path for a file of a Debian package, or None if the file is dropped."""
+    merged = _USR_MERGE_PREFIX.sub(r"/usr/\1", path)
+    for prefix in sorted((*_DROPPED_PATHS, *package.drop), key=len, reverse=True):
         if merged == prefix or merged.startswith(prefix + "/"):
             return None
     for prefix in sorted(package.move, key=len, reverse=True):
@@ -392,28 +420,33 @@ def _place(path: str, package: Package) -> str | None:
     return merged
 
 
-def _config(tree: Path) -> tuple[str, ...]:
+def _config_files(tree: Path) -> tuple[str, ...]:
+    """Return the installed paths of a package tree's files below /etc."""
     files = (path for path in (tree / "etc").rglob("*") if path.is_file())
     return tuple("/" + str(path.relative_to(tree)) for path in files)
 
 
-def _users(package: Package) -> str:
-    lines = ""
-    for name, said in package.users.items():
-        uid = f"--uid {said['uid']} " if "uid" in said else ""
-        gid = f"--gid {said['gid']} " if "gid" in said else ""
-        home = said.get("home", "/")
-        shell = said.get("shell", "/sbin/nologin")
-        lines += (
+def _useradd_script(package: Package) -> str:
+    """Return the shell commands that create a package's system users and groups."""
+    script = ""
+    for name, account in package.users.items():
+        uid = f"--uid {account['uid']} " if "uid" in account else ""
+        gid = f"--gid {account['gid']} " if "gid" in account else ""
+        home = account.get("home", "/")
+        shell = account.get("shell", "/sbin/nologin")
+        script += (
             f"getent group {name} >/dev/null || groupadd --system {gid}{name}\n"
             f"getent passwd {name} >/dev/null || useradd --system {uid}--gid {name}"
             f" --home-dir {home} --shell {shell} {name}\n"
         )
-    return lines
+    return script
 
 
-def _scripts(tree: Path, own: str) -> dict[str, str]:
-    """Do what EL's file triggers do: users, temporary files, systemd's and the linker's caches."""
+def _post_scriptlet(tree: Path, extra: str) -> dict[str, str]:
+    """Return ``{"post": script}``, which emulates EL's file triggers and ends with ``extra``.
+
+    The triggers create users and temporary files, and refresh systemd's and the linker's caches.
+    """
     lines = []
     for folder, tool in (("sysusers.d", "systemd-sysusers"), ("tmpfiles.d", "systemd-tmpfiles")):
         names = sorted(path.name for path in (tree / "usr/lib" / folder).glob("*.conf"))
@@ -424,11 +457,11 @@ def _scripts(tree: Path, own: str) -> dict[str, str]:
         lines.append("[ ! -d /run/systemd/system ] || systemctl daemon-reload || :")
     if list(tree.glob("usr/lib/*/lib*.so*")):
         lines.append("ldconfig")
-    return {"post": "\n".join([*lines, own]).strip()}
+    return {"post": "\n".join([*lines, extra]).strip()}
 
 
 class _Apt:
-    """apt with the knowledge of the base image: what it lacks, and where to get it."""
+    """Run apt against the base image's dpkg state, to find and download missing packages."""
 
     def __init__(self, state: Path) -> None:
         self.state = state
@@ -451,45 +484,46 @@ class _Apt:
         self.environment = os.environ | {"APT_CONFIG": str(configuration), "LC_ALL": "C"}
 
     def closure(self, names: Iterable[str]) -> dict[str, str]:
-        """Give the packages, with versions, that the image lacks for having these."""
+        """Return the packages, with versions, that installing ``names`` would add to the image."""
         names = list(names)
         if not names:
             return {}
-        done = self._apt("--simulate", "--no-install-recommends", "install", *names)
-        found = dict(re.findall(r"^Inst (\S+) (?:\[\S+\] )?\((\S+)", done, re.M))
-        return {name: found[name] for name in found if name not in _FOREIGN}
+        output = self._apt("--simulate", "--no-install-recommends", "install", *names)
+        versions = dict(re.findall(r"^Inst (\S+) (?:\[\S+\] )?\((\S+)", output, re.M))
+        return {name: versions[name] for name in versions if name not in _DEBIAN_ONLY}
 
     def download(self, versions: Mapping[str, str]) -> dict[str, Path]:
-        """Fetch what is not there yet."""
+        """Download the packages that are not cached yet, and return each package's .deb file."""
         missing = [
             f"{name}={version}"
             for name, version in versions.items()
-            if not list(self.debs.glob(_file(name, version)))
+            if not list(self.debs.glob(_deb_glob(name, version)))
         ]
         if missing:
             self._apt("download", *missing, cwd=self.debs)
         return {
-            name: next(iter(self.debs.glob(_file(name, version))))
+            name: next(iter(self.debs.glob(_deb_glob(name, version))))
             for name, version in versions.items()
         }
 
     def _apt(self, *arguments: str, cwd: Path | None = None) -> str:
-        # Containers switch this cache off in apt.conf.d, and then each call reads all lists again.
+        # Enable the package cache: containers turn it off in apt.conf.d, and then each call parses
+        # all lists again.
         cache = "--option=Dir::Cache::pkgcache=pkgcache.bin"
-        done = subprocess.run(
+        result = subprocess.run(
             ["apt-get", "-qq", cache, *arguments], env=self.environment, cwd=cwd, check=False,
             capture_output=True, text=True,
         )  # fmt: skip
-        if done.returncode:
-            raise SystemExit(f"apt-get {' '.join(arguments)[:200]} fails:\n{done.stderr[-2000:]}")
-        return done.stdout
+        if result.returncode:
+            raise SystemExit(f"apt-get {' '.join(arguments)[:200]} fails:\n{result.stderr[-2000:]}")
+        return result.stdout
 
 
-def _file(name: str, version: str) -> str:
+def _deb_glob(name: str, version: str) -> str:
     return f"{name}_{version.replace(':', '%3a')}_*.deb"
 
 
 if __name__ == "__main__":
-    _, what, status_file, to = sys.argv
-    assert what == "base"
-    make_base(Path(status_file), Path(to))
+    _, action, status_file, target_folder = sys.argv
+    assert action == "base"
+    make_base(Path(status_file), Path(target_folder))

@@ -1,4 +1,4 @@
-"""Podman or Docker, as a scenario uses it: it labels what it creates, and removes only that."""
+"""Drive Podman or Docker for a scenario: label what it creates, and remove only that."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ BASIC_CAPABILITIES = frozenset({"AUDIT_WRITE", "DAC_READ_SEARCH", "NET_ADMIN", "
 
 
 class ScenarioError(Exception):
-    """A scenario cannot go on; the text gives the cause and the remedy."""
+    """A scenario cannot continue; the message gives the cause and the remedy."""
 
 
 @dataclass(frozen=True)
@@ -36,25 +36,25 @@ class Container:
 
 
 @dataclass(frozen=True)
-class Info:
-    """How an engine runs."""
+class EngineInfo:
+    """Whether a container engine is rootless, and whether it uses cgroup v2."""
 
     rootless: bool
     cgroup_v2: bool
 
 
 def in_session() -> bool:
-    """Tell whether tools/molecule started this process, with a private Podman."""
+    """Return whether tools/molecule started this process, with a private Podman."""
     return bool(os.environ.get("B2CT_SESSION"))
 
 
-def _inline(script: str) -> list[str]:
-    """Return the command that runs a script of this folder in a container that lacks the file."""
+def _inline_script(script: str) -> list[str]:
+    """Return a command that runs one of this folder's scripts in a container, passed inline."""
     return ["sh", "-c", Path(__file__).with_name(script).read_text(), script]
 
 
 class Engine:
-    """What the engines have in common."""
+    """Base class for container engines. It labels all it creates with ``owner``."""
 
     program: str
 
@@ -63,16 +63,17 @@ class Engine:
         self.network = network
 
     def run(self, *arguments: str) -> str:
-        done = subprocess.run(
+        result = subprocess.run(
             [self.program, *arguments],
             stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
         )  # fmt: skip
-        if done.returncode:
-            output = (done.stdout + done.stderr).strip()
+        if result.returncode:
+            output = (result.stdout + result.stderr).strip()
             raise ScenarioError(f"{self.program} {arguments[0]} failed: {output[-2000:]}")
-        return done.stdout.strip()
+        return result.stdout.strip()
 
     def image_id(self, image: str) -> str | None:
+        """Return an image's ID, or None if the engine does not have it."""
         try:
             return self.run("image", "inspect", "--format={{.Id}}", image)
         except ScenarioError:
@@ -90,6 +91,7 @@ class Engine:
         return dict(line.split() for line in lines)
 
     def own_networks(self) -> list[str]:
+        """Return the names of the networks that have this scenario's label."""
         selection = f"--filter=label={self.label}"
         return self.run("network", "ls", selection, "--format={{.Name}}").split()
 
@@ -115,12 +117,13 @@ class Engine:
         )  # fmt: skip
 
     def destroy(self) -> None:
+        """Remove the containers and networks that have this scenario's label."""
         if containers := self.own_containers():
             self.remove(*containers.values())
         if networks := self.own_networks():
             self.run("network", "rm", *networks)
 
-    def info(self) -> Info:
+    def info(self) -> EngineInfo:
         raise NotImplementedError
 
     def subnets(self) -> dict[str, str]:
@@ -140,9 +143,9 @@ class Engine:
 class Podman(Engine):
     program = "podman"
 
-    def info(self) -> Info:
+    def info(self) -> EngineInfo:
         host = json.loads(self.run("info", "--format=json"))["host"]
-        return Info(host["security"]["rootless"], host["cgroupVersion"] == "v2")
+        return EngineInfo(host["security"]["rootless"], host["cgroupVersion"] == "v2")
 
     def subnets(self) -> dict[str, str]:
         return {
@@ -162,18 +165,18 @@ class Podman(Engine):
         return options
 
     def _init(self, container: Container) -> list[str]:
-        return [*_inline("own-cgroup.sh"), "/sbin/init"]
+        return [*_inline_script("own-cgroup.sh"), "/sbin/init"]
 
 
 class Docker(Engine):
     program = "docker"
 
-    def info(self) -> Info:
+    def info(self) -> EngineInfo:
         server = json.loads(self.run("info", "--format={{json .}}"))
         if errors := server.get("ServerErrors"):
             raise ScenarioError(f"docker info failed: {errors[0]}")
         rootless = "name=rootless" in (server["SecurityOptions"] or ())
-        return Info(rootless, server["CgroupVersion"] == "2")
+        return EngineInfo(rootless, server["CgroupVersion"] == "2")
 
     def subnets(self) -> dict[str, str]:
         return {
@@ -186,6 +189,7 @@ class Docker(Engine):
         self.run("rm", "--force", "--volumes", *ids)
 
     def _options(self, container: Container) -> list[str]:
+        """Return the options that systemd needs under Docker, and translate Podman's options."""
         translated = {UNMASK_SYSCTL: "--security-opt=systempaths=unconfined"}
         return [
             "--cgroupns=private", "--cap-add=SYS_ADMIN", "--security-opt=apparmor=unconfined",
@@ -195,7 +199,8 @@ class Docker(Engine):
         ]  # fmt: skip
 
     def _init(self, container: Container) -> list[str]:
-        command = _inline("docker-init.sh")
+        """Return the init command, which drops SYS_ADMIN unless the container requests it."""
+        command = _inline_script("docker-init.sh")
         if "SYS_ADMIN" not in container.capabilities:
             command += ["setpriv", "--bounding-set=-sys_admin"]
         return [*command, "/sbin/init"]
@@ -205,7 +210,7 @@ _ENGINES = {"podman": Podman, "docker": Docker}
 
 
 def chosen_engine() -> Engine:
-    """Return the session's Podman, or else the engine of B2CT_ENGINE, or the one installed."""
+    """Return the session's Podman, else the engine in B2CT_ENGINE, else the installed one."""
     if in_session():
         return Podman(os.environ["B2CT_SESSION"], "service")
     installed = [program for program in _ENGINES if shutil.which(program)]

@@ -1,4 +1,4 @@
-"""The images of the test containers, made from Debian's packages, kept by their recipe's hash."""
+"""Build the test containers' images from Debian's packages, cached by the hash of the recipe."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from tests.containers.session import locked, podman_environment
 
 @dataclass(frozen=True)
 class Image:
-    """What an image is made of."""
+    """The recipe of a test image."""
 
     name: str
-    #: Debian's release that gives the userland.
+    #: The Debian release that provides the userland.
     suite: str
     shape: str
     arguments: tuple[str, ...] = ()
@@ -31,7 +31,7 @@ class Image:
 
     @property
     def is_el(self) -> bool:
-        """Whether it has the shape of Enterprise Linux."""
+        """Whether the image imitates Enterprise Linux."""
         return self.shape == "el-shape.sh"
 
 
@@ -47,56 +47,57 @@ ALL = {
 
 
 def ensure(names: Sequence[str], say: object = print) -> None:
-    """Make what is missing of these images, and the repository of the EL-shaped ones."""
+    """Build those of the named images that are missing, and the RPM repository for EL images."""
     for name in names:
         image = ALL[name]
         with locked(f"image-{name}"):
             tag = reference(image)
             if not _exists(tag):
                 say(f"making the image {name} (about half a minute of CPU time)")  # type: ignore[operator]
-                _make(image, tag)
+                _build_image(image, tag)
     if any(ALL[name].is_el for name in names):
         el_repository()
 
 
 def el_repository() -> Path:
-    """Give the folder of the EL-shaped images' repository."""
+    """Return the folder of the RPM repository for the EL-like images; build it if needed."""
     with locked("el-repository"):
         return el.update(state_folder(ALL["el9"]))
 
 
 def reference(image: Image) -> str:
-    """Give the name that podman knows it by; the tag is the hash of its recipe."""
+    """Return an image's podman reference, whose tag is the hash of its recipe."""
     recipe = {
         "image": [image.name, image.suite, *image.arguments],
         "packages": _packages(image),
-        "shape": _recipe(image.shape) + _recipe("debian-shape.sh"),
+        "shape": _read_recipe(image.shape) + _read_recipe("debian-shape.sh"),
         "sources": apt.sources(image.suite),
         "options": apt.options(),
     }
     if image.is_el:
-        recipe["base"] = _recipe("el-base.yml")
+        recipe["base"] = _read_recipe("el-base.yml")
         recipe["key"] = el.public_key()
     digest = hashlib.sha256(json.dumps(recipe, sort_keys=True).encode()).hexdigest()
     return f"localhost/b2ct-test/{image.name}:{digest[:16]}"
 
 
 def state_folder(image: Image) -> Path:
-    """Give the folder with dpkg's and apt's knowledge of an image, from before its shaping."""
+    """Return the folder with an image's dpkg and apt state from before its shape script ran."""
     return IMAGES / "state" / reference(image).rpartition(":")[2]
 
 
-def _recipe(name: str) -> str:
+def _read_recipe(name: str) -> str:
     return (RECIPES / name).read_text()
 
 
 def _packages(image: Image) -> list[str]:
-    lines = _recipe("debian-base.txt").splitlines()
+    lines = _read_recipe("debian-base.txt").splitlines()
     base = [line for line in lines if line and not line.startswith("#")]
     return sorted({*base, *image.packages})
 
 
 def _podman(*arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run podman on the image cache's private storage, without checking the exit code."""
     IMAGES.mkdir(parents=True, exist_ok=True)
     storage = IMAGES / "storage.conf"
     text = f'[storage]\ndriver = "overlay"\ngraphroot = "{IMAGES}/graph"\n'
@@ -118,17 +119,20 @@ def _exists(tag: str) -> bool:
     return _podman("image", "exists", tag).returncode == 0
 
 
-def _make(image: Image, tag: str) -> None:
-    with tempfile.TemporaryDirectory(dir=CACHE) as made:
-        folder = Path(made)
+def _build_image(image: Image, tag: str) -> None:
+    """Bootstrap an image, import it into podman as ``tag``, and store its state folder."""
+    with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
+        folder = Path(temporary)
         state = folder / "state"
-        bootstrap(image, folder, _script("debian-shape.sh"))
-        done = _podman(
+        bootstrap(image, folder, _script_hooks("debian-shape.sh"))
+        result = _podman(
             "import", "--change", 'CMD ["/sbin/init"]', "--change", "STOPSIGNAL SIGRTMIN+3",
             str(folder / "root.tar"), tag,
         )  # fmt: skip
-        if done.returncode:
-            raise SystemExit(f"podman does not take the image {image.name}: {done.stderr.strip()}")
+        if result.returncode:
+            raise SystemExit(
+                f"podman does not take the image {image.name}: {result.stderr.strip()}"
+            )
         target = state_folder(image)
         shutil.rmtree(target, ignore_errors=True)
         target.parent.mkdir(exist_ok=True)
@@ -136,7 +140,10 @@ def _make(image: Image, tag: str) -> None:
 
 
 def bootstrap(image: Image, folder: Path, hooks: Sequence[str]) -> None:
-    """Write ``root.tar`` and ``state`` into a folder; the hooks run before EL's shape is given."""
+    """Run mmdebstrap to write ``root.tar`` and ``state`` into a folder.
+
+    The ``hooks`` run before an EL-like image is converted to EL's layout.
+    """
     state = folder / "state"
     quoted_state = shlex.quote(str(state))
     (state / "lists").mkdir(parents=True)
@@ -146,7 +153,8 @@ def bootstrap(image: Image, folder: Path, hooks: Sequence[str]) -> None:
         f"--include={','.join(_packages(image))}", "--dpkgopt=force-unsafe-io",
         "--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/man/*",
         "--dpkgopt=path-exclude=/usr/share/locale/*",
-        # Faster than on a server, and stricter: a role must name each package that it needs.
+        # Skipping recommended packages is faster than on a server, and stricter: a role must list
+        # each package that it needs.
         "--aptopt=APT::Install-Recommends false",
         *(f"--aptopt={line}" for line in apt.options()),
         f"--customize-hook=copy-out /var/lib/dpkg/status {quoted_state}",
@@ -163,13 +171,14 @@ def bootstrap(image: Image, folder: Path, hooks: Sequence[str]) -> None:
             '--customize-hook=mkdir -p "$1/tmp/el-base" "$1/etc/pki/rpm-gpg"',
             f'--customize-hook=cp {shlex.quote(str(packages.folder))}/*.rpm "$1/tmp/el-base/"',
             f'--customize-hook=cp {key} "$1/etc/pki/rpm-gpg/RPM-GPG-KEY-baseos"',
-            *_script("el-shape.sh", *image.arguments),
+            *_script_hooks("el-shape.sh", *image.arguments),
         ]
     command += [image.suite, str(folder / "root.tar"), str(folder / "sources.list")]
     _run_in_memory(folder, command)
 
 
-def _script(name: str, *arguments: str) -> list[str]:
+def _script_hooks(name: str, *arguments: str) -> list[str]:
+    """Return the mmdebstrap options that run one of the recipe scripts in the chroot."""
     return [
         f'--customize-hook=cp {shlex.quote(str(RECIPES / name))} "$1/tmp/{name}"',
         f'--customize-hook=chroot "$1" sh /tmp/{name} {shlex.join(arguments)}',
@@ -178,13 +187,13 @@ def _script(name: str, *arguments: str) -> list[str]:
 
 
 def _run_in_memory(folder: Path, command: Sequence[str]) -> None:
-    """Unpack in memory: dpkg waits for the disk at every step."""
+    """Run a command with TMPDIR on a tmpfs, because dpkg syncs to disk at every step."""
     work = folder / "work"
     work.mkdir()
     script = f'mount -t tmpfs -o size=4g tmpfs {shlex.quote(str(work))} && exec "$@"'
-    done = subprocess.run(
+    result = subprocess.run(
         ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", *command],
         env=os.environ | {"TMPDIR": str(work)}, check=False, capture_output=True, text=True,
     )  # fmt: skip
-    if done.returncode:
-        raise SystemExit(f"an image could not be made:\n{done.stderr[-3000:]}")
+    if result.returncode:
+        raise SystemExit(f"an image could not be made:\n{result.stderr[-3000:]}")

@@ -1,4 +1,4 @@
-"""What containers need from the host's kernel, and cannot set up themselves."""
+"""Prepare the host's kernel for containers, in ways that they cannot do themselves."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ CGROUPS = Path("/sys/fs/cgroup")
 
 
 def vacate_root_cgroup(root: Path = CGROUPS) -> None:
-    """Move the processes in the root of a cgroup v2 namespace, as in Docker, into a child.
+    """Move the processes in the root of a cgroup v2 namespace (as in Docker) to a child group.
 
     With processes in it, Podman's controllers turn that cgroup into "domain threaded", and systemd
     in a container cannot create its own cgroups (Podman's issue 24737).
@@ -18,8 +18,8 @@ def vacate_root_cgroup(root: Path = CGROUPS) -> None:
     # Neither the real root, which may have processes, nor cgroup v1 has this file.
     if not (root / "cgroup.type").exists():
         return
-    moved = {"0"}  # stands for processes outside of this PID namespace
-    # A process may fork before it is moved.
+    moved = {"0"}  # PID 0 stands for processes outside this PID namespace
+    # Repeat, because a process may fork before it is moved.
     while pids := set((root / "cgroup.procs").read_text().split()) - moved:
         (root / "init").mkdir(exist_ok=True)
         for pid in pids:
@@ -29,7 +29,7 @@ def vacate_root_cgroup(root: Path = CGROUPS) -> None:
 
 
 def load_bridge_filter() -> None:
-    """Let the kernel load br_netfilter, as it does for the rules of OpenNebula's drivers.
+    """Make the kernel autoload br_netfilter, as the rules of OpenNebula's drivers do.
 
     modprobe would fail inside Docker, which lacks the host's modules.
     """

@@ -1,4 +1,4 @@
-"""Kills `b2ct deploy` in a scenario, and compares the containers with those of a whole run."""
+"""Kill `b2ct deploy` in a scenario, and compare the outcome with that of an uninterrupted run."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ HANDLERS = {
     for file in ROOT.glob("roles/*/handlers/main.yml")
     for handler in yaml.safe_load(file.read_text())
 }
-#: What runs, what the firewall lets in, and what is configured. Keys, salts and times differ in
-#: each run, and so do the services that D-Bus or a socket starts, and the temporary file
-#: of a killed task.
+#: Prints the running units, the firewall rules and the configuration files. It leaves out what
+#: differs in each run: keys, salts, times, services activated by D-Bus or a socket, and the
+#: temporary file of a killed task.
 STATE = r"""
 enabled=$(systemctl --root=/ list-unit-files --state=enabled --no-legend)  # asks no busy systemd
 echo "$enabled" | cut -d' ' -f1 | sed 's/^/enabled /'
@@ -39,76 +39,85 @@ find /etc /usr/local -name '*~' -o -name '.ansible_tmp*' -o -printf '%p %m %u %g
 grep -rlZ --exclude='*-web.yml' 'Ansible managed' /etc /usr/local | xargs -0r sha256sum
 """
 
-Result = tuple[str, str, str]
+TaskResult = tuple[str, str, str]
 
 
 def state(hosts: Sequence[str]) -> set[str]:
-    """Return the state of some containers, as lines."""
+    """Return the containers' units, ports, firewall rules and config files, as a set of lines."""
     lines = set()
     for host in hosts:
         argv = ["podman", "exec", "--interactive", host, "sh", "-e"]
-        said = subprocess.run(argv, input=STATE, capture_output=True, text=True, check=True).stdout
-        lines |= {f"{host}: {line.strip()}" for line in said.splitlines()}
+        output = subprocess.run(
+            argv, input=STATE, capture_output=True, text=True, check=True
+        ).stdout
+        lines |= {f"{host}: {line.strip()}" for line in output.splitlines()}
     return lines
 
 
-def deploy(site: Path, *words: str, kill: tuple[Result, float] | None = None) -> list[Result]:
-    """Deploy, and return host, task and status of each result.
+def deploy(
+    site: Path, *args: str, kill: tuple[TaskResult, float] | None = None
+) -> list[TaskResult]:
+    """Run `b2ct deploy`, and return (host, task, status) for each task result.
 
-    :param kill: after which task of which host, and how many seconds more, b2ct gets SIGKILL.
+    :param kill: a task result and a delay in seconds. b2ct gets SIGKILL that long after that host
+    has finished that task.
     """
-    results: list[Result] = []
+    results: list[TaskResult] = []
     output = ""
-    expected = -signal.SIGKILL if kill else 0
+    expected_code = -signal.SIGKILL if kill else 0
     with subprocess.Popen(
-        [B2CT, "deploy", site, "--json", *words],
+        [B2CT, "deploy", site, "--json", *args],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
         env={name: value for name, value in os.environ.items() if name != "ANSIBLE_STRATEGY"},
-    ) as running:
-        for line in running.stdout:
-            row = json.loads(line) if line.startswith("{") else {}
-            if row.get("event") != "result":
+    ) as process:
+        for line in process.stdout:
+            event = json.loads(line) if line.startswith("{") else {}
+            if event.get("event") != "result":
                 output += line
                 continue
-            results.append((row["host"], row["task"], row["status"]))
+            results.append((event["host"], event["task"], event["status"]))
             if kill and results[-1][:2] == kill[0][:2]:
                 time.sleep(kill[1])
-                os.kill(running.pid, signal.SIGKILL)
-                print(f"killed {kill[1]:.1f} s after {row['host']}: {row['task']}", flush=True)
+                os.kill(process.pid, signal.SIGKILL)
+                print(f"killed {kill[1]:.1f} s after {event['host']}: {event['task']}", flush=True)
                 kill = None
-    assert running.returncode == expected, output
+    assert process.returncode == expected_code, output
     return results
 
 
-def changes(results: Sequence[Result]) -> list[Result]:
+def changes(results: Sequence[TaskResult]) -> list[TaskResult]:
     """Return the results that changed something."""
     return [result for result in results if result[2] == "changed"]
 
 
-def reloads(results: Sequence[Result]) -> set[Result]:
-    """Return the handlers that did something."""
+def reloads(results: Sequence[TaskResult]) -> set[TaskResult]:
+    """Return the results of handlers that changed something."""
     return {result for result in changes(results) if result[1] in HANDLERS}
 
 
 def change_with_kills(
-    sites: tuple[Path, Path], hosts: Sequence[str], words: Sequence[str], count: int
+    sites: tuple[Path, Path], hosts: Sequence[str], args: Sequence[str], count: int
 ) -> None:
-    """Go back and forth between two versions of a deployed site, with one kill each time."""
-    deploy(sites[0], *words)
-    first = state(hosts)
-    whole = deploy(sites[1], *words)
-    states = (first, state(hosts))
+    """Alternate ``count`` times between two versions of a site, killing each deployment once.
+
+    After each kill, a second deployment must run all pending handlers and reach the same state as
+    an uninterrupted one.
+    """
+    deploy(sites[0], *args)
+    first_state = state(hosts)
+    uninterrupted = deploy(sites[1], *args)
+    states = (first_state, state(hosts))
     assert states[0] != states[1]
-    assert reloads(whole)
-    chance = random.Random(count)
-    points = chance.sample(sorted(set(changes(whole)) - reloads(whole)), count)
-    for number, point in enumerate(points):
-        site = sites[number % 2]
-        killed = deploy(site, *words, kill=(point, chance.random() / 2))
-        after = deploy(site, *words)
-        lost = reloads(whole) - reloads(killed + after)
-        assert not lost, lost
-        differences = state(hosts) ^ states[number % 2]
+    assert reloads(uninterrupted)
+    rng = random.Random(count)
+    kill_points = rng.sample(sorted(set(changes(uninterrupted)) - reloads(uninterrupted)), count)
+    for index, kill_point in enumerate(kill_points):
+        site = sites[index % 2]
+        killed = deploy(site, *args, kill=(kill_point, rng.random() / 2))
+        resumed = deploy(site, *args)
+        missed_handlers = reloads(uninterrupted) - reloads(killed + resumed)
+        assert not missed_handlers, missed_handlers
+        differences = state(hosts) ^ states[index % 2]
         assert not differences, sorted(differences)

@@ -13,21 +13,22 @@ from tests.containers.places import SCENARIOS
 from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "network_ha"
-#: The Debian nodes, with the last number of their addresses.
+#: The Debian nodes, with the last octet of their addresses.
 PAIR = {"control1": 11, "node2": 12}
 
 
 def on(host: str, script: str, stdin: str = "") -> str:
-    """Run a script in a container, without its network."""
-    done = subprocess.run(
+    """Run a script in a container with `podman exec`, which works even without a network."""
+    result = subprocess.run(
         ["podman", "exec", "--interactive", host, "sh", "-ec", script],
         input=stdin, capture_output=True, text=True, check=False, timeout=900,
     )  # fmt: skip
-    assert done.returncode == 0, f"{host}: {script}: {done.stdout}{done.stderr}"
-    return done.stdout.strip()
+    assert result.returncode == 0, f"{host}: {script}: {result.stdout}{result.stderr}"
+    return result.stdout.strip()
 
 
 def wait_for(host: str, condition: str) -> None:
+    """Wait up to three minutes until a shell condition is true in a container."""
     script = f"if {condition}; then echo met; fi"
     until(f"{host}: {condition}", lambda: on(host, script).endswith("met"), 180, pause_s=1)
 
@@ -42,10 +43,10 @@ def scenario_site() -> dict[str, Any]:
 
 
 def deploy(site: dict[str, Any], folder: Path, *arguments: str, exit_code: int = 0) -> str:
-    """Run the role with plain Ansible, and return the output."""
+    """Apply ``site`` with plain Ansible, check the exit code, and return the output."""
     shutil.copytree(SCENARIO / "inventory", folder, dirs_exist_ok=True)
     (folder / "site.yml").write_text(yaml.safe_dump(site))
     command = ["ansible-playbook", "-i", folder, SCENARIO / "converge.yml", *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=900)
-    assert done.returncode == exit_code, done.stdout[-4000:] + done.stderr[-1000:]
-    return " ".join(done.stdout.split())
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=900)
+    assert result.returncode == exit_code, result.stdout[-4000:] + result.stderr[-1000:]
+    return " ".join(result.stdout.split())

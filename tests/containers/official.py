@@ -1,4 +1,4 @@
-"""The images of plain `molecule`: the distributions' own, with systemd, SSH and Python added."""
+"""Images for plain `molecule`: the official distribution images plus systemd, SSH and Python."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ import re
 from tests.containers.engine import Engine, ScenarioError
 from tests.containers.places import RECIPES
 
-DEFAULTS = {"debian12": "debian:12", "debian13": "debian:13", "el9": "almalinux:9"}
+DEFAULT_IMAGES = {"debian12": "debian:12", "debian13": "debian:13", "el9": "almalinux:9"}
 
 
 def base_image(name: str) -> str:
     """Return the image that the user has chosen for a release, or else the official one."""
-    image = os.environ.get(f"B2CT_IMAGE_{name}") or DEFAULTS.get(name)
+    image = os.environ.get(f"B2CT_IMAGE_{name}") or DEFAULT_IMAGES.get(name)
     if not image:
         raise ScenarioError(f"There is no default image for {name}; set B2CT_IMAGE_{name}.")
     return image

@@ -1,4 +1,4 @@
-"""Runs b2ct against a scenario's containers from an ordinary workstation.
+"""Run b2ct against a scenario's containers from an ordinary workstation.
 
 The workstation is that of tests/support/ordinary.py.
 
@@ -33,9 +33,9 @@ Host *
 
 
 def b2ct(
-    *words: str | Path, cwd: Path | None = None, **variables: str
+    *args: str | Path, cwd: Path | None = None, **variables: str
 ) -> subprocess.CompletedProcess[str]:
-    """Run a command that logs in to the nodes; ``variables`` are added to its environment."""
+    """Run b2ct as an admin with a jump host and a sudo password; ``variables`` set its env."""
     key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
     config = _SSH_CONFIG.format(user=ADMIN, key=key)
     if not in_session():
@@ -44,12 +44,12 @@ def b2ct(
     program = Path(sys.executable).with_name("b2ct")
     with ordinary.workstation(config) as environment:
         return ordinary.run_with_sudo_password(
-            [program, *words], environment | variables, cwd=cwd, capture_output=True
+            [program, *args], environment | variables, cwd=cwd, capture_output=True
         )
 
 
 def site_folder() -> Path:
-    """Return the admin's copy of the scenario's site."""
+    """Copy the scenario's site to the admin's folder, with sudo passwords on; return the copy."""
     inventory = Path(os.environ["MOLECULE_SCENARIO_DIRECTORY"]) / "inventory"
     folder = Path(os.environ["B2CT_SESSION_FOLDER"]) / "my sites" / "scenario"
     shutil.copytree(inventory, folder, dirs_exist_ok=True)
@@ -59,10 +59,10 @@ def site_folder() -> Path:
 
 
 def main(command: str, *options: str) -> int:
-    done = b2ct(command, site_folder(), *options)
-    sys.stdout.write(done.stdout)
-    sys.stderr.write(done.stderr)
-    return done.returncode
+    result = b2ct(command, site_folder(), *options)
+    sys.stdout.write(result.stdout)
+    sys.stderr.write(result.stderr)
+    return result.returncode
 
 
 if __name__ == "__main__":

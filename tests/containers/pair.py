@@ -21,9 +21,10 @@ def on_both(command: str) -> list[str]:
 
 
 def play(playbook: str, *arguments: str) -> None:
+    """Run one of the scenario's playbooks, which must succeed."""
     argv = ["ansible-playbook", "-i", SCENARIO / "inventory", SCENARIO / playbook, *arguments]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def deploy(*arguments: str) -> None:
@@ -33,11 +34,12 @@ def deploy(*arguments: str) -> None:
 
 
 def settle() -> None:
+    """Wait until Pacemaker has no pending actions."""
     run("control1", "crm_resource --wait --timeout=300")
 
 
 def install(*units: str) -> None:
-    """Install services that only wait."""
+    """Install dummy systemd services with these names on both nodes; they only sleep."""
     text = r"[Service]\nExecStart=/bin/sleep infinity\n"
     for unit in units:
         on_both(f"printf '{text}' >/usr/lib/systemd/system/{unit}.service")

@@ -1,4 +1,4 @@
-"""Plain `molecule` with a user's own Podman and Docker, beside that user's other containers.
+"""Plain `molecule` works with a user's own Podman or Docker, and spares the other containers.
 
 Minimal images are imported under the official names; almalinux:9 is the EL-like image.
 Only `make plain-molecule-test` runs this file.
@@ -16,24 +16,26 @@ from tests.containers.workstation import Workstation
 from tests.support.pages import section
 
 ENGINES = ("podman", "docker")
-SQUID = "molecule test -s squid"
+SQUID_TEST_COMMAND = "molecule test -s squid"
 
 
 @pytest.fixture(scope="module")
 def workstation():
+    """Yield a workstation whose Podman and Docker already hold a user's containers and data."""
     session = Session(f"workstation-{os.getpid()}")
     try:
         session.start()
-        machine = Workstation(session)
-        machine.start()
+        station = Workstation(session)
+        station.start()
         for engine in ENGINES:
-            fill_store(machine, engine)
-        yield machine
+            create_user_containers(station, engine)
+        yield station
     finally:
         session.stop()
 
 
-def fill_store(workstation, engine):
+def create_user_containers(workstation, engine):
+    """Give an engine the base images, and a user's own network, volumes and containers."""
     for command in (
         "import /srv/files/debian.tar docker.io/library/debian:13",
         "import /srv/files/almalinux.tar docker.io/library/almalinux:9",
@@ -46,7 +48,8 @@ def fill_store(workstation, engine):
         workstation.output(f"{engine} {command}")
 
 
-def contents(workstation):
+def engine_contents(workstation):
+    """Return both engines' containers, volumes, networks, image IDs and volume data, sorted."""
     commands = (
         "ps --all --quiet",
         "volume ls --quiet",
@@ -60,18 +63,19 @@ def contents(workstation):
 
 @pytest.fixture(autouse=True)
 def unrelated_containers_and_volumes_survive(workstation):
-    before = contents(workstation)
+    before = engine_contents(workstation)
     assert before.count("precious") == 4
     yield
-    assert contents(workstation) == before
+    assert engine_contents(workstation) == before
 
 
-def refusal(workstation, command):
-    done = workstation.run(command)
-    assert done.returncode != 0
-    assert "Traceback" not in done.stdout
-    assert "Set up what the installer" not in done.stdout
-    return " ".join(done.stdout.split())
+def failure_output(workstation, command):
+    """Run a command that must fail early and without a traceback; return its output."""
+    result = workstation.run(command)
+    assert result.returncode != 0
+    assert "Traceback" not in result.stdout
+    assert "Set up what the installer" not in result.stdout
+    return " ".join(result.stdout.split())
 
 
 def run_documented_scenario(workstation, command):
@@ -83,7 +87,7 @@ def run_documented_scenario(workstation, command):
 
 
 def test_squid_runs_with_rootless_podman(workstation):
-    output = run_documented_scenario(workstation, SQUID)
+    output = run_documented_scenario(workstation, SQUID_TEST_COMMAND)
     assert "Engine: rootless podman. Extra privileges: none." in output
 
 
@@ -92,24 +96,24 @@ def test_squid_runs_with_docker(workstation):
     assert "Engine: rootful docker. Extra privileges: SYS_ADMIN to start systemd." in output
 
 
-def test_a_scenario_that_needs_privileges_says_so_before_it_creates_anything(workstation):
-    output = refusal(workstation, "molecule create -s tls")
+def test_privileged_scenario_is_refused_early_with_rootless_podman(workstation):
+    output = failure_output(workstation, "molecule create -s tls")
     assert "needs privileges (SYS_ADMIN), but podman is rootless" in output
     assert "TASK [Create the images" not in output
 
 
-def test_an_unavailable_image_names_its_variable_and_the_offline_fallback(workstation):
+def test_unavailable_image_error_shows_variable_and_offline_fallback(workstation):
     # The workstation's Podman refuses docker.io without contacting it.
-    output = refusal(workstation, "B2CT_IMAGE_el9=almalinux:9.6 molecule create -s squid")
+    output = failure_output(workstation, "B2CT_IMAGE_el9=almalinux:9.6 molecule create -s squid")
     assert "The image almalinux:9.6 is not available. Set B2CT_IMAGE_el9" in output
     assert "make molecule SCENARIO=squid" in output
 
 
 @pytest.mark.parametrize("engine", ENGINES)
-def test_a_container_with_the_name_of_a_node_survives(workstation, engine):
+def test_user_container_named_like_a_node_is_reported_and_kept(workstation, engine):
     workstation.output(f"{engine} rename database node1")
     try:
-        output = refusal(workstation, f"B2CT_ENGINE={engine} molecule test -s squid")
+        output = failure_output(workstation, f"B2CT_ENGINE={engine} molecule test -s squid")
     finally:
         workstation.output(f"{engine} rename node1 database")
     assert "These container names are in use: node1." in output
@@ -117,7 +121,7 @@ def test_a_container_with_the_name_of_a_node_survives(workstation, engine):
 
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_subnet_that_is_in_use_is_refused(workstation, engine):
-    output = refusal(workstation, f"B2CT_ENGINE={engine} molecule create -s mariadb")
+    output = failure_output(workstation, f"B2CT_ENGINE={engine} molecule create -s mariadb")
     assert "the network service has 10.89.0.0/24" in output
 
 
@@ -128,7 +132,7 @@ def unpack_podman_collection(folder):
     subprocess.run(unpack, shell=True, cwd=folder, check=True)
 
 
-def test_the_how_to_on_testing_your_own_roles(workstation):
+def test_documented_steps_for_testing_own_roles_work(workstation):
     page = section("guides/test-with-molecule.md", "Test your own roles")
     _install, create_site, run_test = re.findall(r"```sh\n(.*?)```", page, re.S)
     unpack_podman_collection(workstation.files)

@@ -1,4 +1,4 @@
-"""For pytest in a scenario: a test module without ``testinfra_hosts`` means every host."""
+"""A pytest plugin for scenarios: a test module without ``testinfra_hosts`` runs on every host."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ import pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Name the hosts before testinfra looks for them."""
+    """Set a default ``testinfra_hosts`` on the module before testinfra reads it."""
     if not hasattr(metafunc.module, "testinfra_hosts"):
         metafunc.module.testinfra_hosts = os.environ["B2CT_TEST_HOSTS"].split()

@@ -1,4 +1,4 @@
-"""Runs the b2ct of a release in a scenario, and lists the files of the containers."""
+"""Run the b2ct of an earlier release in a scenario, and list the files of the containers."""
 
 from __future__ import annotations
 
@@ -11,8 +11,16 @@ from typing import NamedTuple
 from tests.containers.places import ROOT
 
 #: All code that a deployment runs.
-CODE = ("b2ct", "iso_builder", "kickstart_templates", "meta", "playbooks", "plugins", "roles")
-_WHERE = """
+CODE_FOLDERS = (
+    "b2ct",
+    "iso_builder",
+    "kickstart_templates",
+    "meta",
+    "playbooks",
+    "plugins",
+    "roles",
+)
+_CHECK_IMPORTS_SCRIPT = """
 from ansible.plugins.loader import init_plugin_loader
 init_plugin_loader()
 import os, sys, b2ct, ansible_collections.b2ct.cloud as collection
@@ -21,9 +29,10 @@ places |= {name: f"{collection.__path__[0]}/{name}" for name in ("playbooks", "p
 for name, place in places.items():
     assert os.path.samefile(place, f"{sys.argv[1]}/{name}"), f"{place} is not the release's"
 """
-#: Prints three fields and a checksum for each name. The files of the distribution's packages are
-#: too many to be read, so below /usr only those with b2ct in their path and /usr/local are.
-_LIST = r"""
+#: Prints the mode, owner and link target of each path, and then checksums. Reading all packaged
+#: files would take too long, so below /usr only /usr/local and paths that contain b2ct get a
+#: checksum.
+_LIST_FILES_SCRIPT = r"""
 set -- / -xdev -regextype posix-extended '(' -regex "$1" -prune ')' -o
 find "$@" -printf '%p\t%M\t%u:%g\t%l\n'
 echo
@@ -42,33 +51,42 @@ class File(NamedTuple):
 
 
 def checkout(commit: str, folder: Path) -> list[str]:
-    """Unpack a release, and return the words that make a command run with its code.
+    """Unpack a release, and return the argv prefix that makes a command run with its code.
 
-    The release's folders cover today's, for that command only. So it has today's Python packages,
-    as after a ``git pull``, and cannot take a file of today's b2ct by mistake.
+    The release's folders are bind-mounted over the checkout's, for that command only. So it has the
+    current Python packages, as after a ``git pull``, and cannot use a file of the current b2ct by
+    mistake.
     """
     archive = subprocess.run(
-        ["git", "archive", commit, *CODE], cwd=ROOT, capture_output=True, check=False
+        ["git", "archive", commit, *CODE_FOLDERS], cwd=ROOT, capture_output=True, check=False
     )
     assert archive.returncode == 0, f"fetch the history of git: {archive.stderr.decode()}"
     subprocess.run(["tar", "--extract", "--directory", folder], input=archive.stdout, check=True)
-    mounts = "".join(f'mount --bind "$0/{name}" "$1/{name}"; ' for name in CODE)
-    words = ["unshare", "--mount", "sh", "-ec", f'{mounts}shift; exec "$@"', str(folder), str(ROOT)]
-    subprocess.run([*words, sys.executable, "-c", _WHERE, folder], check=True)
-    return words
+    mounts = "".join(f'mount --bind "$0/{name}" "$1/{name}"; ' for name in CODE_FOLDERS)
+    prefix = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-ec",
+        f'{mounts}shift; exec "$@"',
+        str(folder),
+        str(ROOT),
+    ]
+    subprocess.run([*prefix, sys.executable, "-c", _CHECK_IMPORTS_SCRIPT, folder], check=True)
+    return prefix
 
 
 def files(hosts: Sequence[str], without: Sequence[str]) -> dict[tuple[str, str], File]:
     """Return the files of some containers, by host and path.
 
-    :param without: regular expressions for whole paths, which are left out with all below them.
+    :param without: regular expressions for whole paths to leave out, with everything below them.
     """
-    found = {}
+    files_by_path = {}
     for host in hosts:
-        argv = ["podman", "exec", host, "sh", "-c", _LIST, "sh", "|".join(without)]
-        said = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=True).stdout
-        names, sums = said.split("\n\n")
-        checksums = {line[66:]: line[:16] for line in sums.splitlines()}
-        for path, mode, owner, target in (line.split("\t") for line in names.split("\n")):
-            found[host, path] = File(mode, owner, checksums.get(path, target))
-    return found
+        argv = ["podman", "exec", host, "sh", "-c", _LIST_FILES_SCRIPT, "sh", "|".join(without)]
+        output = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=True).stdout
+        listing, checksum_listing = output.split("\n\n")
+        checksums = {line[66:]: line[:16] for line in checksum_listing.splitlines()}
+        for path, mode, owner, target in (line.split("\t") for line in listing.split("\n")):
+            files_by_path[host, path] = File(mode, owner, checksums.get(path, target))
+    return files_by_path

@@ -1,4 +1,4 @@
-"""What a scenario needs from the user's engine; checked before anything is created."""
+"""Check a scenario's requirements on the user's host and engine before anything is created."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ from tests.containers.engine import (
     ScenarioError,
 )
 
-_TUTORIAL = "changes the SSH and network settings of the host that runs it"
-#: These scenarios need the private namespaces of tools/molecule.
+_TUTORIAL_REASON = "changes the SSH and network settings of the host that runs it"
+#: The scenarios that need the private namespaces of tools/molecule, each with the reason.
 RUNNER_ONLY = {
-    "all_features": _TUTORIAL,
-    "appliances": _TUTORIAL,
+    "all_features": _TUTORIAL_REASON,
+    "appliances": _TUTORIAL_REASON,
     "batch": "runs a simulated oned on the host, which starts more containers",
-    "first_cloud": _TUTORIAL,
-    "first_services": _TUTORIAL,
-    "first_year": _TUTORIAL,
+    "first_cloud": _TUTORIAL_REASON,
+    "first_services": _TUTORIAL_REASON,
+    "first_year": _TUTORIAL_REASON,
     "grid": "runs a simulated oned on the host, which starts more containers",
-    "grid_cloud": _TUTORIAL,
-    "growth": _TUTORIAL,
+    "grid_cloud": _TUTORIAL_REASON,
+    "growth": _TUTORIAL_REASON,
     "network": "tests which of the nodes' changing addresses the host can reach",
     "network_ha": "changes the networks of its containers, and creates VXLAN devices",
     "opennebula_cloud": "adds a name to the host's /etc/hosts",
     "plain": "connects to the nodes' addresses from an Ansible installation of its own",
     "released": "runs earlier releases of b2ct, and replaces containers while it runs",
-    "two_sites": _TUTORIAL,
+    "two_sites": _TUTORIAL_REASON,
 }
 #: These scenarios build mock packages on the host.
 BUILD_PACKAGES = {"companions", "cvmfs_client", "kills", "opennebula", "opennebula_classic", "site"}
@@ -42,7 +42,7 @@ _PACKAGE_TOOLS = ("createrepo_c", "dpkg-deb", "gpg", "openssl", "rpmbuild", "rpm
 
 
 def privileges(containers: Sequence[Container]) -> list[str]:
-    """Return what the containers need beyond the rights of a rootless container."""
+    """Return the privileges that the containers need beyond those of a rootless container."""
     needed = set()
     for container in containers:
         needed |= set(container.capabilities) - BASIC_CAPABILITIES
@@ -55,6 +55,7 @@ def privileges(containers: Sequence[Container]) -> list[str]:
 
 
 def check_host(scenario: str) -> None:
+    """Refuse a scenario that needs tools/molecule, or whose programs are not on the PATH."""
     if reason := RUNNER_ONLY.get(scenario):
         raise ScenarioError(
             f"The scenario {scenario} needs root and private namespaces, because it {reason}."
@@ -71,15 +72,17 @@ def check_host(scenario: str) -> None:
 
 
 def check_privileges(engine: Engine, scenario: str, containers: Sequence[Container]) -> str:
-    """Refuse an engine that cannot run the containers; return which privileges they get."""
+    """Refuse an engine that cannot run the containers; return a line on their privileges."""
     info = engine.info()
     needed = privileges(containers)
     if needed and info.rootless:
-        choices = [name for name in os.environ if name.startswith(("B2CT_ENGINE", "B2CT_IMAGE_"))]
-        kept = "".join(f'"{name}={os.environ[name]}" ' for name in choices)
+        chosen_variables = [
+            name for name in os.environ if name.startswith(("B2CT_ENGINE", "B2CT_IMAGE_"))
+        ]
+        assignments = "".join(f'"{name}={os.environ[name]}" ' for name in chosen_variables)
         raise ScenarioError(
             f"The scenario {scenario} needs privileges ({', '.join(needed)}), but {engine.program}"
-            f' is rootless. Run: sudo env "PATH=$PATH" {kept}molecule test -s {scenario}'
+            f' is rootless. Run: sudo env "PATH=$PATH" {assignments}molecule test -s {scenario}'
         )
     if not info.cgroup_v2 and (info.rootless or engine.program == "docker"):
         raise ScenarioError(
@@ -93,7 +96,7 @@ def check_privileges(engine: Engine, scenario: str, containers: Sequence[Contain
 
 
 def check_conflicts(engine: Engine, containers: Sequence[Container], subnet: str) -> None:
-    """Refuse if a name or the subnet is in use; the scenarios' tests rely on both."""
+    """Refuse if a container name or the subnet is in use; the tests depend on both."""
     foreign = set(engine.all_containers()) - set(engine.own_containers())
     if taken := [container.name for container in containers if container.name in foreign]:
         raise ScenarioError(
@@ -104,16 +107,16 @@ def check_conflicts(engine: Engine, containers: Sequence[Container], subnet: str
     # A rootful engine puts its bridge on the host, where it would hide a LAN or a VPN.
     if not engine.info().rootless:
         subnets = _host_routes() | subnets
-    for used, network in subnets.items():
-        if network != engine.network and ip_network(used).overlaps(ip_network(subnet)):
+    for used_subnet, network in subnets.items():
+        if network != engine.network and ip_network(used_subnet).overlaps(ip_network(subnet)):
             raise ScenarioError(
-                f"The scenario needs the subnet {subnet}, but the network {network} has {used}."
-                " Give that network another subnet, or use `sudo make molecule`."
+                f"The scenario needs the subnet {subnet}, but the network {network} has"
+                f" {used_subnet}. Give that network another subnet, or use `sudo make molecule`."
             )
 
 
 def _host_routes() -> dict[str, str]:
-    """Return the interface of each routed subnet, without default routes and their halves."""
+    """Return "on <interface>" for each routed subnet, except default routes and their halves."""
     if not shutil.which("ip"):
         return {}
     routes = json.loads(subprocess.check_output(["ip", "-json", "route"]))

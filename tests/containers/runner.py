@@ -1,4 +1,4 @@
-"""Runs the molecule scenarios, each in a session of its own, and says how they went."""
+"""Run the Molecule scenarios, each in its own session, and report the results."""
 
 from __future__ import annotations
 
@@ -22,14 +22,15 @@ import yaml
 
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
-from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
+from tests.containers.session import Session, SessionError, admin_public_key, remove_dead_sessions
 from tests.opennebula import which
 from tests.support.ansible.fast_ansible import FAST
 
-_EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
+_EL_RELEASE = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
-#: These need the real OpenNebula, so they run only when they are named: by these targets of make.
-REAL = {
+#: These scenarios need the real OpenNebula, so they run only when selected by name. The values are
+#: their make targets.
+REAL_SCENARIOS = {
     "all_features": "real-all-features-test",
     "appliances": "real-appliances-test",
     "first_cloud": "real-test",
@@ -43,7 +44,7 @@ REAL = {
 
 @dataclass
 class Outcome:
-    """How a scenario went."""
+    """The result of one scenario; ``reason`` says why it failed, and is empty if it passed."""
 
     name: str
     reason: str = ""
@@ -52,24 +53,24 @@ class Outcome:
 
     @property
     def passed(self) -> bool:
-        """Whether everything held, and there was something to hold."""
+        """Whether the scenario succeeded and ran at least one test."""
         return not self.reason
 
 
 def scenarios() -> list[str]:
-    """Give the names of all scenarios."""
+    """Return the names of all scenarios."""
     return sorted(file.parent.name for file in SCENARIOS.glob("*/molecule.yml"))
 
 
 def images_of(scenario: str) -> list[str]:
-    """Give the images that a scenario's hosts need."""
+    """Return the names of the images that a scenario's hosts need."""
     inventory = SCENARIOS / scenario / "inventory"
     site = yaml.safe_load((inventory / "site.yml").read_text())
     default = site["install"]["release"]
     names = {
-        _image(node.get("release", default)) for node in site["nodes"].values()
+        _image_for_release(node.get("release", default)) for node in site["nodes"].values()
     }  # fmt: skip
-    # Hosts besides the site's nodes, and host_vars, name theirs.
+    # Extra hosts outside the site, and host_vars, select their image with test_image.
     for file in (*inventory.glob("*.yml"), *inventory.glob("*_vars/**/*.yml")):
         names.update(re.findall(r"^\s*test_image:\s*(\w+)", file.read_text(), re.M))
     if unknown := names - set(images.ALL):
@@ -80,76 +81,80 @@ def images_of(scenario: str) -> list[str]:
     return sorted(names)
 
 
-def _image(release: str) -> str:
-    found = _EL.match(release)
-    return f"el{found[1]}" if found else release.replace("-", "")
+def _image_for_release(release: str) -> str:
+    """Return the test image for a release, such as el9 for almalinux-9 or debian13."""
+    match = _EL_RELEASE.match(release)
+    return f"el{match[1]}" if match else release.replace("-", "")
 
 
-def environment_of(names: Sequence[str], session: Session) -> dict[str, str]:
-    """Give what create.yml wants to know of the images, and put the EL packages where it looks."""
+def environment_of(image_names: Sequence[str], session: Session) -> dict[str, str]:
+    """Return the image variables for create.yml, and link the EL packages into the session."""
     repository = session.folder / "el-repository"
     repository.mkdir(exist_ok=True)
-    if any(images.ALL[name].is_el for name in names):
-        el.hand_over(images.el_repository(), repository)
-    known = {f"B2CT_IMAGE_{name}": images.reference(images.ALL[name]) for name in names}
-    return known | {"B2CT_EL_REPOSITORY": str(repository)}
+    if any(images.ALL[name].is_el for name in image_names):
+        el.link_repository(images.el_repository(), repository)
+    image_variables = {
+        f"B2CT_IMAGE_{name}": images.reference(images.ALL[name]) for name in image_names
+    }
+    return image_variables | {"B2CT_EL_REPOSITORY": str(repository)}
 
 
 def molecule(*arguments: str) -> list[str]:
-    """Give a molecule command with the shared configuration."""
+    """Return the argv of a molecule command with the shared configuration."""
     files = (SCENARIOS / "config.yml", Path(__file__).with_name("session-config.yml"))
     return ["molecule", *(f"--base-config={file}" for file in files), *arguments]
 
 
-def test(name: str, *, quiet: bool) -> Outcome:
-    """Run one scenario from nothing to nothing."""
+def run_scenario(name: str, *, quiet: bool) -> Outcome:
+    """Run `molecule test` for one scenario in a new session, and remove the session afterwards."""
     outcome = Outcome(name)
-    begin = time.monotonic()
+    started_at = time.monotonic()
     session = Session(f"{name}-{os.getpid()}")
     strategy = {} if os.environ.get("ANSIBLE_STRATEGY") else FAST
     log = _LOGS / f"{name}.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     try:
-        wanted = images_of(name)
-        images.ensure(wanted)
+        image_names = images_of(name)
+        images.ensure(image_names)
         session.start()
         with log.open("w") as file:
-            done = session.run(
+            result = session.run(
                 ["bash", "-c", '"$@"; code=$?; times; exit $code', "bash",
                  *molecule("test", "--scenario-name", name)],
-                extra=strategy | environment_of(wanted, session), stdin=subprocess.DEVNULL,
+                extra=strategy | environment_of(image_names, session), stdin=subprocess.DEVNULL,
                 stderr=subprocess.STDOUT, stdout=file if quiet else None,
             )  # fmt: skip
-        if done.returncode:
-            outcome.reason = _reason(log) if quiet else f"exit code {done.returncode}"
-        outcome.tests = sum(map(_tests, session.folder.glob("verify-*.xml")))
+        if result.returncode:
+            outcome.reason = _first_error(log) if quiet else f"exit code {result.returncode}"
+        outcome.tests = sum(map(_count_tests, session.folder.glob("verify-*.xml")))
         if not outcome.reason and not outcome.tests:
             outcome.reason = "no test ran in verify"
     except (SessionError, SystemExit, OSError) as error:
         outcome.reason = str(error)
     finally:
         session.stop()
-    outcome.wall_s = time.monotonic() - begin
+    outcome.wall_s = time.monotonic() - started_at
     return outcome
 
 
-def _tests(report: Path) -> int:
+def _count_tests(report: Path) -> int:
     """Count the tests of a JUnit report that ran and were not skipped."""
     cases = ET.parse(report).getroot().iter("testcase")
     return sum(1 for case in cases if case.find("skipped") is None)
 
 
-def _reason(log: Path) -> str:
+def _first_error(log: Path) -> str:
+    """Return the first error line of a log, with the log's path."""
     lines = log.read_text(errors="replace").splitlines()
-    plain = [re.sub(r"\x1b\[[0-9;]*m", "", line) for line in lines]
-    for line in plain:
+    uncoloured = [re.sub(r"\x1b\[[0-9;]*m", "", line) for line in lines]
+    for line in uncoloured:
         if re.match(r"\s*(fatal:|\[ERROR\]|ERROR|FAILED )", line):
             return f"{line.strip()[:140]} (see {log.relative_to(ROOT)})"
     return f"see {log.relative_to(ROOT)}"
 
 
-def run(names: Sequence[str], workers: int) -> int:
-    """Run scenarios side by side; print a table; say 1 when one of them failed."""
+def run_scenarios(names: Sequence[str], workers: int) -> int:
+    """Run scenarios in parallel and print a table; return 1 if any failed."""
     if not names:
         print("there is no scenario in extensions/molecule")
         return 1
@@ -157,22 +162,22 @@ def run(names: Sequence[str], workers: int) -> int:
     quiet = len(names) > 1
     outcomes = []
     with ThreadPoolExecutor(max_workers=workers) as pool:
-        for outcome in pool.map(lambda name: test(name, quiet=quiet), names):
+        for outcome in pool.map(lambda name: run_scenario(name, quiet=quiet), names):
             outcomes.append(outcome)
-            print(_row(outcome), flush=True)
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+            print(_result_row(outcome), flush=True)
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
     print(
         f"{len(outcomes)} scenarios, {len(failed)} failed, "
         f"{sum(outcome.tests for outcome in outcomes)} tests, "
-        f"{used.ru_utime + used.ru_stime:.0f} CPU s on the controller"
+        f"{usage.ru_utime + usage.ru_stime:.0f} CPU s on the controller"
     )
     for name in failed:
         print(f"  again, step by step: tools/molecule up {name}")
     return 1 if failed else 0
 
 
-def _row(outcome: Outcome) -> str:
+def _result_row(outcome: Outcome) -> str:
     verdict = "passed" if outcome.passed else "FAILED"
     text = f"{outcome.name:24} {verdict}  {outcome.tests:4} tests  {outcome.wall_s:5.0f} s"
     return f"{text}  {outcome.reason}" if outcome.reason else text
@@ -194,7 +199,7 @@ tools/molecule list                     list scenarios and sessions
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Do what the command line says."""
+    """Run a subcommand of tools/molecule, and return the exit code."""
     parser = argparse.ArgumentParser(
         prog="tools/molecule", usage=_USAGE, formatter_class=argparse.RawTextHelpFormatter
     )
@@ -202,20 +207,20 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("scenario", nargs="?")
     parser.add_argument("rest", nargs=argparse.REMAINDER)
     options = parser.parse_args(arguments)
-    # A killed run must not leave containers: end as after Ctrl-C.
+    # Handle SIGTERM like Ctrl-C, so that a killed run removes its containers.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     if options.command == "key":
         print(admin_public_key())
         return 0
-    _check_machine()
-    remove_dead()
+    _check_host()
+    remove_dead_sessions()
     if options.command == "test":
-        every = [name for name in scenarios() if name not in REAL]
-        names = [options.scenario, *options.rest] if options.scenario else every
+        default_scenarios = [name for name in scenarios() if name not in REAL_SCENARIOS]
+        names = [options.scenario, *options.rest] if options.scenario else default_scenarios
         if {"first_cloud", "first_year"} & {*names}:
-            which.guest_image()  # says at once what is missing
+            which.guest_image()  # fails early if the guest image is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
-        return run(_known(names), workers)
+        return run_scenarios(_validate_scenarios(names), workers)
     if options.command == "images":
         images.ensure(list(images.ALL))
         return 0
@@ -226,38 +231,44 @@ def main(arguments: Sequence[str]) -> int:
         return 0
     if not options.scenario:
         parser.error(f"{options.command} needs a scenario")
-    (name,) = _known([options.scenario])
-    return _by_hand(options.command, name, options.rest)
+    (name,) = _validate_scenarios([options.scenario])
+    return _run_in_kept_session(options.command, name, options.rest)
 
 
-def _by_hand(command: str, name: str, rest: list[str]) -> int:
-    # Sessions of several checkouts stand in one cache.
+def _run_in_kept_session(command: str, name: str, extra_args: list[str]) -> int:
+    """Run a step-by-step subcommand (up, down, in, or one of molecule) in a persistent session."""
+    # Include the checkout's name, because several checkouts may share one cache.
     session = Session(f"{name}-{ROOT.name}")
-    wanted = images_of(name)
+    image_names = images_of(name)
     if command == "up":
-        images.ensure(wanted)
+        images.ensure(image_names)
         session.start(keep=True)
         return session.run(
-            molecule("create", "--scenario-name", name), extra=environment_of(wanted, session)
+            molecule("create", "--scenario-name", name), extra=environment_of(image_names, session)
         ).returncode
     if command == "down":
         session.stop()
         return 0
     if command == "in":
-        return session.run(rest or ["bash"], extra=environment_of(wanted, session)).returncode
+        return session.run(
+            extra_args or ["bash"], extra=environment_of(image_names, session)
+        ).returncode
     command = {"check-mode": "side-effect"}.get(command, command)
     return session.run(
-        molecule(command, "--scenario-name", name, *rest), extra=environment_of(wanted, session)
+        molecule(command, "--scenario-name", name, *extra_args),
+        extra=environment_of(image_names, session),
     ).returncode
 
 
-def _known(names: Sequence[str]) -> list[str]:
+def _validate_scenarios(names: Sequence[str]) -> list[str]:
+    """Return the names as a list; exit if one of them is not a scenario."""
     if unknown := [name for name in names if name not in scenarios()]:
         raise SystemExit(f"no scenario {', '.join(unknown)}; there are {', '.join(scenarios())}")
     return list(names)
 
 
-def _check_machine() -> None:
+def _check_host() -> None:
+    """Exit unless this process is root and the programs that sessions need are installed."""
     if os.geteuid() != 0:
         raise SystemExit(
             "containers with systemd need root; run: sudo "
@@ -272,5 +283,5 @@ def _check_machine() -> None:
 if __name__ == "__main__":
     try:
         sys.exit(main(sys.argv[1:]))
-    except SessionError as problem:
-        sys.exit(str(problem))
+    except SessionError as error:
+        sys.exit(str(error))

@@ -1,8 +1,8 @@
-"""A session: private namespaces in which one scenario's containers live, and its own podman.
+"""A session: private namespaces and a private podman for one scenario's containers.
 
-Mounts, processes and the network of a session are its own. So fixed subnets never clash, nothing
-of a container shows on the host, and the end of the session's first process ends everything that
-is left. The way out is slirp4netns: no address, route or firewall rule of the host is touched.
+A session has its own mounts, processes and network. So fixed subnets never clash, no container is
+visible on the host, and the exit of the session's first process ends all others. Outbound traffic
+goes through slirp4netns: no address, route or firewall rule of the host is touched.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from tests.containers.kernel import vacate_root_cgroup
 from tests.containers.places import CACHE, IMAGES, ROOT, SESSIONS
 
-_INIT = Path(__file__).with_name("session-init.sh")
-#: The admin of every scenario, as whom Ansible comes.
+_INIT_SCRIPT = Path(__file__).with_name("session-init.sh")
+#: The admin user of every scenario; Ansible logs in as this user.
 ADMIN = "ada"
-#: Made anew from this wherever it is needed: it opens containers of the tests only, which no other
-#: host can reach. Its public half is in the scenarios' site.yml.
+#: The admin's ssh key is derived from this seed wherever it is needed. It opens only test
+#: containers, which no other host can reach. The public key is in the scenarios' site.yml.
 _KEY_SEED = b"b2ct: the key of the admin in the test containers"
-#: These would send podman's commands to another store than the session's.
-_OTHER_PODMAN = ("CONTAINER_HOST", "CONTAINER_CONNECTION", "CONTAINERS_CONF_OVERRIDE")
+#: Environment variables that would send podman's commands to a store other than the session's.
+_PODMAN_OVERRIDES = ("CONTAINER_HOST", "CONTAINER_CONNECTION", "CONTAINERS_CONF_OVERRIDE")
 #: This file marks a folder as a session's.
 _MARKER = "b2ct-session"
 
@@ -67,20 +67,20 @@ additionalimagestores = ["{images}"]
 
 def podman_environment() -> dict[str, str]:
     """Return this process's environment without the variables that choose another podman."""
-    return {name: value for name, value in os.environ.items() if name not in _OTHER_PODMAN}
+    return {name: value for name, value in os.environ.items() if name not in _PODMAN_OVERRIDES}
 
 
 class SessionError(RuntimeError):
-    """A session that could not be made or used."""
+    """A session could not be started or used."""
 
 
 def admin_key() -> Ed25519PrivateKey:
-    """Give the ssh key of the admin in the test containers."""
+    """Return the private ssh key of the admin in the test containers."""
     return Ed25519PrivateKey.from_private_bytes(hashlib.sha256(_KEY_SEED).digest())
 
 
 def admin_public_key() -> str:
-    """Give its public half as a site.yml holds it."""
+    """Return the admin's public ssh key, in the form that site.yml uses."""
     public = admin_key().public_key()
     raw = public.public_bytes(
         serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH
@@ -89,7 +89,7 @@ def admin_public_key() -> str:
 
 
 def write_admin_key(file: Path) -> None:
-    """Write the private key for ssh."""
+    """Write the admin's private key to a file, in OpenSSH format."""
     file.touch(mode=0o600)
     file.write_bytes(
         admin_key().private_bytes(
@@ -101,28 +101,28 @@ def write_admin_key(file: Path) -> None:
 
 
 class Session:
-    """One session by its name; it may run in this process's care or outlive it."""
+    """A named session. It either ends with this process or, if kept, outlives it."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.folder = SESSIONS / name
-        #: Each container and network has it; nothing without it is removed.
+        #: The label of all containers and networks of the session; nothing without it is removed.
         self.label = f"b2ct.session={name}"
 
     @property
     def init(self) -> int | None:
-        """Process id of the session's first process, if it runs."""
+        """The PID of the session's first process, or None if the session is not running."""
         try:
             pid = int((self.folder / "init.pid").read_text())
-            inside = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+            argv = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
         except (OSError, ValueError):
             return None
-        return pid if str(self.folder).encode() in inside else None
+        return pid if str(self.folder).encode() in argv else None
 
     def start(self, *, keep: bool = False) -> None:
-        """Make the namespaces and wait until they can be entered.
+        """Create the namespaces and their network, and wait until they can be entered.
 
-        Unless ``keep``, the session ends with the thread that calls this.
+        Unless ``keep`` is true, the session ends with the thread that calls this.
         """
         if self.init is not None:
             raise SessionError(f"session {self.name} runs already; end it with: down {self.name}")
@@ -130,39 +130,45 @@ class Session:
         self.folder.mkdir(parents=True)
         (self.folder / _MARKER).touch()
         self._write_files()
-        # Here, because the session's PID namespace hides the other processes.
+        # Do this before entering the session, whose PID namespace hides the other processes.
         vacate_root_cgroup()
-        gate, held = os.pipe()
-        ready, told = os.pipe()
-        binding = [] if keep else ["setpriv", "--pdeathsig", "KILL"]
+        exit_read_fd, exit_write_fd = os.pipe()
+        ready_read_fd, ready_write_fd = os.pipe()
+        die_with_parent = [] if keep else ["setpriv", "--pdeathsig", "KILL"]
         with (self.folder / "session.log").open("wb") as log:
-            # --kill-child: process 1 dies with unshare, so with us unless the session is kept.
+            # With --kill-child, PID 1 dies with unshare, and so with this process unless the
+            # session is kept.
             unshare = subprocess.Popen(
-                [*binding, "unshare", "--mount", "--net", "--pid", "--ipc", "--uts", "--fork",
+                [*die_with_parent, (
+"unshare"
+), "--mount", "--net", "--pid", "--ipc", "--uts", "--fork",
                  "--kill-child", "--mount-proc", "--propagation", "private",
-                 str(_INIT), str(self.folder)],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[held],
+                 str(_INIT_SCRIPT), str(self.folder)],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[exit_write_fd],
                 start_new_session=True,
             )  # fmt: skip
-            os.close(held)
+            os.close(exit_write_fd)
             self._await_init(unshare)
-            # It ends when the write end in the hands of process 1 is closed.
+            # slirp4netns exits when the pipe's write end, which PID 1 holds, is closed.
             slirp = subprocess.Popen(
                 ["slirp4netns", "--configure", "--mtu=65520", "--disable-host-loopback",
-                 f"--exit-fd={gate}", f"--ready-fd={told}", str(self.init), "tap0"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[gate, told],
+                 f"--exit-fd={exit_read_fd}", (
+f"--ready-fd={ready_write_fd}"
+), str(self.init), "tap0"],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[exit_read_fd, ready_write_fd],
                 start_new_session=True,
             )  # fmt: skip
-            os.close(gate)
-            os.close(told)
-            with os.fdopen(ready, "rb") as waiting:
-                if waiting.read(1) != b"1":
+            os.close(exit_read_fd)
+            os.close(ready_write_fd)
+            with os.fdopen(ready_read_fd, "rb") as ready_pipe:
+                if ready_pipe.read(1) != b"1":
                     slirp.wait()
                     self.stop()
                     raise SessionError(f"no network for session {self.name}: {self._log()}")
         self._children = (unshare, slirp)
 
     def _await_init(self, unshare: subprocess.Popen[bytes]) -> None:
+        """Wait until the session's first process is ready, and write its PID to init.pid."""
         children = Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children")
         for _ in range(12_000):
             if unshare.poll() is not None:
@@ -187,12 +193,12 @@ class Session:
         (self.folder / "containers.conf").write_text(_CONTAINERS_CONF.format(**values))
         (self.folder / "storage.conf").write_text(_STORAGE_CONF.format(**values))
         (self.folder / "networks").mkdir()
-        # slirp4netns answers there and asks the host's name servers.
+        # slirp4netns serves DNS at this address, and forwards to the host's name servers.
         (self.folder / "resolv.conf").write_text("nameserver 10.0.2.3\n")
         write_admin_key(self.folder / "id_ed25519")
 
     def environment(self) -> dict[str, str]:
-        """Give the environment of commands inside."""
+        """Return the environment for commands that run in the session."""
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ.get("PATH", "")))
         return podman_environment() | {
             "PATH": path,
@@ -206,12 +212,12 @@ class Session:
             "ANSIBLE_REMOTE_USER": ADMIN,
             "ANSIBLE_HOME": str(self.folder / "ansible"),
             "ANSIBLE_PRIVATE_KEY_FILE": str(self.folder / "id_ed25519"),
-            # Short: sockets of ssh lie below it.
+            # Keep this path short, because ssh creates its sockets below it.
             "TMPDIR": "/run/tmp",
         }
 
     def command(self, argv: Sequence[str], cwd: Path = ROOT) -> list[str]:
-        """Give the command line that runs ``argv`` inside."""
+        """Return the nsenter command that runs ``argv`` in the session."""
         init = self.init
         if init is None:
             raise SessionError(f"session {self.name} does not run; start it with: up {self.name}")
@@ -224,14 +230,14 @@ class Session:
         self, argv: Sequence[str], *, cwd: Path = ROOT, extra: Mapping[str, str] | None = None,
         **options: object,
     ) -> subprocess.CompletedProcess[str]:  # fmt: skip
-        """Run a command inside; ``options`` are those of ``subprocess.run``."""
+        """Run a command in the session; ``options`` are passed to ``subprocess.run``."""
         return subprocess.run(  # type: ignore[call-overload,no-any-return]
             self.command(argv, cwd), env=self.environment() | dict(extra or {}), text=True,
             check=False, **options,
         )  # fmt: skip
 
     def stop(self) -> None:
-        """Remove the containers, end every process inside, remove the files."""
+        """Remove the session's containers, end all its processes, and remove its files."""
         if (init := self.init) is not None:
             # Containers first: their cgroups are outside of all namespaces.
             self.run(
@@ -243,11 +249,11 @@ class Session:
                 os.kill(init, signal.SIGKILL)
         for child in getattr(self, "_children", ()):
             child.wait(600)
-        _remove_empty_groups(self.folder)
+        _remove_empty_cgroups(self.folder)
         remove_folder(self.folder)
 
 
-def _remove_empty_groups(session_folder: Path) -> None:
+def _remove_empty_cgroups(session_folder: Path) -> None:
     """Remove the control groups that the session's containers made (own-cgroup.sh)."""
     events = session_folder / "events.log"
     if not events.exists():
@@ -261,7 +267,7 @@ def _remove_empty_groups(session_folder: Path) -> None:
 
 
 def remove_folder(folder: Path) -> None:
-    """Remove a session's files; those of a process that is just ending may need a second try."""
+    """Remove a session's folder; retry, because an exiting process may still write to it."""
     for _ in range(20):
         shutil.rmtree(folder, ignore_errors=True)
         if not folder.exists():
@@ -270,22 +276,22 @@ def remove_folder(folder: Path) -> None:
     shutil.rmtree(folder)
 
 
-def remove_dead() -> None:
-    """Remove what killed runs left on the disk."""
+def remove_dead_sessions() -> None:
+    """Remove the folders and cgroups that killed sessions have left behind."""
     if not SESSIONS.is_dir():
         return
     with locked("sessions"):
         for marker in SESSIONS.glob(f"*/{_MARKER}"):
             folder = marker.parent
-            young = time.time() - folder.stat().st_mtime < 120
-            if not young and Session(folder.name).init is None:
-                _remove_empty_groups(folder)
+            is_recent = time.time() - folder.stat().st_mtime < 120
+            if not is_recent and Session(folder.name).init is None:
+                _remove_empty_cgroups(folder)
                 remove_folder(folder)
 
 
 @contextlib.contextmanager
 def locked(name: str) -> Iterator[None]:
-    """Let one process at a time do something to the cache."""
+    """Hold an exclusive lock with this name in the cache for the duration of the block."""
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / f"{name}.lock").open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

@@ -1,4 +1,4 @@
-"""The engine's part of extensions/molecule/shared/create.yml and destroy.yml.
+"""The container engine's steps in extensions/molecule/shared/create.yml and destroy.yml.
 
 Usage: python -m tests.containers.steps check|create|destroy
 
@@ -22,6 +22,7 @@ _RELAY = "/usr/local/lib/ssh-relay.sh"
 
 
 def check(engine: Engine, containers: Sequence[Container], subnet: str) -> None:
+    """Check that the host and the engine can run the scenario; print its privileges and images."""
     scenario = os.environ["MOLECULE_SCENARIO_NAME"]
     requirements.check_host(scenario)
     print(requirements.check_privileges(engine, scenario, containers))
@@ -31,6 +32,7 @@ def check(engine: Engine, containers: Sequence[Container], subnet: str) -> None:
 
 
 def create(engine: Engine, containers: Sequence[Container], subnet: str, gateway: str) -> None:
+    """Create the scenario's network and containers, replacing those of an earlier run."""
     releases = sorted({container.image for container in containers})
     if in_session():
         images = {name: os.environ[f"B2CT_IMAGE_{name}"] for name in releases}
@@ -51,7 +53,10 @@ def create(engine: Engine, containers: Sequence[Container], subnet: str, gateway
 
 
 def set_up_ssh(engine: Engine, containers: Sequence[Container], folder: Path) -> None:
-    """Let SSH reach the containers by ID only: their addresses may also exist on the user's LAN."""
+    """Write an ssh config that reaches each container through a relay, by container ID.
+
+    ssh must not connect to the containers' addresses, which may also exist on the user's LAN.
+    """
     ids = engine.own_containers()
     lines = []
     for container in containers:

@@ -1,4 +1,4 @@
-"""With the real podman in a throw-away store: a scenario removes only what has its label."""
+"""A scenario removes only what has its label; tested with real podman in a throw-away store."""
 
 import os
 import tarfile
@@ -14,7 +14,8 @@ IMAGE = "localhost/mine"
 
 
 @pytest.fixture
-def store():
+def user_store():
+    """Yield a session whose podman holds an unrelated image, volume and two containers."""
     session = Session(f"cleanup-{os.getpid()}")
     try:
         session.start()
@@ -31,12 +32,12 @@ def store():
 
 
 def podman(session, *arguments):
-    done = session.run(["podman", *arguments], capture_output=True)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    result = session.run(["podman", *arguments], capture_output=True)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
-def contents(session):
+def store_contents(session):
     return {
         "containers": sorted(podman(session, "ps", "--all", "--format={{.Names}}").split()),
         "volumes": sorted(podman(session, "volume", "ls", "--quiet").split()),
@@ -45,38 +46,40 @@ def contents(session):
     }
 
 
-def test_plain_molecule_stops_where_it_needs_the_runner_and_removes_nothing(store):
-    podman(store, "network", "create", "service")
-    before = contents(store)
+def test_plain_molecule_refuses_runner_only_scenario_and_removes_nothing(user_store):
+    podman(user_store, "network", "create", "service")
+    before = store_contents(user_store)
     assert len(before["volumes"]) == 2
     argv = ["env", "--unset=B2CT_SESSION", "molecule", "test", "--scenario-name=batch"]
     # With colours, Molecule wraps the message inside a frame.
-    done = store.run(argv, extra={"B2CT_ENGINE": "podman", "NO_COLOR": "1"}, capture_output=True)
-    assert contents(store) == before
-    assert done.returncode != 0
-    assert "make molecule SCENARIO=batch" in " ".join((done.stdout + done.stderr).split())
+    result = user_store.run(
+        argv, extra={"B2CT_ENGINE": "podman", "NO_COLOR": "1"}, capture_output=True
+    )
+    assert store_contents(user_store) == before
+    assert result.returncode != 0
+    assert "make molecule SCENARIO=batch" in " ".join((result.stdout + result.stderr).split())
 
 
-def test_destroy_removes_only_what_has_the_label_of_the_session(store):
-    podman(store, "network", "create", "my-network")
-    before = contents(store)
-    label = f"--label={store.label}"
-    podman(store, "network", "create", label, "service")
-    podman(store, "create", label, "--network=service", "--volume=/data", IMAGE, "/x")
+def test_destroy_removes_only_what_has_the_label_of_the_session(user_store):
+    podman(user_store, "network", "create", "my-network")
+    before = store_contents(user_store)
+    label = f"--label={user_store.label}"
+    podman(user_store, "network", "create", label, "service")
+    podman(user_store, "create", label, "--network=service", "--volume=/data", IMAGE, "/x")
     # The second run finds nothing with the label.
     for _ in range(2):
         destroy = ["ansible-playbook", str(SCENARIOS / "shared/destroy.yml")]
-        done = store.run(destroy, capture_output=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-        assert contents(store) == before
+        result = user_store.run(destroy, capture_output=True)
+        assert result.returncode == 0, result.stdout + result.stderr
+        assert store_contents(user_store) == before
 
 
-def test_only_the_folders_of_dead_sessions_are_removed(tmp_path, monkeypatch):
+def test_cleanup_removes_dead_session_folder_but_not_other_folders(tmp_path, monkeypatch):
     monkeypatch.setattr(sessions, "SESSIONS", tmp_path)
     for name in ("dead/b2ct-session", "mine/notes"):
         file = tmp_path / name
         file.parent.mkdir()
         file.touch()
         os.utime(file.parent, (0, 0))
-    sessions.remove_dead()
+    sessions.remove_dead_sessions()
     assert [folder.name for folder in tmp_path.iterdir()] == ["mine"]

@@ -1,7 +1,7 @@
-"""A system image of a running node in the shape of Enterprise Linux, with secrets all over it.
+"""Capture a system image from a running EL-like node on which many secrets are planted.
 
-rpm on the node says that it has the packages of a small distribution, which its repository offers:
-a shell that runs the scripts of packages, a kernel in two versions, and a package of the site.
+The node's RPM database lists the packages of a tiny distribution, which its repository offers: a
+shell for package scripts, a kernel in two versions, and a third-party package of the site.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 SECRET = "planted-secret-4711"
-#: Files of a node with secrets, with data of its site, or that identify it.
-PLANTED = (
+#: Files that hold secrets or site data, or that identify the node.
+PLANTED_FILES = (
     "/etc/NetworkManager/system-connections/service.nmconnection",
     "/etc/b2ct/installed.json",
-    "/etc/chrony.conf",  # a package has it, and the site has changed it
+    "/etc/chrony.conf",  # belongs to a package, but the site has changed it
     "/etc/corosync/authkey",
     "/etc/drbd.d/images.res",
     "/etc/fstab",
@@ -49,9 +49,9 @@ PLANTED = (
     "/var/lib/one/.one/one_auth",
     "/var/log/messages",
 )
-_OF_LOGINS = re.compile(r"systemd|/var/log|/var/(lib|tmp)$")
-#: A package with nothing but its description, and what each package has besides.
-PACKAGE = """\
+_CHANGED_BY_LOGIN = re.compile(r"systemd|/var/log|/var/(lib|tmp)$")
+#: The spec section of a minimal subpackage. PACKAGES gives each one's extra headers and files.
+SUBPACKAGE_TEMPLATE = """\
 %package -n {name}
 Summary: tests
 AutoReqProv: no
@@ -66,7 +66,7 @@ PACKAGES = {
     "bash": (
         "",
         "/bin/sh\n/lib64/ld-linux-x86-64.so.2\n/lib/x86_64-linux-gnu/libc.so.6\n%dir /boot\n"
-        # On Enterprise Linux a package has these folders, too.
+        # On Enterprise Linux, these folders also belong to a package.
         "%dir /dev\n%dir %attr(0555,root,root) /proc",
     ),
     "chrony": ("", "%config(noreplace) /etc/chrony.conf"),
@@ -107,8 +107,8 @@ echo '{SECRET}' >etc/site.key
 /usr/lib/os-release
 """
     + "".join(
-        PACKAGE.format(name=name, more=more, files=files)
-        for name, (more, files) in PACKAGES.items()
+        SUBPACKAGE_TEMPLATE.format(name=name, more=headers, files=files)
+        for name, (headers, files) in PACKAGES.items()
     )
     + """\
 %post -n nvme-cli
@@ -116,7 +116,7 @@ echo 'the same for all' >/etc/nvme/hostnqn
 echo 'by a script' >/etc/nvme/made
 """
 )
-SET_UP = f"""
+SET_UP_SCRIPT = f"""
 set -eu
 until [ -S /run/systemd/private ]; do sleep 0.1; done
 rm -rf /var/lib/rpm/*
@@ -125,7 +125,7 @@ rpm --import /etc/pki/rpm-gpg/RPM-GPG-KEY-baseos
 rpm --install --justdb --nodeps --noscripts /srv/el-repository/*.rpm
 # A server boots by BIOS or by UEFI, and has the boot loader for that only.
 rpm --erase --justdb --nodeps grub2-efi-x64 shim-x64
-for place in {" ".join(PLANTED)}; do
+for place in {" ".join(PLANTED_FILES)}; do
     mkdir -p "${{place%/*}}"
     echo '{SECRET}' >"$place"
 done
@@ -137,26 +137,26 @@ echo '# {SECRET}' >>/root/.ssh/authorized_keys
 
 @dataclass(frozen=True)
 class Node:
-    """A running node, and a site of which it is the only one."""
+    """A running node, and the folder of the site that it belongs to."""
 
     session: Session
     site: Path
 
     def b2ct(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run b2ct where the node can be reached."""
+        """Run b2ct in the session, from where the node is reachable."""
         extra = {"B2CT_BASE_DIR": str(self.site / "store"), "ANSIBLE_HOST_KEY_CHECKING": "False"}
         return self.session.run(["b2ct", *arguments], extra=extra, capture_output=True)
 
     def podman(self, *arguments: str, **options: object) -> str:
         """Run podman, which must succeed."""
-        done = self.session.run(["podman", *arguments], capture_output=True, **options)
-        assert done.returncode == 0, done.stderr
-        return str(done.stdout)
+        result = self.session.run(["podman", *arguments], capture_output=True, **options)
+        assert result.returncode == 0, result.stderr
+        return str(result.stdout)
 
     def changes(self) -> set[str]:
-        """Return what differs from the container's image, without what a login itself changes."""
+        """Return the paths that differ from the container's image, except those a login changes."""
         lines = self.podman("diff", "node1").splitlines()
-        return {line for line in lines if not _OF_LOGINS.search(line)}
+        return {line for line in lines if not _CHANGED_BY_LOGIN.search(line)}
 
 
 def make_repository(folder: Path) -> Path:
@@ -164,15 +164,15 @@ def make_repository(folder: Path) -> Path:
     repository = folder / "repository"
     repository.mkdir()
     (folder / "tests.spec").write_text(SPEC)
-    for number in ("9", "10"):
+    for release in ("9", "10"):
         subprocess.run(
-            ["rpmbuild", "-bb", "--quiet", f"--define=number {number}",
-             f"--define=_topdir {folder}/build", f"--define=_rpmdir {folder}/rpms-{number}",
+            ["rpmbuild", "-bb", "--quiet", f"--define=number {release}",
+             f"--define=_topdir {folder}/build", f"--define=_rpmdir {folder}/rpms-{release}",
              f"--define=_dbpath {folder}/db", str(folder / "tests.spec")],
             check=True,
         )  # fmt: skip
-    older = next((folder / "rpms-9").rglob("kernel-core*.rpm"))
-    for path in (older, *(folder / "rpms-10").rglob("*.rpm")):
+    older_kernel = next((folder / "rpms-9").rglob("kernel-core*.rpm"))
+    for path in (older_kernel, *(folder / "rpms-10").rglob("*.rpm")):
         shutil.copy(path, repository)
     el._sign(sorted(repository.iterdir()), folder)
     subprocess.run(["createrepo_c", "--quiet", str(repository)], check=True)
@@ -182,6 +182,7 @@ def make_repository(folder: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """Yield a running EL-like container with the tiny distribution and the planted secrets."""
     images.ensure(["el9"])
     folder = tmp_path_factory.mktemp("capture")
     repository = make_repository(folder)
@@ -192,66 +193,68 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         (folder / "site.yml").write_text(text)
         (folder / "host_vars").mkdir()
         (folder / "host_vars/node1.yml").write_text("ansible_host: 127.0.0.1\n")
-        made = Node(session, folder)
-        made.podman(
+        running_node = Node(session, folder)
+        running_node.podman(
             "run", "--detach", "--name=node1", "--systemd=always", "--pull=never", "--network=host",
             "--cap-add=SYS_ADMIN", f"--volume={repository}:/srv/el-repository:ro",
             f"--label={session.label}", images.reference(images.ALL["el9"]), "/sbin/init",
         )  # fmt: skip
-        key = subprocess.run(
+        public_key = subprocess.run(
             ["ssh-keygen", "-y", "-f", str(session.folder / "id_ed25519")],
             check=True, capture_output=True, text=True,
         ).stdout  # fmt: skip
-        made.podman("exec", "--interactive", "node1", "sh", "-c", SET_UP, input=key)
-        asked = ["podman", "exec", "node1", "systemctl", "is-active", "--quiet", "sshd"]
-        until("sshd runs", lambda: session.run(asked).returncode == 0)
-        yield made
+        running_node.podman(
+            "exec", "--interactive", "node1", "sh", "-c", SET_UP_SCRIPT, input=public_key
+        )
+        check_sshd = ["podman", "exec", "node1", "systemctl", "is-active", "--quiet", "sshd"]
+        until("sshd runs", lambda: session.run(check_sshd).returncode == 0)
+        yield running_node
     finally:
         session.stop()
 
 
-def contents(archive: Path) -> dict[str, tarfile.TarInfo]:
+def archive_members(archive: Path) -> dict[str, tarfile.TarInfo]:
     with tarfile.open(archive) as system:
         return {member.name.removeprefix("./"): member for member in system}
 
 
-def test_the_image_has_the_packages_and_no_secret(node: Node) -> None:
-    before = node.changes()
-    done = node.b2ct("image", "capture", str(node.site), "node1", "--user=root", "--json")
-    assert done.returncode == 0, done.stderr
-    assert "third-party packages are not in the image: site-key\n" in done.stderr
-    (image,) = json.loads(done.stdout)
+def test_captured_image_has_packages_but_no_secrets(node: Node) -> None:
+    changes_before = node.changes()
+    result = node.b2ct("image", "capture", str(node.site), "node1", "--user=root", "--json")
+    assert result.returncode == 0, result.stderr
+    assert "third-party packages are not in the image: site-key\n" in result.stderr
+    (image,) = json.loads(result.stdout)
     assert image["packages"]["kernel-core"] == "9.5-10.el9"
     assert set(image["packages"]) == {"almalinux-release", *PACKAGES} - {"site-key"}
     archive = Path(image["folder"]) / "system.tar.gz"
     with gzip.open(archive) as unpacked:
         assert SECRET.encode() not in unpacked.read()
-    found = contents(archive)
-    assert {"bin/sh", "etc/nvme/made", "boot/vmlinuz-5.14.0-10"} <= set(found)
-    assert not ({path[1:] for path in PLANTED} - {"etc/chrony.conf"}) & set(found)
-    assert "SCHILY.xattr.security.capability" in found["usr/sbin/nvme"].pax_headers
-    assert list(found)[-1] == ".b2ct-image"
+    members = archive_members(archive)
+    assert {"bin/sh", "etc/nvme/made", "boot/vmlinuz-5.14.0-10"} <= set(members)
+    assert not ({path[1:] for path in PLANTED_FILES} - {"etc/chrony.conf"}) & set(members)
+    assert "SCHILY.xattr.security.capability" in members["usr/sbin/nvme"].pax_headers
+    assert list(members)[-1] == ".b2ct-image"
     with tarfile.open(archive) as system:
-        settings = system.extractfile("./etc/chrony.conf")
-        assert settings and settings.read() == b"pool pool.example.org\n"
-    nothing_is_left(node)
-    assert node.changes() == before
+        chrony_conf = system.extractfile("./etc/chrony.conf")
+        assert chrony_conf and chrony_conf.read() == b"pool pool.example.org\n"
+    wait_for_temp_cleanup(node)
+    assert node.changes() == changes_before
 
 
-def nothing_is_left(node: Node) -> None:
-    """systemd removes the folder of the service soon after its end."""
+def wait_for_temp_cleanup(node: Node) -> None:
+    """Wait until systemd removes the capture service's private folder in /var/tmp."""
     until("it is removed", lambda: "run-" not in node.podman("exec", "node1", "ls", "/var/tmp"))
 
 
-def test_a_version_that_the_mirror_no_longer_has(node: Node) -> None:
-    (older,) = (node.site / "rpms-9").rglob("chrony*.rpm")
-    node.podman("cp", str(older), "node1:/root/older.rpm")
+def test_capture_fails_if_mirror_lacks_installed_package_version(node: Node) -> None:
+    (older_rpm,) = (node.site / "rpms-9").rglob("chrony*.rpm")
+    node.podman("cp", str(older_rpm), "node1:/root/older.rpm")
     command = "rpm --upgrade --oldpackage --justdb --nodeps /root/older.rpm"
     node.podman("exec", "node1", *command.split())
-    stored = list((node.site / "store/images").iterdir())
-    done = node.b2ct("image", "capture", str(node.site), "node1", "--user=root")
-    assert done.returncode == 2
-    assert "Unable to find a match: chrony-0:9.5-9.el9.x86_64" in done.stderr
-    assert "update the node" in done.stderr
-    assert list((node.site / "store/images").iterdir()) == stored
-    nothing_is_left(node)
+    images_before = list((node.site / "store/images").iterdir())
+    result = node.b2ct("image", "capture", str(node.site), "node1", "--user=root")
+    assert result.returncode == 2
+    assert "Unable to find a match: chrony-0:9.5-9.el9.x86_64" in result.stderr
+    assert "update the node" in result.stderr
+    assert list((node.site / "store/images").iterdir()) == images_before
+    wait_for_temp_cleanup(node)

@@ -1,4 +1,7 @@
-"""Only the root of a cgroup v2 namespace is vacated. tests/lab/test_cgroup_v2.py has a kernel."""
+"""``vacate_root_cgroup`` acts only on the root of a cgroup v2 namespace.
+
+These tests use plain files; tests/lab/test_cgroup_v2.py uses a real kernel.
+"""
 
 from pathlib import Path
 
@@ -15,14 +18,16 @@ from tests.containers.kernel import vacate_root_cgroup
         pytest.param({"cgroup.procs": "", "cgroup.type": "domain\n"}, id="a container's systemd"),
     ],
 )
-def test_other_hosts_stay_unchanged(tmp_path: Path, files: dict[str, str]) -> None:
+def test_vacate_changes_nothing_unless_namespace_root_has_processes(
+    tmp_path: Path, files: dict[str, str]
+) -> None:
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     vacate_root_cgroup(tmp_path)
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == files
 
 
-def test_processes_leave_the_root_of_a_namespace(tmp_path: Path) -> None:
+def test_vacate_moves_processes_from_namespace_root_to_child_cgroup(tmp_path: Path) -> None:
     (tmp_path / "cgroup.type").write_text("domain\n")
     (tmp_path / "cgroup.procs").write_text("0\n7\n")
     vacate_root_cgroup(tmp_path)

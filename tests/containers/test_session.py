@@ -16,7 +16,7 @@ from tests.containers.places import ROOT
 from tests.containers.session import Session
 
 pytestmark = pytest.mark.slow
-_START = """
+_START_SESSION_SCRIPT = """
 import sys, time
 from tests.containers.session import Session
 session = Session(sys.argv[1])
@@ -27,24 +27,24 @@ time.sleep(600)
 
 
 @pytest.fixture
-def name() -> Iterator[str]:
+def session_name() -> Iterator[str]:
     assert os.geteuid() == 0, "sessions need root"
     name = f"test-{os.getpid()}"
     yield name
     Session(name).stop()
 
 
-def inside(init: int) -> list[int]:
-    """Give the processes whose PID namespace is that of a session's first process."""
-    wanted = Path(f"/proc/{init}/ns/pid").readlink()
-    found = []
+def pids_in_session(init_pid: int) -> list[int]:
+    """Return the PIDs of all processes in the PID namespace of a session's first process."""
+    namespace = Path(f"/proc/{init_pid}/ns/pid").readlink()
+    pids = []
     for process in Path("/proc").glob("[0-9]*"):
         try:
-            if (process / "ns/pid").readlink() == wanted:
-                found.append(int(process.name))
+            if (process / "ns/pid").readlink() == namespace:
+                pids.append(int(process.name))
         except OSError:
             continue
-    return found
+    return pids
 
 
 def wait_until_gone(pids: list[int]) -> None:
@@ -52,32 +52,35 @@ def wait_until_gone(pids: list[int]) -> None:
         if not any(Path(f"/proc/{pid}").exists() for pid in pids):
             return
         time.sleep(0.1)
-    left = [pid for pid in pids if Path(f"/proc/{pid}").exists()]
-    raise AssertionError(f"processes are left: {left}")
+    remaining = [pid for pid in pids if Path(f"/proc/{pid}").exists()]
+    raise AssertionError(f"processes are left: {remaining}")
 
 
-def test_a_killed_run_takes_its_session_along(name: str) -> None:
+def test_killing_the_runner_ends_all_processes_of_its_session(session_name: str) -> None:
     with subprocess.Popen(
-        [sys.executable, "-c", _START, name], cwd=ROOT, stdout=subprocess.PIPE, text=True
-    ) as run:
-        assert run.stdout is not None
-        init = int(run.stdout.readline())
-        session = Session(name)
+        [sys.executable, "-c", _START_SESSION_SCRIPT, session_name],
+        cwd=ROOT,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as runner:
+        assert runner.stdout is not None
+        init_pid = int(runner.stdout.readline())
+        session = Session(session_name)
         with subprocess.Popen(session.command(["sleep", "500"])) as sleeper:
-            while len(inside(init)) < 3:
+            while len(pids_in_session(init_pid)) < 3:
                 time.sleep(0.05)
-            pids = [init, *inside(init)]
-            run.send_signal(signal.SIGKILL)
-            run.wait()
+            pids = [init_pid, *pids_in_session(init_pid)]
+            runner.send_signal(signal.SIGKILL)
+            runner.wait()
             wait_until_gone([pid for pid in pids if pid != sleeper.pid])
     assert session.init is None
 
 
-def test_a_session_has_its_own_network_and_processes(name: str) -> None:
-    session = Session(name)
+def test_a_session_has_its_own_network_and_processes(session_name: str) -> None:
+    session = Session(session_name)
     session.start()
-    listed = session.run(["ip", "-brief", "link"], capture_output=True).stdout
-    assert sorted(line.split()[0] for line in listed.splitlines()) == ["lo", "tap0"]
+    links = session.run(["ip", "-brief", "link"], capture_output=True).stdout
+    assert sorted(line.split()[0] for line in links.splitlines()) == ["lo", "tap0"]
     assert session.run(["sh", "-c", "echo $$"], capture_output=True).stdout.strip() != str(
         os.getpid()
     )

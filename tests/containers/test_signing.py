@@ -1,4 +1,4 @@
-"""The homes of the repositories' keys stay in the cache, but their gpg-agent must not stay."""
+"""The repositories' GnuPG home folders stay in the cache, but their gpg-agent must not linger."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from tests.support.keys import KeyMaker
 
 
 @pytest.fixture
-def home() -> Iterator[Path]:
+def gpg_home() -> Iterator[Path]:
+    """Yield a GnuPG home folder with a signing key and a running gpg-agent."""
     maker = KeyMaker()
     maker.make("b2ct tests")
     assert has_agent(maker.home)
@@ -27,15 +28,17 @@ def has_agent(home: Path) -> bool:
     return subprocess.run(argv, capture_output=True, check=False).stdout.startswith(b"D ")
 
 
-def test_signing_ends_the_agent(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Vendor, "_gpg_home", home)
-    monkeypatch.setattr(el, "_GPG", home)
+def test_no_gpg_agent_is_left_running_after_signing(
+    gpg_home: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Vendor, "_gpg_home", gpg_home)
+    monkeypatch.setattr(el, "_GPG_HOME", gpg_home)
     monkeypatch.setattr(el, "key_file", lambda: None)
-    folder = home / "repository"
-    Vendor("b2ct tests", home, "example.org").dnf_repository([Package("one")], "1", folder)
-    assert not has_agent(home)
+    folder = gpg_home / "repository"
+    Vendor("b2ct tests", gpg_home, "example.org").dnf_repository([Package("one")], "1", folder)
+    assert not has_agent(gpg_home)
     (package,) = folder.glob("*.rpm")
     el._gpg("--armor", "--detach-sign", str(package))
-    assert not has_agent(home)
-    el._sign([package], home)
-    assert not has_agent(home)
+    assert not has_agent(gpg_home)
+    el._sign([package], gpg_home)
+    assert not has_agent(gpg_home)

@@ -1,4 +1,4 @@
-"""What the processes of a session use: those in its containers are hosts, the others controller."""
+"""Measure a session's CPU and memory use: containers count as hosts, the rest as controller."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from tests.containers.watching import sampled
 
 
 def _processes(session: Session) -> Iterator[tuple[Path, bool]]:
-    """Yield the folder of each process, and whether it is in a container."""
+    """Yield the /proc folder of each process in the session, and whether it is in a container."""
     proc = Path(f"/proc/{session.init}/root/proc")
-    own = (proc / "1/ns/pid").readlink()
+    session_namespace = (proc / "1/ns/pid").readlink()
     for folder in proc.glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            yield folder, (folder / "ns/pid").readlink() != own
+            yield folder, (folder / "ns/pid").readlink() != session_namespace
 
 
 def cpu_seconds(session: Session) -> tuple[float, float]:
-    """Return the CPU time so far of controller and hosts.
+    """Return the CPU seconds used so far by the controller and by the hosts.
 
-    The time of a process that has ended is with its parent: this process, or one of the session.
+    The time of an exited process is accounted to its parent: this process, or one in the session.
     """
-    ended = resource.getrusage(resource.RUSAGE_CHILDREN)
-    seconds = [ended.ru_utime + ended.ru_stime, 0.0]
+    children_usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    seconds = [children_usage.ru_utime + children_usage.ru_stime, 0.0]
     for folder, is_host in _processes(session):
         with contextlib.suppress(OSError):
             ticks = (folder / "stat").read_text().rpartition(")")[2].split()[11:15]
@@ -37,6 +37,7 @@ def cpu_seconds(session: Session) -> tuple[float, float]:
 
 
 def _controller_bytes(session: Session) -> int:
+    """Return the total PSS of the session's processes outside containers, except conmon."""
     total = 0
     for folder, is_host in _processes(session):
         with contextlib.suppress(OSError, IndexError):
@@ -46,5 +47,5 @@ def _controller_bytes(session: Session) -> int:
 
 
 def controller_memory(session: Session) -> contextlib.AbstractContextManager[list[int]]:
-    """Sample the bytes of the controller every two seconds; shared pages count once."""
+    """Sample the controller's memory in bytes every two seconds; shared pages count once."""
     return sampled(lambda: [_controller_bytes(session)], 2)

@@ -1,4 +1,4 @@
-"""A vendor of the tests: packages for dpkg and rpm, in repositories signed by a throw-away key.
+"""Build mock dpkg and rpm packages, in repositories signed by a throw-away key.
 
 A scenario serves the folder over HTTPS with ``tests/opennebula/files/https_server.py``.
 """
@@ -48,16 +48,17 @@ class Package:
     units: tuple[str, ...] = ()
 
 
-def run(*words: str, cwd: Path | None = None) -> str:
-    """Run a command; what it says on failure ends the program."""
-    done = subprocess.run(words, cwd=cwd, check=False, capture_output=True, text=True)
-    if done.returncode:
-        raise SystemExit(f"{' '.join(words)[:200]} fails:\n{done.stderr[-2000:]}")
-    return done.stdout
+def run(*args: str, cwd: Path | None = None) -> str:
+    """Run a command and return its stdout; if it fails, exit with its stderr."""
+    result = subprocess.run(args, cwd=cwd, check=False, capture_output=True, text=True)
+    if result.returncode:
+        raise SystemExit(f"{' '.join(args)[:200]} fails:\n{result.stderr[-2000:]}")
+    return result.stdout
 
 
-class Files(SimpleHTTPRequestHandler):
-    # With HTTP/1.0, Python ends the connection without TLS's message, and apt 3 refuses that.
+class QuietFileHandler(SimpleHTTPRequestHandler):
+    # With HTTP/1.0, Python closes the connection without a TLS close_notify, and apt 3 refuses
+    # that.
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_: object) -> None:
@@ -66,9 +67,9 @@ class Files(SimpleHTTPRequestHandler):
 
 @dataclass(frozen=True)
 class Vendor:
-    """Who signs, where all is kept, and under which name containers know the server."""
+    """A mock package publisher: its signer's name, its folder, and its server's host name."""
 
-    who: str
+    signer: str
     folder: Path
     server: str
     key_file: str = "signing.key"
@@ -82,35 +83,37 @@ class Vendor:
         """Fingerprint of the signing key."""
         return (self.folder / "fingerprint").read_text()
 
-    def _gpg(self, *words: str) -> str:
+    def _gpg(self, *args: str) -> str:
         base = ("gpg", "--homedir", str(self._gpg_home), "--batch", "--yes")
         with agent(self._gpg_home):
-            return run(*base, "--pinentry-mode", "loopback", "--passphrase", "", *words)
+            return run(*base, "--pinentry-mode", "loopback", "--passphrase", "", *args)
 
     def keys(self) -> None:
-        """Make the signing key (and ``fingerprint``) and the server's TLS, once."""
+        """Create the signing key, its ``fingerprint`` file and the TLS certificates, if missing."""
         if (self.folder / "ca.pem").exists():
             return
         import trustme
 
         self._gpg_home.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._gpg("--quick-generate-key", self.who, "rsa3072", "sign", "0")
+        self._gpg("--quick-generate-key", self.signer, "rsa3072", "sign", "0")
         (self.folder / self.key_file).write_text(self._gpg("--armor", "--export"))
-        listed = self._gpg("--with-colons", "--list-keys").splitlines()
+        key_listing = self._gpg("--with-colons", "--list-keys").splitlines()
         (self.folder / "fingerprint").write_text(
-            next(line.split(":")[9] for line in listed if line.startswith("fpr"))
+            next(line.split(":")[9] for line in key_listing if line.startswith("fpr"))
         )
-        authority = trustme.CA()
-        made = authority.issue_cert(self.server)
-        made.private_key_and_cert_chain_pem.write_to_path(str(self.folder / "server.pem"))
-        authority.cert_pem.write_to_path(str(self.folder / "ca.pem"))
+        ca = trustme.CA()
+        server_cert = ca.issue_cert(self.server)
+        server_cert.private_key_and_cert_chain_pem.write_to_path(str(self.folder / "server.pem"))
+        ca.cert_pem.write_to_path(str(self.folder / "ca.pem"))
 
     @contextmanager
     def serving(self, folder: Path) -> Iterator[str]:
-        """Serve a folder over HTTPS on loopback, and return its address with the server's name."""
+        """Serve a folder over HTTPS on loopback, and yield its URL with the server's name."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.folder / "server.pem")
-        with ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=folder)) as server:
+        with ThreadingHTTPServer(
+            ("127.0.0.1", 0), partial(QuietFileHandler, directory=folder)
+        ) as server:
             server.socket = context.wrap_socket(server.socket, server_side=True)
             threading.Thread(target=server.serve_forever, daemon=True).start()
             try:
@@ -121,33 +124,37 @@ class Vendor:
     # --- dpkg ----------------------------------------------------------------------------------
 
     def _deb(self, package: Package, version: str, target: Path) -> None:
-        with tempfile.TemporaryDirectory(dir=self.folder) as made:
-            root = Path(made)
+        """Build a package as the .deb file ``target``."""
+        with tempfile.TemporaryDirectory(dir=self.folder) as temporary:
+            root = Path(temporary)
             root.chmod(0o755)
-            _tree(root, package.files, package.folders)
+            _write_tree(root, package.files, package.folders)
             control = root / "DEBIAN"
             control.mkdir()
-            needs = ["python3", "openssl", *package.requires, *package.requires_debian]
+            depends = ["python3", "openssl", *package.requires, *package.requires_debian]
             (control / "control").write_text(
                 f"Package: {package.name}\nVersion: {version}-1\nArchitecture: amd64\n"
-                f"Maintainer: {self.who} <tests@example.org>\nDepends: {', '.join(needs)}\n"
+                f"Maintainer: {self.signer} <tests@example.org>\nDepends: {', '.join(depends)}\n"
                 "Description: stand-in of b2ct's tests\n"
             )
             conffiles = [name for name in package.files if name.startswith("/etc/")]
             if conffiles:
                 (control / "conffiles").write_text("".join(name + "\n" for name in conffiles))
-            # As debhelper's: enabled and started once it is installed.
-            start = "".join(
+            # Like debhelper, enable and start the units on installation.
+            start_units = "".join(
                 f"[ ! -d /run/systemd/system ] || {{ systemctl daemon-reload;"
                 f" systemctl enable {unit} || :; systemctl start {unit} || :; }}\n"
                 for unit in package.units
             )
-            groups = "".join(
+            set_groups = "".join(
                 f"chgrp {file.group} {name}\n"
                 for name, file in package.files.items()
                 if file.group != "root"
             )
-            scripts = (("preinst", package.pre), ("postinst", package.post + groups + start))
+            scripts = (
+                ("preinst", package.pre),
+                ("postinst", package.post + set_groups + start_units),
+            )
             for name, text in scripts:
                 if text:
                     (control / name).write_text("#!/bin/sh\nset -e\n" + text)
@@ -163,7 +170,7 @@ class Vendor:
         suite: str = "stable",
         component: str = "main",
     ) -> None:
-        """Make a repository for apt; several suites may share a folder."""
+        """Build the packages into a signed apt repository; several suites may share a folder."""
         pool = folder / "pool" / suite
         pool.mkdir(parents=True)
         entries = []
@@ -176,19 +183,19 @@ class Vendor:
                 + f"\nFilename: {file.relative_to(folder)}\nSize: {len(data)}\n"
                 f"SHA256: {hashlib.sha256(data).hexdigest()}\n"
             )
-        lists = folder / f"dists/{suite}/{component}/binary-amd64"
-        lists.mkdir(parents=True)
-        plain = "\n".join(entries).encode()
-        (lists / "Packages").write_bytes(plain)
-        (lists / "Packages.gz").write_bytes(gzip.compress(plain, mtime=0))
+        index_folder = folder / f"dists/{suite}/{component}/binary-amd64"
+        index_folder.mkdir(parents=True)
+        index = "\n".join(entries).encode()
+        (index_folder / "Packages").write_bytes(index)
+        (index_folder / "Packages.gz").write_bytes(gzip.compress(index, mtime=0))
         release = folder / f"dists/{suite}/Release"
         sums = "".join(
             f" {hashlib.sha256(path.read_bytes()).hexdigest()} {path.stat().st_size}"
             f" {path.relative_to(release.parent)}\n"
-            for path in sorted(lists.iterdir())
+            for path in sorted(index_folder.iterdir())
         )
         release.write_text(
-            f"Origin: {self.who}\nSuite: {suite}\nCodename: {suite}\nArchitectures: amd64\n"
+            f"Origin: {self.signer}\nSuite: {suite}\nCodename: {suite}\nArchitectures: amd64\n"
             f"Components: {component}\nDate: {formatdate(usegmt=True)}\nSHA256:\n{sums}"
         )
         self._gpg("--clearsign", "--output", str(release.with_name("InRelease")), str(release))
@@ -196,10 +203,10 @@ class Vendor:
     # --- rpm -----------------------------------------------------------------------------------
 
     def dnf_repository(self, packages: Iterable[Package], version: str, folder: Path) -> None:
-        """Make a repository for dnf."""
+        """Build the packages into a signed dnf repository."""
         folder.mkdir(parents=True)
-        with tempfile.TemporaryDirectory(dir=self.folder) as made:
-            work = Path(made)
+        with tempfile.TemporaryDirectory(dir=self.folder) as temporary:
+            work = Path(temporary)
             tree = work / "tree"
             tree.mkdir()
             spec = [
@@ -210,7 +217,7 @@ class Vendor:
                 "tests",
             ]  # fmt: skip
             for package in packages:
-                spec += _spec(package, tree)
+                spec += _subpackage_spec(package, tree)
             spec += ["%install", "mkdir -p %{buildroot}", f"cp -a {tree}/. %{{buildroot}}/"]
             (work / "set.spec").write_text("\n".join(spec) + "\n")
             run(
@@ -221,7 +228,7 @@ class Vendor:
             with agent(self._gpg_home):
                 run(
                     "rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
-                    f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.who}", "--define",
+                    f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.signer}", "--define",
                     "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
                     "--define", f"_dbpath {work}/db", "--addsign", *map(str, files),
                 )  # fmt: skip
@@ -231,7 +238,8 @@ class Vendor:
         self._gpg("--armor", "--detach-sign", str(folder / "repodata/repomd.xml"))
 
 
-def _tree(root: Path, files: dict[str, File], folders: tuple[str, ...] = ()) -> None:
+def _write_tree(root: Path, files: dict[str, File], folders: tuple[str, ...] = ()) -> None:
+    """Create a package's folders and files below ``root``."""
     for name in folders:
         (root / name[1:]).mkdir(parents=True, exist_ok=True)
     for name, file in files.items():
@@ -241,12 +249,13 @@ def _tree(root: Path, files: dict[str, File], folders: tuple[str, ...] = ()) -> 
         path.chmod(file.mode)
 
 
-def _spec(package: Package, tree: Path) -> list[str]:
+def _subpackage_spec(package: Package, tree: Path) -> list[str]:
+    """Return the spec lines of a package, and write its files into ``tree``."""
     files = {**package.files, **package.files_el}
-    needs = ("python3", *package.requires, *package.requires_el)
+    requires = ("python3", *package.requires, *package.requires_el)
     lines = [
         f"%package -n {package.name}", f"Summary: {package.name} of the tests",
-        "AutoReqProv: no", *(f"Requires: {name}" for name in needs),
+        "AutoReqProv: no", *(f"Requires: {name}" for name in requires),
         f"%description -n {package.name}", "A stand-in of b2ct's tests.",
         f"%pre -n {package.name}", package.pre or ":",
         f"%post -n {package.name}", package.post or ":",
@@ -255,7 +264,7 @@ def _spec(package: Package, tree: Path) -> list[str]:
         *(f'%dir "{name}"' for name in package.folders),
     ]  # fmt: skip
     for name, file in files.items():
-        kind = "%config(noreplace) " if name.startswith("/etc/") else ""
-        lines.append(f'{kind}%attr({file.mode:04o},root,{file.group}) "{name}"')
-    _tree(tree, files, package.folders)
+        config_flag = "%config(noreplace) " if name.startswith("/etc/") else ""
+        lines.append(f'{config_flag}%attr({file.mode:04o},root,{file.group}) "{name}"')
+    _write_tree(tree, files, package.folders)
     return lines

@@ -1,4 +1,4 @@
-"""Does something again and again in a thread, while a test or a benchmark runs."""
+"""Take samples periodically in a thread, while a test or a benchmark runs."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ T = TypeVar("T")
 
 
 @contextlib.contextmanager
-def sampled(look: Callable[[], Iterable[T]], pause_s: float) -> Iterator[list[T]]:
-    """Return a list that fills with what ``look`` finds: at once, and after each pause."""
-    found: list[T] = []
-    end = threading.Event()
+def sampled(probe: Callable[[], Iterable[T]], pause_s: float) -> Iterator[list[T]]:
+    """Yield a list that a thread fills from ``probe``: at once, and after each pause."""
+    samples: list[T] = []
+    stop_event = threading.Event()
 
     def watch() -> None:
-        found.extend(look())
-        while not end.wait(pause_s):
-            found.extend(look())
+        samples.extend(probe())
+        while not stop_event.wait(pause_s):
+            samples.extend(probe())
 
     thread = threading.Thread(target=watch)
     thread.start()
     try:
-        yield found
+        yield samples
     finally:
-        end.set()
+        stop_event.set()
         thread.join()

@@ -38,7 +38,7 @@ def minimal_debian() -> Path:
 
 
 class Workstation:
-    """It sees the checkout read-only, and its users have the checkout's environment activated."""
+    """A container with the checkout mounted read-only, and its virtual environment on PATH."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -47,13 +47,14 @@ class Workstation:
         self.files = session.folder / "files"
 
     def start(self) -> None:
+        """Start the workstation's container, wait for sshd, and run its set-up script."""
         # The virtual environment needs the Python of the host's release.
-        name = f"debian{platform.freedesktop_os_release()['VERSION_ID']}"
-        images.ensure([name, "el9"])
+        image_name = f"debian{platform.freedesktop_os_release()['VERSION_ID']}"
+        images.ensure([image_name, "el9"])
         self.files.mkdir()
         (self.files / "debian.tar").hardlink_to(minimal_debian())
         self._export_el()
-        shared = {str(ROOT), sys.prefix, sys.base_prefix} - {"/usr"}
+        shared_folders = {str(ROOT), sys.prefix, sys.base_prefix} - {"/usr"}
         self.podman("network", "create", f"--label={self.label}", "--subnet=10.77.0.0/24", "office")
         self.podman(
             "run", "--detach", f"--label={self.label}", "--name=workstation", "--pull=never",
@@ -63,13 +64,14 @@ class Workstation:
             # An overlay file system cannot be stored on another.
             "--volume=/home", "--volume=/var/lib/containers", "--volume=/var/lib/docker",
             f"--volume={self.files}:/srv/files:ro",
-            *(f"--volume={folder}:{folder}:ro" for folder in shared),
-            images.reference(images.ALL[name]),
+            *(f"--volume={folder}:{folder}:ro" for folder in shared_folders),
+            images.reference(images.ALL[image_name]),
             "sh", _HERE / "own-cgroup.sh", "unshare", "--cgroup",
             "sh", _HERE / "workstation-init.sh",
         )  # fmt: skip
         until("sshd answers", lambda: "Permission denied" in self.run("true").stdout, pause_s=1)
-        # Unlike `podman exec`, systemd starts it in the workstation's cgroup namespace.
+        # Use systemd-run: unlike `podman exec`, it starts the script in the workstation's cgroup
+        # namespace.
         self.podman(
             "exec", "workstation", "systemd-run", "--wait", "--pipe",
             "sh", _HERE / "workstation-setup.sh", admin_public_key(),
@@ -84,12 +86,12 @@ class Workstation:
 
     def podman(self, *arguments: str | Path) -> None:
         """Run the session's Podman, outside the workstation."""
-        done = self._session.run(["podman", *map(str, arguments)], capture_output=True)
-        assert done.returncode == 0, done.stdout[-3000:] + done.stderr
+        result = self._session.run(["podman", *map(str, arguments)], capture_output=True)
+        assert result.returncode == 0, result.stdout[-3000:] + result.stderr
 
     def run(self, script: str, user: str = "tester") -> subprocess.CompletedProcess[str]:
-        """Log in and run shell commands in the checkout; errors are part of the output."""
-        start = [
+        """Log in with ssh and run shell commands in the checkout; stderr is merged into stdout."""
+        preamble = [
             ["cd", str(ROOT)],
             ["export", f"PATH={sys.prefix}/bin:/usr/bin:/usr/sbin", "LANG=C.UTF-8", "NO_COLOR=1"],
             ["export", f"PYTHONPATH={ROOT}/tests/python"],
@@ -98,13 +100,13 @@ class Workstation:
             ["ssh", "-F", "none", "-i", str(self._session.folder / "id_ed25519"),
              "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no", "-o", "LogLevel=ERROR",
              "-o", "UserKnownHostsFile=/dev/null", f"{user}@{_ADDRESS}",
-             "\n".join(["set -e", *map(shlex.join, start), script])],
+             "\n".join(["set -e", *map(shlex.join, preamble), script])],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         )  # fmt: skip
 
     def output(self, script: str, user: str = "tester") -> str:
-        """Run commands that must succeed."""
-        done = self.run(script, user)
-        print(done.stdout)  # pytest shows it after a failure
-        assert done.returncode == 0
-        return done.stdout
+        """Run shell commands that must succeed, and return their output."""
+        result = self.run(script, user)
+        print(result.stdout)  # pytest shows it after a failure
+        assert result.returncode == 0
+        return result.stdout

@@ -47,4 +47,4 @@ def test_the_scenario_plain_runs_the_playbook_command() -> None:
 def test_the_molecule_commands_are_those_of_the_tests() -> None:
     setup, scenario = commands("check roles")
     assert f" {setup}\n" in (plain.ROOT / ".github/workflows/test.yml").read_text()
-    assert scenario == plain_molecule.SQUID
+    assert scenario == plain_molecule.SQUID_TEST_COMMAND

@@ -32,7 +32,7 @@ def with_included(roles: set[str]) -> set[str]:
 
 
 def test_every_role_runs_in_a_scenario_but_for_those_of_the_lab() -> None:
-    folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL]
+    folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
     at_work = [roles_at_work(folder / "converge.yml", folder / "inventory") for folder in folders]
     roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
     assert roles - with_included(set().union(*at_work)) == set(IN_THE_LAB)
@@ -77,7 +77,7 @@ def test_a_scenario_can_start_and_checks_something(scenario: str) -> None:
     inventory_of(folder / "inventory")
     assert runner.images_of(scenario)
     assert admin_public_key().rpartition(" ")[0] in (folder / "inventory/site.yml").read_text()
-    checks = [verify.CHECKS / f"test_{role}.py" for role in verify.roles(folder)]
+    checks = [verify.CHECKS_FOLDER / f"test_{role}.py" for role in verify.roles(folder)]
     assert any(file.exists() for file in (*checks, *folder.glob("tests/test_*.py")))
 
 
@@ -92,4 +92,4 @@ def test_the_packages_of_the_el_like_image_can_be_built() -> None:
 def test_skipped_tests_do_not_make_a_scenario_pass(tmp_path: Path) -> None:
     report = tmp_path / "verify-own.xml"
     report.write_text('<testsuite><testcase name="a"><skipped/></testcase></testsuite>')
-    assert runner._tests(report) == 0
+    assert runner._count_tests(report) == 0

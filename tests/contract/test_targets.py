@@ -46,7 +46,7 @@ def named_files(script):
 
 
 def scenario_files(script):
-    default = [name for name in runner.scenarios() if name not in runner.REAL]
+    default = [name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
     return {
         str(file.relative_to(ROOT))
         for names in re.findall(r"tools/molecule test(.*)", script)

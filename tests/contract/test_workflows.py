@@ -33,9 +33,9 @@ def test_a_workflow_may_only_read_and_its_actions_are_pinned(name: str) -> None:
 
 def test_every_scenario_and_the_lab_have_a_job() -> None:
     matrix = jobs("test.yml")["molecule"]["strategy"]["matrix"]["scenario"]
-    assert sorted([*matrix, *runner.REAL]) == runner.scenarios()
+    assert sorted([*matrix, *runner.REAL_SCENARIOS]) == runner.scenarios()
     weekly = jobs("weekly.yml")
-    assert weekly["real"]["strategy"]["matrix"]["target"] == list(runner.REAL.values())
+    assert weekly["real"]["strategy"]["matrix"]["target"] == list(runner.REAL_SCENARIOS.values())
     targets = weekly["long"]["strategy"]["matrix"]["target"]
     assert "lab-test" in targets
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))

@@ -34,7 +34,7 @@ from b2ct.system.process import tied
 from tests.containers.vendor import File, run
 from tests.cvmfs import real
 from tests.support.ansible.proxy_templates import template
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 from tests.support.waiting import FAR_S, until
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
@@ -165,7 +165,7 @@ class World:
         self._mounts = folder / "box"
         self._debs.mkdir()
         self._mounts.mkdir()
-        unpack_with_needs(self._debs, "squid", "squid-common", "squid-langpack")
+        unpack_with_dependencies(self._debs, "squid", "squid-common", "squid-langpack")
         self.sent = Counter()
         self.lock = threading.Lock()
         # By default the client wants more open files than a container may have.

@@ -29,7 +29,7 @@ from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import RELEASES, HaEngine, ReleaseId, Role, Site
 from iso_builder.progress import silent
-from tests.containers.vendor import Files
+from tests.containers.vendor import QuietFileHandler
 from tests.lab.marker import MARKER, fill_disks, fill_free_blocks
 from tests.lab.runs import told
 from tests.opennebula import which
@@ -179,7 +179,7 @@ def served(packages: Path, folder: Path) -> Iterator[tuple[str, list[str]]]:
     port = folder / "server.port"
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
-    handler = functools.partial(Files, directory=str(packages))
+    handler = functools.partial(QuietFileHandler, directory=str(packages))
     with ThreadingHTTPServer(
         ("127.0.0.1", int(port.read_text()) if port.exists() else 0), handler
     ) as server:

@@ -20,7 +20,7 @@ from b2ct.maintain.access import rotate
 from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 from tests.support.maintain.fixtures import HYPERVISORS, MOVING, bench, failing_checks, finish  # noqa: F401 - fixtures
 from tests.support.maintain.keys import REAL_SSH, killed_again_and_again, with_cluster
 
@@ -86,7 +86,9 @@ OLD = "0123456789abcdef" * 16
 @pytest.fixture(scope="module")
 def packages(tmp_path_factory):
     folder = tmp_path_factory.mktemp("packages")
-    unpack_with_needs(folder, "corosync", "pacemaker", "pacemaker-cli-utils", "sbd", "heartbeat")
+    unpack_with_dependencies(
+        folder, "corosync", "pacemaker", "pacemaker-cli-utils", "sbd", "heartbeat"
+    )
     (folder / "usr/sbin/fence_test").write_text(FENCE)
     (folder / "usr/sbin/fence_test").chmod(0o755)
     return folder

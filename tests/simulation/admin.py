@@ -70,13 +70,13 @@ def _advice(life, text, line=""):
     for number in re.findall(r"onevm unlock (\d+)", text):
         life.tell(f"onevm unlock {number}")
         cloud.oned.world.get("vm", int(number))["lock"] = 0
-    workers = (it for it in cloud.oned.world.machines() if it["uid"] and it.get("lock"))
+    workers = (it for it in cloud.oned.world.live_vms() if it["uid"] and it.get("lock"))
     for worker in workers if "too little memory" in text else ():
         # A restore has locked it, so nothing preempts it.
         life.tell(f"onevm unlock {worker['id']}")
         worker["lock"] = 0
     hopeless = re.findall(r"VM (\d+) .*: its disks are on its host, which is off", text)
-    for one in cloud.oned.world.machines():
+    for one in cloud.oned.world.live_vms():
         if ("in the state failed" in text and one.get("move")) or str(one["id"]) in hopeless:
             life.tell(f"onevm recover --delete {one['id']}")
             one["move"] = None

@@ -113,7 +113,7 @@ class Cloud:
         """Let the machines go on, and oned monitor its hosts."""
         if not self.world.serves:
             return
-        machines = self.oned.world.machines()
+        machines = self.oned.world.live_vms()
         nodes = self.world.nodes
         for one in machines:
             if move := one.get("move"):

@@ -186,7 +186,7 @@ class Life:
             return
         cloud.settle()
         word = dice.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
-        placed = (it for it in cloud.oned.world.machines() if it["history"])
+        placed = (it for it in cloud.oned.world.live_vms() if it["history"])
         machines = [it for it in placed if (it["state"] == 8) == (word == "resume")]
         if word == "create":
             if (number := cloud.create(host := dice.choice(HYPERVISORS))) is not None:

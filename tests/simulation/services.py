@@ -89,7 +89,7 @@ class Services:
             cloud.call("one.user.allocate", WORKERS, "a-long-password", "core", [1])
         user = pools.named("user", WORKERS)
         text = f"CPU=1\nMEMORY={self._worker_mib}"
-        waiting = [it for it in pools.machines() if it["uid"] == user["id"] and not it["history"]]
+        waiting = [it for it in pools.live_vms() if it["uid"] == user["id"] and not it["history"]]
         for _ in range(3 - len(waiting)):
             cloud.add_worker(
                 machines.vm_allocate(cloud.oned, user, f"{text}\nB2CT_EPHEMERAL=YES", True)

@@ -3,7 +3,8 @@
 import pkgutil
 import sys
 
-# Failed assertions in helpers show their values, as in test files. Some rigs run without pytest.
+# Make failed assertions in helpers show their values, as in test files. Some test programs run
+# without pytest.
 if pytest := sys.modules.get("pytest"):
     pytest.register_assert_rewrite(
         *(module.name for module in pkgutil.iter_modules(__path__, f"{__name__}."))

@@ -1,4 +1,4 @@
-"""Tests leave no files in the checkout, and pass wherever it lies."""
+"""Ensure that tests leave no files in the checkout, and pass wherever it is located."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-#: What tools and `make` may write, as patterns of .gitignore.
+#: The paths that tools and `make` may write, as .gitignore patterns.
 CACHES = (
     *("__pycache__/", ".*_cache/", ".hypothesis/", "/.ansible/"),
     *("/.venv/", "/build/", "/docs/reference/collection/"),
@@ -19,12 +19,12 @@ CACHES = (
 
 
 class Guard:
-    """Compares the files that git does not track, ignored ones too, with those at the start."""
+    """A pytest plugin that fails the run if it leaves new untracked or ignored files."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
         self._before = self._untracked()
-        self._left: list[str] = []
+        self._new_files: list[str] = []
 
     def _untracked(self) -> set[str]:
         if not (self._root / ".git").exists():
@@ -33,19 +33,19 @@ class Guard:
         return set(subprocess.check_output(argv, cwd=self._root, text=True).split("\0"))
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        self._left = sorted(self._untracked() - self._before)
-        if self._left and session.exitstatus == pytest.ExitCode.OK:
+        self._new_files = sorted(self._untracked() - self._before)
+        if self._new_files and session.exitstatus == pytest.ExitCode.OK:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        for name in self._left:
+        for name in self._new_files:
             terminalreporter.write_line(f"FAILED: left in the checkout: {name}", red=True)
 
 
 def keeping_checkout(mounts: str) -> str:
-    """Return shell code that runs ``mounts``, and then shows the checkout and its Python again.
+    """Return shell code that runs ``mounts`` and then bind-mounts the checkout and Python back.
 
-    They may lie below a folder that a test covers: /var/lib with Jenkins, or /mnt with WSL.
+    They may lie below a folder that a test mounts over: /var/lib with Jenkins, or /mnt with WSL.
     """
     before = []
     after = []

@@ -1,4 +1,4 @@
-"""Programs of Debian packages that need not be installed."""
+"""Unpack Debian packages, so that tests can use their programs without installing them."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ def unpack(folder: Path, *packages: str) -> Path:
     return folder
 
 
-def unpack_with_needs(folder: Path, *packages: str) -> Path:
-    """Unpack packages, and those that they need and this machine lacks; return the folder.
+def unpack_with_dependencies(folder: Path, *packages: str) -> Path:
+    """Unpack packages and their dependencies that are not installed; return the folder.
 
-    Name each package whose files are read from the folder: the machine may have it already.
+    List every package whose files you read from the folder: as a mere dependency, it is skipped if
+    this host has it installed.
     """
     argv = ["apt-get", "--simulate", "--no-install-recommends", "install", *packages]
     plan = subprocess.run(argv, capture_output=True, text=True, check=True).stdout

@@ -11,7 +11,7 @@ from tests.lab.cloud.cloud import PATIENCE_S
 from tests.lab.cloud.datastore_variants import FSID
 from tests.lab.cloud.variants import GATEWAY
 from tests.lab.marker import MARKER
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 
 _PACKAGES = ("ceph-base", "ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "librados2", "librbd1")
 _SCRIPT = Path(__file__).with_name("ceph-cluster.sh")
@@ -25,7 +25,7 @@ class CephServer:
         if not (self.folder / "packages").exists():
             unfinished = self.folder / "unpacking"
             unfinished.mkdir(parents=True, exist_ok=True)
-            unpack_with_needs(unfinished, *_PACKAGES)
+            unpack_with_dependencies(unfinished, *_PACKAGES)
             unfinished.rename(self.folder / "packages")
 
     def start(self) -> None:

@@ -71,7 +71,9 @@ def _boot_worker(name: str) -> None:
 
     until(f"Slurm starts {name}", lambda: bool(contexts()), pause_s=5)
     (context,) = contexts()
-    containers.start(name, {entry.tag: entry.text or "" for entry in context}, FOLDER / name)
+    containers.start_container(
+        name, {entry.tag: entry.text or "" for entry in context}, FOLDER / name
+    )
 
 
 def _submit(script: str) -> None:

@@ -12,14 +12,15 @@ EXAMPLE = ROOT / "inventories" / "example"
 
 
 def ansible(program: str, *arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:
-    kept = {name: value for name, value in os.environ.items() if "VAULT" not in name}
-    done = subprocess.run(
+    """Run an Ansible program without vault settings from the environment; do not check it."""
+    environment = {name: value for name, value in os.environ.items() if "VAULT" not in name}
+    result = subprocess.run(
         [Path(sys.executable).parent / program, *arguments],
         cwd=cwd,
-        env={**kept, "ANSIBLE_LOCAL_TEMP": str(cwd / ".ansible"), "NO_COLOR": "1"},
+        env={**environment, "ANSIBLE_LOCAL_TEMP": str(cwd / ".ansible"), "NO_COLOR": "1"},
         capture_output=True,
         text=True,
         check=False,
     )
-    done.stderr = " ".join(done.stderr.split())  # before 2.19, Ansible wraps its warnings
-    return done
+    result.stderr = " ".join(result.stderr.split())  # before 2.19, Ansible wraps its warnings
+    return result

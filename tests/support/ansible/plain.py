@@ -1,4 +1,4 @@
-"""What the tests of plain inventories share: role examples, and an Ansible without b2ct."""
+"""Helpers for tests of plain inventories: role examples, and an Ansible without b2ct."""
 
 from __future__ import annotations
 
@@ -27,20 +27,23 @@ COPY, INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = _BLOCKS
 
 @functools.cache
 def specification(role: str) -> dict:
+    """Return the argument specification of a role's main entry point."""
     text = (ROOT / "roles" / role / "meta/argument_specs.yml").read_text()
     return yaml.load(text, yaml.CSafeLoader)["argument_specs"]["main"]
 
 
 def example(role: str) -> dict:
+    """Return the example play from a role's argument specification."""
     (play,) = yaml.safe_load(specification(role)["examples"])
     return play
 
 
 def _link_package(name: str, site_packages: Path) -> None:
+    """Symlink an installed Python package and its dependencies into ``site_packages``."""
     package = distribution(name)
-    for top in {file.parts[0] for file in package.files} - {"..", "__pycache__"}:
-        if not (site_packages / top).exists():
-            (site_packages / top).symlink_to(package.locate_file(top))
+    for top_level_name in {file.parts[0] for file in package.files} - {"..", "__pycache__"}:
+        if not (site_packages / top_level_name).exists():
+            (site_packages / top_level_name).symlink_to(package.locate_file(top_level_name))
     for requirement in map(Requirement, package.requires or ()):
         if not requirement.marker or requirement.marker.evaluate({"extra": ""}):
             _link_package(requirement.name, site_packages)
@@ -66,6 +69,7 @@ class Workstation:
             (self.programs / name).chmod(0o755)
 
     def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
+        """Run a shell script in the home directory; stderr is merged, and failure is allowed."""
         environment = {
             "HOME": str(self.home),
             "PATH": f"{self.programs}:{os.environ['PATH']}",
@@ -86,6 +90,7 @@ class Workstation:
         )
 
     def run(self, script: str) -> str:
-        done = self.attempt(script)
-        assert done.returncode == 0, done.stdout[-8000:]
-        return done.stdout
+        """Run a shell script that must succeed, and return its output."""
+        result = self.attempt(script)
+        assert result.returncode == 0, result.stdout[-8000:]
+        return result.stdout

@@ -14,13 +14,15 @@ ROLES = Path(__file__).parents[3] / "roles"
 
 
 def run(*argv: object, **options: Any) -> str:
-    done = subprocess.run([*map(str, argv)], capture_output=True, text=True, check=False, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    result = subprocess.run(
+        [*map(str, argv)], capture_output=True, text=True, check=False, **options
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 def template(folder: Path, role: str, source: str, variables: dict[str, Any]) -> str:
-    """Return a role's template as Ansible fills it."""
+    """Render a role's template with Ansible, the role's defaults and ``variables``."""
     task = {"template": {"src": f"{ROLES}/{role}/templates/{source}", "dest": f"{folder}/filled"}}
     files = [f"{ROLES}/{role}/{part}/main.yml" for part in ("defaults", "vars")]
     play = {"hosts": "localhost", "gather_facts": False, "vars_files": files, "tasks": [task]}

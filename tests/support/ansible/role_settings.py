@@ -14,7 +14,7 @@ from typing import Any
 from tests.support.ansible.templates import evaluate, load
 
 ROLES = Path(__file__).parents[3] / "roles"
-#: For each file in /etc/b2ct, the role and the file of tasks that write it.
+#: For each JSON file in /etc/b2ct, the role and the task file that write it.
 WRITERS = {
     "apel": ("usage", "apel"),
     "batch/pools": ("batch", "machines"),
@@ -41,31 +41,33 @@ WRITERS |= {
 
 @cache
 def source(name: str) -> tuple[str, dict[str, Any]]:
-    """Return the template of a file, and the variables of its role and task."""
-    role, tasks = WRITERS[name]
+    """Return the template of /etc/b2ct/NAME.json, and the variables of its role and task."""
+    role, task_file = WRITERS[name]
     variables = {}
     for file in sorted((ROLES / role).glob("[dv]*s/main.yml")):
         variables |= load(file)
-    for task in load(ROLES / role / f"tasks/{tasks}.yml"):
-        in_task = variables | task.get("vars", {})
-        if in_task.get("companion_name") == name:
-            return (ROLES / "companion/templates/etc/b2ct/companion.json.j2").read_text(), in_task
+    for task in load(ROLES / role / f"tasks/{task_file}.yml"):
+        task_variables = variables | task.get("vars", {})
+        if task_variables.get("companion_name") == name:
+            return (
+                ROLES / "companion/templates/etc/b2ct/companion.json.j2"
+            ).read_text(), task_variables
         for arguments in task.values():
             if isinstance(arguments, dict) and arguments.get("dest") == f"/etc/b2ct/{name}.json":
                 if "content" in arguments:
-                    return arguments["content"], in_task
-                return (ROLES / role / "templates" / arguments["src"]).read_text(), in_task
-    raise LookupError(f"roles/{role}/tasks/{tasks}.yml does not write {name}.json")
+                    return arguments["content"], task_variables
+                return (ROLES / role / "templates" / arguments["src"]).read_text(), task_variables
+    raise LookupError(f"roles/{role}/tasks/{task_file}.yml does not write {name}.json")
 
 
 def settings_text(name: str, /, **variables: Any) -> str:
     """Return the text of /etc/b2ct/NAME.json for some variables of the inventory."""
-    template, of_role = source(name)
-    rendered = evaluate(template, of_role | variables)
-    # Before 2.19, evaluate() may parse the JSON; the module template does not.
+    template, role_variables = source(name)
+    rendered = evaluate(template, role_variables | variables)
+    # Before Ansible 2.19, evaluate() may parse the JSON, which the template module does not do.
     return rendered if isinstance(rendered, str) else json.dumps(rendered)
 
 
 def settings(name: str, /, **variables: Any) -> Any:
-    """Return what a program reads from that file."""
+    """Return the parsed content of /etc/b2ct/NAME.json for some inventory variables."""
     return json.loads(settings_text(name, **variables))

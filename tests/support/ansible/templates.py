@@ -1,4 +1,4 @@
-"""Ansible's templates in the test's process, with each ansible-core that b2ct supports."""
+"""Evaluate Ansible templates in the test's process, with each supported ansible-core."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any
 from ansible import template
 from ansible.parsing.dataloader import DataLoader
 
-# Before ansible-core 2.19, every text was trusted.
+# Before ansible-core 2.19, every string was trusted as a template.
 _trust = getattr(template, "trust_as_template", str)
 
 
 def trusted(value: Any) -> Any:
-    """Return data whose texts Ansible takes for templates, as if they were in a role."""
+    """Mark all strings in nested data as trusted templates, as if they came from a role."""
     if isinstance(value, Mapping):
         return {key: trusted(inner) for key, inner in value.items()}
     if isinstance(value, list | tuple):

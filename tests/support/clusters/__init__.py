@@ -1,1 +1,1 @@
-"""Answers and programs of clustered nodes."""
+"""Canned command output and helper programs for tests of clustered nodes."""

@@ -11,7 +11,7 @@ ROLE = Path(__file__).parents[3] / "roles/drbd"
 
 
 def rendered(template: Path, variables: dict[str, object]) -> str:
-    """Render a template as Ansible's module does."""
+    """Render a template with the settings of Ansible's template module."""
     environment = Environment(trim_blocks=True, keep_trailing_newline=True)
     environment.filters |= {"quote": shlex.quote, "comment": "# {}".format}
     return environment.from_string(template.read_text()).render(variables)

@@ -1,4 +1,4 @@
-"""Answers of the nodes of an HA pair."""
+"""Canned status output of the nodes of an HA pair."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ UNITS = ["mariadb", "opennebula", "opennebula-flow", "opennebula-gate", "openneb
 HEARTBEAT = {"group": "all", "peer": "active", "link eno2": "up", "link eno1": "up"}
 
 
-def shown(active: str, boot: str = "disabled", load: str = "loaded") -> str:
-    """What systemctl shows of a unit."""
+def unit_properties(active: str, boot: str = "disabled", load: str = "loaded") -> str:
+    """Return the output of `systemctl show` for a unit in these states."""
     return f"LoadState={load}\nActiveState={active}\nUnitFileState={boot}\n"
 
 
 def answer(active: bool, engine: dict[str, str] = HEARTBEAT, **parts: str) -> CommandResult:
-    """What a node answers that is well, but for some parts."""
-    services = [shown("active" if active else "inactive")] * len(UNITS)
+    """Return the status output of a healthy node; ``parts`` replaces sections of it."""
+    services = [unit_properties("active" if active else "inactive")] * len(UNITS)
     role = "Primary/Secondary" if active else "Secondary/Primary"
-    found = {
+    sections = {
         "address": "2: eno1 inet 10.20.0.5/24 scope global" if active else "",
-        "units": "\n".join([shown("active", "enabled"), *services]),
+        "units": "\n".join([unit_properties("active", "enabled"), *services]),
         "notes": "",
         "volume database": f"{role} Connected UpToDate/UpToDate{' mounted' if active else ''}",
         **engine,
         **{name.replace("_", " "): part for name, part in parts.items()},
     }
-    return CommandResult(0, "\n".join(f"@@{name}\n{part}" for name, part in found.items()))
+    return CommandResult(0, "\n".join(f"@@{name}\n{part}" for name, part in sections.items()))
 
 
 ACTIVE = answer(True)

@@ -1,4 +1,4 @@
-"""Scripted answers of the members of a SAN cluster."""
+"""Canned command output of the members of a SAN cluster."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SITE = load_site(EXAMPLE)
 
 CLUSTER = SITE.cluster
 
-MON = """\
+CRM_MON_TEMPLATE = """\
 <pacemaker-result><summary><current_dc present="true" with_quorum="true"/></summary>
 <nodes><node name="node1" online="{one}"/><node name="node2" online="true"/></nodes>
 <resources>
@@ -25,14 +25,14 @@ MON = """\
 </resources>
 <failures>{failures}</failures></pacemaker-result>
 """
-WHOLE = MON.format(one="true", failures="")
-SILENT = CommandResult(-1, "", "no route to host")
+HEALTHY_CRM_MON = CRM_MON_TEMPLATE.format(one="true", failures="")
+UNREACHABLE = CommandResult(-1, "", "no route to host")
 
 Reply = Callable[[str, str], CommandResult]
 
 
-class Scripted(ClusterMembers):
-    """Members that answer by a function of (name, command), and remember what they were told."""
+class ScriptedMembers(ClusterMembers):
+    """Cluster members that reply with ``reply(name, command)``, and record each command."""
 
     def __init__(self, reply: Reply) -> None:
         super().__init__(SITE, {}, Path("/tmp"))
@@ -45,22 +45,28 @@ class Scripted(ClusterMembers):
         return self.reply(name, line)
 
 
-def quiet(what: str, done: int, total: int) -> None:
+def no_progress(description: str, done: int, total: int) -> None:
     """Show no progress."""
 
 
-PATHS = "".join(f"  |- {n}:0:0:1 sd{chr(98 + n)} 8:16 active ready running\n" for n in range(4))
+MULTIPATH_PATHS = "".join(
+    f"  |- {n}:0:0:1 sd{chr(98 + n)} 8:16 active ready running\n" for n in range(4)
+)
 GROUP = "  2000000,1000000,{missing},{lock}"
 SHARED = GROUP.format(missing=0, lock="dlm,1.0.0:{cluster}")
 
 
 def member(
-    second: str = PATHS, options: str = "rw", used: int = 10, group: str = "", mount: str = "gfs2"
+    disk2_paths: str = MULTIPATH_PATHS,
+    options: str = "rw",
+    used: int = 10,
+    group: str = "",
+    mount: str = "gfs2",
 ) -> CommandResult:
-    """What a member of the example's SAN answers."""
+    """Return the SAN status output of a member of the example site; healthy by default."""
     group = group or SHARED.format(cluster=CLUSTER.name)
     return CommandResult(
         0,
-        f"@@disk disk1\nmap\n{PATHS}@@disk disk2\nmap\n{second}@@group\n{group}\n"
+        f"@@disk disk1\nmap\n{MULTIPATH_PATHS}@@disk disk2\nmap\n{disk2_paths}@@group\n{group}\n"
         f"@@mount\n{mount}   {options},noatime\n@@room\n1000000 {used}\n",
     )

@@ -1,4 +1,4 @@
-"""Disks of a SAN, made of files."""
+"""SAN disks simulated by loop devices."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import SanError, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import SharedVolume, group_steps
 
-#: LVM without udev and without any disk but the test's own.
-LVM = """\
+#: An lvm.conf that uses no udev, and no disks but the test's own.
+LVM_CONF = """\
 devices {{
     filter = [{allowed}, "r|.*|"]
     global_filter = [{allowed}, "r|.*|"]
@@ -35,20 +35,20 @@ class San:
     disks: dict[str, str]
 
     def configure_lvm(self, *, listed: bool = False) -> None:
-        """Let LVM see both disks; ``listed`` as on EL 9, where it uses only those on its list."""
+        """Let LVM see both disks. With ``listed``, it uses an empty devices file, as on EL 9."""
         allowed = ", ".join(f'"a|^{disk}$|"' for disk in self.disks.values())
-        (self.folder / "lvm.conf").write_text(LVM.format(allowed=allowed, listed=int(listed)))
+        (self.folder / "lvm.conf").write_text(LVM_CONF.format(allowed=allowed, listed=int(listed)))
         (self.folder / "devices").mkdir(exist_ok=True)
         (self.folder / "devices/system.devices").write_text("VERSION=1.1.1\n")
 
     def make(self, erase: dict[str, str], group: str = "vg-san", disk: str = "disk1") -> None:
-        """Make a volume group of a disk as the role does, with a consent."""
+        """Create a volume group on a disk as the role does; ``erase`` is the consent to wipe."""
         for step in group_steps(run, SharedVolume(group, {disk: self.disks[disk]}, ""), erase):
             code, out, err = run(*step.argv)
             assert code == 0, out + err
 
     def refused(self, erase: dict[str, str], group: str = "vg-san", disk: str = "disk1") -> str:
-        """Return why that is refused; the disk is as it was."""
+        """Return the error with which ``make`` fails, and assert that the disk is unchanged."""
         before = Path(self.disks[disk]).read_bytes()
         with pytest.raises(SanError) as caught:
             self.make(erase, group, disk)
@@ -58,17 +58,18 @@ class San:
 
 @pytest.fixture
 def san(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[San]:
+    """Yield two empty 32 MiB loop devices, with an LVM configuration that sees only them."""
     monkeypatch.setenv("LVM_SYSTEM_DIR", str(tmp_path))
     monkeypatch.setenv("LVM_SUPPRESS_FD_WARNINGS", "1")
-    with ExitStack() as end:
+    with ExitStack() as stack:
         disks = {}
         for name in ("disk1", "disk2"):
             image = tmp_path / name
             image.touch()
             os.truncate(image, 32 << 20)
-            done = subprocess.check_output(["losetup", "--find", "--show", image], text=True)
-            disks[name] = done.strip()
-            end.callback(subprocess.run, ["losetup", "--detach", done.strip()], check=True)
-        found = San(tmp_path, disks)
-        found.configure_lvm()
-        yield found
+            loop_device = subprocess.check_output(["losetup", "--find", "--show", image], text=True)
+            disks[name] = loop_device.strip()
+            stack.callback(subprocess.run, ["losetup", "--detach", loop_device.strip()], check=True)
+        loop_san = San(tmp_path, disks)
+        loop_san.configure_lvm()
+        yield loop_san

@@ -1,4 +1,4 @@
-"""Answers of cluster members that fence with SBD."""
+"""Canned command output of cluster members that fence with SBD."""
 
 from __future__ import annotations
 
@@ -15,18 +15,19 @@ Timeout (msgwait)  : 60
 ==Header on disk /dev/mapper/sbd1 is dumped
 """
 SLOTS = "0\tnode1\tclear\t\n1\tnode2\tclear\t\n"
-DOG = "watchdog0|active|30|i6300ESB timer\n"
+WATCHDOG = "watchdog0|active|30|i6300ESB timer\n"
 
 
 def member(
     state: str = "active",
     held: str = "/dev/watchdog",
-    dogs: str = DOG,
+    dogs: str = WATCHDOG,
     header: str = HEADER.format(watchdog=30),
     slots: str = SLOTS,
     disk: str = f"@@disk {DISK}\n",
 ) -> CommandResult:
+    """Return a member's SBD status output; the defaults describe a healthy member."""
     body = f"{header}{slots}" if disk else ""
     text = f"@@state\n{state}\n@@held\n{held}\n@@watchdogs\n{dogs}{disk}{body}"
-    # As Members.run gives it: without blanks at the end, the tab of the last slot among them.
+    # Strip trailing whitespace as Members.run does, including the tab after the last slot.
     return CommandResult(0, text.strip())

@@ -17,7 +17,7 @@ from tests.support.deploy.fixtures import ROOT
 from tests.support.deploy.folder_node import Node
 
 REFERENCE = yaml.safe_load((ROOT / "inventories/reference/site.yml").read_text())
-STORES = "/var/lib/one/datastores"
+DATASTORES = "/var/lib/one/datastores"
 CEPH = {"monitors": ["10.20.0.90"], "fsid": "11111111-2222-3333-4444-555555555555"}
 
 
@@ -41,6 +41,7 @@ def small_site() -> dict[str, Any]:
 
 
 def render(role: str, file: str, variables: dict[str, Any]) -> str:
+    """Render a role's template with plain Jinja2; undefined variables are empty."""
     environment = Environment(trim_blocks=True, undefined=ChainableUndefined)
     environment.filters["comment"] = lambda _: "# Ansible managed"
     environment.tests["version"] = lambda *_: True  # DRBD 9
@@ -49,16 +50,22 @@ def render(role: str, file: str, variables: dict[str, Any]) -> str:
 
 
 def cib(resources: dict[str, dict[str, str]]) -> str:
+    """Return a minimal Pacemaker CIB with these resources and their parameters."""
     primitives = ""
     for name, parameters in resources.items():
-        pairs = "".join(f'<nvpair name="{key}" value="{it}"/>' for key, it in parameters.items())
+        pairs = "".join(
+            f'<nvpair name="{key}" value="{value}"/>' for key, value in parameters.items()
+        )
         primitives += f'<primitive id="{name}"><instance_attributes>{pairs}</instance_attributes>'
         primitives += "</primitive>"
     return f"<cib><configuration><resources>{primitives}</resources></configuration></cib>"
 
 
 class DeployedSite:
-    """A server keeps its folder when its node is renamed, because it is found by its address."""
+    """A site whose nodes are folders. Edit ``data``, then call ``save`` or ``deploy``.
+
+    The folders are keyed by address, so a server keeps its folder when its node is renamed.
+    """
 
     def __init__(self, folder: Path, data: dict[str, Any]) -> None:
         self.folder = folder
@@ -68,6 +75,7 @@ class DeployedSite:
         self.save()
 
     def node(self, name: str) -> Node:
+        """Return the folder node of a node of the site; create it on first use."""
         address = self.data["nodes"][name]["addresses"]["service"]
         if address not in self._servers:
             self._servers[address] = Node(self.folder.parent / "nodes" / address)
@@ -75,15 +83,17 @@ class DeployedSite:
         return self._servers[address]
 
     def reinstall(self, name: str) -> None:
+        """Replace a node's folder with an empty one, as a reinstallation would."""
         shutil.rmtree(self._servers.pop(self.node(name).root.name).root)
         self.node(name)
 
     def save(self) -> None:
+        """Write site.yml, and host_vars that point Ansible at each node's folder."""
         (self.folder / "site.yml").write_text(yaml.safe_dump(self.data, sort_keys=False))
         (self.folder / "host_vars").mkdir(exist_ok=True)
         for name in self.data["nodes"]:
-            own = {"ansible_python_interpreter": self.node(name).python, **self.variables}
-            (self.folder / f"host_vars/{name}.yml").write_text(json.dumps(own))
+            host_vars = {"ansible_python_interpreter": self.node(name).python, **self.variables}
+            (self.folder / f"host_vars/{name}.yml").write_text(json.dumps(host_vars))
 
     def edit(self, setting: str, value: Any) -> None:
         """Set a dotted setting; None removes it."""
@@ -96,36 +106,41 @@ class DeployedSite:
             del section[key]
 
     def list_first(self, name: str) -> None:
+        """Move a node to the top of the site's ``nodes``."""
         self.data["nodes"] = {name: self.data["nodes"][name], **self.data["nodes"]}
 
     def rename(self, old: str, new: str) -> None:
         self.data["nodes"][new] = self.data["nodes"].pop(old)
 
     def stop_clusters(self) -> None:
+        """Remove the fake corosync or heartbeat process from all nodes."""
         for server in self._servers.values():
             (server.root / "proc/7/comm").unlink(missing_ok=True)
 
     def deploy(self) -> DeployedSite:
-        """Write what a deployment leaves, with control1 as the front-end and VM 7 on node1."""
+        """Write the files of a deployment, with control1 as front-end and VM 7 on node1."""
         self.save()
-        described = inventory(load_site(self.folder))
-        lines = described.site_variables["base_hosts"]
-        for name, variables in described.host_variables.items():
+        site_inventory = inventory(load_site(self.folder))
+        hosts_lines = site_inventory.site_variables["base_hosts"]
+        for name, variables in site_inventory.host_variables.items():
             node = self.node(name)
             node.write("proc/sys/kernel/hostname", variables["base_hostname"])
-            node.write("etc/hosts", render("base", "etc/hosts", {"__base_lines_of_hosts": lines}))
+            node.write(
+                "etc/hosts", render("base", "etc/hosts", {"__base_lines_of_hosts": hosts_lines})
+            )
             node.write("etc/b2ct/tls/ca.pem", "the CA")
             _write_clusters(node, {**variables, "__cluster_first": name})
         _write_front_end(self.node("control1"))
-        self.node("node1").write(f"{STORES}/0/7/disk.0")
+        self.node("node1").write(f"{DATASTORES}/0/7/disk.0")
         return self
 
 
 def _write_front_end(node: Node) -> None:
+    """Write the files and the fake oned process that mark a node as the front-end."""
     node.write("etc/b2ct/ca/ca.pem", "the CA")
     node.write("etc/one/oned.conf", 'DB = [ BACKEND = "mysql",\n  SERVER = "localhost" ]\n')
     for file in (
-        *("etc/b2ct/ca/key.pem", "etc/b2ct/tls/opennebula/cert.pem", f"{STORES}/1/image"),
+        *("etc/b2ct/ca/key.pem", "etc/b2ct/tls/opennebula/cert.pem", f"{DATASTORES}/1/image"),
         *("var/lib/one/.one/oneflow_auth", "var/lib/mysql/opennebula/vm_pool.frm"),
     ):
         node.write(file)
@@ -133,9 +148,10 @@ def _write_front_end(node: Node) -> None:
 
 
 def _write_clusters(node: Node, variables: dict[str, Any]) -> None:
+    """Write the DRBD, Heartbeat, Corosync and Pacemaker files that the variables call for."""
     for resource in variables.get("drbd_resources", ()):
-        own = {"item": resource, "__drbd_handlers_pacemaker": {}}
-        text = render("drbd", "etc/drbd.d/resource.res", variables | own)
+        loop_variables = {"item": resource, "__drbd_handlers_pacemaker": {}}
+        text = render("drbd", "etc/drbd.d/resource.res", variables | loop_variables)
         node.write(f"etc/drbd.d/{resource['name']}.res", text)
     if "pair_heartbeat_volumes" in variables:
         for file in ("etc/ha.d/ha.cf", "etc/ha.d/haresources"):
@@ -161,17 +177,22 @@ def _write_clusters(node: Node, variables: dict[str, Any]) -> None:
 
 
 def add_program(node: Node, name: str, command: str) -> None:
+    """Install a fake program on a node, which runs a shell command."""
     node.write(f"bin/{name}", f"#!/bin/sh\n{command}\n").chmod(0o755)
 
 
 def add_disk(node: Node, device: str, link_name: str) -> None:
+    """Create a fake device file on a node, with a link in /dev/disk/by-id."""
     link = node.root / "dev/disk/by-id" / link_name
     link.parent.mkdir(parents=True, exist_ok=True)
     link.symlink_to(node.write(device))
 
 
 def add_old_ceph(node: Node, rbd: str) -> None:
-    """Give a node the settings of another cluster. ``rbd`` runs only with that cluster's user."""
+    """Give a node the settings of another Ceph cluster, and a fake rbd program.
+
+    The program runs the shell command ``rbd`` only if it is called with that cluster's user.
+    """
     variables = {"ceph_client_fsid": "old-id", "ceph_client_user": "former"}
     node.write("etc/ceph/b2ct.conf", render("ceph_client", "etc/ceph/b2ct.conf", variables))
     add_program(node, "rbd", f'echo "$*" | grep -q "b2ct.conf --id former" && {rbd}')

@@ -1,4 +1,4 @@
-"""A site on this machine with stages of its own: roles that write into a scratch folder."""
+"""Fixtures for a site on localhost, whose stages are test roles that write to a scratch folder."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ EXAMPLE = ROOT / "inventories" / "example"
 PASSWORD = str(EXAMPLE / "vault-password.example")
 SECRET = "example-root-7f3kq9wz"
 
-#: Stages of the tests' own, and the roles of which they consist.
+#: The playbooks of the test stages. Their roles are in ROLES.
 PLAYBOOKS = {
     "base": "- {name: Base, hosts: all, gather_facts: false, roles: [writer]}\n",
     "network": "- {name: Network, hosts: all, gather_facts: false, roles: [maker]}\n",
 }
-EMPTY = "- {name: Nothing, hosts: cache, gather_facts: false, roles: [idler]}\n"
+EMPTY_PLAYBOOK = "- {name: Nothing, hosts: cache, gather_facts: false, roles: [idler]}\n"
 ROLES = {
     "writer/handlers": """\
 - name: Restart the thing
@@ -76,6 +76,7 @@ def scratch(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def site(tmp_path: Path, scratch: Path) -> Path:
+    """Return the folder of a minimal site whose nodes all use Ansible's local connection."""
     folder = tmp_path / "site"
     folder.mkdir()
     (folder / "site.yml").write_text(BASE)
@@ -91,8 +92,8 @@ def site(tmp_path: Path, scratch: Path) -> Path:
 Run = Callable[..., Result]
 
 
-def forget_roles() -> None:
-    """Let b2ct read the roles and plugins again."""
+def clear_role_caches() -> None:
+    """Clear b2ct's caches, so that it reads the roles and plugins again."""
     for cached in (receipts._role_profile, receipts._release_fingerprint, *vars(roles).values()):
         if hasattr(cached, "cache_clear"):
             cached.cache_clear()
@@ -100,14 +101,14 @@ def forget_roles() -> None:
 
 @pytest.fixture
 def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Put harmless playbooks and roles in the place of the real ones: they run on this machine."""
+    """Replace the real playbooks and roles with harmless ones, because they run on localhost."""
     folder = tmp_path / "playbooks"
     folder.mkdir()
     for stage in STAGES:
-        (folder / f"{stage}.yml").write_text(PLAYBOOKS.get(stage, EMPTY))
-    for place, text in ROLES.items():
-        (tmp_path / "roles" / place).mkdir(parents=True)
-        (tmp_path / "roles" / place / "main.yml").write_text(text)
+        (folder / f"{stage}.yml").write_text(PLAYBOOKS.get(stage, EMPTY_PLAYBOOK))
+    for role_folder, text in ROLES.items():
+        (tmp_path / "roles" / role_folder).mkdir(parents=True)
+        (tmp_path / "roles" / role_folder / "main.yml").write_text(text)
     for role in (tmp_path / "roles").iterdir():
         (role / "meta").mkdir()
         (role / "meta" / "b2ct.yml").write_text("hosts: alone\n")
@@ -115,12 +116,12 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     def run_each(
         hosts: RemoteHosts, commands: Mapping[str, str], timeout_s: float = ANSWER_S
     ) -> dict[str, CommandResult]:
-        """Give each host receipts of its own: they are all this machine."""
-        own = {
+        """Give each host its own receipts file, because all hosts are localhost."""
+        redirected = {
             name: command.replace(receipts.RECEIPTS_FILE, str(tmp_path / "receipts" / name))
             for name, command in commands.items()
         }
-        return original(hosts, own, timeout_s)
+        return original(hosts, redirected, timeout_s)
 
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
@@ -131,20 +132,20 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
             lambda name: tmp_path / name if (tmp_path / name).is_dir() else collection_folder(name),
         )
     monkeypatch.setenv("ANSIBLE_ROLES_PATH", str(tmp_path / "roles"))
-    monkeypatch.setenv("ANSIBLE_STRATEGY", "linear")  # test_mitogen.py has the default
+    monkeypatch.setenv("ANSIBLE_STRATEGY", "linear")  # test_mitogen.py tests the default strategy
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
-    forget_roles()
+    clear_role_caches()
     yield folder
-    forget_roles()
+    clear_role_caches()
 
 
 @pytest.fixture
 def b2ct(site: Path, stages: Path) -> Run:
-    """Run a command on the site."""
+    """Return a function that runs a b2ct command on the test site, in this process."""
 
-    def run(command: str, *words: str) -> Result:
-        arguments = [command, str(site), "--vault-password-file", PASSWORD, *words]
+    def run(command: str, *options: str) -> Result:
+        arguments = [command, str(site), "--vault-password-file", PASSWORD, *options]
         return CliRunner().invoke(main, arguments)
 
     return run

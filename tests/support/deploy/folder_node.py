@@ -1,4 +1,4 @@
-"""A node in a folder, with the real usermod, and a stand-in for systemd."""
+"""A fake node in a folder, with the real usermod and a mock systemctl."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import shutil
 import sys
 from pathlib import Path
 
-#: As systemctl(1) describes them: the queries print a word, and a unit that is unknown is an error.
+#: A mock that follows systemctl(1): the is-* queries print one word, and fail for an unknown unit.
 SYSTEMCTL = """#!/bin/sh
 cd "$B2CT_NODE_ROOT" || exit 1
 case $1 in
@@ -30,7 +30,7 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{0} {0}@example.org"
 
 
 class Node:
-    """``python`` is an interpreter for which this folder is the node."""
+    """A fake node in the folder ``root``. Programs run with ``python`` treat that folder as /."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -63,10 +63,11 @@ class Node:
     def has(self, path: str) -> bool:
         return (self.root / path.lstrip("/")).exists()
 
-    def account(self, name: str, *groups: str, homes: str = "/home") -> None:
+    def account(self, name: str, *groups: str, home_root: str = "/home") -> None:
+        """Add a user account with a password, supplementary groups and a file in its home."""
         passwd = self.read("etc/passwd")
         uid = 1000 + passwd.count("\n")
-        self.write("etc/passwd", f"{passwd}{name}:x:{uid}:100::{homes}/{name}:/bin/bash\n")
+        self.write("etc/passwd", f"{passwd}{name}:x:{uid}:100::{home_root}/{name}:/bin/bash\n")
         self.write("etc/shadow", f"{self.read('etc/shadow')}{name}:$6$s$h:19000:0:99999:7:::\n")
         lines = [
             f"{line}{'' if line.endswith(':') else ','}{name}"
@@ -75,24 +76,27 @@ class Node:
             for line in self.read("etc/group").splitlines()
         ]
         self.write("etc/group", "\n".join([*lines, ""]))
-        self.write(f"{homes}/{name}/thesis.tex")
+        self.write(f"{home_root}/{name}/thesis.tex")
 
     def admin(self, name: str) -> None:
-        """Make an admin as the installers do."""
+        """Add an admin account with sudo rights and an ssh key, as the installers do."""
         self.account(name, "sudo", "users")
         self.write(f"/etc/sudoers.d/b2ct-{name}", f"{name} ALL=(ALL) NOPASSWD: ALL\n")
         self.write(f"/home/{name}/.ssh/authorized_keys", f"{KEY.format(name)}\n")
 
     def batch_user(self, name: str) -> None:
-        self.account(name, "batch", homes="/srv/batch")
+        """Add a batch user with an ssh key and a home directory in /srv/batch."""
+        self.account(name, "batch", home_root="/srv/batch")
         self.write(f"/etc/ssh/b2ct-batch/{name}", f"{KEY.format(name)}\n")
 
     def start(self, *units: str) -> None:
+        """Mark systemd units as active and enabled."""
         for unit in units:
             self.write(f"active/{unit}")
             self.write(f"enabled/{unit}")
 
     def squid(self) -> None:
+        """Give the node a running Squid with b2ct's drop-in and a cached object."""
         self.write("/etc/systemd/system/squid.service.d/b2ct.conf")
         self.write("/var/spool/squid/00/object")
         self.start("squid.service")
@@ -107,4 +111,5 @@ class Node:
         return {row[0] for row in rows if name in row[3].split(",")}
 
     def state(self) -> dict[Path, bytes]:
+        """Return the contents of all the node's files, by path."""
         return {path: path.read_bytes() for path in self.root.rglob("*") if path.is_file()}

@@ -18,18 +18,21 @@ from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
-#: What the example site leaves out.
-MORE = "cvmfs:\n  clients: [hypervisor]\ntls: {days: 90}\n"
+#: Settings that the example site lacks.
+EXTRA_SETTINGS = "cvmfs:\n  clients: [hypervisor]\ntls: {days: 90}\n"
 
 
 def request_in(command: str) -> Any:
-    """Return a command's last argument. shlex is too slow for the program before it."""
+    """Return the JSON request at the end of a command. shlex is too slow for all of it."""
     (request,) = shlex.split(command[command.rindex(""" '{"file": """) :])
     return json.loads(request)
 
 
-class Machines(RemoteHosts):
-    """Hosts of which only the receipts exist; ``changed`` replaces parts of their answers."""
+class ReceiptHosts(RemoteHosts):
+    """Fake hosts that only store receipts.
+
+    ``changed`` overrides parts of a host's response; the value None makes the host unreachable.
+    """
 
     def __init__(self, folder: Path) -> None:
         super().__init__(None, {}, folder)  # type: ignore[arg-type]
@@ -47,20 +50,20 @@ class Machines(RemoteHosts):
         for name, command in commands.items():
             request = request_in(command)
             self.calls.append(name)
-            change = self.changed.get(name, {})
-            if change is None:
+            override = self.changed.get(name, {})
+            if override is None:
                 results[name] = CommandResult(-1, "", "no route to host")
                 continue
-            here = {"file": str(self.sockets / name), "watched": []}
-            answer = on_host.handle_request(request | here)
-            results[name] = CommandResult(0, json.dumps({**answer, **change}))
+            local_paths = {"file": str(self.sockets / name), "watched": []}
+            response = on_host.handle_request(request | local_paths)
+            results[name] = CommandResult(0, json.dumps({**response, **override}))
         return results
 
 
 def read(folder: Path, *edits: tuple[str, str]) -> Fleet:
-    """Read a copy of the example site after some changes of its file."""
+    """Load a copy of the example site, after replacing (old, new) texts in its site.yml."""
     shutil.copytree(EXAMPLE, folder, dirs_exist_ok=True)
-    text = (folder / "site.yml").read_text() + MORE
+    text = (folder / "site.yml").read_text() + EXTRA_SETTINGS
     for old, new in edits:
         assert old in text
         text = text.replace(old, new, 1)
@@ -73,9 +76,9 @@ def nothing_fails(roles: object) -> Mapping[tuple[str, str], str]:
     return {}
 
 
-def deploy(machines: Machines, site: Fleet, *files: str) -> None:
-    """Run everything without failure; squid manages some files."""
-    receipts = Receipts(machines, site, b"key")
-    every = receipts.all_roles(STAGES)
-    assert receipts.begin(every)[1] == {}
-    receipts.finish(every, {("cache1", "squid"): files}, {})
+def deploy(hosts: ReceiptHosts, site: Fleet, *files: str) -> None:
+    """Record receipts for a successful run of all roles; the role squid manages ``files``."""
+    receipts = Receipts(hosts, site, b"key")
+    all_roles = receipts.all_roles(STAGES)
+    assert receipts.begin(all_roles)[1] == {}
+    receipts.finish(all_roles, {("cache1", "squid"): files}, {})

@@ -1,4 +1,7 @@
-"""Run commands of b2ct in a Python without what only Linux has. Tabs separate a command's words."""
+"""Run b2ct commands in a Python from which Linux-only features have been removed.
+
+Each argument is one command, with tabs between its words.
+"""
 
 import fcntl
 import os
@@ -26,8 +29,8 @@ LINUX_ONLY = {
 }
 
 
-def refuse(event: str, arguments: tuple[object, ...]) -> None:
-    """Hide Linux's file systems and the functions of its C library."""
+def hide_linux_features(event: str, arguments: tuple[object, ...]) -> None:
+    """Act as an audit hook that hides /proc, /sys and Linux-only C library functions."""
     is_read = event in {"open", "os.listdir", "os.scandir"}
     if is_read and f"{arguments[0]}/".startswith(("/proc/", "/sys/")):
         raise FileNotFoundError(2, "No such file or directory", arguments[0])
@@ -39,8 +42,8 @@ if __name__ == "__main__":
     for module, names in LINUX_ONLY.items():
         for name in names:
             vars(module).pop(name, None)
-    sys.addaudithook(refuse)
-    # sys.platform stays: the standard library would look for the modules of macOS.
+    sys.addaudithook(hide_linux_features)
+    # Leave sys.platform unchanged: otherwise the standard library would import macOS modules.
     import_module("b2ct.commands._workstation").is_linux = lambda: False
     main = import_module("b2ct.cli").main
     for command in sys.argv[1:]:

@@ -18,7 +18,7 @@ from tests.support.doubles.ssh_vms import ssh_server
 from tests.support.sites.site_texts import HEAD
 from tests.support.waiting import until
 
-#: Blanks at its ends, quotes and a template must all arrive.
+#: Tests that leading and trailing spaces, quotes and template syntax all reach sudo unchanged.
 SUDO_PASSWORD = " it's {{ pä$$ }} "
 SITE = f"""{HEAD}networks:
   service: {{purpose: service, ipv4: {{subnet: 192.0.2.0/24, gateway: 192.0.2.1}}}}
@@ -59,17 +59,21 @@ Subsystem sftp internal-sftp
 
 @dataclass(frozen=True)
 class Node:
+    """A running sshd on loopback: its folder of keys and configuration, and its port."""
+
     folder: Path
     port: int
 
     @property
     def key(self) -> Path:
+        """The private ssh key that the site uses to log in."""
         return self.folder / "site key"
 
-    def ssh_config(self, file: Path, first: str = "") -> Path:
-        """Write a configuration that knows the node, and none of this host's keys."""
+    def ssh_config(self, file: Path, first_lines: str = "") -> Path:
+        """Write an ssh config that knows the node's host key and uses none of this host's keys."""
         file.write_text(
-            f"{first}\nHost *\nUserKnownHostsFile {self.folder}/known_hosts\nSendEnv LANG LC_*\n"
+            f"{first_lines}\nHost *\nUserKnownHostsFile {self.folder}/known_hosts\nSendEnv LANG"
+            " LC_*\n"
             f"IdentityAgent none\nIdentityFile {self.folder}/other0\nBatchMode yes\n"
         )
         return file
@@ -77,16 +81,17 @@ class Node:
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """Yield a real sshd on loopback, with the users ada (sudo password) and bob (none)."""
     folder = tmp_path_factory.mktemp("node")
-    for name in ("host", "site key", *(f"other{number}" for number in range(7))):
+    for name in ("host", "site key", *(f"other{index}" for index in range(7))):
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / name]
         subprocess.run(keygen, check=True)
-    with socket.create_server(("127.0.0.1", 0)) as trial:
-        port = trial.getsockname()[1]
-    hashed = sha512_crypt.using(rounds=1000).hash(SUDO_PASSWORD)
+    with socket.create_server(("127.0.0.1", 0)) as port_finder:
+        port = port_finder.getsockname()[1]
+    password_hash = sha512_crypt.using(rounds=1000).hash(SUDO_PASSWORD)
     for name, text in {
         "passwd": _ACCOUNTS,
-        "shadow": f"root:*:20000::::::\nada:{hashed}:20000::::::\nbob:*:20000::::::\n",
+        "shadow": f"root:*:20000::::::\nada:{password_hash}:20000::::::\nbob:*:20000::::::\n",
         "sudoers": _SUDOERS,
         "sshd_config": _SSHD_CONFIG.format(port=port, folder=folder),
         "known_hosts": f"[127.0.0.1]:{port} {(folder / 'host.pub').read_text()}",
@@ -96,7 +101,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     script = Path(__file__).with_name("node.sh")
     argv = ["unshare", "--mount", "--uts", script, ssh_server(folder), folder]
     log = folder / "log"
-    with log.open("w") as errors, subprocess.Popen(argv, stderr=errors) as sshd:
+    with log.open("w") as log_file, subprocess.Popen(argv, stderr=log_file) as sshd:
         try:
             until("sshd listens", lambda: "listening" in log.read_text() or sshd.poll() is not None)
             assert sshd.poll() is None, log.read_text()
@@ -107,6 +112,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture
 def site(tmp_path: Path, scratch: Path, node: Node) -> Path:  # noqa: F811 - a fixture
+    """Return the folder of a one-node site that reaches the loopback sshd."""
     folder = tmp_path / "my site"
     (folder / "host_vars/node1").mkdir(parents=True)
     (folder / "site.yml").write_text(SITE)

@@ -1,4 +1,4 @@
-"""A site whose boards are emulated, and whose nodes are folders behind a stand-in for ssh."""
+"""A site with emulated BMCs, whose nodes are folders behind a fake ssh."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from b2ct.image.store import SQUASHFS_FILE, Image, Manifest
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.image import Image as IsoFile
 from iso_builder.volume import read_volume
-from tests.support.doubles.fake_bmc import PASSWORD, USER, Boards, emulated_boards
+from tests.support.doubles.fake_bmc import PASSWORD, USER, EmulatedBmcs, emulated_bmcs
 from tests.support.media.starters import STARTERS
 from tests.support.sites.site_texts import HEAD
 
@@ -47,8 +47,9 @@ nodes:
     macs: {{eno1: "{MACS["node2"]}"}}
     addresses: {{service: 10.20.0.22}}
 """
-#: Like ssh, it takes the first value of an option, and ends with 255 if it cannot log in.
-SSH = r"""#!/bin/sh
+#: Like the real ssh, this uses the first value of an option, and exits with 255 if it cannot log
+#: in.
+FAKE_SSH = r"""#!/bin/sh
 strict=
 for word; do
     case $word in *StrictHostKeyChecking=*) strict=${strict:-${word##*=}} ;; esac
@@ -66,11 +67,14 @@ exec sh -c "$(printf '%s' "${command#sudo -n }" | sed "$paths")"
 
 
 @dataclass
-class Room:
-    """The site, its boards and its nodes. ``started`` has the text on the CD of each start."""
+class BmcSite:
+    """A site with emulated BMCs and fake nodes.
+
+    ``started`` holds, by node, the preseed or kickstart text of the CD that the node last booted.
+    """
 
     folder: Path
-    boards: Boards
+    bmcs: EmulatedBmcs
     started: dict[str, str] = field(default_factory=dict)
 
     @property
@@ -78,21 +82,27 @@ class Room:
         return self.folder / "site"
 
     def edit(self, old: str, new: str) -> None:
+        """Replace a text in site.yml."""
         text = (self.site / "site.yml").read_text()
         assert old in text
         (self.site / "site.yml").write_text(text.replace(old, new))
 
     def vault(self, **variables: object) -> None:
+        """Replace the site's vault.yml with these variables, encrypted."""
         secret = VaultSecret(b"test")
         (self.site / "vault.yml").write_bytes(VaultLib().encrypt(json.dumps(variables), secret))
 
-    def system(self, at: str, node: str = "", kickstart: str = "old", *programs: str) -> Path:
-        """Let a system answer at a node's address; ``node`` is as what b2ct has installed it."""
-        root = self.folder / "nodes" / at
+    def system(self, host: str, node: str = "", kickstart: str = "old", *programs: str) -> Path:
+        """Make a fake running system reachable at the address of ``host``; return its root.
+
+        ``node`` is the name under which b2ct installed that system; it is empty for a foreign
+        system.
+        """
+        root = self.folder / "nodes" / host
         shutil.rmtree(root, ignore_errors=True)
-        for number, program in enumerate(("systemd", "qemu-ga", *programs), 1):
-            (root / f"proc/{number}").mkdir(parents=True)
-            (root / f"proc/{number}/comm").write_text(f"{program}\n")
+        for pid, program in enumerate(("systemd", "qemu-ga", *programs), 1):
+            (root / f"proc/{pid}").mkdir(parents=True)
+            (root / f"proc/{pid}/comm").write_text(f"{program}\n")
         (root / "etc/b2ct").mkdir(parents=True)
         if node:
             facts = {"node": node, "kickstart_sha256": kickstart}
@@ -103,41 +113,45 @@ class Room:
         return root
 
     def running(self, name: str, *programs: str) -> Path:
-        """Let a node be on, with an earlier installation that site.yml allows erasing."""
+        """Power on a node with an earlier b2ct installation, and let site.yml allow erasing it."""
         self.edit("erase: blank", "erase: b2ct")
-        self.boards.set_power(name, "On")
+        self.bmcs.set_power(name, "On")
         return self.system(name, name, "old", *programs)
 
     def on_power(self, name: str, on: bool, cd: Path | None) -> None:
-        """Be the server: install what is on the CD."""
+        """Simulate a power change: the system goes down, and a boot CD installs a new one."""
         (self.folder / "nodes" / name / "up").unlink(missing_ok=True)
         if cd is not None:
             with IsoFile(cd) as image:
                 files = read_volume(image).files
-                (file,) = (one for path, one in files.items() if path.endswith((".preseed", ".ks")))
+                (file,) = (
+                    entry for path, entry in files.items() if path.endswith((".preseed", ".ks"))
+                )
                 text = image.read(file.offset, file.size)
             self.started[name] = text.decode()
             self.system(name, name, hashlib.sha256(text).hexdigest())
 
-    def install(self, *words: str, code: int = 0) -> Result:
-        argv = ["install", str(self.site), *words]
+    def install(self, *options: str, code: int = 0) -> Result:
+        """Run `b2ct install`, check its exit code, and assert that it prints no BMC password."""
+        argv = ["install", str(self.site), *options]
         result = CliRunner().invoke(main, argv, catch_exceptions=False)
         assert result.exit_code == code, result.output
         assert PASSWORD not in result.output
         return result
 
-    def refusal(self, *words: str) -> str:
-        """Return why an installation is refused, which has not changed anything."""
-        told = self.install(*words, code=2).stderr
-        assert self.boards.changes == []
-        return told
+    def refusal(self, *options: str) -> str:
+        """Run an installation that must be refused without changing a BMC; return the error."""
+        message = self.install(*options, code=2).stderr
+        assert self.bmcs.changes == []
+        return message
 
 
 @pytest.fixture
-def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
+def bmc_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[BmcSite]:
+    """Yield a two-node site with emulated BMCs, a fake ssh and a dummy system image."""
     for name in ("bin", "site/group_vars", "nodes", "image"):
         (tmp_path / name).mkdir(parents=True)
-    (tmp_path / "bin/ssh").write_text(SSH)
+    (tmp_path / "bin/ssh").write_text(FAKE_SSH)
     (tmp_path / "bin/ssh").chmod(0o755)
     (tmp_path / "password").write_text("test")
     (tmp_path / "site/group_vars/all.yml").write_text("ansible_host: '{{ inventory_hostname }}'")
@@ -158,10 +172,10 @@ def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
     hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SQUASHFS_FILE, *STARTERS)}
     image = Image(tmp_path / "image", Manifest("debian-13", "", "", "2026-01-02", 1, 1000, hashes))
     monkeypatch.setattr("b2ct.bmc.isos.choose_images", lambda *_: (image,))
-    with emulated_boards(tmp_path / "boards", MACS) as boards:
-        made = Room(tmp_path, boards)
-        boards.on_power = made.on_power
-        text = SITE.replace("URL", boards.url).replace("FINGERPRINT", boards.fingerprint)
-        (made.site / "site.yml").write_text(text)
-        made.vault(vault_board_passwords=dict.fromkeys(MACS, PASSWORD))
-        yield made
+    with emulated_bmcs(tmp_path / "boards", MACS) as bmcs:
+        fake_site = BmcSite(tmp_path, bmcs)
+        bmcs.on_power = fake_site.on_power
+        text = SITE.replace("URL", bmcs.url).replace("FINGERPRINT", bmcs.fingerprint)
+        (fake_site.site / "site.yml").write_text(text)
+        fake_site.vault(vault_board_passwords=dict.fromkeys(MACS, PASSWORD))
+        yield fake_site

@@ -8,46 +8,50 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.doubles.bmc_fixtures import MACS, Room
+from tests.support.doubles.bmc_fixtures import MACS, BmcSite
 
 
-def resets(room: Room) -> list[str]:
-    return [one.split()[-1] for one in room.boards.changes if ".Reset" in one]
+def resets(bmc_site: BmcSite) -> list[str]:
+    """Return the type of each reset request that the BMCs have received, in order."""
+    return [request.split()[-1] for request in bmc_site.bmcs.changes if ".Reset" in request]
 
 
-def watch_insertions(room: Room, then=lambda _, answer: answer()) -> list[str]:
-    """Return the list that receives the addresses of the ISO."""
-    addresses: list[str] = []
+def watch_insertions(bmc_site: BmcSite, then=lambda _, respond: respond()) -> list[str]:
+    """Return a list that fills with the URL of each ISO that is inserted.
 
-    def change(request, answer):
+    ``then`` produces the response to every request, like the BMCs' ``change`` hook.
+    """
+    iso_urls: list[str] = []
+
+    def change(request, respond):
         if request.path.endswith("InsertMedia"):
-            addresses.append(request.json["Image"])
-        return then(request, answer)
+            iso_urls.append(request.json["Image"])
+        return then(request, respond)
 
-    room.boards.change = change
-    return addresses
+    bmc_site.bmcs.change = change
+    return iso_urls
 
 
-def assert_clean(room: Room, addresses: list[str]) -> None:
-    """No drive has the ISO, no server would start from it, and nobody serves or keeps it."""
+def assert_clean(bmc_site: BmcSite, iso_urls: list[str]) -> None:
+    """Assert that the ISO is ejected, not set to boot, no longer served, and deleted."""
     for name in MACS:
-        assert room.boards.cd(name) == ""
-        assert room.boards.system(name).get("boot_device") != "Cd"
-    assert addresses
-    for url in map(urlsplit, addresses):
+        assert bmc_site.bmcs.cd(name) == ""
+        assert bmc_site.bmcs.system(name).get("boot_device") != "Cd"
+    assert iso_urls
+    for url in map(urlsplit, iso_urls):
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection((url.hostname, url.port))
-    assert not list(room.folder.glob("boards/b2ct-install-*"))
+    assert not list(bmc_site.folder.glob("boards/b2ct-install-*"))
 
 
-def edit_answers(room: Room, part: str, **values: object) -> None:
-    """Let the board be of another make: change the resources of a collection."""
+def edit_answers(bmc_site: BmcSite, collection: str, **values: object) -> None:
+    """Imitate another BMC model: override fields in the resources of a Redfish collection."""
 
-    def change(request, answer):
-        response = previous(request, answer)
-        if request.method == "GET" and request.path.split("/")[-2] == part:
+    def change(request, respond):
+        response = previous(request, respond)
+        if request.method == "GET" and request.path.split("/")[-2] == collection:
             response.set_data(json.dumps(response.json | values))
         return response
 
-    previous = room.boards.change
-    room.boards.change = change
+    previous = bmc_site.bmcs.change
+    bmc_site.bmcs.change = change

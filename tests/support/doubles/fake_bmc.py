@@ -1,4 +1,4 @@
-"""Management boards on the loopback: the emulator of sushy-tools with its fake driver, over TLS."""
+"""Redfish BMCs on loopback: the sushy-tools emulator with its fake driver, over TLS."""
 
 from __future__ import annotations
 
@@ -30,44 +30,50 @@ PASSWORD = "board-7hq2-secret"
 
 
 @dataclass
-class Boards:
-    """The boards of some servers, behind one address.
+class EmulatedBmcs:
+    """The emulated BMCs of several servers, behind one URL.
 
-    ``on_power`` is called with a server's name, whether it is on now, and the CD that it starts
-    from. ``change`` may replace an answer; it gets the request, and a function that answers it.
+    ``on_power`` is called with a server's name, whether it is now on, and the CD that it boots
+    from. ``change`` may replace a response; it gets the request, and a function that returns the
+    normal response.
     """
 
     authority: trustme.CA
     fingerprint: str
     url: str = ""
-    #: Method and path of each request, with the type of a reset.
+    #: The method and path of each request; for a reset, also its type.
     requests: list[str] = field(default_factory=list)
     on_power: Callable[[str, bool, Path | None], None] = lambda *_: None
-    change: Callable[[Request, Callable[[], Response]], Response] = lambda _, answer: answer()
+    change: Callable[[Request, Callable[[], Response]], Response] = lambda _, respond: respond()
 
     def system(self, name: str) -> dict:
+        """Return the emulator's record of a server, with its power state and boot device."""
         return main.app.systems._get_following_redirects(_uuid(name))
 
     def set_power(self, name: str, state: str) -> None:
         main.app.systems._update(_uuid(name), power_state=state)
 
     def cd(self, name: str) -> str:
-        """Return the address of the ISO in a server's drive."""
+        """Return the URL of the ISO in a server's virtual CD drive."""
         return main.app.vmedia.get_device_image_info(_uuid(name), "Cd").image_url
 
     def put_cd(self, name: str, address: str) -> None:
-        """Say that the drive has an ISO, without loading it."""
+        """Mark an ISO as inserted in a server's drive, without downloading it."""
         drive = main.app.vmedia._get_device(_uuid(name), "Cd")
         main.app.vmedia._devices[_uuid(name), "Cd"] = drive | {"Image": address, "Inserted": True}
 
     @property
     def changes(self) -> list[str]:
-        """The requests that change something."""
-        return [one for one in self.requests if not one.startswith("GET") and "Session" not in one]
+        """The recorded requests that modify something: all except GET and session requests."""
+        return [
+            request
+            for request in self.requests
+            if not request.startswith("GET") and "Session" not in request
+        ]
 
 
-class _Memory(UserDict):
-    """In place of the emulator's SQLite files, which it opens for each access and never closes."""
+class _InMemoryStore(UserDict):
+    """Replaces the emulator's SQLite files, which it opens for each access and never closes."""
 
     def __getitem__(self, key):
         return copy.deepcopy(self.data[key])
@@ -78,35 +84,35 @@ def _uuid(name: str) -> str:
 
 
 @contextlib.contextmanager
-def emulated_boards(folder: Path, macs: Mapping[str, str]) -> Iterator[Boards]:
-    """Run the boards of servers that are off; ``macs`` has the address of each by its name."""
+def emulated_bmcs(folder: Path, macs: Mapping[str, str]) -> Iterator[EmulatedBmcs]:
+    """Run the BMCs of powered-off servers; ``macs`` maps each server's name to its MAC."""
     folder.mkdir()
-    authority = trustme.CA()
-    certificate = authority.issue_cert("127.0.0.1")
+    ca = trustme.CA()
+    certificate = ca.issue_cert("127.0.0.1")
     der = ssl.PEM_cert_to_DER_cert(certificate.cert_chain_pems[0].bytes().decode())
-    boards = Boards(authority, hashlib.sha256(der).hexdigest())
+    bmcs = EmulatedBmcs(ca, hashlib.sha256(der).hexdigest())
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     certificate.configure_cert(context)
-    logins = folder / "htpasswd"
-    logins.write_text(f"{USER}:{bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(4)).decode()}\n")
-    emulator = main.RedfishAuthMiddleware(main.app, str(logins))
-    power = dict.fromkeys(macs, "Off")
+    htpasswd = folder / "htpasswd"
+    htpasswd.write_text(f"{USER}:{bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(4)).decode()}\n")
+    emulator = main.RedfishAuthMiddleware(main.app, str(htpasswd))
+    power_states = dict.fromkeys(macs, "Off")
 
-    def notified(_: object, system: dict) -> None:
+    def on_notification(_: object, system: dict) -> None:
         name = system["name"]
         state = system["power_state"]
-        if power[name] != state:
-            power[name] = state
+        if power_states[name] != state:
+            power_states[name] = state
             cd = system.get("boot_image", {}).get("Cd", (None,))[0]
-            starts = state == "On" and cd and system.get("boot_device") == "Cd"
-            boards.on_power(name, state == "On", Path(cd) if starts else None)
+            boots_from_cd = state == "On" and cd and system.get("boot_device") == "Cd"
+            bmcs.on_power(name, state == "On", Path(cd) if boots_from_cd else None)
 
     @Request.application
-    def answer(request: Request) -> Response:
+    def handle_request(request: Request) -> Response:
         request.environ["wsgi.input"] = io.BytesIO(request.get_data())
         reset = f" {request.json['ResetType']}" if request.path.endswith(".Reset") else ""
-        boards.requests.append(f"{request.method} {request.path}{reset}")
-        return boards.change(request, lambda: Response.from_app(emulator, request.environ, True))
+        bmcs.requests.append(f"{request.method} {request.path}{reset}")
+        return bmcs.change(request, lambda: Response.from_app(emulator, request.environ, True))
 
     systems = [
         {
@@ -123,16 +129,18 @@ def emulated_boards(folder: Path, macs: Mapping[str, str]) -> Iterator[Boards]:
         patch.setattr(main.app.logger, "disabled", True)
         patch.setitem(main.app.config, "SUSHY_EMULATOR_FAKE_DRIVER", True)
         patch.setitem(main.app.config, "SUSHY_EMULATOR_FAKE_SYSTEMS", systems)
-        patch.setattr(memoize, "PersistentDict", _Memory)
-        # It would take up to 11 seconds to switch, and send its notifications over HTTP.
+        patch.setattr(memoize, "PersistentDict", _InMemoryStore)
+        # Otherwise the fake driver takes up to 11 seconds to switch power, and sends its
+        # notifications over HTTP.
         patch.setattr(fakedriver, "random", SimpleNamespace(randint=lambda *_: 0))
-        patch.setattr(fakedriver.FakeDriver, "_send_external_notification", notified)
+        patch.setattr(fakedriver.FakeDriver, "_send_external_notification", on_notification)
         for name in macs:
-            assert not boards.cd(name) and boards.system(name)  # before several threads do it
-        server = make_server("127.0.0.1", 0, answer, threaded=True, ssl_context=context)
-        boards.url = f"https://127.0.0.1:{server.port}"
+            # initialize before threads race to do it
+            assert not bmcs.cd(name) and bmcs.system(name)
+        server = make_server("127.0.0.1", 0, handle_request, threaded=True, ssl_context=context)
+        bmcs.url = f"https://127.0.0.1:{server.port}"
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:
-            yield boards
+            yield bmcs
         finally:
             server.shutdown()

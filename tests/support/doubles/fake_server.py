@@ -1,9 +1,8 @@
-"""A machine made of files: sysfs, devices, kernel command line and consoles for %pre.
+"""A fake server made of files: sysfs, devices, kernel command line and consoles for %pre.
 
-The script under test is the one of the rendered kickstart, unchanged; it runs under a real
-shell with its questions on a real pseudo-terminal, and finds the programs that the installer of
-its release has. Only what the machine itself is, and the programs that would touch a network, are
-made up.
+The script under test comes unchanged from the rendered kickstart. It runs in a real shell, prompts
+on a real pseudo-terminal, and finds the programs that its release's installer has. Only the
+hardware, and the programs that would touch a network, are faked.
 """
 
 from __future__ import annotations
@@ -29,34 +28,34 @@ from tests.support.waiting import FAR_S
 
 DATA = Path(__file__).parents[2] / "data"
 GIB = 1 << 30
-#: Shells of the installers. The others find what bash forgives.
+#: The shells to test with. The installers use bash; the others catch what bash tolerates.
 SHELLS = ("bash", "dash", "busybox")
 #: A FAT volume is a folder below volumes/, which appears at the mount point.
-_MOUNT = """\
+_FAKE_MOUNT = """\
 case "$*" in *remount*) exit 0 ;; esac
 while [ $# -gt 2 ]; do shift; done
 volume={root}/volumes/${{1##*/}}
 [ -d "$volume" ] && rmdir "$2" && ln -s "$volume" "$2"
 """
-#: bash calls this function for a program that is not there, whatever becomes of the error message.
-_NOTE_MISSING = '() { echo "$1" >>"$B2CT_ROOT/missing"; return 127; }'
+#: bash calls this function for a missing program, even if the script discards the error message.
+_RECORD_MISSING_PROGRAM = '() { echo "$1" >>"$B2CT_ROOT/missing"; return 127; }'
 
 
 def real_pv() -> bytes:
-    """The first MiB of a physical volume that lvm2 itself made: group b2ct of site example."""
+    """Return the first MiB of a real lvm2 physical volume: group b2ct of the site example."""
     return gzip.decompress((DATA / "lvm" / "pv-first-mib.gz").read_bytes())
 
 
 def script(rendered: Rendered, section: str, index: int = 0) -> str:
-    """The body of a section of a kickstart."""
+    """Return the body of a section of a rendered kickstart, such as its %pre script."""
     parsed = parse(rendered.path, rendered.text, rendered.release.major)
-    found = [part for part in parsed.sections if part.header.startswith(section)]
-    return "\n".join(found[index].body) + "\n"
+    sections = [part for part in parsed.sections if part.header.startswith(section)]
+    return "\n".join(sections[index].body) + "\n"
 
 
 @dataclass
 class Console:
-    """A pseudo-terminal: ``device`` is what the script sees, ``expect`` the human's side."""
+    """A pseudo-terminal: the script uses ``slave``, and the test plays the user via ``expect``."""
 
     name: str
     master: int
@@ -69,10 +68,11 @@ class Console:
 
 
 @dataclass
-class Machine:
-    """The root folder of a fake machine, filled in step by step.
+class FakeServer:
+    """The root folder of a fake server, to which a test adds hardware step by step.
 
-    ``installer`` is one of installer-programs.yml: the script finds the programs that it has.
+    ``installer`` is an entry of installer-programs.yml, and selects the programs that the script
+    finds.
     """
 
     root: Path
@@ -89,7 +89,7 @@ class Machine:
         self.dmi("PE", "R640", "UNKNOWN01")
         self.program("ip", "exit 0")
         self.program("sync", "exit 0")
-        self.program("mount", _MOUNT.format(root=self.root))
+        self.program("mount", _FAKE_MOUNT.format(root=self.root))
         self.program("umount", 'for place; do :; done; rm "$place" && mkdir "$place"')
 
     def write(self, path: str, text: str) -> None:
@@ -98,25 +98,29 @@ class Machine:
         target.write_text(text)
 
     def cmdline(self, text: str) -> None:
+        """Set the kernel command line."""
         self.write("proc/cmdline", text + "\n")
 
     def dmi(self, vendor: str, product: str, serial: str) -> None:
+        """Set the server's DMI vendor, product name and serial number."""
         for name, value in (("sys_vendor", vendor), ("product_name", product),
                             ("product_serial", serial)):  # fmt: skip
             self.write(f"sys/class/dmi/id/{name}", value + "\n")
 
     def program(self, name: str, body: str) -> Path:
-        """A program that the script finds first in PATH; it notes how it was called."""
+        """Install a fake program that comes first in PATH and records its arguments."""
         path = self.root / "bin" / name
         path.write_text(f'#!/bin/sh\necho "{name} $*" >>"{self.root}/calls"\n{body}\n')
         path.chmod(0o755)
         return path
 
     def calls(self) -> str:
+        """Return the recorded calls of the fake programs, one on each line."""
         path = self.root / "calls"
         return path.read_text() if path.exists() else ""
 
-    def card(self, name: str, mac: str, *, link: bool = True) -> None:
+    def nic(self, name: str, mac: str, *, link: bool = True) -> None:
+        """Add a NIC to sysfs, with or without carrier."""
         base = f"sys/class/net/{name}"
         (self.root / base / "device").mkdir(parents=True)
         self.write(f"{base}/address", mac.upper() + "\n")
@@ -138,29 +142,31 @@ class Machine:
         content: bytes = b"",
         attributes: dict[str, str] | None = None,
     ) -> None:
-        """A disk of ``gib`` GiB. Its bytes are a sparse file: blank but for ``content``.
+        """Add a disk of ``gib`` GiB, backed by a sparse file that is blank except for ``content``.
 
-        ``attributes`` are further files of its folder in sysfs.
+        ``attributes`` are additional files in its sysfs folder.
         """
         size = int(gib * GIB)
-        real = self.root / "sys/devices" / bus / "block" / name
-        real.mkdir(parents=True)
-        (self.root / "sys/block" / name).symlink_to(os.path.relpath(real, self.root / "sys/block"))
-        number = len(list((self.root / "sys/block").iterdir()))
+        sysfs_folder = self.root / "sys/devices" / bus / "block" / name
+        sysfs_folder.mkdir(parents=True)
+        (self.root / "sys/block" / name).symlink_to(
+            os.path.relpath(sysfs_folder, self.root / "sys/block")
+        )
+        minor = len(list((self.root / "sys/block").iterdir()))
         for path, value in (
             ("size", size // 512),
             ("ro", int(read_only)),
             ("removable", int(removable)),
-            ("dev", f"8:{number}"),
+            ("dev", f"8:{minor}"),
             ("queue/rotational", int(rotational)),
             ("device/model", f"{model}   "),
             *(attributes or {}).items(),
         ):
-            (real / path).parent.mkdir(parents=True, exist_ok=True)
-            (real / path).write_text(f"{value}\n")
+            (sysfs_folder / path).parent.mkdir(parents=True, exist_ok=True)
+            (sysfs_folder / path).write_text(f"{value}\n")
         if serial:
-            self.write(f"run/udev/data/b8:{number}", f"E:ID_SERIAL_SHORT={serial}\n")
-        self._device(name, size, content)
+            self.write(f"run/udev/data/b8:{minor}", f"E:ID_SERIAL_SHORT={serial}\n")
+        self._create_device_file(name, size, content)
         for folder, link in (("by-id", by_id), ("by-path", by_path)):
             if link:
                 self.link(folder, link, name)
@@ -168,79 +174,92 @@ class Machine:
     def partition(
         self, disk: str, number: int, mib: int, *, label: str = "", content: bytes = b""
     ) -> None:
+        """Add a partition of ``mib`` MiB to a disk, optionally with a file system label."""
         name = f"{disk}p{number}" if disk[-1].isdigit() else f"{disk}{number}"
         base = self.root / "sys/block" / disk / name
         base.mkdir()
         (base / "partition").write_text(f"{number}\n")
         (base / "size").write_text(f"{mib * 2048}\n")
-        self._device(name, mib << 20, content)
+        self._create_device_file(name, mib << 20, content)
         if label:
             self.link("by-label", label, name)
 
     def link(self, folder: str, name: str, device: str) -> None:
+        """Create the symlink /dev/disk/FOLDER/NAME to a device."""
         path = self.root / "dev/disk" / folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.symlink_to(f"../../{device}")
 
-    def last_years_disk(self, name: str = "sdb", **how: Any) -> None:
-        """A disk of another server with a volume group of the name that b2ct gives."""
-        self.disk(name, 365, model="OLD", serial="LASTYEAR", **how)
+    def disk_of_other_server(self, name: str = "sdb", **disk_options: Any) -> None:
+        """Add a used disk from another server, whose volume group has the name that b2ct uses."""
+        self.disk(name, 365, model="OLD", serial="LASTYEAR", **disk_options)
         self.partition(name, 1, 1024)
         self.partition(name, 2, 300000, content=real_pv())
 
-    def two_paths(
+    def multipath_disk(
         self,
         *paths: str,
         gib: float = 447,
         number: int = 0,
         volumes: Sequence[bytes] = (),
-        **how: Any,
+        **disk_options: Any,
     ) -> None:
-        """A disk on several paths with the device that multipathd makes of them, dm-``number``.
+        """Add a disk with several paths, and its multipath device dm-``number``.
 
-        The device is called mpatha, mpathb and so on. ``volumes`` are the contents of partitions:
-        multipath takes them off the paths and makes devices of its own. udev's link by-id leads to
-        the joined device, but that of an NVMe disk to one of its paths. ``how`` describes the disk.
+        The device is named mpatha, mpathb and so on. ``volumes`` are the contents of partitions:
+        multipath removes them from the paths and creates its own devices for them. udev's by-id
+        link points to the multipath device, but for an NVMe disk to one of its paths.
+        ``disk_options`` are passed to ``disk``.
         """
-        unique = f"5000c500a1b2c3d{number}"
+        id_digits = f"5000c500a1b2c3d{number}"
         if paths[0].startswith("nvme"):
-            wwid = f"eui.{unique}"
-            said = {"wwid": f"eui.{unique}", "device/transport": "pcie"}
+            wwid = f"eui.{id_digits}"
+            attributes = {"wwid": f"eui.{id_digits}", "device/transport": "pcie"}
             link = (f"nvme-{wwid}", paths[-1])
         else:
-            wwid = f"3{unique}"
-            said = {"device/wwid": f"naa.{unique}"}
-            link = (f"wwn-0x{unique}", f"dm-{number}")
+            wwid = f"3{id_digits}"
+            attributes = {"device/wwid": f"naa.{id_digits}"}
+            link = (f"wwn-0x{id_digits}", f"dm-{number}")
         for path in paths:
-            self.disk(path, gib, attributes=said, **how)
+            self.disk(path, gib, attributes=attributes, **disk_options)
         name = f"mpath{chr(ord('a') + number)}"
-        self._mapped(f"dm-{number}", name, f"mpath-{wwid}", paths)
+        self._add_dm_device(f"dm-{number}", name, f"mpath-{wwid}", paths)
         (self.root / "dev/mapper").mkdir(exist_ok=True)
-        for node in (f"dm-{number}", f"mapper/{name}"):
-            (self.root / "dev" / node).hardlink_to(self.root / "dev" / paths[0])
+        for device_node in (f"dm-{number}", f"mapper/{name}"):
+            (self.root / "dev" / device_node).hardlink_to(self.root / "dev" / paths[0])
         self.link("by-id", *link)
         for index, content in enumerate(volumes, 1):
-            part = f"dm-{10 * (number + 1) + index}"
-            self._mapped(part, f"{name}{index}", f"part{index}-mpath-{wwid}", [f"dm-{number}"])
-            self._device(part, 200 * GIB, content)
+            partition_device = f"dm-{10 * (number + 1) + index}"
+            self._add_dm_device(
+                partition_device, f"{name}{index}", f"part{index}-mpath-{wwid}", [f"dm-{number}"]
+            )
+            self._create_device_file(partition_device, 200 * GIB, content)
 
-    def two_controllers(self, **how: Any) -> None:
-        """An NVMe disk, nvme0n1, on two controllers that the kernel itself joins.
+    def dual_controller_nvme(self, **disk_options: Any) -> None:
+        """Add an NVMe disk, nvme0n1, on two controllers that the kernel's native multipath joins.
 
-        It shows each path as a further disk, which is hidden: nobody can open it.
+        The kernel shows each path as an additional, hidden disk that cannot be opened.
         """
         wwid = "eui.5000c500a1b2c3d0"
-        two = {f"device/nvme{number}/transport": "pcie" for number in (0, 1)}
+        controller_attributes = {
+            f"device/nvme{controller}/transport": "pcie" for controller in (0, 1)
+        }
         subsystem = "virtual/nvme-subsystem/nvme-subsys0"
-        self.disk("nvme0n1", 447, bus=subsystem, attributes={"wwid": wwid, **two}, **how)
+        self.disk(
+            "nvme0n1",
+            447,
+            bus=subsystem,
+            attributes={"wwid": wwid, **controller_attributes},
+            **disk_options,
+        )
         self.link("by-id", f"nvme-{wwid}", "nvme0n1")
-        for number in (0, 1):
-            path = f"nvme0c{number}n1"
+        for controller in (0, 1):
+            path = f"nvme0c{controller}n1"
             for name, value in (("hidden", 1), ("size", 447 * GIB // 512), ("wwid", wwid)):
                 self.write(f"sys/block/{path}/{name}", f"{value}\n")
 
-    def _mapped(self, device: str, name: str, uuid: str, below: Sequence[str]) -> None:
-        """A device of the device mapper on the devices ``below``."""
+    def _add_dm_device(self, device: str, name: str, uuid: str, below: Sequence[str]) -> None:
+        """Add a device-mapper device on top of the devices in ``below``."""
         self.write(f"sys/block/{device}/dm/name", f"{name}\n")
         self.write(f"sys/block/{device}/dm/uuid", f"{uuid}\n")
         self.write(f"sys/block/{device}/size", f"{200 * GIB // 512}\n")
@@ -254,48 +273,49 @@ class Machine:
                 path.symlink_to(self.root / "sys/block" / target)
 
     def key(self, label: str = "B2CT-EXAMPL", name: str = "sdz") -> None:
-        """The install key itself."""
+        """Add the USB key that the installer has booted from."""
         self.disk(name, 8, model="Flash Voyager", serial="KEY1", bus="pci0/usb1/1-1/host9")
         self.partition(name, 1, 8000, label=label)
         (self.root / "volumes" / f"{name}1").mkdir(parents=True)
 
     def records(self, name: str = "sdz") -> dict[str, Any]:
-        """Return the records on the key, by file name."""
+        """Return the server records that the script wrote to the USB key, by file name."""
         folder = self.root / "volumes" / f"{name}1/b2ct/servers"
         return {path.name: json.loads(path.read_text()) for path in folder.glob("*.json")}
 
-    def _device(self, name: str, size: int, content: bytes) -> None:
+    def _create_device_file(self, name: str, size: int, content: bytes) -> None:
         with (self.root / "dev" / name).open("wb") as device:
             device.truncate(size)
             device.write(content)
 
     def console(self, name: str) -> Console:
+        """Add a pseudo-terminal as /dev/NAME, and log what it displays to NAME.seen."""
         master, slave = os.openpty()
         tty.setraw(master)
-        # As on a real console a read gets one line at most: bash keeps what is more for the next
-        # `read`, from whatever file.
+        # Use canonical mode, so that a read returns at most one line, as on a real console. bash
+        # would keep any excess for the next `read`, even from another file.
         modes = termios.tcgetattr(master)
         modes[3] |= termios.ICANON
         termios.tcsetattr(master, termios.TCSANOW, modes)
         (self.root / "dev" / name).symlink_to(os.ttyname(slave))
-        made = Console(
+        terminal = Console(
             name, master, slave, fdpexpect.fdspawn(master, timeout=FAR_S, encoding="utf-8")
         )
-        made.expect.logfile_read = (self.root / f"{name}.seen").open("w")
-        self.consoles[name] = made
-        return made
+        terminal.expect.logfile_read = (self.root / f"{name}.seen").open("w")
+        self.consoles[name] = terminal
+        return terminal
 
     def start(
         self, text: str, shell: str = "bash", *, without: tuple[str, ...] = (), **environment: str
     ) -> subprocess.Popen:
-        """Run ``text`` under ``shell`` as Anaconda does: its output goes to a log.
+        """Start the script ``text`` in ``shell``, with its output in a log, as Anaconda does.
 
-        ``without`` are programs of the installer that the script shall not find.
-        busybox has its own.
+        ``without`` lists installer programs to hide from the script. busybox's own applets cannot
+        be hidden.
         """
         path = self.root / "script"
         if shell == "busybox":
-            # It takes its own applets before programs of PATH: only functions come first.
+            # busybox prefers its applets to programs in PATH, so wrap the fakes in shell functions.
             names = (
                 stub.name for stub in (self.root / "bin").iterdir() if stub.name.isidentifier()
             )
@@ -315,19 +335,19 @@ class Machine:
                 env={
                     "PATH": f"{self.root}/bin:{programs}",
                     "B2CT_ROOT": str(self.root),
-                    "BASH_FUNC_command_not_found_handle%%": _NOTE_MISSING,
+                    "BASH_FUNC_command_not_found_handle%%": _RECORD_MISSING_PROGRAM,
                     **environment,
                 },
             )
         return self.process
 
     def missing(self) -> list[str]:
-        """Return the programs that the script has called in vain."""
+        """Return the programs that the script tried to call but that do not exist."""
         path = self.root / "missing"
         return sorted(set(path.read_text().split())) if path.exists() else []
 
     def finish(self, timeout: float = FAR_S) -> int:
-        """Wait for the script; give its exit code."""
+        """Wait for the script to end, and return its exit code."""
         assert self.process is not None
         return self.process.wait(timeout)
 
@@ -335,6 +355,7 @@ class Machine:
         return (self.root / "log").read_text()
 
     def written(self, name: str) -> str:
+        """Return the content of a file that the script wrote to /tmp/b2ct."""
         return (self.root / "tmp/b2ct" / name).read_text()
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Stand-ins for the programs of a node, and checks of `b2ct verify` that are fed with answers."""
+"""Run commands against fake node programs, and run `b2ct verify` checks on canned output."""
 
 from __future__ import annotations
 
@@ -11,25 +11,27 @@ from b2ct.remote.hosts import CommandResult
 from b2ct.verify.worker import clean_assertion_message
 
 
-def failures(check: Callable[..., None], promises: Iterable[str], *found: object) -> str:
-    """Return all that a check finds wrong, promise by promise."""
-    told = []
-    for promise in promises:
+def failures(check: Callable[..., None], cases: Iterable[str], *check_args: object) -> str:
+    """Call ``check(*check_args, case)`` for each case; return the failure messages as lines."""
+    messages = []
+    for case in cases:
         try:
-            check(*found, promise)
+            check(*check_args, case)
         except AssertionError as error:
-            told.append(clean_assertion_message(str(error)))
-    return "\n".join(told)
+            messages.append(clean_assertion_message(str(error)))
+    return "\n".join(messages)
 
 
-def answered(question: str, folder: Path, programs: Mapping[str, str]) -> CommandResult:
-    """Return what a shell answers where some programs are shell scripts of the test."""
+def run_with_fake_programs(
+    command: str, folder: Path, programs: Mapping[str, str]
+) -> CommandResult:
+    """Run a shell command with ``programs``, by name, installed as fake scripts in PATH."""
     for name, script in programs.items():
         (folder / name).write_text(f"#!/bin/sh\n{script}\n")
         (folder / name).chmod(0o755)
-    done = subprocess.run(
-        ["sh", "-c", question],
+    result = subprocess.run(
+        ["sh", "-c", command],
         env={"PATH": f"{folder}:{os.environ['PATH']}"},
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    return CommandResult(done.returncode, done.stdout.strip())
+    return CommandResult(result.returncode, result.stdout.strip())

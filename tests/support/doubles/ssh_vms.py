@@ -146,7 +146,7 @@ class Cloud:
     @property
     def machines(self) -> list[dict[str, Any]]:
         """The machines that are still there."""
-        return self.oned.world.machines()
+        return self.oned.world.live_vms()
 
     def call(self, method: str, *arguments: Any) -> None:
         """Do a call that must succeed."""

@@ -73,9 +73,9 @@ class Installer:
 
 
 def node1(machine):
-    machine.card("eno1", "52:54:00:20:01:11")
-    machine.card("ens1f0", "aa:00:00:00:00:01", link=False)
-    machine.card("ens1f1", "aa:00:00:00:00:02", link=False)
+    machine.nic("eno1", "52:54:00:20:01:11")
+    machine.nic("ens1f0", "aa:00:00:00:00:01", link=False)
+    machine.nic("ens1f1", "aa:00:00:00:00:02", link=False)
     machine.key()
 
 

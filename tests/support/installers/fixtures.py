@@ -10,7 +10,7 @@ import yaml
 
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node, render_site
-from tests.support.doubles.fake_server import Machine
+from tests.support.doubles.fake_server import FakeServer
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 _RAW = yaml.safe_load(EXAMPLE.read_text())
@@ -40,7 +40,7 @@ def node_ks(example):
 
 @pytest.fixture
 def machine(tmp_path):
-    made = Machine(tmp_path / "m")
+    made = FakeServer(tmp_path / "m")
     yield made
     made.close()
     assert made.missing() == [], f"the installer {made.installer} has no such programs"

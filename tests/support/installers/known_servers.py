@@ -6,8 +6,8 @@ from __future__ import annotations
 def control1(machine, *, serial=True):
     if serial:
         machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.card("eno1", "52:54:00:20:00:11")
-    machine.card("eno2", "52:54:00:20:00:12")
+    machine.nic("eno1", "52:54:00:20:00:11")
+    machine.nic("eno2", "52:54:00:20:00:12")
     machine.key()
 
 

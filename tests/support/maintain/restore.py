@@ -167,7 +167,7 @@ class Day:
         return said
 
     def locked(self):
-        return {one["id"] for one in self.oned.world.machines() if one.get("lock")}
+        return {one["id"] for one in self.oned.world.live_vms() if one.get("lock")}
 
 
 @pytest.fixture

@@ -92,12 +92,12 @@ class Site:
 
     @property
     def states(self):
-        return [state_name(one) for one in self.oned.world.machines()]
+        return [state_name(one) for one in self.oned.world.live_vms()]
 
     def wait(self, hours, cpu=0.01, network=100, measured=1.0, busy=()):
         """Let time pass, in which the running machines use so much in each second."""
         end = self.now + int(hours * 3600)
-        running = [one["id"] for one in self.oned.world.machines() if one["lcm"] == 3]
+        running = [one["id"] for one in self.oned.world.live_vms() if one["lcm"] == 3]
         while self.now < end:
             step = min(end - self.now, 3600 - self.now % 3600)
             seconds = step * measured

@@ -1,5 +1,5 @@
 """The shared fixtures that the tests of this folder use."""
 
-from tests.support.doubles.bmc_fixtures import room
+from tests.support.doubles.bmc_fixtures import bmc_site
 
-__all__ = ["room"]
+__all__ = ["bmc_site"]

@@ -15,7 +15,7 @@ from werkzeug.wrappers import Response
 
 from b2ct.bmc import idrac, run
 from b2ct.errors import B2ctError
-from tests.support.doubles.bmc_fixtures import Room
+from tests.support.doubles.bmc_fixtures import BmcSite
 from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 
 IMPORT = "/redfish/v1/Managers/iDRAC.Embedded.1/Actions/Oem/OemManager.ImportSystemConfiguration"
@@ -31,7 +31,7 @@ def error(status: int, ident: str) -> Response:
     return reply(status, error={"code": "Base.1.18.GeneralError", "@Message.ExtendedInfo": info})
 
 
-def add_drive(room: Room, name: str, status: int, *, first: bool = True) -> None:
+def add_drive(room: BmcSite, name: str, status: int, *, first: bool = True) -> None:
     """List a further CD drive, without actions; it answers a PATCH with ``status``."""
 
     def change(request, answer):
@@ -46,36 +46,40 @@ def add_drive(room: Room, name: str, status: int, *, first: bool = True) -> None
             response.set_data(json.dumps(response.json | {"Members": members}))
         return response
 
-    previous = room.boards.change
-    room.boards.change = change
+    previous = room.bmcs.change
+    room.bmcs.change = change
 
 
 @pytest.mark.slow
-def test_drives_that_take_no_address_are_passed_over(room: Room) -> None:
+def test_drives_that_take_no_address_are_passed_over(bmc_site: BmcSite) -> None:
     """redfish/boot.py of Ironic, _insert_vmedia_in_resource."""
-    addresses = watch_insertions(room)
-    add_drive(room, "RDOC2", 400)
-    add_drive(room, "RDOC1", 405)
-    room.install("node1")
-    assert [one.rpartition("/")[2] for one in room.boards.changes[:2]] == ["RDOC1", "RDOC2"]
-    assert_clean(room, addresses)
+    addresses = watch_insertions(bmc_site)
+    add_drive(bmc_site, "RDOC2", 400)
+    add_drive(bmc_site, "RDOC1", 405)
+    bmc_site.install("node1")
+    assert [one.rpartition("/")[2] for one in bmc_site.bmcs.changes[:2]] == ["RDOC1", "RDOC2"]
+    assert_clean(bmc_site, addresses)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("status", "firewall"), [(405, False), (400, True)])
-def test_the_firewall_is_suspected_only_if_a_drive_may_have_tried(room, status, firewall) -> None:
+def test_the_firewall_is_suspected_only_if_a_drive_may_have_tried(
+    bmc_site, status, firewall
+) -> None:
     refusal = Response(status=status)
-    watch_insertions(room, lambda asked, answer: refusal if "Insert" in asked.path else answer())
-    add_drive(room, "RDOC1", 405, first=False)
-    told = room.install("node1", code=1).stdout
+    watch_insertions(
+        bmc_site, lambda asked, answer: refusal if "Insert" in asked.path else answer()
+    )
+    add_drive(bmc_site, "RDOC1", 405, first=False)
+    told = bmc_site.install("node1", code=1).stdout
     assert ("firewall" in told, "none of its virtual drives" in told) == (firewall, not firewall)
-    assert not resets(room)
+    assert not resets(bmc_site)
 
 
 @pytest.mark.slow
-def test_a_board_that_wants_the_mode_gets_its_own(room: Room) -> None:
+def test_a_board_that_wants_the_mode_gets_its_own(bmc_site: BmcSite) -> None:
     """redfish/management.py of Ironic, VENDORS_REQUIRING_FULL_BOOT_REQUEST."""
-    main.app.systems.set_boot_mode(room.boards.system("node1")["uuid"], "Legacy")
+    main.app.systems.set_boot_mode(bmc_site.bmcs.system("node1")["uuid"], "Legacy")
 
     def ami(request, answer):
         fields = {f"BootSourceOverride{name}" for name in ("Target", "Enabled", "Mode")}
@@ -83,10 +87,10 @@ def test_a_board_that_wants_the_mode_gets_its_own(room: Room) -> None:
             return error(400, "Base.1.5.PropertyMissing")
         return answer()
 
-    addresses = watch_insertions(room, ami)
-    room.install("node1")
-    assert room.boards.system("node1")["boot_mode"] == "Legacy"
-    assert_clean(room, addresses)
+    addresses = watch_insertions(bmc_site, ami)
+    bmc_site.install("node1")
+    assert bmc_site.bmcs.system("node1")["boot_mode"] == "Legacy"
+    assert_clean(bmc_site, addresses)
 
 
 @dataclass
@@ -96,7 +100,7 @@ class Idrac:
     ``busy`` and ``unsettled`` are how often it refuses that call, and to switch on.
     """
 
-    room: Room
+    room: BmcSite
     busy: int = 0
     unsettled: int = 0
     switches_on: bool = False
@@ -118,7 +122,7 @@ class Idrac:
             return Response(status=204)  # Redfish's CD is the physical drive
         if request.path.endswith(".Reset") and request.json["ResetType"] == "On":
             self.unsettled -= 1
-            if self.unsettled >= 0 or self.room.boards.system("node1")["power_state"] == "On":
+            if self.unsettled >= 0 or self.room.bmcs.system("node1")["power_state"] == "On":
                 return error(409, "Base.1.18.ActionParameterValueConflict")
         if request.path == IMPORT:
             self.busy -= 1
@@ -136,7 +140,7 @@ class Idrac:
         if self.result.get("TaskStatus") == "OK":
             profile = ElementTree.fromstring(self.imports[-1]["ImportBuffer"])
             device = profile.findtext(".//*[@Name='ServerBoot.1#FirstBootDevice']")
-            system = self.room.boards.system("node1")["uuid"]
+            system = self.room.bmcs.system("node1")["uuid"]
             main.app.systems.set_boot_device(system, {"VCD-DVD": "Cd", "Normal": "Hdd"}[device])
             if self.switches_on:
                 main.app.systems.set_power_state(system, "On")
@@ -145,14 +149,14 @@ class Idrac:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", [{"busy": 2, "unsettled": 2}, {"switches_on": True}])
-def test_an_idrac_10_gets_the_call_that_sushy_makes(room: Room, how: dict) -> None:
-    board = Idrac(room, **how)
-    room.install("node1", "--dry-run")
-    assert room.boards.changes == []
-    room.install("node1")
+def test_an_idrac_10_gets_the_call_that_sushy_makes(bmc_site: BmcSite, how: dict) -> None:
+    board = Idrac(bmc_site, **how)
+    bmc_site.install("node1", "--dry-run")
+    assert bmc_site.bmcs.changes == []
+    bmc_site.install("node1")
     profile = DellManagerExtension.IDRAC_CONFIG_CD % ("iDRAC.Embedded.1", "Enabled")
     assert board.imports == [DellManagerExtension.ACTION_DATA | {"ImportBuffer": profile}]
-    assert "node1" in room.started and room.boards.cd("node1") == ""
+    assert "node1" in bmc_site.started and bmc_site.bmcs.cd("node1") == ""
 
 
 @pytest.mark.slow
@@ -164,22 +168,24 @@ def test_an_idrac_10_gets_the_call_that_sushy_makes(room: Room, how: dict) -> No
         ({"TaskState": "Running"}, "it has not ended"),
     ],
 )
-def test_after_a_failed_job_the_old_system_is_not_started(room, monkeypatch, result, said) -> None:
+def test_after_a_failed_job_the_old_system_is_not_started(
+    bmc_site, monkeypatch, result, said
+) -> None:
     if result.get("TaskState") == "Running":
         monkeypatch.setattr(idrac, "JOB_TIMEOUT_S", 0.05)
-    Idrac(room, result={"TaskState": "Completed"} | result)
-    (node,) = json.loads(room.install("node1", "--json", code=1).stdout)["nodes"]
+    Idrac(bmc_site, result={"TaskState": "Completed"} | result)
+    (node,) = json.loads(bmc_site.install("node1", "--json", code=1).stdout)["nodes"]
     assert f"VCD-DVD: {said}" in node["reason"]
-    assert not resets(room) and room.boards.cd("node1") == ""
+    assert not resets(bmc_site) and bmc_site.bmcs.cd("node1") == ""
 
 
 @pytest.mark.slow
-def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(room: Room, monkeypatch) -> None:
+def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(bmc_site: BmcSite, monkeypatch) -> None:
     monkeypatch.setattr(run, "BMC_TIMEOUT_S", 0.0)
-    board = Idrac(room, unsettled=1000)
-    assert "has not switched it on" in room.install("node1", code=1).stdout
+    board = Idrac(bmc_site, unsettled=1000)
+    assert "has not switched it on" in bmc_site.install("node1", code=1).stdout
     assert board.imports[-1]["HostPowerState"] == "Off"
-    assert_clean(room, board.addresses)
+    assert_clean(bmc_site, board.addresses)
 
 
 @pytest.mark.parametrize(

@@ -21,8 +21,8 @@ from b2ct.model import HaEngine, Site
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_ha as checks
-from tests.support.clusters.pair_answers import ACTIVE, UNITS, answer, shown
-from tests.support.doubles.node_commands import answered, failures
+from tests.support.clusters.pair_answers import ACTIVE, UNITS, answer, unit_properties
+from tests.support.doubles.node_commands import failures, run_with_fake_programs
 from tests.support.sites.ha import SITE
 from tests.support.waiting import FAR_S
 
@@ -44,7 +44,10 @@ PACEMAKER = {
 
 def units(position: int, state: str, *, active: bool = True) -> str:
     """What systemctl shows of engine and services where one is otherwise."""
-    blocks = [shown("active", "enabled"), *[shown("active" if active else "inactive")] * len(UNITS)]
+    blocks = [
+        unit_properties("active", "enabled"),
+        *[unit_properties("active" if active else "inactive")] * len(UNITS),
+    ]
     blocks[position] = state
     return "\n".join(blocks)
 
@@ -115,7 +118,7 @@ def test_a_pair_on_pacemaker_that_is_well(ask: Ask) -> None:
 
 
 def test_what_is_not_installed_is_not_missed(ask: Ask) -> None:
-    gone = shown("inactive", "", "not-found")
+    gone = unit_properties("inactive", "", "not-found")
     found = pair.query_pair_status(ask(answer(True, units=units(4, gone))))
     assert found.problems == ()
     assert "opennebula-gate.service" not in found.nodes[0].units
@@ -133,16 +136,18 @@ TROUBLES = [
     (ACTIVE, answer(False, volume_database="Secondary Connected Inconsistent/UpToDate"),
      "copy of database is Inconsistent"),
     (answer(True, link_eno2="dead"), STANDBY, "the link eno2 is dead"),
-    (ACTIVE, answer(False, units=units(0, shown("activating"), active=False)),
+    (ACTIVE, answer(False, units=units(0, unit_properties("activating"), active=False)),
      "waits for the other"),
-    (ACTIVE, answer(False, units=units(0, shown("failed"), active=False)),
+    (ACTIVE, answer(False, units=units(0, unit_properties("failed"), active=False)),
      "engine does not run (failed)"),
-    (ACTIVE, answer(False, units=units(0, shown("active"), active=False)),
+    (ACTIVE, answer(False, units=units(0, unit_properties("active"), active=False)),
      "control2 has wrong settings for the next boot; run: systemctl enable heartbeat"),
     (ACTIVE, answer(False, peer="dead"), "sees the other node as dead"),
-    (ACTIVE, answer(False, units=units(1, shown("active"), active=False)), "mariadb.service runs"),
-    (answer(True, units=units(1, shown("failed"))), STANDBY, "mariadb.service is failed"),
-    (answer(True, units=units(1, shown("active", "enabled"))), STANDBY,
+    (ACTIVE, answer(False, units=units(1, unit_properties("active"), active=False)), (
+"mariadb.service runs"
+)),
+    (answer(True, units=units(1, unit_properties("failed"))), STANDBY, "mariadb.service is failed"),
+    (answer(True, units=units(1, unit_properties("active", "enabled"))), STANDBY,
      "control1 has wrong settings for the next boot; run: systemctl disable mariadb.service"),
     (answer(True, notes="alone"), STANDBY, "control1 runs without the other node: set with"),
     (answer(True, notes="alone\npeer-is-off"), STANDBY,
@@ -177,7 +182,9 @@ ENGINES = {
 @pytest.mark.parametrize("engine", ENGINES)
 def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: str) -> None:
     """With stand-ins for all programs it gives what is read."""
-    shown_units = "\n".join([shown("active", "enabled"), *[shown("active")] * len(UNITS)])
+    shown_units = "\n".join(
+        [unit_properties("active", "enabled"), *[unit_properties("active")] * len(UNITS)]
+    )
     programs = ENGINES[engine] | {
         "drbdadm": "case $1 in role) echo Primary ;; cstate) echo Connected ;;"
         " dstate) echo UpToDate/UpToDate ;; esac",
@@ -186,7 +193,7 @@ def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: s
         "systemctl": f"[ $# = {len(UNITS) + 3} ] && printf '%s' '{shown_units}'",
     }
     nodes = ask(engine=engine)
-    answer = answered(status_script(nodes, "control1"), tmp_path, programs)
+    answer = run_with_fake_programs(status_script(nodes, "control1"), tmp_path, programs)
     node = parse_node_status(nodes, "control1", answer)
     assert (node.engine, node.sees_peer, node.active, node.boot) == ("active", "active", True, ())
     assert set(node.units.values()) == {"active"} and len(node.units) == len(UNITS)

@@ -15,22 +15,28 @@ from b2ct.clusters import cluster, fencing, sbd
 from b2ct.load import load_site
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_sbd
-from tests.support.clusters.san_answers import SILENT, WHOLE, Reply, Scripted, quiet
+from tests.support.clusters.san_answers import (
+    HEALTHY_CRM_MON,
+    UNREACHABLE,
+    Reply,
+    ScriptedMembers,
+    no_progress,
+)
 from tests.support.clusters.sbd_answers import DISK, HEADER, member
-from tests.support.doubles.node_commands import answered, failures
+from tests.support.doubles.node_commands import failures, run_with_fake_programs
 from tests.support.sites.sbd import GOOD
 
 #: Makes members of a site.
-Ask = Callable[..., Scripted]
+Ask = Callable[..., ScriptedMembers]
 
 
 @pytest.fixture
 def ask(tmp_path: Path) -> Ask:
     """Give a function that makes members of a site's text, who answer by a function."""
 
-    def made(reply: Reply, text: str = GOOD) -> Scripted:
+    def made(reply: Reply, text: str = GOOD) -> ScriptedMembers:
         (tmp_path / "site.yml").write_text(text)
-        found = Scripted(reply)
+        found = ScriptedMembers(reply)
         object.__setattr__(found, "site", load_site(tmp_path))
         return found
 
@@ -53,7 +59,7 @@ def test_members_that_are_well(ask: Ask) -> None:
 @pytest.mark.parametrize(
     ("answer", "problem"),
     [
-        (SILENT, "node2 does not answer: no route to host"),
+        (UNREACHABLE, "node2 does not answer: no route to host"),
         (member(state="inactive", held=""),
          "SBD does not run on node2; it starts with Corosync only: restart the member"),
         (member(held=""), "SBD on node2 uses no watchdog; see: journalctl -u sbd"),
@@ -89,7 +95,7 @@ def test_the_report_of_fencing_has_both(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    mon = WHOLE.replace("fence-node1-1", "fence-node1-2")
+    mon = HEALTHY_CRM_MON.replace("fence-node1-1", "fence-node1-2")
 
     def reply(_name: str, line: str) -> CommandResult:
         if line.startswith("crm_mon"):
@@ -99,7 +105,7 @@ def test_the_report_of_fencing_has_both(
         return member(held="") if "@@held" in line else CommandResult(0, "")
 
     asked = ask(reply)
-    found = fencing.query_fence_status(asked, quiet)
+    found = fencing.query_fence_status(asked, no_progress)
     assert [(one.agent, one.level) for one in found.devices][:2] == [
         ("fence_ipmilan", 1),
         ("fence_sbd", 2),
@@ -110,7 +116,7 @@ def test_the_report_of_fencing_has_both(
     assert found.as_json()["good"] is False
 
     class Opened:
-        def __enter__(self) -> Scripted:
+        def __enter__(self) -> ScriptedMembers:
             return asked
 
         def __exit__(self, *_: object) -> None: ...
@@ -122,13 +128,13 @@ def test_the_report_of_fencing_has_both(
 
 
 def test_a_site_without_it_is_not_asked() -> None:
-    assert sbd.query_sbd_status(Scripted(lambda _name, _line: SILENT)) == ()
+    assert sbd.query_sbd_status(ScriptedMembers(lambda _name, _line: UNREACHABLE)) == ()
 
 
 def test_a_power_cycle_waits_for_the_pill(ask: Ask) -> None:
     text = GOOD.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
-    members_of_slow_disks = ask(lambda _name, _line: CommandResult(0, WHOLE), text)
-    fencing.run_fence_test(members_of_slow_disks, "node1", quiet)
+    members_of_slow_disks = ask(lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text)
+    fencing.run_fence_test(members_of_slow_disks, "node1", no_progress)
     told = [line for _, line in members_of_slow_disks.told if "--reboot" in line]
     assert told == ["stonith_admin --reboot node1 --timeout 540"]
 
@@ -149,7 +155,7 @@ def test_the_question_is_answered_by_a_shell(tmp_path: Path) -> None:
         (dog / name).write_text(f"{content}\n")
     line = sbd._STATUS_SCRIPT.replace("/etc/default/sbd", str(tmp_path / "file"))
     line = line.replace("/sys/class/watchdog/", f"{tmp_path}/class/")
-    found = sbd._parse_status("node1", answered(line, tmp_path, programs))
+    found = sbd._parse_status("node1", run_with_fake_programs(line, tmp_path, programs))
     assert found.running
     assert (found.watchdog, found.armed, found.timeout) == ("A Timer", True, 30)
     assert [disk.device for disk in found.disks] == [DISK, "/dev/b"]

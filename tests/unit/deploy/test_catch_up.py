@@ -15,7 +15,7 @@ from ansible.plugins.loader import callback_loader
 from b2ct.collection.stages import stage_roles
 from b2ct.deploy import receipts
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
-from tests.support.deploy.fixtures import EMPTY, ROOT, Run
+from tests.support.deploy.fixtures import EMPTY_PLAYBOOK, ROOT, Run
 
 PLAYS = """\
 - {name: Early, hosts: node1, gather_facts: false, roles: [early]}
@@ -106,7 +106,7 @@ def test_after_a_kill_the_plan_shows_the_reloads_and_the_deployment_makes_them(
         assert b2ct("deploy", "--stage", "base").exit_code == 1
     reloads(scratch)
     (scratch / "fail").unlink()
-    (stages / "network.yml").write_text(EMPTY)
+    (stages / "network.yml").write_text(EMPTY_PLAYBOOK)
     plan = b2ct("plan", "--limit", "node1")
     assert f"{scratch}/firewall" in plan.output, plan.output
     assert f"{scratch}/database" not in plan.output

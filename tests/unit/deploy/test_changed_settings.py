@@ -17,7 +17,7 @@ from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.deploy.deployed_site import (
     CEPH,
-    STORES,
+    DATASTORES,
     DeployedSite,
     add_disk,
     add_old_ceph,
@@ -90,13 +90,13 @@ def test_a_first_deploy_an_unchanged_one_and_reinstalled_nodes_pass(site, refusa
         ("heartbeat", "ha.engine", "pacemaker", "heartbeat to pacemaker"),
         ("pacemaker", "ha.engine", "heartbeat", "pacemaker to heartbeat"),
         ("heartbeat", "ha.volumes.images.filesystem", "xfs", "ext4 to xfs"),
-        ("pacemaker", "ha.volumes.images.mount", STORES, f"/var/lib/one to {STORES}"),
+        ("pacemaker", "ha.volumes.images.mount", DATASTORES, f"/var/lib/one to {DATASTORES}"),
         ("pacemaker", "ha.links", ["service"], "10.21.0.11, 10.20.0.11 to 10.20.0.11"),
         ("heartbeat", "ha.services", [], "a list with mariadb to one without it"),
         ("pacemaker", "ha.services", ["mariadb"], "a list with opennebula to one without it"),
         ("pacemaker", "site.name", "other", "reference-ha to other-ha"),
         ("heartbeat", "cluster.name", "other", "reference to other"),
-        ("heartbeat", "san.filesystem.mount", f"{STORES}/0", f"{STORES} to {STORES}/0"),
+        ("heartbeat", "san.filesystem.mount", f"{DATASTORES}/0", f"{DATASTORES} to {DATASTORES}/0"),
         ("heartbeat", "san.filesystem.name", "other", "one to other"),
     ],
 )
@@ -189,7 +189,7 @@ def test_a_member_is_deleted_from_the_site_once_it_has_left_the_cluster(site, re
 @pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
 def test_a_volume_with_images_stays_in_the_pair(site, refusal, engine):
     deployed = DeployedSite(site, pair_site(engine))
-    for volume, mount in (("stores", STORES), ("own", "/srv/own")):
+    for volume, mount in (("stores", DATASTORES), ("own", "/srv/own")):
         deployed.edit(f"ha.volumes.{volume}.mount", mount)
         for name in ("control1", "control2"):
             deployed.edit(f"nodes.{name}.volumes.{volume}", {"purpose": "drbd", "size": "1GiB"})
@@ -197,7 +197,7 @@ def test_a_volume_with_images_stays_in_the_pair(site, refusal, engine):
     front.write("srv/own/notes")
     deployed.data = pair_site(engine)
     assert "ha.volumes changes from a list with stores to one without it" in refusal(deployed)
-    shutil.rmtree(front.root / f".{STORES}/1")
+    shutil.rmtree(front.root / f".{DATASTORES}/1")
     assert not refusal(deployed)
 
 
@@ -213,9 +213,9 @@ def test_the_domain_is_fixed_only_where_drbd_knows_it(site, refusal):
 def test_an_empty_gfs2_may_move(site, refusal):
     deployed = DeployedSite(site, pair_site()).deploy()
     for name in ("node1", "node2"):
-        shutil.rmtree(deployed.node(name).root / f".{STORES}/0/7")
-        deployed.node(name).write(f"{STORES}/0/.monitor")
-    deployed.edit("san.filesystem.mount", f"{STORES}/0")
+        shutil.rmtree(deployed.node(name).root / f".{DATASTORES}/0/7")
+        deployed.node(name).write(f"{DATASTORES}/0/.monitor")
+    deployed.edit("san.filesystem.mount", f"{DATASTORES}/0")
     assert not refusal(deployed)
 
 
@@ -260,7 +260,7 @@ def test_a_stolen_ca_can_be_replaced(small, refusal):
 def test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms(small, refusal):
     small.edit("nodes.control1", None)
     assert "in use by VM 7 on node1" in refusal(small, "control2")
-    shutil.rmtree(small.node("node1").root / f".{STORES}/0")
+    shutil.rmtree(small.node("node1").root / f".{DATASTORES}/0")
     assert not refusal(small, "control2")
 
 
@@ -295,7 +295,7 @@ def test_backend_datastore_directory_and_nfs_source_are_reported_together(small,
     small.node("node1").write("proc/mounts", "old:/data /srv/data nfs4 rw 0 0\n")
     output = refusal(small)
     assert "opennebula.database changes from mariadb to sqlite" in output
-    assert f"DATASTORE_LOCATION changes from {STORES} to /var/lib/one/new" in output
+    assert f"DATASTORE_LOCATION changes from {DATASTORES} to /var/lib/one/new" in output
     assert "nfs.data.source changes from old:/data to new:/data" in output
 
 
@@ -309,7 +309,7 @@ def test_a_removed_datastore_directory_differs_from_an_adopted_one(small, refusa
     front.write(
         "etc/one/oned.conf", replace_settings("PORT = 1\n", {"DATASTORE_LOCATION": "/srv/stores"})
     )
-    assert f"from /srv/stores to {STORES}" in refusal(small)
+    assert f"from /srv/stores to {DATASTORES}" in refusal(small)
 
 
 def test_a_hypervisor_is_renamed_in_opennebula_and_on_the_node_first(small, cloud, refusal):
@@ -439,7 +439,7 @@ def test_reordered_datastores_do_not_swap_their_mounts(small, cloud, refusal):
     cloud.done("datastore", name="a", type="system", tm_mad="qcow2")
     cloud.done("datastore", name="b", type="system", tm_mad="local")
     small.data |= {section: pair_site()[section] for section in ("cluster", "san")}
-    small.edit("san.filesystem.mount", f"{STORES}/100")
+    small.edit("san.filesystem.mount", f"{DATASTORES}/100")
     small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ab"})
     assert not refusal(small)
     small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ba"})

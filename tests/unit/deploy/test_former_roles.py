@@ -20,7 +20,7 @@ from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult
 from plugins.module_utils.cib import merged
-from tests.support.clusters.scheduler import CIB, HERE, RUNS, simulate  # noqa: F401 - a fixture
+from tests.support.clusters.scheduler import CIB, ONLINE_MEMBER, STARTED_RESOURCE, simulate  # noqa: F401 - a fixture
 from tests.support.deploy.fixtures import ROOT
 from tests.support.deploy.folder_node import Node
 
@@ -308,11 +308,13 @@ def test_pacemaker_stops_what_has_left_and_nothing_else(
         wanted = {"properties": {"stonith-enabled": False}, "resources": [group]}
         return re.sub("<configuration>.*</configuration>", merged(cib, wanted), cib, flags=re.S)
 
-    runs = "".join(RUNS.format(name=f"b2ct-unit-{u}", kind="systemd", agent=u) for u in units)
+    runs = "".join(
+        STARTED_RESOURCE.format(name=f"b2ct-unit-{u}", kind="systemd", agent=u) for u in units
+    )
     # The digest of no parameters: without it, Pacemaker takes each resource for changed.
     runs = runs.replace(" rc-code", ' op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" rc-code')
     states = "".join(
-        f'<node_state id="{number}" uname="node{number}" {HERE}><lrm id="{number}">'
+        f'<node_state id="{number}" uname="node{number}" {ONLINE_MEMBER}><lrm id="{number}">'
         f"<lrm_resources>{running}</lrm_resources></lrm></node_state>"
         for number, running in ((1, ""), (2, runs))
     )

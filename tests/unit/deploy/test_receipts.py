@@ -29,8 +29,8 @@ from b2ct.deploy.receipts import (
 )
 from b2ct.inventory.shared import MAX_INLINE_ENTRIES, shared_list
 from b2ct.remote.fleet import Fleet
-from tests.support.deploy.fixtures import forget_roles
-from tests.support.deploy.receipts import ROOT, Machines, deploy, nothing_fails, read
+from tests.support.deploy.fixtures import clear_role_caches
+from tests.support.deploy.receipts import ROOT, ReceiptHosts, deploy, nothing_fails, read
 
 pytestmark = pytest.mark.integration
 
@@ -49,15 +49,15 @@ def example(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
 
 
 @pytest.fixture
-def machines(tmp_path: Path) -> Machines:
-    return Machines(tmp_path)
+def machines(tmp_path: Path) -> ReceiptHosts:
+    return ReceiptHosts(tmp_path)
 
 
 Again = Callable[..., DueRoles]
 
 
 @pytest.fixture
-def again(machines: Machines, example: Fleet) -> Again:
+def again(machines: ReceiptHosts, example: Fleet) -> Again:
     """Return what is due after a complete deployment of the example site."""
     deploy(machines, example)
 
@@ -152,7 +152,7 @@ def test_nothing_runs_where_nothing_changed(again: Again) -> None:
     assert line.startswith("All roles are left out, because nothing has changed; --full ")
 
 
-def test_a_stage_knows_when_it_last_ran(machines: Machines, example: Fleet) -> None:
+def test_a_stage_knows_when_it_last_ran(machines: ReceiptHosts, example: Fleet) -> None:
     before = datetime.now(UTC)
     deploy(machines, example)
     after = datetime.now(UTC)
@@ -245,7 +245,7 @@ def test_a_secret_of_the_vault_runs_the_roles_that_use_it(again: Again, example:
 
 
 def test_only_the_last_run_counts(
-    machines: Machines, again: Again, example: Fleet, tmp_path: Path
+    machines: ReceiptHosts, again: Again, example: Fleet, tmp_path: Path
 ) -> None:
     other = read(tmp_path / "site", LINES["squid"][0])
     deploy(machines, other)
@@ -254,7 +254,7 @@ def test_only_the_last_run_counts(
 
 
 def test_a_role_that_did_not_end_runs_again(
-    machines: Machines, again: Again, example: Fleet
+    machines: ReceiptHosts, again: Again, example: Fleet
 ) -> None:
     killed = Receipts(machines, example, b"key")
     every = killed.all_roles(["cache"])
@@ -266,7 +266,7 @@ def test_a_role_that_did_not_end_runs_again(
     assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
 
 
-def test_a_replaced_server_concerns_those_who_know_it(machines: Machines, again: Again) -> None:
+def test_a_replaced_server_concerns_those_who_know_it(machines: ReceiptHosts, again: Again) -> None:
     (machines.sockets / "node3").unlink()
     machines.changed["node3"] = {"identity": ["another", "keys"]}
     due = shown(again())
@@ -280,7 +280,7 @@ def test_a_replaced_server_concerns_those_who_know_it(machines: Machines, again:
     assert shown(again())["storage/san"] == "node1 node2"
 
 
-def test_an_updated_system_runs_all_of_its_roles(machines: Machines, again: Again) -> None:
+def test_an_updated_system_runs_all_of_its_roles(machines: ReceiptHosts, again: Again) -> None:
     machines.changed["cache1"] = {"system": ["Debian 13"]}
     assert shown(again()) == {
         "base/base": "cache1",
@@ -290,7 +290,7 @@ def test_an_updated_system_runs_all_of_its_roles(machines: Machines, again: Agai
     }
 
 
-def test_a_silent_node_is_not_left_out(machines: Machines, again: Again) -> None:
+def test_a_silent_node_is_not_left_out(machines: ReceiptHosts, again: Again) -> None:
     machines.changed["cache1"] = None
     due = shown(again())
     assert due["cache/squid"] == "cache1"
@@ -313,7 +313,7 @@ NODE4 = """  node4:
 
 
 def test_a_new_node_costs_the_other_hypervisors_only_steps(
-    machines: Machines, example: Fleet, tmp_path: Path
+    machines: ReceiptHosts, example: Fleet, tmp_path: Path
 ) -> None:
     conf = tmp_path / "chrony.conf"
     receipts = Receipts(machines, example, b"key")
@@ -348,7 +348,7 @@ def test_a_new_node_costs_the_other_hypervisors_only_steps(
 
 
 def test_part_of_a_site_runs_what_depends_on_the_rest(
-    machines: Machines, again: Again, example: Fleet
+    machines: ReceiptHosts, again: Again, example: Fleet
 ) -> None:
     cache = tuple(target for target in example.targets if target.name == "cache1")
     assert shown(again(replace(example, targets=cache))) == {"base/tls": "cache1"}
@@ -364,7 +364,7 @@ def test_a_variable_that_needs_facts_runs_its_role(again: Again, example: Fleet)
     ["echo more >> {}", "sed -i s/one/two/ {}", "chmod 600 {}", "rm {}", "rm {0}; mkdir {0}"],
 )
 def test_a_file_changed_by_hand_runs_its_role(
-    script: str, machines: Machines, example: Fleet, tmp_path: Path
+    script: str, machines: ReceiptHosts, example: Fleet, tmp_path: Path
 ) -> None:
     for name in ("squid.conf", "other"):
         (tmp_path / name).write_text("one\n")
@@ -383,7 +383,7 @@ def test_a_file_changed_by_hand_runs_its_role(
 
 
 def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
-    machines: Machines, example: Fleet
+    machines: ReceiptHosts, example: Fleet
 ) -> None:
     deploy(machines, example)
     asked: dict[str, Any] = {}
@@ -409,7 +409,7 @@ def test_a_change_of_b2ct_runs_everything(again: Again, monkeypatch: pytest.Monk
 
 
 def test_the_receipts_are_root_s_and_tell_no_secret(
-    machines: Machines, example: Fleet, again: Again
+    machines: ReceiptHosts, example: Fleet, again: Again
 ) -> None:
     file = machines.sockets / "control1"
     assert file.stat().st_mode & 0o777 == 0o600
@@ -423,7 +423,7 @@ def test_the_receipts_are_root_s_and_tell_no_secret(
     assert derive_hash_key([b"one"], "site") != derive_hash_key([b"two"], "site")
 
 
-def test_damaged_receipts_are_none(machines: Machines, again: Again) -> None:
+def test_damaged_receipts_are_none(machines: ReceiptHosts, again: Again) -> None:
     (machines.sockets / "cache1").write_text('{"cache/squid": {"ha')
     assert shown(again())["cache/squid"] == "cache1"
 
@@ -436,7 +436,7 @@ WITH_FILES = (
 
 @pytest.mark.slow
 def test_the_cache_of_a_workstation_does_not_count(
-    machines: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    machines: ReceiptHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def of_admin(home: str, system: str = "", build: str = "", *edits: tuple[str, str]) -> Fleet:
         """Read the site on a workstation with a system of rOCCI and a build of a cloud image."""
@@ -474,9 +474,9 @@ def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
         monkeypatch.setattr(f"b2ct.{module}.collection_folder", copy.joinpath)
     found = SimpleNamespace(__path__=[str(copy)])
     monkeypatch.setattr("b2ct.deploy.receipts.import_module", lambda _: found)
-    forget_roles()
+    clear_role_caches()
     yield copy
-    forget_roles()
+    clear_role_caches()
 
 
 @pytest.mark.parametrize(
@@ -493,7 +493,7 @@ def test_a_change_of_what_a_role_uses_runs_it(
 ) -> None:
     with (collection / file).open("a") as stream:
         stream.write("# more\n")
-    forget_roles()
+    clear_role_caches()
     due = shown(again())
     assert runs in due
     assert rests not in due
@@ -501,7 +501,7 @@ def test_a_change_of_what_a_role_uses_runs_it(
 
 @pytest.mark.parametrize("role", ["opennebula_node", "known_hosts"])
 def test_a_role_without_a_declaration_always_runs(
-    role: str, collection: Path, machines: Machines, example: Fleet
+    role: str, collection: Path, machines: ReceiptHosts, example: Fleet
 ) -> None:
     (collection / "roles" / role / "meta" / "b2ct.yml").unlink()
     deploy(machines, example)
@@ -511,7 +511,7 @@ def test_a_role_without_a_declaration_always_runs(
 
 
 def test_the_roles_of_another_copy_of_the_collection_always_run(
-    collection: Path, machines: Machines, example: Fleet, monkeypatch: pytest.MonkeyPatch
+    collection: Path, machines: ReceiptHosts, example: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
     deploy(machines, example)
@@ -539,7 +539,7 @@ def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, exampl
 
 
 def test_a_shared_value_counts_and_is_hashed_once(
-    machines: Machines, example: Fleet, monkeypatch: pytest.MonkeyPatch
+    machines: ReceiptHosts, example: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def with_peers(last: str, without: str = "peer0") -> Fleet:
         whole = [*(f"peer{number}" for number in range(MAX_INLINE_ENTRIES)), last]
@@ -564,7 +564,7 @@ def test_a_shared_value_counts_and_is_hashed_once(
     assert sum(b"san_journals" in text for text in hashed) == 1
 
 
-def test_the_receipts_of_an_earlier_release_are_read(machines: Machines, again: Again) -> None:
+def test_the_receipts_of_an_earlier_release_are_read(machines: ReceiptHosts, again: Again) -> None:
     old = {"hash": "0" * 64, "files": {"/etc/squid/squid.conf": None}, "time": 1.5}
     (machines.sockets / "cache1").write_text(
         json.dumps({"cache/squid": old, "base/tls": {"run": "a"}})
@@ -574,7 +574,7 @@ def test_the_receipts_of_an_earlier_release_are_read(machines: Machines, again: 
 
 
 def test_one_call_ends_a_stage_and_begins_the_next(
-    machines: Machines, again: Again, example: Fleet
+    machines: ReceiptHosts, again: Again, example: Fleet
 ) -> None:
     killed = Receipts(machines, example, b"key")
     killed.begin(killed.all_roles(["network"]))

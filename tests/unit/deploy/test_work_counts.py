@@ -25,7 +25,7 @@ from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor
 from b2ct.verify.model import Check, Outcome
 from tests.support.deploy.fixtures import Run
-from tests.support.deploy.receipts import EXAMPLE, Machines, deploy, nothing_fails, read
+from tests.support.deploy.receipts import EXAMPLE, ReceiptHosts, deploy, nothing_fails, read
 
 pytestmark = pytest.mark.integration
 
@@ -63,7 +63,7 @@ def result(host: str, role: str, status: Status = Status.OK, **more: Any) -> Res
 
 
 def run(
-    machines: Machines, site: Fleet, dead: str = "", reports: Sequence[Result] = ()
+    machines: ReceiptHosts, site: Fleet, dead: str = "", reports: Sequence[Result] = ()
 ) -> Recording:
     receipts = Receipts(machines, site, b"key")
     runner = Recording(
@@ -86,8 +86,8 @@ def example(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
 
 
 @pytest.fixture
-def machines(tmp_path: Path, example: Fleet) -> Machines:
-    deployed = Machines(tmp_path)
+def machines(tmp_path: Path, example: Fleet) -> ReceiptHosts:
+    deployed = ReceiptHosts(tmp_path)
     deploy(deployed, example)
     return deployed
 
@@ -99,13 +99,13 @@ def one_more_user(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
 
 
 def test_a_first_deployment_loads_no_role_without_hosts(tmp_path: Path, example: Fleet) -> None:
-    plays = run(Machines(tmp_path), example).plays
+    plays = run(ReceiptHosts(tmp_path), example).plays
     assert [play for play in plays if "roles" in play and not example.matching(play["hosts"])] == []
     assert "hardware" not in {name for play in plays for name in stages.role_names(play)}
 
 
 def test_adding_a_user_runs_no_task_on_a_hypervisor(
-    machines: Machines, one_more_user: Fleet
+    machines: ReceiptHosts, one_more_user: Fleet
 ) -> None:
     runner = run(machines, one_more_user)
     assert runner.whole_roles() == {"precheck", "opennebula_objects"}
@@ -128,7 +128,7 @@ def test_ansible_does_not_expand_the_quotas_for_each_host(tmp_path: Path) -> Non
 
 
 def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
-    machines: Machines, one_more_user: Fleet
+    machines: ReceiptHosts, one_more_user: Fleet
 ) -> None:
     checked = {}
 
@@ -143,7 +143,7 @@ def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
 
 @pytest.mark.parametrize("dead", ["node3", "node2"], ids=["alone", "member of the cluster"])
 def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
-    machines: Machines, example: Fleet, dead: str
+    machines: ReceiptHosts, example: Fleet, dead: str
 ) -> None:
     machines.changed[dead] = None
     for _ in range(2):
@@ -156,7 +156,7 @@ def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
 
 
 def test_a_change_that_a_dead_member_has_missed_stays_due(
-    machines: Machines, tmp_path: Path
+    machines: ReceiptHosts, tmp_path: Path
 ) -> None:
     changed = read(tmp_path / "site", ("journals: 4", "journals: 5"))
     machines.changed["node2"] = None
@@ -166,7 +166,7 @@ def test_a_change_that_a_dead_member_has_missed_stays_due(
 
 @pytest.mark.parametrize("about", ["node3", "control2"])
 def test_unfinished_work_for_a_dead_hypervisor_keeps_only_its_role_due(
-    machines: Machines, example: Fleet, tmp_path: Path, about: str
+    machines: ReceiptHosts, example: Fleet, tmp_path: Path, about: str
 ) -> None:
     changed = read(tmp_path / "site", ("number: 50", "number: 51"))
     machines.changed["node3"] = None
@@ -178,7 +178,7 @@ def test_unfinished_work_for_a_dead_hypervisor_keeps_only_its_role_due(
 
 
 def test_a_member_that_is_back_for_the_precheck_does_not_run_alone(
-    machines: Machines, example: Fleet
+    machines: ReceiptHosts, example: Fleet
 ) -> None:
     machines.changed["node2"] = None
     assert run(machines, example).whole_roles(without="node2") == {"cluster", "san"}

@@ -13,7 +13,7 @@ from b2ct.commands import discover as command
 from b2ct.load import load_site
 from b2ct.load.edit import remove_entry
 from b2ct.render import NoHashes, render_site
-from tests.support.doubles.fake_server import Machine, script
+from tests.support.doubles.fake_server import FakeServer, script
 from tests.support.sites.discover import discover
 from tests.support.sites.site_texts import SSH_KEY
 
@@ -135,9 +135,9 @@ def test_the_installer_finds_a_disk_behind_an_expander(admin: Admin, tmp_path: P
     assert "new: node2, 10.20.0.22; disk with serial: S1" in shown
     site = load_site(admin.folder)
     assert list(site.hardware) == ["server"]
-    machine = Machine(tmp_path / "machine")
+    machine = FakeServer(tmp_path / "machine")
     try:
-        machine.card("eno1", "52:54:00:20:09:01")
+        machine.nic("eno1", "52:54:00:20:09:01")
         machine.disk("sda", 447, serial="S1", bus="pci0/host0/expander-0:0/target0:0:0")
         machine.start(script(render_site(site, site.resolved["node2"].release, NoHashes()), "%pre"))
         assert machine.finish() == 0, machine.log()

@@ -196,7 +196,7 @@ def test_the_initrd_chooses_the_release_of_the_node(machine, mixed, cards, argum
     for rendered in mixed:
         machine.write(f"b2ct/{rendered.release.id}/preseed.cfg", rendered.text)
     for number, mac in enumerate(cards):
-        machine.card(f"eno{number}", mac)
+        machine.nic(f"eno{number}", mac)
     machine.cmdline(f"boot=b2ct {arguments}")
     # The folder tmp/b2ct has a name of its own for a moment, so that each path is replaced once.
     functions = raw("partials/image/initrd.sh").replace("/tmp/b2ct", "@")

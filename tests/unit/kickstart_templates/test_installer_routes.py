@@ -24,9 +24,9 @@ def node1(machine, site, card):
     """Make the machine node1, whose first card has another name here than in site.yml."""
     node = site.resolved["node1"]
     machine.dmi("PE", "R640", node.serial or "none")
-    machine.card(card, node.macs["eno1"])
+    machine.nic(card, node.macs["eno1"])
     for number, name in enumerate(one for one in node.used_cards if one != "eno1"):
-        machine.card(name, f"52:54:00:00:00:0{number}")
+        machine.nic(name, f"52:54:00:00:00:0{number}")
     machine.key()
     machine.disk("nvme0n1", 894, serial="X")
 
@@ -67,7 +67,7 @@ def test_anaconda_gets_the_routes_on_a_device_that_can_exist(machine, raw, card,
 
 def test_an_unknown_machine_with_a_long_card_name(machine, raw):
     tagged(raw)
-    machine.card(LONG_CARD, "52:54:00:20:09:99")
+    machine.nic(LONG_CARD, "52:54:00:20:09:99")
     machine.key()
     machine.disk("nvme0n1", 894)
     machine.cmdline("console=ttyS0")

@@ -17,7 +17,7 @@ import pytest
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, Rendered, render_node
 from b2ct.render.el.facts import FACTS, NetworkFiles
-from tests.support.doubles.fake_server import Machine, script
+from tests.support.doubles.fake_server import FakeServer, script
 from tests.support.installers.cases import NODES, SomeHashes, rendered, with_image
 from tests.support.installers.scratch import ADA, Scratch, make_programs
 
@@ -49,7 +49,7 @@ def programs(tmp_path_factory):
 class Installation:
     """A machine in the middle of its installation: ``new`` is the system being installed."""
 
-    machine: Machine
+    machine: FakeServer
     new: Scratch
     kickstart: Rendered
 
@@ -89,12 +89,12 @@ def begin(machine, programs):
         if kind is Kind.HYPERVISOR:
             for name, mac in (("eno1", "52:54:00:20:01:11"), ("ens1f0", "aa:00:00:00:00:01"),
                               ("ens1f1", "aa:00:00:00:00:02")):  # fmt: skip
-                machine.card(name, mac)
+                machine.nic(name, mac)
             machine.disk("nvme0n1", 894)
         else:
             machine.dmi("HPE", "DL380", "CZ3001AAAA")
-            machine.card("eno1", "52:54:00:20:00:11")
-            machine.card("eno2", "52:54:00:20:00:12")
+            machine.nic("eno1", "52:54:00:20:00:11")
+            machine.nic("eno2", "52:54:00:20:00:12")
             machine.disk("sda", 447)
         machine.key()
         machine.installer = f"el{kickstart.release.major}"

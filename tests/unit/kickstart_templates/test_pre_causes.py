@@ -105,9 +105,9 @@ class Server:
 def server(request, machine):
     if request.param == "image":
         return Server(machine, request.getfixturevalue("installer"))
-    machine.card("eno1", "52:54:00:20:01:11")
-    machine.card("ens1f0", "aa:00:00:00:00:01", link=False)
-    machine.card("ens1f1", "aa:00:00:00:00:02", link=False)
+    machine.nic("eno1", "52:54:00:20:01:11")
+    machine.nic("ens1f0", "aa:00:00:00:00:01", link=False)
+    machine.nic("ens1f1", "aa:00:00:00:00:02", link=False)
     machine.key()
     return Server(machine, None)
 
@@ -254,7 +254,7 @@ def test_the_other_half_of_an_old_mirror(server, same_array):
 def test_the_usb_card_of_the_board_is_not_the_default(server, link):
     machine = server.machine
     machine.disk("nvme0n1", 894)
-    machine.card("eno0", "02:00:00:00:00:01")
+    machine.nic("eno0", "02:00:00:00:00:01")
     (machine.root / "sys/class/net/eno0/device").rmdir()
     (machine.root / "sys/devices/usb1/1-14").mkdir(parents=True)
     (machine.root / "sys/class/net/eno0/device").symlink_to(machine.root / "sys/devices/usb1/1-14")
@@ -276,7 +276,7 @@ def test_a_server_with_the_serial_number_of_a_node_is_recorded_whatever_is_on_it
     machine, site_ks
 ):
     machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.disk("sda", 447, content=b"an old system")
     server = Server(machine, None)

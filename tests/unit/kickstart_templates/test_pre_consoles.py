@@ -20,7 +20,7 @@ PROGRAMS = ("tmux", "chvt")
 
 @pytest.fixture
 def unknown(machine):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.disk("sda", 894)
     return machine

@@ -19,8 +19,8 @@ MAC = "52:54:00:aa:bb:cc"
 @pytest.fixture
 def console(machine):
     """An unknown machine with two cards and one blank disk, on a serial console."""
-    machine.card("eno1", MAC, link=False)
-    machine.card("eno2", "52:54:00:aa:bb:cd")
+    machine.nic("eno1", MAC, link=False)
+    machine.nic("eno2", "52:54:00:aa:bb:cd")
     machine.key()
     machine.cmdline("console=ttyS0,115200n8")
     machine.program("arping", "exit 0")
@@ -265,7 +265,7 @@ def test_no_card(machine, site_ks):
 
 
 def test_the_answers_of_make_el_test_fit_the_prompts(machine, site_ks):
-    machine.card("eno1", "52:54:00:99:00:00")
+    machine.nic("eno1", "52:54:00:99:00:00")
     machine.key()
     machine.disk("nvme0n1", 894)
     machine.program("arping", "exit 0")

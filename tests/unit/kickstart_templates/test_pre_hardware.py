@@ -10,7 +10,7 @@ import pytest
 from b2ct.load import load_site
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_node, render_site
-from tests.support.doubles.fake_server import SHELLS, Machine, script
+from tests.support.doubles.fake_server import SHELLS, FakeServer, script
 from tests.support.installers.cases import rendered
 from tests.support.installers.debian_installer import Installer, node1
 from tests.support.installers.fixtures import EXAMPLE
@@ -22,16 +22,16 @@ FOUR_K = {"queue/logical_block_size": "4096"}
 NO_VIRTUALIZATION = "fpu svm_lock sse2"
 
 
-def hardware(machine: Machine, memory_mb: int = 8000, flags: str = "fpu vmx sse2") -> None:
+def hardware(machine: FakeServer, memory_mb: int = 8000, flags: str = "fpu vmx sse2") -> None:
     machine.write("proc/meminfo", f"MemTotal: {memory_mb * 1024:>12} kB\nMemFree: 9 kB\n")
     machine.write("proc/cpuinfo", f"processor\t: 0\nflags\t\t: {flags}\nbugs\t\t: spectre_v1\n")
 
 
-def has_ended(machine: Machine) -> bool:
+def has_ended(machine: FakeServer) -> bool:
     return machine.process.poll() is not None or "Press Enter to leave" in machine.log()
 
 
-def refused(machine: Machine, console, *texts: str) -> None:
+def refused(machine: FakeServer, console, *texts: str) -> None:
     until("the script stops or ends", lambda: has_ended(machine))
     assert machine.process.poll() is None, machine.log()
     stopped(machine, console, "No disk has been changed", *texts)
@@ -114,7 +114,7 @@ def test_a_mistyped_kernel_argument_relaxes_nothing(machine, console, site_ks):
 
 def test_an_unknown_server_must_fit_the_role_that_is_chosen(machine, console, tmp_path):
     site = example_with(tmp_path, {"group_vars/el.yml": "precheck_memory_mb: 5000"})
-    machine.card("eno1", "aa:00:00:00:00:09")
+    machine.nic("eno1", "aa:00:00:00:00:09")
     machine.key()
     machine.disk("sda", 894)
     hardware(machine, 4000, NO_VIRTUALIZATION)
@@ -186,7 +186,7 @@ def test_debian_checks_the_sectors(machine, console, preseed, step):  # noqa: F8
 def test_the_disk_of_an_unknown_server_must_boot_too(machine, console, raw):
     raw["install"]["ask"] = ["hostname"]
     site = Site.model_validate(raw)
-    machine.card("eno1", "aa:00:00:00:00:09")
+    machine.nic("eno1", "aa:00:00:00:00:09")
     machine.key()
     machine.disk("sda", 894, attributes=FOUR_K)
     kickstart = render_site(site, site.resolved["node1"].release, NoHashes())

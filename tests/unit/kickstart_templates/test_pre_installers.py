@@ -46,7 +46,7 @@ def test_own_installation_is_known_by_its_tags(machine, console, release):
 def test_another_disk_has_the_group(machine, console, release):
     control1(machine)
     machine.disk("sda", 447)
-    machine.last_years_disk()
+    machine.disk_of_other_server()
     machine.start(script(rendered(release, Kind.CONTROL), "%pre"))
     stopped(machine, console, "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
             "It is OLD, serial LASTYEAR")  # fmt: skip
@@ -55,7 +55,7 @@ def test_another_disk_has_the_group(machine, console, release):
 
 @EVERY_RELEASE
 def test_what_was_typed_too_early_is_no_consent(machine, console, release):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.disk("sda", 894)
     machine.partition("sda", 1, 900000)
@@ -70,7 +70,7 @@ def test_what_was_typed_too_early_is_no_consent(machine, console, release):
 
 
 def test_no_consent_where_typing_cannot_be_dropped(machine, site_ks):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.disk("sda", 894, content=b"precious")
     machine.program("python3", "exit 1")

@@ -34,7 +34,7 @@ def test_a_known_server(machine, raw, release, erase):
 
 
 def test_an_unknown_server(machine, site_ks):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.cmdline("console=ttyS0")
     talk = Talk(machine.console("ttyS0"))

@@ -38,9 +38,9 @@ def test_known_node_needs_no_typing(machine, site_ks, shell):
 
 
 def test_card_is_found_by_mac_whatever_its_name(machine, site_ks):
-    machine.card("ens3", "52:54:00:20:01:11")
+    machine.nic("ens3", "52:54:00:20:01:11")
     for name, mac in (("ens1f0", "aa:00:00:00:00:01"), ("ens1f1", "aa:00:00:00:00:02")):
-        machine.card(name, mac)
+        machine.nic(name, mac)
     machine.key()
     machine.disk("nvme0n1", 894, model="KIOXIA")
     machine.start(script(site_ks, "%pre"))
@@ -65,7 +65,7 @@ def test_el6_makes_its_own_efi_partition(machine, efi):
 
 
 def test_missing_card_stops(machine, site_ks):
-    machine.card("ens3", "52:54:00:20:01:11")
+    machine.nic("ens3", "52:54:00:20:01:11")
     machine.key()
     machine.disk("nvme0n1", 894)
     console = machine.console("tty0")
@@ -371,7 +371,7 @@ class TestWhichNode:
         stopped(machine, console, "This server is not control2.")
 
     def test_a_nodes_own_medium_in_another_machine(self, machine, console, node_ks):
-        machine.card("eno1", "52:54:00:99:99:99")
+        machine.nic("eno1", "52:54:00:99:99:99")
         machine.cmdline("console=ttyS0")
         machine.start(script(node_ks, "%pre"))
         console.expect.expect_exact("This installer is for control1, but the hardware")
@@ -387,7 +387,7 @@ class TestWhichNode:
 
     def test_two_nodes_at_once(self, machine, console, site_ks):
         machine.dmi("HPE", "DL380", "CZ3001AAAA")
-        machine.card("eno1", "52:54:00:20:00:21")
+        machine.nic("eno1", "52:54:00:20:00:21")
         machine.cmdline("console=ttyS0")
         machine.start(script(site_ks, "%pre"))
         stopped(machine, console, "several nodes of site.yml: control1 control2")

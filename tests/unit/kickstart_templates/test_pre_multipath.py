@@ -28,7 +28,7 @@ def console(machine):
 @pytest.mark.parametrize("shell", ["bash", "dash", "busybox"])
 @pytest.mark.parametrize("selector", [BY_ID, {"serial": "Z1"}])
 def test_anaconda_plans_on_the_joined_device(machine, console, raw, selector, shell):
-    machine.two_paths("sda", "sdb", serial="Z1")
+    machine.multipath_disk("sda", "sdb", serial="Z1")
     machine.disk("sdc", 447)
     machine.start(script(with_disk(raw, selector), "%pre"), shell)
     assert machine.finish() == 0, machine.log()
@@ -43,9 +43,9 @@ def test_an_nvme_disk_on_two_controllers(machine, console, raw, release, joined_
     raw["install"]["release"] = release
     machine.installer = f"el{release.partition('-')[2]}"
     if joined_by == "the kernel":
-        machine.two_controllers()
+        machine.dual_controller_nvme()
     else:
-        machine.two_paths("nvme0n1", "nvme1n1")
+        machine.multipath_disk("nvme0n1", "nvme1n1")
     machine.disk("nvme2n1", 447)
     machine.start(script(with_disk(raw, {"by_id": "nvme-eui.5000c500a1b2c3d0"}), "%pre"))
     assert machine.finish() == 0, machine.log()
@@ -54,8 +54,8 @@ def test_an_nvme_disk_on_two_controllers(machine, console, raw, release, joined_
 
 
 def test_a_rule_takes_the_nvme_disk_with_one_controller(machine, console, raw):
-    machine.two_controllers()
-    machine.two_paths("nvme1n1", "nvme2n1", number=1)
+    machine.dual_controller_nvme()
+    machine.multipath_disk("nvme1n1", "nvme2n1", number=1)
     machine.disk("nvme3n1", 447)
     rule = {"rule": {"type": "nvme", "min_size": "400GB"}}
     machine.start(script(with_disk(raw, rule), "%pre"))
@@ -64,7 +64,7 @@ def test_a_rule_takes_the_nvme_disk_with_one_controller(machine, console, raw):
 
 
 def test_a_rule_does_not_mean_it(machine, console, site_ks):
-    machine.two_paths("sda", "sdb", serial="Z1")
+    machine.multipath_disk("sda", "sdb", serial="Z1")
     machine.start(script(site_ks, "%pre"))
     stopped(machine, console, "The install disk of control1 was not found: type ssd",
             "only if by_id or serial names it: it is seen on several paths, sda sdb")  # fmt: skip
@@ -72,7 +72,7 @@ def test_a_rule_does_not_mean_it(machine, console, site_ks):
 
 
 def test_what_is_on_it_is_found(machine, console, raw):
-    machine.two_paths("sda", "sdb", volumes=[real_pv()], content=b"a partition table")
+    machine.multipath_disk("sda", "sdb", volumes=[real_pv()], content=b"a partition table")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "b2ct"}), "%pre"))
     assert machine.finish() == 0, machine.log()
     assert "an installation of site example: dm-11 LVM volume group b2ct" in machine.log()
@@ -81,7 +81,7 @@ def test_what_is_on_it_is_found(machine, console, raw):
 @pytest.mark.parametrize(("small", "outcome"), [(1, "installing on"), (2, "is not blank")])
 def test_only_a_partition_before_the_group_is_for_booting(machine, console, raw, small, outcome):
     volumes = [b"" if number == small else real_pv() for number in (1, 2)]
-    machine.two_paths("sda", "sdb", volumes=volumes, content=b"a partition table")
+    machine.multipath_disk("sda", "sdb", volumes=volumes, content=b"a partition table")
     machine.write(f"sys/block/dm-1{small}/size", "2048\n")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "b2ct"}), "%pre"))
     console.expect.expect_exact(["installing on", "is not blank"])
@@ -89,20 +89,20 @@ def test_only_a_partition_before_the_group_is_for_booting(machine, console, raw,
 
 
 def test_it_is_not_erased_without_consent(machine, console, raw):
-    machine.two_paths("sda", "sdb", volumes=[b"data"], content=b"a partition table")
+    machine.multipath_disk("sda", "sdb", volumes=[b"data"], content=b"a partition table")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "b2ct"}), "%pre"))
     stopped(machine, console, "Disk sda of control1 is not blank", "dm-11 unknown content")
 
 
 def test_another_disk_on_two_paths_has_the_group(machine, console, site_ks):
     machine.disk("sda", 447)
-    machine.two_paths("sdb", "sdc", volumes=[real_pv()], content=b"a partition table")
+    machine.multipath_disk("sdb", "sdc", volumes=[real_pv()], content=b"a partition table")
     machine.start(script(site_ks, "%pre"))
     stopped(machine, console, "Another disk, sdb, holds a volume group b2ct already, on dm-11.")
 
 
 def test_a_partition_is_no_disk(machine, console, raw):
-    machine.two_paths("sda", "sdb", volumes=[b""])
+    machine.multipath_disk("sda", "sdb", volumes=[b""])
     machine.link("by-id", "wwn-part1", "dm-11")
     machine.start(script(with_disk(raw, {"by_id": "wwn-part1"}), "%pre"))
     stopped(
@@ -112,7 +112,7 @@ def test_a_partition_is_no_disk(machine, console, raw):
 
 def test_a_lun_of_the_site_is_refused(machine, console, raw):
     raw["san"]["luns"]["disk1"]["wwid"] = "35000c500a1b2c3d0"
-    machine.two_paths("sda", "sdb")
+    machine.multipath_disk("sda", "sdb")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "anything"}), "%pre"))
     stopped(machine, console, "is sda: other servers use it, site.yml lists it in san.luns.disk1.")
 
@@ -135,9 +135,9 @@ def test_paths_that_nobody_has_joined(machine, console, raw, installer):
 
 
 def test_the_dialog_offers_it_once(machine, raw, site_ks):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
-    machine.two_paths("sda", "sdb", serial="Z1")
+    machine.multipath_disk("sda", "sdb", serial="Z1")
     machine.disk("sdc", 447)
     machine.cmdline("console=ttyS0")
     talk = Talk(machine.console("ttyS0"))

@@ -24,9 +24,9 @@ def unknown(machine):
     machine.write("sys/class/dmi/id/bios_version", "U30\n")
     machine.write("proc/cpuinfo", "processor : 0\nmodel name : Xeon 6130\nprocessor : 1\n")
     machine.write("proc/meminfo", "MemTotal:       131072000 kB\n")
-    machine.card("eno1", MACS["eno1"])
-    machine.card("eno2", MACS["eno2"], link=False)
-    machine.card("usb0", "52:54:00:aa:bb:ff")
+    machine.nic("eno1", MACS["eno1"])
+    machine.nic("eno2", MACS["eno2"], link=False)
+    machine.nic("usb0", "52:54:00:aa:bb:ff")
     device = machine.root / "sys/class/net/usb0/device"
     device.rmdir()
     (machine.root / "sys/devices/usb1/1-1").mkdir(parents=True)
@@ -159,8 +159,8 @@ def test_the_address_of_the_management_board(unknown, site_ks):
 def test_a_known_server_with_another_card_is_recorded(machine, site_ks):
     """`b2ct discover` then says which address is wrong in site.yml."""
     machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.card("eno1", "52:54:00:20:00:11")
-    machine.card("eno2", "52:54:00:99:99:99")
+    machine.nic("eno1", "52:54:00:20:00:11")
+    machine.nic("eno2", "52:54:00:99:99:99")
     machine.key()
     machine.disk("sda", 447)
     machine.cmdline("console=ttyS0")
@@ -171,9 +171,9 @@ def test_a_known_server_with_another_card_is_recorded(machine, site_ks):
 
 
 def test_a_known_server_is_not_recorded(machine, site_ks):
-    machine.card("eno1", "52:54:00:20:01:11")
-    machine.card("ens1f0", "aa:00:00:00:00:01")
-    machine.card("ens1f1", "aa:00:00:00:00:02")
+    machine.nic("eno1", "52:54:00:20:01:11")
+    machine.nic("ens1f0", "aa:00:00:00:00:01")
+    machine.nic("ens1f1", "aa:00:00:00:00:02")
     machine.key()
     machine.disk("nvme0n1", 894)
     machine.start(script(site_ks, "%pre"))

@@ -29,8 +29,8 @@ def begin(machine, raw):
 @pytest.fixture
 def console(machine):
     machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.card("eno1", "52:54:00:20:00:11")
-    machine.card("eno2", "52:54:00:20:00:12")
+    machine.nic("eno1", "52:54:00:20:00:11")
+    machine.nic("eno2", "52:54:00:20:00:12")
     machine.key()
     machine.cmdline("console=ttyS0,115200n8")
     return machine.console("ttyS0")
@@ -40,7 +40,7 @@ def console(machine):
 @EVERY_SHELL
 def test_another_disk_has_the_group(machine, console, begin, release, shell):
     machine.disk("sda", 447, content=b"to be erased")
-    machine.last_years_disk()
+    machine.disk_of_other_server()
     begin(release, shell=shell)
     stopped(machine, console,
             "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
@@ -103,7 +103,7 @@ def test_another_group_of_the_same_name_is_not_affected(machine, console, begin)
 
 
 def test_an_unknown_machine_with_a_spanning_group(machine, site_ks):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.cmdline("console=ttyS0")
     talk = Talk(machine.console("ttyS0"))
@@ -115,19 +115,19 @@ def test_an_unknown_machine_with_a_spanning_group(machine, site_ks):
 
 def test_a_second_path_is_no_second_disk(machine, console, begin):
     same = {"attributes": {"device/wwid": "naa.5000c500a1b2c3d4"}}
-    machine.last_years_disk("sda", by_id="wwn-0x5000c500a1b2c3d4", **same)
-    machine.last_years_disk("sdb", **same)
+    machine.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same)
+    machine.disk_of_other_server("sdb", **same)
     begin(DEBIAN, {"by_id": "wwn-0x5000c500a1b2c3d4", "erase": "anything"})
     assert begin.chosen(DEBIAN) == "sda"
 
 
 def test_an_unknown_machine(machine, raw, site_ks):
-    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.nic("eno1", "52:54:00:aa:bb:cc")
     machine.key()
     machine.cmdline("console=ttyS0")
     talk = Talk(machine.console("ttyS0"))
     machine.disk("sda", 447)
-    machine.last_years_disk()
+    machine.disk_of_other_server()
     text = script(site_ks, "%pre")
     text = text.replace("ASK='role hostname network disk'", "ASK=disk")
     assert "ASK=disk" in text

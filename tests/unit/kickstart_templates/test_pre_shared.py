@@ -140,7 +140,7 @@ class TestUnknownMachine:
 
     @pytest.fixture
     def talk(self, machine):
-        machine.card("eno1", "52:54:00:aa:bb:cc")
+        machine.nic("eno1", "52:54:00:aa:bb:cc")
         machine.key()
         machine.cmdline("console=ttyS0,115200n8")
         machine.program("arping", "exit 0")

@@ -100,8 +100,8 @@ def test_efi_machine_gets_an_efi_partition(machine, preseed):
 @BUSYBOX
 def test_bond_for_the_installation(machine, preseed, shell):
     machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.card("eno1", "52:54:00:20:00:11")
-    machine.card("eno2", "52:54:00:20:00:12")
+    machine.nic("eno1", "52:54:00:20:00:11")
+    machine.nic("eno2", "52:54:00:20:00:12")
     machine.key()
     bonding = machine.root / "sys/class/net"
     machine.write("sys/class/net/bonding_masters", "\n")
@@ -209,7 +209,7 @@ def test_a_used_disk_is_cleared_with_consent(machine, consenting, shell):
 
 
 def test_unknown_server_answers_in_two_acts(machine, preseed):
-    machine.card("ens9", "aa:bb:cc:dd:ee:ff")
+    machine.nic("ens9", "aa:bb:cc:dd:ee:ff")
     machine.key()
     console = machine.console("ttyS0")
     machine.cmdline("console=ttyS0")

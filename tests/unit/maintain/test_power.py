@@ -22,7 +22,7 @@ from b2ct.maintain.updates.update import update
 from b2ct.maintain.work import Step, Work
 from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.remote.hosts import RemoteHosts
-from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_boards
+from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_bmcs
 from tests.support.doubles.oned import things
 from tests.support.doubles.oned.direct import Direct
 from tests.support.maintain.fixtures import HYPERVISORS, MOVING, SSH, finish, with_kills
@@ -615,7 +615,7 @@ def test_boards_switch_on_the_nodes_that_have_one(
     passwords = {"vault_board_passwords": {"node1": PASSWORD, "node2": "wrong-password"}}
     text = VaultLib().encrypt(json.dumps(passwords), VaultSecret(b"test"))
     (bench.folder / "vault.yml").write_bytes(text)
-    with emulated_boards(tmp_path / "boards", macs) as boards:
+    with emulated_bmcs(tmp_path / "boards", macs) as boards:
         boards.on_power = lambda name, *_: (bench.nodes / name / "down").unlink()
         for name in macs:
             nodes[name]["board"] = {"url": boards.url, "user": USER}

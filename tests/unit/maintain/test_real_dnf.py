@@ -22,7 +22,7 @@ from ansible_collections.b2ct.cloud.plugins.modules import package_source
 from b2ct.check.el import EL_MAJORS, package_repository
 from b2ct.data import role_program
 from b2ct.maintain.site import role_script_command
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 
 pytestmark = pytest.mark.lab
 
@@ -110,7 +110,7 @@ def model(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     """A node with 6.10.5, and without dnf's plugins."""
     if os.geteuid():
         pytest.skip("mount namespaces need root")
-    debs = unpack_with_needs(tmp_path_factory.mktemp("debs"), "dnf", "dnf-plugins-core")
+    debs = unpack_with_dependencies(tmp_path_factory.mktemp("debs"), "dnf", "dnf-plugins-core")
     root = tmp_path_factory.mktemp("root")
     for folder in ("usr", "proc", "dev", "srv", "tmp", "root", "boot", "run", "var/tmp", "etc"):
         (root / folder).mkdir(parents=True)

@@ -83,13 +83,13 @@ class Queue:
 
     @property
     def machines(self) -> list[str]:
-        return sorted(one["name"] for one in self.oned.world.machines())
+        return sorted(one["name"] for one in self.oned.world.live_vms())
 
     def gone(self) -> None:
         until("the machines are gone", lambda: not self.machines)
 
     def running(self) -> None:
-        until("they run", lambda: {one["lcm"] for one in self.oned.world.machines()} == {3})
+        until("they run", lambda: {one["lcm"] for one in self.oned.world.live_vms()} == {3})
 
 
 @pytest.fixture
@@ -140,7 +140,7 @@ def test_a_machine_for_as_long_as_slurm_needs_its_node(queue: Queue) -> None:
 
 def test_a_worker_gets_its_settings_and_nobody_else(queue: Queue) -> None:
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
-    (machine,) = queue.oned.world.machines()
+    (machine,) = queue.oned.world.live_vms()
     context = dict(machine["machine"])["CONTEXT"]
     assert b64decode(context["USERDATA"]).decode() == f"#cloud-config\nkey: {KEY}\n"
     assert context["SET_HOSTNAME"] == "belle-1"
@@ -189,7 +189,7 @@ def test_a_running_job_keeps_its_worker_through_a_failover(queue: Queue, method:
         assert queue.run(belle_1="ALLOCATED+CLOUD") == 1
         assert queue.updates == []
     queue.oned.faults.clear()
-    (worker,) = queue.oned.world.machines()
+    (worker,) = queue.oned.world.live_vms()
     worker["lcm"] = 16  # UNKNOWN, until its host reports to the new oned
     assert queue.run() == 0
     assert queue.updates == []
@@ -247,10 +247,10 @@ def test_nodes_with_an_old_image_leave_after_their_jobs(queue: Queue) -> None:
 def test_an_old_machine_leaves_before_its_lifetime_ends(queue: Queue) -> None:
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
     queue.running()
-    queue.oned.world.machines()[0]["created"] -= 48 * 3600 - 700
+    queue.oned.world.live_vms()[0]["created"] -= 48 * 3600 - 700
     assert queue.run(belle_1="ALLOCATED+CLOUD") == 0
     assert queue.updates == []
-    queue.oned.world.machines()[0]["created"] -= 200
+    queue.oned.world.live_vms()[0]["created"] -= 200
     assert queue.run() == 0
     assert queue.updates == [
         "nodename=belle-1 state=power_down_asap reason=half of its lifetime is over"
@@ -289,7 +289,7 @@ def test_a_stranger_s_template_never_gets_the_key(queue: Queue) -> None:
     assert queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP") == 0
     queue.admin("one.template.delete", 0)
     code = queue.run(belle_2="ALLOCATED+CLOUD+POWERING_UP")
-    assert [dict(one["machine"])["TEMPLATE_ID"] for one in queue.oned.world.machines()] == ["0"]
+    assert [dict(one["machine"])["TEMPLATE_ID"] for one in queue.oned.world.live_vms()] == ["0"]
     assert code == 1
 
 
@@ -352,4 +352,4 @@ def test_paced_machines_start_on_hold(queue: Queue) -> None:
     (queue.folder / "pools.json").write_text(json.dumps(settings))
     for _ in range(2):
         assert queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP") == 0
-    assert [one["state"] for one in queue.oned.world.machines()] == [2]
+    assert [one["state"] for one in queue.oned.world.live_vms()] == [2]

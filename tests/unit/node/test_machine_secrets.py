@@ -27,7 +27,7 @@ from b2ct.node.programs import machine_secrets
 from b2ct.node.programs.machine_secrets import SecretDistributor, on_host, tar_archive
 from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
@@ -176,7 +176,7 @@ def test_a_silent_agent_is_a_problem_unless_the_guest_may_be_booting(site, monke
 
 @pytest.fixture(scope="module")
 def agent_package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return unpack_with_needs(tmp_path_factory.mktemp("agent"), "qemu-guest-agent")
+    return unpack_with_dependencies(tmp_path_factory.mktemp("agent"), "qemu-guest-agent")
 
 
 @contextlib.contextmanager

@@ -111,7 +111,7 @@ class Abroad:
 
     @property
     def machines(self):
-        return list(self.other.oned.world.machines())
+        return list(self.other.oned.world.live_vms())
 
     @property
     def report(self):

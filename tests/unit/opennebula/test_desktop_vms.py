@@ -112,7 +112,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     assert at.get(template, "CPU_MODEL") == {"MODEL": "host-passthrough"}
     assert "virtio" not in str(template)
     assert at.get(template, "OS").items() >= {"SD_DISK_BUS": "sata", "FIRMWARE": "UEFI"}.items()
-    assert [one["DEV_PREFIX"] for one in at.every(template, "DISK")] == ["hd", "hd"]
+    assert [one["DEV_PREFIX"] for one in at.get_all(template, "DISK")] == ["hd", "hd"]
     assert at.get(template, "OS")["MACHINE"] == "q35"
     assert at.get(template, "CONTEXT")["DEV_PREFIX"] == "hd"
     assert at.get(template, "NIC") == {"NETWORK_ID": "0", "MODEL": "e1000e"}

@@ -195,7 +195,7 @@ def filtered(cloud: Cloud, rule: str = "") -> list[list[dict[str, str]]]:
         if (one["state"], one["lcm"]) == (3, 3):
             numbers = at.get(one["machine"], "NIC")["SECURITY_GROUPS"].split(",")
             found = [cloud.oned.world.get("secgroup", int(number)) for number in numbers]
-            seen.append([rule for group in found for rule in at.every(group["template"], "RULE")])
+            seen.append([rule for group in found for rule in at.get_all(group["template"], "RULE")])
         cloud.ssh.entered(one)
 
     cloud.oned.entered = entered

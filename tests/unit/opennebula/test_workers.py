@@ -111,20 +111,20 @@ def _fill(
 ) -> None:
     def finish() -> None:
         """Let all workers switch themselves off, as after their last job."""
-        for one in oned.world.machines():
+        for one in oned.world.live_vms():
             one["fate"]["off"] = 0.0
             one["due"] = 0.0
 
     assert dirac.free() == 3
     answer = dirac.submit(3)
     assert len(answer["Value"]) == 3, answer
-    until("the workers run", lambda: {one["lcm"] for one in oned.world.machines()} == {3})
+    until("the workers run", lambda: {one["lcm"] for one in oned.world.live_vms()} == {3})
     assert dirac.free() == 0
     assert "Failed to submit" in dirac.submit(1)["Message"], "the quota allows no fourth one"
 
     # Without the hook, finished workers block the cloud, and DIRAC's own clean-up fails.
     finish()
-    until("all workers are off", lambda: {one["state"] for one in oned.world.machines()} == {8})
+    until("all workers are off", lambda: {one["state"] for one in oned.world.live_vms()} == {8})
     assert dirac.free() == 0
     assert "Failed to clean up" in dirac("cleanupPilots")["Message"]
     assert set(dirac("getJobStatus", answer["Value"])["Value"].values()) == {"Unknown"}
@@ -141,9 +141,9 @@ def _fill(
     for _ in range(3):
         until("DIRAC sees room again", lambda: dirac.free() == 3)
         assert len(dirac.submit(3)["Value"]) == 3
-        until("the workers run", lambda: {one["lcm"] for one in oned.world.machines()} == {3})
+        until("the workers run", lambda: {one["lcm"] for one in oned.world.live_vms()} == {3})
         finish()
-        until("oned's hook has removed them", lambda: not oned.world.machines())
+        until("oned's hook has removed them", lambda: not oned.world.live_vms())
     assert probe(access, "belle", model.workers["belle"]).problems == ()
 
 

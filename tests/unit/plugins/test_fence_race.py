@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from plugins.module_utils.cib import merged
-from tests.support.clusters.fencing import boards, fencing
-from tests.support.clusters.scheduler import CIB, HERE, RUNS, simulate
+from tests.support.clusters.fencing import bmc_devices, fencing
+from tests.support.clusters.scheduler import CIB, ONLINE_MEMBER, STARTED_RESOURCE, simulate
 
 __all__ = ["simulate"]  # for pytest
 
@@ -28,7 +28,7 @@ def test_one_of_a_pair_that_is_cut_in_two_shoots_first(
 ) -> None:
     program, environment = simulate
     service = {"name": "service", "agent": "ocf:heartbeat:Dummy", "meta": {"priority": 10}}
-    devices = fencing(boards("node1", "node2"), delay=0)["resources"]
+    devices = fencing(bmc_devices("node1", "node2"), delay=0)["resources"]
     wanted = {
         "properties": {"stonith-enabled": True, "priority-fencing-delay": "5s"},
         "resources": [*devices, service],
@@ -38,13 +38,15 @@ def test_one_of_a_pair_that_is_cut_in_two_shoots_first(
         states = ""
         for number, name in enumerate(("node1", "node2"), 1):
             other = f"node{3 - number}"
-            running = RUNS.format(
+            running = STARTED_RESOURCE.format(
                 name=f"fence-{other}-1-ipmilan", kind="stonith", agent="fence_ipmilan"
             )
             if name == active:
-                more = RUNS.format(name="service", kind='ocf" provider="heartbeat', agent="Dummy")
+                more = STARTED_RESOURCE.format(
+                    name="service", kind='ocf" provider="heartbeat', agent="Dummy"
+                )
                 running += more
-            state = LOST if name == lost else HERE
+            state = LOST if name == lost else ONLINE_MEMBER
             states += (
                 f'<node_state id="{number}" uname="{name}" {state}><lrm id="{number}">'
                 f"<lrm_resources>{running}</lrm_resources></lrm></node_state>"

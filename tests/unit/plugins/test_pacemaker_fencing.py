@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.clusters.fencing import SBD, boards, device, fencing
+from tests.support.clusters.fencing import SBD, bmc_devices, device, fencing
 
 
 def test_a_device_switches_its_member_off_and_is_run_by_the_others() -> None:
-    described = fencing(boards("node1", "node2", "node3"))
+    described = fencing(bmc_devices("node1", "node2", "node3"))
     assert described["resources"][0] == {
         "name": "fence-node1-1-ipmilan",
         "agent": "stonith:fence_ipmilan",
@@ -39,7 +39,7 @@ def test_one_of_two_members_is_first(
     members: int, delay: int, delays: list[str | None], priorities: list[int | None]
 ) -> None:
     names = [f"node{number + 1}" for number in range(members)]
-    resources = fencing(boards(*names), delay)["resources"]
+    resources = fencing(bmc_devices(*names), delay)["resources"]
     assert [one["parameters"].get("pcmk_delay_base") for one in resources] == delays
     assert [one["meta"].get("priority") for one in resources] == priorities
 

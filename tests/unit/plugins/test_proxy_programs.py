@@ -40,7 +40,7 @@ from b2ct.vendor.download import Client
 from b2ct.vendor.route import downloads_for
 from b2ct.verify.checks import test_base as checks
 from tests.support.ansible.proxy_templates import run, template
-from tests.support.debs import unpack, unpack_with_needs
+from tests.support.debs import unpack, unpack_with_dependencies
 from tests.support.sites.proxy import CA, PEM, load, text
 from tests.support.waiting import until
 
@@ -182,7 +182,7 @@ def test_dnf_keeps_the_mirror_over_an_update_and_returns_to_the_vendor(
     world: World, tmp_path: Path
 ) -> None:
     (tmp_path / "debs").mkdir()
-    debs = unpack_with_needs(tmp_path / "debs", "dnf")
+    debs = unpack_with_dependencies(tmp_path / "debs", "dnf")
     root = tmp_path / "root"
     run("createrepo_c", "-q", world.served)
     for folder in ("vendor", "own", "9/BaseOS/x86_64/os", "9/CRB/x86_64/os"):
@@ -321,7 +321,7 @@ def test_the_curl_of_oned_has_the_proxy(world: World, tmp_path: Path) -> None:
 def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Path) -> None:
     """In a network of its own, because the cache refuses servers on loopback."""
     (tmp_path / "debs").mkdir()
-    debs = unpack_with_needs(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
+    debs = unpack_with_dependencies(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
     site = load(tmp_path, text("proxy: {url: 'http://192.0.2.8:8888', direct: [a.test, b.a.test]}"))
     variables = {k: v for k, v in inventory(site).site_variables.items() if "squid_parent" in k}
     variables |= {

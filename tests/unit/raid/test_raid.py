@@ -24,7 +24,7 @@ from b2ct.raid.replace import replace_disks
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_system
 from iso_builder.progress import silent
-from tests.support.doubles.fake_server import Machine
+from tests.support.doubles.fake_server import FakeServer
 from tests.support.installers.arrays import members, volume
 from tests.support.installers.fixtures import EXAMPLE
 from tests.support.verify.clients import HOST
@@ -81,7 +81,7 @@ esac
 """
 
 
-class Server(Machine):
+class Server(FakeServer):
     """node1, whose mirror has lost the disk in its second slot."""
 
     def __post_init__(self):

@@ -86,7 +86,7 @@ def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
     kind = Kind.HYPERVISOR if whole_site else Kind.CONTROL
     ks = rendered(release, None if whole_site else kind)
     for card in MACHINES[kind]:
-        machine.card(*card)
+        machine.nic(*card)
     machine.key()
     machine.disk("sda", 447)
     machine.disk("nvme0n1", 894)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.clusters.drbd import ROLE, rendered
-from tests.support.doubles.node_commands import answered
+from tests.support.doubles.node_commands import run_with_fake_programs
 
 #: As DRBD 9, whose connection is Connected during a verification. Each sleep is a step of time.
 DRBDADM = """time=$(cat "${0%%/*}/time")
@@ -32,5 +32,5 @@ def test_it_waits_for_the_end(tmp_path, disks, output):
     time = tmp_path / "time"
     time.touch()
     programs = {"drbdadm": DRBDADM % disks, "sleep": f"printf x >>{time}"}
-    assert answered(f"bash {script} 2>&1; echo $?", tmp_path, programs).text == output
+    assert run_with_fake_programs(f"bash {script} 2>&1; echo $?", tmp_path, programs).text == output
     assert time.read_text() == "xxx"

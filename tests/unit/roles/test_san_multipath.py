@@ -15,7 +15,7 @@ from b2ct.inventory.roles.san import host_variables
 from b2ct.load import load_site
 from b2ct.verify.checks import test_san
 from tests.support.clusters.drbd import rendered
-from tests.support.debs import unpack_with_needs
+from tests.support.debs import unpack_with_dependencies
 from tests.support.sites.san_cluster import GOOD
 from tests.support.sites.site_texts import told
 
@@ -49,7 +49,7 @@ def multipath(tmp_path_factory):
     """Return a function that gives the overrides and the LUNs' sections as multipath reads them."""
     if os.geteuid():
         pytest.skip("mount namespaces need root")
-    debs = unpack_with_needs(tmp_path_factory.mktemp("debs"), "multipath-tools")
+    debs = unpack_with_dependencies(tmp_path_factory.mktemp("debs"), "multipath-tools")
     libraries = ":".join({str(file.parent) for file in debs.rglob("*.so*")})
 
     def read(folder, settings):

@@ -41,11 +41,11 @@ def pair_reply(address: str, line: str) -> str:
 def cluster_reply(address: str, line: str) -> str:
     """A path is lost, a pill lies on the disk, and fencing is switched off."""
     if line.startswith("crm_mon"):
-        return san_answers.WHOLE
+        return san_answers.HEALTHY_CRM_MON
     if "@@held" in line:
         return sbd_answers.member(slots="0\tnode1\tclear\t\n1\tnode2\treset\tnode1\n").text
     if "@@group" in line:
-        return san_answers.member(second="").text
+        return san_answers.member(disk2_paths="").text
     return "false" if "stonith-enabled" in line else ""
 
 

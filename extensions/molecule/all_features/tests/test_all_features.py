@@ -1,6 +1,6 @@
 """A site from `b2ct new` with all optional features is updated, lost, restored and pruned.
 
-`enter` asserts each command's exit code. In a session that stays, a run resumes at the failed step.
+`enter` asserts each command's exit code. In a persistent session, a run resumes at the failed step.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ KEY_FILES = {
     "batch": ("control1", "/etc/munge/munge.key /etc/wireguard/b2ct-workers.key"),
     "serveradmin": ("control1", "/var/lib/one/.one/sunstone_auth"),
 }
-#: Each is in the output of files/list-traces while the site has its features, and not afterwards.
+#: Each of these strings is in the output of files/list-traces while the features are deployed, and
+#: must be gone after they are pruned.
 TRACES = (
     *("ec2", "machine-secrets", "jail", "ban-list", "marketplace", "identity", "x509", "usage"),
     *("idle", "batch", "slurm", "dispatcher", "image-cache", "overflow", "tunnel", "vpn", "grid"),
@@ -44,10 +45,12 @@ TRACES = (
 
 
 def checks_after(event: str) -> Iterator[Callable[[], None]]:
+    """Return all feature checks as steps whose names start with ``after_<event>_``."""
     return (named(f"after_{event}_{check.__name__}", check) for check in features.CHECKS)
 
 
 def running_vm_of(user: str) -> Guest:
+    """Wait until the user has a running VM, and return it. There must be exactly one."""
     condition = f"[UNAME='{user}'][LCM_STATE='3']"
     until(f"a VM of {user} runs", lambda: bool(vm_ids(condition)), pause_s=10)
     (vm_id,) = vm_ids(condition)
@@ -59,11 +62,13 @@ def await_no_vm_of(user: str) -> None:
 
 
 def await_ready(kind: str, name: str) -> None:
+    """Wait until an image or marketplace appliance is in the state READY."""
     state = f"*[NAME='{name}']/STATE"
     until(f"{name} is ready", lambda: pool(kind).findtext(state) == "1", pause_s=5)
 
 
-def publish(name: str) -> None:
+def publish_appliance(name: str) -> None:
+    """As anna, create a small image and publish it in the community marketplace."""
     as_anna(f"oneimage create --name {name} --datastore default --type DATABLOCK --size 2")
     await_ready("image", name)
     as_anna(f"onemarketapp create --name {name} --image {name} --marketplace community")
@@ -71,25 +76,29 @@ def publish(name: str) -> None:
 
 
 def cancel_jobs(partition: str) -> None:
+    """Cancel the jobs of a Slurm partition, and power down its first worker."""
     on("control1", f"scancel --partition {partition}")
     on("control1", f"scontrol update nodename={partition}-1 state=power_down_force reason=test")
 
 
-def traces() -> list[str]:
+def feature_traces() -> list[str]:
+    """Return the lines of each node's list-traces output that mention an optional feature."""
     script = (settings.FILES / "list-traces").read_text()
     lines = [f"{node}: {line}" for node in NODES for line in on(node, script).splitlines()]
     return [line for line in lines if re.search("|".join(TRACES), line)]
 
 
 def leftovers() -> list[dict]:
+    """Return the leftovers that `b2ct prune --dry-run` reports."""
     return json.loads(run("b2ct", "prune", "torino", "--dry-run", "--json"))["leftovers"]
 
 
 def write_site() -> None:
+    """Create the site without optional features, and its secrets, images and signing key."""
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
     first_site.new("none", hypervisors=2)
-    # The small guest cannot be measured.
+    # The small guest image cannot run the measurements of the test VM.
     edit_site(lambda site: site["opennebula"].pop("test_template"))
     edit_site(lambda site: settings.extend(site, "cloud.yml"))
     shutil.copy(SITE / "site.yml", WITHOUT_FEATURES)
@@ -106,6 +115,7 @@ def write_site() -> None:
 
 
 def add_features() -> None:
+    """Add all optional features to site.yml, and validate it."""
     values = {
         "organisation_certificate": on("organisation", "cat /root/iam.pem"),
         "users_ca": on("organisation", "cat /srv/institute/ca.pem"),
@@ -122,12 +132,13 @@ def add_features() -> None:
 
 def deploy() -> None:
     enter("b2ct deploy torino")
-    # Clients get the CA only here: it must survive the restore.
+    # Clients receive the CA certificate only now, so the same CA must survive the restore.
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
     trust((FOLDER / "ca.pem").read_text())
 
 
 def start_vms_on_node1() -> None:
+    """Start two VMs as anna: se01, which passes the quarantine scan, and one via EC2."""
     oneadmin("onehost disable node2")
     guest = Guest.of("anna", "se01")
     on("control1", f"touch /run/scanned-{guest.id}")
@@ -142,21 +153,24 @@ def start_vms_on_node1() -> None:
 
 
 def submit_jobs() -> None:
+    """Submit one grid job, and one Slurm job to the cloud bursting partition."""
     assert Submitter().submit("true")
     on("control1", "runuser -l phys -c 'sbatch --partition rented --wrap true'")
 
 
 def write_to_home() -> None:
+    """Write a file to a batch user's home directory; later steps check that it survives."""
     on("control1", "runuser -l phys -c 'echo draft >thesis; chmod 755 . thesis'")
 
 
-def endorse() -> None:
+def endorse_appliance() -> None:
     appliance_id = pool("marketapp").findtext("*[NAME='analysis']/ID")
     enter(f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed")
     run("podman", "cp", "images", "organisation:/srv/iam/")
 
 
 def mark_guest() -> None:
+    """Wait until se01 leaves quarantine, then create a marker file that a reboot would remove."""
     guest = vm_named("se01")
     until("it is released", guest.is_free, pause_s=10)
     on("control1", f"rm -f /run/scanned-{guest.id}")
@@ -165,6 +179,7 @@ def mark_guest() -> None:
 
 
 def workers_get_the_current_keys() -> None:
+    """Check that the workers' user data has the current munge key and WireGuard public key."""
     user_data = {}
     for user in ("jobs", "tenant"):
         encoded = running_vm_of(user).shown("TEMPLATE/CONTEXT/USERDATA")
@@ -176,6 +191,8 @@ def workers_get_the_current_keys() -> None:
 
 
 def end_remote_worker() -> None:
+    """Wait until the remote worker's hours are accounted, then cancel its job to remove it."""
+
     def has_hours() -> bool:
         return any(month["wall_hours"] for month in features.usage()["abroad"])
 
@@ -185,7 +202,8 @@ def end_remote_worker() -> None:
     await_no_vm_of("tenant")
 
 
-def verify_blames_the_partner() -> None:
+def verify_blames_the_vpn_partner() -> None:
+    """Check that verify attributes the VPN failure to the partner site, which is not up yet."""
     enter("b2ct verify torino control1 --only vpn --json report.json", exit_code=1)
     (host,) = json.loads((FOLDER / "report.json").read_text())["hosts"]
     assert {check["cause"] for check in host["checks"]} == {None, "outside"}
@@ -197,6 +215,7 @@ def update_while_the_partner_is_down() -> None:
 
 
 def update_has_kept_vms_and_jobs() -> None:
+    """Check that the update upgraded packages, moved se01 to node2, and kept VMs and jobs."""
     running = pool("vm").findall("VM[LCM_STATE='3']")
     assert sorted(vm.findtext("UNAME") for vm in running) == ["anna", "anna", "jobs"]
     assert vm_named("se01").shown("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
@@ -206,11 +225,13 @@ def update_has_kept_vms_and_jobs() -> None:
 
 
 def start_partner() -> None:
+    """Start the partner site's end of the site-to-site VPN."""
     run("podman", "cp", settings.FILES / "start-partner", "organisation:/usr/local/sbin/")
     on("organisation", f"start-partner {settings.SITE_PUBLIC_KEY}", settings.PARTNER_KEY)
 
 
 def ban_a_publisher() -> None:
+    """Make alan the owner of an appliance, and then ban him."""
     on("control1", "echo alan:word-of-alan >/tmp/alan; ONE_AUTH=/tmp/alan oneuser show")
     as_anna("onemarketapp create --name miner --image analysis --marketplace community")
     await_ready("marketapp", "miner")
@@ -219,6 +240,7 @@ def ban_a_publisher() -> None:
 
 
 def back_up() -> None:
+    """Back up the site, and save its usage and APEL records for the checks after the restore."""
     running_vm_of("jobs")
     features.SAVED_USAGE.write_text(json.dumps(features.usage()))
     features.SAVED_APEL.write_text(json.dumps(features.apel_record()))
@@ -226,6 +248,7 @@ def back_up() -> None:
 
 
 def refuse_harmful_commands() -> None:
+    """Check that b2ct refuses to restore over live data, or to rotate keys of running workers."""
     assert "control1 still has" in enter("b2ct restore torino", exit_code=2)
     assert "workers run" in enter("b2ct rotate torino batch", exit_code=2)
 
@@ -244,6 +267,7 @@ def worker_of_the_lost_queue_is_removed() -> None:
 
 
 def rotate(subject: str) -> None:
+    """Run `b2ct rotate` for a subject, and check that all its key files have changed."""
     node, files = KEY_FILES[subject]
     before = set(on(node, f"sha256sum {files}").splitlines())
     enter(f"b2ct rotate torino {subject}")
@@ -254,17 +278,21 @@ def verify() -> None:
     enter("b2ct verify torino")
 
 
-def quarantine_releases() -> None:
+def quarantine_releases_scanned_vm() -> None:
+    """Let the quarantined EC2 instance pass its scan, and wait until its NIC is released."""
     suspect = features.ec2_instance()
-    # A restart ends the pause after the failed scans.
+    # Restart the service to reset its back-off after the failed scans.
     on("control1", f"touch /run/scanned-{suspect.id}; systemctl restart b2ct-jail")
     until("it is released", lambda: f"one-{suspect.id}-0" in features.released_nics(), pause_s=5)
 
 
 def stop_queue_and_cluster() -> None:
-    """The remote worker keeps running: the deployment must remove it."""
-    found = "\n".join(traces())
-    assert [trace for trace in TRACES if trace not in found] == []
+    """Check that every feature left its traces, then stop the local jobs and the cluster.
+
+    The remote worker keeps running: the next deployment must remove it.
+    """
+    all_traces = "\n".join(feature_traces())
+    assert [trace for trace in TRACES if trace not in all_traces] == []
     cancel_jobs("jobs")
     await_no_vm_of("jobs")
     for member in ("node1", "node2"):
@@ -272,6 +300,7 @@ def stop_queue_and_cluster() -> None:
 
 
 def remove_features() -> None:
+    """Deploy site.yml without the features, and check that no leftover still grants access."""
     shutil.copy(WITHOUT_FEATURES, SITE / "site.yml")
     (SITE / "group_vars/batch.yml").unlink(missing_ok=True)
     enter("b2ct deploy torino")
@@ -286,6 +315,7 @@ def prune_keeps_data() -> None:
 
 
 def prune_named_data() -> None:
+    """Prune with ``--delete-data`` for all data but one item, which must remain."""
     kept = "control1:folders:usage"  # the last copy of the accounting
     names = {leftover["id"] for leftover in leftovers() if leftover["data"]} - {kept}
     options = " ".join(f"--delete-data '{name}'" for name in sorted(names))
@@ -294,7 +324,8 @@ def prune_named_data() -> None:
 
 
 def features_are_gone() -> None:
-    assert not traces(), "\n".join(traces())
+    """Check that no trace, data file or OpenNebula object of a feature remains."""
+    assert not feature_traces(), "\n".join(feature_traces())
     assert on("control1", "find /srv/batch /var/lib/one/marketplace -type f") == ""
     kinds = ("market", "marketapp", "user", "template", "vnet", "datastore", "backupjob")
     names = {name.text for kind in kinds for name in pool(kind).findall("*/NAME")}
@@ -303,6 +334,7 @@ def features_are_gone() -> None:
 
 
 def plain_cloud_works() -> None:
+    """Check that se01 was never rebooted, and that a new VM starts and can reach it."""
     assert vm_named("se01").ssh("test -e /run/first-boot").returncode == 0
     guest = Guest.of("anna", "afterwards")
     guest.answers()
@@ -316,13 +348,13 @@ test_step = in_order(
     start_vms_on_node1,
     submit_jobs,
     write_to_home,
-    named("publish", publish, "analysis"),
-    endorse,
+    named("publish", publish_appliance, "analysis"),
+    endorse_appliance,
     features.ldap_and_x509_users_log_in,
     mark_guest,
     workers_get_the_current_keys,
     end_remote_worker,
-    verify_blames_the_partner,
+    verify_blames_the_vpn_partner,
     update_while_the_partner_is_down,
     update_has_kept_vms_and_jobs,
     start_partner,
@@ -340,10 +372,10 @@ test_step = in_order(
     worker_of_the_lost_queue_is_removed,
     *(named(f"rotate_{subject}", rotate, subject) for subject in KEY_FILES),
     named("after_rotate_submit_jobs", submit_jobs),
-    named("after_rotate_publish", publish, "second"),
+    named("after_rotate_publish", publish_appliance, "second"),
     *checks_after("rotate"),
     named("after_rotate_workers_get_the_current_keys", workers_get_the_current_keys),
-    quarantine_releases,
+    quarantine_releases_scanned_vm,
     named("after_rotate_verify", verify),
     stop_queue_and_cluster,
     remove_features,

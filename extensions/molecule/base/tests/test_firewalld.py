@@ -1,4 +1,4 @@
-"""`b2ct verify` finds what somebody has opened in firewalld."""
+"""`b2ct verify` reports ports that were opened manually in firewalld."""
 
 import subprocess
 from pathlib import Path
@@ -6,15 +6,17 @@ from pathlib import Path
 testinfra_hosts = ["ssh://node1"]
 
 INVENTORY = Path(__file__).parents[1] / "inventory"
-RULE = "rule family=ipv4 source address=10.1.0.0/16 port port=82 protocol=tcp accept"
+RICH_RULE = "rule family=ipv4 source address=10.1.0.0/16 port port=82 protocol=tcp accept"
 
 
-def test_ports_that_were_opened_by_hand_are_found(host):
-    verify = ["b2ct", "verify", INVENTORY, "node1", "--only", "base"]
+def test_verify_reports_manually_opened_ports(host):
+    verify_argv = ["b2ct", "verify", INVENTORY, "node1", "--only", "base"]
     try:
-        host.check_output("firewall-cmd --add-port=81/tcp && firewall-cmd --add-rich-rule %s", RULE)
-        done = subprocess.run(verify, capture_output=True, text=True, check=False)
+        host.check_output(
+            "firewall-cmd --add-port=81/tcp && firewall-cmd --add-rich-rule %s", RICH_RULE
+        )
+        result = subprocess.run(verify_argv, capture_output=True, text=True, check=False)
     finally:
         host.check_output("firewall-cmd --reload")
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert "by the site: 81/tcp, 82/tcp from 10.1.0.0/16" in " ".join(done.stdout.split())
+    assert result.returncode == 1, result.stdout + result.stderr
+    assert "by the site: 81/tcp, 82/tcp from 10.1.0.0/16" in " ".join(result.stdout.split())

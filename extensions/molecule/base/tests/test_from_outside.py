@@ -1,12 +1,12 @@
-"""What the machines let in, tried from a machine that is none of the site's."""
+"""Test the nodes' firewalls and sshd from a host outside the site."""
 
 import pytest
 
 testinfra_hosts = ["ssh://clock"]
-MACHINES = {"control1": "10.89.0.11", "node1": "10.89.0.21"}
+NODE_ADDRESSES = {"control1": "10.89.0.11", "node1": "10.89.0.21"}
 
-#: Says whether a TCP connection is made, refused, or not answered at all.
-CONNECT = """
+#: Prints whether a TCP connection is accepted, refused, or not answered at all.
+PROBE_PORT_SCRIPT = """
 import socket, sys
 try:
     socket.create_connection((sys.argv[1], int(sys.argv[2])), 3).close()
@@ -18,28 +18,28 @@ except OSError:
 """
 
 
-@pytest.mark.parametrize("address", MACHINES.values(), ids=MACHINES)
+@pytest.mark.parametrize("address", NODE_ADDRESSES.values(), ids=NODE_ADDRESSES)
 @pytest.mark.parametrize(
-    ("port", "answer"),
+    ("port", "expected"),
     [
         (22, "open"),
-        # Let in, but nothing listens there.
+        # The firewall allows this port, but nothing listens on it.
         (8080, "refused"),
         (8081, "silent"),
         (111, "silent"),
     ],
 )
-def test_ports(host, address, port, answer):
-    done = host.run("python3 -c %s %s %s", CONNECT, address, str(port))
-    assert done.stdout.strip() == answer
+def test_firewall_allows_only_configured_ports(host, address, port, expected):
+    result = host.run("python3 -c %s %s %s", PROBE_PORT_SCRIPT, address, str(port))
+    assert result.stdout.strip() == expected
 
 
-@pytest.mark.parametrize("address", MACHINES.values(), ids=MACHINES)
-def test_ssh_offers_no_password(host, address):
-    done = host.run(
+@pytest.mark.parametrize("address", NODE_ADDRESSES.values(), ids=NODE_ADDRESSES)
+def test_sshd_offers_only_public_key_authentication(host, address):
+    result = host.run(
         "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null"
         " ada@%s true || echo refused",
         address,
     )
-    assert done.stdout.strip() == "refused"
-    assert "Permission denied (publickey)" in done.stderr
+    assert result.stdout.strip() == "refused"
+    assert "Permission denied (publickey)" in result.stderr

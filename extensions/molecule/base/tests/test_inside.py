@@ -1,11 +1,11 @@
-"""What the role does beyond the checks of `b2ct verify`."""
+"""Test the effects of the role base that `b2ct verify` does not check."""
 
 from tests.containers.kernel import load_bridge_filter
 
 testinfra_hosts = ["ssh://control1", "ssh://node1"]
 
-#: Sends a ping from one port of a bridge to another, as virtual machines do, and says if it came.
-BRIDGED = r"""
+#: Sends a ping from one bridge port to another, as VMs do, and prints whether it arrived.
+BRIDGE_PING_SCRIPT = r"""
 import socket, struct, subprocess, time
 MACS = {"vm1": b"\x02\0\0\0\0\x01", "vm2": b"\x02\0\0\0\0\x02"}
 def ip(*words):
@@ -41,42 +41,43 @@ finally:
 """
 
 
-def test_the_firewall_lets_virtual_machines_speak(host):
-    """The kernel filters bridged packets like forwarded ones: OpenNebula needs that."""
+def test_firewall_passes_bridged_traffic_between_vms(host):
+    """OpenNebula needs bridge-nf-call-iptables, so bridged packets pass the forward chain."""
     load_bridge_filter()
     assert host.file("/proc/sys/net/bridge/bridge-nf-call-iptables").content_string == "1\n"
-    assert host.check_output("python3 -c %s", BRIDGED) == "came"
+    assert host.check_output("python3 -c %s", BRIDGE_PING_SCRIPT) == "came"
 
 
-def test_another_table_survives_a_reload(host):
-    """Rules of OpenNebula and libvirt are not the role's to flush."""
-    el = host.file("/etc/redhat-release").exists
+def test_firewall_reload_keeps_foreign_nftables_table(host):
+    """The role must not flush the rules of OpenNebula and libvirt."""
+    is_redhat = host.file("/etc/redhat-release").exists
     host.run_expect([0], "nft add table ip others")
-    host.run_expect([0], f"systemctl reload {'firewalld' if el else 'nftables'}")
+    host.run_expect([0], f"systemctl reload {'firewalld' if is_redhat else 'nftables'}")
     try:
         assert host.run("nft list table ip others").rc == 0
     finally:
         host.run("nft delete table ip others")
 
 
-def test_the_updater_takes_its_configuration(host):
+def test_automatic_updater_accepts_its_configuration(host):
     if host.file("/etc/redhat-release").exists:
-        done = host.run("dnf-automatic --no-installupdates --no-downloadupdates")
-        assert done.rc == 0, done.stderr
+        result = host.run("dnf-automatic --no-installupdates --no-downloadupdates")
+        assert result.rc == 0, result.stderr
         return
-    done = host.run("unattended-upgrade --dry-run --debug")
-    assert done.rc == 0, done.stderr
-    text = done.stdout + done.stderr
-    assert "label=Debian-Security" in text
-    assert "label=Debian\n" not in text, "updates that are no security updates"
+    result = host.run("unattended-upgrade --dry-run --debug")
+    assert result.rc == 0, result.stderr
+    output = result.stdout + result.stderr
+    assert "label=Debian-Security" in output
+    assert "label=Debian\n" not in output, "updates that are no security updates"
 
 
-def test_only_the_site_s_keys_count(host):
+def test_admin_has_only_the_ssh_key_from_the_site(host):
     keys = host.file("/home/ada/.ssh/authorized_keys").content_string.splitlines()
     assert len(keys) == 1
 
 
-def test_a_former_admin_is_locked_and_no_other_account(host):
+def test_removed_admin_is_locked_but_unmanaged_account_is_not(host):
+    """bob was removed from the site's admins; eve's account was never managed by b2ct."""
     assert host.user("bob").password == "!$6$salt$hash"
     assert host.user("bob").groups == ["bob"]
     assert "not allowed to run sudo" in host.run("sudo -l -U bob").stdout
@@ -85,10 +86,11 @@ def test_a_former_admin_is_locked_and_no_other_account(host):
     assert "(ALL" in host.run("sudo -l -U eve").stdout
 
 
-def test_a_former_admin_s_processes_have_ended_and_no_others(host):
+def test_only_processes_of_removed_admin_are_killed(host):
+    """bob was removed from the site's admins; eve's account was never managed by b2ct."""
     assert host.run("systemctl is-active shell-of-bob shell-of-eve").stdout == "failed\nactive\n"
 
 
-def test_a_former_service_is_stopped(host):
+def test_removed_service_is_stopped_and_disabled(host):
     assert host.run("systemctl is-active squid").stdout == "inactive\n"
     assert host.run("systemctl is-enabled squid").stdout == "disabled\n"

@@ -1,4 +1,4 @@
-"""A killed change of the firewall is finished by the next deployment. `kills` has more of it."""
+"""The next deployment completes an interrupted firewall change. See also the scenario `kills`."""
 
 import shutil
 
@@ -6,10 +6,14 @@ from tests.containers import kills
 from tests.containers.places import SCENARIOS
 
 
-def test_after_a_kill_the_next_deployment_ends_like_a_whole_one(tmp_path):
-    # A deployment keeps its lock beside site.yml, and other tests watch the checkout meanwhile.
-    old = shutil.copytree(SCENARIOS / "base" / "inventory", tmp_path / "old")
-    new = shutil.copytree(old, tmp_path / "inventory")
-    settings = new / "group_vars" / "all.yml"
+def test_deployment_after_kill_completes_firewall_change(tmp_path):
+    """Change an open port and kill the run; the next run must match an uninterrupted one."""
+    # Use a copy: a deployment creates its lock beside site.yml, and other tests check meanwhile
+    # that the checkout does not change.
+    old_inventory = shutil.copytree(SCENARIOS / "base" / "inventory", tmp_path / "old")
+    new_inventory = shutil.copytree(old_inventory, tmp_path / "inventory")
+    settings = new_inventory / "group_vars" / "all.yml"
     settings.write_text(settings.read_text().replace('"8080"', '"8082"'))
-    kills.change_with_kills((old, new), ("control1", "node1"), ("--stage", "base"), 2)
+    kills.change_with_kills(
+        (old_inventory, new_inventory), ("control1", "node1"), ("--stage", "base"), 2
+    )

@@ -1,4 +1,4 @@
-"""What the cluster of the scenario is like, beyond the checks of ``b2ct verify``."""
+"""Test properties of the scenario's cluster that ``b2ct verify`` does not check."""
 
 from __future__ import annotations
 
@@ -7,29 +7,31 @@ import re
 from testinfra.host import Host
 
 
-def test_levels(host: Host) -> None:
-    """The board is asked first, then both power supplies together; nobody fences himself."""
-    own = host.check_output("crm_node --name")
+def test_fencing_levels_are_bmc_then_both_pdus(host: Host) -> None:
+    """The BMC is tried first, then both power supplies together; no node fences itself."""
+    local_node = host.check_output("crm_node --name")
     for name in ("node1", "node2", "node3"):
-        devices = [f"fence-{name}-{number}" for number in (1, 2, 3)]
-        found = host.run(f"stonith_admin --list {name}").stdout.split()
-        assert [one for one in devices if one in found] == ([] if name == own else devices)
+        devices = [f"fence-{name}-{index}" for index in (1, 2, 3)]
+        listed = host.run(f"stonith_admin --list {name}").stdout.split()
+        assert [device for device in devices if device in listed] == (
+            [] if name == local_node else devices
+        )
     levels = host.check_output("cibadmin --query --scope fencing-topology")
     rows = re.findall(r'target="node2" index="(\d)" devices="([^"]+)"', levels)
     assert sorted(rows) == [("1", "fence-node2-1"), ("2", "fence-node2-2,fence-node2-3")]
 
 
-def test_agents_are_told_password_and_outlet(host: Host) -> None:
-    """Each agent got the password of its member, or the number of its outlet."""
-    told = host.run("cat /run/fence_test.told").stdout  # none where no device is watched
-    blocks = told.split("\n\n")
-    boards = [block for block in blocks if "ip=board" in block]
-    assert all(re.search(r"password=board-of-node[123]", block) for block in boards)
+def test_bmc_fence_agents_get_password_and_pdu_agents_do_not(host: Host) -> None:
+    """The test fence agent records its input, one block for each call."""
+    # empty on a node that monitors no device
+    agent_input = host.run("cat /run/fence_test.told").stdout
+    blocks = agent_input.split("\n\n")
+    bmc_blocks = [block for block in blocks if "ip=board" in block]
+    assert all(re.search(r"password=board-of-node[123]", block) for block in bmc_blocks)
     assert not [block for block in blocks if "ip=pdu" in block and "password=" in block]
 
 
-def test_the_key_is_the_same_everywhere(host: Host) -> None:
-    """The key of the cluster is 1,024 bits, and of root only."""
+def test_corosync_key_has_1024_bits_and_is_private_to_root(host: Host) -> None:
     key = host.file("/etc/corosync/authkey")
     assert re.fullmatch(r"[0-9a-f]{256}", key.content_string)
     assert (key.user, key.mode) == ("root", 0o400)

@@ -1,7 +1,7 @@
 """The tutorial with the real OpenNebula, from an empty folder to a virtual machine.
 
-The tests run in their order. The site is as `b2ct new` writes it, except for its repository, and
-that sudo asks for a password. The workstation is that of tests/support/ordinary.py.
+The tests run in file order. The site is as `b2ct new` writes it, except for its package repository,
+and that sudo asks for a password. The workstation is that of tests/support/ordinary.py.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from tests.support.ordinary import SUDO_PASSWORD
 from tests.support.sites.vaults import vault_texts
 from tests.support.waiting import until
 
-#: "none" tries the private network behind the control node.
+#: The value "none" tests the private network behind the control node.
 VM_RANGE = os.environ.get("B2CT_TEST_VM_RANGE") or "10.89.0.200-10.89.0.249"
-#: Exits with 0 if a port answers, 1 if it refuses, and 2 if it is silent.
-KNOCK = """
+#: Exits with 0 if the port accepts the connection, 1 if it refuses, and 2 on a timeout.
+PROBE_PORT_SCRIPT = """
 import socket, sys
 try: socket.create_connection(sys.argv[1:], 5)
 except TimeoutError: sys.exit(2)
 """
-ONLY_SSH = """
+SSH_ONLY_GROUP = """
 NAME = only_ssh
 RULE = [PROTOCOL = TCP, RULE_TYPE = inbound, RANGE = 22]
 RULE = [PROTOCOL = ALL, RULE_TYPE = outbound]
@@ -41,7 +41,7 @@ RULE = [PROTOCOL = ALL, RULE_TYPE = outbound]
 
 
 def from_control1(*argv: str) -> subprocess.CompletedProcess[str]:
-    """Run a program of the workstation in the network of the control node."""
+    """Run a workstation program in the network namespace of the control node."""
     pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
     return attempt("nsenter", "--net", f"--target={pid}", *argv)
 
@@ -51,60 +51,62 @@ class Guest:
 
     def __init__(self) -> None:
         self.id = oneadmin("onetemplate instantiate debian-13 --name hello").split()[-1]
-        self.address = self.shown("TEMPLATE/NIC/IP")
+        self.address = self.xml_field("TEMPLATE/NIC/IP")
 
-    def shown(self, path: str) -> str:
-        machine = ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}"))
-        assert not machine.findtext("USER_TEMPLATE/ERROR"), machine.findtext("USER_TEMPLATE/ERROR")
-        return machine.findtext(path, "")
+    def xml_field(self, path: str) -> str:
+        """Return the text at ``path`` in the VM's XML; fail if the VM has an error."""
+        vm_xml = ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}"))
+        assert not vm_xml.findtext("USER_TEMPLATE/ERROR"), vm_xml.findtext("USER_TEMPLATE/ERROR")
+        return vm_xml.findtext(path, "")
 
     def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
                    "ConnectTimeout=30", "IdentitiesOnly=yes")  # fmt: skip
         key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-        words = [f"-o{option}" for option in options]
-        return from_control1("ssh", "-i", key, *words, f"root@{self.address}", command)
+        ssh_options = [f"-o{option}" for option in options]
+        return from_control1("ssh", "-i", key, *ssh_options, f"root@{self.address}", command)
 
-    def port(self, number: int) -> str:
-        done = from_control1("python3", "-c", KNOCK, self.address, str(number))
-        return ("open", "refused", "dropped")[done.returncode]
+    def port_state(self, port: int) -> str:
+        """Probe a TCP port of the VM from control1; return "open", "refused" or "dropped"."""
+        result = from_control1("python3", "-c", PROBE_PORT_SCRIPT, self.address, str(port))
+        return ("open", "refused", "dropped")[result.returncode]
 
 
 @pytest.fixture(scope="module")
 def guest() -> Iterator[Guest]:
-    started = Guest()
-    yield started
-    oneadmin(f"onevm terminate --hard {started.id}")
+    vm = Guest()
+    yield vm
+    oneadmin(f"onevm terminate --hard {vm.id}")
 
 
-def test_a_new_site_has_no_problems() -> None:
+def test_new_site_passes_check() -> None:
     first_site.new(VM_RANGE, hypervisors=2)
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/all.yml").write_text("base_sudo_nopasswd: false\n")
     run("b2ct", "check", "torino")
 
 
-def test_it_is_deployed() -> None:
+def test_deploy_installs_configured_opennebula_version() -> None:
     first_site.add_image()
     run("b2ct", "deploy", "torino")
     version = yaml.safe_load((SITE / "site.yml").read_text())["opennebula"]["version"]
     assert f"OpenNebula {version}." in oneadmin("oned --version")
 
 
-def test_it_is_accepted() -> None:
+def test_verify_accepts_site_with_test_vm_on_both_hosts() -> None:
     lines = attempt("b2ct", "verify", "torino").stdout.splitlines()
     findings = "\n".join(line for line in lines if "  ok  " not in line)
     print(findings)
     assert "torino: accepted" in lines[-1], findings
-    # Skipped checks would be accepted, too.
+    # Verify also accepts a site if checks are skipped, so count the test VM's passes.
     assert len([line for line in lines if line.split()[:2] == ["ok", "vm:"]]) == 2
 
 
-def test_a_browser_logs_in_and_sees_the_hypervisor(tmp_path: Path) -> None:
+def test_sunstone_login_shows_monitored_hypervisor(tmp_path: Path) -> None:
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
-    authority = tmp_path / "ca.pem"
-    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", authority)
-    with chromium(tmp_path, authority) as browser:
+    ca_file = tmp_path / "ca.pem"
+    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", ca_file)
+    with chromium(tmp_path, ca_file) as browser:
         browser.open(f"https://{FRONT}/")
         browser.type("[data-cy=login-user]", "oneadmin")
         browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
@@ -115,22 +117,22 @@ def test_a_browser_logs_in_and_sees_the_hypervisor(tmp_path: Path) -> None:
         assert "MONITORED" in browser.text.upper()
 
 
-def test_a_machine_takes_the_ssh_key(guest: Guest) -> None:
-    until("it runs", lambda: guest.shown("LCM_STATE") == "3", pause_s=2)
+def test_vm_boots_and_accepts_admin_ssh_key(guest: Guest) -> None:
+    until("it runs", lambda: guest.xml_field("LCM_STATE") == "3", pause_s=2)
     until("ssh takes the key", lambda: guest.ssh("true").returncode == 0, pause_s=2)
 
 
-def test_the_vendor_s_client_reports_ready(guest: Guest) -> None:
-    until("it is ready", lambda: guest.shown("USER_TEMPLATE/READY") == "YES", pause_s=2)
-    done = guest.ssh("onegate vm show --json")
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert json.loads(done.stdout)["VM"]["NAME"] == "hello"
+def test_guest_reports_ready_and_queries_onegate(guest: Guest) -> None:
+    until("it is ready", lambda: guest.xml_field("USER_TEMPLATE/READY") == "YES", pause_s=2)
+    result = guest.ssh("onegate vm show --json")
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert json.loads(result.stdout)["VM"]["NAME"] == "hello"
 
 
-def test_it_migrates_between_hosts_with_the_same_firmware_uuid(guest: Guest) -> None:
+def test_vm_live_migrates_between_hosts_with_same_firmware_uuid(guest: Guest) -> None:
     hosts = {"node1", "node2"}
     assert len({on(host, "cat /sys/class/dmi/id/product_uuid") for host in hosts}) == 1
-    source = guest.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME").partition(".")[0]
+    source = guest.xml_field("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME").partition(".")[0]
     (target,) = hosts - {source}
     read_boot_id = "cat /proc/sys/kernel/random/boot_id"
     boot_id = guest.ssh(read_boot_id).stdout
@@ -146,33 +148,37 @@ def test_it_migrates_between_hosts_with_the_same_firmware_uuid(guest: Guest) -> 
 def test_a_security_group_closes_a_port(guest: Guest) -> None:
     serve = "systemd-socket-activate --listen=8000 --accept --inetd true"
     assert guest.ssh(f"systemd-run {serve}").returncode == 0
-    until("the port is open", lambda: guest.port(8000) == "open", pause_s=1)
-    created = oneadmin(f"echo {shlex.quote(ONLY_SSH)} >only_ssh && onesecgroup create only_ssh")
-    # The group 0 opens everything.
+    until("the port is open", lambda: guest.port_state(8000) == "open", pause_s=1)
+    created = oneadmin(
+        f"echo {shlex.quote(SSH_ONLY_GROUP)} >only_ssh && onesecgroup create only_ssh"
+    )
+    # Also detach the default security group 0, which allows all traffic.
     for verb, group in (("sg-attach", created.split()[-1]), ("sg-detach", "0")):
         oneadmin(f"onevm {verb} {guest.id} 0 {group}")
-        until("it runs", lambda: guest.shown("LCM_STATE") == "3", pause_s=1)
-    until("the port is closed", lambda: guest.port(8000) == "dropped", 120)
+        until("it runs", lambda: guest.xml_field("LCM_STATE") == "3", pause_s=1)
+    until("the port is closed", lambda: guest.port_state(8000) == "dropped", 120)
     assert guest.ssh("true").returncode == 0
 
 
 def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
-    rows = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
-    results = [row for row in rows if row["event"] == "result"]
-    assert {"opennebula_frontend", "opennebula_node"} <= {row["role"] for row in results}
-    assert [(row["host"], row["task"]) for row in results if row["status"] == "changed"] == []
-    assert (guest.port(22), guest.port(8000)) == ("open", "dropped")
+    events = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
+    results = [event for event in events if event["event"] == "result"]
+    assert {"opennebula_frontend", "opennebula_node"} <= {event["role"] for event in results}
+    assert [
+        (event["host"], event["task"]) for event in results if event["status"] == "changed"
+    ] == []
+    assert (guest.port_state(22), guest.port_state(8000)) == ("open", "dropped")
 
 
-def test_a_support_bundle_has_the_logs_and_no_secret() -> None:
-    context = "context-Zq7x41"
+def test_support_bundle_has_logs_but_no_secrets() -> None:
+    context_secret = "context-Zq7x41"
     # oned logs the whole context if it cannot parse a variable in it.
-    template = f'CPU=1\nMEMORY=8\nCONTEXT=[LOGIN="{context} $NIC["]'
+    template = f'CPU=1\nMEMORY=8\nCONTEXT=[LOGIN="{context_secret} $NIC["]'
     oneadmin(f"echo {shlex.quote(template)} >bad_context && ! onevm create bad_context")
-    assert context in on("control1", "cat /var/log/one/oned.log")
+    assert context_secret in on("control1", "cat /var/log/one/oned.log")
     generated = oneadmin("find .one .ssh/id_rsa -type f -exec awk 1 {} +")
     secrets = {line.rpartition(":")[2] for line in generated.splitlines() if len(line) > 20}
-    secrets |= {context, SUDO_PASSWORD} | vault_texts(SITE, FOLDER / "vault-password")
+    secrets |= {context_secret, SUDO_PASSWORD} | vault_texts(SITE, FOLDER / "vault-password")
 
     run("b2ct", "support-bundle", "torino", "-o", "bundle.tar.gz")
 

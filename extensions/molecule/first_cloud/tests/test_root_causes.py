@@ -1,4 +1,4 @@
-"""`b2ct status` and `b2ct verify` tell the truth about the real OpenNebula, with a console open.
+"""`b2ct status` and `b2ct verify` report root causes, and no false alarms, on real OpenNebula.
 
 These tests run after those of test_first_cloud.py, on its site.
 """
@@ -17,7 +17,7 @@ from tests.opennebula.first_site import FRONT, SITE, attempt, on, oneadmin, run
 from tests.support.browser import chromium
 from tests.support.waiting import until
 
-#: Each unit that the site needs, with those that would start it again.
+#: Each unit that the site needs, together with the units that would reactivate it.
 UNITS = [
     ("control1", "mariadb.service"),
     ("control1", "opennebula.service"),
@@ -38,115 +38,124 @@ UNITS = [
     ("node1", "libvirtd.service libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket"),
     ("node1", "nftables.service"),
 ]
-#: The containers have no volumes, so a small file system takes the place of each.
+#: Node, mount point, and the unit to stop while mounting. The containers have no volumes, so a
+#: small tmpfs replaces each.
 VOLUMES = [
     ("control1", "/var/lib/mysql", "mariadb.service"),
     ("control1", "/var/lib/one/datastores/1", ""),
     ("control1", "/var/tmp", ""),
     ("node1", "/var/lib/one/datastores", ""),
 ]
-#: The test VM takes minutes, and fails after all other checks have named the cause.
+#: Options that skip the test VM: it takes minutes, and fails only after the other checks have
+#: reported the cause.
 WITHOUT_TEST_VM = [f"--only={area.name}" for area in find_areas(SITE, ()) if area.name != "vm"]
 
 
-def problems() -> list[str]:
-    done = attempt("b2ct", "status", "torino", "--json")
-    found = json.loads(done.stdout)["problems"]
-    assert done.returncode == (1 if found else 0)
-    return found
+def status_problems() -> list[str]:
+    """Return the problems that `b2ct status` reports, and check that its exit code matches."""
+    result = attempt("b2ct", "status", "torino", "--json")
+    problems = json.loads(result.stdout)["problems"]
+    assert result.returncode == (1 if problems else 0)
+    return problems
 
 
 def running_units(node: str) -> list[str]:
-    listed = on(node, "systemctl list-units --state=active --plain --no-legend")
-    return [line.split()[0] for line in listed.splitlines()]
+    output = on(node, "systemctl list-units --state=active --plain --no-legend")
+    return [line.split()[0] for line in output.splitlines()]
 
 
 @contextmanager
 def repaired_afterwards(node: str, repair: str = "true") -> Iterator[None]:
-    """Also start the units that have stopped together with another one."""
-    before = running_units(node)
+    """After the block, run ``repair``, start all stopped units, and wait for a healthy site."""
+    active_before = running_units(node)
     try:
         yield
     finally:
         on(node, repair)
-        stopped = set(before) - set(running_units(node))
+        stopped = set(active_before) - set(running_units(node))
         for kind in ("socket", "service", "timer"):
             names = [name for name in stopped if name.endswith(f".{kind}") and "@" not in name]
             if names:
                 on(node, f"systemctl start {' '.join(names)}")
-        until("the site is healthy again", lambda: not problems(), pause_s=3)
+        until("the site is healthy again", lambda: not status_problems(), pause_s=3)
 
 
-def assert_named_first(node: str, cause: str) -> None:
-    first, *_ = problems()
-    assert first.startswith(f"{node}: ") and cause in first.partition(",")[0], first
-    done = attempt("b2ct", "verify", "torino", node, "--quiet", *WITHOUT_TEST_VM)
-    print(done.stdout)
-    assert done.returncode == 1
-    causes, _, rest = done.stdout.partition("\n\n")
-    heading, first, *_ = causes.splitlines()
+def assert_reported_first(node: str, cause: str) -> None:
+    """Assert that both `b2ct status` and `b2ct verify` list ``cause`` on ``node`` first."""
+    first_problem, *_ = status_problems()
+    assert first_problem.startswith(f"{node}: ") and cause in first_problem.partition(",")[0], (
+        first_problem
+    )
+    result = attempt("b2ct", "verify", "torino", node, "--quiet", *WITHOUT_TEST_VM)
+    print(result.stdout)
+    assert result.returncode == 1
+    causes, _, details = result.stdout.partition("\n\n")
+    heading, first_problem, *_ = causes.splitlines()
     assert heading.startswith("Fix this first")
-    assert first.startswith(f"  {node}: ") and cause in first.partition(",")[0], first
-    assert "from the journal" not in rest and "oneuser passwd" not in rest
+    assert first_problem.startswith(f"  {node}: ") and cause in first_problem.partition(",")[0], (
+        first_problem
+    )
+    assert "from the journal" not in details and "oneuser passwd" not in details
 
 
 def test_the_site_is_healthy_and_shows_its_release() -> None:
-    shown = run("b2ct", "status", "torino")
+    status_output = run("b2ct", "status", "torino")
     release = oneadmin("oned --version").partition("OpenNebula ")[2].split()[0]
-    assert release in shown and shown.endswith("torino is healthy.\n")
+    assert release in status_output and status_output.endswith("torino is healthy.\n")
     report = run("b2ct", "verify", "torino", "--only", "opennebula_release")
     assert report.count(f"({release})") == 3
 
 
 @pytest.mark.parametrize("node", ["control1", "node1"])
-def test_the_table_has_each_unit_of_b2ct_and_opennebula(node: str) -> None:
+def test_units_constant_lists_every_b2ct_and_opennebula_unit(node: str) -> None:
+    """UNITS must be complete, so that the test of stopped units covers every required unit."""
     listed = {name for _, units in UNITS for name in units.split()}
-    own = {name for name in running_units(node) if name.startswith(("b2ct-", "opennebula"))}
+    active = {name for name in running_units(node) if name.startswith(("b2ct-", "opennebula"))}
     # Nothing fails while OpenNebula's own timers are stopped.
-    assert {name for name in own - listed if not name.endswith(".timer")} == set()
-    assert {name for name in own - listed if name.startswith("b2ct-")} == set()
+    assert {name for name in active - listed if not name.endswith(".timer")} == set()
+    assert {name for name in active - listed if name.startswith("b2ct-")} == set()
 
 
-def test_an_open_console_and_an_unrelated_failed_unit_are_no_faults(tmp_path) -> None:
-    def tunnels() -> str:
+def test_open_console_and_unrelated_failed_unit_are_not_reported(tmp_path) -> None:
+    def ssh_tunnels() -> str:
         command = "ss --no-header --listening --tcp --numeric --processes"
         return "".join(line for line in oneadmin(command).splitlines() if '"ssh"' in line)
 
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
-    authority = tmp_path / "ca.pem"
-    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", authority)
-    number = oneadmin("onetemplate instantiate debian-13").split()[-1]
+    ca_file = tmp_path / "ca.pem"
+    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", ca_file)
+    vm_id = oneadmin("onetemplate instantiate debian-13").split()[-1]
     try:
         on("node1", "systemd-run --unit=unrelated false")
-        until("the VM runs", lambda: "<LCM_STATE>3<" in oneadmin(f"onevm show -x {number}"), 600, 2)
-        with chromium(tmp_path, authority) as browser:
+        until("the VM runs", lambda: "<LCM_STATE>3<" in oneadmin(f"onevm show -x {vm_id}"), 600, 2)
+        with chromium(tmp_path, ca_file) as browser:
             browser.open(f"https://{FRONT}/")
             browser.type("[data-cy=login-user]", "oneadmin")
             browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
             browser.click("[data-cy=login-button]")
             until("the dashboard", lambda: "Dashboard" in browser.text, 120, pause_s=1)
-            browser.open(f"https://{FRONT}/fireedge/sunstone/guacamole/{number}/vnc")
-            until("FireEdge opens a tunnel", lambda: bool(tunnels()), 120, pause_s=1)
-            opened = tunnels()
-            assert problems() == []
+            browser.open(f"https://{FRONT}/fireedge/sunstone/guacamole/{vm_id}/vnc")
+            until("FireEdge opens a tunnel", lambda: bool(ssh_tunnels()), 120, pause_s=1)
+            tunnels_before = ssh_tunnels()
+            assert status_problems() == []
             run("b2ct", "verify", "torino", "--quiet", *WITHOUT_TEST_VM)
-            assert tunnels() == opened
+            assert ssh_tunnels() == tunnels_before
     finally:
-        oneadmin(f"onevm terminate --hard {number}")
+        oneadmin(f"onevm terminate --hard {vm_id}")
         on("node1", "systemctl reset-failed unrelated")
-        until("it is gone", lambda: "<STATE>6<" in oneadmin(f"onevm show -x {number}"), 600, 2)
+        until("it is gone", lambda: "<STATE>6<" in oneadmin(f"onevm show -x {vm_id}"), 600, 2)
 
 
 @pytest.mark.parametrize(("node", "units"), UNITS, ids=[units.split()[0] for _, units in UNITS])
-def test_a_stopped_unit_is_named_first(node: str, units: str) -> None:
+def test_stopped_unit_is_reported_as_first_problem(node: str, units: str) -> None:
     with repaired_afterwards(node):
         on(node, f"systemctl stop {units}")
-        assert_named_first(node, units.split(maxsplit=1)[0])
+        assert_reported_first(node, units.split(maxsplit=1)[0])
 
 
 @pytest.mark.parametrize(("node", "folder", "unit"), VOLUMES, ids=[row[1] for row in VOLUMES])
-def test_a_full_volume_is_named_first(node: str, folder: str, unit: str) -> None:
-    def in_mounts_of_node(script: str) -> None:
+def test_full_volume_is_reported_as_first_problem(node: str, folder: str, unit: str) -> None:
+    def run_in_mount_namespace(script: str) -> None:
         pid = run("podman", "inspect", "--format={{.State.Pid}}", node).strip()
         run("nsenter", "--mount", "--pid", f"--target={pid}", "sh", "-ec", script)
 
@@ -156,7 +165,7 @@ def test_a_full_volume_is_named_first(node: str, folder: str, unit: str) -> None
 
     with repaired_afterwards(node):
         systemctl("stop")
-        in_mounts_of_node(
+        run_in_mount_namespace(
             f"cd {folder}; size=$(($(du -sm . | cut -f1) + 150));"
             f" mount --no-canonicalize -t tmpfs -o size=${{size}}m volume {folder};"
             f" cp -a . {folder}"
@@ -164,33 +173,33 @@ def test_a_full_volume_is_named_first(node: str, folder: str, unit: str) -> None
         try:
             systemctl("start")
             on(node, f"cat /dev/zero >{folder}/filler || true")
-            assert_named_first(node, f"{folder} is 100 % full")
+            assert_reported_first(node, f"{folder} is 100 % full")
         finally:
             on(node, f"rm -f {folder}/filler")
             systemctl("stop")
-            in_mounts_of_node(f"umount --lazy {folder}")
+            run_in_mount_namespace(f"umount --lazy {folder}")
 
 
-def test_a_wrong_clock_is_named_first() -> None:
-    """Containers share the kernel's clock, so only the program date is late."""
-    late = '#!/bin/sh\nexec /usr/bin/date --date="3 hours ago" "$@"\n'
+def test_wrong_clock_is_reported_as_first_problem() -> None:
+    """Containers share the kernel's clock, so a wrapper makes `date` three hours late."""
+    late_date_script = '#!/bin/sh\nexec /usr/bin/date --date="3 hours ago" "$@"\n'
     with repaired_afterwards("control1", "rm /usr/local/bin/date"):
-        on("control1", "install -m 755 /dev/stdin /usr/local/bin/date", feed=late)
-        assert_named_first("control1", "behind this workstation's")
+        on("control1", "install -m 755 /dev/stdin /usr/local/bin/date", feed=late_date_script)
+        assert_reported_first("control1", "behind this workstation's")
 
 
-def test_a_guard_that_runs_but_does_not_answer_is_found() -> None:
+def test_status_reports_running_but_unresponsive_guard() -> None:
     with repaired_afterwards("control1", "systemctl kill --signal=CONT b2ct-guard"):
         on("control1", "systemctl kill --signal=STOP b2ct-guard")
-        assert problems()[0].startswith("users cannot use XML-RPC: ")
+        assert status_problems()[0].startswith("users cannot use XML-RPC: ")
 
 
-def test_deploy_shows_a_typing_error_in_oned_conf() -> None:
+def test_deploy_reports_syntax_error_in_oned_conf() -> None:
     with repaired_afterwards("control1", "sed -i '$d' /etc/one/oned.conf"):
         on("control1", "echo 'MAX_CONN_BACKLOG 30' >>/etc/one/oned.conf")
         options = ("--stage", "opennebula", "--limit", "control1", "--full")
-        done = attempt("b2ct", "deploy", "torino", *options)
-        assert done.returncode == 1
-        assert "an = is expected after MAX_CONN_BACKLOG" in done.stdout + done.stderr
+        result = attempt("b2ct", "deploy", "torino", *options)
+        assert result.returncode == 1
+        assert "an = is expected after MAX_CONN_BACKLOG" in result.stdout + result.stderr
         on("control1", "sed -i '$s/.*/# repaired/' /etc/one/oned.conf")
         run("b2ct", "deploy", "torino")

@@ -1,6 +1,7 @@
-"""The how-to pages on EC2, secrets, the jail, bans and free room, on a site from `b2ct new`.
+"""Follow the how-to pages on EC2, VM secrets, quarantine, bans and backfill on a new site.
 
-The tests run in their order, with the real OpenNebula, HTCondor, nmap and guest agent.
+The site comes from `b2ct new`. The tests run in file order, with the real OpenNebula, HTCondor,
+nmap and guest agent.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from tests.support.pages import DOCS, section
 from tests.support.waiting import until
 
 EC2_PAGE = (DOCS / "optional/offer-an-ec2-api.md").read_text()
-SERVICES = (
+SERVICE_DOCS = (
     EC2_PAGE,
     section("optional/protect-vms.md", "Deliver secrets to a VM"),
     section("optional/protect-vms.md", "Quarantine new VMs"),
@@ -45,12 +46,15 @@ SERVICES = (
 )
 MIRROR = "10.89.0.5"
 KEYTAB = bytes(range(128, 192))
-KEY = "not-a-real-host-key-" * 3
-#: As it is, and in each of the three positions that it can have within base64.
-FORMS = [KEY, *(base64.b64encode(KEY[at : at + 42].encode()).decode() for at in range(3))]
+HOST_KEY = "not-a-real-host-key-" * 3
+#: The key in plain text, and in each of the three alignments that it can have within base64.
+HOST_KEY_FORMS = [
+    HOST_KEY,
+    *(base64.b64encode(HOST_KEY[offset : offset + 42].encode()).decode() for offset in range(3)),
+]
 BACKUP_PASSWORD = "not-a-real-password-of-backups"
 USERS = ("ada", "storage", "mallory")
-TOFU = """
+TOFU_TEMPLATE = """
 terraform {{
   required_providers {{
     aws = {{ source = "registry.terraform.io/hashicorp/aws" }}
@@ -73,51 +77,53 @@ resource "aws_instance" "one" {{
 
 class Guest(cloud_user.Guest):
     def has_secrets(self) -> bool:
-        said = self.ssh(
+        result = self.ssh(
             "cd /run/secrets && test -e .ready && cat hostkey.pem && base64 -w0 *.keytab"
         )
-        return said.stdout == KEY + base64.b64encode(KEYTAB).decode()
+        return result.stdout == HOST_KEY + base64.b64encode(KEYTAB).decode()
 
 
-def fill_vault(users, of_ec2) -> None:
+def fill_vault(users, ec2_users) -> None:
+    """Add the users' passwords, their EC2 secrets and the secrets of se01 to the vault."""
     vault = {
         "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in users},
-        "vault_ec2_secrets": dict.fromkeys(of_ec2, EC2_SECRET),
+        "vault_ec2_secrets": dict.fromkeys(ec2_users, EC2_SECRET),
         "vault_backup_password": BACKUP_PASSWORD,
-        "vault_se01_hostkey": KEY,
+        "vault_se01_hostkey": HOST_KEY,
         "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
     }
     first_site.add_to_vault(vault)
 
 
-def describe_site(site: dict) -> None:
+def configure_site(site: dict) -> None:
+    """Add the documented service settings, three users and backups to the site."""
     cloud = site["opennebula"]
-    for text in SERVICES:
-        given = yaml.safe_load(block(text, "yaml"))
-        given.pop("opennebula", None)
-        site |= given
-    key = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
-    cloud["users"] |= {name: {"attributes": dict(key)} for name in USERS}
+    for text in SERVICE_DOCS:
+        documented = yaml.safe_load(block(text, "yaml"))
+        documented.pop("opennebula", None)
+        site |= documented
+    key_attribute = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
+    cloud["users"] |= {name: {"attributes": dict(key_attribute)} for name in USERS}
     for kind in ("images", "templates"):
         cloud[kind]["debian-13"]["mode"] = "644"
     template = cloud["templates"]["debian-13"]["attributes"]
     template |= {"MEMORY": 256, "CPU": 0.1, "DISK": [{"IMAGE": "debian-13"}]}
-    cloud.pop("test_template")  # the small guest cannot be measured
+    cloud.pop("test_template")  # the small guest cannot run the test VM's measurements
     site["backup"] = {"repository": str(FOLDER / "backups")}
     site["jail"] |= {"mirrors": ["https://packages.scenario.example.org"]}
     site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
 
 
-def test_the_site_is_written(monkeypatch) -> None:
+def test_site_is_created_with_documented_settings(monkeypatch) -> None:
     first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
     small_guest.build(FOLDER / "guest.qcow2")
     monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
     first_site.add_image()
-    edit_site(describe_site)
+    edit_site(configure_site)
     assert "jail:" in (SITE / "site.yml").read_text()
 
 
-def test_it_is_deployed_and_accepted() -> None:
+def test_site_deploys_and_passes_verify() -> None:
     fill_vault(USERS, ["ada"])
     on("packages", "echo nobody >/srv/packages/repo/bans.txt")
     run("b2ct", "check", "torino")
@@ -127,32 +133,38 @@ def test_it_is_deployed_and_accepted() -> None:
     run("b2ct", "verify", "torino")
 
 
-def test_a_secret_reaches_its_machine_and_no_other() -> None:
-    own, other = [Guest.of(it, "se01") for it in USERS[1:]]
-    own.answers()
-    print(f"secrets after {until('it has them', own.has_secrets, pause_s=1):.0f} s")
-    listing = own.ssh("stat -c '%a' /run/secrets /run/secrets/*; grep secrets /proc/mounts").stdout
+def test_secret_reaches_owners_vm_but_not_vm_of_same_name() -> None:
+    """Two users each start a VM named se01. Actions that would save its memory are refused."""
+    owners_vm, impostor_vm = [Guest.of(user, "se01") for user in USERS[1:]]
+    owners_vm.answers()
+    print(f"secrets after {until('it has them', owners_vm.has_secrets, pause_s=1):.0f} s")
+    listing = owners_vm.ssh(
+        "stat -c '%a' /run/secrets /run/secrets/*; grep secrets /proc/mounts"
+    ).stdout
     assert listing.split()[:3] == ["700", "600", "600"] and " ramfs " in listing
-    other.answers()
-    assert other.ssh("ls /run/secrets").returncode == 1
+    impostor_vm.answers()
+    assert impostor_vm.ssh("ls /run/secrets").returncode == 1
     for action in ("suspend", "stop", "snapshot-create", "suspend --schedule +60"):
-        refused = as_user("storage", f"onevm {action} {own.id}")
+        refused = as_user("storage", f"onevm {action} {owners_vm.id}")
         assert "Not authorized" in refused.stdout + refused.stderr, action
 
 
-def test_a_jailed_guest_reaches_its_neighbour_only_after_the_check() -> None:
+def test_quarantined_vm_reaches_neighbour_only_after_passing_scan() -> None:
+    """The VM fails the scan while it listens on port 23, and its owner cannot release it."""
     neighbour = Guest.of("mallory", "se01")
     until("the neighbour is free", neighbour.is_free, pause_s=2)
-    image = ec2().describe_images()["Images"][0]["ImageId"]
-    made = ec2().run_instances(
-        ImageId=image, InstanceType="debian-13", MinCount=1, MaxCount=1,
+    image_id = ec2().describe_images()["Images"][0]["ImageId"]
+    reservation = ec2().run_instances(
+        ImageId=image_id, InstanceType="debian-13", MinCount=1, MaxCount=1,
         UserData=f"nc -ll -p 23 -e true &\nnc -w 3 {neighbour.address} 22 </dev/null >/run/early",
     )  # fmt: skip
-    guest = Guest(int(made["Instances"][0]["InstanceId"][2:], 16))
+    guest = Guest(int(reservation["Instances"][0]["InstanceId"][2:], 16))
     guest.answers()
     until("the owner is told", lambda: "23" in guest.shown("USER_TEMPLATE/B2CT_JAIL"), pause_s=2)
-    lift = f"echo B2CT_JAIL=free >/tmp/lift; ONE_AUTH=/tmp/ada onevm update -a {guest.id} /tmp/lift"
-    assert as_user("ada", f"true; {lift}").returncode == 0
+    self_release = (
+        f"echo B2CT_JAIL=free >/tmp/lift; ONE_AUTH=/tmp/ada onevm update -a {guest.id} /tmp/lift"
+    )
+    assert as_user("ada", f"true; {self_release}").returncode == 0
     assert guest.ssh("cat /run/early").stdout == ""
     assert guest.reaches(MIRROR, 443)
     assert not guest.reaches(MIRROR, 22) and not guest.reaches(FRONT, 22)
@@ -160,47 +172,55 @@ def test_a_jailed_guest_reaches_its_neighbour_only_after_the_check() -> None:
     guest.ssh("killall nc")
     until("it reaches the neighbour", lambda: guest.reaches(neighbour.address, 22), pause_s=2)
     assert neighbour.reaches(guest.address, 22)
-    ec2().terminate_instances(InstanceIds=[made["Instances"][0]["InstanceId"]])
+    ec2().terminate_instances(InstanceIds=[reservation["Instances"][0]["InstanceId"]])
 
 
-def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -> None:
-    own = Guest.of("storage", "se01")
-    own.ssh("touch /run/before")
-    assert as_user("storage", f"onevm reboot --hard {own.id}").returncode == 0
-    until("it has restarted", lambda: own.ssh("test ! -e /run/before").returncode == 0, pause_s=1)
-    print(f"secrets after {until('it has them', own.has_secrets, pause_s=1):.0f} s")
-    host = own.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
-    oneadmin(f"onevm migrate --live {own.id} {'node1' if host == 'node2' else 'node2'}")
-    until("it has moved", lambda: own.shown("LCM_STATE") == "3", pause_s=2)
-    assert own.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
-    assert own.has_secrets() and own.reaches(Guest.of("mallory", "se01").address, 22)
-    own.ssh("rm -f /run/secrets/.ready /run/secrets/*")
-    until("it gets them on the new host", own.has_secrets, pause_s=2)
+def test_secret_returns_after_reboot_and_migration_without_leaking() -> None:
+    guest = Guest.of("storage", "se01")
+    guest.ssh("touch /run/before")
+    assert as_user("storage", f"onevm reboot --hard {guest.id}").returncode == 0
+    until("it has restarted", lambda: guest.ssh("test ! -e /run/before").returncode == 0, pause_s=1)
+    print(f"secrets after {until('it has them', guest.has_secrets, pause_s=1):.0f} s")
+    host = guest.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
+    oneadmin(f"onevm migrate --live {guest.id} {'node1' if host == 'node2' else 'node2'}")
+    until("it has moved", lambda: guest.shown("LCM_STATE") == "3", pause_s=2)
+    assert guest.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
+    assert guest.has_secrets() and guest.reaches(Guest.of("mallory", "se01").address, 22)
+    guest.ssh("rm -f /run/secrets/.ready /run/secrets/*")
+    until("it gets them on the new host", guest.has_secrets, pause_s=2)
     search = "grep -rlsFf - /etc /var /run /tmp /root /home /srv /usr/local || true"
-    found = {node: on(node, search, "\n".join(FORMS)) for node in ("control1", "node1", "node2")}
-    assert found == {"control1": "/etc/b2ct/machine-secrets.json\n", "node1": "", "node2": ""}
-    assert attempt("grep", "-rlF", KEY, FOLDER).stdout == ""
+    files_with_key = {
+        node: on(node, search, "\n".join(HOST_KEY_FORMS)) for node in ("control1", "node1", "node2")
+    }
+    assert files_with_key == {
+        "control1": "/etc/b2ct/machine-secrets.json\n",
+        "node1": "",
+        "node2": "",
+    }
+    assert attempt("grep", "-rlF", HOST_KEY, FOLDER).stdout == ""
     assert on("control1", "stat -c '%U %a' /etc/b2ct/machine-secrets.json") == "root 600\n"
 
 
-def test_a_backup_has_the_machine_and_not_its_secret(monkeypatch) -> None:
+def test_backup_contains_vm_record_but_not_its_secret(monkeypatch) -> None:
     first_site.backup()
     monkeypatch.setenv("RESTIC_PASSWORD", BACKUP_PASSWORD)
     restic = ("restic", "--no-cache", "--repo", FOLDER / "backups")
     content = b""
-    for one in json.loads(run(*restic, "snapshots", "--json")):
-        for path in one["paths"]:
-            part = subprocess.check_output([*restic, "dump", one["id"], path])
+    for snapshot in json.loads(run(*restic, "snapshots", "--json")):
+        for path in snapshot["paths"]:
+            part = subprocess.check_output([*restic, "dump", snapshot["id"], path])
             content += part
             if path == "/database.tar":
                 with tarfile.open(fileobj=io.BytesIO(part)) as archive:
                     (dump,) = (name for name in archive.getnames() if name.endswith(".gz"))
                     content += gzip.decompress(archive.extractfile(dump).read())
     assert b"se01" in content
-    assert [form for form in FORMS if form.encode() in content] == []
+    assert [form for form in HOST_KEY_FORMS if form.encode() in content] == []
 
 
-def test_htcondor_runs_a_job_that_is_a_guest() -> None:
+def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
+    """Submit the job file from `b2ct workers handover`, whose job is an EC2 instance."""
+
     def add_workers(site: dict) -> None:
         size = {"cpu": 1, "memory": "256MiB", "disk": "1GiB"}
         site["workers"] = {"glide": {
@@ -212,87 +232,100 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
     edit_site(add_workers)
     fill_vault([*USERS, "glide"], ["ada", "glide"])
     run("b2ct", "deploy", "torino")
-    text = run("b2ct", "workers", "handover", "torino", "--with-password")
-    assert EC2_SECRET in text
+    handover = run("b2ct", "workers", "handover", "torino", "--with-password")
+    assert EC2_SECRET in handover
     with (FOLDER.parent / "hosts").open("a") as hosts:  # the session's /etc/hosts
         print(FRONT, "control1.scenario.example.org", file=hosts)
     assert "capacity for 2 more" in run("b2ct", "workers", "probe", "torino")
     on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
     on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
     files = {
-        "job": re.search(r"universe = .*?\nqueue\n", text, re.DOTALL)[0],
-        "ca.pem": re.search(r"-----BEGIN.*?-----END CERTIFICATE-----\n", text, re.DOTALL)[0],
+        "job": re.search(r"universe = .*?\nqueue\n", handover, re.DOTALL)[0],
+        "ca.pem": re.search(r"-----BEGIN.*?-----END CERTIFICATE-----\n", handover, re.DOTALL)[0],
         "access-key": "glide",
         "secret-key": EC2_SECRET,
         "user-data": "echo from-htcondor >/run/user-data",
     }
 
-    def submitter(command: str, feed: str | None = None) -> str:
+    def as_submitter(command: str, feed: str | None = None) -> str:
         return on("packages", f"runuser -l ada2 -c {shlex.quote(command)}", feed)
 
     for name, content in files.items():
-        submitter(f"cat >{name}", content)
+        as_submitter(f"cat >{name}", content)
     setting = "echo GAHP_SSL_CAFILE = /home/ada2/ca.pem >/etc/condor/config.d/ec2.conf"
     on("packages", f"{setting}; systemctl restart condor")
-    submitter("until condor_q >/dev/null; do sleep 2; done; condor_submit job")
+    as_submitter("until condor_q >/dev/null; do sleep 2; done; condor_submit job")
 
-    def attribute(name: str) -> str:
-        assert submitter("condor_q -af HoldReason").strip() == "undefined"
-        return submitter(f"condor_q -af {name}").strip()
+    def job_attribute(name: str) -> str:
+        assert as_submitter("condor_q -af HoldReason").strip() == "undefined"
+        return as_submitter(f"condor_q -af {name}").strip()
 
-    until("it has an instance", lambda: attribute("EC2InstanceName")[:2] == "i-", pause_s=3)
-    key = FOLDER / "job-key"
-    key.write_text(submitter("cat ssh-key.*"))
-    key.chmod(0o600)
-    guest = Guest(int(attribute("EC2InstanceName")[2:], 16), str(key))
+    until("it has an instance", lambda: job_attribute("EC2InstanceName")[:2] == "i-", pause_s=3)
+    key_file = FOLDER / "job-key"
+    key_file.write_text(as_submitter("cat ssh-key.*"))
+    key_file.chmod(0o600)
+    guest = Guest(int(job_attribute("EC2InstanceName")[2:], 16), str(key_file))
     guest.answers()
     assert guest.ssh("cat /run/user-data").stdout == "from-htcondor\n"
-    submitter("condor_rm -all")
+    as_submitter("condor_rm -all")
     until("the machine is gone", lambda: guest.shown("STATE") == "6", pause_s=3)
-    until("the job is gone", lambda: not submitter("condor_q -af JobStatus").strip(), pause_s=3)
+    until("the job is gone", lambda: not as_submitter("condor_q -af JobStatus").strip(), pause_s=3)
     assert "AccessKey" not in on("control1", "cat /var/log/nginx/*; journalctl -u b2ct-ec2")
 
 
-def test_a_full_cloud_of_workers_gives_way_and_fills_up_again() -> None:
-    def workers(state: str) -> set[str]:
+def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
+    """Request more opportunistic workers than fit, then start and remove a user's VM."""
+
+    def worker_ids(xpath_condition: str) -> set[str]:
         pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
-        return {one.text for one in pool.findall(f"VM[UNAME='glide'][{state}]/ID")}
+        return {
+            id_element.text
+            for id_element in pool.findall(f"VM[UNAME='glide'][{xpath_condition}]/ID")
+        }
 
     def is_full() -> bool:
         hosts = ElementTree.fromstring(oneadmin("onehost list --xml")).findall("HOST/HOST_SHARE")
-        free = [int(one.findtext("MAX_CPU")) - int(one.findtext("CPU_USAGE")) for one in hosts]
-        return max(free) < 100 and len(workers(runs) | workers(held)) == number
+        free_cpu = [
+            int(share.findtext("MAX_CPU")) - int(share.findtext("CPU_USAGE")) for share in hosts
+        ]
+        return (
+            max(free_cpu) < 100 and len(worker_ids(running) | worker_ids(on_hold)) == worker_count
+        )
 
-    runs, held, number = "LCM_STATE='3'", "STATE='2'", 2 * os.cpu_count() + 1
-    edit_site(lambda site: site["workers"]["glide"].update(number=number, opportunistic=True))
+    running, on_hold, worker_count = "LCM_STATE='3'", "STATE='2'", 2 * os.cpu_count() + 1
+    edit_site(lambda site: site["workers"]["glide"].update(number=worker_count, opportunistic=True))
     run("b2ct", "deploy", "torino")
     run("b2ct", "image", "stage", "torino", "debian-13")
-    image = ec2("glide").describe_images()["Images"][0]["ImageId"]
-    made = ec2("glide").run_instances(
-        ImageId=image, InstanceType="glide", MinCount=number, MaxCount=number
+    image_id = ec2("glide").describe_images()["Images"][0]["ImageId"]
+    reservation = ec2("glide").run_instances(
+        ImageId=image_id, InstanceType="glide", MinCount=worker_count, MaxCount=worker_count
     )
     until("the workers fill the cloud", is_full, pause_s=3)
-    before = workers(runs)
-    own = Guest(as_user("ada", "onetemplate instantiate debian-13 --cpu 1").stdout.split()[-1])
-    print(f"runs after {until('it runs', lambda: own.shown('LCM_STATE') == '3', pause_s=3):.0f} s")
-    (gone,) = before - workers(runs)
-    assert f" {gone} " in on("control1", "journalctl -u b2ct-dispatcher")
-    number -= 1
-    assert as_user("ada", f"onevm terminate --hard {own.id}").returncode == 0
-    until("they fill it again", lambda: len(workers(runs)) == len(before), pause_s=3)
+    running_before = worker_ids(running)
+    user_vm = Guest(as_user("ada", "onetemplate instantiate debian-13 --cpu 1").stdout.split()[-1])
+    print(
+        f"runs after {until('it runs', lambda: user_vm.shown('LCM_STATE') == '3', pause_s=3):.0f} s"
+    )
+    (preempted_id,) = running_before - worker_ids(running)
+    assert f" {preempted_id} " in on("control1", "journalctl -u b2ct-dispatcher")
+    worker_count -= 1
+    assert as_user("ada", f"onevm terminate --hard {user_vm.id}").returncode == 0
+    until("they fill it again", lambda: len(worker_ids(running)) == len(running_before), pause_s=3)
     assert is_full()
-    ec2("glide").terminate_instances(InstanceIds=[one["InstanceId"] for one in made["Instances"]])
-    until("they are gone", lambda: not workers("STATE"), pause_s=3)
+    ec2("glide").terminate_instances(
+        InstanceIds=[instance["InstanceId"] for instance in reservation["Instances"]]
+    )
+    until("they are gone", lambda: not worker_ids("STATE"), pause_s=3)
 
 
-def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
+def test_opentofu_plan_is_empty_after_each_apply(monkeypatch) -> None:
     prefix = os.environ.get("B2CT_TEST_TOFU")
     if not prefix:
         pytest.skip("B2CT_TEST_TOFU is not set")
     provider = block(EC2_PAGE, "hcl").replace("https://cloud.example.org/ec2/", URL)
     image = ec2().describe_images()["Images"][0]["ImageId"]
     key = first_site.admin_public_key()
-    (FOLDER / "main.tf").write_text(TOFU.format(provider=provider, key=key, image=image))
+    (FOLDER / "main.tf").write_text(TOFU_TEMPLATE.format(provider=provider, key=key, image=image))
     monkeypatch.setenv("AWS_CA_BUNDLE", str(FOLDER / "ca.pem"))
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", EC2_SECRET)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ada")
@@ -307,25 +340,30 @@ def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
     assert ec2().describe_key_pairs()["KeyPairs"] == []
 
 
-def test_the_list_bans_and_only_a_good_one_lifts() -> None:
-    def state_with(lines: str) -> str:
-        time.sleep(1)  # a list's date has whole seconds
+def test_ban_list_bans_user_and_only_valid_list_lifts_ban() -> None:
+    """oneadmin is never banned. An empty list or an error page does not lift a ban."""
+
+    def banned_after(lines: str) -> str:
+        """Publish a ban list, let the service read it, and return the banned users' names."""
+        time.sleep(1)  # the list's timestamp has a resolution of one second
         on("packages", "cat >/srv/packages/repo/bans.txt", lines)
         wait = "until test -e /run/b2ct-ban-list/state.json; do sleep 1; done"
         on("control1", f"systemctl restart b2ct-ban-list; {wait}")
         users = json.loads(run("b2ct", "user", "list", "torino", "--json"))["users"]
-        return " ".join(one["name"] for one in users if one["state"] == "banned")
+        return " ".join(user["name"] for user in users if user["state"] == "banned")
 
-    assert state_with("mallory\noneadmin\n") == "mallory"
+    assert banned_after("mallory\noneadmin\n") == "mallory"
     assert as_user("mallory", "onevm list").returncode
-    assert state_with("") == state_with("Forbidden\n") == "mallory"
-    assert state_with("/O=Lab/CN=Nobody\n") == ""
+    assert banned_after("") == banned_after("Forbidden\n") == "mallory"
+    assert banned_after("/O=Lab/CN=Nobody\n") == ""
     assert as_user("mallory", "onevm list").returncode == 0
 
 
-def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None:
-    rows = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
-    assert [row for row in rows if row["event"] == "result" and row["status"] == "changed"] == []
+def test_redeploy_is_idempotent_and_removed_services_leave_no_files() -> None:
+    events = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
+    assert [
+        event for event in events if event["event"] == "result" and event["status"] == "changed"
+    ] == []
     run("b2ct", "plan", "torino", "--full", "--exit-code")
     sections = ("ec2", "machine_secrets", "jail", "ban_list", "workers")
     edit_site(lambda site: [site.pop(name, None) for name in sections])
@@ -336,5 +374,5 @@ def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None
     assert guest.reaches(Guest.of("mallory", "se01").address, 22)
     run("b2ct", "prune", "torino", "--consent")
     for node in ("control1", "node1"):
-        left = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
-        assert not re.search("ec2|secrets|jail|ban-list", left)
+        remaining_files = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
+        assert not re.search("ec2|secrets|jail|ban-list", remaining_files)

@@ -1,6 +1,6 @@
-"""The page "Your first year" with the real OpenNebula; then a backup from before its upgrade.
+"""Follow the page "Your first year" on real OpenNebula, then restore a pre-upgrade backup.
 
-The tests run in their order, on one site. The commands come from the page.
+The tests run in file order, on one site. The commands come from the page.
 """
 
 from __future__ import annotations
@@ -28,224 +28,245 @@ from tests.opennebula.reader import (
 from tests.support.waiting import until
 
 NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
-COUNT = FOLDER / "count"
-#: The machine that no backup has.
-NEWER = FOLDER / "newer.xml"
-#: Not in site.yml, so only onecfg can carry it from one release to the next.
-OWN_SETTING = "MAX_BACKUPS_HOST = 3"
+COUNTER_LOG = FOLDER / "count"
+#: The XML of a VM that was created after all backups.
+NEWER_VM_XML = FOLDER / "newer.xml"
+#: An oned.conf line that is not in site.yml, so only onecfg can carry it to the next release.
+MANUAL_SETTING = "MAX_BACKUPS_HOST = 3"
 
 
 @pytest.fixture
-def page(request: pytest.FixtureRequest) -> Iterator[Reader]:
-    """The step of the page whose number is in the name of the test."""
+def tutorial_step(request: pytest.FixtureRequest) -> Iterator[Reader]:
+    """Yield the tutorial step whose number N is in the test's name, ``test_N_...``.
+
+    The test must run all commands of that step.
+    """
     reader = Reader("your-first-year.md", int(request.node.name.split("_")[1]))
     yield reader
     assert request.session.testsfailed or not reader.blocks, "the page has further commands"
 
 
 @pytest.fixture(autouse=True)
-def after_no_failure(request: pytest.FixtureRequest) -> None:
+def skip_after_failure(request: pytest.FixtureRequest) -> None:
     if request.session.testsfailed:
         pytest.skip("an earlier step has failed")
 
 
-def shown(machine: str, path: str) -> str:
-    return ElementTree.fromstring(oneadmin(f"onevm show --xml {machine}")).findtext(path, "")
+def vm_field(vm: str, path: str) -> str:
+    return ElementTree.fromstring(oneadmin(f"onevm show --xml {vm}")).findtext(path, "")
 
 
-def host_of(machine: str) -> str:
-    return shown(machine, "HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
+def host_of(vm: str) -> str:
+    return vm_field(vm, "HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
 
 
-def wait_for(machine: str) -> None:
-    def runs() -> bool:
-        assert not (error := shown(machine, "USER_TEMPLATE/ERROR")), error
-        return shown(machine, "LCM_STATE") == "3"
+def wait_until_running(vm: str) -> None:
+    def is_running() -> bool:
+        assert not (error := vm_field(vm, "USER_TEMPLATE/ERROR")), error
+        return vm_field(vm, "LCM_STATE") == "3"
 
-    until(f"{machine} runs", runs, pause_s=3)
+    until(f"{vm} runs", is_running, pause_s=3)
 
 
 def on(node: str, command: str) -> str:
     return run("podman", "exec", node, "sh", "-c", command).strip()
 
 
-def guests() -> dict[str, str]:
-    """Return the node of each guest that libvirt runs."""
-    found = [
-        (one, node) for node in list(NODES)[1:] for one in on(node, "virsh list --name").split()
+def nodes_by_guest() -> dict[str, str]:
+    """Return the node of each running libvirt guest; fail if a guest runs on two nodes."""
+    placements = [
+        (guest, node) for node in list(NODES)[1:] for guest in on(node, "virsh list --name").split()
     ]
-    assert len(dict(found)) == len(found), f"a guest runs twice: {found}"
-    return dict(found)
+    assert len(dict(placements)) == len(placements), f"a guest runs twice: {placements}"
+    return dict(placements)
 
 
-def each_node(command: str) -> list[str]:
+def on_each_node(command: str) -> list[str]:
     return [on(node, command) for node in NODES]
 
 
-def change_site(old: str, new: str) -> None:
+def replace_in_site_yml(old: str, new: str) -> None:
     text = (SITE / "site.yml").read_text()
     assert text.count(old) == 1
     (SITE / "site.yml").write_text(text.replace(old, new))
 
 
-def start_count() -> None:
+def start_counter() -> None:
+    """Run the tutorial's step 1: log the time from the VM "hello" over one ssh connection."""
     page = Reader("your-first-year.md", 1)
     (address,) = re.findall(r'ETH0_IP="(.*)"', page.enter())
     accept_host_key(address)
     until("ssh takes the key", lambda: not attempt("ssh", f"debian@{address}", "true").returncode)
-    begin(page.take().replace("ADDRESS", address), COUNT)
+    begin(page.take().replace("ADDRESS", address), COUNTER_LOG)
     assert not page.blocks
-    assert_it_counts()
+    assert_guest_still_counts()
 
 
-def assert_it_counts() -> None:
-    """Only one connection writes there, and it would not survive a restart of the guest."""
-    before = COUNT.read_text().count(" UTC ")
-    until("hello counts", lambda: COUNT.read_text().count(" UTC ") > before + 1, pause_s=1)
+def assert_guest_still_counts() -> None:
+    """Wait for new lines in the counter log, which prove that the guest was not restarted.
+
+    A single ssh connection writes the log, and would not survive a restart.
+    """
+    before = COUNTER_LOG.read_text().count(" UTC ")
+    until("hello counts", lambda: COUNTER_LOG.read_text().count(" UTC ") > before + 1, pause_s=1)
 
 
-def assert_it_is_upgraded() -> None:
+def assert_cloud_is_upgraded() -> None:
+    """Assert that oned and the drivers have the newest version and kept the manual setting."""
     assert f"OpenNebula {NEWEST.name}." in oneadmin("oned --version")
-    assert OWN_SETTING in on("control1", "cat /etc/one/oned.conf").splitlines()
+    assert MANUAL_SETTING in on("control1", "cat /etc/one/oned.conf").splitlines()
 
-    def drivers() -> list[str]:
+    def driver_versions() -> list[str]:
         hosts = ElementTree.fromstring(oneadmin("onehost list --xml"))
-        return [one.findtext("TEMPLATE/VERSION", "")[:3] for one in hosts]
+        return [host.findtext("TEMPLATE/VERSION", "")[:3] for host in hosts]
 
     # A host reports its drivers' version every ten minutes (SYSTEM_HOST in monitord.conf).
-    until("the hosts have the new drivers", lambda: drivers() == [NEWEST.name] * 2, 1200, pause_s=3)
+    until(
+        "the hosts have the new drivers",
+        lambda: driver_versions() == [NEWEST.name] * 2,
+        1200,
+        pause_s=3,
+    )
 
 
-def assert_it_is_restored(said: str) -> None:
-    newer = ElementTree.parse(NEWER)
-    node = guests()[f"one-{newer.findtext('ID')}"]
-    assert f"VM {newer.findtext('ID')} is unknown to OpenNebula: it runs on {node}" in said
-    assert_it_counts()
-    assert shown("hello", "LCM_STATE") == "3"
-    # It has the image, the key and the drivers to start a machine.
-    number = oneadmin("onetemplate instantiate debian-13 --memory 256").split()[-1]
-    wait_for(number)
-    assert int(number) > int(newer.findtext("ID", ""))
-    assert shown(number, "TEMPLATE/NIC/IP") != newer.findtext("TEMPLATE/NIC/IP")
-    oneadmin(f"onevm terminate --hard {number}")
-    until("it is gone", lambda: shown(number, "STATE") == "6", pause_s=3)
-    assert_it_is_upgraded()
+def assert_cloud_is_restored(output: str) -> None:
+    """Assert that the restored cloud works, given the output of `b2ct restore`.
+
+    The output must report the VM that is newer than the backup. A new VM must not reuse its ID or
+    address.
+    """
+    newer_vm = ElementTree.parse(NEWER_VM_XML)
+    node = nodes_by_guest()[f"one-{newer_vm.findtext('ID')}"]
+    assert f"VM {newer_vm.findtext('ID')} is unknown to OpenNebula: it runs on {node}" in output
+    assert_guest_still_counts()
+    assert vm_field("hello", "LCM_STATE") == "3"
+    # The restored front-end has the image, the ssh key and the drivers needed to start a VM.
+    vm_id = oneadmin("onetemplate instantiate debian-13 --memory 256").split()[-1]
+    wait_until_running(vm_id)
+    assert int(vm_id) > int(newer_vm.findtext("ID", ""))
+    assert vm_field(vm_id, "TEMPLATE/NIC/IP") != newer_vm.findtext("TEMPLATE/NIC/IP")
+    oneadmin(f"onevm terminate --hard {vm_id}")
+    until("it is gone", lambda: vm_field(vm_id, "STATE") == "6", pause_s=3)
+    assert_cloud_is_upgraded()
 
 
-def test_the_site_of_the_first_tutorial_has_an_older_line() -> None:
+def test_site_is_created_with_oldest_opennebula_version() -> None:
     first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
-    change_site(f'version: "{NEWEST.name}"', f'version: "{which.oldest_line()}"')
+    replace_in_site_yml(f'version: "{NEWEST.name}"', f'version: "{which.oldest_line()}"')
     # Debian's own image has this user.
-    change_site("CONTEXT: {", "CONTEXT: {USERNAME: debian, ")
+    replace_in_site_yml("CONTEXT: {", "CONTEXT: {USERNAME: debian, ")
     first_site.add_image()
     use_ssh()
     for address in NODES.values():
         accept_host_key(address)
 
 
-def test_the_containers_share_no_control_groups() -> None:
-    """Otherwise one node's systemd removes the groups of another's units."""
-    inits = run("podman", "inspect", "--format=/proc/{{.State.Pid}}/cgroup", *NODES).split()
-    groups = run("grep", "--no-filename", "^0::", *inits).split()
-    assert len(set(groups)) == len(NODES), groups
+def test_node_containers_have_separate_cgroups() -> None:
+    """With shared cgroups, one node's systemd would remove the cgroups of another's units."""
+    cgroup_files = run("podman", "inspect", "--format=/proc/{{.State.Pid}}/cgroup", *NODES).split()
+    cgroups = run("grep", "--no-filename", "^0::", *cgroup_files).split()
+    assert len(set(cgroups)) == len(NODES), cgroups
 
 
-def test_it_is_deployed() -> None:
+def test_oldest_version_deploys_and_runs_a_vm() -> None:
+    """Also edit oned.conf by hand; later tests check that the upgrade keeps the edit."""
     enter("b2ct deploy torino")
     assert f"OpenNebula {which.oldest_line()}." in oneadmin("oned --version")
     assert which.oldest_line() != NEWEST.name
-    name = OWN_SETTING.partition(" ")[0]
-    on("control1", f"sed -i 's/^{name} .*/{OWN_SETTING}/' /etc/one/oned.conf")
+    name = MANUAL_SETTING.partition(" ")[0]
+    on("control1", f"sed -i 's/^{name} .*/{MANUAL_SETTING}/' /etc/one/oned.conf")
     oneadmin("onetemplate instantiate debian-13 --name hello --hold && onevm deploy hello node1")
-    wait_for("hello")
+    wait_until_running("hello")
 
 
-def test_1_a_machine_counts() -> None:
-    start_count()
+def test_1_vm_prints_counter_over_ssh() -> None:
+    start_counter()
 
 
-def test_2_the_site_is_well(page: Reader) -> None:
-    said = page.enter()
-    assert said.splitlines()[-1] == page.quotes("torino is healthy.")
-    assert "backup" in said
+def test_2_status_reports_healthy_site(tutorial_step: Reader) -> None:
+    output = tutorial_step.enter()
+    assert output.splitlines()[-1] == tutorial_step.quotes("torino is healthy.")
+    assert "backup" in output
 
 
-def test_3_a_backup(page: Reader) -> None:
+def test_3_first_backup_records_opennebula_version(tutorial_step: Reader) -> None:
     with (SITE / "site.yml").open("a") as file:
-        file.write(page.take())
-    line = f"{page.quotes('vault_backup_password')}: {secrets.token_hex(8)}x"
+        file.write(tutorial_step.take())
+    line = f"{tutorial_step.quotes('vault_backup_password')}: {secrets.token_hex(8)}x"
     editor = shlex.join(["sed", "-i", f"$a {line}"])
-    enter(f"EDITOR={shlex.quote(editor)} {page.quotes('b2ct vault edit torino')}")
-    assert f"OpenNebula {which.oldest_line()}." in page.enter()
+    enter(f"EDITOR={shlex.quote(editor)} {tutorial_step.quotes('b2ct vault edit torino')}")
+    assert f"OpenNebula {which.oldest_line()}." in tutorial_step.enter()
 
 
-def test_4_a_repair(page: Reader) -> None:
+def test_4_drain_live_migrates_vm_away_and_back(tutorial_step: Reader) -> None:
     for node in ("node2", "node1"):
-        page.enter()
-        assert [host_of("hello"), *guests().values()] == [node, node]
-        assert_it_counts()
+        tutorial_step.enter()
+        assert [host_of("hello"), *nodes_by_guest().values()] == [node, node]
+        assert_guest_still_counts()
 
 
-def test_5_updates(page: Reader) -> None:
-    questions = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
-    before = {answer for one in questions for answer in each_node(one)}
-    enter_and_follow(page.take(), 1, "start")
-    assert not before & {answer for one in questions for answer in each_node(one)}
+def test_5_update_reboots_all_nodes_while_vm_keeps_running(tutorial_step: Reader) -> None:
+    """Every node must have a new version of the package hello and a new boot ID."""
+    commands = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
+    before = {output for command in commands for output in on_each_node(command)}
+    enter_and_follow(tutorial_step.take(), 1, "start")
+    assert not before & {output for command in commands for output in on_each_node(command)}
     assert host_of("hello") == "node1"
-    assert_it_counts()
+    assert_guest_still_counts()
 
 
-def test_6_an_upgrade_and_new_keys(page: Reader) -> None:
-    upgrade = page.take()
-    assert "nothing to do" in enter(upgrade).lower()
-    change_site(f'version: "{which.oldest_line()}"', f'version: "{NEWEST.name}"')
-    assert "b2ct upgrade" in enter(f"! {page.quotes('b2ct deploy')} torino")
-    enter(upgrade)
-    assert_it_is_upgraded()
-    assert_it_counts()
+def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: Reader) -> None:
+    upgrade_command = tutorial_step.take()
+    assert "nothing to do" in enter(upgrade_command).lower()
+    replace_in_site_yml(f'version: "{which.oldest_line()}"', f'version: "{NEWEST.name}"')
+    assert "b2ct upgrade" in enter(f"! {tutorial_step.quotes('b2ct deploy')} torino")
+    enter(upgrade_command)
+    assert_cloud_is_upgraded()
+    assert_guest_still_counts()
 
-    def keys() -> set[str]:
-        of_oneadmin = oneadmin("cat .ssh/id_rsa.pub")
-        return {of_oneadmin, *each_node("cat /etc/ssh/ssh_host_ed25519_key.pub")}
+    def public_keys() -> set[str]:
+        oneadmin_key = oneadmin("cat .ssh/id_rsa.pub")
+        return {oneadmin_key, *on_each_node("cat /etc/ssh/ssh_host_ed25519_key.pub")}
 
-    before = keys()
-    page.enter()
-    assert not before & keys()
-    page.enter()
-    assert_it_counts()
+    before = public_keys()
+    tutorial_step.enter()
+    assert not before & public_keys()
+    tutorial_step.enter()
+    assert_guest_still_counts()
 
 
-def test_7_a_power_cut(page: Reader) -> None:
-    # Until then a container's network stays, and refuses connections like a node that is alive.
-    enter_and_follow(page.take(), 0, "container", "cleanup")
+def test_7_site_and_vm_return_after_shutdown_and_startup(tutorial_step: Reader) -> None:
+    # Until the cleanup, a stopped container's network remains and refuses connections, like a node
+    # that is still on.
+    enter_and_follow(tutorial_step.take(), 0, "container", "cleanup")
     until("all are off", lambda: not {*NODES} & {*run("podman", "ps").split()}, pause_s=2)
-    asked = FOLDER / "startup"
-    startup = begin(page.take(), asked)
-    until("it asks", lambda: "switch on" in asked.read_text() or startup.poll() is not None)
+    startup_log = FOLDER / "startup"
+    startup = begin(tutorial_step.take(), startup_log)
+    until("it asks", lambda: "switch on" in startup_log.read_text() or startup.poll() is not None)
     run("podman", "start", *NODES)
-    assert startup.wait() == 0, asked.read_text()
-    start_count()
+    assert startup.wait() == 0, startup_log.read_text()
+    start_counter()
 
 
-def test_8_the_control_node_dies(page: Reader) -> None:
-    page.enter()
-    wait_for("newer")
-    NEWER.write_text(oneadmin("onevm show --xml newer"))
+def test_8_lost_control_node_is_restored_from_backup(tutorial_step: Reader) -> None:
+    tutorial_step.enter()
+    wait_until_running("newer")
+    NEWER_VM_XML.write_text(oneadmin("onevm show --xml newer"))
     lose_the_control_node("first_year")
-    assert_it_is_restored(page.enter())
-    enter(page.quotes("b2ct backup torino"))
+    assert_cloud_is_restored(tutorial_step.enter())
+    enter(tutorial_step.quotes("b2ct backup torino"))
 
 
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
-    listed = enter("b2ct backup list torino")
-    (backup,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", listed)
+    backup_list = enter("b2ct backup list torino")
+    (backup_id,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", backup_list)
     lose_the_control_node("first_year")
-    said = enter(f"b2ct restore torino --backup {backup}")
-    assert "cannot migrate" not in said and "fsck" not in said
-    assert_it_is_restored(said)
+    output = enter(f"b2ct restore torino --backup {backup_id}")
+    assert "cannot migrate" not in output and "fsck" not in output
+    assert_cloud_is_restored(output)
 
 
-def test_the_restored_cloud_moves_the_machine() -> None:
+def test_restored_cloud_live_migrates_vm() -> None:
     enter("b2ct node drain torino node1")
-    assert host_of("hello") == guests()["one-0"] == "node2"
-    assert_it_counts()
+    assert host_of("hello") == nodes_by_guest()["one-0"] == "node2"
+    assert_guest_still_counts()

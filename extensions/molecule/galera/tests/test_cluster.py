@@ -1,4 +1,4 @@
-"""Nothing that was committed is lost when a server dies; a stopped cluster begins with consent."""
+"""Galera loses no commit when a server dies; a stopped cluster is bootstrapped only on request."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SCENARIO = SCENARIOS / "galera"
 SERVERS = ("control1", "node1", "node2")
 
 
-def playbook(*arguments: str) -> subprocess.CompletedProcess[str]:
+def converge(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         ["ansible-playbook", "--inventory", str(SCENARIO / "inventory"), *arguments,
          str(SCENARIO / "converge.yml")],
@@ -24,37 +24,38 @@ def playbook(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("name", SERVERS)
-def test_each_server_is_a_member(name: str) -> None:
+def test_each_server_is_in_primary_cluster_of_three(name: str) -> None:
     await_size(name, 3)
     assert status(name, "wsrep_cluster_status") == "Primary"
 
 
 @pytest.mark.parametrize("name", SERVERS)
-def test_what_one_commits_all_have(name: str) -> None:
+def test_commit_on_one_server_replicates_to_all(name: str) -> None:
     sql(name, f"CREATE OR REPLACE TABLE opennebula.from_{name} (a INT PRIMARY KEY)")
     sql(name, f"INSERT INTO opennebula.from_{name} VALUES (42)")
     for other in SERVERS:
         assert sql(other, f"SELECT a FROM opennebula.from_{name}") == "42"
 
 
-def test_the_account_is_on_every_server() -> None:
+def test_oneadmin_account_exists_on_every_server() -> None:
     for name in SERVERS:
         assert sql(name, "SELECT COUNT(*) FROM mysql.global_priv WHERE User = 'oneadmin'") == "2"
 
 
 def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
-    """Two servers take writes; one of them is killed with -9 in the middle."""
+    """Two servers take writes, each in its own ID range; one gets SIGKILL meanwhile."""
     sql("control1", "CREATE OR REPLACE TABLE opennebula.ledger (a INT PRIMARY KEY)")
     acknowledged: list[int] = []
 
-    def write(name: str, first: int) -> None:
-        # One client that is told of each commit, as oned is: what it prints, it was promised.
+    def write(name: str, first_id: int) -> None:
+        # Like oned, the client waits for each commit. It prints only the IDs of acknowledged
+        # commits.
         script = (
-            f'i={first}; while mariadb -e "INSERT INTO opennebula.ledger VALUES ($i)" 2>/dev/null;'
+            f'i={first_id}; while mariadb -e "INSERT INTO opennebula.ledger VALUES ($i)" 2>/dev/null;'
             " do echo $i; i=$((i + 1)); [ ! -e /tmp/stop ] || exit 0; done"
         )
-        done = node(name).run("rm -f /tmp/stop; timeout 900 sh -c %s", script)
-        acknowledged.extend(map(int, done.stdout.split()))
+        result = node(name).run("rm -f /tmp/stop; timeout 900 sh -c %s", script)
+        acknowledged.extend(map(int, result.stdout.split()))
 
     writers = [
         threading.Thread(target=write, args=("control1", 1_000_000)),
@@ -62,10 +63,16 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
     ]
     for writer in writers:
         writer.start()
-    count = "SELECT LEAST(SUM(a < 2000000), SUM(a >= 2000000)) > 12 FROM opennebula.ledger"
+    enough_rows_query = (
+        "SELECT LEAST(SUM(a < 2000000), SUM(a >= 2000000)) > 12 FROM opennebula.ledger"
+    )
     try:
-        until("both servers have taken writes", lambda: sql("node1", count) == "1", pause_s=1)
-        # No restart until the test says so: a dead machine does not come back by itself.
+        until(
+            "both servers have taken writes",
+            lambda: sql("node1", enough_rows_query) == "1",
+            pause_s=1,
+        )
+        # Prevent an automatic restart: a dead server does not come back by itself.
         node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
         await_size("control1", 2)
     finally:
@@ -73,40 +80,42 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
             node(name).check_output("touch /tmp/stop")
         for writer in writers:
             writer.join()
-    by_killed = [number for number in acknowledged if number >= 2_000_000]
-    by_other = [number for number in acknowledged if number < 2_000_000]
-    assert len(by_killed) > 10, "too few writes to prove anything"
-    assert len(by_other) > 10, "too few writes to prove anything"
+    ids_of_killed = [row_id for row_id in acknowledged if row_id >= 2_000_000]
+    ids_of_survivor = [row_id for row_id in acknowledged if row_id < 2_000_000]
+    assert len(ids_of_killed) > 10, "too few writes to prove anything"
+    assert len(ids_of_survivor) > 10, "too few writes to prove anything"
     for name in ("control1", "node1"):
-        kept = set(map(int, sql(name, "SELECT a FROM opennebula.ledger").split()))
-        assert set(acknowledged) <= kept, f"lost: {sorted(set(acknowledged) - kept)}"
-    # The killed one comes back with all of it.
+        stored_ids = set(map(int, sql(name, "SELECT a FROM opennebula.ledger").split()))
+        assert set(acknowledged) <= stored_ids, f"lost: {sorted(set(acknowledged) - stored_ids)}"
+    # The killed server rejoins and has all acknowledged rows.
     node("node2").check_output("systemctl start mariadb")
     await_size("node2", 3)
-    kept = set(map(int, sql("node2", "SELECT a FROM opennebula.ledger").split()))
-    assert set(acknowledged) <= kept
+    stored_ids = set(map(int, sql("node2", "SELECT a FROM opennebula.ledger").split()))
+    assert set(acknowledged) <= stored_ids
 
 
-def test_the_role_brings_a_stopped_server_back() -> None:
+def test_role_restarts_stopped_server() -> None:
     node("node1").check_output("systemctl stop mariadb")
-    done = playbook()
-    assert done.returncode == 0, done.stdout
+    result = converge()
+    assert result.returncode == 0, result.stdout
     await_size("node1", 3)
 
 
-def test_a_stopped_cluster_begins_with_consent_only() -> None:
+def test_stopped_cluster_starts_only_with_explicit_bootstrap_host() -> None:
     sql("control1", "CREATE OR REPLACE TABLE opennebula.last (a INT PRIMARY KEY)")
     for name in ("node2", "node1", "control1"):
         node(name).check_output("systemctl stop mariadb")
-    done = playbook()
-    assert done.returncode != 0
-    told = " ".join(done.stdout.split())
-    assert "mariadb_galera_bootstrap_from=HOST" in told
-    part = playbook("--limit=control1")
-    assert part.returncode != 0
-    assert "which may have newer data, is not part of this run" in " ".join(part.stdout.split())
-    done = playbook("--extra-vars=mariadb_galera_bootstrap_from=control1")
-    assert done.returncode == 0, done.stdout
+    result = converge()
+    assert result.returncode != 0
+    output = " ".join(result.stdout.split())
+    assert "mariadb_galera_bootstrap_from=HOST" in output
+    limited_result = converge("--limit=control1")
+    assert limited_result.returncode != 0
+    assert "which may have newer data, is not part of this run" in " ".join(
+        limited_result.stdout.split()
+    )
+    result = converge("--extra-vars=mariadb_galera_bootstrap_from=control1")
+    assert result.returncode == 0, result.stdout
     for name in SERVERS:
         await_size(name, 3)
         assert sql(name, "SHOW TABLES IN opennebula LIKE 'last'") == "last"

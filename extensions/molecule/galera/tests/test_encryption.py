@@ -1,4 +1,4 @@
-"""What the members send each other cannot be read on the wire, and strangers are no members."""
+"""Galera traffic is encrypted, and a client without the site's certificate cannot join."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from tests.containers.galera import await_size, node, sql
 
 MARKER = "read-me-on-the-wire"
 ADDRESSES = {"control1": "10.89.0.11", "node1": "10.89.0.21", "node2": "10.89.0.22"}
-#: Reads all that passes a container's network card until it is told to stop; says of each port
-#: how many bytes came to it or from it, and whether the marker was among them.
-SNIFF = r"""
+#: Captures all packets on a container's NIC until the stop file exists. Prints, for each port, the
+#: number of bytes and whether the marker was among them.
+SNIFFER_SCRIPT = r"""
 import json, os, socket, sys
 marker, stop = sys.argv[1].encode(), "/tmp/sniffed"
 card = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0003))
@@ -40,122 +40,127 @@ print(json.dumps(seen))
 """
 
 
-class Wire:
-    """What passed a container's network card."""
+class Sniffer:
+    """Capture the traffic on a container's NIC, starting at construction."""
 
     def __init__(self, name: str) -> None:
         node(name).run("rm -f /tmp/sniffed")
         self.host = name
         self.process = subprocess.Popen(
-            ["podman", "exec", name, "python3", "-c", SNIFF, MARKER],
+            ["podman", "exec", name, "python3", "-c", SNIFFER_SCRIPT, MARKER],
             stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
         assert self.process.stdout is not None
         assert self.process.stdout.readline() == "ready\n"
 
-    def seen(self) -> dict[int, tuple[int, bool]]:
-        """End, and give bytes and whether the marker was among them, by port."""
-        # A sign in clear text that this would have been seen.
+    def stop(self) -> dict[int, tuple[int, bool]]:
+        """Stop capturing; return for each port the bytes and whether the marker was among them."""
+        # Send the marker in clear text to port 4999, to prove that the sniffer would detect it.
         other = next(name for name in ADDRESSES if name != self.host)
-        send = "import socket, sys; socket.socket(2, 2).sendto(b'{}', ('{}', 4999))"
-        node(other).check_output("python3 -c %s", send.format(MARKER, ADDRESSES[self.host]))
+        send_script = "import socket, sys; socket.socket(2, 2).sendto(b'{}', ('{}', 4999))"
+        node(other).check_output("python3 -c %s", send_script.format(MARKER, ADDRESSES[self.host]))
         time.sleep(0.5)
         node(self.host).check_output("touch /tmp/sniffed")
-        text, _ = self.process.communicate(timeout=30)
-        found = {int(port): (size, mark) for port, (size, mark) in json.loads(text).items()}
-        assert found[4999][1], "the reader of the wire is blind"
-        return found
+        output, _ = self.process.communicate(timeout=30)
+        traffic_by_port = {
+            int(port): (size, saw_marker) for port, (size, saw_marker) in json.loads(output).items()
+        }
+        assert traffic_by_port[4999][1], "the reader of the wire is blind"
+        return traffic_by_port
 
 
-def write(name: str, rows: int) -> None:
+def write_marked_rows(name: str, rows: int) -> None:
     """Commit rows that are full of the marker."""
     sql(name, "CREATE TABLE IF NOT EXISTS opennebula.marked (a SERIAL, t TEXT)")
     row = f"(NULL, REPEAT('{MARKER} ', 100))"
     sql(name, f"INSERT INTO opennebula.marked VALUES {', '.join([row] * rows)}")
 
 
-def test_a_commit_cannot_be_read() -> None:
-    wire = Wire("node1")
+def test_replicated_commits_are_encrypted() -> None:
+    sniffer = Sniffer("node1")
     for _ in range(5):
-        write("control1", 10)
+        write_marked_rows("control1", 10)
     assert int(sql("node1", "SELECT COUNT(*) FROM opennebula.marked")) >= 50
-    size, read = wire.seen()[4567]
+    size, saw_marker = sniffer.stop()[4567]
     assert size > 50 * 100 * len(MARKER)
-    assert not read
+    assert not saw_marker
 
 
 @pytest.mark.parametrize(
-    ("name", "port", "lose"),
+    ("name", "port", "delete_state"),
     [("node1", 4568, False), ("node2", 4444, True)],
     ids=["what was missed", "a whole copy"],
 )
-def test_a_transfer_cannot_be_read(name: str, port: int, lose: bool) -> None:
+def test_state_transfer_is_encrypted(name: str, port: int, delete_state: bool) -> None:
+    """A rejoining server gets an IST on port 4568, or an SST on 4444 if its state is lost."""
     node(name).check_output("systemctl stop mariadb")
-    write("control1", 20)
-    if lose:
+    write_marked_rows("control1", 20)
+    if delete_state:
         node(name).check_output("rm /var/lib/mysql/grastate.dat /var/lib/mysql/gvwstate.dat || :")
-    wire = Wire(name)
+    sniffer = Sniffer(name)
     node(name).check_output("systemctl start mariadb")
     await_size(name, 3)
-    size, read = wire.seen()[port]
+    size, saw_marker = sniffer.stop()[port]
     assert size > 20 * 100 * len(MARKER)
-    assert not read
-    ours, theirs = (
-        sql(one, "SELECT COUNT(*) FROM opennebula.marked") for one in (name, "control1")
+    assert not saw_marker
+    rejoined_count, donor_count = (
+        sql(server, "SELECT COUNT(*) FROM opennebula.marked") for server in (name, "control1")
     )
-    assert ours == theirs
+    assert rejoined_count == donor_count
 
 
-def ask(host: Host, name: str, *more: str) -> Any:
-    """Shake hands with a member as another member would."""
-    # After the handshake the member begins with its own protocol, which is no text.
+def tls_handshake(host: Host, name: str, *options: str) -> Any:
+    """Open a TLS connection from ``host`` to a member's Galera port, as another member would."""
+    # After the handshake the member sends its binary protocol, so tr drops non-text bytes.
     return host.run(
         "bash -o pipefail -c %s",
         "echo | openssl s_client -tls1_2 -verify_return_error -CAfile /etc/b2ct/tls/ca.pem"
-        f" -connect {ADDRESSES[name]}:4567 {' '.join(more)} | tr -cd '\\n -~'",
+        f" -connect {ADDRESSES[name]}:4567 {' '.join(options)} | tr -cd '\\n -~'",
     )
 
 
-OWN = ("-cert /etc/b2ct/tls/galera/cert.pem", "-key /etc/b2ct/tls/galera/key.pem")
+MEMBER_CERT_OPTIONS = ("-cert /etc/b2ct/tls/galera/cert.pem", "-key /etc/b2ct/tls/galera/key.pem")
 
 
 @pytest.mark.parametrize("name", ADDRESSES)
-def test_strangers_are_refused(name: str) -> None:
+def test_member_refuses_missing_or_foreign_client_certificate(name: str) -> None:
     host = node("control1")
-    done = ask(host, name, *OWN)
-    assert done.rc == 0, done.stderr
-    assert "Verify return code: 0 (ok)" in done.stdout
-    done = ask(host, name)
-    assert done.rc != 0
-    assert "alert" in done.stderr
+    result = tls_handshake(host, name, *MEMBER_CERT_OPTIONS)
+    assert result.rc == 0, result.stderr
+    assert "Verify return code: 0 (ok)" in result.stdout
+    result = tls_handshake(host, name)
+    assert result.rc != 0
+    assert "alert" in result.stderr
     host.check_output(
         "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=galera -days 2"
         " -keyout /tmp/strange.key -out /tmp/strange.pem 2>/dev/null"
     )
-    done = ask(host, name, "-cert /tmp/strange.pem", "-key /tmp/strange.key")
-    assert done.rc != 0
-    assert "alert" in done.stderr
+    result = tls_handshake(host, name, "-cert /tmp/strange.pem", "-key /tmp/strange.key")
+    assert result.rc != 0
+    assert "alert" in result.stderr
 
 
-def test_a_renewed_certificate_is_taken_without_a_restart() -> None:
-    """What the daily timer does, step by step: only that the end of the old one is not near."""
+def test_renewed_certificate_is_loaded_without_restart() -> None:
+    """Do the daily timer's steps by hand, with renew_days raised so that renewal is due."""
     host = node("node1")
-    authority = node("control1")
+    ca_host = node("control1")
 
-    def shown() -> str:
-        serial = "| openssl x509 -noout -serial"
-        return str(ask(authority, "node1", *OWN, serial).stdout.strip())
+    def served_serial() -> str:
+        print_serial = "| openssl x509 -noout -serial"
+        return str(
+            tls_handshake(ca_host, "node1", *MEMBER_CERT_OPTIONS, print_serial).stdout.strip()
+        )
 
-    before = shown()
-    process = host.check_output("systemctl show -p MainPID mariadb")
-    assert before.startswith("serial=")
+    old_serial = served_serial()
+    main_pid = host.check_output("systemctl show -p MainPID mariadb")
+    assert old_serial.startswith("serial=")
     tool = "/usr/local/sbin/b2ct-tls"
     file = "/etc/b2ct/tls/galera/service.json"
     host.check_output(f'sed -i \'s/"renew_days": 30/"renew_days": 399/\' {file}')
     request = json.loads(host.check_output(f"{tool} request galera"))["request"]
     names = " ".join(json.loads(host.check_output(f"cat {file}"))["names"])
     signed = json.loads(
-        authority.check_output(
+        ca_host.check_output(
             f"echo %s | {tool} approve node1 galera --days 397 --renew-days 30 --names {names}",
             request,
         )
@@ -163,6 +168,6 @@ def test_a_renewed_certificate_is_taken_without_a_restart() -> None:
     host.check_output(f"echo %s | {tool} install galera", signed["certificate"])
     host.check_output(f"{tool} reload galera")
     host.check_output(f'sed -i \'s/"renew_days": 399/"renew_days": 30/\' {file}')
-    assert shown() not in {before, ""}
-    assert host.check_output("systemctl show -p MainPID mariadb") == process
+    assert served_serial() not in {old_serial, ""}
+    assert host.check_output("systemctl show -p MainPID mariadb") == main_pid
     await_size("node1", 3)

@@ -1,4 +1,4 @@
-"""Two servers and an arbitrator, out of three servers: the cluster outlives a server's death."""
+"""After one of three servers becomes an arbitrator, the cluster survives a server's death."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ B2CT = Path(sys.executable).parent / "b2ct"
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Deploy a site in which node1 only votes."""
+def arbitrator_site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Deploy a site in which node1 is the Galera arbitrator, and return its inventory folder."""
     folder = tmp_path_factory.mktemp("voter") / "inventory"
     shutil.copytree(SCENARIO / "inventory", folder)
     file = folder / "site.yml"
@@ -30,29 +30,29 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
         )
     )
     assert file.read_text() != text
-    # A server leaves first: see docs/optional/use-galera-and-lvs.md, Galera.
+    # The server must leave the cluster first: see docs/optional/use-galera-and-lvs.md, Galera.
     node("node1").check_output("systemctl disable --now mariadb")
-    done = subprocess.run(
+    result = subprocess.run(
         ["ansible-playbook", "--inventory", str(folder), str(SCENARIO / "converge.yml")],
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert done.returncode == 0, done.stdout
+    assert result.returncode == 0, result.stdout
     return folder
 
 
-def test_the_arbitrator_is_the_third_member(site: Path) -> None:
+def test_the_arbitrator_is_the_third_member(arbitrator_site: Path) -> None:
     for name in ("control1", "node2"):
         await_size(name, 3)
-    done = subprocess.run(
-        [B2CT, "verify", str(site), "--only", "mariadb"],
+    result = subprocess.run(
+        [B2CT, "verify", str(arbitrator_site), "--only", "mariadb"],
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert done.returncode == 0, done.stdout
-    assert "The arbitrator runs" in done.stdout
+    assert result.returncode == 0, result.stdout
+    assert "The arbitrator runs" in result.stdout
 
 
-@pytest.mark.usefixtures("site")
-def test_its_vote_keeps_the_cluster_alive() -> None:
+@pytest.mark.usefixtures("arbitrator_site")
+def test_arbitrator_keeps_quorum_when_a_server_dies() -> None:
     sql("control1", "CREATE OR REPLACE TABLE opennebula.voted (a INT PRIMARY KEY)")
     node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
     await_size("control1", 2)
@@ -63,9 +63,9 @@ def test_its_vote_keeps_the_cluster_alive() -> None:
     assert sql("node2", "SELECT a FROM opennebula.voted") == "1"
 
 
-@pytest.mark.usefixtures("site")
-def test_without_it_a_lone_server_takes_no_writes() -> None:
-    """What the vote is for: alone, a server cannot know that the other one is not alive."""
+@pytest.mark.usefixtures("arbitrator_site")
+def test_lone_server_without_arbitrator_refuses_writes() -> None:
+    """Without the arbitrator's vote, a lone server cannot know that the other one is dead."""
     node("node1").check_output("pkill -9 -x garbd; systemctl stop garb")
     await_size("control1", 2)
     node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
@@ -73,10 +73,10 @@ def test_without_it_a_lone_server_takes_no_writes() -> None:
         if status("control1", "wsrep_cluster_status") == "non-Primary":
             break
         time.sleep(1)
-    done = node("control1").run("mariadb -e 'INSERT INTO opennebula.voted VALUES (2)'")
-    assert done.rc != 0
-    assert "WSREP has not yet prepared node" in done.stderr
-    # Both come back, and the cluster goes on.
+    result = node("control1").run("mariadb -e 'INSERT INTO opennebula.voted VALUES (2)'")
+    assert result.rc != 0
+    assert "WSREP has not yet prepared node" in result.stderr
+    # When both return, the cluster works again, without the refused row.
     node("node1").check_output("systemctl start garb")
     node("node2").check_output("systemctl start mariadb")
     for name in ("control1", "node2"):
@@ -84,8 +84,8 @@ def test_without_it_a_lone_server_takes_no_writes() -> None:
     assert sql("control1", "SELECT COUNT(*) FROM opennebula.voted") == "1"
 
 
-@pytest.mark.usefixtures("site")
-def test_an_arbitrator_that_has_failed_starts_again() -> None:
+@pytest.mark.usefixtures("arbitrator_site")
+def test_systemd_restarts_killed_arbitrator() -> None:
     node("node1").check_output("pkill -9 -x garbd")
     node("node1").check_output(
         "for _ in $(seq 120); do [ $(systemctl show -P NRestarts garb) = 0 ] || exit 0; sleep 1;"

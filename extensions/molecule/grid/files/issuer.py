@@ -20,6 +20,7 @@ PRIVATE = Path("/root")
 
 
 def start() -> None:
+    """Create the issuers' keys, a ban list and a certificate, and start the HTTPS server."""
     for name in ("belle", "other"):
         key = jwk.JWK.generate(kty="RSA", size=2048, kid="first")
         (PRIVATE / f"{name}.jwk").write_text(key.export())
@@ -45,6 +46,10 @@ def serve() -> None:
 
 
 def token() -> None:
+    """Print a signed token for the JSON claims on standard input.
+
+    The extra claims ``signer`` and ``algorithm`` select another key or algorithm.
+    """
     claims = json.load(sys.stdin)
     signer = claims.pop("signer", claims["iss"].rpartition("/")[2])
     algorithm = claims.pop("algorithm", "RS256")

@@ -13,15 +13,18 @@ from tests.containers.grid import GridJobs, Submitter, on, trust
 from tests.support.waiting import until
 
 INVENTORY = Path(__file__).parents[1] / "inventory"
-CLOUD = Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud"
+CLOUD_FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud"
 
 
 def oned():
-    return Client("http://10.89.0.1:2633/RPC2", login=(CLOUD / "one_auth").read_text().strip())
+    return Client(
+        "http://10.89.0.1:2633/RPC2", login=(CLOUD_FOLDER / "one_auth").read_text().strip()
+    )
 
 
 @pytest.fixture(scope="module", autouse=True)
-def handed_over():
+def trust_handover_ca():
+    """Trust the CA certificate that `b2ct workers handover` prints."""
     text = subprocess.check_output(["b2ct", "workers", "handover", INVENTORY, "jobs"], text=True)
     trust(text[text.index("-----BEGIN") :])
 
@@ -31,19 +34,20 @@ class TestJobs(GridJobs):
         return list(read_vms(oned(), print, extended=False))
 
     def test_a_job_survives_its_worker_and_an_outage_of_the_front_end(self):
+        """Terminate a job's worker VM, and submit a second job while oned is frozen."""
         pilot = Submitter()
         jobs = pilot.submit("test -e begun || { touch begun; sleep 3000; }; echo again")
         until("it runs", lambda: on("control1", "find /srv/batch/.grid -name begun"), pause_s=5)
         until("its VO's share counts it", lambda: pilot.load("jobs_belle") == 1, 900, pause_s=10)
         (worker,) = self.workers()
         oned().call("one.vm.action", "terminate-hard", worker.vm_id)
-        process = int((CLOUD / "pid").read_text())
-        os.kill(process, signal.SIGSTOP)
+        oned_pid = int((CLOUD_FOLDER / "pid").read_text())
+        os.kill(oned_pid, signal.SIGSTOP)
         try:
             jobs += pilot.submit("echo meanwhile")
             until("it is queued", lambda: on("control1", "squeue -h | wc -l") == "2", pause_s=5)
         finally:
-            os.kill(process, signal.SIGCONT)
+            os.kill(oned_pid, signal.SIGCONT)
         assert sorted(pilot.outputs(jobs)) == ["again", "meanwhile"]
 
 
@@ -55,10 +59,10 @@ def test_a_token_gets_only_the_first_matching_account_and_its_partition():
     assert theorist.outputs(jobs) == ["grid-theory theory theory"]
 
 
-def test_a_batch_user_reaches_neither_arc_nor_the_gate_nor_its_key():
+def test_batch_user_cannot_access_grid_sockets_or_gate_key():
     paths = "/run/b2ct-grid-relay.socket /run/b2ct-grid-gate/socket /etc/b2ct/grid/gate.key"
     assert on("control1", f"cd /; runuser -u phys -- find {paths} -readable -o -writable") == ""
 
 
-def test_the_package_has_made_no_test_ca():
+def test_arc_package_installs_no_test_ca():
     assert on("control1", "find /etc/grid-security/certificates /etc/arc.conf.d -mindepth 1") == ""

@@ -18,7 +18,8 @@ HOW_TO = section("optional/run-workers-and-batch-jobs.md", "Accept grid jobs wit
 PASSWORD = "not-a-real-password"
 
 
-def describe_site(site: dict) -> None:
+def configure_site(site: dict) -> None:
+    """Make it a one-node site with a batch queue, a ban list, backups, APEL and an ARC-CE."""
     node = {"roles": ["control", "hypervisor"], "addresses": {"service": FRONT}}
     site["nodes"] = {"control1": node}
     site["opennebula"].pop("test_template", None)
@@ -32,14 +33,15 @@ def describe_site(site: dict) -> None:
 
 
 def add_grid(site: dict) -> None:
+    """Add the documented ``grid`` setting, with the scenario's token issuer and a banned user."""
     site |= yaml.safe_load(block(HOW_TO, "yaml").replace(".example.org", ".scenario.example.org"))
     site["grid"]["accounts"][0]["issuer"] += "belle"
     site["grid"]["banned"] = ["mallory"]
 
 
-def test_the_site_is_written() -> None:
+def test_site_with_documented_grid_settings_passes_check() -> None:
     first_site.new("none")
-    edit_site(describe_site)
+    edit_site(configure_site)
     first_site.add_to_vault(
         {"vault_opennebula_user_passwords": {"jobs": PASSWORD}, "vault_backup_password": PASSWORD}
     )
@@ -48,11 +50,11 @@ def test_the_site_is_written() -> None:
     run("b2ct", "check", "torino")
 
 
-def test_the_image_is_built() -> None:
+def test_worker_image_builds() -> None:
     run("b2ct", "image", "build", "torino", "--worker")
 
 
-def test_the_site_is_deployed() -> None:
+def test_documented_commands_deploy_site_and_write_handover() -> None:
     run("sh", "-ec", block(HOW_TO, "sh"))
     serve_homes()
     handover = (FOLDER / "for-belle.txt").read_text()
@@ -64,7 +66,7 @@ class TestJobs(GridJobs):
         return ElementTree.fromstring(oneadmin("onevm list --xml")).findall("VM")
 
 
-def test_100_jobs_finish_once_across_a_restart() -> None:
+def test_100_jobs_run_exactly_once_across_arc_restart() -> None:
     pilot = Submitter()
     # Otherwise each job starts a systemd user manager, which is slow in an emulated VM.
     on("control1", "srun loginctl enable-linger grid-belle")
@@ -72,18 +74,20 @@ def test_100_jobs_finish_once_across_a_restart() -> None:
     jobs = pilot.submit("pwd | tee -a /srv/batch/runs", count=100)
     assert len(jobs) == 100
 
-    def runs() -> list[str]:
+    def recorded_runs() -> list[str]:
         return on("control1", "cat /srv/batch/runs").splitlines()
 
-    until("some have run", runs, SLOW_S, pause_s=5)
-    assert len(runs()) < 100
+    until("some have run", recorded_runs, SLOW_S, pause_s=5)
+    assert len(recorded_runs()) < 100
     on("control1", "systemctl restart arc-arex arc-arex-ws")
-    until("all have run", lambda: len(runs()) >= 100, SLOW_S, pause_s=20)  # cheaper than arcstat
+    until(
+        "all have run", lambda: len(recorded_runs()) >= 100, SLOW_S, pause_s=20
+    )  # cheaper than arcstat
     assert len(set(pilot.outputs(jobs))) == 100
-    assert len(runs()) == 100
+    assert len(recorded_runs()) == 100
 
 
-def test_apel_gets_the_time_of_the_worker_and_no_job() -> None:
+def test_apel_gets_worker_vm_records_but_no_job_records() -> None:
     (worker,) = TestJobs().workers()
     records = apel.send()
     assert {record["MachineName"] for record in records} == {f"one-{worker.findtext('ID')}"}
@@ -92,13 +96,14 @@ def test_apel_gets_the_time_of_the_worker_and_no_job() -> None:
     assert "[arex/jura/apel" not in on("control1", "arcctl config dump")
 
 
-def test_the_site_is_saved_and_accepted() -> None:
+def test_site_is_backed_up_and_passes_verify() -> None:
+    """The file in .grid stands for a job's credential; the later restore must not return it."""
     on("control1", "echo credential >/srv/batch/.grid/proxy")
     first_site.backup("--init")
     run("b2ct", "verify", "torino")
 
 
-def test_a_deployment_without_the_section_stops_the_ce() -> None:
+def test_deploy_without_grid_setting_stops_arc_ce_but_not_slurm() -> None:
     edit_site(lambda site: site.pop("grid"))
     run("b2ct", "deploy", "torino")
     assert "9443" not in on("control1", "ss -ltn; nft --stateless list ruleset")
@@ -107,14 +112,16 @@ def test_a_deployment_without_the_section_stops_the_ce() -> None:
     assert "slurmctld" in processes
 
 
-def test_prune_removes_the_settings_and_only_named_data() -> None:
+def test_prune_removes_grid_config_and_deletes_data_only_if_named() -> None:
     run("b2ct", "prune", "torino", "--consent")
     folders = "/etc/b2ct /etc/nginx /etc/systemd/system /usr/local/sbin"
     files = on("control1", f"find {folders} ! -type d ! -path '/etc/b2ct/ca/*'").splitlines()
     assert [file for file in files if "grid" in file or "arc-" in file] == []
     assert on("control1", "ls /srv/batch/.grid")
-    data = [f"--delete-data=control1:data:{name}" for name in ("grid", "grid-jobs", "grid-bans")]
-    assert "; 0 left" in run("b2ct", "prune", "torino", "--consent", *data)
+    delete_options = [
+        f"--delete-data=control1:data:{name}" for name in ("grid", "grid-jobs", "grid-bans")
+    ]
+    assert "; 0 left" in run("b2ct", "prune", "torino", "--consent", *delete_options)
     assert not on("control1", "ls /srv/batch/.grid")
 
 

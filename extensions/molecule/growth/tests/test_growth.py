@@ -1,6 +1,6 @@
-"""Move the front-end, then convert its database to Galera, under a VM with data on its disk.
+"""Move the front-end, then convert its database to Galera, while a VM with data keeps running.
 
-The commands come from the how-to pages. In a session that stays, a run resumes at the failed step.
+The commands come from the how-to pages. In a persistent session, a run resumes at the failed step.
 """
 
 from __future__ import annotations
@@ -22,86 +22,94 @@ from tests.opennebula.steps import in_order
 from tests.support.pages import section
 from tests.support.waiting import until
 
-OLD = "control1"
-NEW = "control2"
-NODES = {OLD: "10.89.0.11", NEW: "10.89.0.12", "node1": "10.89.0.21", "node2": "10.89.0.22"}
-GUEST = "10.89.0.200"
-DATA = "the only copy of a thesis"
+OLD_FRONT = "control1"
+NEW_FRONT = "control2"
+NODES = {
+    OLD_FRONT: "10.89.0.11",
+    NEW_FRONT: "10.89.0.12",
+    "node1": "10.89.0.21",
+    "node2": "10.89.0.22",
+}
+GUEST_ADDRESS = "10.89.0.200"
+DISK_CONTENT = "the only copy of a thesis"
 READ_CA_KEY = "openssl x509 -in /etc/b2ct/tls/ca.pem -noout -pubkey"
-CA_KEY = FOLDER / "ca.pub"
+CA_PUBLIC_KEY_FILE = FOLDER / "ca.pub"
 
 
-def blocks(text: str) -> list[str]:
+def code_blocks(text: str) -> list[str]:
     return [textwrap.dedent(block) for block in re.findall(r"(?s)```\w+\n(.*?) *```", text)]
 
 
 MOVE = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
-MOVE_BACKUP, MOVE_STOP, MOVE_RESTORE = blocks(MOVE)
+MOVE_BACKUP, MOVE_STOP, MOVE_RESTORE = code_blocks(MOVE)
 GALERA = section("optional/use-galera-and-lvs.md", "Convert a single server to Galera")
-GALERA_BACKUP, GALERA_SETTINGS, GALERA_DEPLOY = blocks(GALERA)
+GALERA_BACKUP, GALERA_SETTINGS, GALERA_DEPLOY = code_blocks(GALERA)
 
 
-def in_guest(command: str, address: str = GUEST) -> subprocess.CompletedProcess[str]:
+def run_in_guest(command: str, address: str = GUEST_ADDRESS) -> subprocess.CompletedProcess[str]:
     options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "ConnectTimeout=60")
     return attempt("ssh", *(f"-o{option}" for option in options), f"root@{address}", command)
 
 
-def shown(vm: str, path: str, front: str = NEW) -> str:
+def vm_field(vm: str, path: str, front: str = NEW_FRONT) -> str:
     return ElementTree.fromstring(oneadmin(f"onevm show --xml {vm}", front)).findtext(path, "")
 
 
-def wait_for(vm: str, path: str, value: str, front: str = NEW) -> None:
+def wait_for_vm_field(vm: str, path: str, value: str, front: str = NEW_FRONT) -> None:
     def is_reached() -> bool:
-        assert not (error := shown(vm, "USER_TEMPLATE/ERROR", front)), error
-        return shown(vm, path, front) == value
+        assert not (error := vm_field(vm, "USER_TEMPLATE/ERROR", front)), error
+        return vm_field(vm, path, front) == value
 
     until(f"{vm} has the {path} {value}", is_reached, pause_s=3)
 
 
-def boot(vm: str, node: str, front: str = NEW) -> None:
+def boot(vm: str, node: str, front: str = NEW_FRONT) -> None:
+    """Create a VM and start it on ``node``, where not done yet; wait until ssh works."""
     if vm not in oneadmin("onevm list --csv --list NAME", front).split():
         oneadmin(f"onetemplate instantiate debian-13 --name {vm} --hold", front)
-    if shown(vm, "STATE", front) != "3":
+    if vm_field(vm, "STATE", front) != "3":
         oneadmin(f"onevm deploy {vm} {node}", front)
-    wait_for(vm, "LCM_STATE", "3", front)
-    address = shown(vm, "TEMPLATE/NIC/IP", front)
-    until(f"{vm} answers", lambda: not in_guest("true", address).returncode, pause_s=3)
+    wait_for_vm_field(vm, "LCM_STATE", "3", front)
+    address = vm_field(vm, "TEMPLATE/NIC/IP", front)
+    until(f"{vm} answers", lambda: not run_in_guest("true", address).returncode, pause_s=3)
 
 
 def assert_disk_is_intact() -> None:
-    read = in_guest(f"echo 3 >/proc/sys/vm/drop_caches; head -c {len(DATA)} /dev/vdb")
-    assert read.stdout == DATA, read.stderr
+    result = run_in_guest(f"echo 3 >/proc/sys/vm/drop_caches; head -c {len(DISK_CONTENT)} /dev/vdb")
+    assert result.stdout == DISK_CONTENT, result.stderr
 
 
 def assert_vm_is_untouched() -> None:
-    assert shown("thesis", "LCM_STATE") == "3"
-    assert in_guest("test -e /run/first-boot").returncode == 0
+    """Assert that the VM "thesis" runs, was never rebooted, and still has its data."""
+    assert vm_field("thesis", "LCM_STATE") == "3"
+    assert run_in_guest("test -e /run/first-boot").returncode == 0
     assert_disk_is_intact()
 
 
-def describe_site(site: dict) -> None:
+def configure_site(site: dict) -> None:
+    """Give the VM template a volatile data disk, and enable backups."""
     volatile = {"TYPE": "fs", "SIZE": 8, "FORMAT": "raw", "TARGET": "vdb"}
     disks = [{"IMAGE": "debian-13", "TARGET": "vda"}, volatile]
     cloud = site["opennebula"]
     cloud["templates"]["debian-13"]["attributes"] |= {"MEMORY": 256, "CPU": 0.1, "DISK": disks}
-    del cloud["test_template"]  # the small guest cannot be measured
+    del cloud["test_template"]  # the small guest cannot run the test VM's measurements
     site["backup"] = {"repository": str(FOLDER / "backups")}
 
 
 def replace_control_node(site: dict) -> None:
-    if entry := site["nodes"].pop(OLD, None):
-        site["nodes"][NEW] = entry | {"addresses": {"service": NODES[NEW]}}
+    if entry := site["nodes"].pop(OLD_FRONT, None):
+        site["nodes"][NEW_FRONT] = entry | {"addresses": {"service": NODES[NEW_FRONT]}}
 
 
-def list_galera_servers(site: dict) -> None:
-    site.update(yaml.safe_load(GALERA_SETTINGS.replace(OLD, NEW)))
+def add_galera_settings(site: dict) -> None:
+    site.update(yaml.safe_load(GALERA_SETTINGS.replace(OLD_FRONT, NEW_FRONT)))
 
 
 def write_site() -> None:
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
-    first_site.new(f"{GUEST}-10.89.0.249", hypervisors=2)
-    edit_site(describe_site)
+    first_site.new(f"{GUEST_ADDRESS}-10.89.0.249", hypervisors=2)
+    edit_site(configure_site)
     first_site.add_to_vault({"vault_backup_password": f"{secrets.token_hex(8)}x"})
     small_guest.build(FOLDER / "guest.qcow2")
     os.environ["B2CT_TEST_OPENNEBULA_IMAGE"] = str(FOLDER / "guest.qcow2")
@@ -116,25 +124,28 @@ def accept_host_keys() -> None:
 
 def deploy() -> None:
     enter("b2ct deploy torino")
-    CA_KEY.write_text(on("node1", READ_CA_KEY))
+    CA_PUBLIC_KEY_FILE.write_text(on("node1", READ_CA_KEY))
     enter("b2ct backup torino --init")
 
 
 def start_vm() -> None:
-    boot("thesis", "node1", OLD)
-    in_guest(
-        f"touch /run/first-boot && test -b /dev/vdb && echo {DATA} | dd of=/dev/vdb conv=fsync"
+    """Boot the VM "thesis", write data to its disk, and create a marker that a reboot removes."""
+    boot("thesis", "node1", OLD_FRONT)
+    run_in_guest(
+        f"touch /run/first-boot && test -b /dev/vdb && echo {DISK_CONTENT} | dd of=/dev/vdb"
+        " conv=fsync"
     )
     assert_disk_is_intact()
 
 
 def stop_old_front_end() -> None:
     assert "not saved" not in enter(MOVE_BACKUP)
-    run("ssh", NODES[OLD], MOVE_STOP)
-    run("podman", "stop", "--time=120", OLD)
+    run("ssh", NODES[OLD_FRONT], MOVE_STOP)
+    run("podman", "stop", "--time=120", OLD_FRONT)
 
 
 def refuse_empty_cloud() -> None:
+    """Check that deploy refuses to create an empty cloud while a hypervisor runs a VM."""
     edit_site(replace_control_node)
     assert "in use by VM 0 on node1" in enter("! b2ct deploy torino")
 
@@ -144,12 +155,13 @@ def restore() -> None:
 
 
 def check_new_front_end() -> None:
+    """Check that the VM and the CA survived the move, and that a new VM gets a new ID and IP."""
     assert_vm_is_untouched()
-    assert on(NEW, READ_CA_KEY) == on("node1", READ_CA_KEY) == CA_KEY.read_text()
+    assert on(NEW_FRONT, READ_CA_KEY) == on("node1", READ_CA_KEY) == CA_PUBLIC_KEY_FILE.read_text()
     boot("newer", "node2")  # from the restored image
-    assert int(shown("newer", "ID")) > int(shown("thesis", "ID"))
-    assert shown("newer", "TEMPLATE/NIC/IP") != GUEST
-    oneadmin("onevm terminate --hard newer", NEW)
+    assert int(vm_field("newer", "ID")) > int(vm_field("thesis", "ID"))
+    assert vm_field("newer", "TEMPLATE/NIC/IP") != GUEST_ADDRESS
+    oneadmin("onevm terminate --hard newer", NEW_FRONT)
 
 
 def back_up_single_server() -> None:
@@ -157,44 +169,53 @@ def back_up_single_server() -> None:
 
 
 def convert_to_galera() -> None:
-    edit_site(list_galera_servers)
+    edit_site(add_galera_settings)
     enter(GALERA_DEPLOY)
 
 
 def check_galera() -> None:
+    """Check that the conversion kept the VM and made a dump, and that changes replicate."""
     assert_vm_is_untouched()
-    on(NEW, "zgrep -c thesis /var/backups/b2ct/database/opennebula-before-galera-*.sql.gz")
-    oneadmin("onevm chmod thesis 640", NEW)
+    on(NEW_FRONT, "zgrep -c thesis /var/backups/b2ct/database/opennebula-before-galera-*.sql.gz")
+    oneadmin("onevm chmod thesis 640", NEW_FRONT)
     query = "SELECT group_u FROM opennebula.vm_pool WHERE name = 'thesis'"
-    for node in (NEW, "node1", "node2"):
+    for node in (NEW_FRONT, "node1", "node2"):
         assert on(node, "mariadb --skip-column-names", feed=query) == "1\n"
 
 
 def restart_database() -> None:
-    """oned does not recover from requests that it gets while MariaDB is down."""
-    on(NEW, "systemctl stop mariadb")
-    oneadmin("for request in $(seq 10); do onevm list || true; done", NEW)
-    started = "systemctl show --value --property=InvocationID opennebula"
-    before = on(NEW, started)
-    on(NEW, "systemctl start mariadb")
-    until("oned restarts", lambda: on(NEW, started) != before)
-    until("oned answers", lambda: "thesis" in oneadmin("onevm list || true", NEW), pause_s=3)
+    """Check that oned is restarted when MariaDB returns.
+
+    oned does not recover from requests that it gets while MariaDB is down.
+    """
+    on(NEW_FRONT, "systemctl stop mariadb")
+    oneadmin("for request in $(seq 10); do onevm list || true; done", NEW_FRONT)
+    read_invocation_id = "systemctl show --value --property=InvocationID opennebula"
+    before = on(NEW_FRONT, read_invocation_id)
+    on(NEW_FRONT, "systemctl start mariadb")
+    until("oned restarts", lambda: on(NEW_FRONT, read_invocation_id) != before)
+    until("oned answers", lambda: "thesis" in oneadmin("onevm list || true", NEW_FRONT), pause_s=3)
     assert_vm_is_untouched()
 
 
 def catch_up_on_showback() -> None:
-    """Its timer fires on a standby, and at a boot after midnight. A failed unit fails verify."""
-    on(NEW, "systemctl stop opennebula")
-    on(NEW, "systemctl start opennebula-showback")
-    on(NEW, "systemctl start --no-block opennebula && systemctl start opennebula-showback")
-    ran = on(NEW, "systemctl show --property=ExecStart opennebula-showback")
-    assert "code=exited ; status=0" in ran
+    """Check that the showback unit succeeds while oned is stopped or still starting.
+
+    Its timer fires on a standby node, and at a boot after midnight. A failed unit would fail
+    verify.
+    """
+    on(NEW_FRONT, "systemctl stop opennebula")
+    on(NEW_FRONT, "systemctl start opennebula-showback")
+    on(NEW_FRONT, "systemctl start --no-block opennebula && systemctl start opennebula-showback")
+    exec_status = on(NEW_FRONT, "systemctl show --property=ExecStart opennebula-showback")
+    assert "code=exited ; status=0" in exec_status
 
 
 def move_disks_through_new_front_end() -> None:
-    if shown("thesis", "STATE") == "3":
-        oneadmin("onevm undeploy --hard thesis", NEW)
-    wait_for("thesis", "STATE", "9")
+    """Undeploy the VM and boot it on node2, which copies its disks via the new front-end."""
+    if vm_field("thesis", "STATE") == "3":
+        oneadmin("onevm undeploy --hard thesis", NEW_FRONT)
+    wait_for_vm_field("thesis", "STATE", "9")
     boot("thesis", "node2")
     assert_disk_is_intact()
 

@@ -11,9 +11,9 @@ from tests.containers.places import SCENARIOS
 
 SITE = SCENARIOS / "kills" / "inventory"
 HOSTS = ("control1", "node1")
-IN_A_CHANGE = 5
-IN_THE_FIRST = 15
-#: Changes that only a reload or a restart puts into force.
+KILLS_IN_CHANGE = 5
+KILLS_IN_FIRST_DEPLOY = 15
+#: Edits of site.yml that take effect only after a service is reloaded or restarted.
 EDITS = {
     "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",
     "MANAGER_TIMER: 15": "MANAGER_TIMER: 20",
@@ -23,32 +23,42 @@ EDITS = {
 
 
 @pytest.fixture(scope="module")
-def undisturbed():
+def reference_deployment():
+    """Deploy without interruption; return the changed tasks and the hosts' resulting state."""
     results = kills.deploy(SITE)
     return kills.changes(results), kills.state(HOSTS)
 
 
-@pytest.mark.usefixtures("undisturbed")
-def test_a_change_of_a_running_site(tmp_path):
-    new = shutil.copytree(SITE, tmp_path / "inventory")
-    text = (new / "site.yml").read_text()
+@pytest.mark.usefixtures("reference_deployment")
+def test_interrupted_change_is_completed_by_next_deployment(tmp_path):
+    new_inventory = shutil.copytree(SITE, tmp_path / "inventory")
+    text = (new_inventory / "site.yml").read_text()
     for old, edited in EDITS.items():
         assert old in text
         text = text.replace(old, edited, 1)
-    (new / "site.yml").write_text(text)
-    kills.change_with_kills((SITE, new), HOSTS, (), IN_A_CHANGE)
+    (new_inventory / "site.yml").write_text(text)
+    kills.change_with_kills((SITE, new_inventory), HOSTS, (), KILLS_IN_CHANGE)
 
 
-def test_the_first_deployment(undisturbed):
-    changes, expected = undisturbed
-    anew = ("shared/destroy.yml", "shared/create.yml", "opennebula/prepare.yml")
-    subprocess.run(["ansible-playbook", "-i", SITE, *(SCENARIOS / one for one in anew)], check=True)
-    chance = random.Random(IN_THE_FIRST)
-    # Each run goes on from the kill before it. A handler need not come again after one.
+def test_repeatedly_killed_first_deployment_reaches_same_state(reference_deployment):
+    changes, expected = reference_deployment
+    recreate_playbooks = ("shared/destroy.yml", "shared/create.yml", "opennebula/prepare.yml")
+    subprocess.run(
+        [
+            "ansible-playbook",
+            "-i",
+            SITE,
+            *(SCENARIOS / playbook for playbook in recreate_playbooks),
+        ],
+        check=True,
+    )
+    rng = random.Random(KILLS_IN_FIRST_DEPLOY)
+    # Each run continues where the previous one was killed. Handlers are no kill points, because
+    # they need not run again after a kill.
     tasks = {change[1]: change for change in changes if change[1] not in kills.HANDLERS}
-    chosen = chance.sample(list(tasks), IN_THE_FIRST)
+    chosen = rng.sample(list(tasks), KILLS_IN_FIRST_DEPLOY)
     for task in (name for name in tasks if name in chosen):
-        kills.deploy(SITE, kill=(tasks[task], chance.random() / 2))
+        kills.deploy(SITE, kill=(tasks[task], rng.random() / 2))
     kills.deploy(SITE)
     assert kills.state(HOSTS) ^ expected == set()
     assert kills.changes(kills.deploy(SITE, "--full")) == []

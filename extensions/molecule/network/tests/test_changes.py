@@ -1,7 +1,7 @@
-"""Changes of the network, good and bad, on systemd-networkd and NetworkManager at once.
+"""Apply good and bad network changes to a systemd-networkd host and a NetworkManager host.
 
-Each test writes another site.yml for the running containers and lets Ansible apply it. Bad ones
-cut ssh: the hosts must be back by themselves, and the play must say so.
+Each test writes a modified site.yml for the running containers and applies it with Ansible. Bad
+changes cut off ssh: the hosts must roll back by themselves, and the play must report that.
 """
 
 from __future__ import annotations
@@ -23,57 +23,57 @@ import yaml
 
 SCENARIO = Path(__file__).parents[1]
 HOSTS = {"control1": "10.89.0.11", "node1": "10.89.0.21"}
-#: The shortest time that the role takes, so that the tests of bad changes do not wait.
-SECONDS = 30
-#: What is to stay gets more, for the test machine may be slow.
-PATIENCE = 120
-FILES = {
+#: The shortest confirmation timeout that the role accepts, so that bad changes roll back quickly.
+ROLLBACK_S = 30
+#: A longer timeout for changes that must persist, because the test host may be slow.
+LONG_ROLLBACK_S = 120
+ETH0_CONFIG_FILES = {
     "control1": "/etc/systemd/network/30-b2ct-eth0.network",
     "node1": "/etc/NetworkManager/system-connections/b2ct-eth0.nmconnection",
 }
 Site = dict[str, Any]
 
 
-def podman(host: str, script: str) -> str:
-    """Run a script in a container, whatever its network is like."""
-    done = subprocess.run(
+def run_in_container(host: str, script: str) -> str:
+    """Run a script in a container with `podman exec`, which works even without a network."""
+    result = subprocess.run(
         ["podman", "exec", host, "sh", "-c", script],
         capture_output=True, text=True, check=False, timeout=60,
     )  # fmt: skip
-    assert done.returncode == 0, f"{host}: {script}: {done.stdout}{done.stderr}"
-    return done.stdout
+    assert result.returncode == 0, f"{host}: {script}: {result.stdout}{result.stderr}"
+    return result.stdout
 
 
-def answers(address: str) -> bool:
-    """Whether a new ssh connection to an address can be made."""
+def ssh_works(address: str) -> bool:
+    """Return whether a new ssh connection to the address succeeds."""
     command = ["ssh", "-o", "BatchMode=yes", "-o", "ControlPath=none", "-o", "ConnectTimeout=5",
                "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null",
-               "-l", "ada", "-i", identity(), address, "true"]  # fmt: skip
+               "-l", "ada", "-i", ssh_key_file(), address, "true"]  # fmt: skip
     return subprocess.run(command, capture_output=True, check=False, timeout=60).returncode == 0
 
 
-def identity() -> str:
+def ssh_key_file() -> str:
     return os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
 
 
-def state(host: str) -> dict[str, str]:
-    """All that a change of the network could alter on a host, and that must come back."""
+def network_state(host: str) -> dict[str, str]:
+    """Return everything on a host that a network change can alter and a rollback must restore."""
     return {
-        # NetworkManager gives a device that it sets up again another metric.
-        "addresses": without_lifetimes(podman(host, "ip -o address show scope global")),
-        "routes": re.sub(r" metric \d+", "", podman(host, "ip -4 route; ip -6 route")),
-        "devices": podman(
+        # Ignore route metrics: NetworkManager changes them when it sets up a device again.
+        "addresses": normalize_addresses(run_in_container(host, "ip -o address show scope global")),
+        "routes": re.sub(r" metric \d+", "", run_in_container(host, "ip -4 route; ip -6 route")),
+        "devices": run_in_container(
             host,
             "cd /sys/class/net; for d in *; do echo $d $(cat $d/mtu) $(readlink $d/master); done",
         ),
-        "files": podman(
+        "files": run_in_container(
             host,
             "cd /etc; sha256sum systemd/network/* NetworkManager/system-connections/*"
             " NetworkManager/conf.d/* network/interfaces 2>/dev/null || :",
         ),
-        # A container's start writes it anew.
-        "names": podman(host, "cat /etc/resolv.conf"),
-        "modes": podman(
+        # Podman rewrites this file when the container starts.
+        "names": run_in_container(host, "cat /etc/resolv.conf"),
+        "modes": run_in_container(
             host,
             "stat -c '%a %U %n' /etc/systemd/network/* /etc/NetworkManager/system-connections/*"
             " 2>/dev/null || :",
@@ -81,29 +81,32 @@ def state(host: str) -> dict[str, str]:
     }
 
 
-def without_lifetimes(text: str) -> str:
+def normalize_addresses(text: str) -> str:
+    """Reduce the output of `ip -o address` to device, family and address, without lifetimes."""
     return "".join(f"{' '.join(line.split()[1:4])}\n" for line in sorted(text.splitlines()))
 
 
-def transaction(host: str) -> str:
-    return podman(host, "/usr/libexec/b2ct/network-transaction state").strip()
+def transaction_state(host: str) -> str:
+    return run_in_container(host, "/usr/libexec/b2ct/network-transaction state").strip()
 
 
-def timers(host: str) -> str:
-    return podman(host, "systemctl list-timers --all --no-legend | grep b2ct-network || :")
+def rollback_timers(host: str) -> str:
+    return run_in_container(
+        host, "systemctl list-timers --all --no-legend | grep b2ct-network || :"
+    )
 
 
 @pytest.fixture
 def site() -> Site:
-    """The scenario's site, to be altered."""
+    """Return a copy of the scenario's site.yml settings for the test to modify."""
     return copy.deepcopy(yaml.safe_load((SCENARIO / "inventory/site.yml").read_text()))
 
 
 @pytest.fixture
-def play(tmp_path: Path) -> Callable[..., list[str]]:
+def playbook_command(tmp_path: Path) -> Callable[..., list[str]]:
     """Return a function that writes a site, and returns the command that applies it."""
 
-    def command(site: Site, *arguments: str, seconds: int = SECONDS) -> list[str]:
+    def command(site: Site, *arguments: str, seconds: int = ROLLBACK_S) -> list[str]:
         inventory = tmp_path / "inventory"
         shutil.rmtree(inventory, ignore_errors=True)
         shutil.copytree(SCENARIO / "inventory", inventory)
@@ -115,7 +118,7 @@ def play(tmp_path: Path) -> Callable[..., list[str]]:
     return command
 
 
-def reached_at(addresses: dict[str, str]) -> list[str]:
+def current_address_args(addresses: dict[str, str]) -> list[str]:
     return ["-e", json.dumps({"network_current_addresses": addresses})]
 
 
@@ -123,9 +126,9 @@ def run(command: list[str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, check=False, timeout=400)
 
 
-def recap(done: subprocess.CompletedProcess[str]) -> dict[str, dict[str, int]]:
-    """Return Ansible's counts by host."""
-    lines = done.stdout.split("PLAY RECAP")[1].splitlines()
+def recap(result: subprocess.CompletedProcess[str]) -> dict[str, dict[str, int]]:
+    """Return the counters of Ansible's PLAY RECAP, by host."""
+    lines = result.stdout.split("PLAY RECAP")[1].splitlines()
     return {
         line.split()[0]: {key: int(value) for key, value in re.findall(r"(\w+)=(\d+)", line)}
         for line in lines
@@ -134,218 +137,245 @@ def recap(done: subprocess.CompletedProcess[str]) -> dict[str, dict[str, int]]:
 
 
 @pytest.fixture
-def as_before(play: Callable[..., list[str]]) -> Iterator[None]:
-    """Bring back the scenario's own network after a change that stays."""
+def restore_network(playbook_command: Callable[..., list[str]]) -> Iterator[None]:
+    """Restore the scenario's original network after a test whose change persists."""
     yield
     original = yaml.safe_load((SCENARIO / "inventory/site.yml").read_text())
-    done = run(play(original, seconds=PATIENCE))
-    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-1000:]
+    result = run(playbook_command(original, seconds=LONG_ROLLBACK_S))
+    assert result.returncode == 0, result.stdout[-3000:] + result.stderr[-1000:]
 
 
-def on_wrong_card(site: Site) -> None:
-    """The service network on the card that leads nowhere."""
+def use_wrong_nic(site: Site) -> None:
+    """Move the service network to the NIC that is not connected to anything."""
     attach = site["hardware"]["machine"]["attach"]
     attach["service"]["device"] = "eth1"
     attach["private"]["device"] = "eth0"
 
 
-def on_wrong_vlan(site: Site) -> None:
-    """A tag that the switch does not know (nor does this kernel: all the same from outside)."""
+def use_wrong_vlan(site: Site) -> None:
+    """Give the service network a VLAN tag that the switch does not know.
+
+    This kernel lacks VLAN support, which looks the same from outside.
+    """
     site["networks"]["service"]["vlan"] = 7
 
 
-def wrong_address(site: Site) -> None:
-    """A subnet that the controller does not reach, and a router that is not there."""
+def use_wrong_subnet(site: Site) -> None:
+    """Move the nodes to a subnet that the controller cannot reach, with a nonexistent router."""
     site["networks"]["service"]["ipv4"] = {"subnet": "10.99.0.0/24", "gateway": "10.99.0.1"}
-    for name, number in (("control1", 11), ("node1", 21)):
-        site["nodes"][name]["addresses"]["service"] = f"10.99.0.{number}"
+    for name, last_octet in (("control1", 11), ("node1", 21)):
+        site["nodes"][name]["addresses"]["service"] = f"10.99.0.{last_octet}"
     site["site"]["dns"]["servers"] = ["10.99.0.1"]
 
 
-BAD = {"card": on_wrong_card, "vlan": on_wrong_vlan, "address": wrong_address}
+BAD_CHANGES = {"card": use_wrong_nic, "vlan": use_wrong_vlan, "address": use_wrong_subnet}
 
 
-@pytest.mark.parametrize("what", BAD)
-def test_a_change_that_cuts_ssh_is_undone(
-    what: str, site: Site, play: Callable[..., list[str]]
+@pytest.mark.parametrize("mistake", BAD_CHANGES)
+def test_change_that_cuts_off_ssh_is_rolled_back(
+    mistake: str, site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
-    BAD[what](site)
-    before = {host: state(host) for host in HOSTS}
-    command = play(site)
-    if what == "address":
-        command += reached_at(HOSTS)
-    done = run(command)
-    assert done.returncode == 2, done.stdout[-3000:]
-    message = " ".join(done.stdout.split())
+    BAD_CHANGES[mistake](site)
+    before = {host: network_state(host) for host in HOSTS}
+    command = playbook_command(site)
+    if mistake == "address":
+        command += current_address_args(HOSTS)
+    result = run(command)
+    assert result.returncode == 2, result.stdout[-3000:]
+    message = " ".join(result.stdout.split())
     for host, address in HOSTS.items():
-        new = address.replace("10.89", "10.99") if what == "address" else address
-        silence = f"{host} could not be reached over ssh at {new} within {SECONDS} seconds"
-        assert silence in message, done.stdout[-5000:]
+        new_address = address.replace("10.89", "10.99") if mistake == "address" else address
+        unreachable_message = (
+            f"{host} could not be reached over ssh at {new_address} within {ROLLBACK_S} seconds"
+        )
+        assert unreachable_message in message, result.stdout[-5000:]
         assert f"the host answers at {address} again. Undone: " in message
-        assert f"change {FILES[host]}" in message
-        assert transaction(host).startswith("undone ")
-        # The timer goes with the unit that it has started, which tells the neighbours first.
-        wait(lambda host=host: timers(host) == "", SECONDS)
-        assert state(host) == before[host]
-        assert answers(address)
-        assert "begins; without confirmation it is undone in 30 seconds" in podman(
+        assert f"change {ETH0_CONFIG_FILES[host]}" in message
+        assert transaction_state(host).startswith("undone ")
+        # The timer disappears only when its rollback unit ends, which first notifies the
+        # neighbours.
+        wait_until(lambda host=host: rollback_timers(host) == "", ROLLBACK_S)
+        assert network_state(host) == before[host]
+        assert ssh_works(address)
+        assert "begins; without confirmation it is undone in 30 seconds" in run_in_container(
             host, "tail -n 20 /var/log/b2ct/network.log"
         )
 
 
-def test_a_wrong_gateway_is_undone(
-    site: Site, play: Callable[..., list[str]], request: pytest.FixtureRequest
+def test_wrong_gateway_is_rolled_back(
+    site: Site, playbook_command: Callable[..., list[str]], request: pytest.FixtureRequest
 ) -> None:
-    """The controller is in another subnet: only the default route leads back to it."""
+    """The controller connects from another subnet, so replies depend on the default route."""
     subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
     request.addfinalizer(
         lambda: subprocess.run(["ip", "address", "del", "192.0.2.1/32", "dev", "lo"], check=True)
     )
-    before = {host: state(host) for host in HOSTS}
+    before = {host: network_state(host) for host in HOSTS}
     site["networks"]["service"]["ipv4"]["gateway"] = "10.89.0.77"
-    far = ["-e", "ansible_ssh_common_args='-o BindAddress=192.0.2.1'"]
-    done = run([*play(site), *far])
-    assert done.returncode == 2, done.stdout[-3000:]
-    assert "The change was undone, and the host answers at" in " ".join(done.stdout.split())
-    assert {host: state(host) for host in HOSTS} == before
+    from_other_subnet = ["-e", "ansible_ssh_common_args='-o BindAddress=192.0.2.1'"]
+    result = run([*playbook_command(site), *from_other_subnet])
+    assert result.returncode == 2, result.stdout[-3000:]
+    assert "The change was undone, and the host answers at" in " ".join(result.stdout.split())
+    assert {host: network_state(host) for host in HOSTS} == before
 
 
 @pytest.mark.parametrize("restarted", [False, True], ids=["killed", "killed-and-restarted"])
-def test_killing_ansible_in_the_middle_restores_the_former_state(
-    restarted: bool, site: Site, play: Callable[..., list[str]]
+def test_hosts_roll_back_when_ansible_is_killed_before_confirming(
+    restarted: bool, site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
-    before = {host: state(host) for host in HOSTS}
-    on_wrong_card(site)
-    running = subprocess.Popen(
-        play(site), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
+    before = {host: network_state(host) for host in HOSTS}
+    use_wrong_nic(site)
+    ansible = subprocess.Popen(
+        playbook_command(site),
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
     )
     try:
-        wait(lambda: all(transaction(host).endswith(" applied") for host in HOSTS), 120)
+        wait_until(lambda: all(transaction_state(host).endswith(" applied") for host in HOSTS), 120)
     finally:
-        os.killpg(running.pid, signal.SIGKILL)
-        running.wait()
+        os.killpg(ansible.pid, signal.SIGKILL)
+        ansible.wait()
     for host, address in HOSTS.items():
-        assert not answers(address)
-        assert "eth1" in podman(host, f"cat {FILES[host].replace('eth0', 'eth1')}")
+        assert not ssh_works(address)
+        assert "eth1" in run_in_container(
+            host, f"cat {ETH0_CONFIG_FILES[host].replace('eth0', 'eth1')}"
+        )
     if restarted:
         for host in HOSTS:
             subprocess.run(["podman", "restart", "--time=1", host], check=True, capture_output=True)
     for host, address in HOSTS.items():
-        wait(lambda host=host: transaction(host).startswith("undone "), SECONDS + 30)
-        wait(lambda address=address: answers(address), 60)
-        after = state(host)
+        wait_until(lambda host=host: transaction_state(host).startswith("undone "), ROLLBACK_S + 30)
+        wait_until(lambda address=address: ssh_works(address), 60)
+        after = network_state(host)
         assert (after["files"], after["modes"]) == (before[host]["files"], before[host]["modes"])
         if restarted:
-            # The second card was made by hand and is gone with the container's start.
-            podman(host, "ip link add eth1 type veth peer name nowhere && ip link set nowhere up")
+            # Recreate the second NIC: it was added by hand, so the container's restart removed it.
+            run_in_container(
+                host, "ip link add eth1 type veth peer name nowhere && ip link set nowhere up"
+            )
         else:
             assert after == before[host]
 
 
-def wait(true: Callable[[], bool], seconds: float) -> None:
-    end = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < end, "it did not happen in time"
+def wait_until(condition: Callable[[], bool], timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, "it did not happen in time"
         time.sleep(1)
 
 
-def test_a_run_meets_a_change_that_waits(site: Site, play: Callable[..., list[str]]) -> None:
+def test_run_fails_while_earlier_change_awaits_confirmation(
+    site: Site, playbook_command: Callable[..., list[str]]
+) -> None:
     for host in HOSTS:
-        podman(host, "mkdir -p /var/lib/b2ct/network/pending")
-        podman(host, "cd /var/lib/b2ct/network/pending; echo x >id; echo networkd >backend")
-        podman(host, "echo applied >/var/lib/b2ct/network/pending/state")
-    done = run(play(site))
+        run_in_container(host, "mkdir -p /var/lib/b2ct/network/pending")
+        run_in_container(
+            host, "cd /var/lib/b2ct/network/pending; echo x >id; echo networkd >backend"
+        )
+        run_in_container(host, "echo applied >/var/lib/b2ct/network/pending/state")
+    result = run(playbook_command(site))
     for host in HOSTS:
-        podman(host, "rm -r /var/lib/b2ct/network/pending")
-    assert done.returncode == 2
-    assert done.stdout.count("waits for its confirmation") >= len(HOSTS)
+        run_in_container(host, "rm -r /var/lib/b2ct/network/pending")
+    assert result.returncode == 2
+    assert result.stdout.count("waits for its confirmation") >= len(HOSTS)
 
 
-def test_check_mode_shows_and_touches_nothing(site: Site, play: Callable[..., list[str]]) -> None:
-    before = {host: state(host) for host in HOSTS}
-    said = {host: transaction(host) for host in HOSTS}
-    on_wrong_card(site)
-    done = run(play(site, "--check", "--diff"))
-    assert done.returncode == 0, done.stdout[-3000:]
-    assert all(counts["changed"] == 1 for counts in recap(done).values())
-    assert "-Address=10.89.0.11/24" in done.stdout
-    assert "-address1=10.89.0.21/24" in done.stdout
-    assert f"+++ after: {FILES['control1']}" in done.stdout
-    assert {host: state(host) for host in HOSTS} == before
-    assert {host: transaction(host) for host in HOSTS} == said
-    assert all(timers(host) == "" for host in HOSTS)
+def test_check_mode_shows_diff_and_changes_nothing(
+    site: Site, playbook_command: Callable[..., list[str]]
+) -> None:
+    before = {host: network_state(host) for host in HOSTS}
+    transactions_before = {host: transaction_state(host) for host in HOSTS}
+    use_wrong_nic(site)
+    result = run(playbook_command(site, "--check", "--diff"))
+    assert result.returncode == 0, result.stdout[-3000:]
+    assert all(counts["changed"] == 1 for counts in recap(result).values())
+    assert "-Address=10.89.0.11/24" in result.stdout
+    assert "-address1=10.89.0.21/24" in result.stdout
+    assert f"+++ after: {ETH0_CONFIG_FILES['control1']}" in result.stdout
+    assert {host: network_state(host) for host in HOSTS} == before
+    assert {host: transaction_state(host) for host in HOSTS} == transactions_before
+    assert all(rollback_timers(host) == "" for host in HOSTS)
 
 
-@pytest.mark.usefixtures("as_before")
-def test_a_good_change_stays(site: Site, play: Callable[..., list[str]]) -> None:
-    """ssh's own network moves to a bridge, and gets another MTU: one transaction."""
+@pytest.mark.usefixtures("restore_network")
+def test_confirmed_change_persists_past_rollback_timeout(
+    site: Site, playbook_command: Callable[..., list[str]]
+) -> None:
+    """One transaction moves the network that ssh uses to a bridge and changes its MTU."""
     site["hardware"]["machine"]["attach"]["service"]["bridge"] = "br-service"
     site["networks"]["service"]["mtu"] = 1450
-    done = run(play(site, seconds=PATIENCE))
-    confirmed = time.monotonic()
-    assert done.returncode == 0, done.stdout[-3000:]
-    again = run(play(site, seconds=PATIENCE))
-    assert all(counts["changed"] == 0 for counts in recap(again).values()), again.stdout
-    # Longer than an unconfirmed change stays.
-    time.sleep(max(0.0, confirmed + PATIENCE + 3 - time.monotonic()))
+    result = run(playbook_command(site, seconds=LONG_ROLLBACK_S))
+    confirmed_at = time.monotonic()
+    assert result.returncode == 0, result.stdout[-3000:]
+    second_result = run(playbook_command(site, seconds=LONG_ROLLBACK_S))
+    assert all(counts["changed"] == 0 for counts in recap(second_result).values()), (
+        second_result.stdout
+    )
+    # Wait until an unconfirmed change would have been rolled back.
+    time.sleep(max(0.0, confirmed_at + LONG_ROLLBACK_S + 3 - time.monotonic()))
     for host, address in HOSTS.items():
-        assert transaction(host).startswith("confirmed ")
-        assert timers(host) == ""
-        assert f"{address}/24" in podman(host, "ip -o address show dev br-service")
-        assert podman(host, "cat /sys/class/net/br-service/mtu") == "1450\n"
-        assert "br-service" in podman(host, "readlink /sys/class/net/eth0/master")
-        assert "dev br-service" in podman(host, "ip route show default")
-        assert answers(address)
+        assert transaction_state(host).startswith("confirmed ")
+        assert rollback_timers(host) == ""
+        assert f"{address}/24" in run_in_container(host, "ip -o address show dev br-service")
+        assert run_in_container(host, "cat /sys/class/net/br-service/mtu") == "1450\n"
+        assert "br-service" in run_in_container(host, "readlink /sys/class/net/eth0/master")
+        assert "dev br-service" in run_in_container(host, "ip route show default")
+        assert ssh_works(address)
 
 
-@pytest.mark.usefixtures("as_before")
-def test_a_bridge_that_is_not_wanted_any_more_goes(
-    site: Site, play: Callable[..., list[str]]
+@pytest.mark.usefixtures("restore_network")
+def test_removed_network_loses_bridge_but_foreign_files_stay(
+    site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
-    """Files of ours that are stale go with their devices; those of others stay."""
-    others = {
+    """b2ct removes its own stale files and their devices, but not files written by an admin."""
+    foreign_files = {
         "control1": "/etc/systemd/network/50-admin.network",
         "node1": "/etc/NetworkManager/system-connections/admin.nmconnection",
     }
-    podman("control1", f"printf '[Match]\\nName=tun9\\n' >{others['control1']}")
-    podman(
+    run_in_container("control1", f"printf '[Match]\\nName=tun9\\n' >{foreign_files['control1']}")
+    run_in_container(
         "node1",
         f"umask 077; printf '[connection]\\nid=admin\\nuuid=6a7a3b8e-0f0b-4d4e-9d53-3f8a50a5f0a1\\n"
-        f"type=bridge\\ninterface-name=br-admin\\nautoconnect=false\\n' >{others['node1']}",
+        f"type=bridge\\ninterface-name=br-admin\\nautoconnect=false\\n' >{foreign_files['node1']}",
     )
-    podman("node1", "nmcli connection reload")
+    run_in_container("node1", "nmcli connection reload")
     del site["hardware"]["machine"]["attach"]["private"]
     for node in site["nodes"].values():
         del node["addresses"]["private"]
     del site["networks"]["private"]
-    done = run(play(site, seconds=PATIENCE))
-    assert done.returncode == 0, done.stdout[-3000:]
+    result = run(playbook_command(site, seconds=LONG_ROLLBACK_S))
+    assert result.returncode == 0, result.stdout[-3000:]
     for host in HOSTS:
-        assert "br-private" not in podman(host, "ls /sys/class/net")
-        assert "private" not in podman(
+        assert "br-private" not in run_in_container(host, "ls /sys/class/net")
+        assert "private" not in run_in_container(
             host, "ls /etc/systemd/network /etc/NetworkManager/system-connections 2>/dev/null || :"
         )
-        assert podman(host, "ip -o address show dev eth1 scope global") == ""
-        podman(host, f"test -s {others[host]} && rm {others[host]}")
-    podman("node1", "nmcli connection reload")
+        assert run_in_container(host, "ip -o address show dev eth1 scope global") == ""
+        run_in_container(host, f"test -s {foreign_files[host]} && rm {foreign_files[host]}")
+    run_in_container("node1", "nmcli connection reload")
 
 
-@pytest.mark.usefixtures("as_before")
-def test_a_node_gets_another_address(site: Site, play: Callable[..., list[str]]) -> None:
-    new = {"control1": "10.89.0.111", "node1": "10.89.0.121"}
-    for name, address in new.items():
+@pytest.mark.usefixtures("restore_network")
+def test_node_address_can_be_changed_and_changed_back(
+    site: Site, playbook_command: Callable[..., list[str]]
+) -> None:
+    new_addresses = {"control1": "10.89.0.111", "node1": "10.89.0.121"}
+    for name, address in new_addresses.items():
         site["nodes"][name]["addresses"]["service"] = address
-    before = reached_at(HOSTS)
-    shown = run([*play(site), *before, "--check"])
-    assert all(counts["changed"] == 1 for counts in recap(shown).values()), shown.stdout
-    done = run([*play(site, seconds=PATIENCE), *before])
-    assert done.returncode == 0, done.stdout[-3000:]
-    for host, address in new.items():
-        assert answers(address)
-        assert HOSTS[host] + "/" not in podman(host, "ip -o address show dev eth0")
-    # And back, from there.
+    at_old_addresses = current_address_args(HOSTS)
+    check_result = run([*playbook_command(site), *at_old_addresses, "--check"])
+    assert all(counts["changed"] == 1 for counts in recap(check_result).values()), (
+        check_result.stdout
+    )
+    result = run([*playbook_command(site, seconds=LONG_ROLLBACK_S), *at_old_addresses])
+    assert result.returncode == 0, result.stdout[-3000:]
+    for host, address in new_addresses.items():
+        assert ssh_works(address)
+        assert HOSTS[host] + "/" not in run_in_container(host, "ip -o address show dev eth0")
+    # Change back, connecting to the new addresses.
     site = yaml.safe_load((SCENARIO / "inventory/site.yml").read_text())
-    back = reached_at(new)
-    done = run([*play(site, seconds=PATIENCE), *back])
-    assert done.returncode == 0, done.stdout[-3000:]
-    assert all(answers(address) for address in HOSTS.values())
+    at_new_addresses = current_address_args(new_addresses)
+    result = run([*playbook_command(site, seconds=LONG_ROLLBACK_S), *at_new_addresses])
+    assert result.returncode == 0, result.stdout[-3000:]
+    assert all(ssh_works(address) for address in HOSTS.values())

@@ -1,4 +1,4 @@
-"""Says in the report which OpenNebula packages were tested."""
+"""State in pytest's report which OpenNebula packages were tested."""
 
 from __future__ import annotations
 

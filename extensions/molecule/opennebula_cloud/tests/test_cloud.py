@@ -1,4 +1,4 @@
-"""What the site says is inside the cloud, and with the real OpenNebula a machine runs there."""
+"""The objects of site.yml exist in the cloud, and with the real OpenNebula a VM runs there."""
 
 import json
 
@@ -8,8 +8,8 @@ from tests.opennebula.which import is_real
 
 testinfra_hosts = ["ssh://control1"]
 
-#: Says of each object of a pool its name, state and what else a test asks.
-POOL = r"""
+#: Prints the requested fields of each object in an OpenNebula pool, by name, as JSON.
+POOL_SCRIPT = r"""
 import json, sys, xmlrpc.client
 from xml.etree import ElementTree
 method, tag, *wanted = sys.argv[1:]
@@ -22,8 +22,8 @@ if not good:
 print(json.dumps({one.findtext("NAME"): [one.findtext(key) for key in wanted]
                   for one in ElementTree.fromstring(told).findall(tag)}))
 """
-#: Makes a machine of a template, waits until it runs, says how it is, and takes it away.
-MACHINE = r"""
+#: Starts a VM from a template, prints its host, IP address, image and driver, and terminates it.
+RUN_VM_SCRIPT = r"""
 import sys, time, xmlrpc.client
 from xml.etree import ElementTree
 ACTIVE, RUNNING, DONE = "3", "3", "6"
@@ -55,9 +55,9 @@ call("one.vm.action", "terminate-hard", number)
 waited(number, DONE, None)
 """
 
-#: Starts a worker as its user and with a context of its own, as DIRAC does, but on hold, so that
-#: the dispatcher must release it; switches it off; and waits until it is gone.
-WORKER = r"""
+#: Starts a worker as DIRAC does, as the worker's user and with its own context, but on hold, so
+#: that the dispatcher must release it. Then powers it off and waits until it is removed.
+RUN_WORKER_SCRIPT = r"""
 import subprocess, sys, time, xmlrpc.client
 from xml.etree import ElementTree
 ACTIVE, RUNNING, POWEROFF, DONE = "3", "3", "8", "6"
@@ -89,47 +89,55 @@ waited(number, DONE)
 """
 
 
-def pool(host, method, tag, *wanted):
-    return json.loads(host.check_output("python3 -c %s %s %s %s", POOL, method, tag, wanted[0]))
+def pool_fields(host, method, tag, *fields):
+    """Return the first of ``fields`` for each object of a pool, as ``{name: [value]}``."""
+    return json.loads(
+        host.check_output("python3 -c %s %s %s %s", POOL_SCRIPT, method, tag, fields[0])
+    )
 
 
-def test_the_hosts_are_on(host):
-    assert pool(host, "one.hostpool.info", "HOST", "STATE") == {"node1": ["2"], "node2": ["2"]}
+def test_both_hosts_are_monitored(host):
+    """Host state 2 is MONITORED."""
+    assert pool_fields(host, "one.hostpool.info", "HOST", "STATE") == {
+        "node1": ["2"],
+        "node2": ["2"],
+    }
 
 
-def test_the_network_is_there(host):
-    assert pool(host, "one.vnpool.info", "VNET", "BRIDGE")["lan"] == ["br0"]
+def test_virtual_network_exists_on_its_bridge(host):
+    assert pool_fields(host, "one.vnpool.info", "VNET", "BRIDGE")["lan"] == ["br0"]
 
 
-def test_the_image_has_its_data(host):
-    images = pool(host, "one.imagepool.info", "IMAGE", "STATE")
+def test_all_configured_images_are_ready(host):
+    """Image state 1 is READY."""
+    images = pool_fields(host, "one.imagepool.info", "IMAGE", "STATE")
     names = ("scratch", "system", "small", "from_a_file")
     assert images == {name: ["1"] for name in names}
 
 
-def test_an_image_came_from_a_file_of_the_workstation(host):
-    """By way of /var/tmp, where nothing is left of it."""
-    (path,) = pool(host, "one.imagepool.info", "IMAGE", "PATH")["from_a_file"]
+def test_image_from_workstation_file_leaves_no_temporary_copy(host):
+    """The file is imported through /var/tmp on the front-end, and deleted there afterwards."""
+    (path,) = pool_fields(host, "one.imagepool.info", "IMAGE", "PATH")["from_a_file"]
     assert path.startswith("/var/tmp/b2ct-image.")
     assert host.check_output("ls /var/tmp | grep -c ^b2ct-image || true") == "0"
 
 
 @pytest.mark.skipif(not is_real(), reason="the double of oned runs no machines")
-def test_a_machine_of_the_template_runs(host):
-    said = host.check_output("python3 -c %s", MACHINE)
-    assert said == "node1 10.90.0.10 scratch dummy"
+def test_vm_from_template_runs_with_expected_host_ip_and_image(host):
+    output = host.check_output("python3 -c %s", RUN_VM_SCRIPT)
+    assert output == "node1 10.90.0.10 scratch dummy"
 
 
 @pytest.mark.skipif(not is_real(), reason="the double brings no drivers")
-def test_the_package_s_own_settings_are_left(host):
-    """Attributes that stand in the package's file and are not the site's still do."""
+def test_oned_conf_keeps_packaged_defaults(host):
+    """Settings of the packaged oned.conf that the site does not override stay in the file."""
     text = host.file("/etc/one/oned.conf").content_string
     assert "OpenNebula Configuration file" in text
     assert 'NAME           = "kvm"' in text
 
 
 def test_a_finished_worker_is_removed(host):
-    """By OpenNebula's hook; the double's daemon runs none, so there the timer's service does it."""
+    """A hook removes it. The mock oned runs no hooks, so there the timer's service is started."""
     assert host.service("b2ct-finished-workers.timer").is_running
-    host.check_output("python3 -c %s %s", WORKER, "hook" if is_real() else "timer")
+    host.check_output("python3 -c %s %s", RUN_WORKER_SCRIPT, "hook" if is_real() else "timer")
     assert "has finished and is removed" in host.check_output("journalctl -t b2ct-finished-workers")

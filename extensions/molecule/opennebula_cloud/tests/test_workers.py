@@ -1,4 +1,4 @@
-"""From outside: what b2ct and DIRAC's own client see of the workers, and of OpenNebula itself."""
+"""Test workers and OpenNebula from outside the site, with b2ct and DIRAC's own client."""
 
 import contextlib
 import json
@@ -25,8 +25,8 @@ only_real = pytest.mark.skipif(not is_real(), reason="the double's daemon runs n
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _name():
-    """Let this machine find the front-end by its name, in the session's own /etc/hosts."""
+def _resolve_front_end_name():
+    """Add the front-end's name to the session's own /etc/hosts."""
     with (Path(os.environ["B2CT_SESSION_FOLDER"]) / "hosts").open("a") as hosts:
         hosts.write("10.89.0.11 cloud.scenario.example.org\n")
 
@@ -41,62 +41,63 @@ def access(site):
     return read_access(site, VaultOptions(), Login())
 
 
-def b2ct(*words):
-    done = subprocess.run(["b2ct", *words, "--json"], capture_output=True, text=True, check=False)
-    assert done.returncode in (0, 1), done.stderr
-    return json.loads(done.stdout)
+def b2ct_json(*args):
+    """Run b2ct with ``--json``, accept exit code 0 or 1, and return the parsed output."""
+    result = subprocess.run(["b2ct", *args, "--json"], capture_output=True, text=True, check=False)
+    assert result.returncode in (0, 1), result.stderr
+    return json.loads(result.stdout)
 
 
-def test_the_workers_user_sees_what_dirac_needs():
-    assert b2ct("workers", "probe", str(SITE))["good"]
+def test_workers_probe_finds_everything_dirac_needs():
+    assert b2ct_json("workers", "probe", str(SITE))["good"]
 
 
 @only_real
-def test_a_trial_machine_comes_as_far_as_the_drivers_pretend():
-    """It is placed, copied and started; then nothing answers, and it is removed."""
-    told = b2ct("vm", "try", str(SITE), "--template", "machine", "--timeout", "45")
-    assert [step["title"] for step in told["steps"]] == [
+def test_vm_try_with_dummy_drivers_fails_only_at_ssh():
+    """The dummy drivers pretend to place, copy and start the VM, but no guest really runs."""
+    report = b2ct_json("vm", "try", str(SITE), "--template", "machine", "--timeout", "45")
+    assert [step["title"] for step in report["steps"]] == [
         "placed by the scheduler", "image copied", "started by the hypervisor",
     ]  # fmt: skip
-    assert told["problem"].startswith("it does not answer to ssh"), told
-    print(json.dumps(told["steps"]))
+    assert report["problem"].startswith("it does not answer to ssh"), report
+    print(json.dumps(report["steps"]))
 
 
 @only_real
-def test_dirac_starts_workers_again_and_again(site, access, tmp_path):
-    """DIRAC's own client, with the texts of the handover; the hook makes room for the next."""
-    text = Handover(site.site, "belle", site.site.workers["belle"], access, with_password=True)
+def test_dirac_refills_quota_after_finished_workers_are_removed(site, access, tmp_path):
+    """DIRAC's own client, configured from the handover text, fills the quota of five twice."""
+    handover = Handover(site.site, "belle", site.site.workers["belle"], access, with_password=True)
     call = Calls(access.endpoint, f"belle:{access.passwords['belle']}", access.authority)
-    with contextlib.closing(Dirac(tmp_path / "dirac", text)) as dirac:
+    with contextlib.closing(Dirac(tmp_path / "dirac", handover)) as dirac:
         for _ in range(2):
             assert dirac.free() == 5
-            answer = dirac.submit(5)
-            assert len(answer["Value"]) == 5, answer
+            response = dirac.submit(5)
+            assert len(response["Value"]) == 5, response
             assert dirac.free() == 0
             assert "Failed to submit" in dirac.submit(1)["Message"], "the quota allows no sixth one"
             pool = ElementTree.fromstring(call("one.vmpool.info", -2, -1, -1, -1))
-            machines = [int(one.findtext("ID")) for one in pool]
-            for number in machines:
-                call.vm(number, 3)
-            assert _changes() == 0, "a deployment changes nothing while workers run"
-            begun = time.monotonic()
-            for number in machines:
-                call("one.vm.action", "poweroff-hard", number)
+            vm_ids = [int(vm.findtext("ID")) for vm in pool]
+            for vm_id in vm_ids:
+                call.vm(vm_id, 3)
+            assert _count_pending_changes() == 0, "a deployment changes nothing while workers run"
+            started_at = time.monotonic()
+            for vm_id in vm_ids:
+                call("one.vm.action", "poweroff-hard", vm_id)
             until("the hook has removed them", lambda: dirac.free() == 5)
-            print(f"5 workers removed after {time.monotonic() - begun:.0f} s")
+            print(f"5 workers removed after {time.monotonic() - started_at:.0f} s")
 
 
-def _changes():
-    """Compare the site with its cloud, and return how many objects differ."""
+def _count_pending_changes():
+    """Run converge.yml in check mode on control1, and return its count of changes."""
     play = SCENARIO / "converge.yml"
     argv = ["ansible-playbook", "--inventory", str(SITE), "--check", "--limit", "control1"]
-    done = subprocess.run([*argv, str(play)], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout[-3000:]
-    return int(done.stdout.rpartition("changed=")[2].split()[0])
+    result = subprocess.run([*argv, str(play)], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout[-3000:]
+    return int(result.stdout.rpartition("changed=")[2].split()[0])
 
 
 @only_real
-def test_the_double_answers_as_this_opennebula(access):
-    """What other tests take for granted of oned."""
+def test_mock_oned_responds_like_real_opennebula(access):
+    """Check the behaviour of oned that tests with the mock rely on."""
     login = "oneadmin:not-a-real-password"
     assert list(differences(access.endpoint, login, access.authority)) == []

@@ -1,4 +1,4 @@
-"""Which services the pair gets, and their timeouts."""
+"""Test which services Pacemaker manages on the HA pair, and their timeouts."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import pytest
 
 from tests.containers.pair import deploy, install, nodes_with, on_both, run
 
-MONITOR = "cibadmin --query --xpath \"//op[@role='Promoted']\""
-DATABASE = "systemctl show --property=MainPID mariadb"
+QUERY_MONITOR_OP = "cibadmin --query --xpath \"//op[@role='Promoted']\""
+SHOW_MARIADB_PID = "systemctl show --property=MainPID mariadb"
 
 
 def test_a_service_is_added_only_when_both_nodes_have_set_it_up():
@@ -26,8 +26,8 @@ def test_a_service_is_added_only_when_both_nodes_have_set_it_up():
     ("variables", "seconds"),
     [({"drbd_deadtime": 50}, 180), ({"pair_pacemaker_timeout_factor": 2}, 120)],
 )
-def test_timeouts_are_lengthened_without_a_restart(variables, seconds):
-    before = on_both(DATABASE)
+def test_monitor_timeout_is_raised_without_restarting_mariadb(variables, seconds):
+    before = on_both(SHOW_MARIADB_PID)
     deploy("--extra-vars", json.dumps(variables))
-    assert f'timeout="{seconds}s"' in run("control1", MONITOR)
-    assert on_both(DATABASE) == before
+    assert f'timeout="{seconds}s"' in run("control1", QUERY_MONITOR_OP)
+    assert on_both(SHOW_MARIADB_PID) == before

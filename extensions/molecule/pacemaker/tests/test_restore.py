@@ -1,4 +1,4 @@
-"""A repeated restore deploys the pair again, while its earlier run keeps OpenNebula stopped."""
+"""A repeated restore can deploy the HA pair while the earlier run keeps OpenNebula stopped."""
 
 from __future__ import annotations
 
@@ -10,66 +10,71 @@ from b2ct.maintain.site import role_script_command
 from tests.containers.pair import NODES, deploy, install, nodes_with, on_both, play, run, settle
 
 UNITS = ("opennebula", "opennebula-flow")
-DISABLE = "crm_resource -r b2ct-unit-opennebula --meta --set-parameter target-role -v Stopped"
+DISABLE_OPENNEBULA = (
+    "crm_resource -r b2ct-unit-opennebula --meta --set-parameter target-role -v Stopped"
+)
 
 
-def services(verb: str) -> None:
+def control_services(verb: str) -> None:
+    """Stop or start OpenNebula as a restore does: the active node stops first and starts last."""
     (active,) = nodes_with("mariadb")
     (standby,) = set(NODES) - {active}
-    parts = [(active, "active"), (standby, "standby")]
+    node_roles = [(active, "active"), (standby, "standby")]
     units = [f"{unit}.service" for unit in UNITS]
-    for node, part in parts if verb == "stop" else reversed(parts):
-        run(node, role_script_command("opennebula_frontend", "services.sh", verb, part, *units))
+    for node, ha_role in node_roles if verb == "stop" else reversed(node_roles):
+        run(node, role_script_command("opennebula_frontend", "services.sh", verb, ha_role, *units))
 
 
 def finish_restore() -> None:
+    """Do the rest of a restore, and assert that OpenNebula then runs on the database's node."""
     assert not nodes_with("opennebula")
-    services("stop")
+    control_services("stop")
     install(*UNITS)
-    services("start")
+    control_services("start")
     assert nodes_with("opennebula-flow") == nodes_with("mariadb") != []
 
 
 @pytest.fixture
-def _deployed() -> None:
+def _pair_with_opennebula() -> None:
+    """Deploy the pair with MariaDB and OpenNebula, unless an earlier test has done so."""
     if "b2ct-unit-opennebula" not in run("control1", "crm_resource --list-raw"):
         install("mariadb", *UNITS)
         deploy()
 
 
-def test_reinstalled_nodes() -> None:
+def test_repeated_restore_on_reinstalled_nodes_keeps_mariadb_running() -> None:
     on_both("rm -f /usr/lib/systemd/system/opennebula*")
     install("mariadb")
     deploy()
-    database = on_both("systemctl show --property=MainPID mariadb")
-    services("stop")
+    mariadb_pids = on_both("systemctl show --property=MainPID mariadb")
+    control_services("stop")
     deploy()
     finish_restore()
-    assert on_both("systemctl show --property=MainPID mariadb") == database
+    assert on_both("systemctl show --property=MainPID mariadb") == mariadb_pids
 
 
-@pytest.mark.usefixtures("_deployed")
-def test_surviving_nodes() -> None:
+@pytest.mark.usefixtures("_pair_with_opennebula")
+def test_repeated_restore_on_surviving_nodes_starts_opennebula() -> None:
     assert on_both(HOLD_IF_DOWN) == ["", ""]
-    services("stop")
+    control_services("stop")
     deploy()
     finish_restore()
 
 
-@pytest.mark.usefixtures("_deployed")
-def test_opennebula_was_down_before() -> None:
-    """As after a restore that was given up."""
-    run("control1", DISABLE)
+@pytest.mark.usefixtures("_pair_with_opennebula")
+def test_restore_starts_opennebula_that_was_already_stopped() -> None:
+    """An abandoned restore leaves the pair in this state."""
+    run("control1", DISABLE_OPENNEBULA)
     settle()
     assert all(on_both(HOLD_IF_DOWN))
     deploy()
     finish_restore()
 
 
-@pytest.mark.usefixtures("_deployed")
-def test_masked_units_have_failed_on_both_nodes() -> None:
-    """As b2ct 0.5.0 leaves a repeated restore."""
-    services("stop")
+@pytest.mark.usefixtures("_pair_with_opennebula")
+def test_restore_recovers_from_masked_units_failed_on_both_nodes() -> None:
+    """A repeated restore with b2ct 0.5.0 leaves the pair in this state."""
+    control_services("stop")
     run("control1", "crm_resource -r b2ct-unit-opennebula --meta --delete-parameter target-role")
     settle()
     assert "Failed Resource Actions" in run("control1", "crm_mon --one-shot")
@@ -78,7 +83,7 @@ def test_masked_units_have_failed_on_both_nodes() -> None:
     on_both(f"test ! -e {STOPPED_FLAG_FILE}")
 
 
-def test_killed_during_the_installation_of_mariadb() -> None:
+def test_deploy_unmasks_unit_left_by_killed_mariadb_installation() -> None:
     install("dummy")
     run("control1", "systemctl mask --runtime dummy")
     play("mariadb.yml")

@@ -10,19 +10,20 @@ from b2ct.maintain.site import role_script_command
 from tests.containers.pair import SCENARIO, run, settle
 
 NODE = "control2"
-DAEMONS = "systemctl show --property=MainPID corosync pacemaker"
-HELD = ["corosync", "pacemaker"]
+SHOW_CLUSTER_PIDS = "systemctl show --property=MainPID corosync pacemaker"
+HELD_PACKAGES = ["corosync", "pacemaker"]
 
 
-def version(package):
+def installed_version(package):
     return run(NODE, f"dpkg-query --show {package}")
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _security_updates():
+def _offer_security_updates():
+    """Offer "+fix" security updates of the held packages and of netbase in a local repository."""
     run(NODE, "apt-get install --yes unattended-upgrades apt-utils")
     script = (SCENARIO / "files/offer-update.sh").read_text()
-    run(NODE, shlex.join(["sh", "-c", script, "sh", *HELD, "netbase"]))
+    run(NODE, shlex.join(["sh", "-c", script, "sh", *HELD_PACKAGES, "netbase"]))
     yield
     run(NODE, "rm -r /srv/security /etc/apt/apt.conf.d/99offer")
 
@@ -36,18 +37,21 @@ def _security_updates():
         "apt-get install --yes corosync/trixie-security 2>&1 | grep 'b2ct holds corosync'",
     ],
 )
-def test_other_updates_leave_the_cluster_running(command):
-    before = run(NODE, DAEMONS)
+def test_apt_updates_skip_cluster_packages_and_restart_no_daemon(command):
+    before = run(NODE, SHOW_CLUSTER_PIDS)
     run(NODE, command)
-    assert run(NODE, DAEMONS) == before
-    assert version("netbase").endswith("+fix")
-    assert run(NODE, "b2ct-held-packages security").split() == HELD
+    assert run(NODE, SHOW_CLUSTER_PIDS) == before
+    assert installed_version("netbase").endswith("+fix")
+    assert run(NODE, "b2ct-held-packages security").split() == HELD_PACKAGES
 
 
-def test_b2ct_update_installs_them():
-    assert sorted(run(NODE, role_script_command("base", "updates.sh", "list")).split()) == HELD
+def test_b2ct_update_installs_held_cluster_packages():
+    assert (
+        sorted(run(NODE, role_script_command("base", "updates.sh", "list")).split())
+        == HELD_PACKAGES
+    )
     run(NODE, role_script_command("base", "updates.sh", "install"))
-    assert version("corosync").endswith("+fix")
+    assert installed_version("corosync").endswith("+fix")
     assert not run(NODE, "b2ct-held-packages security")
     assert "b2ct holds" in run(NODE, "! apt-get reinstall --yes corosync 2>&1")
     settle()

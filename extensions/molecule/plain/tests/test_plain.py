@@ -17,7 +17,7 @@ from tests.support.ansible.plain import Workstation
 from tests.support.waiting import until
 
 INVENTORY = FOLDER / "mycloud"
-PACKAGES = "packages.scenario.example.org"
+PACKAGE_SERVER = "packages.scenario.example.org"
 IMAGE = "/var/tmp/guest.qcow2"
 
 
@@ -28,7 +28,7 @@ def edit_inventory() -> None:
         r"192\.0\.2\.": "10.89.0.",
         r"https://downloads\.opennebula\.io/repo": which.answer("address"),
         r"https://cloud\.debian\.org/\S+": IMAGE,
-        r"deb\.debian\.org": PACKAGES,
+        r"deb\.debian\.org": PACKAGE_SERVER,
         "ssh-ed25519 YOUR-PUBLIC-KEY": admin_public_key(),
         "MEMORY: 1024": "MEMORY: 256",
     }
@@ -39,7 +39,7 @@ def edit_inventory() -> None:
         file.write_text(text)
     file = INVENTORY / "group_vars/all.yml"
     variables = yaml.safe_load(file.read_text())
-    variables["base_hosts_extra"] = [{"address": "10.89.0.5", "names": [PACKAGES]}]
+    variables["base_hosts_extra"] = [{"address": "10.89.0.5", "names": [PACKAGE_SERVER]}]
     for role in ("opennebula_frontend", "opennebula_node"):
         variables[f"{role}_gpg_key"] = which.answer("key")
         variables[f"{role}_gpg_fingerprint"] = which.fingerprint()
@@ -47,6 +47,7 @@ def edit_inventory() -> None:
 
 
 def provide_image() -> None:
+    """Put a VM image on control1: a bootable guest for the real OpenNebula, else a dummy file."""
     if which.is_real():
         small_guest.build(FOLDER / "guest.qcow2")
         run("podman", "cp", FOLDER / "guest.qcow2", f"control1:{IMAGE}")
@@ -54,7 +55,7 @@ def provide_image() -> None:
         on("control1", f"truncate --size=1M {IMAGE}")
 
 
-def test_ansible_has_only_the_galaxy_collection(workstation: Workstation) -> None:
+def test_workstation_has_the_collection_but_not_the_b2ct_package(workstation: Workstation) -> None:
     assert "No module named 'b2ct'" in workstation.attempt("python -c 'import b2ct'").stdout
     collections = workstation.run("ansible-galaxy collection list b2ct.cloud")
     assert re.findall(r"(?m)^# (.*)", collections) == [
@@ -77,8 +78,8 @@ def test_oneadmin_logs_in_to_the_kvm_host() -> None:
     on("node1", "ssh-keygen -F control1.cloud.example.org -f /etc/ssh/ssh_known_hosts")
 
 
-def test_squid_serves_a_client_and_takes_a_size_with_a_unit() -> None:
-    fetch = f"/usr/lib/apt/apt-helper download-file http://{PACKAGES}/hello $(mktemp -u)"
+def test_squid_serves_client_and_converts_cache_size_unit() -> None:
+    fetch = f"/usr/lib/apt/apt-helper download-file http://{PACKAGE_SERVER}/hello $(mktemp -u)"
     on("node1", f"{fetch} -o Acquire::http::Proxy=http://cache1:3128")
     until("Squid logs it", lambda: "/hello" in on("cache1", "cat /var/log/squid/access.log"), 60)
     assert on("cache1", "grep ^cache_dir /etc/squid/squid.conf").split()[3] == "2048"
@@ -86,37 +87,37 @@ def test_squid_serves_a_client_and_takes_a_size_with_a_unit() -> None:
 
 def test_the_testinfra_checks_pass(workstation: Workstation) -> None:
     report = workstation.attempt(plain.VERIFY).stdout
-    others = "\n".join(line for line in report.splitlines() if "  ok  " not in line)
-    print(others)
-    assert "mycloud: accepted" in report, others
-    passed = set(re.findall(r"(?m)^ +ok +(\w+):", report))
-    assert passed >= {"base", "tls", "squid", "security_groups"}
-    assert passed >= {"opennebula_frontend", "opennebula_node", "opennebula_objects"}
+    findings = "\n".join(line for line in report.splitlines() if "  ok  " not in line)
+    print(findings)
+    assert "mycloud: accepted" in report, findings
+    passed_areas = set(re.findall(r"(?m)^ +ok +(\w+):", report))
+    assert passed_areas >= {"base", "tls", "squid", "security_groups"}
+    assert passed_areas >= {"opennebula_frontend", "opennebula_node", "opennebula_objects"}
 
 
 def test_the_testinfra_checks_find_a_stopped_service(workstation: Workstation) -> None:
     on("cache1", "systemctl stop squid")
-    done = workstation.attempt(f"{plain.VERIFY.strip()} --only squid")
+    result = workstation.attempt(f"{plain.VERIFY.strip()} --only squid")
     on("cache1", "systemctl start squid")
-    assert done.returncode == 1
-    assert "systemctl start squid" in done.stdout
+    assert result.returncode == 1
+    assert "systemctl start squid" in result.stdout
 
 
 @pytest.mark.skipif(not which.is_real(), reason="the test double of oned starts no VM")
 def test_a_vm_starts_and_accepts_the_ssh_key() -> None:
-    vm = oneadmin(plain.START_VM).split()[-1]
+    vm_id = oneadmin(plain.START_VM).split()[-1]
 
-    def shown(path: str) -> str:
-        document = ElementTree.fromstring(oneadmin(f"onevm show --xml {vm}"))
+    def vm_field(path: str) -> str:
+        document = ElementTree.fromstring(oneadmin(f"onevm show --xml {vm_id}"))
         assert not document.findtext("USER_TEMPLATE/ERROR")
         return document.findtext(path, "")
 
-    until("the VM runs", lambda: shown("LCM_STATE") == "3", pause_s=5)
+    until("the VM runs", lambda: vm_field("LCM_STATE") == "3", pause_s=5)
     options = ("-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oBatchMode=yes")
     key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-    ssh = ("ssh", "-i", key, *options, f"root@{shown('TEMPLATE/NIC/IP')}", "true")
+    ssh = ("ssh", "-i", key, *options, f"root@{vm_field('TEMPLATE/NIC/IP')}", "true")
     until("the VM accepts the key", lambda: attempt(*ssh).returncode == 0, pause_s=3)
-    oneadmin(f"onevm terminate --hard {vm}")
+    oneadmin(f"onevm terminate --hard {vm_id}")
 
 
 def test_a_second_run_with_all_stages_changes_nothing(workstation: Workstation) -> None:

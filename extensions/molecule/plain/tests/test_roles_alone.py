@@ -9,8 +9,8 @@ import yaml
 
 from tests.support.ansible.plain import ROLES, Workstation, example
 
-#: What a role names when it has no variables.
-WITHOUT_VARIABLES = {
+#: By role: text in its error message when it runs without variables.
+ERROR_WITHOUT_VARIABLES = {
     "ban_list": "ban_list_url",
     "marketplace": "marketplace_url",
     "base": "base_admins",
@@ -39,8 +39,9 @@ WITHOUT_VARIABLES = {
     "vpn": "vpn_key",
     "workers_vpn": "workers_vpn_address",
 }
-#: What a role names when it has the variables of its example, but no other role has run.
-WITH_EXAMPLE = {
+#: By role: text in its error message when it has its example's variables, but no other role has
+#: run.
+ERROR_WITH_EXAMPLE = {
     "ban_list": "package opennebula",
     "marketplace": "package opennebula",
     "ceph_client": "package opennebula-node-kvm",
@@ -60,10 +61,11 @@ WITH_EXAMPLE = {
     "workers_vpn": "package nftables",
 }
 #: By default cvmfs_client downloads from CERN. Its own scenario runs it alone, with a mirror.
-WORKING = sorted(set(ROLES) - set(WITHOUT_VARIABLES) - {"cvmfs_client"})
+STANDALONE_ROLES = sorted(set(ROLES) - set(ERROR_WITHOUT_VARIABLES) - {"cvmfs_client"})
 
 
-def play(workstation: Workstation, role: str, variables: dict) -> tuple[int, str]:
+def run_role(workstation: Workstation, role: str, variables: dict) -> tuple[int, str]:
+    """Run one role on control1 with the given variables; return the exit code and the output."""
     secrets = dict.fromkeys(re.findall(r"vault_\w+", str(variables)), "A" * 40)
     inventory = {"control": {"hosts": {"control1": {"ansible_host": "10.89.0.41", **secrets}}}}
     playbook = [
@@ -78,44 +80,48 @@ def play(workstation: Workstation, role: str, variables: dict) -> tuple[int, str
     (workstation.home / "hosts.yml").write_text(yaml.safe_dump(inventory))
     (workstation.home / "role.yml").write_text(yaml.safe_dump(playbook))
     fact_cache = "ANSIBLE_CACHE_PLUGIN=jsonfile ANSIBLE_CACHE_PLUGIN_CONNECTION=facts"
-    done = workstation.attempt(f"{fact_cache} ansible-playbook -i hosts.yml role.yml")
-    return done.returncode, done.stdout
+    result = workstation.attempt(f"{fact_cache} ansible-playbook -i hosts.yml role.yml")
+    return result.returncode, result.stdout
 
 
-def refusal(workstation: Workstation, role: str, variables: dict) -> str:
-    """Return the message with which a role stops, having changed nothing."""
-    code, output = play(workstation, role, variables)
+def refusal_message(workstation: Workstation, role: str, variables: dict) -> str:
+    """Run a role that must fail without changing anything, and return its error message."""
+    code, output = run_role(workstation, role, variables)
     assert code == 2, output
     assert "changed=0" in output, output
     return " ".join(output.rpartition("msg:")[2].split())
 
 
-@pytest.mark.parametrize("role", WITHOUT_VARIABLES)
-def test_a_role_names_the_missing_variable(workstation: Workstation, role: str) -> None:
-    assert WITHOUT_VARIABLES[role] in refusal(workstation, role, {})
+@pytest.mark.parametrize("role", ERROR_WITHOUT_VARIABLES)
+def test_role_without_variables_reports_what_is_missing(
+    workstation: Workstation, role: str
+) -> None:
+    assert ERROR_WITHOUT_VARIABLES[role] in refusal_message(workstation, role, {})
 
 
-@pytest.mark.parametrize("role", WITH_EXAMPLE)
-def test_a_role_names_the_missing_prerequisite(workstation: Workstation, role: str) -> None:
-    assert WITH_EXAMPLE[role] in refusal(workstation, role, example(role)["vars"])
+@pytest.mark.parametrize("role", ERROR_WITH_EXAMPLE)
+def test_role_with_example_variables_reports_missing_prerequisite(
+    workstation: Workstation, role: str
+) -> None:
+    assert ERROR_WITH_EXAMPLE[role] in refusal_message(workstation, role, example(role)["vars"])
 
 
-def test_squid_names_a_size_that_it_cannot_read(workstation: Workstation) -> None:
-    message = refusal(workstation, "squid", {"squid_memory": "much"})
+def test_squid_role_rejects_unparsable_memory_size(workstation: Workstation) -> None:
+    message = refusal_message(workstation, "squid", {"squid_memory": "much"})
     assert "squid_memory must be a number" in message
 
 
-def test_no_log_does_not_hide_that_users_need_opennebula(workstation: Workstation) -> None:
+def test_missing_one_auth_is_reported_despite_no_log(workstation: Workstation) -> None:
     variables = {"opennebula_objects_users": [{"name": "ada"}]}
-    assert "one_auth" in refusal(workstation, "opennebula_objects", variables)
+    assert "one_auth" in refusal_message(workstation, "opennebula_objects", variables)
 
 
-def test_cvmfs_client_names_its_empty_list(workstation: Workstation) -> None:
-    message = refusal(workstation, "cvmfs_client", {"cvmfs_client_repositories": []})
+def test_cvmfs_client_rejects_empty_repository_list(workstation: Workstation) -> None:
+    message = refusal_message(workstation, "cvmfs_client", {"cvmfs_client_repositories": []})
     assert "Set cvmfs_client_repositories" in message
 
 
-@pytest.mark.parametrize("role", WORKING)
-def test_the_other_roles_work_alone(workstation: Workstation, role: str) -> None:
-    code, output = play(workstation, role, {})
+@pytest.mark.parametrize("role", STANDALONE_ROLES)
+def test_role_without_required_variables_runs_alone(workstation: Workstation, role: str) -> None:
+    code, output = run_role(workstation, role, {})
     assert code == 0, output

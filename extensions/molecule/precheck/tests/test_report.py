@@ -1,4 +1,4 @@
-"""All that is wrong with all nodes is told in one run, and nothing is changed."""
+"""The precheck reports all problems of all nodes in one run, and changes nothing."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.containers.places import SCENARIOS
 
 SCENARIO = SCENARIOS / "precheck"
 NODES = {"control1": "Debian GNU/Linux 12", "node1": "AlmaLinux 9"}
-FAULTS = {
+UNMET_REQUIREMENTS = {
     "precheck_family": "el",
     "precheck_major": 8,
     "precheck_names": ["nowhere.invalid"],
@@ -23,7 +23,7 @@ FAULTS = {
     "precheck_memory_mb": 10**9,
     "precheck_free_mb": {"/": 10**9},
 }
-TOLD = (
+EXPECTED_MESSAGES = (
     "it runs ",
     "the name nowhere.invalid does not resolve",
     "the repository http://127.0.0.1:9/packages cannot be reached",
@@ -35,12 +35,12 @@ TOLD = (
 )
 
 
-def podman(*words: str) -> str:
-    done = subprocess.run(["podman", *words], capture_output=True, text=True, check=True)
-    return done.stdout
+def podman(*args: str) -> str:
+    result = subprocess.run(["podman", *args], capture_output=True, text=True, check=True)
+    return result.stdout
 
 
-def run(*arguments: str) -> subprocess.CompletedProcess[str]:
+def converge(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         ["ansible-playbook", "--inventory", str(SCENARIO / "inventory"), *arguments,
          str(SCENARIO / "converge.yml")],
@@ -48,37 +48,40 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
     )  # fmt: skip
 
 
-def report(done: subprocess.CompletedProcess[str]) -> list[str]:
-    """Return the lines of the one failure."""
-    assert done.returncode != 0, done.stdout
-    assert "changed=0" in done.stdout
-    assert "changed=1" not in done.stdout
-    return [line.strip() for line in done.stdout.splitlines() if ": " in line]
+def failure_lines(result: subprocess.CompletedProcess[str]) -> list[str]:
+    """Assert that the run failed without changes, and return the lines of its report."""
+    assert result.returncode != 0, result.stdout
+    assert "changed=0" in result.stdout
+    assert "changed=1" not in result.stdout
+    return [line.strip() for line in result.stdout.splitlines() if ": " in line]
 
 
-def test_nothing_is_wrong() -> None:
-    done = run()
-    assert done.returncode == 0, done.stdout
-    assert "no problem on 2 nodes" in run("-v").stdout
+def test_precheck_passes_on_healthy_nodes() -> None:
+    result = converge()
+    assert result.returncode == 0, result.stdout
+    assert "no problem on 2 nodes" in converge("-v").stdout
 
 
 @pytest.mark.parametrize("mode", [(), ("--check", "--diff")], ids=["run", "check mode"])
-def test_every_problem_of_every_node_at_once(mode: tuple[str, ...]) -> None:
-    done = run(*mode, "--extra-vars", json.dumps(FAULTS))
-    lines = report(done)
+def test_one_run_reports_every_problem_of_every_node(mode: tuple[str, ...]) -> None:
+    result = converge(*mode, "--extra-vars", json.dumps(UNMET_REQUIREMENTS))
+    lines = failure_lines(result)
     assert any(
-        f"{len(TOLD) * 2} problems on 2 nodes; nothing was changed." in line for line in lines
-    ), done.stdout
+        f"{len(EXPECTED_MESSAGES) * 2} problems on 2 nodes; nothing was changed." in line
+        for line in lines
+    ), result.stdout
     for node, system in NODES.items():
-        own = [line for line in lines if line.startswith(f"{node}: ")]
-        for what in TOLD:
-            assert any(what in line for line in own), f"{node}: {what}: {done.stdout}"
-        assert any(f"it runs {system.split()[0]}" in line for line in own)
+        node_lines = [line for line in lines if line.startswith(f"{node}: ")]
+        for message in EXPECTED_MESSAGES:
+            assert any(message in line for line in node_lines), (
+                f"{node}: {message}: {result.stdout}"
+            )
+        assert any(f"it runs {system.split()[0]}" in line for line in node_lines)
 
 
 @pytest.fixture
-def stranger() -> Iterator[None]:
-    """Take a port that the cloud needs."""
+def port_443_in_use() -> Iterator[None]:
+    """Run an unrelated web server on port 443 of control1, which the cloud needs."""
     podman(
         "exec", "control1", "systemd-run", "--unit=stranger", "python3", "-m", "http.server", "443"
     )
@@ -87,15 +90,17 @@ def stranger() -> Iterator[None]:
     podman("exec", "control1", "systemctl", "stop", "stranger")
 
 
-@pytest.mark.usefixtures("stranger")
-def test_a_port_that_somebody_has(request: pytest.FixtureRequest) -> None:
-    """What the site itself wants of its nodes, and a node that does not answer besides."""
+@pytest.mark.usefixtures("port_443_in_use")
+def test_occupied_port_and_unreachable_node_are_reported_together(
+    request: pytest.FixtureRequest,
+) -> None:
+    """Use the site's own requirements, without overrides, while node1 is stopped."""
     podman("stop", "--time=0", "node1")
     request.addfinalizer(lambda: podman("start", "node1"))
-    done = run("--extra-vars", "ansible_timeout=5")
-    lines = report(done)
-    assert any("2 problems on 2 nodes" in line for line in lines), done.stdout
+    result = converge("--extra-vars", "ansible_timeout=5")
+    lines = failure_lines(result)
+    assert any("2 problems on 2 nodes" in line for line in lines), result.stdout
     assert any(line.startswith("control1: port tcp/443 is taken by python3") for line in lines), (
-        done.stdout
+        result.stdout
     )
-    assert any(line.startswith("node1: ") for line in lines), done.stdout
+    assert any(line.startswith("node1: ") for line in lines), result.stdout

@@ -1,4 +1,4 @@
-"""Who has quorum while a voter is gone, and what a deployment does to a running cluster."""
+"""Test quorum with a QDevice while a voter is down, and deployments to a running cluster."""
 
 from __future__ import annotations
 
@@ -22,12 +22,13 @@ def run(node: str, command: str) -> str:
     return testinfra.get_host(f"podman://{node}").check_output(command)
 
 
-def play(*arguments: str) -> subprocess.CompletedProcess[str]:
+def converge(*arguments: str) -> subprocess.CompletedProcess[str]:
     argv = ["ansible-playbook", "-i", SCENARIO / "inventory", SCENARIO / "converge.yml", *arguments]
     return subprocess.run(argv, capture_output=True, text=True, check=False)
 
 
 def failed_checks() -> str:
+    """Run the qdevice checks on node1, which must fail, and return the report."""
     argv = ["b2ct", "verify", SCENARIO / "inventory", "node1", "--only", "qdevice"]
     report = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert report.returncode == 1, report.stdout + report.stderr
@@ -35,23 +36,25 @@ def failed_checks() -> str:
 
 
 def await_votes(node: str, *, members: int, votes: int, quorate: str = "Yes") -> None:
-    def has_them() -> bool:
-        status = " ".join(run(node, "corosync-quorumtool -s || :").split())
-        wanted = (f"Nodes: {members}", f"Total votes: {votes}", f"Quorate: {quorate}")
-        return all(words in status for words in wanted)
+    """Wait until corosync on a node reports these numbers of members and votes."""
 
-    until(f"{node} has {votes} votes", has_them, pause_s=3)
+    def status_matches() -> bool:
+        status = " ".join(run(node, "corosync-quorumtool -s || :").split())
+        expected_fields = (f"Nodes: {members}", f"Total votes: {votes}", f"Quorate: {quorate}")
+        return all(field in status for field in expected_fields)
+
+    until(f"{node} has {votes} votes", status_matches, pause_s=3)
 
 
 @pytest.fixture(autouse=True)
-def _all_votes_return() -> Iterator[None]:
+def _wait_for_all_votes_afterwards() -> Iterator[None]:
     yield
     for node in MEMBERS:
         await_votes(node, members=2, votes=3)
 
 
 @contextmanager
-def stopped(node: str, unit: str) -> Iterator[None]:
+def unit_stopped(node: str, unit: str) -> Iterator[None]:
     run(node, f"systemctl stop {unit}")
     try:
         yield
@@ -60,28 +63,28 @@ def stopped(node: str, unit: str) -> Iterator[None]:
 
 
 @contextmanager
-def hanging(member: str) -> Iterator[None]:
+def member_frozen(member: str) -> Iterator[None]:
     """Freeze a member. Pacemaker is off meanwhile, because a container cannot be fenced."""
-    with stopped("node1", "pacemaker"), stopped("node2", "pacemaker"):
+    with unit_stopped("node1", "pacemaker"), unit_stopped("node2", "pacemaker"):
         run(member, "systemctl kill --signal STOP corosync corosync-qdevice")
         try:
             yield
         finally:
             run(member, "systemctl kill --signal CONT corosync corosync-qdevice")
-            run(member, "systemctl stop corosync")  # Pacemaker must start both again
+            run(member, "systemctl stop corosync")  # so that Pacemaker starts both daemons again
 
 
 @pytest.mark.parametrize(("victim", "survivor"), [MEMBERS, MEMBERS[::-1]])
-def test_either_member_keeps_quorum(victim: str, survivor: str) -> None:
-    with hanging(victim):
+def test_survivor_keeps_quorum_when_other_member_hangs(victim: str, survivor: str) -> None:
+    with member_frozen(victim):
         await_votes(survivor, members=1, votes=2)
 
 
-def test_without_the_arbitrator_a_single_member_needs_the_admin() -> None:
-    with stopped("control1", "corosync-qnetd"):
+def test_lone_member_without_arbitrator_needs_manual_quorum_restore() -> None:
+    with unit_stopped("control1", "corosync-qnetd"):
         await_votes("node1", members=2, votes=2)
         assert "no vote from control1" in failed_checks()
-        with hanging("node2"):
+        with member_frozen("node2"):
             await_votes("node1", members=1, votes=1, quorate="No")
             run("node1", restore_quorum_command(load_site(SCENARIO / "inventory"), 1))
             await_votes("node1", members=1, votes=1)
@@ -91,18 +94,19 @@ def test_without_the_arbitrator_a_single_member_needs_the_admin() -> None:
 
 
 def test_a_new_ca_needs_no_restart_of_the_cluster() -> None:
-    certificate = "sha256sum /etc/corosync/qdevice/net/nssdb/member.crt"
-    ring = "corosync-quorumtool -s | grep Ring"
-    old_certificate = run("node1", certificate)
-    old_ring = run("node1", ring)
+    """The members get new certificates. An unchanged ring ID proves that none restarted."""
+    hash_certificate = "sha256sum /etc/corosync/qdevice/net/nssdb/member.crt"
+    show_ring_id = "corosync-quorumtool -s | grep Ring"
+    old_certificate = run("node1", hash_certificate)
+    old_ring = run("node1", show_ring_id)
     run("control1", "rm -r /etc/corosync/qnetd/nssdb")
-    done = play("--tags", "qdevice")
-    assert done.returncode == 0, done.stdout
-    assert run("node1", certificate) != old_certificate
-    assert run("node1", ring) == old_ring
+    result = converge("--tags", "qdevice")
+    assert result.returncode == 0, result.stdout
+    assert run("node1", hash_certificate) != old_certificate
+    assert run("node1", show_ring_id) == old_ring
 
 
-def test_a_running_cluster_keeps_its_arbitrator() -> None:
-    done = play("--extra-vars", "cluster_arbitrator_address=")
-    assert done.returncode != 0
-    assert "cluster.arbitrator changes from 10.89.0.11 to none" in done.stdout
+def test_removing_arbitrator_of_running_cluster_is_refused() -> None:
+    result = converge("--extra-vars", "cluster_arbitrator_address=")
+    assert result.returncode != 0
+    assert "cluster.arbitrator changes from 10.89.0.11 to none" in result.stdout

@@ -1,4 +1,4 @@
-"""The whole site: a plan finds nothing to do, and `b2ct verify` finds each fault that is made."""
+"""On a whole deployed site, plan finds nothing to do and `b2ct verify` finds injected faults."""
 
 from __future__ import annotations
 
@@ -16,60 +16,62 @@ from tests.containers.ordinary_admin import b2ct, site_folder
 SITE = site_folder()
 
 
-def inside(host: str, script: str) -> str:
-    """Run a script in a container, beside all that is tested."""
+def run_in_container(host: str, script: str) -> str:
+    """Run a script in a container with podman, independently of ssh and b2ct."""
     argv = ["podman", "exec", "--interactive", host, "sh", "-eu"]
     return subprocess.run(argv, input=script, capture_output=True, text=True, check=True).stdout
 
 
 @contextmanager
-def fault(host: str, script: str, mended: str) -> Iterator[None]:
-    """Break something, and mend it at the end."""
+def injected_fault(host: str, break_script: str, repair_script: str) -> Iterator[None]:
+    """Break something on a host for the duration of the block, and repair it afterwards."""
     try:
-        inside(host, script)
+        run_in_container(host, break_script)
         yield
     finally:
-        inside(host, mended)
+        run_in_container(host, repair_script)
 
 
-def failures(*words: str) -> list[dict[str, Any]]:
-    """Verify, and give what failed: host, area, words, detail, journal."""
-    done = b2ct("verify", str(SITE), *words, "--json")
-    assert done.returncode in {0, 1}, done.stderr
-    found = json.loads(done.stdout)
+def failed_checks(*args: str) -> list[dict[str, Any]]:
+    """Run `b2ct verify`, and return the JSON of each failed check, with its ``host`` added."""
+    result = b2ct("verify", str(SITE), *args, "--json")
+    assert result.returncode in {0, 1}, result.stderr
+    report = json.loads(result.stdout)
     failed = [
         {"host": host["host"], **check}
-        for host in found["hosts"]
+        for host in report["hosts"]
         for check in host["checks"]
         if check["outcome"] == "failed"
     ]
-    assert bool(failed) == bool(done.returncode)
+    assert bool(failed) == bool(result.returncode)
     return failed
 
 
 def test_the_plan_of_a_deployed_site_is_empty() -> None:
-    done = b2ct("plan", str(SITE), "--full", "--exit-code")
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert done.stdout.splitlines()[-1] == "Nothing to change on 4 hosts."
+    result = b2ct("plan", str(SITE), "--full", "--exit-code")
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.stdout.splitlines()[-1] == "Nothing to change on 4 hosts."
 
 
-def deploy(site: Path, *words: str) -> tuple[set[str], set[str]]:
-    """Deploy; give the tasks that changed something, and the roles that ran."""
-    done = b2ct("deploy", str(site), "--json", *words)
-    assert done.returncode == 0, done.stdout + done.stderr
-    rows = [json.loads(line) for line in done.stdout.splitlines()]
-    assert tuple(row["stage"] for row in rows if row["event"] == "end") == tuple(STAGES)
-    results = [row for row in rows if row["event"] == "result"]
-    changed = {f"{row['host']}: {row['task']}" for row in results if row["status"] == "changed"}
-    return changed, {row["role"] for row in results} - {"", "precheck"}
+def deploy(site: Path, *args: str) -> tuple[set[str], set[str]]:
+    """Deploy a site; return the tasks that changed something, and the roles that ran."""
+    result = b2ct("deploy", str(site), "--json", *args)
+    assert result.returncode == 0, result.stdout + result.stderr
+    events = [json.loads(line) for line in result.stdout.splitlines()]
+    assert tuple(event["stage"] for event in events if event["event"] == "end") == tuple(STAGES)
+    results = [event for event in events if event["event"] == "result"]
+    changed = {
+        f"{event['host']}: {event['task']}" for event in results if event["status"] == "changed"
+    }
+    return changed, {event["role"] for event in results} - {"", "precheck"}
 
 
-def test_nothing_runs_where_nothing_has_changed() -> None:
+def test_deploy_of_unchanged_site_runs_no_role() -> None:
     assert deploy(SITE) == (set(), set())
 
 
-#: Lines of site.yml, and the role that each concerns.
-LINES = {
+#: By role: an edit of site.yml (old text, new text) that must make the role run.
+EDITS_BY_ROLE = {
     "base": ("    - name: ada", "    - name: ada\n      full_name: Ada"),
     "tls": ("squid:", "tls: {renew_days: 25}\nsquid:"),
     "mariadb": ("squid:", "mariadb: {backup: {keep: 13}}\nsquid:"),
@@ -80,98 +82,98 @@ LINES = {
 }
 
 
-def test_after_changed_lines_a_full_run_finds_nothing_left_to_do(tmp_path: Path) -> None:
+def test_incremental_deploys_leave_nothing_for_a_full_run(tmp_path: Path) -> None:
     site = shutil.copytree(SITE, tmp_path / "inventory")
-    for role, (old, new) in LINES.items():
+    for role, (old, new) in EDITS_BY_ROLE.items():
         text = (site / "site.yml").read_text()
         assert old in text
         (site / "site.yml").write_text(text.replace(old, new, 1))
-        changed, ran = deploy(site)
+        changed, roles_run = deploy(site)
         assert changed, f"the line of {role} changed nothing"
-        assert role in ran
-        assert "network" not in ran
+        assert role in roles_run
+        assert "network" not in roles_run
     assert deploy(site, "--full")[0] == set()
-    # The other way round, all at once.
+    # Revert all edits in one deployment.
     assert deploy(SITE)[0]
     assert deploy(SITE, "--full")[0] == set()
 
 
-def test_what_was_changed_by_hand_is_repaired() -> None:
-    inside(
+def test_deploy_repairs_manual_changes_with_only_affected_roles() -> None:
+    run_in_container(
         "cache1", "echo 'http_access allow all' >> /etc/squid/squid.conf; systemctl reload squid"
     )
-    inside("node1", "systemctl disable --now chronyd")
-    changed, ran = deploy(SITE)
+    run_in_container("node1", "systemctl disable --now chronyd")
+    changed, roles_run = deploy(SITE)
     assert {"cache1: Configure squid", "node1: Start chrony and enable it at boot"} <= changed
-    assert ran == {"base", "squid"}
+    assert roles_run == {"base", "squid"}
     assert deploy(SITE, "--full")[0] == set()
 
 
-def test_the_site_is_accepted(tmp_path: Path) -> None:
+def test_verify_accepts_site_and_writes_html_report(tmp_path: Path) -> None:
     page = tmp_path / "the report.html"
-    done = b2ct("verify", str(SITE), "--html", str(page))
-    assert done.returncode == 0, done.stdout
-    assert "scenario: accepted: " in done.stdout
-    assert "mcelog.service" in done.stdout
+    result = b2ct("verify", str(SITE), "--html", str(page))
+    assert result.returncode == 0, result.stdout
+    assert "scenario: accepted: " in result.stdout
+    assert "mcelog.service" in result.stdout
     assert ">Accepted<" in page.read_text()
 
 
-def test_a_stopped_service_is_found_with_its_journal() -> None:
-    with fault("cache1", "systemctl stop squid", "systemctl start squid"):
-        found = failures("cache1", "--only", "squid")
-    stopped = [failure for failure in found if "runs" in failure["title"]]
-    assert stopped, found
+def test_verify_reports_stopped_service_with_its_journal() -> None:
+    with injected_fault("cache1", "systemctl stop squid", "systemctl start squid"):
+        failures = failed_checks("cache1", "--only", "squid")
+    stopped = [failure for failure in failures if "runs" in failure["title"]]
+    assert stopped, failures
     assert stopped[0]["host"] == "cache1"
     assert "squid" in stopped[0]["journal"]
-    assert failures("cache1", "--only", "squid") == []
+    assert failed_checks("cache1", "--only", "squid") == []
 
 
-def test_a_wrong_access_rule_is_found() -> None:
+def test_verify_reports_squid_rule_that_allows_everyone() -> None:
     file = "/etc/squid/squid.conf"
-    break_it = f"cp -p {file} /root/squid.conf; sed -i '1i http_access allow all' {file}"
-    mend_it = f"cp -p /root/squid.conf {file}; systemctl reload squid"
-    with fault("cache1", f"{break_it}; systemctl reload squid", mend_it):
-        found = failures("cache1", "--only", "squid")
+    allow_all = f"cp -p {file} /root/squid.conf; sed -i '1i http_access allow all' {file}"
+    repair = f"cp -p /root/squid.conf {file}; systemctl reload squid"
+    with injected_fault("cache1", f"{allow_all}; systemctl reload squid", repair):
+        failures = failed_checks("cache1", "--only", "squid")
     assert any(
         "allow all" in failure["detail"]
         or "stranger" in failure["title"].lower()
         or "nobody" in failure["title"].lower()
-        for failure in found
-    ), found
-    assert failures("cache1", "--only", "squid") == []
+        for failure in failures
+    ), failures
+    assert failed_checks("cache1", "--only", "squid") == []
 
 
-def test_a_full_disk_is_found() -> None:
-    full = "dd if=/dev/zero of=/var/spool/squid/full bs=1M 2>/dev/null || true"
-    with fault("cache1", full, "rm /var/spool/squid/full"):
-        found = failures("--only", "system")
-    assert [(failure["host"], failure["title"]) for failure in found] == [
+def test_verify_reports_full_file_system() -> None:
+    fill_disk = "dd if=/dev/zero of=/var/spool/squid/full bs=1M 2>/dev/null || true"
+    with injected_fault("cache1", fill_disk, "rm /var/spool/squid/full"):
+        failures = failed_checks("--only", "system")
+    assert [(failure["host"], failure["title"]) for failure in failures] == [
         ("cache1", "No file system is full (space)")
     ]
-    assert "/var/spool/squid is 100 % full" in found[0]["detail"]
+    assert "/var/spool/squid is 100 % full" in failures[0]["detail"]
 
 
-def test_a_node_that_is_off_is_found_and_the_others_are_verified() -> None:
-    with fault("node2", "systemctl stop ssh.socket ssh", "systemctl start ssh"):
-        # A shared connection of Ansible's would still be open: verify has its own.
-        found = failures("--only", "system")
-    assert {failure["host"] for failure in found} == {"node2"}
-    assert found[0]["area"] == "connection"
+def test_verify_reports_unreachable_node_and_checks_the_others() -> None:
+    with injected_fault("node2", "systemctl stop ssh.socket ssh", "systemctl start ssh"):
+        # Ansible's shared ssh connection would still be open, but verify opens its own.
+        failures = failed_checks("--only", "system")
+    assert {failure["host"] for failure in failures} == {"node2"}
+    assert failures[0]["area"] == "connection"
 
 
-def test_a_failed_unit_is_found() -> None:
-    make = "systemd-run --unit=b2ct-fault --wait false || true"
-    with fault("node1", make, "systemctl reset-failed b2ct-fault"):
-        found = failures("node1", "--only", "system")
-    assert [failure["title"] for failure in found] == ["No systemd unit has failed"]
-    assert "b2ct-fault.service" in found[0]["detail"]
+def test_verify_reports_failed_unit() -> None:
+    fail_unit = "systemd-run --unit=b2ct-fault --wait false || true"
+    with injected_fault("node1", fail_unit, "systemctl reset-failed b2ct-fault"):
+        failures = failed_checks("node1", "--only", "system")
+    assert [failure["title"] for failure in failures] == ["No systemd unit has failed"]
+    assert "b2ct-fault.service" in failures[0]["detail"]
 
 
-def test_precheck_tells_a_foreign_program_on_a_port() -> None:
+def test_precheck_reports_foreign_program_on_needed_port() -> None:
     listen = (
         "systemctl stop squid; systemd-run --unit=b2ct-foreign python3 -m http.server 3128; sleep 1"
     )
-    with fault("cache1", listen, "systemctl stop b2ct-foreign; systemctl start squid"):
-        done = b2ct("deploy", str(SITE), "--stage", "precheck")
-    assert done.returncode == 1
-    assert "cache1: port tcp/3128 is taken by python3" in done.stdout
+    with injected_fault("cache1", listen, "systemctl stop b2ct-foreign; systemctl start squid"):
+        result = b2ct("deploy", str(SITE), "--stage", "precheck")
+    assert result.returncode == 1
+    assert "cache1: port tcp/3128 is taken by python3" in result.stdout

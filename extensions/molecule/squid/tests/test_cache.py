@@ -1,4 +1,4 @@
-"""A client fetches through the pair; strangers and strange places are refused."""
+"""A client fetches through two Squid caches; unlisted clients and destinations are refused."""
 
 from __future__ import annotations
 
@@ -17,133 +17,136 @@ from testinfra.host import Host
 from tests.containers.places import SCENARIOS
 
 CACHES = {"cache1": "10.189.0.31:3128", "cache2": "10.189.0.32:3128"}
-SERVER = "http://stratum-one.example.org:8000"
-STRANGER = "192.0.2.66"
+ORIGIN_URL = "http://stratum-one.example.org:8000"
+UNLISTED_ADDRESS = "192.0.2.66"
 Connect = Callable[[str], Host]
 
 
 @pytest.fixture(scope="module")
-def node() -> Connect:
+def connect_to() -> Connect:
+    """Return a function that connects to a container by name."""
     return lambda name: testinfra.get_host(f"podman://{name}")
 
 
 @pytest.fixture(scope="module")
-def client(node: Connect) -> Host:
-    return node("node1")
+def client(connect_to: Connect) -> Host:
+    return connect_to("node1")
 
 
 def fetch(client: Host, cache: str, url: str, source: str = "") -> str:
-    """Return the status, and whether the cache had the object."""
-    words = client.check_output(f"/usr/local/bin/fetch {CACHES[cache]} {url} {source}").split()
-    return " ".join(words[:2])
+    """Fetch a URL through a cache; return the status and cache result, such as "200 HIT"."""
+    fields = client.check_output(f"/usr/local/bin/fetch {CACHES[cache]} {url} {source}").split()
+    return " ".join(fields[:2])
 
 
-def asked(client: Host, path: str) -> int:
-    """Count how often the server was asked."""
+def origin_requests(client: Host, path: str) -> int:
+    """Return how many requests for a path have reached the origin server."""
     return client.file("/run/asked").content_string.splitlines().count(path)
 
 
 @pytest.fixture
 def path() -> str:
-    """Return an object that nobody has fetched yet."""
+    """Return the URL path of an object that nobody has fetched yet."""
     return f"/cvmfs/belle.example.org/data/{uuid.uuid4()}"
 
 
 @pytest.mark.parametrize("cache", CACHES)
 def test_the_second_fetch_is_a_hit(client: Host, cache: str, path: str) -> None:
-    assert fetch(client, cache, SERVER + path) == "200 MISS"
-    assert fetch(client, cache, SERVER + path) == "200 HIT"
-    assert asked(client, path) == 1
+    assert fetch(client, cache, ORIGIN_URL + path) == "200 MISS"
+    assert fetch(client, cache, ORIGIN_URL + path) == "200 HIT"
+    assert origin_requests(client, path) == 1
 
 
 @pytest.mark.parametrize(("first", "second"), [("cache1", "cache2"), ("cache2", "cache1")])
-def test_a_cache_takes_from_its_sibling(
-    client: Host, node: Connect, first: str, second: str, path: str
+def test_cache_fetches_missing_object_from_its_sibling(
+    client: Host, connect_to: Connect, first: str, second: str, path: str
 ) -> None:
-    assert fetch(client, first, SERVER + path) == "200 MISS"
-    assert fetch(client, second, SERVER + path).startswith("200")
-    assert asked(client, path) == 1
-    log = node(second).check_output(f"grep {path} /var/log/squid/access.log")
+    assert fetch(client, first, ORIGIN_URL + path) == "200 MISS"
+    assert fetch(client, second, ORIGIN_URL + path).startswith("200")
+    assert origin_requests(client, path) == 1
+    log = connect_to(second).check_output(f"grep {path} /var/log/squid/access.log")
     assert "SIBLING_HIT/" in log
-    # It keeps what it took: the site lives on with one cache.
-    assert fetch(client, second, SERVER + path) == "200 HIT"
+    # The second cache keeps its own copy, so the site can go on with one cache.
+    assert fetch(client, second, ORIGIN_URL + path) == "200 HIT"
 
 
-def test_an_image_of_a_virtual_machine_is_fetched_once(client: Host) -> None:
+def test_vm_image_is_cached_after_first_fetch(client: Host) -> None:
     path = f"/image/{uuid.uuid4()}"
     url = f"http://images.example.org:8000{path}"
     assert fetch(client, "cache1", url) == "200 MISS"
     assert fetch(client, "cache1", url) == "200 HIT"
-    assert asked(client, path) == 1
+    assert origin_requests(client, path) == 1
 
 
-def test_many_at_once_are_one_fetch(client: Host) -> None:
+def test_concurrent_requests_collapse_into_one_origin_fetch(client: Host) -> None:
     path = f"/slow/{uuid.uuid4()}"
-    found: list[str] = []
+    responses: list[str] = []
     threads = [
-        threading.Thread(target=lambda: found.append(fetch(client, "cache1", SERVER + path)))
+        threading.Thread(
+            target=lambda: responses.append(fetch(client, "cache1", ORIGIN_URL + path))
+        )
         for _ in range(5)
     ]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    assert [answer[:3] for answer in found] == ["200"] * 5
-    assert asked(client, path) == 1
+    assert [response[:3] for response in responses] == ["200"] * 5
+    assert origin_requests(client, path) == 1
 
 
 @pytest.mark.parametrize("cache", CACHES)
-def test_a_stranger_is_refused(client: Host, cache: str, path: str) -> None:
-    assert fetch(client, cache, SERVER + path, STRANGER).startswith("403")
-    assert asked(client, path) == 0
+def test_client_outside_allowed_networks_is_refused(client: Host, cache: str, path: str) -> None:
+    assert fetch(client, cache, ORIGIN_URL + path, UNLISTED_ADDRESS).startswith("403")
+    assert origin_requests(client, path) == 0
 
 
 @pytest.mark.parametrize("cache", CACHES)
 @pytest.mark.parametrize(
     "url",
     [
-        "http://elsewhere.example.org:8000/x",  # not on the list, though it is the same machine
-        "http://10.189.0.21:8000/x",  # by its address
+        "http://elsewhere.example.org:8000/x",  # not listed, although it is the same server
+        "http://10.189.0.21:8000/x",  # a listed server, but by IP address
         "http://stratum-one.example.org:8001/x",  # another port
         "http://127.0.0.1:8000/x",
         "http://stratum-one.example.org.evil.invalid:8000/x",
-        "connect:stratum-one.example.org:443",  # repositories are no place to tunnel to
+        "connect:stratum-one.example.org:443",  # no CONNECT to CVMFS repositories
         "connect:packages.example.org:22",
         "connect:elsewhere.example.org:443",
     ],
 )
-def test_a_strange_place_is_refused(client: Host, cache: str, url: str) -> None:
+def test_unlisted_destination_is_refused(client: Host, cache: str, url: str) -> None:
     assert fetch(client, cache, url).startswith("403")
 
 
-def test_a_tunnel_to_a_package_host_is_tried(client: Host) -> None:
-    # Nothing listens there: 503 is squid's word for that, 403 would be its refusal.
+def test_connect_to_package_host_is_allowed(client: Host) -> None:
+    # Nothing listens there, so Squid returns 503. A refusal would be 403.
     assert fetch(client, "cache1", "connect:packages.example.org:443").startswith("503")
 
 
-def test_all_hosts_below_a_dotted_name(client: Host, path: str) -> None:
+def test_destination_with_leading_dot_allows_its_subdomains(client: Host, path: str) -> None:
     assert fetch(client, "cache1", "http://a.openhtc.example.org:8000" + path).startswith("200")
 
 
-def test_a_reload_keeps_what_is_cached(client: Host, node: Connect, path: str) -> None:
-    fetch(client, "cache1", SERVER + path)
-    node("cache1").check_output("systemctl reload squid")
-    assert fetch(client, "cache1", SERVER + path) == "200 HIT"
+def test_a_reload_keeps_what_is_cached(client: Host, connect_to: Connect, path: str) -> None:
+    fetch(client, "cache1", ORIGIN_URL + path)
+    connect_to("cache1").check_output("systemctl reload squid")
+    assert fetch(client, "cache1", ORIGIN_URL + path) == "200 HIT"
 
 
 def test_a_restart_is_short_and_keeps_what_is_cached(
-    client: Host, node: Connect, path: str
+    client: Host, connect_to: Connect, path: str
 ) -> None:
-    fetch(client, "cache2", SERVER + path)
-    taken = node("cache2").check_output(
+    fetch(client, "cache2", ORIGIN_URL + path)
+    restart_s = connect_to("cache2").check_output(
         "begin=$(date +%s); systemctl restart squid; echo $(($(date +%s) - begin))"
     )
-    assert int(taken) < 15
-    assert fetch(client, "cache2", SERVER + path) == "200 HIT"
+    assert int(restart_s) < 15
+    assert fetch(client, "cache2", ORIGIN_URL + path) == "200 HIT"
 
 
-def test_the_log_is_turned_without_a_restart(node: Connect) -> None:
-    cache = node("cache1")
+def test_logrotate_does_not_restart_squid(connect_to: Connect) -> None:
+    cache = connect_to("cache1")
     before = cache.check_output("systemctl show --property=MainPID --value squid")
     cache.check_output("logrotate --force /etc/logrotate.d/squid")
     assert cache.file("/var/log/squid/access.log.1").exists
@@ -151,7 +154,9 @@ def test_the_log_is_turned_without_a_restart(node: Connect) -> None:
 
 
 @pytest.mark.parametrize("control", ["control1", "control2"])
-def test_wpad_is_understood_by_clients(node: Connect, client: Host, control: str) -> None:
+def test_wpad_file_selects_both_caches_for_listed_hosts_only(
+    connect_to: Connect, client: Host, control: str
+) -> None:
     address = {"control1": "10.189.0.11", "control2": "10.189.0.12"}[control]
     script = client.check_output(
         'python3 -c "import urllib.request as u;'
@@ -161,14 +166,17 @@ def test_wpad_is_understood_by_clients(node: Connect, client: Host, control: str
     pacparser.init()
     pacparser.parse_pac_string(script)
     pacparser.setmyip("10.189.0.21")
-    found = pacparser.find_proxy(SERVER + "/cvmfs/x", "stratum-one.example.org")
+    proxies = pacparser.find_proxy(ORIGIN_URL + "/cvmfs/x", "stratum-one.example.org")
     direct = pacparser.find_proxy("http://elsewhere.example.org/", "elsewhere.example.org")
     pacparser.cleanup()
-    assert sorted(found.split("; ")) == ["DIRECT", *(f"PROXY {c}" for c in CACHES.values())]
+    assert sorted(proxies.split("; ")) == [
+        "DIRECT",
+        *(f"PROXY {cache}" for cache in CACHES.values()),
+    ]
     assert direct == "DIRECT"
 
 
-REFUSALS: tuple[tuple[dict[str, object], str], ...] = (
+INVALID_SETTINGS: tuple[tuple[dict[str, object], str], ...] = (
     ({"squid_cache_size": 10**15}, "is not possible on"),
     ({"squid_client_networks": ["0.0.0.0/0"]}, "An open proxy is abused within hours"),
     ({"squid_client_networks": ["all"]}, "An open proxy is abused within hours"),
@@ -180,32 +188,39 @@ REFUSALS: tuple[tuple[dict[str, object], str], ...] = (
 )
 
 
-def test_the_role_refuses_before_anything_is_changed(tmp_path: Path) -> None:
-    """Each case is a name of its own for cache1, so that one run tries them all."""
-    asked = subprocess.run(
+def test_role_refuses_invalid_settings_before_any_change(tmp_path: Path) -> None:
+    """Each case is an inventory alias of cache1, so that one Ansible run tries them all."""
+    listing = subprocess.run(
         ["ansible-inventory", "--inventory", str(SCENARIOS / "squid/inventory"), "--host=cache1"],
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    cache = json.loads(asked.stdout)
-    hosts = {f"case{number}": {**cache, **said} for number, (said, _) in enumerate(REFUSALS)}
+    cache_vars = json.loads(listing.stdout)
+    hosts = {
+        f"case{index}": {**cache_vars, **overrides}
+        for index, (overrides, _) in enumerate(INVALID_SETTINGS)
+    }
     inventory = tmp_path / "cases.json"
     inventory.write_text(json.dumps({"cache": {"hosts": hosts}}))
-    done = subprocess.run(
+    result = subprocess.run(
         ["ansible-playbook", "--inventory", str(inventory),
          str(SCENARIOS / "squid/converge.yml")],
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    said = " ".join(done.stdout.split())
-    for number, (_, told) in enumerate(REFUSALS):
-        mine = said.partition(f"fatal: [case{number}]: FAILED!")[2].partition("fatal: [")[0]
-        assert told in mine.partition("TASK [")[0], f"case {number}: {done.stdout}"
-        recap = next(line for line in done.stdout.splitlines() if line.startswith(f"case{number} "))
+    output = " ".join(result.stdout.split())
+    for index, (_, message) in enumerate(INVALID_SETTINGS):
+        case_output = output.partition(f"fatal: [case{index}]: FAILED!")[2].partition("fatal: [")[0]
+        assert message in case_output.partition("TASK [")[0], f"case {index}: {result.stdout}"
+        recap = next(
+            line for line in result.stdout.splitlines() if line.startswith(f"case{index} ")
+        )
         assert "changed=0" in recap
         assert "failed=1" in recap
 
 
 @pytest.mark.parametrize("cache", CACHES)
-def test_the_deployment_did_not_wait_for_the_package_s_own_squid(node: Connect, cache: str) -> None:
-    log = node(cache).check_output("cat /var/log/squid/cache.log*")
+def test_deployment_avoids_30_second_shutdown_of_packaged_squid(
+    connect_to: Connect, cache: str
+) -> None:
+    log = connect_to(cache).check_output("cat /var/log/squid/cache.log*")
     assert "Accepting HTTP Socket connections" in log
     assert "Waiting 30 seconds" not in log

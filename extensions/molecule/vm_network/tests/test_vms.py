@@ -1,4 +1,4 @@
-"""A virtual machine of a hypervisor goes through the firewalls of the site."""
+"""Test what a VM on a hypervisor can reach through the site's firewalls."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 import testinfra
 
-#: Plays a virtual machine on the bridge, and says whether it gets an answer from ssh servers.
-MACHINE = r"""
+#: Simulates a VM on the bridge with the first argument as its address. For each further address,
+#: prints "SSH-" if its sshd responds, or else "none".
+FAKE_VM_SCRIPT = r"""
 set -eu
 unshare --net sleep 60 >/dev/null 2>&1 & machine=$!
 trap 'kill $machine' EXIT
@@ -35,51 +36,52 @@ done
 
 
 @pytest.fixture(scope="module", autouse=True)
-def way_out():
-    """The gateway's way to the internet."""
+def route_to_fake_internet():
+    """Give the gateway a route to 198.51.100.1, which stands in for the internet."""
     gateway = testinfra.get_host("podman://control1")
     gateway.check_output("ip route replace 198.51.100.1/32 via 10.89.0.5")
 
 
 @pytest.mark.parametrize(("node", "address"), [("node1", "10.213.0.11"), ("node2", "10.213.0.12")])
-def test_what_a_virtual_machine_reaches(node, address):
+def test_vm_reaches_internet_but_not_gateway_or_service_network(node, address):
     host = testinfra.get_host(f"podman://{node}")
     reached = host.check_output(
-        "sh -c %s machine %s 198.51.100.1 10.213.0.1 10.89.0.22 10.89.0.5", MACHINE, address
+        "sh -c %s machine %s 198.51.100.1 10.213.0.1 10.89.0.22 10.89.0.5", FAKE_VM_SCRIPT, address
     )
-    # The internet alone: not the gateway, no node, and nothing else on the service network.
+    # Only the internet responds: not the gateway, a node, or another host on the service network.
     assert reached.split() == ["SSH-", "none", "none", "none"]
 
 
-def test_verify_tries_it():
+def test_verify_probes_which_ports_vms_can_reach():
     site = Path(__file__).parents[1] / "inventory"
     argv = ["b2ct", "verify", str(site), "--only", "reach", "--json", "-"]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    (machines,) = json.loads(done.stdout)["reach"]
-    reached = {(one["address"], one["port"]): one["reached"] for one in machines["tried"]}
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    (vm_network,) = json.loads(result.stdout)["reach"]
+    reached = {(probe["address"], probe["port"]): probe["reached"] for probe in vm_network["tried"]}
     assert reached["10.89.0.11", 443]
     assert not reached["10.89.0.21", 22]
 
 
-def test_the_gateway_forwards_only_while_it_runs():
+def test_ip_forwarding_is_on_only_while_gateway_unit_runs():
     gateway = testinfra.get_host("podman://control1")
-    forwarding = "cat /proc/sys/net/ipv4/ip_forward"
+    read_forwarding = "cat /proc/sys/net/ipv4/ip_forward"
     try:
         gateway.check_output("systemctl stop b2ct-vm-gateway")
-        assert gateway.check_output(forwarding) == "0"
+        assert gateway.check_output(read_forwarding) == "0"
         gateway.check_output("mv /etc/b2ct/vm-gateway.nft /etc/b2ct/away")
         gateway.check_output("sysctl net.ipv4.ip_forward=1")
         assert gateway.run("systemctl start b2ct-vm-gateway").failed
-        assert gateway.check_output(forwarding) == "0"
+        assert gateway.check_output(read_forwarding) == "0"
     finally:
         gateway.run("mv /etc/b2ct/away /etc/b2ct/vm-gateway.nft")
         gateway.check_output("systemctl restart b2ct-vm-gateway")
-    assert gateway.check_output(forwarding) == "1"
+    assert gateway.check_output(read_forwarding) == "1"
 
 
-def test_the_rules_for_machines_outlive_a_restart_of_the_firewall():
+def test_vm_filter_rules_return_after_nftables_restart():
     node = testinfra.get_host("podman://node1")
     node.check_output("nft flush ruleset; systemctl restart nftables")
-    node.check_output("systemctl start b2ct-guests")  # waits for the job that the restart has begun
+    # waits for the job that the restart has queued
+    node.check_output("systemctl start b2ct-guests")
     assert '"br-vms" drop' in node.check_output("nft list table inet b2ct_guests")

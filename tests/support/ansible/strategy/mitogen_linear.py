@@ -1,7 +1,7 @@
-"""Mitogen's strategy, on all processors.
+"""Mitogen's linear strategy, without its CPU pinning.
 
-With two processors Mitogen binds Ansible to the second one. Tests that run side by side would
-share that one, and so would all the containers that they start.
+With two CPUs, Mitogen pins Ansible to the second one. Parallel tests would share that CPU, and so
+would all the containers that they start.
 """
 
 from ansible_mitogen import affinity

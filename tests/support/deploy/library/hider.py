@@ -1,4 +1,4 @@
-"""A module with a warning, and a secret inside an ordinary option."""
+"""An Ansible module for tests: it warns, and hides a secret that is part of an ordinary option."""
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils import no_log

@@ -1,10 +1,10 @@
-"""A double of oned, OpenNebula's daemon, for tests: its XML-RPC interface and no cloud behind.
+"""A test double of oned, OpenNebula's daemon: its XML-RPC interface with no cloud behind it.
 
 Its rules come from OpenNebula's source and oned.conf (6.10 to 7.4), never from b2ct's code. Names
-and order of arguments, their strict types, the texts and numbers of refusals, the shape of the XML
-and the attributes that oned derives were compared call by call with running releases 6.10 and 7.4
-(``tests.opennebula.compare``). Its machines only pass through their states (see :mod:`.lifecycle`).
-It decides about rights by permissions and ACL rules.
+and order of arguments, their strict types, the texts and codes of errors, the shape of the XML and
+the attributes that oned derives were compared call by call with running releases 6.10 and 7.4
+(``tests.opennebula.compare``). Its VMs only pass through their states (see :mod:`.lifecycle`). It
+authorizes calls by permissions and ACL rules.
 
 Standard library only and relative imports only, so that the folder can be packed and installed
 by itself: ``python -m tests.support.doubles.oned --help`` here, ``python3 -m oned`` elsewhere.

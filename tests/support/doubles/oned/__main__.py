@@ -60,9 +60,9 @@ def main() -> int:
     logins.authn = options.authn.split(",") if options.authn else logins.authn
     logins.session_s = options.session
     logins.drivers = options.drivers
-    # shutdown() waits for serve(), which runs in this thread: it must come from another one.
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: threading.Thread(target=oned.stop).start())
+    # shutdown() waits for serve(), which runs in this thread, so call it from another thread.
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(signal_number, lambda *_: threading.Thread(target=oned.stop).start())
     log(f"oned started in solo mode, on {oned.endpoint}")
     oned.serve()
     return 0

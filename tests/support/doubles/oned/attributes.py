@@ -1,4 +1,4 @@
-"""Templates as oned keeps them: an ordered multimap, read from text or XML, written as XML.
+"""OpenNebula templates as oned stores them: an ordered multimap, parsed from text or XML.
 
 A template is a list of ``[KEY, value]``; a value is a text, or a mapping for a vector attribute.
 The reader follows oned's lexer: of all patterns that match, the longest wins.
@@ -15,7 +15,7 @@ Template = list
 
 
 class ParseError(ValueError):
-    """Oned's parser says no."""
+    """oned's template parser would reject the text."""
 
 
 _SKIP = re.compile(r"(?:[ \t]*#[^\n]*\n|[ \t\n]+)*")
@@ -31,57 +31,61 @@ _CLOSE = re.compile(r"[ \t\n]*\][ \t\n]*")
 
 
 def parse(text: str) -> Template:
-    """Read what a caller sent."""
+    """Parse a template in OpenNebula's text syntax or in XML."""
     if text.startswith("<"):
         return _from_xml(text)
     template: Template = []
-    at = 0
+    position = 0
     while True:
-        at = _SKIP.match(text, at).end()
-        if at >= len(text):
+        position = _SKIP.match(text, position).end()
+        if position >= len(text):
             return template
-        at = _statement(text, at, template)
+        position = _parse_statement(text, position, template)
 
 
-def _wrong(text: str, at: int, expecting: str) -> ParseError:
-    line = text.count("\n", 0, at)
-    found = "$end" if at >= len(text) else "VARIABLE"
+def _syntax_error(text: str, position: int, expecting: str) -> ParseError:
+    """Return a ParseError with the message that oned gives for a syntax error at ``position``."""
+    line = text.count("\n", 0, position)
+    unexpected = "$end" if position >= len(text) else "VARIABLE"
     return ParseError(
-        f"Parse error: syntax error, unexpected {found}, expecting {expecting} at line {line},"
-        f" columns {at}:{at + 1}"
+        f"Parse error: syntax error, unexpected {unexpected}, expecting {expecting} at line {line},"
+        f" columns {position}:{position + 1}"
     )
 
 
-def _statement(text: str, at: int, template: Template) -> int:
-    name = _VARIABLE.match(text, at)
+def _parse_statement(text: str, position: int, template: Template) -> int:
+    """Parse one ``KEY = value``, append it to ``template``, and return the position after it."""
+    name = _VARIABLE.match(text, position)
     if name is None:
-        raise _wrong(text, at, "VARIABLE")
+        raise _syntax_error(text, position, "VARIABLE")
     key = name[0].upper()
-    at = name.end()
-    empty = _EQUAL_EMPTY.match(text, at)
+    position = name.end()
+    empty = _EQUAL_EMPTY.match(text, position)
     if empty:
         template.append([key, ""])
         return empty.end()
-    equal = _EQUAL.match(text, at)
+    equal = _EQUAL.match(text, position)
     if equal is None:
-        raise _wrong(text, at, "EQUAL or EQUAL_EMPTY")
-    at = equal.end()
-    opening = _OPEN.match(text, at)
-    if opening and not _CDATA_END.match(text, at):
+        raise _syntax_error(text, position, "EQUAL or EQUAL_EMPTY")
+    position = equal.end()
+    opening = _OPEN.match(text, position)
+    if opening and not _CDATA_END.match(text, position):
         vector: dict[str, str] = {}
-        at = _vector(text, opening.end(), vector)
+        position = _parse_vector(text, opening.end(), vector)
         template.append([key, vector])
-        return at
-    value, at = _string(text, at)
+        return position
+    value, position = _parse_string(text, position)
     template.append([key, value])
-    return at
+    return position
 
 
-def _string(text: str, at: int) -> tuple[str, int]:
-    """Take a value: of the quoted and the bare reading, the longer one."""
-    matches = [m for m in (_QUOTED.match(text, at), _BARE.match(text, at)) if m]
-    if _CDATA_END.match(text, at) or not matches:
-        raise _wrong(text, at, "STRING")
+def _parse_string(text: str, position: int) -> tuple[str, int]:
+    """Parse a quoted or bare value, whichever is longer; return it and the position after it."""
+    matches = [
+        match for match in (_QUOTED.match(text, position), _BARE.match(text, position)) if match
+    ]
+    if _CDATA_END.match(text, position) or not matches:
+        raise _syntax_error(text, position, "STRING")
     longest = max(matches, key=lambda match: match.end())
     value = longest[0]
     if longest.re is _QUOTED:
@@ -89,27 +93,28 @@ def _string(text: str, at: int) -> tuple[str, int]:
     return value.replace('\\"', '"'), longest.end()
 
 
-def _vector(text: str, at: int, vector: dict[str, str]) -> int:
-    closing = _CLOSE.match(text, at)
+def _parse_vector(text: str, position: int, vector: dict[str, str]) -> int:
+    """Parse the pairs after ``[`` into ``vector``, and return the position after ``]``."""
+    closing = _CLOSE.match(text, position)
     if closing:
         return closing.end()
     while True:
-        name = _VARIABLE.match(text, at)
+        name = _VARIABLE.match(text, position)
         if name is None:
-            raise _wrong(text, at, "VARIABLE")
+            raise _syntax_error(text, position, "VARIABLE")
         empty = _EQUAL_EMPTY.match(text, name.end())
         equal = _EQUAL.match(text, name.end())
         if empty or equal is None:
-            raise _wrong(text, name.end(), "EQUAL")
-        value, at = _string(text, equal.end())
+            raise _syntax_error(text, name.end(), "EQUAL")
+        value, position = _parse_string(text, equal.end())
         vector.setdefault(name[0].upper(), value)
-        closing = _CLOSE.match(text, at)
+        closing = _CLOSE.match(text, position)
         if closing:
             return closing.end()
-        comma = _COMMA.match(text, at)
+        comma = _COMMA.match(text, position)
         if comma is None:
-            raise _wrong(text, at, "COMMA or CBRACKET")
-        at = comma.end()
+            raise _syntax_error(text, position, "COMMA or CBRACKET")
+        position = comma.end()
 
 
 def _from_xml(text: str) -> Template:
@@ -118,48 +123,59 @@ def _from_xml(text: str) -> Template:
     except ElementTree.ParseError:
         raise ParseError("Parse error: XML Template malformed.") from None
     template: Template = []
-    for node in root:
-        if len(node):
-            template.append([node.tag.upper(), {p.tag.upper(): p.text for p in node if p.text}])
-        elif node.text:
-            template.append([node.tag.upper(), node.text])
+    for element in root:
+        if len(element):
+            template.append(
+                [
+                    element.tag.upper(),
+                    {child.tag.upper(): child.text for child in element if child.text},
+                ]
+            )
+        elif element.text:
+            template.append([element.tag.upper(), element.text])
     return template
 
 
 def get(template: Template, key: str, default: Value = "") -> Value:
-    """Give the first value of a key."""
+    """Return the first value of a key."""
     return next((value for name, value in template if name == key), default)
 
 
-def every(template: Template, key: str) -> list:
-    """Give all values of a key."""
+def get_all(template: Template, key: str) -> list:
+    """Return all values of a key."""
     return [value for name, value in template if name == key]
 
 
 def take(template: Template, key: str) -> str:
-    """Remove a key and give its first value."""
+    """Remove all values of a key, and return the first; a vector value gives an empty string."""
     value = get(template, key)
     template[:] = [pair for pair in template if pair[0] != key]
     return value if isinstance(value, str) else ""
 
 
 def put(template: Template, key: str, value: Value) -> None:
-    """Replace a key."""
+    """Replace all values of a key with one value."""
     take(template, key)
     template.append([key, value])
 
 
 def merge(template: Template, newer: Template) -> None:
-    """Lay a template over another: a key that comes replaces all of that name."""
-    coming = {key for key, _ in newer}
-    template[:] = [pair for pair in template if pair[0] not in coming]
+    """Merge ``newer`` into ``template``: each of its keys replaces all values of that key."""
+    new_keys = {key for key, _ in newer}
+    template[:] = [pair for pair in template if pair[0] not in new_keys]
     template += [[key, value] for key, value in newer if value != {}]
 
 
-def changed(template: Template, change: Callable[[str, str], str]) -> Template:
-    """Give a copy with other values. ``change`` takes ``KEY`` or ``KEY/INNER``, and the value."""
+def map_values(template: Template, change: Callable[[str, str], str]) -> Template:
+    """Return a copy with each value replaced by ``change("KEY" or "KEY/INNER", value)``."""
     return [
-        [key, {inner: change(f"{key}/{inner}", part) for inner, part in value.items()}]
+        [
+            key,
+            {
+                inner_key: change(f"{key}/{inner_key}", inner_value)
+                for inner_key, inner_value in value.items()
+            },
+        ]
         if isinstance(value, dict)
         else [key, change(key, value)]
         for key, value in template
@@ -167,17 +183,17 @@ def changed(template: Template, change: Callable[[str, str], str]) -> Template:
 
 
 def cdata(tag: str, value: str) -> str:
-    """Write an element as oned's ``escape_xml`` does."""
+    """Return an XML element with a CDATA value, as oned's ``escape_xml`` does."""
     return f"<{tag}><![CDATA[{value}]]></{tag}>"
 
 
 def vector_xml(tag: str, value: dict) -> str:
-    """Write a vector attribute."""
-    return f"<{tag}>" + "".join(cdata(k, value[k]) for k in sorted(value)) + f"</{tag}>"
+    """Return the XML of a vector attribute, with its keys sorted."""
+    return f"<{tag}>" + "".join(cdata(key, value[key]) for key in sorted(value)) + f"</{tag}>"
 
 
 def to_xml(template: Template, tag: str = "TEMPLATE") -> str:
-    """Write a template, its keys sorted."""
+    """Return the XML of a template, with its keys sorted."""
     parts = [
         vector_xml(key, value) if isinstance(value, dict) else cdata(key, value)
         for key, value in sorted(template, key=lambda pair: pair[0])

@@ -1,7 +1,7 @@
-"""The database of the double in oned's tables (OneDB.cc), as far as a restore changes them.
+"""Save and load the mock oned's state in oned's tables (OneDB.cc), as far as restores need.
 
-Like the real one, a double that starts from an old dump knows nothing of what its hosts have: it
-gives out the IDs and addresses of newer machines, and starts those that have moved.
+Like the real oned, a mock that starts from an old dump does not know what runs on its hosts: it
+reuses the IDs and addresses of newer VMs, and starts VMs that have since moved.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import sqlite3
 from pathlib import Path
 from xml.etree.ElementTree import fromstring
 
-from . import attributes as at
+from . import attributes as attrs
 from .datastores import datastore_xml
 from .images import image_xml
 from .networks import leases, vn_xml
@@ -22,29 +22,33 @@ from .vms import _action_xml, vm_xml
 
 _TABLES = {"vm": "vm_pool", "image": "image_pool", "vn": "network_pool", "user": "user_pool",
            "datastore": "datastore_pool", "group": "group_pool"}  # fmt: skip
-#: PoolObjectSQL::VM, and the owner of a lease on hold.
-_MACHINE = 0x0000001000000000
-_HELD = _MACHINE | 0xFFFFFFFF
+#: PoolObjectSQL::VM, and the owner value of a lease that is on hold.
+_VM_OWNER_FLAG = 0x0000001000000000
+_ON_HOLD_OWNER = _VM_OWNER_FLAG | 0xFFFFFFFF
 
 
-def _number(mac: str) -> int:
+def _mac_to_int(mac: str) -> int:
     return int(mac.replace(":", ""), 16)
 
 
-def _network(world, one) -> str:
+def _network_xml(world, network) -> str:
+    """Return a network's XML as the database has it: ALLOCATED lists each range's leases."""
     ranges = ""
-    for part in one["ranges"]:
-        owners = [(_MACHINE | vm, card["MAC"]) for vm, card in leases(world, one)
-                  if card["AR_ID"] == part["AR_ID"]]  # fmt: skip
-        pairs = "".join(f" {_number(mac) - _number(part['MAC'])} {who}" for who, mac in owners)
-        ranges += at.vector_xml("AR", part | {"ALLOCATED": pairs})
-    return re.sub("<AR_POOL>.*</AR_POOL>", f"<AR_POOL>{ranges}</AR_POOL>", vn_xml(world, one))
+    for address_range in network["ranges"]:
+        owners = [(_VM_OWNER_FLAG | vm_id, nic["MAC"]) for vm_id, nic in leases(world, network)
+                  if nic["AR_ID"] == address_range["AR_ID"]]  # fmt: skip
+        allocated = "".join(
+            f" {_mac_to_int(mac) - _mac_to_int(address_range['MAC'])} {owner}"
+            for owner, mac in owners
+        )
+        ranges += attrs.vector_xml("AR", address_range | {"ALLOCATED": allocated})
+    return re.sub("<AR_POOL>.*</AR_POOL>", f"<AR_POOL>{ranges}</AR_POOL>", vn_xml(world, network))
 
 
 def save(oned: Oned, file: Path) -> None:
-    """Write a database of SQLite. The table ``rest`` has all that the others lack."""
+    """Write an SQLite database. The extra table ``rest`` has all that oned's tables lack."""
     world = oned.world
-    machines = oned.world.pool("vm").values()
+    vms = oned.world.pool("vm").values()
     with oned._lock, contextlib.closing(sqlite3.connect(file)) as database, database:
         tables = {
             "rest (body)": [(json.dumps(world.data),)],
@@ -54,45 +58,54 @@ def save(oned: Oned, file: Path) -> None:
                 if kind in world.data["last"]
             ],
             "vm_pool (oid, body, short_body, state)": [
-                (one["id"], vm_xml(world, one), vm_xml(world, one, False), one["state"])
-                for one in machines
+                (vm["id"], vm_xml(world, vm), vm_xml(world, vm, False), vm["state"]) for vm in vms
             ],
             "schedaction_pool (oid, type, body, time, done)": [
-                (it["ID"], "VM", _action_xml(one, it), it["TIME"], it["DONE"])
-                for one in machines
-                for it in one["scheduled"]
+                (action["ID"], "VM", _action_xml(vm, action), action["TIME"], action["DONE"])
+                for vm in vms
+                for action in vm["scheduled"]
             ],
         } | {
             f"{_TABLES[kind]} (oid, body)": [
-                (one["id"], xml(world, one)) for one in world.pool(kind).values()
+                (obj["id"], to_xml(world, obj)) for obj in world.pool(kind).values()
             ]
-            for kind, xml in (("vn", _network), ("image", image_xml), ("datastore", datastore_xml))
+            for kind, to_xml in (
+                ("vn", _network_xml),
+                ("image", image_xml),
+                ("datastore", datastore_xml),
+            )
         }
         for table, rows in tables.items():
             database.execute(f"CREATE TABLE {table}")
-            marks = ", ".join("?" * (table.count(",") + 1))
-            database.executemany(f"INSERT INTO {table.split()[0]} VALUES ({marks})", rows)
+            placeholders = ", ".join("?" * (table.count(",") + 1))
+            database.executemany(f"INSERT INTO {table.split()[0]} VALUES ({placeholders})", rows)
 
 
 def load(oned: Oned, file: Path) -> None:
-    """Go on from a database."""
+    """Replace the state with that of a saved database, including edits to its tables."""
     world = oned.world
     with oned._lock, contextlib.closing(sqlite3.connect(file)) as database:
         world.data = json.loads(database.execute("SELECT body FROM rest").fetchone()[0])
-        last = dict(database.execute("SELECT * FROM pool_control"))
-        world.data["last"] |= {kind: last[it] for kind, it in _TABLES.items() if it in last}
+        last_ids = dict(database.execute("SELECT * FROM pool_control"))
+        world.data["last"] |= {
+            kind: last_ids[table] for kind, table in _TABLES.items() if table in last_ids
+        }
         for kind in ("vm", "image", "vn"):
-            for number, body in database.execute(f"SELECT oid, body FROM {_TABLES[kind]}"):
-                one = world.get(kind, number)
+            for oid, body in database.execute(f"SELECT oid, body FROM {_TABLES[kind]}"):
+                obj = world.get(kind, oid)
                 root = fromstring(body)
-                one["lock"] = int(root.findtext("LOCK/LOCKED", "0"))
-                one["locker"] = [
-                    int(root.findtext(f"LOCK/{it}", "0")) for it in ("OWNER", "REQ_ID")
+                obj["lock"] = int(root.findtext("LOCK/LOCKED", "0"))
+                obj["locker"] = [
+                    int(root.findtext(f"LOCK/{tag}", "0")) for tag in ("OWNER", "REQ_ID")
                 ]
-                for part in root.iterfind("AR_POOL/AR"):
-                    words = [int(word) for word in part.findtext("ALLOCATED").split()]
-                    one.setdefault("held", []).extend(
-                        (_number(part.findtext("MAC")) + place).to_bytes(6, "big").hex(":")
-                        for place, owner in zip(words[::2], words[1::2], strict=True)
-                        if owner == _HELD
+                for address_range in root.iterfind("AR_POOL/AR"):
+                    allocated = [
+                        int(field) for field in address_range.findtext("ALLOCATED").split()
+                    ]
+                    obj.setdefault("held", []).extend(
+                        (_mac_to_int(address_range.findtext("MAC")) + offset)
+                        .to_bytes(6, "big")
+                        .hex(":")
+                        for offset, owner in zip(allocated[::2], allocated[1::2], strict=True)
+                        if owner == _ON_HOLD_OWNER
                     )

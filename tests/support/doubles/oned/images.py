@@ -21,7 +21,7 @@ from .core import (
     now,
     stamp,
 )
-from .datastores import room
+from .datastores import capacity_mb
 
 _IMAGE_TYPES = ["OS", "CDROM", "DATABLOCK", "KERNEL", "RAMDISK", "CONTEXT", "BACKUP"]
 
@@ -37,7 +37,7 @@ def image_allocate(oned: Any, user: Any, text: str, datastore: int, unchecked: b
             " datastore.",
         )
     size = _image_size(template)
-    if size > room(store) and not unchecked:
+    if size > capacity_mb(store) and not unchecked:
         raise RefusalError(ACTION, "Not enough space in datastore")
     world.may(user, "CREATE", "image")
     problem = _image_problem(world, user, template, store)
@@ -132,8 +132,8 @@ def image_users(world: World, one: Any) -> list[int]:
     """Return the virtual machines with a disk from an image."""
     return [
         vm["id"]
-        for vm in world.machines()
-        if any(disk.get("IMAGE_ID") == str(one["id"]) for disk in at.every(vm["machine"], "DISK"))
+        for vm in world.live_vms()
+        if any(disk.get("IMAGE_ID") == str(one["id"]) for disk in at.get_all(vm["machine"], "DISK"))
     ]
 
 
@@ -217,7 +217,7 @@ def vm_disksaveas(oned: Any, user: Any, oid: int, number: int, name: str, kind: 
     vm = world.get("vm", oid)
     if vm["state"] not in (4, 5, 8, 9) and (vm["state"], vm["lcm"]) != (3, 3):
         raise RefusalError(INTERNAL, "VM has to be RUNNING, POWEROFF or SUSPENDED to save disks.")
-    disks = {int(disk["DISK_ID"]): disk for disk in at.every(vm["machine"], "DISK")}
+    disks = {int(disk["DISK_ID"]): disk for disk in at.get_all(vm["machine"], "DISK")}
     if number not in disks:
         raise RefusalError(INTERNAL, "Cannot use DISK. DISK does not exist.")
     if "IMAGE_ID" not in disks[number]:

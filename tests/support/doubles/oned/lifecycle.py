@@ -188,7 +188,7 @@ def _system_datastore(world: World, one: Any, host: Any) -> Any:
     """Give a system datastore of a host's cluster that takes a machine's images; None if none."""
     images = [
         world.get("datastore", int(disk["DATASTORE_ID"]))
-        for disk in at.every(one["machine"], "DISK")
+        for disk in at.get_all(one["machine"], "DISK")
         if "DATASTORE_ID" in disk
     ]
     asked = at.get(one["machine"], "TM_MAD_SYSTEM")

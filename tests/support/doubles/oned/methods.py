@@ -86,7 +86,7 @@ def _encrypted(kind: str, one: Any) -> Any:
         secret = path in ENCRYPTED.get(kind, ())
         return base64.b64encode(bytes.fromhex(sha256(value))).decode() if secret else value
 
-    parts = {key: at.changed(one[key], cipher) for key in ("template", "machine") if key in one}
+    parts = {key: at.map_values(one[key], cipher) for key in ("template", "machine") if key in one}
     return {**one, **parts}
 
 

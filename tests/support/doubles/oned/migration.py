@@ -30,7 +30,7 @@ def vm_migrate(oned: Any, user: Any, oid: int, hid: int, live: bool, enforce: bo
     state = state_name(one)
     last = one["history"][-1]
     cpu, memory = world.load(hid)
-    wanted = at.every(one["machine"], "PCI")
+    wanted = at.get_all(one["machine"], "PCI")
     free = [device for device in pci_devices(world, host) if device["VMID"] == "-1"]
     for refused, words in (
         (state not in ("POWEROFF", "SUSPENDED", "RUNNING", "UNKNOWN") or one.get("move"),

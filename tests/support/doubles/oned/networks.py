@@ -35,7 +35,7 @@ def vn_allocate(oned: Any, user: Any, text: str, cluster: int) -> int:
         # Of the first network of all, a failure costs the number 0; later ones cost nothing.
         world.set_last("vn", max(oid - 1, 0))
         raise
-    ranges = at.every(template, "AR")
+    ranges = at.get_all(template, "AR")
     at.take(template, "AR")
     world.insert(
         "vn",
@@ -220,8 +220,8 @@ def leases(world: World, one: Any) -> list[tuple[int, dict[str, str]]]:
     """Give the cards of machines in a network, each with its machine's number."""
     return [
         (vm["id"], card)
-        for vm in world.machines()
-        for card in at.every(vm["machine"], "NIC") + at.every(vm["machine"], "NIC_ALIAS")
+        for vm in world.live_vms()
+        for card in at.get_all(vm["machine"], "NIC") + at.get_all(vm["machine"], "NIC_ALIAS")
         if card.get("NETWORK_ID") == str(one["id"])
     ]
 
@@ -271,7 +271,7 @@ def _network(oned: Any, user: Any, oid: int) -> Any:
 
 
 def _one_range(oned: Any, text: str) -> dict[str, str]:
-    ranges = at.every(oned.world.read_template(text), "AR")
+    ranges = at.get_all(oned.world.read_template(text), "AR")
     if not ranges or not isinstance(ranges[0], dict):
         raise RefusalError(INTERNAL, "Wrong AR definition. AR vector attribute is missing.")
     return dict(ranges[0])

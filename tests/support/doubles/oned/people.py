@@ -332,7 +332,7 @@ def group_deladmin(oned: Any, user: Any, gid: int, oid: int) -> int:
 def _metrics(world: World, word: str) -> list[str]:
     if word != "VM":
         return _METRICS[word][0]
-    own = at.every(CONFIGURED, "QUOTA_VM_ATTRIBUTE")
+    own = at.get_all(CONFIGURED, "QUOTA_VM_ATTRIBUTE")
     further = [f"{prefix}{name}" for name in own for prefix in ("", "RUNNING_")]
     return _METRICS[word][0] + (_PCI_METRICS if world.release >= (7, 2) else []) + further
 
@@ -355,7 +355,7 @@ def quota(kind: str) -> Any:
         one = oned.world.get(kind, oid)
         template = at.parse(text)
         for word in _METRICS:
-            for wanted in at.every(template, word):
+            for wanted in at.get_all(template, word):
                 ids = _clusters(oned.world, one, wanted) if word == "VM" else ""
                 _set_one(one, word, _metrics(oned.world, word), wanted, ids)
         return oid
@@ -392,7 +392,7 @@ def userquota_update(oned: Any, user: Any, text: str) -> str:
     oned.world.may(user, "ADMIN", "user", 0)
     for word in _METRICS:
         metrics = _metrics(oned.world, word)
-        for wanted in at.every(at.parse(text), word):
+        for wanted in at.get_all(at.parse(text), word):
             if "-1" in wanted.values():
                 raise RefusalError(ACTION, f"Negative limits or bad format in quota {word}")
             _set_one(
@@ -425,9 +425,9 @@ def _set_one(
 def vm_usage(world: World, one: Any) -> dict[str, float]:
     """Give what the machines of a user or group use; one that is off does not count as running."""
     key = "gid" if "admins" in one else "uid"
-    mine = [vm for vm in world.machines() if vm[key] == one["id"]]
+    mine = [vm for vm in world.live_vms() if vm[key] == one["id"]]
     running = [vm for vm in mine if vm["state"] != 8]
-    texts = [str(d.get("SIZE", "")) for vm in mine for d in at.every(vm["machine"], "DISK")]
+    texts = [str(d.get("SIZE", "")) for vm in mine for d in at.get_all(vm["machine"], "DISK")]
     sizes = [int(text) for text in texts if text.isdecimal()]  # VirtualMachineDisk::system_ds_size
     used: dict[str, float] = {"SYSTEM_DISK_SIZE": sum(sizes)}
     for prefix, machines in (("", mine), ("RUNNING_", running)):
@@ -441,11 +441,11 @@ def _usage(world: World, one: Any) -> dict[str, dict[str, dict[str, float]]]:
     """Give what the machines of a user or group use: by section, object and metric."""
     used: dict[str, dict[str, dict[str, float]]] = {"VM": {"": vm_usage(world, one)}}
     key = "gid" if "admins" in one else "uid"
-    for vm in world.machines():
+    for vm in world.live_vms():
         if vm[key] != one["id"]:
             continue
         for part, word, metric in (("NIC", "NETWORK", "LEASES"), ("DISK", "IMAGE", "RVMS")):
-            for ident in {card.get(f"{word}_ID") for card in at.every(vm["machine"], part)} - {
+            for ident in {card.get(f"{word}_ID") for card in at.get_all(vm["machine"], part)} - {
                 None
             }:
                 there = used.setdefault(word, {}).setdefault(str(ident), {metric: 0})

@@ -16,14 +16,14 @@ def users_of(world: World, group: int) -> list[int]:
     """Give the machines that have a group."""
     return [
         vm["id"]
-        for vm in world.machines()
-        if any(group in of_card(card) for card in at.every(vm["machine"], "NIC"))
+        for vm in world.live_vms()
+        if any(group in of_card(card) for card in at.get_all(vm["machine"], "NIC"))
     ]
 
 
 def rules_xml(world: World, one: Any) -> str:
     """Give the rules of a machine's groups, which oned copies into its template."""
-    numbers = {number for card in at.every(one["machine"], "NIC") for number in of_card(card)}
+    numbers = {number for card in at.get_all(one["machine"], "NIC") for number in of_card(card)}
     groups = [world.pool("secgroup").get(str(number)) for number in sorted(numbers)]
     return "".join(
         at.vector_xml(
@@ -32,13 +32,13 @@ def rules_xml(world: World, one: Any) -> str:
         )
         for group in groups
         if group is not None
-        for rule in at.every(group["template"], "RULE")
+        for rule in at.get_all(group["template"], "RULE")
     )
 
 
 def _card(oned: Any, user: Any, oid: int, nic: int) -> dict[str, str]:
     oned.world.may(user, "MANAGE", "vm", oid)
-    for card in at.every(oned.world.get("vm", oid)["machine"], "NIC"):
+    for card in at.get_all(oned.world.get("vm", oid)["machine"], "NIC"):
         if card["NIC_ID"] == str(nic):
             return card
     raise RefusalError(INTERNAL, f"VM {oid} doesn't have NIC id {nic}")

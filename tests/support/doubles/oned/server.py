@@ -158,7 +158,7 @@ class Oned:
     def tick(self) -> None:
         """Let the machines go on, and tell of their new states."""
         with self._lock:
-            if not self.events and not self.world.machines():
+            if not self.events and not self.world.live_vms():
                 return
             advance(self.world, self.events)
             events = self.events

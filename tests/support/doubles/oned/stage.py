@@ -66,7 +66,7 @@ class Stage:
         with self.oned._lock:
             return {
                 one["id"]: (one["history"][-1]["HOSTNAME"], lifecycle.state_name(one))
-                for one in self.world.machines()
+                for one in self.world.live_vms()
             }
 
     def statuses(self) -> dict[str, int]:

@@ -29,7 +29,7 @@ def template_xml(world: World, one: Any, extended: bool = True) -> str:
 
 def _check_rules(template: at.Template, prefix: str = "") -> None:
     seen: list[dict[str, str]] = []
-    for rule in at.every(template, "RULE"):
+    for rule in at.get_all(template, "RULE"):
         protocol = rule.get("PROTOCOL", "").upper()
         if protocol not in ("TCP", "UDP", "ICMP", "ICMPV6", "IPSEC", "ALL"):
             raise RefusalError(

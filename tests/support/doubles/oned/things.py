@@ -112,8 +112,8 @@ def _is_out_of_reach(one: Any) -> bool:
 def pci_devices(world: World, one: Any) -> list[dict[str, str]]:
     """Give the devices that a test has put into a host, each with the machine that has it."""
     devices = [{**device, "VMID": "-1"} for device in one.get("pci", ())]
-    for machine in world.machines(one["id"]) if devices else ():
-        for wanted in at.every(machine["machine"], "PCI"):
+    for machine in world.live_vms(one["id"]) if devices else ():
+        for wanted in at.get_all(machine["machine"], "PCI"):
             for device in devices:
                 if device["VMID"] == "-1" and wanted.items() <= device.items():
                     device["VMID"] = str(machine["id"])
@@ -131,7 +131,7 @@ def host_xml(world: World, one: Any, extended: bool = True) -> str:
     cluster = world.get("cluster", one["clusters"][0])
     cpu, memory = (HOST_CPU, HOST_MEMORY) if state in (2, 4) else (0, 0)
     used_cpu, used_memory = world.load(one["id"])
-    machines = world.machines(one["id"])
+    machines = world.live_vms(one["id"])
     devices = "".join(at.vector_xml("PCI", device) for device in pci_devices(world, one))
     return (
         f"<HOST><ID>{one['id']}</ID><NAME>{one['name']}</NAME><STATE>{state}</STATE>"
@@ -185,7 +185,7 @@ def host_status(oned: Any, user: Any, oid: int, status: int) -> int:
 
 def host_delete(oned: Any, user: Any, oid: int) -> int:
     oned.world.may(user, "ADMIN", "host", oid)
-    if oned.world.machines(oid):
+    if oned.world.live_vms(oid):
         words = "Cannot delete host. Can not remove a host with running VMs"
         raise RefusalError(ACTION, words)
     oned.world.drop("host", oid)

@@ -73,7 +73,7 @@ def _new(oned: Any, user: Any, template: at.Template, name: str, prefix: str, ho
         machine.append(["TEMPLATE_ID", at.take(template, "TEMPLATE_ID")])
     if hold:
         machine.append(["SUBMIT_ON_HOLD", "YES"])
-    actions = at.every(template, "SCHED_ACTION")
+    actions = at.get_all(template, "SCHED_ACTION")
     if world.release >= (7, 2):  # the default of vmm_exec_kvm.conf (VirtualMachineParser.cc)
         at.put(template, "OS", {"MACHINE": "q35", **at.get(template, "OS", {})})
     machine += [pair for pair in template if pair[0] in _MACHINE]
@@ -113,7 +113,7 @@ def _taken(world: World, user: Any, template: at.Template) -> list[tuple[str, st
     """Give the images and networks of a new machine; one that is not found is refused later."""
     taken = []
     for part, kind, key, metric in _PARTS:
-        for one in at.every(template, part):
+        for one in at.get_all(template, part):
             if one.get(key) or one.get(f"{key}_ID"):
                 with contextlib.suppress(RefusalError):
                     found = _find(world, user, kind, one, key)
@@ -149,15 +149,15 @@ def _checked(world: World, user: Any, template: at.Template, oid: int) -> dict[s
     problem = quota_problem(world, user, asked)
     if problem:
         raise RefusalError(AUTHORIZATION, f"User [{user['id']}] : {problem}.")
-    cards = at.every(template, "NIC")
-    aliases = at.every(template, "NIC_ALIAS")
+    cards = at.get_all(template, "NIC")
+    aliases = at.get_all(template, "NIC_ALIAS")
     for number, card in enumerate([*cards, *aliases]):
         if number >= len(cards) and card.get("PARENT") not in [one["NAME"] for one in cards]:
             words = f"NIC named {card.get('PARENT', '')} not found for alias"
             raise RefusalError(ALLOCATE, words)
         card |= {"NIC_ID": str(number), "NAME": card.get("NAME") or f"NIC{number}"}
         _connect(world, user, card, f"one-{oid}-{number}", [*cards, *aliases][:number])
-    disks = at.every(template, "DISK")
+    disks = at.get_all(template, "DISK")
     for number, disk in enumerate(disks):
         try:
             _disk(world, user, disk, number)
@@ -281,13 +281,13 @@ def _context(world: World, user: Any, one: Any) -> None:
         )
         context[key] = re.sub(r"\$[A-Z]+\b", lambda m: known.get(m[0], ""), text_of_user)
     if context.get("NETWORK", "").upper() == "YES":
-        for card in at.every(one["machine"], "NIC"):
+        for card in at.get_all(one["machine"], "NIC"):
             net = world.pool("vn").get(card.get("NETWORK_ID", ""), {"template": []})
             for name, source in (("MASK", "NETWORK_MASK"), ("GATEWAY", "GATEWAY"), ("DNS", "DNS")):
                 context[f"ETH{card['NIC_ID']}_{name}"] = str(at.get(net["template"], source))
             for name in ("IP", "MAC"):
                 context[f"ETH{card['NIC_ID']}_{name}"] = card.get(name, "")
-    context["DISK_ID"] = str(len(at.every(one["machine"], "DISK")))
+    context["DISK_ID"] = str(len(at.get_all(one["machine"], "DISK")))
     context["TARGET"] = "hda"
 
 
@@ -398,7 +398,7 @@ def _short(world: World, one: Any, values: dict[str, Any]) -> str:
         f"<{key}>{at.get(one['machine'], key)}</{key}>" for key in ("CPU", "MEMORY", "VCPU")
     )
     for tag, keys in (("DISK", _DISK_SHORT), ("NIC", _NIC_SHORT)):
-        for part in at.every(one["machine"], tag):
+        for part in at.get_all(one["machine"], tag):
             inner = "".join(at.cdata(key, part[key]) for key in keys if key in part)
             machine += f"<{tag}>{inner}</{tag}>"
     graphics = at.get(one["machine"], "GRAPHICS")

@@ -195,7 +195,7 @@ def test_odd_values_end_no_run(site, monkeypatch, values, exempt):
         for action in ("", "undeploy", "poweroff"):
             site.machine(action=action)
         site.wait(24)
-    for one in site.oned.world.machines():
+    for one in site.oned.world.live_vms():
         one["name"] = values["NAME"][:128]
         at.get(one["machine"], "DISK")["SIZE"] = values["SIZE"]
         for key in ("CPU", "MEMORY"):

@@ -195,7 +195,7 @@ def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
     assert site.run(25) == site.run() == ["SHUTDOWN_UNDEPLOY", *ON * 3]
     assert "lacks 5.0 GiB" in IdleReport(site.report()).problems[0]
     site.call("one.datastore.update", 0, 'TM_MAD="shared"', 1)
-    for vm in site.oned.world.machines():
+    for vm in site.oned.world.live_vms():
         vm["history"][-1]["TM_MAD"] = "shared"
     assert site.run() == ["SHUTDOWN_UNDEPLOY"] * 3 + ON
 

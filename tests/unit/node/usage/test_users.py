@@ -34,7 +34,7 @@ class Cloud:
         for owner in (ada, bob, bob):
             number = int(self.call("one.vm.allocate", "CPU=0.1\nMEMORY=64"))
             self.call("one.vm.chown", number, owner, -1)
-        self.machines = list(oned.world.machines())
+        self.machines = list(oned.world.live_vms())
         until("they run", lambda: oned.tick() or all(one["lcm"] == 3 for one in self.machines))
         for one in self.machines:
             one["created"] = self.now - 100
