@@ -206,7 +206,7 @@ one-boot-test: setup-test
 
 # It has a lower priority, so that it does not delay the heartbeats of a failover test beside it.
 rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the USB key to b2ct verify
-	$(QUICK_PYTHON) nice -n 5 $(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
+	$(QUICK_PYTHON) nice -n 5 $(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_single_server_cloud_passes_rehearsal
 
 role-test: setup-test ## Test the base role in containers, with plain SSH
 	ANSIBLE_STRATEGY=linear $(MOLECULE) $(QUICK_SCENARIOS)

@@ -127,9 +127,9 @@ def measure_under_flood(endpoint, login, pid):
 
 def measure_simulated():
     """Run the flood benchmark with this checkout's guard and the simulated oned."""
-    from tests.support.node.guard import started
+    from tests.support.node.guard import running_frontend
 
-    with tempfile.TemporaryDirectory() as folder, started(Path(folder)) as front:
+    with tempfile.TemporaryDirectory() as folder, running_frontend(Path(folder)) as front:
         front.deploy()
         measure_under_flood(front.filter, "ada:ada-s-own", front.process.pid)
 

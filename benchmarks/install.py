@@ -24,12 +24,12 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.image.store import Manifest  # noqa: E402
 from b2ct.system.ssh_keys import new_key, write_private  # noqa: E402
-from tests.boot.installer import archive  # noqa: E402
-from tests.boot.qemu import Drive, Firmware, Machine, free_port  # noqa: E402
+from tests.boot.installer import proxy_archive  # noqa: E402
+from tests.boot.qemu import Drive, Firmware, QemuVm, free_port  # noqa: E402
 from tests.boot.ssh import Ssh  # noqa: E402
 from tests.support.installers import mirror_install  # noqa: E402
-from tests.support.installers.image_install import Server, prepare  # noqa: E402
-from tests.support.installers.vm_install import TARGET, machine_spec  # noqa: E402
+from tests.support.installers.image_install import QemuServer, prepare_site  # noqa: E402
+from tests.support.installers.vm_install import TARGET_SERIAL, server_spec  # noqa: E402
 
 _COPY_STEP = "copy the system"
 #: The steps of an installation, and the message that follows each.
@@ -43,7 +43,7 @@ _STEPS = {
 _LIMIT_S = 1800
 
 
-def measure(server: Server, ssh_key: Path, image: Manifest) -> dict[str, float]:
+def measure(server: QemuServer, ssh_key: Path, image: Manifest) -> dict[str, float]:
     """Install and start a server, and return its column of the table."""
     column: dict[str, float] = {}
     started_at = time.monotonic()
@@ -51,7 +51,7 @@ def measure(server: Server, ssh_key: Path, image: Manifest) -> dict[str, float]:
     def record_step(step: str) -> None:
         column[step] = time.monotonic() - started_at - sum(column.values())
 
-    with Machine(server.spec("install"), server.folder) as vm:
+    with QemuVm(server.spec("install"), server.folder) as vm:
         for step, message in _STEPS.items():
             vm.wait_for(f"b2ct: {message}", limit_s=_LIMIT_S)
             record_step(step)
@@ -59,9 +59,11 @@ def measure(server: Server, ssh_key: Path, image: Manifest) -> dict[str, float]:
     installing_cpu_s = vm.cpu_s
     port = free_port()
     ssh = Ssh(ssh_key, port)
-    disk = Drive(server.folder / "right.img", "virtio", boot=True, serial=TARGET, keep_writes=True)
-    spec = machine_spec("installed", (disk, Drive(server.stick, "usb")), port)
-    with Machine(dataclasses.replace(spec, firmware=server.firmware), server.folder) as vm:
+    disk = Drive(
+        server.folder / "right.img", "virtio", boot=True, serial=TARGET_SERIAL, keep_writes=True
+    )
+    spec = server_spec("installed", (disk, Drive(server.usb_key, "usb")), port)
+    with QemuVm(dataclasses.replace(spec, firmware=server.firmware), server.folder) as vm:
         # Only the first NIC is connected to the host.
         vm.qmp("set_link", name="net1", up=False)
         ssh.wait(vm, _LIMIT_S)
@@ -82,7 +84,7 @@ def _time_read_and_write(ssh: Ssh, image: Manifest) -> float:
         dd if=/dev/sda of=/dev/null bs=1M count={image.size >> 20}
         dd if=/dev/zero of=/zeros bs=1M count={image.unpacked >> 20} conv=fsync
         date +%s.%N"""
-    started_at, ended_at = map(float, ssh.run("sudo sh -e", given=script).split())
+    started_at, ended_at = map(float, ssh.run("sudo sh -e", stdin=script).split())
     return ended_at - started_at
 
 
@@ -106,11 +108,11 @@ def compare_layouts(folder: Path, public_key: str, firmware: Firmware) -> None:
     rows = {}
     for name, (hardware, disks) in _LAYOUTS.items():
         print(f"installing on {name} with {firmware.upper()}", file=sys.stderr)
-        usb_key = mirror_install.prepare(folder, public_key, hardware)
-        server = mirror_install.Server(Path(tempfile.mkdtemp(dir=folder)), firmware)
+        usb_key = mirror_install.prepare_usb_key(folder, public_key, hardware)
+        server = mirror_install.MultiDiskServer(Path(tempfile.mkdtemp(dir=folder)), firmware)
         for serial in disks:
-            server.blank(serial, 16 << 10)
-        with Machine(server.spec("install", disks, usb_key), server.folder) as installing:
+            server.create_blank_disk(serial, 16 << 10)
+        with QemuVm(server.spec("install", disks, usb_key), server.folder) as installing:
             installing.wait_for("b2ct: server1 is ready", limit_s=_LIMIT_S)
             installing.wait_exit(limit_s=_LIMIT_S)
         with server.running("installed", disks, folder) as (starting, _):
@@ -144,12 +146,14 @@ def main() -> None:
             for firmware in firmwares:
                 compare_layouts(folder, key_pair.public.strip(), firmware)
             return
-        prepared = prepare(folder, ssh_key, stack.enter_context(archive()), other="control")
+        prepared = prepare_site(
+            folder, ssh_key, stack.enter_context(proxy_archive()), other="control"
+        )
         columns = []
         for firmware in firmwares:
             print(f"installing with {firmware.upper()}", file=sys.stderr)
             (folder / firmware).mkdir()
-            server = Server(folder / firmware, firmware, prepared.key.out)
+            server = QemuServer(folder / firmware, firmware, prepared.key.out)
             columns.append(measure(server, ssh_key, prepared.images[0].manifest))
     print(f"| step, in s | {' | '.join(firmwares).upper()} |\n|---|{'---|' * len(columns)}")
     for row in columns[0]:

@@ -32,7 +32,7 @@ from b2ct.lab.inventory import write_inventory  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from tests.lab import packages  # noqa: E402
 from tests.lab.runs import lab_of, played, until  # noqa: E402
-from tests.support.media.boot_sector import GREETING, SECTOR, domain  # noqa: E402
+from tests.support.media.boot_sector import GREETING, SECTOR, domain_xml  # noqa: E402
 
 NODES = ("control1", "node1")
 DATASTORES = "/var/lib/one/datastores"
@@ -169,7 +169,7 @@ def start(lab: Lab, driver: str, vm_id: int) -> None:
     disk_type, source_attribute = ("file", "file") if driver == "ssh" else ("block", "dev")
     disk = f"""<disk type="{disk_type}"><driver name="qemu" type="raw" cache="none"/>
 <source {source_attribute}="{folder}/disk.0"/><target dev="vda"/></disk>"""
-    text = domain(f"one-{vm_id}", disk, f"{folder}/serial")
+    text = domain_xml(f"one-{vm_id}", disk, f"{folder}/serial")
     run(lab, node, "virsh -c qemu:///system create /dev/stdin", text)
     until(
         f"one-{vm_id} has started",

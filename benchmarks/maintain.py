@@ -40,7 +40,7 @@ from b2ct.remote.fleet import Fleet  # noqa: E402 - needs the path
 from b2ct.remote.hosts import RemoteHosts  # noqa: E402 - needs the path
 from iso_builder.progress import silent  # noqa: E402 - needs the path
 from tests.support.doubles.oned import Oned  # noqa: E402 - needs the path
-from tests.support.doubles.oned.stage import Stage  # noqa: E402 - needs the path
+from tests.support.doubles.oned.stage import OnedStage  # noqa: E402 - needs the path
 
 LOCAL_CONNECTION = Connection("localhost", local=True, become=False)
 POOL_CALLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
@@ -111,9 +111,9 @@ def drain(folder: Path, _options: argparse.Namespace) -> None:
     print("| hosts, machines | plan s | reading the pools s | ratio | MB |\n|---|---|---|---|---|")
     for host_count in (5, 50):
         with Oned(login) as oned:
-            stage = Stage(oned, *(f"node{index}" for index in range(host_count)))
+            stage = OnedStage(oned, *(f"node{index}" for index in range(host_count)))
             for index in range(host_count * 20):
-                stage.machine(f"node{index % host_count}", 0.5, 'SCHED_REQUIREMENTS="ID > -1"')
+                stage.add_vm(f"node{index % host_count}", 0.5, 'SCHED_REQUIREMENTS="ID > -1"')
             print(
                 f"| {host_count}, {host_count * 20:,} |"
                 f" {run_in_new_process(_measure_drain_plan, oned.endpoint, login)} |"

@@ -25,13 +25,13 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.node.programs import usage  # noqa: E402
 from benchmarks.measure import Case, measure, table  # noqa: E402
-from tests.support.doubles.oned.year import END, Past, year  # noqa: E402
+from tests.support.doubles.oned.year import END, ScriptedOned, random_year_of_vms  # noqa: E402
 
 #: Pads each record to 2 kB, the size of the smallest real records.
 PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44))
 
 
-def sum_usage(folder: Path, store: str, past: Past | None = None) -> None:
+def sum_usage(folder: Path, store: str, past: ScriptedOned | None = None) -> None:
     """Sum the usage from the oned replies recorded in ``folder``, and check the total.
 
     With ``past``, first generate each reply from that history and record it.
@@ -56,14 +56,14 @@ def sum_usage(folder: Path, store: str, past: Past | None = None) -> None:
 def prepare(folder: Path) -> None:
     """Write a year of accounting replies; the folder's name is the number of VMs."""
     vm_count = int(folder.name)
-    vms = year(vm_count, vm_count // 500)
+    vms = random_year_of_vms(vm_count, vm_count // 500)
     folder.mkdir()
     total_wall_s = sum(run.stop - run.start for vm in vms for run in vm.runs)
     (folder / "truth").write_text(str(total_wall_s))
     for first in range(0, vm_count, 1000):
-        batch = Past(vms[first : first + 1000], END, padding=PADDING)
+        batch = ScriptedOned(vms[first : first + 1000], END, padding=PADDING)
         (folder / f"{first}.xml").write_text(batch.text("one.vmpool.accounting", 0, END))
-    sum_usage(folder, str(folder / "usage.db"), Past(vms, END, padding=PADDING))
+    sum_usage(folder, str(folder / "usage.db"), ScriptedOned(vms, END, padding=PADDING))
     print(f"{vm_count} machines: a store of {(folder / 'usage.db').stat().st_size / 1e6:.0f} MB")
 
 

@@ -10,9 +10,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.support.doubles.remote_clouds import KEYS, SITE, variables
-from tests.support.network.tunnel_site import PADOVA
-from tests.support.network.tunnels import Machines
+from tests.support.doubles.remote_clouds import SITE, WIREGUARD_KEYS, control_node_variables
+from tests.support.network.tunnel_site import PADOVA_SITE
+from tests.support.network.tunnels import VpnHosts
 
 THROUGHPUT_SCRIPT = """
 import socket, sys, time
@@ -42,9 +42,9 @@ print(f"one more of 1,000 peers: {statistics.median(times):.3f} s (target: under
 
 def between_sites(namespaces, folder):
     """Build a site-to-site VPN; return client, server, server address and tunnel endpoints."""
-    for name, text, index in (("torino", SITE, 0), ("padova", PADOVA, 1)):
+    for name, text, index in (("torino", SITE, 0), ("padova", PADOVA_SITE, 1)):
         namespaces.join(name, f"10.2{index}.0.11")
-        namespaces.gateway(name, variables(folder, text), KEYS[name][0])
+        namespaces.gateway(name, control_node_variables(folder, text), WIREGUARD_KEYS[name][0])
         namespaces.join(f"vm-{name}", f"10.21{3 + index}.0.20", name, "br-vms")
     namespaces.watch("torino")
     return "vm-padova", "vm-torino", "10.213.0.20", ("torino", "padova")
@@ -54,8 +54,8 @@ def of_a_worker(namespaces, folder):
     """Build a remote worker's VPN; return client, server, server address and tunnel endpoints."""
     namespaces.join("control1", "10.20.0.11")
     namespaces.join("worker", "10.50.0.2")
-    namespaces.controller("control1", values := variables(folder))
-    namespaces.worker("worker", "control1", values, {})
+    namespaces.controller("control1", values := control_node_variables(folder))
+    namespaces.join_as_worker("worker", "control1", values, {})
     return "worker", "control1", "10.99.0.1", ("control1", "worker")
 
 
@@ -64,7 +64,7 @@ def compare(build, rounds):
 
     The bare tunnel is the same tunnel without any rule, and so without connection tracking.
     """
-    with tempfile.TemporaryDirectory() as folder, Machines() as namespaces:
+    with tempfile.TemporaryDirectory() as folder, VpnHosts() as namespaces:
         client, server, address, endpoints = build(namespaces, Path(folder))
         namespaces.serve(server, 2049, script="exec cat /dev/zero")
         rules = {
@@ -86,7 +86,7 @@ def compare(build, rounds):
             span = f"{min(samples):.0f} to {max(samples):.0f}"
             print(f"  {kind}: {median_rate:.0f} Mbit/s ({span}): {median_rate / bare_rate:.2f}")
         if build is of_a_worker:
-            print(namespaces.overflow(server, ADD_PEER_SCRIPT))
+            print(namespaces.run_scaler_code(server, ADD_PEER_SCRIPT))
 
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ def compare_golden(request: pytest.FixtureRequest) -> Callable[..., None]:
 def _record_vm_costs(request: pytest.FixtureRequest) -> Iterator[None]:
     """Record the CPU and wall time of each QEMU VM that a test runs, for the summary."""
 
-    def record_cost(vm: qemu.Machine) -> None:
+    def record_cost(vm: qemu.QemuVm) -> None:
         request.node.user_properties.append(("machine", (vm.cpu_s, vm.wall_s)))
 
     qemu.on_end.append(record_cost)

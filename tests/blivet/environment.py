@@ -1,8 +1,8 @@
-"""blivet, the installers' storage library, in the versions of EL 8 to 10, with what it runs on.
+"""Environments for the versions of blivet, Anaconda's storage library, in EL 8 to 10.
 
-Each version needs its own libblockdev, and so its own release of Debian. The packages are unpacked
-into a folder of their own, never installed, and their Python runs from there with their own
-libraries. That needs no root, and touches nothing of this machine.
+Each version needs its own libblockdev, and therefore its own Debian release. The packages are
+unpacked into a separate folder, not installed, and their Python runs from there with their own
+libraries. This needs no root and changes nothing on this host.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ _ARCHITECTURE = "x86_64-linux-gnu"
 
 
 @dataclass(frozen=True)
-class Environment:
-    """One version of blivet: the list that pip installs it from, and Debian packages below it."""
+class BlivetEnvironment:
+    """A blivet version: the name of its pip requirements, and its Debian suite and packages."""
 
     name: str
     suite: str
@@ -38,20 +38,21 @@ class Environment:
 
     @property
     def requirements(self) -> Path:
-        """The list with blivet's version and hash."""
+        """The pip requirements file with blivet's version and hash."""
         return _HERE / f"{self.name}.txt"
 
     def plan(self, layouts: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
         """Return what blivet plans for each layout, all in one process; see planner.py."""
-        root = self._ensure()
+        root = self._ensure_root()
         libraries = [root / "usr/lib" / _ARCHITECTURE, root / "lib" / _ARCHITECTURE]
         loader = next(
             path for folder in libraries if (path := folder / "ld-linux-x86-64.so.2").exists()
         )
-        done = subprocess.run(
+        result = subprocess.run(
             [loader, "--library-path", ":".join(map(str, libraries)),
              (root / "usr/bin/python3").resolve(), _HERE / "planner.py"],
-            # An empty PATH: whatever blivet would run is this machine's, not the installer's.
+            # PATH is empty, because any program that blivet ran would be this host's, not the
+            # installer's.
             env={
                 "PATH": "",
                 "LC_ALL": "C.UTF-8",
@@ -61,13 +62,13 @@ class Environment:
             },
             input=json.dumps(layouts), check=False, capture_output=True, text=True,
         )  # fmt: skip
-        if done.returncode:
-            raise RuntimeError(f"blivet of {self.name} failed:\n{done.stderr[-3000:]}")
-        plans: list[dict[str, Any]] = json.loads(done.stdout)
+        if result.returncode:
+            raise RuntimeError(f"blivet of {self.name} failed:\n{result.stderr[-3000:]}")
+        plans: list[dict[str, Any]] = json.loads(result.stdout)
         return plans
 
-    def _ensure(self) -> Path:
-        """Return the folder with blivet and all that it needs; make it if it is not there."""
+    def _ensure_root(self) -> Path:
+        """Return the cached folder with blivet and its dependencies; build it if it is missing."""
         recipe = "\n".join([*self.packages, apt.sources(self.suite), self.requirements.read_text()])
         digest = hashlib.sha256(recipe.encode()).hexdigest()[:16]
         folder = CACHE / "blivet" / self.name
@@ -76,13 +77,14 @@ class Environment:
             if not target.exists():
                 shutil.rmtree(folder, ignore_errors=True)
                 folder.mkdir(parents=True)
-                with tempfile.TemporaryDirectory(dir=folder) as made:
-                    root = Path(made) / "root"
-                    self._make(root)
+                with tempfile.TemporaryDirectory(dir=folder) as temp_folder:
+                    root = Path(temp_folder) / "root"
+                    self._build_root(root)
                     root.rename(target)
         return target
 
-    def _make(self, root: Path) -> None:
+    def _build_root(self, root: Path) -> None:
+        """Unpack the Debian packages into ``root``, and install blivet there with pip."""
         sources = root.with_name("sources.list")
         sources.write_text(apt.sources(self.suite))
         _run(
@@ -100,15 +102,15 @@ class Environment:
 
 
 def _run(*command: str | Path) -> None:
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(f"{command[0]} failed:\n{done.stderr[-3000:]}")
+    result = subprocess.run(command, check=False, capture_output=True, text=True)
+    if result.returncode:
+        raise RuntimeError(f"{command[0]} failed:\n{result.stderr[-3000:]}")
 
 
-_EL9 = Environment(
+_EL9 = BlivetEnvironment(
     "el9", "bookworm", (*_PACKAGES, "libblockdev-lvm2", "libblockdev-mdraid2", "python3-six")
 )
-_EL10 = Environment(
+_EL10 = BlivetEnvironment(
     "el10", "trixie", (*_PACKAGES, "libblockdev-lvm3", "libblockdev-mdraid3", "python3-dasbus")
 )
 #: By major release of Enterprise Linux.

@@ -1,9 +1,9 @@
-"""Runs under the Python beside blivet: storage layouts in, what blivet plans of them out, as JSON.
+"""Read storage layouts as JSON, and print blivet's plan for each. Runs in blivet's environment.
 
-blivet's own code places the partitions, sizes the volumes and refuses what does not fit, as in the
-installer. Anaconda's part, from kickstart commands to calls of blivet, is written here for the
-commands that b2ct uses. Disks are sparse files; nothing is written to them, no program is run, and
-no device of this machine is looked at.
+blivet's own code places the partitions, sizes the volumes and refuses layouts that do not fit, as
+in the installer. Anaconda's translation of kickstart commands into blivet calls is reimplemented
+here for the commands that b2ct uses. Disks are sparse files. Nothing is written to them, no program
+is run, and no device of this host is read.
 """
 
 import json
@@ -23,35 +23,35 @@ from blivet.size import Size
 from blivet.static_data import lvs_info, pvs_info
 from blivet.tasks import availability
 
-# The installer has mkfs and all that; planning only asks whether they are there.
+# The installer has mkfs and the other tools; planning only checks that they are available.
 availability.ExternalResource.availability_errors = property(lambda self: [])
-# No device appears, so there is no event of one to wait for.
+# No device is created, so there are no udev events to wait for.
 blivet.udev.settle = lambda *args, **options: None
-# What the installer's kernel can mount; this machine's may differ.
+# The file systems that the installer's kernel can mount; this host's may differ.
 fslib.kernel_filesystems[:] = ["ext4", "vfat", "xfs"]
-# Volumes of the machine that runs the tests.
+# Hide the LVM volumes of the host that runs the tests.
 type(lvs_info).cache = type(pvs_info).cache = property(lambda self: {})
 
 
 class MultipathFile(MultipathDevice):
-    """A file in place of the device that multipath makes of the paths of a disk."""
+    """A file that represents a multipath device."""
 
-    # The device mapper is not asked.
+    # Report the device as active without querying the device mapper.
     status = True
 
-    def __init__(self, path, **rest):
+    def __init__(self, path, **options):
         self._dev_dir, name = os.path.split(path)
-        super().__init__(name, **rest)
+        super().__init__(name, **options)
 
 
-def mib(number):
-    return Size(f"{number} MiB")
+def mib(size_mib):
+    return Size(f"{size_mib} MiB")
 
 
 def plan(layout):
-    """Plan one layout on the disk as it is, and ``again`` on the disk as the first plan leaves it.
+    """Plan a layout, and under ``again`` a reinstallation over the result of the first plan.
 
-    blivet raises what the installer would stop with.
+    blivet raises the error with which the installer would stop.
     """
     blivet.arch.is_efi = lambda: layout["efi"]
     storage = blivet.Blivet()
@@ -60,27 +60,31 @@ def plan(layout):
         add_disk(storage, disk)
     storage.devicetree._hide_ignored_disks()
     disks = [storage.devicetree.get_device_by_name(name) for name in layout["only_use"]]
-    # libparted takes the sector size of a file from here, once for each file.
+    # libparted reads a file's sector size from this variable, once per file.
     os.environ["PARTED_SECTOR_SIZE"] = str(
-        next(found["sector"] for found in layout["disks"] if found["path"] == disks[0].path)
+        next(
+            disk_spec["sector"]
+            for disk_spec in layout["disks"]
+            if disk_spec["path"] == disks[0].path
+        )
     )
     DiskLabel._default_label_type = layout["label"] or None
-    clear(storage, disks)
-    planned = partition(storage, disks[0], layout)
+    clear_disks(storage, disks)
+    planned = plan_partitions(storage, disks[0], layout)
     pretend_installed(storage)
-    clear(storage, disks)
-    return planned | {"again": partition(storage, disks[0], layout)}
+    clear_disks(storage, disks)
+    return planned | {"again": plan_partitions(storage, disks[0], layout)}
 
 
 def pretend_installed(storage):
-    """Take what is planned for what is there, as after an installation."""
+    """Mark all planned devices as existing, as after an installation."""
     for device in storage.devices:
         device.exists = device.format.exists = True
     storage.devicetree.actions._actions.clear()
 
 
-def clear(storage, disks):
-    """``clearpart --all --initlabel``."""
+def clear_disks(storage, disks):
+    """Do what ``clearpart --all --initlabel`` does: remove everything, and relabel the disks."""
     for part in storage.partitions:
         storage.recursive_remove(part)
     for disk in disks:
@@ -88,50 +92,50 @@ def clear(storage, disks):
         storage.initialize_disk(disk)
 
 
-def partition(storage, disk, layout):
+def plan_partitions(storage, disk, layout):
     """Plan partitions and volumes on a disk with an empty partition table."""
     if layout["reqpart"]:
         add_boot_loader_partition(storage, disk, layout)
     for command in layout["part"]:
         add_partition(storage, command)
     do_partitioning(storage, boot_disk=disk)
-    physical = {getattr(part, "req_name", None): part for part in storage.partitions}
+    devices_by_name = {getattr(part, "req_name", None): part for part in storage.partitions}
     for command in layout["raid"]:
-        physical[command["mountpoint"]] = add_array(storage, command, physical)
+        devices_by_name[command["mountpoint"]] = add_array(storage, command, devices_by_name)
     for command in layout["volgroup"]:
-        add_group(storage, command, physical)
+        add_volume_group(storage, command, devices_by_name)
     for command in layout["logvol"]:
         add_volume(storage, command)
     grow_lvm(storage)
     check_sizes(storage)
-    return described(storage, disk)
+    return describe_plan(storage, disk)
 
 
-def add_disk(storage, found):
+def add_disk(storage, disk_spec):
     """Add a disk that is blank, or holds a volume group."""
-    size = Size(Path(found["path"]).stat().st_size)
-    if found["members"]:
+    size = Size(Path(disk_spec["path"]).stat().st_size)
+    if disk_spec["members"]:
         members = []
-        for path in found["members"]:
+        for path in disk_spec["members"]:
             member = get_format("multipath_member", device=path, exists=True)
             members.append(DiskFile(path, fmt=member, size=size, exists=True))
             storage.devicetree._add_device(members[-1])
-        disk = MultipathFile(found["path"], parents=members, size=size)
+        disk = MultipathFile(disk_spec["path"], parents=members, size=size)
     else:
-        disk = DiskFile(found["path"], size=size, exists=True)
+        disk = DiskFile(disk_spec["path"], size=size, exists=True)
     storage.devicetree._add_device(disk)
     storage.devicetree._update_exclusive_disks(disk)
-    if not found["group"]:
+    if not disk_spec["group"]:
         return
     disk.format = get_format("lvmpv", device=disk.path, exists=True)
     group = LVMVolumeGroupDevice(
-        found["group"], parents=[disk], size=size, pe_size=LVM_PE_SIZE, exists=True
+        disk_spec["group"], parents=[disk], size=size, pe_size=LVM_PE_SIZE, exists=True
     )
     storage.devicetree._add_device(group)
 
 
 def add_boot_loader_partition(storage, disk, layout):
-    """``reqpart``: what the firmware wants on a disk with this partition table."""
+    """Do what ``reqpart`` does: add the EFI or BIOS boot partition that the firmware needs."""
     if layout["efi"]:
         request = {
             "fmt_type": "efi",
@@ -148,64 +152,69 @@ def add_boot_loader_partition(storage, disk, layout):
 
 
 def add_partition(storage, command):
+    """Plan the partition of a ``part`` command."""
     disk = storage.devicetree.resolve_device(command["disk"])
     if disk is None or not disk.partitioned:
         raise StorageError(f"disk {command['disk']} does not exist or is not partitioned")
     request = {"size": mib(command["size"]), "grow": command["grow"], "parents": [disk]}
     if command["mountpoint"].startswith(("pv.", "raid.")):
         request["name"] = command["mountpoint"]
-    storage.create_device(storage.new_partition(fmt=file_system(command), **request))
+    storage.create_device(storage.new_partition(fmt=format_for(command), **request))
 
 
-def add_array(storage, command, physical):
-    members = [physical[name] for name in command["members"]]
+def add_array(storage, command, devices_by_name):
+    """Plan the software RAID of a ``raid`` command, and return it."""
+    members = [devices_by_name[name] for name in command["members"]]
     array = storage.new_mdarray(
         name=command["device"],
         level=command["level"],
         parents=members,
         member_devices=len(members),
         total_devices=len(members),
-        fmt=file_system(command),
+        fmt=format_for(command),
     )
     storage.create_device(array)
-    # This is where blivet chooses the version of the metadata.
+    # blivet chooses the metadata version in this call.
     array.pre_commit_fixup()
     return array
 
 
-def add_group(storage, command, physical):
-    parents = [physical[name] for name in command["physvols"]]
+def add_volume_group(storage, command, devices_by_name):
+    """Plan the volume group of a ``volgroup`` command."""
+    parents = [devices_by_name[name] for name in command["physvols"]]
     group = storage.new_vg(name=command["vgname"], parents=parents, pe_size=LVM_PE_SIZE)
     storage.create_device(group)
     group.reserved_space = mib(command["reserved_space"] or 0)
 
 
 def add_volume(storage, command):
+    """Plan the logical volume of a ``logvol`` command."""
     group = storage.devicetree.get_device_by_name(command["vgname"])
     volume = storage.new_lv(
         name=command["name"],
         parents=[group],
         size=mib(command["size"]),
         grow=command["grow"],
-        fmt=file_system(command),
+        fmt=format_for(command),
     )
     storage.create_device(volume)
 
 
-def file_system(command):
-    special = {"swap": "swap", "biosboot": "biosboot", "pv": "lvmpv", "raid": "mdmember"}
-    if kind := special.get(command["mountpoint"].partition(".")[0]):
+def format_for(command):
+    """Return the blivet format that a ``part``, ``raid`` or ``logvol`` command asks for."""
+    special_formats = {"swap": "swap", "biosboot": "biosboot", "pv": "lvmpv", "raid": "mdmember"}
+    if kind := special_formats.get(command["mountpoint"].partition(".")[0]):
         return get_format(kind)
-    made = get_format(
+    file_system = get_format(
         command["fstype"], mountpoint=command["mountpoint"], mountopts=command.get("fsopts", "")
     )
-    if not made.type:
+    if not file_system.type:
         raise StorageError(f"the file system {command['fstype']} is not supported")
-    return made
+    return file_system
 
 
 def check_sizes(storage):
-    """Every file system must be able to be as large as its device."""
+    """Raise StorageError if a device is too small or too large for its file system."""
     for device in storage.devices:
         if device.format.type and device.check_size():
             raise StorageError(
@@ -214,14 +223,15 @@ def check_sizes(storage):
             )
 
 
-def described(storage, disk):
+def describe_plan(storage, disk):
+    """Return the planned disk label, partitions, volumes and arrays as JSON data."""
     return {
         "label": disk.format.label_type,
         "sector": int(disk.format.sector_size),
-        "partitions": [a_device(device, device.name) for device in storage.partitions],
-        "volumes": [a_device(device, device.lvname) for device in storage.lvs],
+        "partitions": [describe_device(device, device.name) for device in storage.partitions],
+        "volumes": [describe_device(device, device.lvname) for device in storage.lvs],
         "arrays": [
-            a_device(array, array.name)
+            describe_device(array, array.name)
             | {"level": array.level.name, "metadata": array.metadata_version}
             for array in storage.mdarrays
         ],
@@ -231,7 +241,7 @@ def described(storage, disk):
     }
 
 
-def a_device(device, name):
+def describe_device(device, name):
     return {
         "name": name,
         "bytes": int(device.size),
@@ -242,7 +252,7 @@ def a_device(device, name):
     }
 
 
-def answer(layout):
+def plan_or_refusal(layout):
     try:
         return plan(layout)
     except (StorageError, ValueError) as error:
@@ -250,4 +260,4 @@ def answer(layout):
 
 
 if __name__ == "__main__":
-    json.dump([answer(layout) for layout in json.load(sys.stdin)], sys.stdout)
+    json.dump([plan_or_refusal(layout) for layout in json.load(sys.stdin)], sys.stdout)

@@ -1,4 +1,4 @@
-"""blivet, as the installers have it, plans the disk that %pre has chosen as site.yml says."""
+"""The installers' blivet versions plan the disk that %pre selected as site.yml says."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from b2ct.render.environment import raw
 from b2ct.render.fragments import fragment_sets, kept_lines
 from b2ct.render.parts import MIB, MIN_REST_MIB, size_mib
 from tests.blivet.environment import ENVIRONMENTS
-from tests.blivet.layouts import Disk, layout
+from tests.blivet.layouts import Disk, layout_from_kickstart
 from tests.support.doubles.fake_server import GIB, FakeServer, script
 from tests.support.installers.cases import example_values
 
@@ -37,7 +37,7 @@ VOLUMES = {
         "database": {"purpose": "drbd", "size": "2GB"},
         "shared": {"purpose": "drbd", "size": "rest"},
     },
-    # Sizes that are no whole extents of LVM.
+    # Sizes that are not multiples of the LVM extent size.
     "every purpose, in GB": {
         "root": {"size": "10GB", "mount": "/", "filesystem": "ext4"},
         "swap": {"purpose": "swap", "size": "1GB"},
@@ -51,9 +51,10 @@ VOLUMES = {
 
 @dataclass(frozen=True)
 class Hardware:
-    """The disk that the site file names; ``gb`` None is the smallest that %pre takes.
+    """The disk that site.yml selects; ``gb=None`` means the smallest size that %pre accepts.
 
-    ``others`` are further disks; ``paths`` are those of ``disk`` if multipath has joined them.
+    ``others`` are additional disks; ``paths`` are the paths of ``disk`` if it is a multipath
+    device.
     """
 
     disk: str
@@ -77,197 +78,216 @@ HARDWARE = {
 
 
 @dataclass
-class Case:
-    """One machine with its release and firmware, and what site.yml says of its volumes."""
+class StorageCase:
+    """A fake server with its release, firmware and hardware, and its volumes from site.yml."""
 
     name: str
     facts: ReleaseFacts
     efi: bool
     hardware: Hardware
     volumes: dict[str, Volume]
-    machine: FakeServer
+    server: FakeServer
 
     def disks(self) -> list[Disk]:
-        nodes = self.machine.root / "dev"
-        found = [
-            Disk(nodes / path.name, self.hardware.sector)
-            for path in sorted((self.machine.root / "sys/block").iterdir())
+        """Return the server's disks for blivet; the paths of a multipath device count as a disk."""
+        dev_folder = self.server.root / "dev"
+        disks = [
+            Disk(dev_folder / path.name, self.hardware.sector)
+            for path in sorted((self.server.root / "sys/block").iterdir())
             if path.name not in self.hardware.paths and not (path / "dm").exists()
         ]
         if self.hardware.paths:
-            members = tuple(str(nodes / name) for name in self.hardware.paths)
-            found.append(Disk(nodes / "mapper" / self.hardware.disk, members=members))
-        return found
+            members = tuple(str(dev_folder / name) for name in self.hardware.paths)
+            disks.append(Disk(dev_folder / "mapper" / self.hardware.disk, members=members))
+        return disks
 
     def layout(self) -> dict:
-        """What %pre has written for this machine."""
-        text = self.machine.written("storage.ks")
-        return layout(text, self.facts.major, efi=self.efi, disks=self.disks())
+        """Return the layout of the storage commands that %pre wrote for this server."""
+        text = self.server.written("storage.ks")
+        return layout_from_kickstart(text, self.facts.major, efi=self.efi, disks=self.disks())
 
 
 @cache
-def rendered(major: int, volumes: str) -> tuple[str, dict[str, Volume]]:
-    """Return %pre of a node with these volumes, and the volumes."""
-    raw = copy.deepcopy(example_values())
-    raw["install"]["release"] = RELEASES[major]
-    raw["nodes"]["control1"]["disk"] = {"serial": "CHOSEN"}
-    raw["hardware"]["control"]["volumes"] = VOLUMES[volumes]
-    site = Site.model_validate(raw)
+def render_pre_script(major: int, volumes_name: str) -> tuple[str, dict[str, Volume]]:
+    """Return the %pre script of a node with a named set of volumes, and those volumes."""
+    site_data = copy.deepcopy(example_values())
+    site_data["install"]["release"] = RELEASES[major]
+    site_data["nodes"]["control1"]["disk"] = {"serial": "CHOSEN"}
+    site_data["hardware"]["control"]["volumes"] = VOLUMES[volumes_name]
+    site = Site.model_validate(site_data)
     node = site.resolved["control1"]
     return script(render_node(site, node, NoHashes()), "%pre"), dict(node.volumes)
 
 
-def started(folder: Path, major: int, *, efi: bool, name: str) -> Case:
-    """Start %pre on a machine with this hardware."""
-    hardware = HARDWARE[name]
+def start_pre_script(folder: Path, major: int, *, efi: bool, hardware_name: str) -> StorageCase:
+    """Start %pre on a fake server with the named hardware, and return the case."""
+    hardware = HARDWARE[hardware_name]
     facts = FACTS[major]
-    pre, volumes = rendered(major, hardware.volumes)
+    pre_script, volumes = render_pre_script(major, hardware.volumes)
     gib = hardware.gb * 10**9 / GIB if hardware.gb else needed_mib(facts, volumes) / 1024
-    machine = FakeServer(folder / f"{major}-{efi}-{name}")
+    server = FakeServer(folder / f"{major}-{efi}-{hardware_name}")
     if efi:
-        (machine.root / "sys/firmware/efi").mkdir(parents=True)
-    machine.nic("eno1", "52:54:00:20:00:11")
-    machine.nic("eno2", "52:54:00:20:00:12")
-    machine.key()
+        (server.root / "sys/firmware/efi").mkdir(parents=True)
+    server.nic("eno1", "52:54:00:20:00:11")
+    server.nic("eno2", "52:54:00:20:00:12")
+    server.key()
     if hardware.paths:
-        machine.multipath_disk(*hardware.paths, gib=gib, serial="CHOSEN")
+        server.multipath_disk(*hardware.paths, gib=gib, serial="CHOSEN")
     else:
-        machine.disk(hardware.disk, gib, serial="CHOSEN")
+        server.disk(hardware.disk, gib, serial="CHOSEN")
     for other in hardware.others:
-        machine.disk(other, gib, serial=f"NOT-{other}")
-    machine.start(pre, "dash")
-    title = f"EL {major}, {'UEFI' if efi else 'BIOS'}, {name}"
-    return Case(title, facts, efi, hardware, volumes, machine)
+        server.disk(other, gib, serial=f"NOT-{other}")
+    server.start(pre_script, "dash")
+    title = f"EL {major}, {'UEFI' if efi else 'BIOS'}, {hardware_name}"
+    return StorageCase(title, facts, efi, hardware, volumes, server)
 
 
-def differences(case: Case, plan: dict) -> list[str]:
-    """Compare a plan with the site file, and with what the firmware needs."""
+def plan_differences(case: StorageCase, plan: dict) -> list[str]:
+    """Return how a plan differs from site.yml and from what the firmware needs."""
     if "refusal" in plan:
         return [f"blivet refuses it: {plan['refusal']}"]
-    found = []
+    mismatches = []
     if plan["sector"] != case.hardware.sector:
-        found.append(f"sectors of {plan['sector']} bytes")
+        mismatches.append(f"sectors of {plan['sector']} bytes")
     if plan["again"] | {"again": plan["again"]} != plan:
-        found.append("a second installation lays the disk out in another way")
-    special = {
+        mismatches.append("a second installation lays the disk out in another way")
+    non_lvm_partitions = {
         (part["mount"], part["file_system"]): part["bytes"] / MIB
         for part in plan["partitions"]
         if part["file_system"] != "lvmpv"
     }
-    boot = special.pop(("/boot", case.facts.file_system), None)
-    if boot != case.facts.boot_mib:
-        found.append(f"/boot has {boot} MiB")
+    boot_mib = non_lvm_partitions.pop(("/boot", case.facts.file_system), None)
+    if boot_mib != case.facts.boot_mib:
+        mismatches.append(f"/boot has {boot_mib} MiB")
     if case.efi:
-        if plan["label"] != "gpt" or not 200 <= special.pop(("/boot/efi", "efi"), 0) <= 600:
-            found.append("the firmware finds no EFI partition")
-    elif plan["label"] == "gpt" and special.pop((None, "biosboot"), 0) != 1:
-        found.append("GRUB has no place on this GPT disk")
-    if special:
-        found.append(f"more partitions: {special}")
-    return found + volume_differences(case, plan)
+        if (
+            plan["label"] != "gpt"
+            or not 200 <= non_lvm_partitions.pop(("/boot/efi", "efi"), 0) <= 600
+        ):
+            mismatches.append("the firmware finds no EFI partition")
+    elif plan["label"] == "gpt" and non_lvm_partitions.pop((None, "biosboot"), 0) != 1:
+        mismatches.append("GRUB has no place on this GPT disk")
+    if non_lvm_partitions:
+        mismatches.append(f"more partitions: {non_lvm_partitions}")
+    return mismatches + volume_differences(case, plan)
 
 
-def volume_differences(case: Case, plan: dict) -> list[str]:
-    extent = plan["extent_bytes"]
+def volume_differences(case: StorageCase, plan: dict) -> list[str]:
+    """Return how the planned logical volumes and free space differ from site.yml."""
+    extent_bytes = plan["extent_bytes"]
     planned = {volume["name"]: volume for volume in plan["volumes"]}
-    free = plan["group_bytes"] // extent
-    found = []
+    free_extents = plan["group_bytes"] // extent_bytes
+    mismatches = []
     for name, volume in case.volumes.items():
-        least = (size_mib(volume) or MIN_REST_MIB) * MIB
+        min_bytes = (size_mib(volume) or MIN_REST_MIB) * MIB
         if volume.purpose is VolumePurpose.DRBD:
-            free -= math.ceil(least / extent)
+            free_extents -= math.ceil(min_bytes / extent_bytes)
             continue
-        made = planned.pop(name)
-        free -= math.ceil(made["bytes"] / extent)
-        if made["bytes"] != least and (volume.size != "rest" or made["bytes"] < least):
-            found.append(f"{name} has {made['bytes']} bytes, not {least}")
-        swap = volume.purpose is VolumePurpose.SWAP
-        expected = "swap" if swap else volume.filesystem or case.facts.file_system
-        if (made["file_system"], made["mount"]) != (expected, volume.mount):
-            found.append(f"{name} is {made['file_system']} on {made['mount']}")
+        actual = planned.pop(name)
+        free_extents -= math.ceil(actual["bytes"] / extent_bytes)
+        if actual["bytes"] != min_bytes and (volume.size != "rest" or actual["bytes"] < min_bytes):
+            mismatches.append(f"{name} has {actual['bytes']} bytes, not {min_bytes}")
+        is_swap = volume.purpose is VolumePurpose.SWAP
+        expected = "swap" if is_swap else volume.filesystem or case.facts.file_system
+        if (actual["file_system"], actual["mount"]) != (expected, volume.mount):
+            mismatches.append(f"{name} is {actual['file_system']} on {actual['mount']}")
     if planned:
-        found.append(f"more volumes: {', '.join(planned)}")
-    if free < 0:
-        found.append(f"{-free} extents are missing for the volumes that %post makes")
-    grows = any(
+        mismatches.append(f"more volumes: {', '.join(planned)}")
+    if free_extents < 0:
+        mismatches.append(f"{-free_extents} extents are missing for the volumes that %post makes")
+    has_growing_volume = any(
         volume.size == "rest" and volume.purpose is not VolumePurpose.DRBD
         for volume in case.volumes.values()
     )
-    if grows and free > 1:
-        found.append(f"{free} extents are left although a volume takes the rest")
-    return found
+    if has_growing_volume and free_extents > 1:
+        mismatches.append(f"{free_extents} extents are left although a volume takes the rest")
+    return mismatches
 
 
 @pytest.fixture
-def start(tmp_path):
-    """Start %pre on machines; all are closed in the end."""
+def start_case(tmp_path):
+    """A function that starts %pre on a fake server; the servers are closed after the test."""
     cases = []
 
-    def start(major: int, *, efi: bool, name: str) -> Case:
-        cases.append(started(tmp_path, major, efi=efi, name=name))
+    def start_server(major: int, *, efi: bool, name: str) -> StorageCase:
+        cases.append(start_pre_script(tmp_path, major, efi=efi, hardware_name=name))
         return cases[-1]
 
-    yield start
+    yield start_server
     for case in cases:
-        case.machine.close()
+        case.server.close()
 
 
-def finish(*cases: Case) -> None:
+def wait_for_success(*cases: StorageCase) -> None:
+    """Wait for the %pre script of each case, and assert that it succeeded."""
     for case in cases:
-        assert case.machine.finish() == 0, f"{case.name}: {case.machine.log()}"
+        assert case.server.finish() == 0, f"{case.name}: {case.server.log()}"
 
 
 @pytest.mark.parametrize("majors", [(8, 9), (10,)], ids=["blivet-3.6", "blivet-3.13"])
-def test_the_disk_is_laid_out_as_site_yml_says(start, majors):
+def test_blivet_plans_selected_disk_as_in_site_yml(start_case, majors):
     cases = []
     for major in majors:
         for efi in (False, True):
-            # Some at a time: each is a shell.
-            some = [start(major, efi=efi, name=name) for name in HARDWARE]
-            finish(*some)
-            cases += some
+            # Run them in batches, since each case is a shell process.
+            batch = [start_case(major, efi=efi, name=name) for name in HARDWARE]
+            wait_for_success(*batch)
+            cases += batch
     plans = ENVIRONMENTS[majors[0]].plan([case.layout() for case in cases])
-    found = {
-        case.name: different
+    mismatches_by_case = {
+        case.name: mismatches
         for case, plan in zip(cases, plans, strict=True)
-        if (different := differences(case, plan))
+        if (mismatches := plan_differences(case, plan))
     }
-    assert not found, "\n".join(f"{name}: {'; '.join(told)}" for name, told in found.items())
-
-
-@pytest.mark.parametrize("major", [9, 10])
-def test_what_cannot_be_installed_is_refused(start, major):
-    """Layouts that %pre lets through only because the machine changes behind its back."""
-    case = start(major, efi=True, name="two identical disks")
-    small = start(major, efi=True, name="virtio")
-    finish(case, small)
-    os.truncate(small.machine.root / "dev/vda", 20 * GIB)
-    layouts = [small.layout()]
-    # The second disk is the one to install on: its own group is erased with it.
-    for index, group in ((0, "b2ct"), (0, "other"), (1, "b2ct")):
-        layouts.append(case.layout())
-        layouts[-1]["disks"][index]["group"] = group
-    too_small, taken, free, own = ENVIRONMENTS[major].plan(layouts)
-    assert "too large to fit in free space" in too_small["refusal"]
-    assert "name 'b2ct' is already in use" in taken["refusal"]
-    assert not differences(case, free) and not differences(case, own)
-    larger = case.volumes["home"].model_copy(update={"size": 3 * GIB})
-    assert "home has" in " ".join(
-        differences(replace(case, volumes=case.volumes | {"home": larger}), free)
+    assert not mismatches_by_case, "\n".join(
+        f"{name}: {'; '.join(messages)}" for name, messages in mismatches_by_case.items()
     )
 
 
 @pytest.mark.parametrize("major", [9, 10])
-def test_cloud_init_can_enlarge_the_root_of_virtual_workers(tmp_path, major):
+def test_blivet_refuses_too_small_disk_and_duplicate_group_name(start_case, major):
+    """The server changes after %pre has accepted it: a disk shrinks, or gains a volume group.
+
+    A group of another name, or on the target disk, is harmless. The last assertion shows that the
+    comparison does detect a wrong size.
+    """
+    two_disks = start_case(major, efi=True, name="two identical disks")
+    small_disk = start_case(major, efi=True, name="virtio")
+    wait_for_success(two_disks, small_disk)
+    os.truncate(small_disk.server.root / "dev/vda", 20 * GIB)
+    layouts = [small_disk.layout()]
+    # The second disk is the target, so a volume group on it is erased with it.
+    for index, group in ((0, "b2ct"), (0, "other"), (1, "b2ct")):
+        layouts.append(two_disks.layout())
+        layouts[-1]["disks"][index]["group"] = group
+    too_small, name_taken, other_name, own_group = ENVIRONMENTS[major].plan(layouts)
+    assert "too large to fit in free space" in too_small["refusal"]
+    assert "name 'b2ct' is already in use" in name_taken["refusal"]
+    assert not plan_differences(two_disks, other_name) and not plan_differences(
+        two_disks, own_group
+    )
+    larger_home = two_disks.volumes["home"].model_copy(update={"size": 3 * GIB})
+    assert "home has" in " ".join(
+        plan_differences(
+            replace(two_disks, volumes=two_disks.volumes | {"home": larger_home}), other_name
+        )
+    )
+
+
+@pytest.mark.parametrize("major", [9, 10])
+def test_worker_root_is_last_partition_so_cloud_init_can_grow_it(tmp_path, major):
     """Only the last partition of a disk can grow."""
     disk = tmp_path / "sda"  # the linter's sample name
     disk.touch()
     os.truncate(disk, 8 * GIB)
-    (found,) = fragment_sets(raw("partials/pre/worker.sh").splitlines())
-    lines = kept_lines(found.fragments["storage.ks"], frozenset())
-    text = "\n".join(line.text for line in lines)
-    layouts = [layout(text, major, efi=efi, disks=[Disk(disk)]) for efi in (False, True)]
+    (fragment_set,) = fragment_sets(raw("partials/pre/worker.sh").splitlines())
+    lines = kept_lines(fragment_set.fragments["storage.ks"], frozenset())
+    storage_commands = "\n".join(line.text for line in lines)
+    layouts = [
+        layout_from_kickstart(storage_commands, major, efi=efi, disks=[Disk(disk)])
+        for efi in (False, True)
+    ]
     for plan in ENVIRONMENTS[major].plan(layouts):
-        last = max(plan["partitions"], key=lambda part: part["name"])
-        assert (last["mount"], last["file_system"]) == ("/", "xfs"), plan
-        assert last["bytes"] > 7 * GIB
+        last_partition = max(plan["partitions"], key=lambda part: part["name"])
+        assert (last_partition["mount"], last_partition["file_system"]) == ("/", "xfs"), plan
+        assert last_partition["bytes"] > 7 * GIB

@@ -1,1 +1,1 @@
-"""Media booted in QEMU, and what only a look at the bytes can show."""
+"""Tests that boot install media in QEMU or inspect their raw bytes."""

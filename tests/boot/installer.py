@@ -1,7 +1,7 @@
-"""Debian's real installer on a key of ours, in a virtual machine with a network and disks.
+"""Run the real Debian installer from a b2ct USB key, in a VM with a network and disks.
 
-The machine reaches the package mirror through QEMU's user-mode network as the host does. The
-mirror's address is taken from the host's apt configuration when a test runs.
+The VM reaches the host's package mirror through QEMU's user-mode network. The mirror's URL is read
+from the host's apt configuration when a test runs.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ from b2ct.vendor.netboot import archive_address, fetch_netboot
 from b2ct.vendor.resolve import VerifiedBase, resolve_base
 from b2ct.vendor.store import Store
 from iso_builder.cpio import newc
-from tests.boot.archive import GATEWAY, Archive
-from tests.boot.installer_parts import supplement
-from tests.boot.qemu import Machine, MachineError
+from tests.boot.archive import GATEWAY, ProxyArchive
+from tests.boot.installer_parts import missing_components_archive
+from tests.boot.qemu import QemuVm, VmError
 
 #: The release that is installed unless a test names another.
 RELEASE = "debian-13"
-#: Of QEMU's user-mode network.
+#: The DNS server and the subnet of QEMU's user-mode network.
 NAME_SERVER = "10.0.2.3"
 SUBNET = "10.0.2.0/24"
-#: Of the file systems that files of tests lie on; holes begin and end at its multiples.
-_BLOCK = 4096
-#: Components for file systems, disks and boot loaders that no test's site has.
-_UNUSED = frozenset(
+#: The block size of the file systems that hold the tests' files; holes are aligned to it.
+_FS_BLOCK_BYTES = 4096
+#: Installer components for file systems, disks and boot loaders that no test site uses.
+_UNUSED_COMPONENTS = frozenset(
     {
         "btrfs-progs-udeb",
         "depthcharge-tools-installer",
@@ -63,68 +63,66 @@ _UNUSED = frozenset(
         "partman-md",
     }
 )
-_TRUST = "/b2ct/trust.img"
-_PARTS = "/b2ct/parts.img"
-_AUTHORITIES = "/b2ct/ca.img"
+_KEYRING_INITRD = "/b2ct/trust.img"
+_COMPONENTS_INITRD = "/b2ct/parts.img"
+_CA_INITRD = "/b2ct/ca.img"
 
 
 def installer_base(release: str) -> VerifiedBase:
-    """Give the packaged installer; fetch it once."""
+    """Return the verified netboot installer of a release; download it if it is not stored."""
     try:
         return resolve_base(f"{release}-netboot")
     except B2ctError:
-        fetch_netboot(_entry(release), Store())
+        fetch_netboot(_catalogue_entry(release), Store())
         return resolve_base(f"{release}-netboot")
 
 
 def host_mirror(release: str = RELEASE) -> str:
-    """Give the archive that this machine takes Debian's packages from."""
-    return archive_address(_entry(release), None).rstrip("/")
+    """Return the URL of the mirror from which this host gets Debian packages."""
+    return archive_address(_catalogue_entry(release), None).rstrip("/")
 
 
-def archive(release: str = RELEASE, *, lean: bool = False) -> Archive:
-    """Return an archive for guests that has what the host's mirror has.
+def proxy_archive(release: str = RELEASE, *, lean: bool = False) -> ProxyArchive:
+    """Return an archive for guests that proxies the host's mirror.
 
-    A lean one lacks the components for which the tests' sites have no use. The installer loads
-    all that there are, and asks each one again at every step of the partitioning: that is half
-    of an emulated machine's time. The whole installation (test_install.py) takes them all.
+    A ``lean`` archive omits the components that the test sites do not use. The installer loads
+    every available component and calls each at every partitioning step, which takes half of an
+    emulated VM's time. The full installation (test_install.py) uses all components.
     """
-    without = _UNUSED if lean else ()
-    return Archive(host_mirror(release), _entry(release).suite, without=without)
+    without = _UNUSED_COMPONENTS if lean else ()
+    return ProxyArchive(host_mirror(release), _catalogue_entry(release).suite, without=without)
 
 
-def _entry(release: str) -> NetbootEntry:
+def _catalogue_entry(release: str) -> NetbootEntry:
     entry = load_catalogue().get(f"{release}-netboot")
     assert isinstance(entry, NetbootEntry)
     return entry
 
 
 @dataclass(frozen=True)
-class LabKey:
-    """A key for the whole site, and the text on it."""
+class SiteUsbKey:
+    """A USB key image for the whole site, and the preseed on it."""
 
     image: Path
     rendered: Rendered
-    supplied: bool  #: whether components had to be added which the mirror lacks
+    supplied: bool  #: whether components that the mirror lacks were added
 
 
-def lab_key(
+def build_site_usb_key(
     folder: Path,
     site_text: str,
     hashes: Hashes,
-    mirror: Archive,
+    mirror: ProxyArchive,
     arguments: str = "",
     *,
     release: str = RELEASE,
     complete: bool = True,
-    own_authorities: bool = False,
-) -> LabKey:
-    """Build the site's key; ``arguments`` are added to every entry's kernel command line.
+    with_local_cas: bool = False,
+) -> SiteUsbKey:
+    """Build the site's USB key; ``arguments`` are added to every entry's kernel command line.
 
-    ``complete`` adds what the mirror lacks of the installer.
-
-    ``own_authorities`` hands over this machine's own certificate authorities: behind a proxy
-    that re-signs TLS the guest needs what the host needs.
+    ``complete`` adds the installer components that the mirror lacks. ``with_local_cas`` adds this
+    host's local CA certificates, which the guest also needs behind a proxy that intercepts TLS.
     """
     site_file = folder / "site.yml"
     site_file.write_text(site_text)
@@ -132,23 +130,27 @@ def lab_key(
     assert base.netboot is not None
     site = load_site(site_file).without_requirements()
     prepared = prepare_medium(site, hashes, MediumRequest(everything=True), base, kind="usb")
-    parts = supplement(base.netboot.initrd, mirror.local, mirror.suite) if complete else None
+    components = (
+        missing_components_archive(base.netboot.initrd, mirror.local, mirror.suite)
+        if complete
+        else None
+    )
     plan = prepared.plan
-    files = {**plan.files, _TRUST: mirror.trust}
-    more = [_TRUST]
-    if parts:
-        files[_PARTS] = parts.read_bytes()
-        more.append(_PARTS)
-    if own_authorities and (authorities := authorities_archive()):
-        files[_AUTHORITIES] = authorities
-        more.append(_AUTHORITIES)
-    # The mirror's index may know no component of the installer's own kernel.
-    more_arguments = ("anna/no_kernel_modules=true",) if parts else ()
+    files = {**plan.files, _KEYRING_INITRD: mirror.trust}
+    extra_initrds = [_KEYRING_INITRD]
+    if components:
+        files[_COMPONENTS_INITRD] = components.read_bytes()
+        extra_initrds.append(_COMPONENTS_INITRD)
+    if with_local_cas and (ca_archive := local_ca_archive()):
+        files[_CA_INITRD] = ca_archive
+        extra_initrds.append(_CA_INITRD)
+    # The mirror's index may have no module components for the installer's kernel.
+    extra_arguments = ("anna/no_kernel_modules=true",) if components else ()
     entries = tuple(
         dataclasses.replace(
             entry,
-            initrds=(*more, *entry.initrds),
-            arguments=" ".join((entry.arguments, arguments, *more_arguments)).strip(),
+            initrds=(*extra_initrds, *entry.initrds),
+            arguments=" ".join((entry.arguments, arguments, *extra_arguments)).strip(),
         )
         for entry in plan.entries
     )
@@ -156,14 +158,14 @@ def lab_key(
     build_debian_usb_key(
         base.netboot, image, dataclasses.replace(plan, files=files, entries=entries)
     )
-    return LabKey(image, prepared.rendered, parts is not None)
+    return SiteUsbKey(image, prepared.rendered, components is not None)
 
 
-def authorities_archive() -> bytes:
-    """Pack the certificate authorities that this machine's admin added; empty if none.
+def local_ca_archive() -> bytes:
+    """Return a cpio archive of this host's locally added CA certificates; empty if none.
 
-    The installer's wget finds them by OpenSSL's hash; files ``*.crt`` in that folder are
-    taken over into the new system (bootstrap-base).
+    The installer's wget finds them by their OpenSSL hash, and bootstrap-base copies the ``*.crt``
+    files of that folder into the new system.
     """
     files: dict[str, bytes] = {}
     links: dict[str, str] = {}
@@ -171,17 +173,19 @@ def authorities_archive() -> bytes:
         name = f"etc/ssl/certs/{certificate.name}"
         files[name] = certificate.read_bytes()
         argv = ["openssl", "x509", "-noout", "-hash", "-in", str(certificate)]
-        digest = subprocess.run(argv, capture_output=True, text=True, check=True).stdout.strip()
-        links[f"etc/ssl/certs/{digest}.0"] = certificate.name
+        subject_hash = subprocess.run(
+            argv, capture_output=True, text=True, check=True
+        ).stdout.strip()
+        links[f"etc/ssl/certs/{subject_hash}.0"] = certificate.name
     return newc(files, links=links) if files else b""
 
 
 class SystemLog:
-    """Collects the installer's syslog by UDP: ``arguments`` make the guest send it."""
+    """Collects the installer's syslog over UDP; the kernel ``arguments`` make a guest send it."""
 
     def __init__(self, target: Path) -> None:
         self.target = target
-        self._marked = 0
+        self._mark_offset = 0
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._socket.bind(("127.0.0.1", 0))
         self.arguments = f"log_host={GATEWAY} log_port={self._socket.getsockname()[1]}"
@@ -197,20 +201,20 @@ class SystemLog:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        # An empty message to itself ends the thread; closing alone would not wake it.
+        # An empty datagram ends the receiving thread; closing the socket would not wake it.
         self._socket.sendto(b"", self._socket.getsockname())
         self._thread.join(10)
         self._socket.close()
 
     def mark(self) -> None:
-        """Forget what was logged so far: another machine begins."""
-        self._marked = self.target.stat().st_size if self.target.exists() else 0
+        """Make ``text`` ignore everything logged so far, for example before the next VM starts."""
+        self._mark_offset = self.target.stat().st_size if self.target.exists() else 0
 
     def text(self) -> str:
         """Everything logged since the last mark."""
         if not self.target.exists():
             return ""
-        return self.target.read_bytes()[self._marked :].decode("utf-8", "replace")
+        return self.target.read_bytes()[self._mark_offset :].decode("utf-8", "replace")
 
     def _collect(self) -> None:
         with self.target.open("wb") as log:
@@ -219,15 +223,15 @@ class SystemLog:
                 log.flush()
 
 
-def wait_for_log(log: SystemLog, pattern: str, machine: Machine, *, limit_s: float) -> None:
-    """Wait until the guest has logged ``pattern``; the machine must live until then."""
+def wait_for_log(log: SystemLog, pattern: str, vm: QemuVm, *, limit_s: float) -> None:
+    """Wait until the guest has logged ``pattern``; fail if the VM ends or the time runs out."""
     expression = re.compile(pattern)
-    deadline = machine.deadline(limit_s)
+    deadline = vm.deadline(limit_s)
     while not expression.search(log.text()):
         if deadline.over:
             tail = "\n".join(log.text().splitlines()[-25:])
-            raise MachineError(f"no {pattern!r} in the log after {limit_s:.0f} s:\n{tail}")
-        machine.qmp("query-status")
+            raise VmError(f"no {pattern!r} in the log after {limit_s:.0f} s:\n{tail}")
+        vm.qmp("query-status")
         time.sleep(1)
 
 
@@ -238,14 +242,14 @@ def blank_disk(path: Path, gib: int) -> Path:
     return path
 
 
-def digest(path: Path) -> str:
-    """Give a hash of a sparse file: of every block that is not all zeros, with its place.
+def sparse_file_digest(path: Path) -> str:
+    """Return a hash of a sparse file's size and of its non-zero blocks with their offsets.
 
-    The file system tells where there may be data, and may tell it otherwise once it has written
-    them back; so zeros count as a hole wherever they are.
+    The file system may report other data regions after writeback, so blocks of zeros always count
+    as holes.
     """
-    found = hashlib.sha256(str(path.stat().st_size).encode())
-    zeros = bytes(_BLOCK)
+    hasher = hashlib.sha256(str(path.stat().st_size).encode())
+    zeros = bytes(_FS_BLOCK_BYTES)
     with path.open("rb") as file:
         end = 0
         while True:
@@ -254,54 +258,54 @@ def digest(path: Path) -> str:
             except OSError as error:
                 if error.errno != errno.ENXIO:  # no more data
                     raise
-                return found.hexdigest()
+                return hasher.hexdigest()
             end = os.lseek(file.fileno(), start, os.SEEK_HOLE)
             file.seek(start)
-            for place in range(start, end, _BLOCK):
-                block = file.read(min(_BLOCK, end - place))
+            for offset in range(start, end, _FS_BLOCK_BYTES):
+                block = file.read(min(_FS_BLOCK_BYTES, end - offset))
                 if block != zeros[: len(block)]:
-                    found.update(f"{place}:".encode())
-                    found.update(block)
+                    hasher.update(f"{offset}:".encode())
+                    hasher.update(block)
 
 
 @dataclass(frozen=True)
 class VolumeGroup:
-    """What LVM wrote at the head of a physical volume."""
+    """The LVM metadata at the start of a physical volume."""
 
     name: str
     tags: tuple[str, ...]
     extent_bytes: int
-    extents: dict[str, int]  #: of each logical volume
-    first_extents: dict[str, int]  #: where each logical volume begins
-    first_extent_byte: int  #: of extent 0 in the physical volume
+    extents: dict[str, int]  #: number of extents by logical volume
+    first_extents: dict[str, int]  #: first extent by logical volume
+    first_extent_byte: int  #: byte offset of extent 0 in the physical volume
 
 
 def read_volume_group(disk: Path, offset: int) -> VolumeGroup:
     """Read the LVM metadata of the physical volume at ``offset`` bytes of a disk.
 
-    LVM2's on-disk format: label in sector 1, metadata area at 4096, whose header names offset
-    and size of the current text from byte 40 on.
+    In LVM2's on-disk format, the label is in sector 1 and the metadata area starts at byte 4096.
+    From its byte 40, the area's header gives the offset and size of the current metadata text.
     """
     with disk.open("rb") as file:
         file.seek(offset + 512)
         assert file.read(8) == b"LABELONE", "no LVM physical volume"
         file.seek(offset + 4096 + 40)
-        where, size = struct.unpack("<QQ", file.read(16))
-        file.seek(offset + 4096 + where)
+        text_offset, size = struct.unpack("<QQ", file.read(16))
+        file.seek(offset + 4096 + text_offset)
         text = file.read(size).decode("ascii").rstrip("\0\n")
-    head, _, volumes = text.partition("logical_volumes {")
+    group_text, _, volumes_text = text.partition("logical_volumes {")
     sizes = {}
     starts = {}
-    for name, body in re.findall(r"\n(\S+) \{\n(id = .*?)\n\}\n\}?", volumes, re.DOTALL):
-        sizes[name] = sum(int(n) for n in re.findall(r"extent_count = (\d+)", body))
+    for name, body in re.findall(r"\n(\S+) \{\n(id = .*?)\n\}\n\}?", volumes_text, re.DOTALL):
+        sizes[name] = sum(int(count) for count in re.findall(r"extent_count = (\d+)", body))
         starts[name] = int(re.findall(r'"pv0", (\d+)', body)[0])
-    extent = int(re.findall(r"extent_size = (\d+)", head)[0]) * 512
-    tags = re.findall(r"^tags = \[(.*)\]", head, re.MULTILINE)
+    extent_bytes = int(re.findall(r"extent_size = (\d+)", group_text)[0]) * 512
+    tags = re.findall(r"^tags = \[(.*)\]", group_text, re.MULTILINE)
     return VolumeGroup(
         name=text.split(" ", 1)[0],
         tags=tuple(re.findall(r'"([^"]+)"', tags[0])) if tags else (),
-        extent_bytes=extent,
+        extent_bytes=extent_bytes,
         extents=sizes,
         first_extents=starts,
-        first_extent_byte=int(re.findall(r"pe_start = (\d+)", head)[0]) * 512,
+        first_extent_byte=int(re.findall(r"pe_start = (\d+)", group_text)[0]) * 512,
     )

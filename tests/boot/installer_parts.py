@@ -1,12 +1,14 @@
-"""Components of Debian's installer that a machine's mirror lists but does not hold.
+"""Supply the Debian installer components that the host's mirror lists but does not have.
 
 The netboot installer fetches its components (udebs) from the mirror. A partial mirror keeps
-packages and forgets udebs; the installer then stops at "Download installer components". What
-is missing is made from the packages of the same source and version (modules from linux-image,
-programs from e2fsprogs, …) and handed over as a further archive behind the initrd, marked as
-already unpacked. So it is where the index is older than the installer, and knows only an earlier
-kernel. Everything that the mirror has still comes from it, signatures and all. On a
-whole mirror there is nothing to add.
+packages but drops udebs, and the installer then stops at "Download installer components". Missing
+components are rebuilt from the packages of the same source and version (modules from linux-image,
+programs from e2fsprogs, …). They are appended to the initrd as another archive, and marked as
+already unpacked. The same is done if the index is older than the installer and lists only an
+earlier kernel.
+
+Everything that the mirror has still comes from it, with its signatures. A complete mirror needs no
+additions.
 """
 
 from __future__ import annotations
@@ -37,20 +39,26 @@ _PACKAGES: Mapping[str, tuple[str, ...]] = {
     "ntfs-3g-udeb": ("ntfs-3g", "libntfs-3g89t64"),
     "xfsprogs-udeb": ("xfsprogs",),
 }
-#: Modules of a virtual or ordinary server: disks, file systems, LVM.
+#: Kernel modules for a VM or an ordinary server: disks, file systems, LVM.
 _MODULES = (
     "virtio_blk virtio_scsi ahci ata_piix sd_mod sr_mod nvme uas isofs loop ext4 xfs dm-mod "
     "dm-snapshot dm-mirror dm-multipath raid0 raid1 raid10 raid456 crc32c_generic libcrc32c"
 )
-#: Asked for by partman while it runs, whatever their priority.
-_WANTED = ("partman-auto-lvm", "partman-auto-crypto", "bootstrap-base", "eject-udeb", "mmc-modules")
-_ALWAYS = {"required", "important", "standard"}
-_PROGRAM = re.compile(r"(usr/)?s?bin/[^/]+|.+\.so[^/]*|(usr/)?lib/[^/]+/ld-[^/]+")
+#: Components that partman requests at run time, regardless of their priority.
+_RUNTIME_COMPONENTS = (
+    "partman-auto-lvm",
+    "partman-auto-crypto",
+    "bootstrap-base",
+    "eject-udeb",
+    "mmc-modules",
+)
+_FETCHED_PRIORITIES = {"required", "important", "standard"}
+_PROGRAM_OR_LIBRARY = re.compile(r"(usr/)?s?bin/[^/]+|.+\.so[^/]*|(usr/)?lib/[^/]+/ld-[^/]+")
 
 
 @dataclass(frozen=True)
 class Component:
-    """One entry of an index of udebs, or of the installer's own status file."""
+    """An entry in an index of udebs, or in the installer's dpkg status file."""
 
     name: str
     fields: Mapping[str, str]
@@ -58,111 +66,134 @@ class Component:
     @property
     def depends(self) -> list[str]:
         """Names in Depends, without versions."""
-        return [re.split(r"[ (|]", part.strip())[0] for part in self._list("Depends")]
+        return [re.split(r"[ (|]", part.strip())[0] for part in self._split_field("Depends")]
 
     @property
     def provides(self) -> list[str]:
         """Names in Provides."""
-        return [part.strip() for part in self._list("Provides")]
+        return [part.strip() for part in self._split_field("Provides")]
 
-    def _list(self, field: str) -> list[str]:
+    def _split_field(self, field: str) -> list[str]:
         return [part for part in self.fields.get(field, "").split(",") if part.strip()]
 
 
 def read_index(text: str) -> dict[str, Component]:
-    """Read paragraphs of ``Field: value``; continuation lines are dropped."""
-    found = {}
+    """Parse ``Field: value`` paragraphs into components by name; drop continuation lines."""
+    components = {}
     for paragraph in text.split("\n\n"):
         fields = dict(re.findall(r"^([A-Za-z0-9-]+): (.*)$", paragraph, re.MULTILINE))
         if name := fields.get("Package"):
-            found[name] = Component(name, fields)
-    return found
+            components[name] = Component(name, fields)
+    return components
 
 
-def needed(
+def needed_components(
     index: Mapping[str, Component],
     installed: Iterable[str],
     kernel: str,
-    wanted: Iterable[str] | None = None,
+    roots: Iterable[str] | None = None,
 ) -> list[str]:
-    """Give the components that the installer will fetch: by priority, then by dependency.
+    """Return the components that the installer will fetch: by priority, plus dependencies.
 
-    ``wanted`` begins with those names instead of the priorities.
+    ``roots`` starts from these names instead of from the priorities.
     """
-    have = set(installed)
-    fit = {
+    installed_names = set(installed)
+    for_kernel = {
         name: component
         for name, component in index.items()
         if component.fields.get("Kernel-Version", kernel) == kernel
     }
-    provider = {virtual: name for name, component in fit.items() for virtual in component.provides}
-    todo = [n for n, c in fit.items() if c.fields.get("Priority") in _ALWAYS] + list(_WANTED)
-    if wanted is not None:
-        todo = list(wanted)
+    provider_of = {
+        virtual: name for name, component in for_kernel.items() for virtual in component.provides
+    }
+    pending = [
+        name
+        for name, component in for_kernel.items()
+        if component.fields.get("Priority") in _FETCHED_PRIORITIES
+    ] + list(_RUNTIME_COMPONENTS)
+    if roots is not None:
+        pending = list(roots)
     chosen: dict[str, None] = {}
-    while todo:
-        name = todo.pop()
-        name = name if name in fit else provider.get(name, "")
-        if name and name not in chosen and name not in have:
+    while pending:
+        name = pending.pop()
+        name = name if name in for_kernel else provider_of.get(name, "")
+        if name and name not in chosen and name not in installed_names:
             chosen[name] = None
-            todo += fit[name].depends
+            pending += for_kernel[name].depends
     return sorted(chosen)
 
 
-def of_kernel(index: Mapping[str, Component], kernel: str) -> dict[str, Component]:
-    """Give the components of a kernel, by those of another one where the index has none."""
-    kernels = {c.fields["Kernel-Version"] for c in index.values() if "Kernel-Version" in c.fields}
+def components_for_kernel(index: Mapping[str, Component], kernel: str) -> dict[str, Component]:
+    """Return index entries for a kernel that the index lacks, derived from a similar kernel.
+
+    The result is empty if the index has the kernel, or has no kernel of the same flavour.
+    """
+    kernels = {
+        component.fields["Kernel-Version"]
+        for component in index.values()
+        if "Kernel-Version" in component.fields
+    }
     flavour = kernel.rpartition("-")[2]
-    alike = sorted(other for other in kernels if other.rpartition("-")[2] == flavour)
-    if kernel in kernels or not alike:
+    same_flavour = sorted(other for other in kernels if other.rpartition("-")[2] == flavour)
+    if kernel in kernels or not same_flavour:
         return {}
-    found = {}
+    components = {}
     for component in index.values():
-        if component.fields.get("Kernel-Version") == alike[-1]:
-            fields = {k: v.replace(alike[-1], kernel) for k, v in component.fields.items()}
-            found[fields["Package"]] = Component(fields["Package"], fields)
-    return found
+        if component.fields.get("Kernel-Version") == same_flavour[-1]:
+            fields = {
+                key: value.replace(same_flavour[-1], kernel)
+                for key, value in component.fields.items()
+            }
+            components[fields["Package"]] = Component(fields["Package"], fields)
+    return components
 
 
-def supplement(initrd: Path, mirror: str, suite: str) -> Path | None:
-    """Give an archive with what the mirror lacks for this installer; None on a whole mirror."""
+def missing_components_archive(initrd: Path, mirror: str, suite: str) -> Path | None:
+    """Return a cpio archive of the components that the mirror lacks; None if it has them all."""
     listing = subprocess.run(
         f"gzip -dc '{initrd}' | cpio -i --quiet --to-stdout var/lib/dpkg/status",
         shell=True, check=True, capture_output=True, text=True,
     ).stdout  # fmt: skip
     status = read_index(listing)
-    kernel = next(n for n in status if n.startswith("kernel-image-"))
+    kernel = next(name for name in status if name.startswith("kernel-image-"))
     kernel = kernel.removeprefix("kernel-image-").removesuffix("-di")
     path = f"dists/{suite}/main/debian-installer/binary-amd64/Packages.xz"
-    with urllib.request.urlopen(f"{mirror}/{path}", timeout=60) as answer:
-        index = read_index(lzma.decompress(answer.read()).decode())
+    with urllib.request.urlopen(f"{mirror}/{path}", timeout=60) as response:
+        index = read_index(lzma.decompress(response.read()).decode())
     listed = set(index)
-    index |= of_kernel(index, kernel)
-    names = needed(index, status, kernel)
+    index |= components_for_kernel(index, kernel)
+    names = needed_components(index, status, kernel)
     with ThreadPoolExecutor(16) as pool:
-        there = pool.map(
-            lambda n: n in listed and _exists(f"{mirror}/{index[n].fields['Filename']}"), names
+        availability = pool.map(
+            lambda name: (
+                name in listed and _url_exists(f"{mirror}/{index[name].fields['Filename']}")
+            ),
+            names,
         )
-    missing = [name for name, found in zip(names, there, strict=True) if not found]
+    missing = [
+        name for name, is_available in zip(names, availability, strict=True) if not is_available
+    ]
     if not missing:
         return None
-    # The installer asks for nothing on behalf of what it believes to be unpacked.
-    behind = [n for n in needed(index, status, kernel, missing) if n not in missing]
+    # The installer does not fetch the dependencies of components that it considers unpacked.
+    dependencies = [
+        name for name in needed_components(index, status, kernel, missing) if name not in missing
+    ]
     digest = hashlib.sha256(Path(__file__).read_bytes())
-    for name in (*missing, *behind):
+    for name in (*missing, *dependencies):
         digest.update(index[name].fields["SHA256"].encode())
 
-    def write(part: Path) -> None:
+    def write(temp_path: Path) -> None:
         with tempfile.TemporaryDirectory(prefix="b2ct-parts-") as folder:
-            parts = _Parts(Path(folder), initrd, mirror, suite, kernel)
-            parts.replace([index[name] for name in missing])
-            parts.fetch([index[name] for name in behind])
-            part.write_bytes(parts.archive())
+            builder = _ComponentArchive(Path(folder), initrd, mirror, suite, kernel)
+            builder.add_from_packages([index[name] for name in missing])
+            builder.fetch([index[name] for name in dependencies])
+            temp_path.write_bytes(builder.archive())
 
     return make_once(f"installer-parts-{digest.hexdigest()[:24]}.cpio", write)
 
 
-def _exists(url: str) -> bool:
+def _url_exists(url: str) -> bool:
     request = urllib.request.Request(url.replace("+", "%2b"), method="HEAD")
     try:
         with urllib.request.urlopen(request, timeout=60):
@@ -173,8 +204,8 @@ def _exists(url: str) -> bool:
         raise
 
 
-class _Parts:
-    """The archive while it grows; ``folder`` is scratch space."""
+class _ComponentArchive:
+    """Collects component files for a cpio archive; ``folder`` is scratch space."""
 
     def __init__(self, folder: Path, initrd: Path, mirror: str, suite: str, kernel: str) -> None:
         self.folder = folder
@@ -194,45 +225,54 @@ class _Parts:
         self.status = (self.tree / "var/lib/dpkg/status").read_text().rstrip("\n")
 
     def archive(self) -> bytes:
-        """Pack what was collected, with the installer's own list of what it has."""
+        """Return the collected files as a cpio archive, with the updated dpkg status file."""
         self.files["var/lib/dpkg/status"] = (self.status + "\n").encode()
         return newc(self.files, programs=self.programs, links=self.links)
 
-    def replace(self, missing: list[Component]) -> None:
-        """Make components from packages of the same version."""
-        modules = [c for c in missing if "Kernel-Version" in c.fields]
-        others = [c.name for c in missing if c not in modules]
-        if unknown := sorted(set(others) - set(_PACKAGES)):
+    def add_from_packages(self, missing: list[Component]) -> None:
+        """Rebuild missing components from the ordinary packages of the same version."""
+        module_components = [
+            component for component in missing if "Kernel-Version" in component.fields
+        ]
+        other_names = [
+            component.name for component in missing if component not in module_components
+        ]
+        if unknown := sorted(set(other_names) - set(_PACKAGES)):
             raise RuntimeError(f"the mirror lacks {', '.join(unknown)}, which no package replaces")
-        packages = [package for name in others for package in _PACKAGES[name]]
-        if modules:
+        packages = [package for name in other_names for package in _PACKAGES[name]]
+        if module_components:
             packages.append(f"linux-image-{self.kernel}")
         for deb in self._download(packages):
             unpacked = self._unpack(deb)
             if deb.name.startswith("linux-image-"):
                 self._add_modules(unpacked)
             else:
-                self._add(unpacked, _PROGRAM)
-        self._note(missing)
+                self._add_files(unpacked, _PROGRAM_OR_LIBRARY)
+        self._mark_installed(missing)
 
     def fetch(self, components: list[Component]) -> None:
-        """Unpack components that the mirror has."""
+        """Download, verify and add components that the mirror has."""
         for component in components:
             url = f"{self.mirror}/{component.fields['Filename']}".replace("+", "%2b")
-            with urllib.request.urlopen(url, timeout=60) as answer:
-                content = answer.read()
+            with urllib.request.urlopen(url, timeout=60) as response:
+                content = response.read()
             if hashlib.sha256(content).hexdigest() != component.fields["SHA256"]:
                 raise RuntimeError(f"{url} is not what the index says")
             udeb = self.folder / f"{component.name}.udeb"
             udeb.write_bytes(content)
-            self._add(self._unpack(udeb), re.compile(".*"))
-        self._note(components)
+            self._add_files(self._unpack(udeb), re.compile(".*"))
+        self._mark_installed(components)
 
-    def _note(self, components: list[Component]) -> None:
-        kept = ("Version", "Depends", "Provides", "Kernel-Version")
+    def _mark_installed(self, components: list[Component]) -> None:
+        """Add the components to the installer's dpkg status as already installed."""
+        copied_fields = ("Version", "Depends", "Provides", "Kernel-Version")
         for component in components:
             lines = [f"Package: {component.name}", "Status: install ok installed"]
-            lines += [f"{key}: {component.fields[key]}" for key in kept if key in component.fields]
+            lines += [
+                f"{key}: {component.fields[key]}"
+                for key in copied_fields
+                if key in component.fields
+            ]
             self.status += "\n\n" + "\n".join([*lines, "Description: unpacked beforehand"])
 
     def _unpack(self, deb: Path) -> Path:
@@ -241,17 +281,18 @@ class _Parts:
         subprocess.run(["dpkg-deb", "-x", str(deb), str(unpacked)], check=True)
         return unpacked
 
-    def _add(self, unpacked: Path, wanted: re.Pattern[str]) -> None:
-        for found in unpacked.rglob("*"):
-            name = str(found.relative_to(unpacked))
-            # Releases with a merged /usr have lib, bin and sbin as links in the initrd.
+    def _add_files(self, unpacked: Path, pattern: re.Pattern[str]) -> None:
+        """Add the files and links of an unpacked package whose paths match a pattern."""
+        for path in unpacked.rglob("*"):
+            name = str(path.relative_to(unpacked))
+            # In releases with a merged /usr, the initrd's lib, bin and sbin are symbolic links.
             if re.match("(lib|bin|sbin)/", name) and (self.tree / "usr/lib/modules").is_dir():
                 name = f"usr/{name}"
-            if wanted.fullmatch(name) and found.is_symlink():
-                self.links[name] = str(found.readlink())
-            elif wanted.fullmatch(name) and found.is_file():
-                self.files[name] = found.read_bytes()
-                if found.stat().st_mode & 0o111:
+            if pattern.fullmatch(name) and path.is_symlink():
+                self.links[name] = str(path.readlink())
+            elif pattern.fullmatch(name) and path.is_file():
+                self.files[name] = path.read_bytes()
+                if path.stat().st_mode & 0o111:
                     self.programs.add(name)
 
     def _download(self, packages: list[str]) -> list[Path]:
@@ -278,27 +319,33 @@ class _Parts:
         subprocess.run([*apt, "download", *packages], check=True, cwd=debs)
         return sorted(debs.glob("*.deb"))
 
-    def _add_modules(self, image: Path) -> None:
-        """Add the wanted modules with those they need, and depmod's lists for all."""
-        base = next(p for p in image.rglob(f"lib/modules/{self.kernel}") if p.is_dir())
-        target = next(p for p in self.tree.rglob(f"lib/modules/{self.kernel}") if p.is_dir())
-        subprocess.run(["depmod", "-b", str(base.parents[2]), self.kernel], check=True)
-        depends = {}
+    def _add_modules(self, kernel_package: Path) -> None:
+        """Add the required kernel modules, their dependencies, and updated depmod indexes."""
+        source = next(
+            folder
+            for folder in kernel_package.rglob(f"lib/modules/{self.kernel}")
+            if folder.is_dir()
+        )
+        target = next(
+            folder for folder in self.tree.rglob(f"lib/modules/{self.kernel}") if folder.is_dir()
+        )
+        subprocess.run(["depmod", "-b", str(source.parents[2]), self.kernel], check=True)
+        dependencies = {}
         path_of = {}
-        for line in (base / "modules.dep").read_text().splitlines():
-            path, _, rest = line.partition(":")
+        for line in (source / "modules.dep").read_text().splitlines():
+            path, _, dependency_list = line.partition(":")
             path_of[Path(path).name.split(".ko")[0].replace("-", "_")] = path
-            depends[path] = rest.split()
-        for wanted in _MODULES.replace("-", "_").split():
-            if wanted not in path_of:
+            dependencies[path] = dependency_list.split()
+        for module in _MODULES.replace("-", "_").split():
+            if module not in path_of:
                 continue  # built in, or gone from this kernel
-            for path in (path_of[wanted], *depends[path_of[wanted]]):
-                where = target / path
-                if not where.exists():
-                    where.parent.mkdir(parents=True, exist_ok=True)
-                    where.write_bytes((base / path).read_bytes())
-                    self.files[str(where.relative_to(self.tree))] = where.read_bytes()
-        lists = ["depmod", "-b", str(target.parents[2]), self.kernel]
-        subprocess.run(lists, check=True, stderr=subprocess.DEVNULL)
-        for where in target.glob("modules.*"):
-            self.files[str(where.relative_to(self.tree))] = where.read_bytes()
+            for path in (path_of[module], *dependencies[path_of[module]]):
+                destination = target / path
+                if not destination.exists():
+                    destination.parent.mkdir(parents=True, exist_ok=True)
+                    destination.write_bytes((source / path).read_bytes())
+                    self.files[str(destination.relative_to(self.tree))] = destination.read_bytes()
+        depmod = ["depmod", "-b", str(target.parents[2]), self.kernel]
+        subprocess.run(depmod, check=True, stderr=subprocess.DEVNULL)
+        for destination in target.glob("modules.*"):
+            self.files[str(destination.relative_to(self.tree))] = destination.read_bytes()

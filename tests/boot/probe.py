@@ -1,4 +1,4 @@
-"""What a guest with the probing initrd (tests/support/media/probe-init.sh) said on its console."""
+"""Boot a guest with the probe initrd (tests/support/media/probe-init.sh) and parse its output."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineSpec
+from tests.boot.qemu import Bus, Drive, Firmware, QemuVm, VmSpec
 from tests.support.media.bases import Style, cached_base
 from tests.support.media.initrd import kernel_image, probe_initrd
 
-#: Seconds that firmware, menu, kernel and probe may take on a loaded machine.
+#: Seconds that firmware, menu, kernel and probe may take on a busy host.
 LIMIT_S = 300
 
 
 @dataclass(frozen=True)
-class Found:
-    """Devices carry the name they had in the guest, labels udev's spelling of them."""
+class ProbeReport:
+    """What the probe found. Devices have their guest names; labels have udev's spelling."""
 
     firmware: str
     secure_boot: bool
@@ -31,77 +31,83 @@ class Found:
     wall_s: float = 0.0
 
 
-def read_console(console: str) -> Found:
-    """Read the probe's lines; raise ValueError when it has not come to its end."""
+def parse_probe_output(console: str) -> ProbeReport:
+    """Parse the probe's lines in the console output; raise ValueError if it did not finish."""
     lines = [line.partition("B2CT-")[2].strip() for line in console.splitlines() if "B2CT-" in line]
     if "END" not in lines:
         raise ValueError("the guest's probe did not come to its end")
-    said: dict[str, list[str]] = {}
+    values_by_kind: dict[str, list[str]] = {}
     for line in lines:
-        kind, _, rest = line.partition(" ")
-        said.setdefault(kind, []).append(rest)
+        kind, _, value = line.partition(" ")
+        values_by_kind.setdefault(kind, []).append(value)
     missing = tuple(
-        f"{kind} {rest}"
+        f"{kind} {value}"
         for kind in ("KS", "STAGE2")
-        for rest in said.get(kind, [])
-        if rest.endswith(" MISSING")
+        for value in values_by_kind.get(kind, [])
+        if value.endswith(" MISSING")
     )
-    return Found(
-        firmware=said["FIRMWARE"][0],
-        secure_boot="SECUREBOOT" in said,
-        cmdline=said["CMDLINE"][0],
-        volumes=tuple((device, label) for device, label in _words(said, "VOLUME", 2)),
+    return ProbeReport(
+        firmware=values_by_kind["FIRMWARE"][0],
+        secure_boot="SECUREBOOT" in values_by_kind,
+        cmdline=values_by_kind["CMDLINE"][0],
+        volumes=tuple(
+            (device, label) for device, label in _split_fields(values_by_kind, "VOLUME", 2)
+        ),
         stage2=tuple(
             (label, device, file, int(size))
-            for label, device, file, size in _words(said, "STAGE2", 4)
+            for label, device, file, size in _split_fields(values_by_kind, "STAGE2", 4)
         ),
         kickstarts=tuple(
-            (where, device, digest) for where, device, digest in _words(said, "KS", 3)
+            (location, device, digest)
+            for location, device, digest in _split_fields(values_by_kind, "KS", 3)
         ),
         missing=missing,
-        preseed=said.get("PRESEED", [None])[0],
-        errors=tuple(said.get("ERROR", [])),
+        preseed=values_by_kind.get("PRESEED", [None])[0],
+        errors=tuple(values_by_kind.get("ERROR", [])),
     )
 
 
-def _words(said: dict[str, list[str]], kind: str, count: int) -> Iterator[list[str]]:
-    for rest in said.get(kind, []):
-        if rest.endswith(" MISSING"):
+def _split_fields(
+    values_by_kind: dict[str, list[str]], kind: str, field_count: int
+) -> Iterator[list[str]]:
+    """Yield the fields of each probe line of a kind, skipping those that report MISSING."""
+    for value in values_by_kind.get(kind, []):
+        if value.endswith(" MISSING"):
             continue
-        words = rest.split()
-        if len(words) != count:
-            raise ValueError(f"the guest's line is not whole: {kind} {rest!r}")
-        yield words
+        fields = value.split()
+        if len(fields) != field_count:
+            raise ValueError(f"the guest's line is not whole: {kind} {value!r}")
+        yield fields
 
 
-def boot(
+def boot_and_probe(
     medium: Path,
     folder: Path,
     *,
     firmware: Firmware,
     bus: Bus,
-    others: tuple[Drive, ...] = (),
+    other_drives: tuple[Drive, ...] = (),
     limit_s: float = LIMIT_S,
     press_enter: bool = False,
-) -> Found:
-    """Boot ``medium`` and return what the guest found.
+) -> ProbeReport:
+    """Boot ``medium`` in QEMU, and return what the probe in the guest found.
 
-    :param press_enter: do not wait for the menu's countdown. GRUB measures its clock when it
-        starts: on a busy host ten seconds can become minutes.
+    ``press_enter`` skips the menu's countdown. GRUB calibrates its clock at startup, so on a busy
+    host ten seconds can become minutes.
     """
-    spec = MachineSpec(
+    spec = VmSpec(
         name=f"{medium.stem}-{firmware}-{bus}",
         firmware=firmware,
-        drives=(Drive(medium, bus, boot=True), *others),
+        drives=(Drive(medium, bus, boot=True), *other_drives),
     )
-    with Machine(spec, folder) as machine:
+    with QemuVm(spec, folder) as vm:
         if press_enter:
-            machine.wait_for("executed automatically in", limit_s=limit_s)
-            machine.qmp("send-key", keys=[{"type": "qcode", "data": "ret"}])
-        machine.wait_for(r"^B2CT-END", limit_s=limit_s)
-        machine.wait_exit(limit_s=limit_s)
-        found = read_console(machine.console)
-    return Found(**{**vars(found), "cpu_s": machine.cpu_s, "wall_s": machine.wall_s})
+            vm.wait_for("executed automatically in", limit_s=limit_s)
+            vm.qmp("send-key", keys=[{"type": "qcode", "data": "ret"}])
+        vm.wait_for(r"^B2CT-END", limit_s=limit_s)
+        vm.wait_exit(limit_s=limit_s)
+        report = parse_probe_output(vm.console)
+    return ProbeReport(**{**vars(report), "cpu_s": vm.cpu_s, "wall_s": vm.wall_s})
 
 
 def bootable_base(
@@ -114,7 +120,8 @@ def bootable_base(
 ) -> Path:
     """Return the shared base ISO of ``style`` with a real kernel and the probing initrd.
 
-    Without ``console`` its menus are the vendors': a build must bring its own serial console.
+    Without ``console``, its menus are like the distribution's, so a build must add its own serial
+    console.
     """
     return cached_base(
         style,

@@ -1,10 +1,8 @@
-"""Virtual machines for tests: started, followed on the serial console, always ended.
+"""QEMU VMs for tests: start them, follow their serial console, and always stop them.
 
-    spec = MachineSpec("key-uefi", firmware="uefi", drives=(Drive(image, "usb", boot=True),))
-    with Machine(spec, tmp_path) as machine:
-        machine.wait_for(r"login:", limit_s=300)
-        machine.send("root\\n")
-        machine.wait_exit(limit_s=60)
+Describe a VM with a ``VmSpec``, and run it in a ``with QemuVm(spec, folder) as vm`` block. There,
+``vm.wait_for`` waits for console output, ``vm.send`` types on the console, and ``vm.wait_exit``
+waits for the VM to power off.
 
 Emulation (TCG) is the default: /dev/kvm may exist and yet run no guest. ``B2CT_TEST_ACCEL=kvm``
 uses it where it works.
@@ -36,30 +34,30 @@ from b2ct.system.process import Deadline, process, tied
 
 #: "uefi-secure" enforces Secure Boot with the keys that servers are delivered with.
 Firmware = Literal["bios", "uefi", "uefi-secure"]
-#: "ssd" is a SATA disk that says it does not rotate.
+#: "ssd" is a SATA disk that reports itself as non-rotational.
 Bus = Literal["ahci-cd", "scsi-cd", "usb", "virtio", "ahci", "ssd", "nvme"]
 
 OVMF = Path("/usr/share/OVMF")
 _PLAIN_OVMF = ("OVMF_CODE_4M.fd", "OVMF_VARS_4M.fd")
-#: How often a growing console log is looked at, in seconds.
-_LOOK_EVERY_S = 0.2
+#: How often the console log is polled, in seconds.
+_POLL_INTERVAL_S = 0.2
 _START_LIMIT_S = 120
-#: Called with each machine that has ended; a test run adds up what its machines cost.
-on_end: list[Callable[[Machine], None]] = []
-#: What the emulated processor has. Every feature that programs choose because it is fast on silicon
-#: (AVX, fast string moves) costs here; without RDRAND an installer can wait minutes for entropy.
-#: CMPXCHG16B is off for the reason in b2ct/lab/qemu.py.
+#: Callbacks for each VM that has ended; a test run uses them to add up its VMs' CPU time.
+on_end: list[Callable[[QemuVm], None]] = []
+#: The emulated CPU model. Features that programs prefer because they are fast on real CPUs (AVX,
+#: fast string moves) are slow here. Without RDRAND, an installer can wait minutes for entropy.
+#: CMPXCHG16B is off for the reason given in b2ct/lab/qemu.py.
 _CPU = "qemu64,+rdrand,+rdseed,-cx16"
 _CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class MachineError(Exception):
-    """A machine did not start, did not print what was awaited, or did not end."""
+class VmError(Exception):
+    """A VM did not start, did not print the expected output, or did not stop."""
 
 
 @dataclass(frozen=True)
 class Drive:
-    """A medium or disk. ``boot`` puts it first; without ``keep_writes`` the file stays as it is."""
+    """A medium or disk. ``boot`` makes it boot first; writes are lost unless ``keep_writes``."""
 
     path: Path
     bus: Bus
@@ -71,11 +69,11 @@ class Drive:
 
 @dataclass(frozen=True)
 class Network:
-    """A user-mode network card. ``restrict`` cuts the guest off from everything but forwards.
+    """A NIC on a user-mode network. ``restrict`` blocks all traffic except ``forwards``.
 
-    ``forwards`` are pairs of a port on the host's loopback and a TCP port of the guest, which has
-    ``address`` (without one: the first that QEMU's DHCP gives). ``options`` are further ones of
-    the network, such as ``net=…``.
+    ``forwards`` are pairs of a port on the host's loopback and a TCP port of the guest at
+    ``address`` (default: the first address of QEMU's DHCP). ``options`` are extra options of the
+    network, such as ``net=…``.
     """
 
     restrict: bool = True
@@ -86,11 +84,11 @@ class Network:
 
 
 @dataclass(frozen=True)
-class MachineSpec:
-    """A machine, before it runs. Memory in MiB; ``extra`` goes to QEMU as it stands.
+class VmSpec:
+    """The configuration of a VM; ``extra`` holds additional QEMU arguments.
 
-    ``cpu`` is the model in emulation, if a plain one does not do. ``efi_variables`` is where the
-    firmware's variables stay, for a machine that is started again.
+    ``cpu`` is the emulated CPU model, if the default does not suffice. ``efi_variables`` is the
+    file that keeps the UEFI variables for a VM that is started again.
     """
 
     name: str
@@ -107,18 +105,18 @@ class MachineSpec:
     extra: tuple[str, ...] = ()
 
 
-class Machine:
-    """A running machine. Leaving the ``with`` block ends its process, whatever happened.
+class QemuVm:
+    """A running QEMU VM. Leaving the ``with`` block always kills its process.
 
     ``folder`` receives ``console.log``, ``qemu.pid``, ``qemu.err`` and, when a wait fails,
     ``screen.png``.
     """
 
-    def __init__(self, spec: MachineSpec, folder: Path) -> None:
+    def __init__(self, spec: VmSpec, folder: Path) -> None:
         self.spec = spec
         self.folder = folder / spec.name
         self.console_log = self.folder / "console.log"
-        #: CPU seconds that the machine has used, known when it has ended.
+        #: CPU seconds that the VM used; set when it has ended.
         self.cpu_s = 0.0
         self.wall_s = 0.0
         self._process: subprocess.Popen[bytes] | None = None
@@ -126,7 +124,7 @@ class Machine:
         self._serial: socket.socket | None = None
         self._started = 0.0
 
-    # --- life ---------------------------------------------------------------------------
+    # --- life cycle ---------------------------------------------------------------------
 
     def __enter__(self) -> Self:
         self.folder.mkdir(parents=True, exist_ok=True)
@@ -148,7 +146,8 @@ class Machine:
         self.kill()
 
     def _start(self) -> None:
-        # The machine must not outlive a killed test run.
+        """Start QEMU, and wait until its monitor answers."""
+        # The VM must not outlive a killed test run.
         argv = tied(self._command_line())
         self._started = time.monotonic()
         with (self.folder / "qemu.err").open("wb") as errors:
@@ -157,17 +156,17 @@ class Machine:
             )
         deadline = self.deadline(_START_LIMIT_S)
         while True:
-            # The sockets are there before the devices are made; the monitor answers after that.
+            # The sockets exist before the devices are created; the monitor answers only afterwards.
             if self._socket_path("serial").exists() and self._socket_path("qmp").exists():
-                with contextlib.suppress(MachineError):
+                with contextlib.suppress(VmError):
                     self.qmp("query-status")
                     return
             if self.ended() or deadline.over:
-                raise MachineError(f"QEMU did not start: {self._errors()}")
+                raise VmError(f"QEMU did not start: {self._qemu_errors()}")
             time.sleep(0.05)
 
     def kill(self) -> None:
-        """End the process at once, if it still runs, and forget its sockets."""
+        """Kill QEMU if it is still running, and remove its sockets."""
         if self._serial:
             with contextlib.suppress(OSError):
                 self._serial.shutdown(socket.SHUT_RDWR)
@@ -189,6 +188,7 @@ class Machine:
         return os.waitid(os.P_PID, self._process.pid, options) is not None
 
     def _reap(self) -> None:
+        """Record the CPU and wall time of the ended process, reap it, and call ``on_end``."""
         assert self._process
         if self._process.returncode is not None:
             return
@@ -207,7 +207,7 @@ class Machine:
         assert self._process
         return Deadline(limit_s, functools.partial(process, self._process.pid))
 
-    def rest(self, seconds: float) -> None:
+    def run_for(self, seconds: float) -> None:
         """Let the guest run for some seconds, for work that it does not report."""
         deadline = self.deadline(seconds)
         while not deadline.over and not self.ended():
@@ -225,47 +225,49 @@ class Machine:
     def wait_for(self, pattern: str, *, limit_s: float) -> re.Match[str]:
         """Wait until the console matches ``pattern`` (re.MULTILINE) and return the match.
 
-        The whole console is searched. An ended machine is searched a last time. While somebody
-        is connected (after ``send``), QEMU's serial port now and then sends a character twice:
-        then one that comes several times counts as one, in pattern and console.
+        The whole console output is searched, also a last time after the VM has ended. While a
+        client is connected (after ``send``), QEMU's serial port sometimes sends a character twice,
+        so repeated characters are then collapsed in both the pattern and the output.
         """
         expression = re.compile(pattern, re.MULTILINE)
-        once = re.compile(_unstuttered(pattern), re.MULTILINE)
+        collapsed_pattern = re.compile(_collapse_repeats(pattern), re.MULTILINE)
         deadline = self.deadline(limit_s)
         while True:
             ended = self.ended()
             match = expression.search(self.console)
             if match is None and self._serial:
-                match = once.search(_unstuttered(self.console))
+                match = collapsed_pattern.search(_collapse_repeats(self.console))
             if match:
                 return match
             if ended:
-                raise MachineError(self._failure(f"ended without printing {pattern!r}"))
+                raise VmError(self._failure_message(f"ended without printing {pattern!r}"))
             if deadline.over:
-                self._last_picture()
-                raise MachineError(self._failure(f"did not print {pattern!r} in {limit_s:.0f} s"))
-            time.sleep(_LOOK_EVERY_S)
+                self._save_screenshot()
+                raise VmError(
+                    self._failure_message(f"did not print {pattern!r} in {limit_s:.0f} s")
+                )
+            time.sleep(_POLL_INTERVAL_S)
 
     def wait_exit(self, *, limit_s: float) -> None:
-        """Wait until the machine has switched itself off."""
+        """Wait until the VM has powered itself off, and check QEMU's exit code."""
         deadline = self.deadline(limit_s)
         while not self.ended():
             if deadline.over:
-                self._last_picture()
-                raise MachineError(self._failure(f"was still running after {limit_s:.0f} s"))
-            time.sleep(_LOOK_EVERY_S)
+                self._save_screenshot()
+                raise VmError(self._failure_message(f"was still running after {limit_s:.0f} s"))
+            time.sleep(_POLL_INTERVAL_S)
         self._reap()
         assert self._process
         if self._process.returncode != 0:
-            raise MachineError(self._failure(f"QEMU ended with {self._process.returncode}"))
+            raise VmError(self._failure_message(f"QEMU ended with {self._process.returncode}"))
 
     def send(self, text: str) -> None:
         """Type ``text`` on the serial console."""
         if self._serial is None:
             self._serial = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             self._serial.connect(str(self._socket_path("serial")))
-            # QEMU sends byte by byte, and some 280 unread bytes stop the guest's output.
-            threading.Thread(target=_swallow, args=(self._serial,), daemon=True).start()
+            # QEMU sends byte by byte, and about 280 unread bytes block the guest's output.
+            threading.Thread(target=_discard_input, args=(self._serial,), daemon=True).start()
         self._serial.sendall(text.encode())
 
     # --- monitor ------------------------------------------------------------------------
@@ -275,7 +277,7 @@ class Machine:
         try:
             return monitor.qmp(self._socket_path("qmp"), command, **arguments)
         except B2ctError as error:
-            raise MachineError(f"{command}: {error.message}") from error
+            raise VmError(f"{command}: {error.message}") from error
 
     def screenshot(self, target: Path) -> Path:
         """Save the first screen as PNG."""
@@ -284,15 +286,19 @@ class Machine:
 
     # --- details ------------------------------------------------------------------------
 
-    def _last_picture(self) -> None:
-        with contextlib.suppress(MachineError):
+    def _save_screenshot(self) -> None:
+        with contextlib.suppress(VmError):
             self.screenshot(self.folder / "screen.png")
 
-    def _failure(self, what: str) -> str:
+    def _failure_message(self, problem: str) -> str:
+        """Return an error message with QEMU's errors and the end of the console output."""
         tail = "\n".join(self.console.splitlines()[-25:])
-        return f"{self.spec.name}: {what}\n{self._errors()}\nend of {self.console_log}:\n{tail}"
+        return (
+            f"{self.spec.name}: {problem}\n{self._qemu_errors()}\nend of"
+            f" {self.console_log}:\n{tail}"
+        )
 
-    def _errors(self) -> str:
+    def _qemu_errors(self) -> str:
         return (self.folder / "qemu.err").read_text(errors="replace").strip()
 
     def _socket_path(self, name: str) -> Path:
@@ -312,29 +318,32 @@ class Machine:
             channel = f"socket,id={name},path={self._socket_path(name)},server=on,wait=off"
             argv += ["-chardev", channel + f",logfile={self.console_log}" * (name == "serial")]
         argv += ["-serial", "chardev:serial", "-mon", "chardev=qmp,mode=control"]
-        argv += self._firmware()
-        # Buses must be told before what hangs on them.
+        argv += self._firmware_arguments()
+        # Controllers must be declared before the devices attached to them.
         if any(drive.bus == "usb" for drive in spec.drives):
             argv += ["-device", "qemu-xhci,id=xhci"]
         if any(drive.bus == "scsi-cd" for drive in spec.drives):
             argv += ["-device", "virtio-scsi-pci,id=scsi"]
-        for number, drive in enumerate(spec.drives):
-            argv += _drive(number, drive)
-        for number, network in enumerate(spec.networks):
-            argv += _network(number, network)
+        for index, drive in enumerate(spec.drives):
+            argv += _drive_arguments(index, drive)
+        for index, network in enumerate(spec.networks):
+            argv += _network_arguments(index, network)
         if spec.kernel:
             argv += ["-kernel", str(spec.kernel), "-append", spec.append]
             argv += ["-initrd", str(spec.initrd)] if spec.initrd else []
         return [*argv, *spec.extra]
 
-    def _firmware(self) -> list[str]:
+    def _firmware_arguments(self) -> list[str]:
+        """Return QEMU's arguments for UEFI, and create the VM's variables file if needed."""
         if self.spec.firmware == "bios":
             return []
         secure = self.spec.firmware == "uefi-secure"
-        code, fresh = ("OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.ms.fd") if secure else _PLAIN_OVMF
+        code, variables_template = (
+            ("OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.ms.fd") if secure else _PLAIN_OVMF
+        )
         variables = self.spec.efi_variables or self.folder / "efi-variables.fd"
         if self.spec.efi_variables is None or not variables.exists():
-            shutil.copyfile(OVMF / fresh, variables)
+            shutil.copyfile(OVMF / variables_template, variables)
         flash = "if=pflash,format=raw,unit="
         argv = ["-drive", f"{flash}0,readonly=on,file={OVMF / code}"]
         argv += ["-drive", f"{flash}1,file={variables}"]
@@ -344,15 +353,15 @@ class Machine:
         return argv
 
 
-def _unstuttered(text: str) -> str:
-    """Write once each character that comes several times in a row, unless escaped."""
+def _collapse_repeats(text: str) -> str:
+    """Collapse each run of a repeated character into a single character, unless escaped."""
     return re.sub(r"(?<!\\)([^\\\n])\1+", r"\1", text)
 
 
-def _swallow(link: socket.socket) -> None:
-    """Read what is in the console's log anyway, until the other side ends."""
+def _discard_input(serial: socket.socket) -> None:
+    """Drain the serial socket until it closes; the console log has the same output."""
     with contextlib.suppress(OSError):
-        while link.recv(65536):
+        while serial.recv(65536):
             pass
 
 
@@ -361,32 +370,32 @@ def free_port() -> int:
     return free_ports(1)[0]
 
 
-def _drive(number: int, drive: Drive) -> list[str]:
-    name = f"drive{number}"
-    file = f"if=none,id={name},format={drive.format},cache=unsafe,file={drive.path}"
+def _drive_arguments(index: int, drive: Drive) -> list[str]:
+    name = f"drive{index}"
+    drive_options = f"if=none,id={name},format={drive.format},cache=unsafe,file={drive.path}"
     if drive.bus.endswith("-cd"):
-        file += ",media=cdrom,readonly=on"
+        drive_options += ",media=cdrom,readonly=on"
     elif not drive.keep_writes:
-        file += ",snapshot=on"
+        drive_options += ",snapshot=on"
     device = {
-        "ahci-cd": f"ide-cd,bus=ide.{number}",
+        "ahci-cd": f"ide-cd,bus=ide.{index}",
         "scsi-cd": "scsi-cd,bus=scsi.0",
         "usb": "usb-storage,bus=xhci.0,removable=on",
         "virtio": "virtio-blk-pci",
-        "ahci": f"ide-hd,bus=ide.{number}",
-        "ssd": f"ide-hd,bus=ide.{number},rotation_rate=1",
+        "ahci": f"ide-hd,bus=ide.{index}",
+        "ssd": f"ide-hd,bus=ide.{index},rotation_rate=1",
         "nvme": "nvme",
     }[drive.bus] + f",drive={name}"
     if drive.serial:
         device += f",serial={drive.serial}"
-    device += f",bootindex={0 if drive.boot else number + 1}"
-    return ["-drive", file, "-device", device]
+    device += f",bootindex={0 if drive.boot else index + 1}"
+    return ["-drive", drive_options, "-device", device]
 
 
-def _network(number: int, network: Network) -> list[str]:
-    backend = f"user,id=net{number},restrict={'on' if network.restrict else 'off'}"
+def _network_arguments(index: int, network: Network) -> list[str]:
+    backend = f"user,id=net{index},restrict={'on' if network.restrict else 'off'}"
     backend += f",{network.options}" if network.options else ""
-    for host, guest in network.forwards:
-        backend += f",hostfwd=tcp:127.0.0.1:{host}-{network.address}:{guest}"
-    card = f"virtio-net-pci,netdev=net{number},mac={network.mac},romfile="
-    return ["-netdev", backend, "-device", card]
+    for host_port, guest_port in network.forwards:
+        backend += f",hostfwd=tcp:127.0.0.1:{host_port}-{network.address}:{guest_port}"
+    nic = f"virtio-net-pci,netdev=net{index},mac={network.mac},romfile="
+    return ["-netdev", backend, "-device", nic]

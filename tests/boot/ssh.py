@@ -1,4 +1,4 @@
-"""Commands on an installed machine, as its admin."""
+"""Run commands over SSH on an installed VM, as its admin."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import subprocess
 import time
 from pathlib import Path
 
-from tests.boot.qemu import Machine, MachineError
+from tests.boot.qemu import QemuVm, VmError
 
 
 class Ssh:
-    """Commands on the installed machine, as the admin with the test's own key."""
+    """Runs commands on an installed VM as the admin, with the test's SSH key."""
 
     def __init__(self, key: Path, port: int, user: str = "ada") -> None:
         self._user = user
@@ -24,27 +24,29 @@ class Ssh:
         ):
             self._argv += ["-o", option]
 
-    def run(self, command: str, *options: str, given: str = "", check: bool = True) -> str:
-        """Run ``command``, which reads ``given``, and return what it prints.
+    def run(self, command: str, *options: str, stdin: str = "", check: bool = True) -> str:
+        """Run ``command`` with ``stdin``, and return its output; raise an error if it fails.
 
-        Without ``check`` its exit code comes first.
+        With ``check=False``, return the exit code followed by stdout and stderr instead.
         """
         argv = [*self._argv, *options, f"{self._user}@127.0.0.1", command]
-        done = subprocess.run(
-            argv, input=given, capture_output=True, text=True, timeout=900, check=False
+        result = subprocess.run(
+            argv, input=stdin, capture_output=True, text=True, timeout=900, check=False
         )
-        if check and done.returncode != 0:
-            raise MachineError(f"{command}: status {done.returncode}\n{done.stdout}{done.stderr}")
-        return done.stdout.strip() if check else f"{done.returncode} {done.stdout}{done.stderr}"
+        if check and result.returncode != 0:
+            raise VmError(f"{command}: status {result.returncode}\n{result.stdout}{result.stderr}")
+        return (
+            result.stdout.strip()
+            if check
+            else f"{result.returncode} {result.stdout}{result.stderr}"
+        )
 
-    def wait(self, machine: Machine, limit_s: float) -> None:
-        """Wait until the machine lets the admin in."""
-        deadline = machine.deadline(limit_s)
+    def wait(self, vm: QemuVm, limit_s: float) -> None:
+        """Wait until the admin can log in to the VM over SSH."""
+        deadline = vm.deadline(limit_s)
         while not self.run("true", check=False).startswith("0"):
-            if machine.ended():
-                raise MachineError(f"{machine.spec.name} ended before it let anybody in over ssh")
+            if vm.ended():
+                raise VmError(f"{vm.spec.name} ended before it let anybody in over ssh")
             if deadline.over:
-                raise MachineError(
-                    f"no login over ssh in {limit_s:.0f} s\n{machine.console[-3000:]}"
-                )
+                raise VmError(f"no login over ssh in {limit_s:.0f} s\n{vm.console[-3000:]}")
             time.sleep(1)

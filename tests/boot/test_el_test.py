@@ -1,4 +1,4 @@
-"""``make el-test`` with an ISO that is laid out as the vendor's, and installs nothing."""
+"""``make el-test`` with an ISO that has the distribution's layout, but installs nothing."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from click.testing import CliRunner
 from b2ct.lab.make import free_ports
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
-from tests.boot.probe import bootable_base, read_console
-from tests.boot.qemu import Machine, MachineError, MachineSpec
+from tests.boot.probe import bootable_base, parse_probe_output
+from tests.boot.qemu import QemuVm, VmError, VmSpec
 from tests.el import __main__ as el_test
-from tests.el import vms as machines
+from tests.el import vms as el_vms
 from tests.el.site import NODES, write_site
 from tests.el.vms import Server, Status, follow_installer
 from tests.support.doubles.web_server import serve
@@ -32,11 +32,11 @@ pytestmark = pytest.mark.boot
 
 @pytest.fixture
 def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """Serve an install tree, as far as it is looked at before the installation."""
-    authority = trustme.CA()
+    """Serve the part of an install tree that is checked before the installation, over HTTPS."""
+    ca = trustme.CA()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("localhost").configure_cert(context)
-    authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
+    ca.issue_cert("localhost").configure_cert(context)
+    ca.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     monkeypatch.setattr(certifi, "where", lambda: str(tmp_path / "ca.pem"))
     with serve(context) as server:
         server.put("/el/BaseOS/x86_64/os/.treeinfo", b"[general]\n")
@@ -44,41 +44,44 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 @pytest.mark.install
-def test_from_the_iso_to_the_installer_s_end(
+def test_el_test_boots_iso_and_reports_that_nothing_was_installed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mirror: str
 ) -> None:
+    """The ISO boots the probe instead of Anaconda: it finds the kickstart and powers off."""
     iso = bootable_base("el9")
     for name, value in (("RUNS", tmp_path / "runs"), ("ROOM", 0), ("FREE_MIB", 0)):
         monkeypatch.setattr(el_test, name, value)
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    # The command sets it for its own process, which is ours here.
+    # The command sets this variable in its process, which is the test's; monkeypatch restores it.
     monkeypatch.setenv("B2CT_TEST_ACCEL", "tcg")
     digest = hashlib.sha256(iso.read_bytes()).hexdigest()
-    given = {"ISO": str(iso), "SHA256": digest, "MIRROR": mirror, "TIME_SERVER": "192.0.2.1"}
-    result = CliRunner().invoke(el_test.command, [], env=given)
+    environment = {"ISO": str(iso), "SHA256": digest, "MIRROR": mirror, "TIME_SERVER": "192.0.2.1"}
+    result = CliRunner().invoke(el_test.command, [], env=environment)
     assert result.exit_code == 1, result.output
     (folder,) = (tmp_path / "runs").iterdir()
     assert "the installer ended and has installed nothing: the disk is empty" in result.stderr
     assert f"consoles and Anaconda's logs: {folder}" in result.stderr
     assert "AlmaLinux 9 on control1 and node1" in result.stdout
 
-    found = read_console((folder / "control1-installer/console.log").read_text(errors="replace"))
+    report = parse_probe_output(
+        (folder / "control1-installer/console.log").read_text(errors="replace")
+    )
     manifest = json.loads((folder / "key.img.manifest.json").read_text())
-    ((path, kickstart),) = manifest["kickstarts"].items()
-    assert (found.firmware, found.missing, found.errors) == ("bios", (), ())
-    assert {(where, seen) for where, _, seen in found.kickstarts} == {
-        (f"B2CT-EXAMPL:{path}", kickstart)
+    ((path, kickstart_sha256),) = manifest["kickstarts"].items()
+    assert (report.firmware, report.missing, report.errors) == ("bios", (), ())
+    assert {(location, found_sha256) for location, _, found_sha256 in report.kickstarts} == {
+        (f"B2CT-EXAMPL:{path}", kickstart_sha256)
     }
     mirrors = load_site(folder / "site").install.mirrors
     assert mirrors[ReleaseId.ALMALINUX_9].url == mirror
-    # Machine and disk are gone, the logs are there.
-    assert not [pid for pid, words in commands() if str(folder) in words]
+    # The VM and its disks are gone, but the logs are kept.
+    assert not [pid for pid, command_line in running_processes() if str(folder) in command_line]
     assert not {".disk", ".img", ".fd"} & {file.suffix for file in folder.iterdir()}
     assert (folder / "control1-anaconda.log").exists()
 
 
-def commands() -> Iterator[tuple[str, str]]:
-    """Yield the number and the command line of every process."""
+def running_processes() -> Iterator[tuple[str, str]]:
+    """Yield the PID and the command line of every process."""
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             yield file.parent.name, file.read_text(errors="replace")
@@ -92,69 +95,74 @@ def servers(tmp_path: Path) -> tuple[Server, ...]:
         tmp_path / "site", ReleaseId.ALMALINUX_9, ports, time_server="192.0.2.1", mirror=""
     )
     nodes = load_site(site).resolved
-    made = tuple(Server(nodes[name], tmp_path, port) for name, port in ports.items())
-    for server in made:
+    test_servers = tuple(Server(nodes[name], tmp_path, port) for name, port in ports.items())
+    for server in test_servers:
         server.make_disk()
-    return made
+    return test_servers
 
 
 @pytest.fixture
 def server(servers: tuple[Server, ...]) -> Server:
-    """Return a node with Anaconda's log."""
+    """Return the first node, with an empty Anaconda log."""
     servers[0].installer_log.touch()
     return servers[0]
 
 
-def test_qemu_has_the_hardware_of_the_site(servers: tuple[Server, ...]) -> None:
-    """Each machine is made, for the installation and for the first start; no processor runs."""
-    key = servers[0].folder / "key.img"
-    key.write_bytes(bytes(1 << 20))
+def test_qemu_accepts_hardware_of_each_test_server(servers: tuple[Server, ...]) -> None:
+    """QEMU starts, paused, with each server's configuration for installation and first boot."""
+    usb_key = servers[0].folder / "key.img"
+    usb_key.write_bytes(bytes(1 << 20))
     for server in servers:
-        for spec in (server.spec(key), server.spec()):
-            stopped = dataclasses.replace(spec, extra=(*spec.extra, "-S"))
-            with Machine(stopped, server.folder) as machine:
+        for spec in (server.spec(usb_key), server.spec()):
+            paused_spec = dataclasses.replace(spec, extra=(*spec.extra, "-S"))
+            with QemuVm(paused_spec, server.folder) as vm:
                 for cable in server.idle_cables:
-                    machine.qmp("set_link", name=cable, up=False)
+                    vm.qmp("set_link", name=cable, up=False)
 
 
-#: Its processor never starts: the test writes the console.
-STOPPED = MachineSpec("stopped", memory_mib=64, extra=("-S",))
+#: A VM whose CPU never starts, so that the test can write the console log.
+PAUSED_VM = VmSpec("stopped", memory_mib=64, extra=("-S",))
 
 
-def test_a_failed_installer_is_noticed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machines, "_LAST_WORDS_S", 0)
-    told = io.StringIO()
-    with Machine(STOPPED, server.folder) as machine:
-        with machine.console_log.open("a") as console:
+def test_follow_installer_raises_on_failure_shown_on_console(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(el_vms, "_LAST_WORDS_S", 0)
+    status_output = io.StringIO()
+    with QemuVm(PAUSED_VM, server.folder) as vm:
+        with vm.console_log.open("a") as console:
             console.write("Starting installer, one moment...\r\n\x1b[5;1H*** b2ct has stopped the")
             console.write(" installation. No disk has been changed. ***\x1b[6;5HNo disk fits.\r\n")
-        with pytest.raises(MachineError, match=r"stopped the installation.*\n  No disk fits\."):
-            follow_installer(machine, server, Status(told))
-    assert "No disk fits." in told.getvalue()
+        with pytest.raises(VmError, match=r"stopped the installation.*\n  No disk fits\."):
+            follow_installer(vm, server, Status(status_output))
+    assert "No disk fits." in status_output.getvalue()
 
 
 @pytest.mark.parametrize(
     "failure", ["Kernel panic - not syncing", 'File "/sbin/anaconda", line 98, in exitHandler']
 )
-def test_a_failure_ends_the_wait_for_a_prompt(
+def test_installer_crash_ends_wait_for_prompt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failure: str
 ) -> None:
+    """A prompt printed before the crash is found; waiting for a later prompt fails at once."""
     for limit in ("_LAST_WORDS_S", "_REPORT_S", "SILENCE_S"):
-        monkeypatch.setattr(machines, limit, 0)
-    with Machine(STOPPED, tmp_path) as machine:
-        machine.console_log.write_text(f"Which role?\r\n{failure}\r\n")
-        machines.wait_for_installer(machine, "Which role")
-        with pytest.raises(MachineError, match=f"the installer failed: {failure}"):
-            machines.wait_for_installer(machine, "Host name")
-        with pytest.raises(MachineError, match="did not print 'Press Enter to leave"):
-            machines.wait_for_failure_report(machine)
+        monkeypatch.setattr(el_vms, limit, 0)
+    with QemuVm(PAUSED_VM, tmp_path) as vm:
+        vm.console_log.write_text(f"Which role?\r\n{failure}\r\n")
+        el_vms.wait_for_installer(vm, "Which role")
+        with pytest.raises(VmError, match=f"the installer failed: {failure}"):
+            el_vms.wait_for_installer(vm, "Host name")
+        with pytest.raises(VmError, match="did not print 'Press Enter to leave"):
+            el_vms.wait_for_failure_report(vm)
 
 
-def test_a_silent_installer_is_given_up(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machines, "SILENCE_S", 0)
-    monkeypatch.setattr(machines, "_LOOK_EVERY_S", 0.1)
+def test_follow_installer_gives_up_when_installer_is_inactive(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(el_vms, "SILENCE_S", 0)
+    monkeypatch.setattr(el_vms, "_LOOK_EVERY_S", 0.1)
     with (
-        Machine(STOPPED, server.folder) as machine,
-        pytest.raises(MachineError, match="the installer did nothing for 0 s"),
+        QemuVm(PAUSED_VM, server.folder) as vm,
+        pytest.raises(VmError, match="the installer did nothing for 0 s"),
     ):
-        follow_installer(machine, server, Status(io.StringIO()))
+        follow_installer(vm, server, Status(io.StringIO()))

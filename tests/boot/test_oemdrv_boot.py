@@ -1,4 +1,4 @@
-"""An OEMDRV medium beside the vendor's unmodified ISO is found by the booted guest."""
+"""A guest that boots an unmodified distribution ISO finds the kickstart on an OEMDRV medium."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from iso_builder.oemdrv import build_oemdrv
-from tests.boot.probe import boot, bootable_base
+from tests.boot.probe import boot_and_probe, bootable_base
 from tests.boot.qemu import Bus, Drive, Firmware
 from tests.support.media.bases import Style
 
@@ -26,26 +26,28 @@ KICKSTART = b"# kickstart of the OEMDRV test\ntext\n"
         ("el10", "uefi", "usb", "stick"),
     ],
 )
-def test_oemdrv_is_found(
+def test_guest_finds_kickstart_on_oemdrv_medium(
     style: Style, firmware: Firmware, bus: Bus, kind: str, tmp_path: Path
 ) -> None:
     base = bootable_base(style, console="ttyS0", timeout_s=1)
-    companion = tmp_path / "oemdrv"
-    build_oemdrv(companion, {"/ks.cfg": KICKSTART}, kind=kind)
-    second = Drive(companion, "usb" if kind == "stick" else "scsi-cd")
-    found = boot(base, tmp_path, firmware=firmware, bus=bus, others=(second,))
-    assert found.firmware == firmware
-    assert "ks=" not in found.cmdline
-    assert {(where, digest) for where, _, digest in found.kickstarts} == {
+    oemdrv_image = tmp_path / "oemdrv"
+    build_oemdrv(oemdrv_image, {"/ks.cfg": KICKSTART}, kind=kind)
+    oemdrv_drive = Drive(oemdrv_image, "usb" if kind == "stick" else "scsi-cd")
+    report = boot_and_probe(
+        base, tmp_path, firmware=firmware, bus=bus, other_drives=(oemdrv_drive,)
+    )
+    assert report.firmware == firmware
+    assert "ks=" not in report.cmdline
+    assert {(location, digest) for location, _, digest in report.kickstarts} == {
         ("OEMDRV:/ks.cfg", hashlib.sha256(KICKSTART).hexdigest())
     }
-    assert found.stage2
-    assert not found.missing
-    assert not found.errors
+    assert report.stage2
+    assert not report.missing
+    assert not report.errors
 
 
-def test_no_oemdrv_no_kickstart(tmp_path: Path) -> None:
+def test_guest_finds_no_kickstart_without_oemdrv_medium(tmp_path: Path) -> None:
     base = bootable_base("el9", console="ttyS0", timeout_s=1)
-    found = boot(base, tmp_path, firmware="bios", bus="ahci-cd")
-    assert not found.kickstarts
-    assert found.stage2
+    report = boot_and_probe(base, tmp_path, firmware="bios", bus="ahci-cd")
+    assert not report.kickstarts
+    assert report.stage2

@@ -1,4 +1,4 @@
-"""The harness ends every machine and says why a wait failed."""
+"""The QEMU harness stops every VM, and explains why a wait failed."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.boot.probe import read_console
-from tests.boot.qemu import Machine, MachineError, MachineSpec, _unstuttered
+from tests.boot.probe import parse_probe_output
+from tests.boot.qemu import QemuVm, VmError, VmSpec, _collapse_repeats
 
 _CONSOLE = """\r
 SeaBIOS\r
@@ -21,25 +21,25 @@ B2CT-END\r
 """
 
 
-def test_probe_console_is_read() -> None:
-    found = read_console(_CONSOLE)
-    assert found.firmware == "uefi"
-    assert found.cmdline == "BOOT_IMAGE=vmlinuz inst.ks=hd:LABEL=B2CT:/ks.cfg quiet"
-    assert found.volumes == (("sr0", "B2CT"),)
-    assert found.stage2 == (("-", "sr0", "images/install.img", 2097152),)
-    assert found.kickstarts == (("B2CT:/ks.cfg", "sr0", "abc"),)
-    assert found.missing == ("KS B2CT:/other.cfg MISSING",)
+def test_probe_output_is_parsed_into_report() -> None:
+    report = parse_probe_output(_CONSOLE)
+    assert report.firmware == "uefi"
+    assert report.cmdline == "BOOT_IMAGE=vmlinuz inst.ks=hd:LABEL=B2CT:/ks.cfg quiet"
+    assert report.volumes == (("sr0", "B2CT"),)
+    assert report.stage2 == (("-", "sr0", "images/install.img", 2097152),)
+    assert report.kickstarts == (("B2CT:/ks.cfg", "sr0", "abc"),)
+    assert report.missing == ("KS B2CT:/other.cfg MISSING",)
 
 
-def test_unfinished_probe_is_no_result() -> None:
+def test_probe_output_without_end_marker_is_rejected() -> None:
     with pytest.raises(ValueError, match="did not come to its end"):
-        read_console(_CONSOLE.replace("B2CT-END", ""))
+        parse_probe_output(_CONSOLE.replace("B2CT-END", ""))
 
 
-def test_spoilt_line_is_told() -> None:
-    spoilt = _CONSOLE.replace("sr0 abc", "sr0 a[   5.1] random: crng init done")
+def test_probe_line_garbled_by_kernel_message_is_rejected() -> None:
+    garbled = _CONSOLE.replace("sr0 abc", "sr0 a[   5.1] random: crng init done")
     with pytest.raises(ValueError, match=r"not whole: KS 'B2CT:/ks\.cfg sr0 a"):
-        read_console(spoilt)
+        parse_probe_output(garbled)
 
 
 def _alive(pid: int) -> bool:
@@ -47,34 +47,34 @@ def _alive(pid: int) -> bool:
 
 
 @pytest.mark.boot
-def test_time_limit_ends_the_machine(tmp_path: Path) -> None:
-    machine = Machine(MachineSpec("idle"), tmp_path)
-    with pytest.raises(MachineError, match="did not print 'never'"), machine:
+def test_wait_timeout_saves_screenshot_and_kills_vm(tmp_path: Path) -> None:
+    vm = QemuVm(VmSpec("idle"), tmp_path)
+    with pytest.raises(VmError, match="did not print 'never'"), vm:
         pid = int((tmp_path / "idle/qemu.pid").read_text())
         assert _alive(pid)
-        machine.wait_for("never", limit_s=1)
+        vm.wait_for("never", limit_s=1)
     assert not _alive(pid)
     assert (tmp_path / "idle/screen.png").stat().st_size > 1000
-    assert machine.cpu_s > 0
+    assert vm.cpu_s > 0
 
 
 @pytest.mark.boot
-def test_ended_machine_is_noticed(tmp_path: Path) -> None:
-    with Machine(MachineSpec("quit"), tmp_path) as machine:
-        machine.qmp("quit")
-        with pytest.raises(MachineError, match="ended without printing"):
-            machine.wait_for("never", limit_s=30)
+def test_wait_for_output_fails_when_vm_has_ended(tmp_path: Path) -> None:
+    with QemuVm(VmSpec("quit"), tmp_path) as vm:
+        vm.qmp("quit")
+        with pytest.raises(VmError, match="ended without printing"):
+            vm.wait_for("never", limit_s=30)
 
 
 @pytest.mark.boot
-def test_wrong_option_is_told(tmp_path: Path) -> None:
-    spec = MachineSpec("wrong", extra=("-device", "no-such-device"))
-    with pytest.raises(MachineError, match="no-such-device"), Machine(spec, tmp_path):
+def test_invalid_qemu_option_is_reported_at_start(tmp_path: Path) -> None:
+    spec = VmSpec("wrong", extra=("-device", "no-such-device"))
+    with pytest.raises(VmError, match="no-such-device"), QemuVm(spec, tmp_path):
         pass
 
 
 @pytest.mark.parametrize(
-    ("text", "once"),
+    ("text", "collapsed"),
     [
         ("hypervisor: vvirtual", "hypervisor: virtual"),
         (r"\s+Number \[2\]:\s*$", r"\s+Number \[2\]:\s*$"),
@@ -82,5 +82,6 @@ def test_wrong_option_is_told(tmp_path: Path) -> None:
         ("hypervisor:  virtual", "hypervisor: virtual"),
     ],
 )
-def test_stuttered_characters_count_once(text: str, once: str) -> None:
-    assert _unstuttered(text) == once
+def test_repeated_console_characters_are_collapsed(text: str, collapsed: str) -> None:
+    """QEMU's serial port can double characters; a regular expression must stay intact."""
+    assert _collapse_repeats(text) == collapsed

@@ -1,7 +1,7 @@
-"""The script of a kickstart records a server on a real key, in a real kernel.
+"""The kickstart's pre script records a server on a real USB key, under a real kernel.
 
-The key is mounted when it begins, as Anaconda mounts it to run from it, and not mounted when a
-second one begins, as in Debian's installer or beside a vendor's ISO.
+The script runs twice: first with the USB key mounted, as when Anaconda runs from it, and then
+unmounted, as in the Debian installer or next to a distribution's ISO.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import pytest
 
 from b2ct.discover import read_records
 from iso_builder.oemdrv import build_oemdrv
-from tests.boot.qemu import Drive, Machine, MachineSpec, Network
+from tests.boot.qemu import Drive, Network, QemuVm, VmSpec
 from tests.support.doubles.fake_server import script
-from tests.support.installers.cases import rendered
+from tests.support.installers.cases import rendered_kickstart
 from tests.support.media.initrd import cpio_newc, kernel_image, probe_initrd
 
 pytestmark = pytest.mark.boot
@@ -45,46 +45,53 @@ poweroff -f
 """
 
 
-def test_a_server_is_recorded_on_a_real_key(tmp_path: Path) -> None:
-    key = tmp_path / "key.img"
-    build_oemdrv(key, {"/ks.cfg": b"#"}, kind="stick")
-    pre = script(rendered("almalinux-9", None), "%pre")
-    assert pre.endswith("\nmain\n")
-    pre = pre.removesuffix("main\n") + "python=false\nread_server_identity\nrecord_server\n"
+def test_pre_script_records_server_on_mounted_and_unmounted_usb_key(tmp_path: Path) -> None:
+    """Both runs write the same record; the key ends up read-only, with a clean FAT."""
+    usb_key = tmp_path / "key.img"
+    build_oemdrv(usb_key, {"/ks.cfg": b"#"}, kind="stick")
+    pre_script = script(rendered_kickstart("almalinux-9", None), "%pre")
+    assert pre_script.endswith("\nmain\n")
+    pre_script = (
+        pre_script.removesuffix("main\n") + "python=false\nread_server_identity\nrecord_server\n"
+    )
     initrd = tmp_path / "initrd"
-    files = {"record-init": _INIT.encode(), "pre": pre.encode()}
-    begin = probe_initrd().read_bytes()
-    initrd.write_bytes(begin + bytes(-len(begin) % 4) + cpio_newc(files))
-    spec = MachineSpec(
+    files = {"record-init": _INIT.encode(), "pre": pre_script.encode()}
+    base_initrd = probe_initrd().read_bytes()
+    initrd.write_bytes(base_initrd + bytes(-len(base_initrd) % 4) + cpio_newc(files))
+    spec = VmSpec(
         "record",
         drives=(
-            Drive(key, "usb", keep_writes=True),
+            Drive(usb_key, "usb", keep_writes=True),
             Drive(tmp_path / "disk", "virtio", serial="D1"),
         ),
         networks=(Network(mac=MAC),),
         kernel=kernel_image(),
         initrd=initrd,
-        # On a busy host the emulated timer can look broken to the kernel, which then gives up.
+        # Without no_timer_check, the kernel can take the emulated timer on a busy host for broken,
+        # and give up.
         append="rdinit=/record-init console=ttyS0 panic=-1 no_timer_check",
     )
     (tmp_path / "disk").write_bytes(bytes(1 << 20))
-    with Machine(spec, tmp_path) as machine:
-        machine.wait_for(r"^B2CT-END 0", limit_s=300)
-        machine.wait_exit(limit_s=300)
-        console = machine.console
+    with QemuVm(spec, tmp_path) as vm:
+        vm.wait_for(r"^B2CT-END 0", limit_s=300)
+        vm.wait_exit(limit_s=300)
+        console = vm.console
     assert console.count("b2ct: recorded as 1 on the USB key") == 2, console
     assert " /run/install/repo vfat ro," in console, "it can be pulled"
-    (record,) = read_records(key)
+    (record,) = read_records(usb_key)
     assert list(record.macs.values()) == [MAC]
     assert [(disk.name, disk.serial) for disk in record.disks] == [("vda", "D1")]
-    checked = subprocess.run(
-        ["fsck.vfat", "-n", "-v", _partition(key)], check=False, capture_output=True, text=True
+    fsck_result = subprocess.run(
+        ["fsck.vfat", "-n", "-v", _extract_partition(usb_key)],
+        check=False,
+        capture_output=True,
+        text=True,
     )
-    assert checked.returncode == 0, checked.stdout
+    assert fsck_result.returncode == 0, fsck_result.stdout
 
 
-def _partition(key: Path) -> Path:
-    """Copy the file system out of a key, behind its first MiB."""
-    volume = key.with_name("volume")
-    volume.write_bytes(key.read_bytes()[1 << 20 :])
+def _extract_partition(usb_key: Path) -> Path:
+    """Copy the file system, which starts after the first MiB, out of a USB key image."""
+    volume = usb_key.with_name("volume")
+    volume.write_bytes(usb_key.read_bytes()[1 << 20 :])
     return volume

@@ -1,4 +1,4 @@
-"""`b2ct rehearse` takes servers from their install key to the acceptance report."""
+"""`b2ct rehearse` takes servers from their USB key to the acceptance report."""
 
 from __future__ import annotations
 
@@ -27,18 +27,17 @@ from tests.boot.installer import (
     NAME_SERVER,
     RELEASE,
     SUBNET,
-    archive,
     blank_disk,
-    digest,
+    proxy_archive,
+    sparse_file_digest,
 )
 from tests.boot.ssh import Ssh
 from tests.lab.runs import with_vault
-from tests.opennebula import driver_timeout as patience
-from tests.opennebula import which
+from tests.opennebula import driver_timeout, which
 from tests.opennebula.build import SERVER, VENDOR, build
 from tests.opennebula.worker import Cloud, lives_and_goes
 from tests.support import ordinary
-from tests.support.installers.image_install import STORE, has_boot_entry, site_text
+from tests.support.installers.image_install import IMAGE_STORE, has_debian_boot_entry, site_text
 from tests.support.installers.vm_install import check_installed
 from tests.support.media import small_worker
 from tests.support.sites.site_texts import SSH_KEY
@@ -46,7 +45,7 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.boot
 
-#: Language and keyboard are those of test_image_install.py, so that both have the same image.
+#: Language and keyboard match test_image_install.py, so that both use the same system image.
 _COMMON = f"""\
 plugin: b2ct.cloud.site
 site:
@@ -73,7 +72,7 @@ install:
   ask: []
   mirrors: {{{{release}}: {{url: "{{mirror}}", security: "{{mirror}}-security"}}}}
 """
-CACHE = """\
+CACHE_SITE = """\
 squid: {}
 nodes:
   cache1:
@@ -86,7 +85,7 @@ nodes:
       root: {size: 10GiB, mount: /}
       cache: {size: 2GiB, mount: /var/spool/squid}
 """
-#: The beginning of the section ``opennebula``.
+#: The start of the ``opennebula`` section; the site texts below continue it.
 _OPENNEBULA = """\
 opennebula:
   version: "7.4"
@@ -94,7 +93,7 @@ opennebula:
   gpg_key: {packages}/repo2.key
   gpg_fingerprint: {fingerprint}
 """
-CLOUD = """\
+TWO_NODE_CLOUD = """\
   test_template: {trial}
   virtual_networks:
     lan:
@@ -130,17 +129,17 @@ nodes:
     macs: {lan0: "52:54:00:77:00:22"}
     addresses: {service: 10.0.2.22}
 """
-#: For :func:`as_ipv6`.
-WITHOUT_IPV4 = """\
+#: To be converted with :func:`as_ipv6`.
+IPV6_CLOUD = """\
   virtual_networks:
     lan:
       bridge: br-service
       ranges: [{type: IP6_STATIC, ip6: "2001:db8:2::100", prefix_length: 64, size: 10}]
 squid:
   packages: [node1.lab.example.org]
-""" + CLOUD[CLOUD.index("hardware:") :]
-#: One machine with both roles: in emulation, each further one costs as much again.
-ALONE = """\
+""" + TWO_NODE_CLOUD[TWO_NODE_CLOUD.index("hardware:") :]
+#: A single node with both roles: in emulation, each additional node costs as much again.
+SINGLE_NODE_CLOUD = """\
   virtual_networks:
     lan:
       bridge: br-service
@@ -156,8 +155,8 @@ nodes:
     volumes:
       root: {size: 14GiB, mount: /}
 """
-#: As on real servers, with management boards. The hypervisor cannot be rehearsed.
-PAIR = """\
+#: An HA pair with BMCs for fencing, as on real servers. The hypervisor cannot be rehearsed.
+HA_PAIR_CLOUD = """\
   hosts: {node1: {}}
 ha:
   address: control
@@ -197,15 +196,17 @@ nodes:
     addresses: {service: 10.0.2.23, private: 10.78.0.23}
 """
 ROOT_PASSWORD = SecretStr("a password of the test")
-#: Settings of a server with UEFI, and with another disk, which nobody may change.
-LAB = """\
+#: lab.yml for a server with UEFI and a shared disk that must not be changed.
+UEFI_LAB = """\
 firmware: uefi
 luns:
   other: {size: 1GiB, wwid: "350000b2c70000001", paths: 1}
 """
-#: The real servers are behind a jump host, which their rehearsal must not use.
+#: The real servers are behind a jump host, which the rehearsal must not use.
 BEHIND_JUMP_HOST = "Host 10.0.2.*\n  ProxyJump jump.invalid\nHost *\n  SendEnv LANG LC_*\n"
-ORDINARY_SERVER = "systemd-run --unit=mcelog false; sed -i 's/NOPASSWD: //' /etc/sudoers.d/b2ct-ada"
+MAKE_SERVER_ORDINARY = (
+    "systemd-run --unit=mcelog false; sed -i 's/NOPASSWD: //' /etc/sudoers.d/b2ct-ada"
+)
 VAULT = f"""\
 vault_admin_passwords: {{ada: {json.dumps(ordinary.SUDO_PASSWORD)}}}
 vault_oneadmin_password: not-a-real-password
@@ -227,62 +228,69 @@ def as_ipv6(text: str) -> str:
 
 
 class Admin:
-    """Runs b2ct as an admin would, with folders of the test."""
+    """Runs the b2ct executable as an admin would, with the test's store and state folders."""
 
     program = Path(sys.executable).with_name("b2ct")
 
     def __init__(self, folder: Path) -> None:
         self.site = folder / "rehearsed"
-        self.settings = {
-            "B2CT_BASE_DIR": str(STORE),
+        self.environment = {
+            "B2CT_BASE_DIR": str(IMAGE_STORE),
             "XDG_STATE_HOME": str(folder / "state"),
         }
 
-    def run(self, *words: str, code: int = 0) -> str:
-        done = subprocess.run(
-            [self.program, *words],
-            env=os.environ | self.settings,
+    def run(self, *arguments: str, code: int = 0) -> str:
+        """Run b2ct, assert that it exits with ``code``, and return its output."""
+        result = subprocess.run(
+            [self.program, *arguments],
+            env=os.environ | self.environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             check=False,
         )
-        # A shortened report shows only the beginning: first the failed checks, or else the end.
-        failed = re.findall(r"(?m)^  FAILED .*(?:\n {10}.*)*", done.stdout)
-        cause = "\n".join(failed or done.stdout.splitlines()[-60:])
-        assert done.returncode == code, f"{cause}\n\nall of it:\n{done.stdout}"
-        return done.stdout
+        # A truncated report shows only the start, so put the failed checks, or else the last lines,
+        # first.
+        failed_checks = re.findall(r"(?m)^  FAILED .*(?:\n {10}.*)*", result.stdout)
+        cause = "\n".join(failed_checks or result.stdout.splitlines()[-60:])
+        assert result.returncode == code, f"{cause}\n\nall of it:\n{result.stdout}"
+        return result.stdout
 
     @contextmanager
-    def started(self, *words: str) -> Iterator[subprocess.Popen[bytes]]:
-        """Start b2ct; kill it at the end, if it still runs."""
-        with subprocess.Popen([self.program, *words], env=os.environ | self.settings) as run:
+    def started(self, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
+        """Run b2ct in the background during a block; kill it at the end if it still runs."""
+        with subprocess.Popen(
+            [self.program, *arguments], env=os.environ | self.environment
+        ) as process:
             try:
-                yield run
+                yield process
             finally:
-                run.kill()
+                process.kill()
 
 
 @contextmanager
-def admin_of(
-    folder: Path, sections: str, release: str = RELEASE, addresses: Callable[[str], str] = str
+def admin_with_sections(
+    folder: Path,
+    sections: str,
+    release: str = RELEASE,
+    convert_addresses: Callable[[str], str] = str,
 ) -> Iterator[Admin]:
-    """Write a site file with these sections, for packages from the host's mirror.
+    """Yield an admin of a site with these sections, whose packages come from the host's mirror.
 
-    :param addresses: changes the addresses in a text.
+    ``convert_addresses`` rewrites the IP addresses in the site's text.
     """
-    with archive(release) as mirror:
+    with proxy_archive(release) as mirror:
         text = _COMMON.replace("{mirror}", mirror.address).replace("{release}", release)
-        with admin_with(folder, addresses(text + sections)) as admin:
+        with admin_with_site(folder, convert_addresses(text + sections)) as admin:
             yield admin
 
 
 @contextmanager
-def admin_with(folder: Path, text: str) -> Iterator[Admin]:
-    """Write a site file; remove the site's virtual servers at the end."""
+def admin_with_site(folder: Path, site_yaml: str) -> Iterator[Admin]:
+    """Write site.yml and yield its admin; remove the lab's VMs afterwards."""
     admin = Admin(folder)
     admin.site.mkdir()
-    (admin.site / "site.yml").write_text(text)
+    (admin.site / "site.yml").write_text(site_yaml)
     try:
         yield admin
     finally:
@@ -290,15 +298,17 @@ def admin_with(folder: Path, text: str) -> Iterator[Admin]:
 
 
 @pytest.fixture
-def admin(tmp_path: Path) -> Iterator[Admin]:
-    with admin_of(tmp_path, CACHE) as made:
-        yield made
+def cache_site_admin(tmp_path: Path) -> Iterator[Admin]:
+    """The admin of a site that has only a cache node."""
+    with admin_with_sections(tmp_path, CACHE_SITE) as site_admin:
+        yield site_admin
 
 
 def trust_packages(admin: Admin, node: str, gateway: str = GATEWAY) -> None:
-    """Let an installed server find the server of the packages, and trust its certificate."""
+    """Let an installed node resolve the test's package server and trust its certificate."""
     certificate = shlex.quote((build() / "ca.pem").read_text())
-    # update-ca-certificates takes half a minute in emulation, and the role tls runs it anyway.
+    # Skip update-ca-certificates: it takes half a minute in emulation, and the role tls runs it
+    # anyway.
     script = f"""
         echo {gateway} {SERVER} >>/etc/hosts
         printf %s {certificate} >/usr/local/share/ca-certificates/packages.crt
@@ -307,89 +317,111 @@ def trust_packages(admin: Admin, node: str, gateway: str = GATEWAY) -> None:
 
 
 def as_root(admin: Admin, node: str, script: str) -> str:
-    """Run a script on an installed server, and return its output."""
+    """Run a script as root on an installed node, and return its output."""
     return admin.run("lab", "ssh", str(admin.site), node, f"sudo sh -c {shlex.quote(script)}")
 
 
 @pytest.mark.install
-def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
-    """The key does not ask the second time, although site.yml does not allow to erase anything."""
-    with archive() as mirror, admin_with(tmp_path, site_text(mirror.address, SSH_KEY)) as admin:
+def test_killed_rehearsal_resumes_and_installs_server(tmp_path: Path) -> None:
+    """The first rehearsal is killed while the server copies its system.
+
+    The second run reinstalls without asking, although site.yml does not allow erasing any disk.
+    """
+    with (
+        proxy_archive() as mirror,
+        admin_with_site(tmp_path, site_text(mirror.address, SSH_KEY)) as admin,
+    ):
         rehearse = ("rehearse", str(admin.site), "server1", "--until", "install")
-        (admin.site / "lab.yml").write_text(LAB)
+        (admin.site / "lab.yml").write_text(UEFI_LAB)
         vault = f"vault_root_password: {ROOT_PASSWORD.get_secret_value()}\n"
-        with with_vault(admin.site, tmp_path, vault), admin.started(*rehearse) as first:
-            console = copying(tmp_path, first)
-            first.kill()
-            first.wait()
-            told = admin.run(*rehearse)
-            assert "\n  install server1 " in told
-            # It continues where it has ended: the server is not installed again.
+        with with_vault(admin.site, tmp_path, vault), admin.started(*rehearse) as first_run:
+            console_log = wait_until_copying(tmp_path, first_run)
+            first_run.kill()
+            first_run.wait()
+            output = admin.run(*rehearse)
+            assert "\n  install server1 " in output
+            # A third run resumes after the installation, and does not repeat it.
             assert "install server1" not in admin.run(*rehearse)
 
-        server = console.parent
-        lab = console.parents[1]
-        assert has_boot_entry(server / "efi-variables.fd")
-        assert digest(lab / "luns" / "other.raw") == digest(blank_disk(tmp_path / "blank", 1))
-        subprocess.run(["qemu-img", "compare", lab / "key.img", server / "key.qcow2"], check=True)
+        server_folder = console_log.parent
+        lab_folder = console_log.parents[1]
+        assert has_debian_boot_entry(server_folder / "efi-variables.fd")
+        assert sparse_file_digest(lab_folder / "luns" / "other.raw") == sparse_file_digest(
+            blank_disk(tmp_path / "blank", 1)
+        )
+        subprocess.run(
+            ["qemu-img", "compare", lab_folder / "key.img", server_folder / "key.qcow2"], check=True
+        )
         (node,) = json.loads(admin.run("lab", "status", str(admin.site), "--json"))["nodes"]
-        own = subprocess.check_output(["ssh-keygen", "-y", "-f", lab / KEY_FILE], text=True)
-        keys = f"{SSH_KEY}\n{own.strip()} b2ct-lab-lab"
+        lab_public_key = subprocess.check_output(
+            ["ssh-keygen", "-y", "-f", lab_folder / KEY_FILE], text=True
+        )
+        authorized_keys = f"{SSH_KEY}\n{lab_public_key.strip()} b2ct-lab-lab"
         root_hash = Secrets("lab", ROOT_PASSWORD).hashed("root")
         assert root_hash is not None
-        ssh = Ssh(lab / KEY_FILE, node["ssh_port"])
-        check_installed(ssh, keys, RELEASE, root_hash)
+        ssh = Ssh(lab_folder / KEY_FILE, node["ssh_port"])
+        check_installed(ssh, authorized_keys, RELEASE, root_hash)
         assert "Periodic::Unattended-Upgrade" not in ssh.run("apt-config dump")
         assert ssh.run("systemctl is-enabled libvirtd || true") == "disabled"
-        keymap = "find /etc/console-setup -name '*.kmap.gz' ! -newermt \"$(uptime -s)\""
-        assert ssh.run(keymap), "the first start has computed the keymap again"
+        find_old_keymap = "find /etc/console-setup -name '*.kmap.gz' ! -newermt \"$(uptime -s)\""
+        assert ssh.run(find_old_keymap), "the first start has computed the keymap again"
 
-        running = Lab.at(lab)
-        assert running is not None
-        equip_servers(running)
+        running_lab = Lab.at(lab_folder)
+        assert running_lab is not None
+        equip_servers(running_lab)
         assert ssh.run("sudo fence_b2ctlab --action=status --plug=server1") == "Status: ON"
         assert set(ssh.run("cat /sys/class/net/bond0/bonding/slaves").split()) == {"lan1", "lan2"}
 
 
-def copying(folder: Path, run: subprocess.Popen[bytes]) -> Path:
-    """Wait until a server copies its system to its disk, and return the log of its console."""
+def wait_until_copying(folder: Path, rehearsal: subprocess.Popen[bytes]) -> Path:
+    """Wait until a server is copying its system image, and return its console log's path."""
 
-    def copies() -> bool:
-        assert run.poll() is None, "the rehearsal has ended"
+    def is_copying() -> bool:
+        assert rehearsal.poll() is None, "the rehearsal has ended"
         logs = (log.read_text("utf-8", "replace") for log in folder.rglob("console.log"))
         return any("b2ct: copying the system" in log for log in logs)
 
     # The system image may have to be built first.
-    until("a server copies its system", copies, limit_s=3600, pause_s=0.2)
+    until("a server copies its system", is_copying, limit_s=3600, pause_s=0.2)
     return next(folder.rglob("console.log"))
 
 
 @pytest.mark.install
-def test_from_the_key_to_the_acceptance_report(admin: Admin) -> None:
-    told = admin.run("rehearse", str(admin.site))
-    print(told[-700:])
+def test_rehearsal_installs_deploys_and_verifies_cache_node(cache_site_admin: Admin) -> None:
+    output = cache_site_admin.run("rehearse", str(cache_site_admin.site))
+    print(output[-700:])
     for step in ("install cache1", "b2ct deploy", "b2ct verify"):
-        assert f"\n  {step} " in told
-    assert "squid" in admin.run("lab", "ssh", str(admin.site), "cache1", "systemctl status squid")
+        assert f"\n  {step} " in output
+    assert "squid" in cache_site_admin.run(
+        "lab", "ssh", str(cache_site_admin.site), "cache1", "systemctl status squid"
+    )
 
 
 @contextmanager
 def installed_cloud(
-    folder: Path, sections: str, *nodes: str, addresses: Callable[[str], str] = str
+    folder: Path, sections: str, *nodes: str, convert_addresses: Callable[[str], str] = str
 ) -> Iterator[Admin]:
-    """Install the servers of a site with OpenNebula, and let them find its packages."""
+    """Install a cloud's nodes without deploying, give them the package server; yield the admin."""
     build()
-    with VENDOR.serving(which.folder()) as packages:
-        head = _OPENNEBULA.format(packages=packages, fingerprint=which.fingerprint().strip())
+    with VENDOR.serving(which.folder()) as repository_url:
+        opennebula_start = _OPENNEBULA.format(
+            packages=repository_url, fingerprint=which.fingerprint().strip()
+        )
         with (
-            admin_of(folder, head + sections, addresses=addresses) as admin,
+            admin_with_sections(
+                folder, opennebula_start + sections, convert_addresses=convert_addresses
+            ) as admin,
             with_vault(admin.site, folder, VAULT),
         ):
-            hosts = [{"address": addresses(GATEWAY), "names": [SERVER]}]
+            hosts = [{"address": convert_addresses(GATEWAY), "names": [SERVER]}]
             write_variables(admin.site / "group_vars/all.yml", base_hosts_extra=hosts)
             print(admin.run("rehearse", str(admin.site), "--until", "install")[-500:])
             with ThreadPoolExecutor() as pool:
-                list(pool.map(partial(trust_packages, admin, gateway=addresses(GATEWAY)), nodes))
+                list(
+                    pool.map(
+                        partial(trust_packages, admin, gateway=convert_addresses(GATEWAY)), nodes
+                    )
+                )
             yield admin
 
 
@@ -399,8 +431,11 @@ def write_variables(file: Path, **variables: object) -> None:
 
 
 @pytest.mark.install
-def test_one_server_becomes_a_cloud(tmp_path: Path) -> None:
-    """From an ordinary workstation. `make integration-test` runs this one."""
+def test_single_server_cloud_passes_rehearsal(tmp_path: Path) -> None:
+    """Rehearse from an unprepared workstation, with a sudo password and a failed unit.
+
+    `make integration-test` runs this test.
+    """
     folder = tmp_path / "my sites"
     folder.mkdir()
     with (
@@ -409,70 +444,70 @@ def test_one_server_becomes_a_cloud(tmp_path: Path) -> None:
     ):
         for name, value in environment.items():
             patch.setenv(name, value)
-        with installed_cloud(folder, ALONE, "server1") as admin:
+        with installed_cloud(folder, SINGLE_NODE_CLOUD, "server1") as admin:
             if which.is_real():
-                as_root(admin, "server1", patience.script())
+                as_root(admin, "server1", driver_timeout.script())
             write_variables(admin.site / "host_vars/server1.yml", base_sudo_nopasswd=False)
-            as_root(admin, "server1", ORDINARY_SERVER)
+            as_root(admin, "server1", MAKE_SERVER_ORDINARY)
             assert "use -K" in admin.run("rehearse", str(admin.site), code=2)
 
-            done = ordinary.run_with_sudo_password(
-                [admin.program, "rehearse", admin.site], admin.settings, capture_output=True
+            result = ordinary.run_with_sudo_password(
+                [admin.program, "rehearse", admin.site], admin.environment, capture_output=True
             )
 
-            print(done.stdout[-1500:])
-            assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-3000:]
-            assert "rehearsed: accepted" in done.stdout
-            assert "mcelog.service" in done.stdout
+            print(result.stdout[-1500:])
+            assert result.returncode == 0, result.stdout[-6000:] + result.stderr[-3000:]
+            assert "rehearsed: accepted" in result.stdout
+            assert "mcelog.service" in result.stdout
 
 
 @pytest.mark.install
-def test_a_control_node_and_a_hypervisor_become_a_cloud(tmp_path: Path) -> None:
-    """With the packages of the real OpenNebula, a worker does its work there."""
-    sections = CLOUD.replace("{trial}", "small" if which.is_real() else "null")
+def test_control_node_and_hypervisor_pass_rehearsal(tmp_path: Path) -> None:
+    """With the real OpenNebula packages, a worker VM also runs its job on the hypervisor."""
+    sections = TWO_NODE_CLOUD.replace("{trial}", "small" if which.is_real() else "null")
     disk = small_worker.build()
     sha256 = hashlib.sha256(disk.read_bytes()).hexdigest()
     image = {"name": "small", "datastore": "default", "file": str(disk), "sha256": sha256}
     with installed_cloud(tmp_path, sections, "control1", "node1") as admin:
         write_variables(admin.site / "host_vars/control1.yml", opennebula_objects_images=[image])
         if which.is_real():
-            as_root(admin, "control1", patience.script())
-        told = admin.run("rehearse", str(admin.site))
-        print(told[-1500:])
-        assert "rehearsed: accepted" in told
+            as_root(admin, "control1", driver_timeout.script())
+        output = admin.run("rehearse", str(admin.site))
+        print(output[-1500:])
+        assert "rehearsed: accepted" in output
         if which.is_real():
-            print(work(admin))
+            print(run_worker_job(admin))
 
 
 @pytest.mark.install
-def test_a_site_without_ipv4_becomes_a_cloud(tmp_path: Path) -> None:
+def test_ipv6_only_cloud_passes_rehearsal(tmp_path: Path) -> None:
     nodes = ("control1", "node1")
-    with installed_cloud(tmp_path, WITHOUT_IPV4, *nodes, addresses=as_ipv6) as admin:
+    with installed_cloud(tmp_path, IPV6_CLOUD, *nodes, convert_addresses=as_ipv6) as admin:
         if which.is_real():
-            as_root(admin, "control1", patience.script())
-        told = admin.run("rehearse", str(admin.site))
-        print(told[-1500:])
-        assert "rehearsed: accepted" in told
+            as_root(admin, "control1", driver_timeout.script())
+        output = admin.run("rehearse", str(admin.site))
+        print(output[-1500:])
+        assert "rehearsed: accepted" in output
         for node in nodes:
             assert "inet " not in as_root(admin, node, "ip -4 address show scope global")
             assert "via 2001:db8:2::2" in as_root(admin, node, "ip -6 route show 2001:db8:99::/48")
 
 
 @pytest.mark.install
-def test_a_failover_pair_fences_with_the_power_switch(tmp_path: Path) -> None:
-    with installed_cloud(tmp_path, PAIR, "control1", "control2") as admin:
-        told = admin.run("rehearse", str(admin.site))
-        print(told[-1500:])
-        assert "rehearsed: accepted" in told
+def test_ha_pair_passes_rehearsal_and_fences_with_lab_power_switch(tmp_path: Path) -> None:
+    with installed_cloud(tmp_path, HA_PAIR_CLOUD, "control1", "control2") as admin:
+        output = admin.run("rehearse", str(admin.site))
+        print(output[-1500:])
+        assert "rehearsed: accepted" in output
         inventory = Path(admin.run("lab", "inventory", str(admin.site)).strip())
         print(admin.run("ha", "drill", str(inventory), "--kind", "power", "--consent"))
-        switched = (inventory.parent / "keeper.log").read_text()
-        assert re.search(r"control1: (off|reboot) by a fence agent", switched)
+        power_log = (inventory.parent / "keeper.log").read_text()
+        assert re.search(r"control1: (off|reboot) by a fence agent", power_log)
         assert "rehearsed: accepted" in admin.run("verify", str(inventory))
 
 
-def work(admin: Admin) -> dict[str, float]:
-    """Let a worker do its work on the hypervisor, with KVM; return the seconds of its steps."""
+def run_worker_job(admin: Admin) -> dict[str, float]:
+    """Run a worker's job on the hypervisor with KVM; return the seconds that each step took."""
     run = partial(as_root, admin)
     run("node1", "nft insert rule inet b2ct input tcp dport 8000 accept")
     cloud = Cloud(run, "node1", server="node1", domain="lab.example.org", proxy="10.0.2.21")

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.boot.probe import Found, boot, bootable_base
+from tests.boot.probe import ProbeReport, boot_and_probe, bootable_base
 from tests.boot.qemu import Drive
 
 pytestmark = pytest.mark.boot
@@ -42,7 +42,7 @@ def _kickstart_of(out: Path) -> tuple[str, str]:
     return path, digest
 
 
-def _check(found: Found, label: str, path: str, digest: str) -> None:
+def _check(found: ProbeReport, label: str, path: str, digest: str) -> None:
     assert not found.errors
     assert not found.missing
     assert found.stage2
@@ -52,7 +52,7 @@ def _check(found: Found, label: str, path: str, digest: str) -> None:
 def test_iso_of_the_example_site(base: Path, tmp_path: Path) -> None:
     out = tmp_path / "site.iso"
     _b2ct("iso", "build", SITE, "--all", "--release", "almalinux-9", "--base", base, "-o", out)
-    found = boot(out, tmp_path, firmware="uefi-secure", bus="usb", press_enter=True)
+    found = boot_and_probe(out, tmp_path, firmware="uefi-secure", bus="usb", press_enter=True)
     assert found.secure_boot
     _check(found, LABEL, *_kickstart_of(out))
 
@@ -60,7 +60,7 @@ def test_iso_of_the_example_site(base: Path, tmp_path: Path) -> None:
 def test_key_of_the_example_site(base: Path, tmp_path: Path) -> None:
     out = tmp_path / "site.img"
     _b2ct("usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base, "-o", out)
-    found = boot(out, tmp_path, firmware="bios", bus="usb")
+    found = boot_and_probe(out, tmp_path, firmware="bios", bus="usb")
     assert found.firmware == "bios"
     _check(found, LABEL, *_kickstart_of(out))
 
@@ -71,6 +71,8 @@ def test_oemdrv_of_the_example_site(tmp_path: Path) -> None:
     out = tmp_path / "oemdrv.img"
     _b2ct("oemdrv", SITE, "--all", "--release", "almalinux-9", "-o", out)
     stick = (Drive(out, "usb"),)
-    found = boot(base, tmp_path, firmware="uefi-secure", bus="ahci-cd", others=stick)
+    found = boot_and_probe(
+        base, tmp_path, firmware="uefi-secure", bus="ahci-cd", other_drives=stick
+    )
     assert found.secure_boot
     _check(found, "OEMDRV", *_kickstart_of(out))

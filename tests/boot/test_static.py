@@ -85,14 +85,14 @@ def test_efi_partition_is_the_boot_image(built: Built) -> None:
 
 def test_first_partition_shows_the_whole_tree(built: Built) -> None:
     """Also EL 10's, which has a superblock and a tree of its own."""
-    whole = diskview.tree(built.iso)
+    whole = diskview.read_tree(built.iso)
     for table in (diskview.mbr(built.iso), built.gpt_or_none(built.iso)):
         if table and table[0].kind != 0xEE:
             assert whole.end <= table[0].start + table[0].sectors
     if built.style == "el10":
         start = diskview.gpt(built.iso)[0].start
         assert start == 16 * 4
-        assert diskview.tree(built.iso, start) == whole
+        assert diskview.read_tree(built.iso, start) == whole
         offset = start * diskview.SECTOR
         assert diskview.volume_labels(built.iso, offset) == {1: LABEL, 2: LABEL}
 
@@ -159,8 +159,8 @@ def test_loaders_find_themselves(built: Built) -> None:
 
 
 def test_tree_is_the_bases_plus_the_plans(built: Built) -> None:
-    before = diskview.tree(built.base).files
-    after = diskview.tree(built.iso).files
+    before = diskview.read_tree(built.base).files
+    after = diskview.read_tree(built.iso).files
     assert set(after) == set(before) | set(KICKSTARTS)
     for path, content in KICKSTARTS.items():
         assert after[path] == hashlib.sha256(content).hexdigest()

@@ -23,12 +23,12 @@ from b2ct.image.workers.debian import worker_image
 from b2ct.load import load_site
 from b2ct.model import Release, Site
 from b2ct.vendor.signature import extract_key
-from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
+from tests.boot.qemu import Drive, Firmware, Network, QemuVm, VmSpec, free_port
 from tests.boot.ssh import Ssh
 from tests.containers.vendor import QuietFileHandler
 from tests.cvmfs import build as packages
-from tests.support.installers.image_install import STORE
-from tests.support.installers.worker_boot import ADDRESS, MAC, context
+from tests.support.installers.image_install import IMAGE_STORE
+from tests.support.installers.worker_boot import ADDRESS, MAC, make_context_iso
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
 
@@ -52,7 +52,7 @@ def image():
         return ThirdPartyRepo("cernvm", address, suite, keyring), state
 
     with server, pytest.MonkeyPatch.context() as patch:
-        patch.setenv("B2CT_BASE_DIR", str(STORE))
+        patch.setenv("B2CT_BASE_DIR", str(IMAGE_STORE))
         patch.setenv("no_proxy", "127.0.0.1")
         patch.setattr(cvmfs, "read_apt_repository", read_vendor)
         begin = time.monotonic()
@@ -71,7 +71,7 @@ def ssh_key(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return key
 
 
-def machine(folder: Path, image, ssh_key: Path, firmware: Firmware, port: int) -> Machine:
+def machine(folder: Path, image, ssh_key: Path, firmware: Firmware, port: int) -> QemuVm:
     """Return a machine with a disk of 6 GiB above the image."""
     disk = folder / "disk.qcow2"
     made = [
@@ -90,11 +90,11 @@ def machine(folder: Path, image, ssh_key: Path, firmware: Firmware, port: int) -
     subprocess.run(made, check=True)
     drives = (
         Drive(disk, "virtio", boot=True, format="qcow2", keep_writes=True),
-        Drive(context(folder, ssh_key), "ahci-cd"),
+        Drive(make_context_iso(folder, ssh_key), "ahci-cd"),
     )
     card = Network(restrict=True, forwards=((port, 22),), mac=MAC, address=ADDRESS)
-    return Machine(
-        MachineSpec(
+    return QemuVm(
+        VmSpec(
             "worker", firmware=firmware, drives=drives, networks=(card,), memory_mib=1024, cpus=2
         ),
         folder,

@@ -184,9 +184,9 @@ class Selector:
 
 def _has_hosts(root: Path, scenario: str, roles: set[str]) -> bool:
     try:
-        from tests.support.project.scenarios import roles_at_work
+        from tests.support.project.scenarios import active_roles
 
-        at_work = roles_at_work(root / "playbooks/site.yml", root / scenario / "inventory")
+        at_work = active_roles(root / "playbooks/site.yml", root / scenario / "inventory")
     except Exception:
         return True  # The change may have broken b2ct, which the tests will report.
     return bool(roles & at_work)

@@ -22,7 +22,7 @@ from typing import Any
 import yaml
 
 from tests.containers.places import CACHE, EL_REPOSITORIES, RECIPES, ROOT
-from tests.support.keys import agent
+from tests.support.keys import exclusive_gpg_agent
 
 _GPG_HOME = CACHE / "gpg"
 _POOL = CACHE / "el-pool"
@@ -104,7 +104,7 @@ def public_key() -> str:
 def _gpg(*arguments: str) -> str:
     base = ["gpg", "--homedir", str(_GPG_HOME), "--batch", "--yes", "--pinentry-mode", "loopback",
             "--passphrase", ""]  # fmt: skip
-    with agent(_GPG_HOME):
+    with exclusive_gpg_agent(_GPG_HOME):
         result = subprocess.run([*base, *arguments], check=True, capture_output=True, text=True)
     return result.stdout
 
@@ -232,7 +232,7 @@ def _spec_file_list(rpm: _Rpm, base_folders: frozenset[str]) -> str:
 
 def _sign(files: list[Path], work: Path) -> None:
     key_file()
-    with agent(_GPG_HOME):
+    with exclusive_gpg_agent(_GPG_HOME):
         result = subprocess.run(
             ["rpmsign", "--define", (
 f"__gpg {shutil.which('gpg')}"

@@ -20,7 +20,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.support.keys import agent
+from tests.support.keys import exclusive_gpg_agent
 
 
 @dataclass(frozen=True)
@@ -85,7 +85,7 @@ class Vendor:
 
     def _gpg(self, *args: str) -> str:
         base = ("gpg", "--homedir", str(self._gpg_home), "--batch", "--yes")
-        with agent(self._gpg_home):
+        with exclusive_gpg_agent(self._gpg_home):
             return run(*base, "--pinentry-mode", "loopback", "--passphrase", "", *args)
 
     def keys(self) -> None:
@@ -225,7 +225,7 @@ class Vendor:
                 f"_rpmdir {work}/out", "--define", f"_dbpath {work}/db", str(work / "set.spec"),
             )  # fmt: skip
             files = sorted((work / "out").rglob("*.rpm"))
-            with agent(self._gpg_home):
+            with exclusive_gpg_agent(self._gpg_home):
                 run(
                     "rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
                     f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.signer}", "--define",

@@ -19,7 +19,7 @@ from b2ct.commands._site import host_pattern
 from b2ct.compat.old_names import Kind, OldName, old_names
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
-from tests.support.project.command_line import COMMANDS, SHOWN
+from tests.support.project.command_line import COMMANDS, VISIBLE_PARAMETERS
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = str(ROOT / "inventories/example")
@@ -29,7 +29,7 @@ OPTION = r"(?<![\w-])--[a-z][a-z0-9-]*"
 @cache
 def options_of(name: str) -> set[str]:
     """Return the options that the help of a command shows, or that of those in a group."""
-    own = (one for other, one in SHOWN if f"{other} ".startswith(f"{name} "))
+    own = (one for other, one in VISIBLE_PARAMETERS if f"{other} ".startswith(f"{name} "))
     return {"--help"}.union(*(one.opts + one.secondary_opts for one in own))
 
 
@@ -72,12 +72,18 @@ OTHER_WORDS = {
 
 @pytest.mark.parametrize("words", OTHER_WORDS)
 def test_one_word_for_one_thing(words: str) -> None:
-    users = {name for name, one in SHOWN if any(re.fullmatch(words, it) for it in one.opts)}
+    users = {
+        name for name, one in VISIBLE_PARAMETERS if any(re.fullmatch(words, it) for it in one.opts)
+    }
     assert users == OTHER_WORDS[words]
 
 
 def test_nodes_are_arguments_and_a_list_is_called_list() -> None:
-    options = {one.opts[-1] for _, one in SHOWN if one.metavar == "NODE" and "-" in one.opts[-1]}
+    options = {
+        one.opts[-1]
+        for _, one in VISIBLE_PARAMETERS
+        if one.metavar == "NODE" and "-" in one.opts[-1]
+    }
     assert options == {"--is-off", "--to", "--like"}
     lists = {name for name, one in COMMANDS.items() if re.match(r"List [^.]*\.", one.help)}
     assert {name for name in lists if not name.endswith(" list")} == {"idle", "user", "database"}
@@ -110,7 +116,7 @@ def test_each_time_takes_a_unit() -> None:
     is_time = r"How long|Give up if|SECONDS|MINUTES|--timeout"
     times = {
         (name, one.opts[0]): one
-        for name, one in SHOWN
+        for name, one in VISIBLE_PARAMETERS
         if re.search(is_time, f"{one.opts} {one.metavar} {getattr(one, 'help', '')}")
     }
     assert [key for key, one in times.items() if not isinstance(one.type, Duration)] == []

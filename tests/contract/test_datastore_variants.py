@@ -13,7 +13,7 @@ from b2ct.load import read_site
 from tests.lab import real
 from tests.lab.cloud import datastore_stages
 from tests.lab.cloud.datastore_variants import VARIANTS
-from tests.support.sites.cloud_sites import checked
+from tests.support.sites.cloud_sites import check_site
 
 
 @pytest.mark.parametrize("name", VARIANTS)
@@ -21,7 +21,7 @@ def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path)
     variant = VARIANTS[name]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
     (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
-    problems, notes = checked(tmp_path / "site.yml")
+    problems, notes = check_site(tmp_path / "site.yml")
     assert problems == []
     assert [note for note in notes if "scheduler" in note or "tm_mad" in note] == []
     loaded = read_site(tmp_path)

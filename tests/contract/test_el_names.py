@@ -19,7 +19,7 @@ from b2ct.check.rules import RULES
 from b2ct.check.services import monitoring
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind
 from tests.support.ansible.templates import evaluate
-from tests.support.installers.cases import rendered
+from tests.support.installers.cases import rendered_kickstart
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
@@ -157,7 +157,7 @@ def test_what_a_release_lacks_is_told_by_a_rule_that_runs() -> None:
 
 @pytest.mark.parametrize("major", EL_MAJORS)
 def test_names_of_the_kickstarts_are_known(major: int) -> None:
-    texts = {kind: rendered(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
+    texts = {kind: rendered_kickstart(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
     for file in ROOT.glob(f"tests/golden/kickstart-worker/*-{major}-*.ks"):
         texts["worker"] = file.read_text()
     for kind, text in texts.items():

@@ -21,8 +21,8 @@ from b2ct.cli import main
 from b2ct.errors import Fault, ProblemsError
 from b2ct.load import read_site
 from tests.support.pages import DOCS, section, sections
-from tests.support.pki import authority
-from tests.support.project.page_sites import blocks, merged
+from tests.support.pki import root_ca
+from tests.support.project.page_sites import merge_yaml_nodes, site_yaml_blocks
 from tests.support.sites.site_texts import HEAD, SSH_KEY
 
 pytestmark = pytest.mark.integration
@@ -172,7 +172,7 @@ READINGS = {
 FILLED: dict[str, str | Callable[[re.Match[str]], str]] = {
     r"ssh-ed25519 AAAA\w*… \S+?(?=[\]}])": SSH_KEY,
     r"(?m)^( +)-----BEGIN CERTIFICATE-----\n +…\n(?: +-----END.*\n)?": (
-        lambda gap: textwrap.indent(authority().pem, gap[1])
+        lambda gap: textwrap.indent(root_ca().pem, gap[1])
     ),
     r"(?m)^( +)…$": r"\1QUJD",
     r"RW…": "RWQUT9ZqEINDkf7EfIBSnY86j11hIdu5KCyrOhHSIHuFpC0DdjqhsVU0",
@@ -212,7 +212,7 @@ def subjects() -> Iterator[tuple[str, str]]:
             yield page, text
 
 
-SUBJECTS = {name: text for name, text in subjects() if any(blocks(text))}
+SUBJECTS = {name: text for name, text in subjects() if any(site_yaml_blocks(text))}
 
 
 def findings(site: yaml.Node, folder: Path, explained: list[str]) -> list[str]:
@@ -234,7 +234,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A site's folder, with the files that the pages name."""
     folder = tmp_path_factory.mktemp("site")
     (folder / "playbooks").mkdir()
-    for name, text in (FILES | {"institute-ca.pem": authority().pem}).items():
+    for name, text in (FILES | {"institute-ca.pem": root_ca().pem}).items():
         (folder / name).write_text(text)
     return folder
 
@@ -254,7 +254,9 @@ def new_site(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], yaml.N
         assert done.exit_code == 0, done.output
         text = (site / "site.yml").read_text()
         serials = {name: {"serial": f"SN-{name}"} for name in yaml.safe_load(text)["nodes"]}
-        return merged(yaml.compose(text), yaml.compose(yaml.safe_dump({"nodes": serials})))
+        return merge_yaml_nodes(
+            yaml.compose(text), yaml.compose(yaml.safe_dump({"nodes": serials}))
+        )
 
     return written
 
@@ -266,10 +268,10 @@ def test_the_lines_of_a_page_pass_in_a_new_site(
     reading = READINGS.get(subject, Reading())
     prose = " ".join(PAGES[subject.partition(", ")[0]].split())
     assert [words for words in reading.notes.values() if words not in prose] == []
-    site = merged(new_site(reading.options), yaml.compose(reading.given or "{}"))
+    site = merge_yaml_nodes(new_site(reading.options), yaml.compose(reading.given or "{}"))
     found = []
-    for block in map(filled, blocks(SUBJECTS[subject])):
-        site = merged(None if block.startswith("plugin:") else site, yaml.compose(block))
+    for block in map(filled, site_yaml_blocks(SUBJECTS[subject])):
+        site = merge_yaml_nodes(None if block.startswith("plugin:") else site, yaml.compose(block))
         found += findings(site, folder, list(reading.notes))
     assert not found, "\n".join(found)
 
@@ -279,16 +281,20 @@ def test_the_lines_of_a_page_pass_in_a_new_site(
 def test_each_example_of_a_san_is_complete(
     transport: str, with_ha: bool, new_site: Callable[[str], yaml.Node], folder: Path
 ) -> None:
-    (san,) = blocks(section("core/set-up-the-san.md", transport))
-    site = merged(new_site(f"--hypervisors 4 {PAIR if with_ha else ''}"), yaml.compose(san))
+    (san,) = site_yaml_blocks(section("core/set-up-the-san.md", transport))
+    site = merge_yaml_nodes(
+        new_site(f"--hypervisors 4 {PAIR if with_ha else ''}"), yaml.compose(san)
+    )
     if with_ha:
-        ha = next(blocks(section("core/set-up-high-availability.md", "Describe the HA pair")))
-        site = merged(site, yaml.compose(ha))
+        ha = next(
+            site_yaml_blocks(section("core/set-up-high-availability.md", "Describe the HA pair"))
+        )
+        site = merge_yaml_nodes(site, yaml.compose(ha))
     assert findings(site, folder, []) == []
 
 
 def test_the_lines_of_the_readme_need_only_the_section_site(folder: Path) -> None:
-    (block,) = blocks(PAGES["README.md"])
+    (block,) = site_yaml_blocks(PAGES["README.md"])
     assert findings(yaml.compose(HEAD + block), folder, []) == []
 
 
@@ -302,5 +308,7 @@ def test_the_lines_of_the_readme_need_only_the_section_site(folder: Path) -> Non
 def test_a_problem_and_a_note_are_found(
     lines: str, words: str, new_site: Callable[[str], yaml.Node], folder: Path
 ) -> None:
-    assert words in "".join(findings(merged(new_site(""), yaml.compose(lines)), folder, []))
+    assert words in "".join(
+        findings(merge_yaml_nodes(new_site(""), yaml.compose(lines)), folder, [])
+    )
     assert READINGS.keys() < SUBJECTS.keys()

@@ -58,7 +58,7 @@ RECEIVED = {
             HostKeyAlias UpdateHostKeys""",
         "unit/opennebula/test_vm_try.py::test_a_script_runs_on_the_machine": """
             -F -T IdentityAgent LogLevel PreferredAuthentications""",
-        "boot/test_rehearse.py::test_one_server_becomes_a_cloud": "ProxyJump",
+        "boot/test_rehearse.py::test_single_server_cloud_passes_rehearsal": "ProxyJump",
         "lab/test_ha.py::test_drills_in_a_row_lose_nothing": """
             HostName Port ProxyCommand ServerAliveInterval ServerAliveCountMax""",
     },
@@ -70,7 +70,7 @@ RECEIVED = {
     },
     "installer": {
         "boot/test_debian_installer.py::test_known_server": "DEBIAN_FRONTEND TERM",
-        "boot/test_image_install.py::test_from_the_key_to_ssh": "boot",
+        "boot/test_image_install.py::test_usb_key_installs_image_and_server_accepts_ssh_login": "boot",
         "el/cases.py::from_key": "inst.ks",
     },
 }

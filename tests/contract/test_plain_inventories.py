@@ -13,7 +13,7 @@ from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import Login, plain_fleet
 from tests.support.ansible.plain import ROLES, ROOT, example, specification
-from tests.support.project.role_tasks import tasks
+from tests.support.project.role_tasks import tasks_of_role
 
 DECLARED = frozenset().union(*arguments_by_role().values())
 
@@ -36,7 +36,7 @@ def test_each_role_has_a_valid_example_playbook(role: str) -> None:
 
 @pytest.mark.parametrize("role", ROLES)
 def test_a_message_about_site_yml_also_names_a_variable_or_role(role: str) -> None:
-    for place, task in tasks(role):
+    for place, task in tasks_of_role(role):
         for module in ("assert", "fail", "debug"):
             given = task.get(f"ansible.builtin.{module}", {})
             message = str(given.get("fail_msg") or given.get("msg"))

@@ -27,8 +27,8 @@ from b2ct.model import ReleaseId
 from b2ct.vendor.checksums import sha256_of
 from tests.support.ansible import plain
 from tests.support.media.bases import cached_base
-from tests.support.media.image_key import build, store  # noqa: F401 - a fixture
-from tests.support.project.readme import commands
+from tests.support.media.image_key import store, store_fake_image  # noqa: F401 - a fixture
+from tests.support.project.readme import readme_commands
 from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = pytest.mark.slow
@@ -59,7 +59,7 @@ class Terminal:
             iso = cached_base("el9")
             arguments = ["base", "add", str(iso), "--sha256", sha256_of(iso), "--id", arguments[2]]
         if arguments[:2] == ["usb", "image"]:
-            build(ReleaseId.DEBIAN_13, Path("inventories", arguments[2]))
+            store_fake_image(ReleaseId.DEBIAN_13, Path("inventories", arguments[2]))
         result = CliRunner().invoke(main, arguments)
         assert result.exit_code == 0, result.output
 
@@ -102,14 +102,14 @@ def terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Terminal:
 
 
 def test_the_make_targets_exist(terminal: Terminal) -> None:
-    terminal.run(*DEMO.splitlines(), *commands("check roles"))
+    terminal.run(*DEMO.splitlines(), *readme_commands("check roles"))
 
 
 @pytest.mark.parametrize(
     ("lines", "medium"),
     [
-        pytest.param(commands("build USB installers"), "torino.img", id="USB"),
-        pytest.param(commands("build kickstarts"), "torino.iso", id="ISO"),
+        pytest.param(readme_commands("build USB installers"), "torino.img", id="USB"),
+        pytest.param(readme_commands("build kickstarts"), "torino.iso", id="ISO"),
         pytest.param(DEBIAN_CLOUD.splitlines(), "torino.img", id="first cloud"),
     ],
 )
@@ -126,8 +126,8 @@ def test_the_first_cloud_on_el(terminal: Terminal) -> None:
 
 
 def test_the_plain_inventory_with_b2ct_installed(terminal: Terminal) -> None:
-    terminal.run(*commands("start a plain"), plain.PASSWORD)
-    terminal.run(*commands("run playbooks"), plain.ROLE_DOC)
+    terminal.run(*readme_commands("start a plain"), plain.PASSWORD)
+    terminal.run(*readme_commands("run playbooks"), plain.ROLE_DOC)
     inventory = ["-i", "mycloud/hosts.ini", "--vault-password-file", "vault-password"]
     output = subprocess.check_output(
         ["ansible-inventory", *inventory, "--host", "control1"], stdin=subprocess.DEVNULL

@@ -22,7 +22,7 @@ from b2ct.cli import main
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import fleet
 from tests.releases.interface import HERE, RELEASES, interface, stored
-from tests.support.node.node_programs import installed
+from tests.support.node.node_programs import install_program
 
 pytestmark = pytest.mark.integration
 
@@ -164,7 +164,7 @@ def at_path() -> dict[str, str]:
 def test_a_program_on_the_nodes_keeps_its_path_and_options(path, at_path, tmp_path) -> None:
     name, *words = PROGRAMS[path].split()
     assert at_path.get(path) == name
-    script = installed(name, tmp_path / "program")
+    script = install_program(name, tmp_path / "program")
     verb = []
     for word in words:
         if word.startswith("--"):

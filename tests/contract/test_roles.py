@@ -14,7 +14,7 @@ import yaml
 from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
-from tests.support.project.role_tasks import ROOT, tasks
+from tests.support.project.role_tasks import ROOT, tasks_of_role
 
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.is_dir())
 #: What a task may say besides its module.
@@ -133,7 +133,7 @@ def test_templates_say_that_they_are_managed(role: str) -> None:
 @pytest.mark.parametrize("role", ROLES)
 def test_tasks_are_spelt_out(role: str) -> None:
     wrong = []
-    for place, task in tasks(role):
+    for place, task in tasks_of_role(role):
         modules = modules_of(task)
         if "block" not in task and len(modules) != 1:
             wrong.append(f"{place}: {sorted(modules)}")
@@ -162,7 +162,7 @@ def test_the_main_file_only_includes(role: str) -> None:
 
 def test_dnf_s_config_manager_is_installed_before_it_is_called() -> None:
     """It is a plugin that a minimal installation of EL lacks, so only one place may call it."""
-    steps = [step for role in ROLES for step in tasks(role) if "block" not in step[1]]
+    steps = [step for role in ROLES for step in tasks_of_role(role) if "block" not in step[1]]
     unprepared = [
         place
         for (_, before), (place, task) in pairwise(steps)

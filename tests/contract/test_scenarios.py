@@ -12,7 +12,7 @@ from b2ct.compat.old_names import Kind, plain_aliases
 from tests.containers import el, runner, verify
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import admin_public_key
-from tests.support.project.scenarios import SWITCHES, inventory_of, roles_at_work
+from tests.support.project.scenarios import ENABLING_VARIABLES, active_roles, inventory_of
 
 #: The roles that need a kernel of their own: the lab's test of each, with its site and playbook.
 IN_THE_LAB = {
@@ -33,13 +33,13 @@ def with_included(roles: set[str]) -> set[str]:
 
 def test_every_role_runs_in_a_scenario_but_for_those_of_the_lab() -> None:
     folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
-    at_work = [roles_at_work(folder / "converge.yml", folder / "inventory") for folder in folders]
+    at_work = [active_roles(folder / "converge.yml", folder / "inventory") for folder in folders]
     roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
     assert roles - with_included(set().union(*at_work)) == set(IN_THE_LAB)
 
 
 def test_a_role_without_hosts_or_switched_off_does_not_count() -> None:
-    roles = roles_at_work(SCENARIOS / "site/converge.yml", SCENARIOS / "site/inventory")
+    roles = active_roles(SCENARIOS / "site/converge.yml", SCENARIOS / "site/inventory")
     assert "opennebula_frontend" in roles
     assert not roles & {"drbd", "rocci"}
 
@@ -49,15 +49,15 @@ def test_every_switch_of_a_role_is_known() -> None:
         role = file.parents[1].name
         defaults = yaml.safe_load(file.read_text()) or {}
         if isinstance(defaults.get(f"{role}_enabled"), bool):
-            assert SWITCHES[role] == f"{role}_enabled"
-        assert role not in SWITCHES or SWITCHES[role] in defaults
+            assert ENABLING_VARIABLES[role] == f"{role}_enabled"
+        assert role not in ENABLING_VARIABLES or ENABLING_VARIABLES[role] in defaults
 
 
 @pytest.mark.parametrize("role", IN_THE_LAB)
 def test_the_lab_runs_the_other_roles(role: str) -> None:
     test, site, playbook = IN_THE_LAB[role]
     lab = ROOT / "tests/lab"
-    assert role in roles_at_work(ROOT / f"playbooks/{playbook}.yml", lab / "sites" / site)
+    assert role in active_roles(ROOT / f"playbooks/{playbook}.yml", lab / "sites" / site)
     text = (lab / f"{test}.py").read_text()
     assert f'"{site}"' in text and ".play(" in text
     helpers = re.findall(r"^from tests\.lab\.(\w+) import", text, re.M)

@@ -126,7 +126,7 @@ def test_remote_workers_and_their_hours(stored, monkeypatch):
 def test_grid_bans_are_lifted_only_by_a_newer_list(stored):
     copy = stored / "grid-bans/listed"
     others = b"mallory\ntrudy\n"
-    (problem,) = grid_bans.apply(copy, parse(others, grid_bans.FIRST))
+    (problem,) = grid_bans.apply_ban_list(copy, parse(others, grid_bans.MONTH_AGO))
     assert "is not newer" in problem and "eve" in copy.read_text().splitlines()
-    assert grid_bans.apply(copy, parse(others, grid_bans.NOW)) == []
+    assert grid_bans.apply_ban_list(copy, parse(others, grid_bans.NOW)) == []
     assert copy.read_text().splitlines()[1:] == ["mallory", "trudy"]

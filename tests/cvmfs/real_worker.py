@@ -20,13 +20,13 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.programs.trial_hypervisor import run_script
 from b2ct.opennebula.workers import software
-from tests.boot.qemu import Drive, Machine, MachineSpec
+from tests.boot.qemu import Drive, QemuVm, VmSpec
 from tests.containers.vendor import run
 from tests.cvmfs import real
 from tests.cvmfs.world import CACHE, NAME_SERVER, World, cache_log
-from tests.support.installers.worker_boot import MAC, context
+from tests.support.installers.worker_boot import MAC, make_context_iso
 from tests.support.pages import section
-from tests.support.project.page_sites import blocks, merged
+from tests.support.project.page_sites import merge_yaml_nodes, site_yaml_blocks
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 
@@ -83,8 +83,8 @@ def site_with_image(folder: Path, mirror: str) -> Path:
         },
     }
     text = yaml.compose((site / "site.yml").read_text())
-    for lines in (yaml.safe_dump(own), *blocks(HOW_TO)):
-        text = merged(text, yaml.compose(lines))
+    for lines in (yaml.safe_dump(own), *site_yaml_blocks(HOW_TO)):
+        text = merge_yaml_nodes(text, yaml.compose(lines))
     (site / "site.yml").write_text(yaml.serialize(text))
     b2ct("check", str(site))
     b2ct("image", "build", str(site), "--worker", "--release", real.RELEASE)
@@ -102,7 +102,7 @@ def user_data() -> str:
     return base64.b64encode(str(message).encode()).decode()
 
 
-def machine(folder: Path, system: Path, key: Path, address: str, world: World) -> Machine:
+def machine(folder: Path, system: Path, key: Path, address: str, world: World) -> QemuVm:
     """Return a worker with the context that its virtual network gives."""
     networks = inventory(world.site).site_variables["opennebula_objects_networks"]
     network = next(one for one in networks if one["name"] == "machines")["attributes"]
@@ -117,12 +117,12 @@ def machine(folder: Path, system: Path, key: Path, address: str, world: World) -
     drives = (
         Drive(disk, "virtio", boot=True, format="qcow2", keep_writes=True),
         # Debian 12's kernel for virtual machines has no driver for AHCI.
-        Drive(context(folder, key, **values), "scsi-cd"),
+        Drive(make_context_iso(folder, key, **values), "scsi-cd"),
     )
-    return Machine(MachineSpec("worker", drives=drives, memory_mib=1024, extra=_CARD), folder)
+    return QemuVm(VmSpec("worker", drives=drives, memory_mib=1024, extra=_CARD), folder)
 
 
-def work(world: World, worker: Machine, address: str, key: Path) -> tuple[str, list[str]]:
+def work(world: World, worker: QemuVm, address: str, key: Path) -> tuple[str, list[str]]:
     """Return what the pilot has printed, and what ``b2ct workers check`` finds after it."""
 
     def as_root(script: str) -> str:

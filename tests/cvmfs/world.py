@@ -35,7 +35,7 @@ from tests.containers.vendor import File, run
 from tests.cvmfs import real
 from tests.support.ansible.proxy_templates import template
 from tests.support.debs import unpack_with_dependencies
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
 CACHE = "10.20.0.31"
@@ -102,7 +102,7 @@ class Box:
         argv = ["nsenter", "--target", self._pid, "--all", "--root", "--wd", "sh", "-e"]
         done = subprocess.run(
             argv, input=text, env={"PATH": "/usr/sbin:/usr/bin"},
-            capture_output=True, text=True, timeout=FAR_S, check=False,
+            capture_output=True, text=True, timeout=LONG_TIMEOUT_S, check=False,
         )  # fmt: skip
         assert done.returncode == 0, f"{text[-300:]}\n{done.stdout}{done.stderr}"
         return done.stdout

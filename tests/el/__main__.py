@@ -29,7 +29,7 @@ from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, human_size
 from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.errors import MediaError
-from tests.boot.qemu import Machine, MachineError
+from tests.boot.qemu import QemuVm, VmError
 from tests.boot.ssh import Ssh
 from tests.el import medium
 from tests.el.cases import CASES, Case, Run
@@ -173,7 +173,7 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
         installed = case.install(Run(site, secrets, base, folder), servers)
         rhel_mirror = options.mirror if product.is_rhel else ""
         return check(installed, site_file, rhel_mirror, options)
-    except MachineError as error:
+    except VmError as error:
         click.echo(f"error: {error}\n  consoles and Anaconda's logs: {folder}", err=True)
         return False
 
@@ -181,7 +181,7 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
 def check(servers: list[Server], site_file: Path, rhel_mirror: str, options: Options) -> bool:
     """Start the installed servers, log in, then deploy and verify; return whether all is well."""
     with ExitStack() as stack:
-        machines = [stack.enter_context(Machine(one.spec(), one.folder)) for one in servers]
+        machines = [stack.enter_context(QemuVm(one.spec(), one.folder)) for one in servers]
         for server, machine in zip(servers, machines, strict=True):
             for cable in server.idle_cables:
                 machine.qmp("set_link", name=cable, up=False)
@@ -212,7 +212,7 @@ def add_repositories(ssh: Ssh, major: int, mirror: str) -> None:
     for name, tree in FACTS[major].trees:
         lines += [f"[el-test-{name}]", f"name={name}", f"baseurl={mirror}/{tree}", "gpgcheck=1"]
         lines += ["gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-redhat-release"]
-    ssh.run("sudo tee /etc/yum.repos.d/el-test.repo", given="\n".join([*lines, ""]))
+    ssh.run("sudo tee /etc/yum.repos.d/el-test.repo", stdin="\n".join([*lines, ""]))
 
 
 def b2ct(site_file: Path, command: str, *arguments: str) -> bool:

@@ -18,7 +18,7 @@ from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.keyinspect import inspect_key
 from iso_builder.oemdrv import build_oemdrv
 from iso_builder.programs import run_program
-from tests.boot.qemu import Drive, Firmware, Machine, MachineError, MachineSpec
+from tests.boot.qemu import Drive, Firmware, QemuVm, VmError, VmSpec
 from tests.el import medium
 from tests.el.site import NAME_SERVER
 from tests.el.vms import (
@@ -71,17 +71,17 @@ class Run:
         return key
 
 
-def install(server: Server, spec: MachineSpec, answers: tuple[tuple[str, str], ...] = ()) -> None:
+def install(server: Server, spec: VmSpec, answers: tuple[tuple[str, str], ...] = ()) -> None:
     """Run the installer, and tell how far it is."""
     click.echo(f"{server.node.name}: installing; its console: {server.folder / spec.name}")
     status = Status()
-    with Machine(spec, server.folder) as machine:
+    with QemuVm(spec, server.folder) as machine:
         try:
             for prompt, answer in answers:
                 wait_for_installer(machine, prompt)
                 machine.send(f"{answer}\r")
             follow_installer(machine, server, status)
-        except MachineError:
+        except VmError:
             status.end("failed")
             raise
     status.end("installed")
@@ -91,7 +91,7 @@ def demand_result(key: Path, node: str, state: str) -> None:
     """Fail unless ``b2ct usb inspect`` would show this state."""
     states = {result.node: result.state for result in inspect_key(key).results}
     if states.get(node) != state:
-        raise MachineError(f"the USB key should record {node} as {state}, but has: {states}")
+        raise VmError(f"the USB key should record {node} as {state}, but has: {states}")
 
 
 def from_key(run: Run, servers: list[Server]) -> list[Server]:
@@ -132,7 +132,7 @@ def retry(run: Run, servers: list[Server]) -> list[Server]:
     key = run.key(MediumRequest(nodes=(name,)))
     spec = replace(server.spec(key), name=f"{name}-broken")
     click.echo(f"{name}: breaking the download; its console: {server.folder / spec.name}")
-    with Machine(spec, server.folder) as machine:
+    with QemuVm(spec, server.folder) as machine:
         # Not "Downloading package metadata", which comes before the disk is erased.
         wait_for_installer(machine, "Downloading packages")
         for number in range(len(spec.networks)):
@@ -167,7 +167,7 @@ def worker(run: Run, servers: list[Server]) -> list[Server]:
     return [guest]
 
 
-def beside_vendors_iso(run: Run, server: Server, oemdrv: Path) -> MachineSpec:
+def beside_vendors_iso(run: Run, server: Server, oemdrv: Path) -> VmSpec:
     """Return a machine that starts the vendor's kernel as PXE would, with a kickstart on a CD."""
     iso = run.base.path
     spec = server.spec(iso)

@@ -4,7 +4,7 @@ import json
 
 from b2ct.model import ResolvedNode
 from b2ct.model.nodes.kernel import argument_name
-from tests.boot.qemu import MachineError
+from tests.boot.qemu import VmError
 from tests.boot.ssh import Ssh
 
 
@@ -32,4 +32,4 @@ def check_installed(ssh: Ssh, node: ResolvedNode) -> None:
 def expect(subject: str, found: object, expected: object) -> None:
     """Fail with both values if they differ."""
     if found != expected:
-        raise MachineError(f"{subject}: expected {expected}, found {found}")
+        raise VmError(f"{subject}: expected {expected}, found {found}")

@@ -12,7 +12,7 @@ from typing import TextIO, get_args
 
 from b2ct.model import ResolvedNode
 from b2ct.text.console import human_time
-from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineError, MachineSpec, Network
+from tests.boot.qemu import Bus, Drive, Firmware, Network, QemuVm, VmError, VmSpec
 from tests.el.site import MEMORY_MIB, NAME_SERVER
 
 #: What Anaconda needs when it installs over the network.
@@ -78,7 +78,7 @@ class Server:
         with self.disk.open("xb") as disk:
             disk.truncate(self.node.disk.size)
 
-    def spec(self, key: Path | None = None) -> MachineSpec:
+    def spec(self, key: Path | None = None) -> VmSpec:
         """Return the machine that starts from a key or ISO, or without one from its disk."""
         node = self.node
         name = self.node.name
@@ -94,7 +94,7 @@ class Server:
             extra += ["-device", "virtio-serial-pci"]
             extra += ["-chardev", f"file,id=anaconda,path={self.installer_log}"]
             extra += ["-device", f"virtserialport,chardev=anaconda,name={_LOG_PORT}"]
-        return MachineSpec(
+        return VmSpec(
             f"{name}-installer" if key else name,
             firmware=self.firmware or FIRMWARE[name],
             drives=tuple(drives),
@@ -173,7 +173,7 @@ def last_line(console: str) -> str:
     return ""
 
 
-def follow_installer(machine: Machine, server: Server, status: Status) -> None:
+def follow_installer(machine: QemuVm, server: Server, status: Status) -> None:
     """Tell what the installer does until its machine restarts.
 
     :raises MachineError: it failed, fell silent, or left the disk as it was.
@@ -195,15 +195,15 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
             seen = now
             silence = machine.deadline(SILENCE_S)
         elif silence.over:
-            raise MachineError(f"the installer did nothing for {human_time(SILENCE_S)}")
-        machine.rest(_LOOK_EVERY_S)
+            raise VmError(f"the installer did nothing for {human_time(SILENCE_S)}")
+        machine.run_for(_LOOK_EVERY_S)
     machine.wait_exit(limit_s=60)
     with server.disk.open("rb") as disk:
         if disk.read(512)[-2:] != b"\x55\xaa":
-            raise MachineError("the installer ended and has installed nothing: the disk is empty")
+            raise VmError("the installer ended and has installed nothing: the disk is empty")
 
 
-def wait_for_installer(machine: Machine, pattern: str) -> None:
+def wait_for_installer(machine: QemuVm, pattern: str) -> None:
     """Wait until the installer prints ``pattern``.
 
     :raises MachineError: it failed or ended first.
@@ -213,16 +213,16 @@ def wait_for_installer(machine: Machine, pattern: str) -> None:
         raise _installer_error(machine, match["failure"])
 
 
-def wait_for_failure_report(machine: Machine) -> None:
+def wait_for_failure_report(machine: QemuVm) -> None:
     """Wait until the installer fails, and b2ct has reported that."""
     machine.wait_for(_FAILURES.pattern, limit_s=SILENCE_S)
     machine.wait_for("Press Enter to leave the installer and restart", limit_s=_REPORT_S)
 
 
-def _installer_error(machine: Machine, words: str) -> MachineError:
+def _installer_error(machine: QemuVm, words: str) -> VmError:
     """Return an error that quotes the console from these words on."""
-    machine.rest(_LAST_WORDS_S)
-    return MachineError(f"the installer failed: {_around(machine.console[-_RECENT:], words)}")
+    machine.run_for(_LAST_WORDS_S)
+    return VmError(f"the installer failed: {_around(machine.console[-_RECENT:], words)}")
 
 
 def _around(console: str, words: str) -> str:

@@ -19,8 +19,8 @@ from b2ct.lab.lab import Lab
 from b2ct.maintain.site import RunningSite
 from tests.lab.runs import BOOT_ID, told, until
 from tests.support.doubles.oned import Oned
-from tests.support.doubles.oned.direct import Direct
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.direct import DirectOned
+from tests.support.doubles.oned.stage import OnedStage
 
 #: Installs a package, and offers a newer one.
 _OFFER = r"""
@@ -116,7 +116,7 @@ def life_of(lab: Lab, folder: Path, *areas: str) -> Iterator[Life]:
     with pytest.MonkeyPatch.context() as patch, Oned(login) as oned:
         site = property(lambda running: running.loaded.site.narrowed(life.names))
         patch.setattr(RunningSite, "site", site)
-        patch.setattr(RunningSite, "oned", lambda _: nullcontext(Direct("double", oned)))
+        patch.setattr(RunningSite, "oned", lambda _: nullcontext(DirectOned("double", oned)))
         patch.setattr(verify, "find_areas", lambda place, _: find(place, areas))
-        Stage(oned, *life.names)
+        OnedStage(oned, *life.names)
         yield life

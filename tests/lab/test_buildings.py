@@ -24,7 +24,7 @@ from tests.lab.marker import fill_disks
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
 from tests.support.pages import section
-from tests.support.project.page_sites import blocks, merged
+from tests.support.project.page_sites import merge_yaml_nodes, site_yaml_blocks
 from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-buildings")]
@@ -43,8 +43,8 @@ SMALL = "san: {filesystem: {journal_size: 32MiB}}"
 def write_site(folder: Path) -> None:
     succeed("new", str(folder), *NEW.split(), "--ssh-key", SSH_KEY)
     site = yaml.compose((folder / "site.yml").read_text())
-    for block in (*blocks(HOW_TO), SMALL):
-        site = merged(site, yaml.compose(block))
+    for block in (*site_yaml_blocks(HOW_TO), SMALL):
+        site = merge_yaml_nodes(site, yaml.compose(block))
     (folder / "site.yml").write_text(yaml.serialize(site))
     sizes = dict.fromkeys(DISKS.values(), "8MiB") | {"disk1": "1GiB"}
     luns = {name: {"size": size, "nodes": [*MEMBERS]} for name, size in sizes.items()}

@@ -21,8 +21,14 @@ from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.support.debs import unpack_with_dependencies
-from tests.support.maintain.fixtures import HYPERVISORS, MOVING, bench, failing_checks, finish  # noqa: F401 - fixtures
-from tests.support.maintain.keys import REAL_SSH, killed_again_and_again, with_cluster
+from tests.support.maintain.fixtures import (  # noqa: F401 - fixtures
+    HYPERVISORS,
+    MIGRATION_OPTIONS,
+    bench,
+    failing_checks,
+    perform_successfully,
+)
+from tests.support.maintain.keys import REAL_SSH, add_cluster, kill_and_resume
 
 pytestmark = pytest.mark.lab
 
@@ -107,7 +113,7 @@ class Members:
         self.stack = stack
         self.processes = {}
         self.pids = {}
-        with_cluster(site)
+        add_cluster(site)
         for program in (site.nodes / "bin").iterdir():
             program.unlink()
         site.program(site.nodes / "bin/virsh", "")
@@ -210,7 +216,7 @@ def test_the_key_changes_and_a_member_leaves_with_nobody_fenced(cluster, tmp_pat
         return cluster.run("node1", "corosync-quorumtool -s | grep Ring")
 
     before = ring()
-    for _ in killed_again_and_again(lambda: rotate.plan_cluster_key(cluster.running), [], 5, 3):
+    for _ in kill_and_resume(lambda: rotate.plan_cluster_key(cluster.running), [], 5, 3):
         assert ring() == before
     # A member that starts with its file is let in; so the others use the new key.
     assert cluster.run("node3", "cat /etc/corosync/authkey") != OLD
@@ -226,7 +232,7 @@ def test_the_key_changes_and_a_member_leaves_with_nobody_fenced(cluster, tmp_pat
     cluster.run("node1", f"sbd -d {disk} create; echo 'SBD_DEVICE=\"{disk}\"' >/etc/default/sbd")
     for name in ("node1", "node3", "node2"):
         cluster.run("node1", f"sbd -d {disk} allocate {name}")
-    finish(remove(cluster.running, "node3", MOVING, dead=False))
+    perform_successfully(remove(cluster.running, "node3", MIGRATION_OPTIONS, dead=False))
     assert_no_trace(cluster)
     slots = cluster.run("node1", f"sbd -d {disk} list").split()
     assert slots == ["0", "node1", "clear", "2", "node2", "clear"]
@@ -235,7 +241,7 @@ def test_the_key_changes_and_a_member_leaves_with_nobody_fenced(cluster, tmp_pat
     )
     assert not cluster.fenced()
     with cluster.site.running() as running:
-        assert not remove(running, "node3", MOVING, dead=False).steps
+        assert not remove(running, "node3", MIGRATION_OPTIONS, dead=False).steps
 
 
 def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
@@ -243,7 +249,7 @@ def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
     cluster.processes["node3"].kill()
     cluster.site.stage.host("node3")["status"] = 1
     until(cluster.fenced)
-    finish(remove(cluster.running, "node3", MOVING, dead=True))
+    perform_successfully(remove(cluster.running, "node3", MIGRATION_OPTIONS, dead=True))
     assert_no_trace(cluster)
     assert all("node3" in line for line in cluster.fenced().splitlines())
 
@@ -266,7 +272,7 @@ def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch)
         rotate._plan_heartbeat_key(members.running, pair, work := Work())
         return work
 
-    for work in killed_again_and_again(plan, [], 5, 2):
+    for work in kill_and_resume(plan, [], 5, 2):
         if work.done == 2:
             members.run("node2", start)  # as after a restart of the standby
     seen = "Status update for node node1: status active"

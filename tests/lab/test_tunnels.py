@@ -14,8 +14,14 @@ from b2ct.verify.tunnels import PROBE_SCRIPT
 from tests.lab.packages import install
 from tests.lab.pairs import PATIENCE_S, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, played, until, with_vault
-from tests.support.doubles.remote_clouds import KEYS, SITE, rendered, variables, worker_files
-from tests.support.network.tunnels import ECHO
+from tests.support.doubles.remote_clouds import (
+    SITE,
+    WIREGUARD_KEYS,
+    control_node_variables,
+    render_role_file,
+    worker_files,
+)
+from tests.support.network.tunnels import ECHO_SCRIPT
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-tunnels")]
 
@@ -23,12 +29,12 @@ PAIR = ("control1", "control2")
 PASSWORDS = ("vault_oneadmin_password", "vault_opennebula_db_password")
 PADOVA = f"""\
 [Interface]
-PrivateKey = {KEYS["padova"][0]}
+PrivateKey = {WIREGUARD_KEYS["padova"][0]}
 Address = 10.214.0.1/32
 ListenPort = 51820
 MTU = 1370
 [Peer]
-PublicKey = {KEYS["torino"][1]}
+PublicKey = {WIREGUARD_KEYS["torino"][1]}
 Endpoint = 10.77.0.5:51820
 AllowedIPs = 10.213.0.0/22
 """
@@ -79,24 +85,28 @@ def pair(tmp_path_factory):
             unit = "[Service]\nExecStart=sleep infinity\n"  # for OpenNebula and its database
             on(found, node, f'set -- {" ".join(idle)}; rm -f "$@"; tee "$@"', unit)
             on(found, node, "find /var/lib/mysql -mindepth 1 -delete")  # the pair hides no files
-        write(found, "far", "/run/echo", ECHO)
+        write(found, "far", "/run/echo", ECHO_SCRIPT)
         serve = "socat TCP4-LISTEN:4483,fork 'SYSTEM:REMOTE_ADDR=$SOCAT_PEERADDR bash /run/echo'"
         on(found, "far", f"systemd-run {serve}")
-        vault = {"vault_vpn_key": KEYS["torino"][0]} | dict.fromkeys(PASSWORDS, "not-a-real-one")
+        vault = {"vault_vpn_key": WIREGUARD_KEYS["torino"][0]} | dict.fromkeys(
+            PASSWORDS, "not-a-real-one"
+        )
         with with_vault(found.inventory, folder, yaml.safe_dump(vault)):
             yield found
 
 
 def test_a_worker_writes_its_home_through_its_tunnel(pair, tmp_path):
     install_all(pair.lab, {"control1": "nfs-kernel-server", "far": "nfs-common"})
-    values = variables(tmp_path, SITE.replace("endpoint: 10.20.0.11", "endpoint: 10.77.0.11"))
+    values = control_node_variables(
+        tmp_path, SITE.replace("endpoint: 10.20.0.11", "endpoint: 10.77.0.11")
+    )
     given = {name: value for name, value in values.items() if name.startswith("workers_vpn")}
     apply(pair, "control1", ["workers_vpn"], given)
     exports = "/etc/exports.d/b2ct-batch.exports"
-    write(pair, "control1", exports, rendered("batch", exports, values))
+    write(pair, "control1", exports, render_role_file("batch", exports, values))
     on(pair, "control1", "install -d -o games /srv/batch/games; systemctl restart nfs-server")
 
-    private, public = KEYS["padova"]
+    private, public = WIREGUARD_KEYS["padova"]
     on(pair, "control1", f"wg set b2ct-workers peer {public} allowed-ips 10.99.0.2")
     words = {"CONTROLLER_KEY": on(pair, "control1", "wg show b2ct-workers public-key")}
     values["ansible_facts"] = {"hostname": "queue"}

@@ -25,7 +25,7 @@ from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.verify import clients
 from tests.occi.cloud import Cloud, request_of_the_how_to
 from tests.support.doubles.oned import Oned
-from tests.support.node.filter_calls import filter_before
+from tests.support.node.filter_calls import running_filter
 
 ROOT = Path(__file__).parents[2]
 SOURCES = Path(os.environ["B2CT_TEST_ROCCI_SOURCES"])
@@ -62,7 +62,7 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
 @pytest.fixture(scope="module")
 def guard(cloud: Cloud) -> Iterator[str]:
     """Run the guard's filter in front of oned, and yield its endpoint."""
-    with filter_before(cloud.endpoint) as port:
+    with running_filter(cloud.endpoint) as port:
         yield f"http://127.0.0.1:{port}/RPC2"
 
 

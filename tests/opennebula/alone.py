@@ -26,8 +26,8 @@ from b2ct.inventory.restricted import with_restrictions
 from b2ct.model import Site
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Vm
-from tests.support.doubles.ssh_vms import ssh_server, sshd_command, users_with_sshd
-from tests.support.node.node_programs import at_oned, installed
+from tests.support.doubles.ssh_vms import find_or_unpack_sshd, passwd_with_sshd_user, sshd_command
+from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.waiting import until
 
 #: The ssh server, which is fetched while there is a network. It is set only in the namespaces.
@@ -65,7 +65,7 @@ def isolate() -> None:
         folder = Path(__file__).parents[2] / "build/sshd"
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        os.environ[_SSHD] = str(ssh_server(folder))
+        os.environ[_SSHD] = str(find_or_unpack_sshd(folder))
         argv = [*_OWN_PROCESSES, "--net", "--uts", *sys.orig_argv]
         os.execvp(argv[0], argv)
     hosts = "".join(f"10.9.0.{n + 1} node{n}\n" for n in range(1, 10))
@@ -175,7 +175,7 @@ class RealCloud(contextlib.ExitStack):
         key = self.folder / "key"
         sshd = Path(os.environ[_SSHD])
         sh(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
-        (self.folder / "passwd").write_text(users_with_sshd())
+        (self.folder / "passwd").write_text(passwd_with_sshd_user())
         Path("/etc/ssh/ssh_config").write_text(
             f"IdentityFile {key}\nUserKnownHostsFile /dev/null\nStrictHostKeyChecking no\n"
             "LogLevel ERROR\n"
@@ -214,7 +214,9 @@ class RealCloud(contextlib.ExitStack):
         settings.write_text(f'{{"percent": {percent}}}')
         self.oned.call("one.datastore.update", 1, compose(starts.CACHE_ATTRIBUTE), 1)
         program = self.one / "var/remotes/tm/local/clone.b2ct"
-        return installed("image_cache", program, {"/etc/b2ct/image-cache.json": str(settings)})
+        return install_program(
+            "image_cache", program, {"/etc/b2ct/image-cache.json": str(settings)}
+        )
 
     def add_image(self, name: str, megabytes: int) -> int:
         """Import an image of random data."""
@@ -227,8 +229,8 @@ class RealCloud(contextlib.ExitStack):
 
     def dispatch(self, users: Sequence[str], opportunistic: Sequence[str] = ()) -> None:
         """Start the dispatcher."""
-        place = at_oned(DEFAULT_ENDPOINT, self.login)
-        program = installed("dispatcher", self.folder / "b2ct-dispatcher", place)
+        place = oned_replacements(DEFAULT_ENDPOINT, self.login)
+        program = install_program("dispatcher", self.folder / "b2ct-dispatcher", place)
         options = (f"--opportunistic={name}" for name in opportunistic)
         self.spawn("dispatcher", program, *users, *options)
 

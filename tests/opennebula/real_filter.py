@@ -19,14 +19,14 @@ from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.node.filter_calls import (
-    ORDINARY,
-    as_text,
-    as_xml,
-    bare_value,
-    filter_before,
+    ORDINARY_VALUES,
     in_any_syntax,
-    joined_values,
-    odd_text,
+    random_markup,
+    random_non_cdata_value,
+    random_split_injection,
+    running_filter,
+    template_as_text,
+    template_as_xml,
 )
 from tests.support.waiting import until
 
@@ -47,7 +47,7 @@ def cloud(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def endpoint(cloud):
-    with filter_before(DEFAULT_ENDPOINT) as port:
+    with running_filter(DEFAULT_ENDPOINT) as port:
         yield f"http://127.0.0.1:{port}/RPC2"
 
 
@@ -71,9 +71,9 @@ def attributes_of(template, *without):
 
 
 def values_in_a_template(user, rng):
-    asked = {"A": odd_text(rng), "V": {"B": odd_text(rng)}}
+    asked = {"A": random_markup(rng), "V": {"B": random_markup(rng)}}
     if rng.random() < 0.3:
-        asked["A"] = "".join(joined_values(rng)[0].values())
+        asked["A"] = "".join(random_split_injection(rng)[0].values())
     user.call("one.user.update", own_id(user), in_any_syntax(rng, asked), 0)
     found = attributes_of(stored(user, "one.user.info", -1).find("TEMPLATE"), "TOKEN_PASSWORD")
     return found == {"A": asked["A"].strip(), "V": {"B": asked["V"]["B"].strip()}}
@@ -84,7 +84,7 @@ def own_id(user):
 
 
 def values_that_oned_joins(user, rng):
-    pieces, value = joined_values(rng)
+    pieces, value = random_split_injection(rng)
     asked = {**SMALL, **pieces, "CONTEXT": {"X": value, "Y": value}}
     number = user.call("one.vm.allocate", in_any_syntax(rng, asked), HOLD)
     for _ in range(2):
@@ -92,7 +92,7 @@ def values_that_oned_joins(user, rng):
         keys = [key.tag for key in machine.find("TEMPLATE/CONTEXT")]
         if keys != ["DISK_ID", "TARGET", "X", "Y"] or machine.find(".//MARK") is not None:
             return False
-        user.call("one.vm.updateconf", number, as_xml({"CONTEXT": {"Y": value}}), APPEND)
+        user.call("one.vm.updateconf", number, template_as_xml({"CONTEXT": {"Y": value}}), APPEND)
     return True
 
 
@@ -100,20 +100,22 @@ def fields_without_cdata(user, rng):
     action = {"ACTION": "snapshot-create", "TIME": "+99999", "REPEAT": "0", "DAYS": "1"}
     asked = {**SMALL, "VCPU": "1", "SCHED_ACTION": action}
     field = rng.choice(("MEMORY", "VCPU", "ARGS", "DAYS"))
-    (asked if field in asked else action)[field] = bare_value(rng)
+    (asked if field in asked else action)[field] = random_non_cdata_value(rng)
     number = user.call("one.vm.allocate", in_any_syntax(rng, asked), HOLD)
     answers = (("one.vm.info", number), ("one.vmpool.info", -3, number, number, -1))
     return all(stored(user, *call).find(".//MARK") is None for call in answers)
 
 
 def a_document_s_name(user, rng):
-    number = user.call("one.document.allocate", as_xml({"NAME": bare_value(rng)}), 7)
+    number = user.call(
+        "one.document.allocate", template_as_xml({"NAME": random_non_cdata_value(rng)}), 7
+    )
     return len(stored(user, "one.document.info", number).find("NAME")) == 0
 
 
 def a_login_token(user, rng):
     user.call("one.user.login", user.user, "", 0, -1)
-    token = user.call("one.user.login", user.user, bare_value(rng), 600, -1)
+    token = user.call("one.user.login", user.user, random_non_cdata_value(rng), 600, -1)
     return stored(user, "one.user.info", -1).findtext("LOGIN_TOKEN/TOKEN") == token
 
 
@@ -144,7 +146,7 @@ def test_oned_stores_the_structure_that_a_call_asks_for(ada, kind):
     assert [case for case, is_right in results.items() if not is_right] == []
 
 
-@pytest.mark.parametrize("write", [as_text, as_xml])
+@pytest.mark.parametrize("write", [template_as_text, template_as_xml])
 def test_oned_logs_no_value_of_a_template(cloud, ada, write):
     ada.call("one.user.update", own_id(ada), write({"K": "swordfish"}), APPEND)
     log = (cloud.one / "var/oned.log").read_text(errors="replace")
@@ -152,7 +154,7 @@ def test_oned_logs_no_value_of_a_template(cloud, ada, write):
 
 
 def test_a_large_call_needs_a_login(endpoint, ada):
-    large = as_text({"NAME": "large", "A": "x" * 4_000_000})
+    large = template_as_text({"NAME": "large", "A": "x" * 4_000_000})
     with pytest.raises(RefusedError, match="does not accept the login"):
         Client(endpoint, login="ada:wrong").call("one.template.allocate", large)
     number = ada.call("one.template.allocate", large)
@@ -160,11 +162,13 @@ def test_a_large_call_needs_a_login(endpoint, ada):
     ada.call("one.template.delete", number, False)
 
 
-@pytest.mark.parametrize("value", ORDINARY)
+@pytest.mark.parametrize("value", ORDINARY_VALUES)
 def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
     context = {"START_SCRIPT": value, "EXPANDED": "$DESCRIPTION"}
     asked = {**SMALL, "DESCRIPTION": value, "CONTEXT": context}
-    for write in (as_xml,) if value.endswith("\\") else (as_xml, as_text):
+    for write in (
+        (template_as_xml,) if value.endswith("\\") else (template_as_xml, template_as_text)
+    ):
         number = ada.call("one.vm.allocate", write(asked), HOLD)
         assert stored(ada, "one.vm.info", number).findtext("USER_TEMPLATE/DESCRIPTION") == value
         cloud.oned.call("one.vm.deploy", number, 0, False, 0, "")
@@ -205,7 +209,7 @@ def test_passwords_and_admins(cloud, endpoint):
     user = Client(endpoint, login=f"cy:{password}")
     admin = Client(endpoint, str(cloud.login))
     raw = {"NAME": "raw", "RAW": {"TYPE": "kvm", "DATA": "<devices/>"}, "NOTE": "[[a]]"}
-    number = admin.call("one.template.allocate", as_xml(raw))
+    number = admin.call("one.template.allocate", template_as_xml(raw))
     assert stored(admin, "one.template.info", number).findtext("TEMPLATE/NOTE") == "[[a]]"
     assert "SQL_COMMAND" in admin.call("one.system.sqlquery", "SELECT 1")
     with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: on this site, only admins"):

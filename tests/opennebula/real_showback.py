@@ -24,7 +24,7 @@ from b2ct.node.vms import ALL
 from b2ct.remote.hosts import CommandResult
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.pages import section
-from tests.support.project.page_sites import blocks
+from tests.support.project.page_sites import site_yaml_blocks
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 
@@ -136,7 +136,7 @@ def costs(counted, tmp_path, monkeypatch):
     assert new.exit_code == 0, new.output
     written = site.read_text()
     text = section("optional/track-usage-and-idle-vms.md", "Set prices and report costs (showback)")
-    how_to = yaml.safe_load(next(blocks(text)))
+    how_to = yaml.safe_load(next(site_yaml_blocks(text)))
 
     def open_cloud(loaded, *_):
         answer = CommandResult(0, counted.sums)

@@ -24,8 +24,8 @@ from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import CEPH, FILES, NETWORK_OF_B2CT, ON_DISK, UserCloud
 from tests.opennebula.user_work import WORK, new_image, started
-from tests.support.node.node_programs import at_oned, installed
-from tests.support.opennebula.frontend_role import played
+from tests.support.node.node_programs import install_program, oned_replacements
+from tests.support.opennebula.frontend_role import run_frontend_tasks
 from tests.support.sites.site_texts import BASE
 
 #: The rows of the page, each with the actions that b2ct refuses, and those that work instead.
@@ -94,7 +94,7 @@ def deployed_etc(tmp_path_factory) -> Path:
     folder = tmp_path_factory.mktemp("role")
     shutil.copytree(PACKAGED_ETC, folder / "one")
     (folder / "site.yml").write_text(BASE)
-    assert played(folder, "web_interfaces")
+    assert run_frontend_tasks(folder, "web_interfaces")
     return folder / "one"
 
 
@@ -235,8 +235,8 @@ def test_uploads_are_imported_from_the_datastores_volume_and_removed(cloud, depl
     settings = (deployed_etc / "fireedge/sunstone/sunstone-server.conf").read_text()
     tmpdir = Path(yaml.safe_load(settings)["tmpdir"])
     TMPDIR_LINK.parent.mkdir()
-    place = at_oned(DEFAULT_ENDPOINT, cloud.login)
-    program = installed("uploads", cloud.folder / "b2ct-uploads", place)
+    place = oned_replacements(DEFAULT_ENDPOINT, cloud.login)
+    program = install_program("uploads", cloud.folder / "b2ct-uploads", place)
     subprocess.run([program, "link", cloud.datastores], check=True)
     for name in ("disk", "script", "arriving"):
         (tmpdir / name).write_bytes(bytes(1 << 20))

@@ -27,7 +27,7 @@ from b2ct.node.programs.guard.token_exchange import TokenExchange
 from b2ct.node.programs.guard.tokens import Tokens
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud
-from tests.support.node.filter_calls import as_xml
+from tests.support.node.filter_calls import template_as_xml
 from tests.support.sites.site_texts import BASE
 from tests.support.waiting import until
 
@@ -115,10 +115,10 @@ class UserCloud(RealCloud):
 
     def _create_storage(self) -> None:
         call = self.oned.call
-        call("one.datastore.update", SYSTEM, as_xml(CEPH), 1)
+        call("one.datastore.update", SYSTEM, template_as_xml(CEPH), 1)
         call("one.datastore.update", ON_DISK, "TM_MAD=dummy", 1)
         images = {"NAME": "images", "DS_MAD": "dummy", "TM_MAD": "dummy", **CEPH}
-        call("one.datastore.allocate", as_xml(images), -1)
+        call("one.datastore.allocate", template_as_xml(images), -1)
         call("one.datastore.allocate", "NAME=backups TYPE=BACKUP_DS DS_MAD=dummy TM_MAD=-", -1)
         for store in (ON_DISK, FILES, IMAGES, BACKUPS):
             self.wait("datastore", store, "TOTAL_MB", lambda size: size != "0")
@@ -127,7 +127,7 @@ class UserCloud(RealCloud):
         server = ("-m", "http.server", "--bind=127.0.0.1", f"--directory={self.public}", "8080")
         self.spawn("market", sys.executable, *server)
         market = {"NAME": "community", "MARKET_MAD": "http", "PUBLIC_DIR": str(self.public)}
-        self.market = call("one.market.allocate", as_xml(market | {"BASE_URL": _MARKET}))
+        self.market = call("one.market.allocate", template_as_xml(market | {"BASE_URL": _MARKET}))
         # Users may publish, and create networks from templates.
         self.cli("oneacl", "create", "@1 MARKETPLACEAPP+NET/* CREATE", auth=self.login.name)
 
@@ -138,8 +138,8 @@ class UserCloud(RealCloud):
             "AR": {"TYPE": "IP4", "IP": "10.7.0.10", "SIZE": "200"},
         }  # fmt: skip
         network |= NETWORK_OF_B2CT if self.hardened else {}
-        call("one.vn.allocate", as_xml({"NAME": "public", **network}), -1)
-        call("one.vntemplate.allocate", as_xml({"NAME": "private", **network}))
+        call("one.vn.allocate", template_as_xml({"NAME": "public", **network}), -1)
+        call("one.vntemplate.allocate", template_as_xml({"NAME": "private", **network}))
         call("one.vntemplate.chmod", 0, *[-1] * 6, 1, 0, 0)
         call("one.image.allocate", "NAME=debian TYPE=OS SIZE=8", ON_DISK, False)
         call("one.image.chmod", 0, *[-1] * 6, 1, 0, 0)
@@ -216,7 +216,7 @@ class UserCloud(RealCloud):
 def _written(template: dict[str, Any]) -> str:
     """Return XML in which a list repeats its attribute."""
     parts = (
-        as_xml({name: value}).removeprefix("<TEMPLATE>").removesuffix("</TEMPLATE>")
+        template_as_xml({name: value}).removeprefix("<TEMPLATE>").removesuffix("</TEMPLATE>")
         for name, values in template.items()
         for value in (values if isinstance(values, list) else [values])
     )

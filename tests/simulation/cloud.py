@@ -13,7 +13,7 @@ from b2ct.node.programs.reconcile import compare
 from b2ct.node.programs.reconcile.database import Database
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import database, images, lifecycle, networks, things
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 
 _NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
 _SOURCE = f"/var/lib/one/datastores/1/{'a' * 32}"
@@ -82,7 +82,7 @@ class Cloud:
             self.births += 1
             self.data.update(birth=self.births, line=node.line)
             if self.world.shape.shared:
-                Stage(self.oned).share_disks()
+                OnedStage(self.oned).share_disks()
         node.files.setdefault("/var/lib/one/.one/one_key", self.world.new_key())
         node.files.setdefault("/var/lib/one/.one/oneflow_auth", "serveradmin")
         return self.data["line"] == node.line
@@ -91,7 +91,7 @@ class Cloud:
         missing = [name for name in names if not self.oned.world.named("host", name)]
         if missing and self.data.get("closed"):
             return ["the zone is disabled"]
-        Stage(self.oned, *missing)
+        OnedStage(self.oned, *missing)
         return []
 
     def call(self, method, *arguments):
@@ -160,7 +160,7 @@ class Cloud:
         if move or state not in ("RUNNING", "POWEROFF", "SUSPENDED"):
             return
         before = one["history"][-2:][0]["HOSTNAME"]
-        has_moved = before != host and lifecycle.LCM[one["before"][1]] != "BOOT_POWEROFF"
+        has_moved = before != host and lifecycle.LCM_STATES[one["before"][1]] != "BOOT_POWEROFF"
         if has_moved and self._has_files(before, number):
             self.folders[number] = replace(self.folders[number], host=host)
             if state == "RUNNING" and self._works(before):
@@ -192,9 +192,9 @@ class Cloud:
         if not self._works(host):
             return None
         image = world.get("image", 0)
-        disks = () if images.image_users(world, image) or image.get("lock") else (_SOURCE,)
+        disks = () if images.vms_using_image(world, image) or image.get("lock") else (_SOURCE,)
         more = "B2CT_RELAUNCH=YES\nNIC=[NETWORK_ID=0]\n" + "DISK=[IMAGE_ID=0]" * len(disks)
-        number = Stage(self.oned).machine(host, 1, more, moved=_MOVE_S)
+        number = OnedStage(self.oned).add_vm(host, 1, more, moved=_MOVE_S)
         if disks and self.world.shape.shared:  # a local disk would tie it to its host
             at.get(world.get("vm", number)["machine"], "DISK")["TM_MAD"] = "dummy"
         if number in self.folders:

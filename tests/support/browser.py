@@ -13,7 +13,7 @@ from typing import Any
 
 import requests
 
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 _CHROMIUM_FLAGS = ("--headless", "--disable-gpu", (
 "--disable-quic"
@@ -24,7 +24,7 @@ _CHROMIUM_FLAGS = ("--headless", "--disable-gpu", (
 
 def _webdriver_post(url: str, /, **body: object) -> Any:
     """Send a WebDriver command, and return the response's value."""
-    response = requests.post(url, json=body, timeout=FAR_S)
+    response = requests.post(url, json=body, timeout=LONG_TIMEOUT_S)
     assert response.ok, response.text[:1000]
     return response.json()["value"]
 
@@ -64,7 +64,9 @@ class Browser:
         )
 
     def cookie(self, name: str) -> str:
-        return requests.get(f"{self.session}/cookie/{name}", timeout=FAR_S).json()["value"]["value"]
+        return requests.get(f"{self.session}/cookie/{name}", timeout=LONG_TIMEOUT_S).json()[
+            "value"
+        ]["value"]
 
     @property
     def text(self) -> str:
@@ -99,6 +101,6 @@ def chromium(home: Path, ca_file: Path) -> Iterator[Browser]:
             try:
                 yield Browser(session)
             finally:
-                requests.delete(session, timeout=FAR_S)
+                requests.delete(session, timeout=LONG_TIMEOUT_S)
         finally:
             driver.terminate()

@@ -1,4 +1,4 @@
-"""Throw-away OpenPGP keys and what they sign."""
+"""Throw-away OpenPGP keys, and signing with them."""
 
 from __future__ import annotations
 
@@ -18,24 +18,28 @@ EXPIRED_AT = "20200102T000000"
 
 
 @contextlib.contextmanager
-def agent(home: Path) -> Iterator[None]:
-    """End the agent that gpg starts for a home that stays.
+def exclusive_gpg_agent(home: Path) -> Iterator[None]:
+    """Lock a persistent gpg home for a block, and kill its gpg-agent afterwards.
 
-    Sessions share such a home, so they take turns: none may end the agent while another one signs.
+    Test sessions share such a home. The lock keeps a session from killing the agent while another
+    session signs.
     """
     gpgconf = ["gpgconf", "--homedir", str(home)]
-    path = subprocess.check_output([*gpgconf, "--list-dirs", "agent-socket"], text=True).strip()
+    socket_path = subprocess.check_output(
+        [*gpgconf, "--list-dirs", "agent-socket"], text=True
+    ).strip()
     with (home / "turn.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         try:
             yield
         finally:
             subprocess.run([*gpgconf, "--kill", "gpg-agent"], check=True)
-            # gpgconf does not wait, and the next gpg would talk to an agent that is ending.
-            until("gpg-agent ends", lambda: not _listens(path))
+            # gpgconf returns at once, and the next gpg would connect to the agent while it shuts
+            # down.
+            until("gpg-agent ends", lambda: not _is_listening(socket_path))
 
 
-def _listens(path: str) -> bool:
+def _is_listening(path: str) -> bool:
     with socket.socket(socket.AF_UNIX) as client:
         return client.connect_ex(path) == 0
 
@@ -44,11 +48,11 @@ def _listens(path: str) -> bool:
 class Key:
     home: Path
     fingerprint: str
-    public: bytes  #: armoured, as vendors publish it
+    public: bytes  #: ASCII-armoured, as distributions publish their keys
 
 
 class KeyMaker:
-    """A gpg home in /tmp: the path of the agent's socket must be short."""
+    """Creates keys and signatures in a gpg home in /tmp, since the socket path must be short."""
 
     def __init__(self) -> None:
         self.home = Path(tempfile.mkdtemp(prefix="b2ct-k-", dir="/tmp"))
@@ -58,16 +62,19 @@ class KeyMaker:
         shutil.rmtree(self.home, ignore_errors=True)
 
     def gpg(self, *argv: str, data: bytes = b"", clock: str | None = None) -> bytes:
-        faked = ["--faked-system-time", clock] if clock else []
-        call = ["gpg", "--homedir", str(self.home), "--batch", "--quiet", "--no-options"]
-        done = subprocess.run([*call, *faked, *argv], input=data, capture_output=True, check=False)
-        assert done.returncode == 0, done.stderr.decode()
-        return done.stdout
+        """Run gpg in this home, optionally at the faked time ``clock``; return its output."""
+        clock_options = ["--faked-system-time", clock] if clock else []
+        command = ["gpg", "--homedir", str(self.home), "--batch", "--quiet", "--no-options"]
+        result = subprocess.run(
+            [*command, *clock_options, *argv], input=data, capture_output=True, check=False
+        )
+        assert result.returncode == 0, result.stderr.decode()
+        return result.stdout
 
     def make(
         self, name: str, *, expired: bool = False, subkey: bool = False, clock: str | None = None
     ) -> Key:
-        """Make a key, at the time ``clock``: it signs nothing that is older than itself."""
+        """Generate a key at the time ``clock``; it cannot make signatures dated before that."""
         clock = "20200101T000000" if expired else clock
         usage = "cert" if subkey else "sign"
         self.gpg(
@@ -75,8 +82,10 @@ class KeyMaker:
             *("--quick-generate-key", name, "ed25519", usage, "1d" if expired else "never"),
             clock=clock,
         )
-        listed = self.gpg("--with-colons", "--list-keys", name).decode()
-        fingerprint = next(x for x in listed.splitlines() if x.startswith("fpr:")).split(":")[9]
+        listing = self.gpg("--with-colons", "--list-keys", name).decode()
+        fingerprint = next(line for line in listing.splitlines() if line.startswith("fpr:")).split(
+            ":"
+        )[9]
         if subkey:
             self.gpg(
                 *("--passphrase", "", "--pinentry-mode", "loopback"),
@@ -87,6 +96,6 @@ class KeyMaker:
     def clearsign(self, key: Key, text: bytes, *, clock: str | None = None) -> bytes:
         return self.gpg("-u", key.fingerprint, "--clearsign", data=text, clock=clock)
 
-    def detach(self, key: Key, text: bytes, *, armour: bool = True) -> bytes:
-        kind = ["--armor"] if armour else []
-        return self.gpg("-u", key.fingerprint, *kind, "--detach-sign", data=text)
+    def detach_sign(self, key: Key, text: bytes, *, armour: bool = True) -> bytes:
+        armour_option = ["--armor"] if armour else []
+        return self.gpg("-u", key.fingerprint, *armour_option, "--detach-sign", data=text)

@@ -17,19 +17,19 @@ from b2ct.system.ssh_keys import new_key
 from tests.support.waiting import until
 
 SUDO_PASSWORD = "it's a pa$$word"
-#: sshd ends a login after six keys.
-_OTHER_KEYS = 7
+#: More than the six keys after which sshd rejects a login.
+_UNRELATED_KEY_COUNT = 7
 
 
 @contextlib.contextmanager
 def workstation(ssh_config: str) -> Iterator[dict[str, str]]:
-    """Yield the environment for b2ct, with this text as the admin's configuration of ssh."""
+    """Yield the environment variables for b2ct, with this text as the admin's ssh_config."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         # ssh passes this path on to ProxyJump's shell without quotes, so it has no space.
         (folder / "ssh_config").write_text(ssh_config)
         (folder / "temporary files").mkdir()
-        with _agent(folder / "agent"):
+        with _ssh_agent(folder / "agent"):
             yield {
                 "ANSIBLE_SSH_COMMON_ARGS": f"-F {folder / 'ssh_config'}",
                 # A lab's inventory replaces the common arguments.
@@ -42,15 +42,16 @@ def workstation(ssh_config: str) -> Iterator[dict[str, str]]:
 
 
 @contextlib.contextmanager
-def _agent(socket: Path) -> Iterator[None]:
-    keys = [new_key(f"other{number}").private for number in range(_OTHER_KEYS)]
+def _ssh_agent(socket: Path) -> Iterator[None]:
+    """Run an ssh-agent that holds only unrelated keys during a block."""
+    keys = [new_key(f"other{number}").private for number in range(_UNRELATED_KEY_COUNT)]
     environment = os.environ | {"SSH_AUTH_SOCK": str(socket)}
     with subprocess.Popen(["ssh-agent", "-D", "-a", socket], stdout=subprocess.DEVNULL) as agent:
         try:
             until("the agent listens", socket.exists, pause_s=0.01)
-            for text in keys:
-                add = ["ssh-add", "-q", "-"]
-                subprocess.run(add, input=text, text=True, env=environment, check=True)
+            for private_key in keys:
+                ssh_add = ["ssh-add", "-q", "-"]
+                subprocess.run(ssh_add, input=private_key, text=True, env=environment, check=True)
             yield
         finally:
             agent.terminate()
@@ -59,7 +60,7 @@ def _agent(socket: Path) -> Iterator[None]:
 def run_with_sudo_password(
     argv: Sequence[str | Path], environment: Mapping[str, str], **options
 ) -> subprocess.CompletedProcess[str]:
-    """Run a command of b2ct with -K, and answer its question."""
+    """Run a b2ct command with -K, and answer its prompt for the sudo password."""
     return subprocess.run(
         [*argv, "-K"],
         input=f"{SUDO_PASSWORD}\n",

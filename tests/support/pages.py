@@ -1,4 +1,4 @@
-"""The handbook's pages, for tests that follow them."""
+"""Read the pages in docs/, for tests that follow their instructions."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 
 def sections(text: str) -> dict[str, str]:
-    """Split a page at its ``##`` headings. The introduction goes by the page's title."""
+    """Split a page at its ``##`` headings; the introduction is keyed by the page's title."""
     parts = [part.partition("\n") for part in text.removeprefix("# ").split("\n## ")]
-    found = {heading: body for heading, _, body in parts}
-    assert len(found) == len(parts), "two sections have the same heading"
-    return found
+    body_by_heading = {heading: body for heading, _, body in parts}
+    assert len(body_by_heading) == len(parts), "two sections have the same heading"
+    return body_by_heading
 
 
 def section(page: str, heading: str) -> str:

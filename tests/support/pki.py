@@ -1,4 +1,4 @@
-"""Throw-away authorities, certificates and revocation lists."""
+"""Throw-away CAs, X.509 certificates and CRLs."""
 
 from __future__ import annotations
 
@@ -16,25 +16,31 @@ _SERIALS = count(1)
 _NOW = datetime.now(UTC)
 
 
-def day(number: float) -> datetime:
-    return _NOW + timedelta(days=number)
+def days_from_now(days: float) -> datetime:
+    return _NOW + timedelta(days=days)
 
 
 @cache
-def _key(name: str) -> rsa.RSAPrivateKey:
+def _rsa_key(name: str) -> rsa.RSAPrivateKey:
+    """Return the cached RSA key with this name; generating a key is slow."""
     return rsa.generate_private_key(65537, 2048)
 
 
-class Holder:
-    """Has a certificate for /O=Lab/CN=name; without an issuer it is a root authority."""
+class CertificateHolder:
+    """A key and a certificate for /O=Lab/CN=name; without an issuer it is a root CA."""
 
     def __init__(self, name, issuer=None, *extensions, key="user", days=400, ca=False):
-        self.key = _key(key)
+        self.key = _rsa_key(key)
         self.name = x509.Name.from_rfc4514_string(f"CN={name},O=Lab")
         signer = issuer or self
         self.serial = next(_SERIALS)
         builder = x509.CertificateBuilder(
-            signer.name, self.name, self.key.public_key(), self.serial, day(-400), day(days)
+            signer.name,
+            self.name,
+            self.key.public_key(),
+            self.serial,
+            days_from_now(-400),
+            days_from_now(days),
         ).add_extension(x509.BasicConstraints(ca or issuer is None, None), critical=True)
         for extension in extensions:
             builder = builder.add_extension(extension, critical=False)
@@ -44,32 +50,52 @@ class Holder:
     def key_pem(self) -> bytes:
         return self.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
-    def revocations(
-        self, *revoked, made=-1.0, until=20.0, form=Encoding.DER, number=None, marks=(), of_entry=()
+    def make_crl(
+        self,
+        *revoked,
+        issued_days=-1.0,
+        expiry_days=20.0,
+        encoding=Encoding.DER,
+        crl_number=None,
+        marks=(),
+        of_entry=(),
     ) -> bytes:
-        """Return a list; `marks` and `of_entry` are pairs of an extension and its criticality."""
-        own = [x509.Extension(one.oid, critical, one) for one, critical in of_entry]
+        """Return a CRL, signed by this CA, that revokes the given holders.
+
+        The times are in days from now. ``marks`` and ``of_entry`` are (extension,
+        critical) pairs.
+        """
+        extensions = [
+            x509.Extension(extension.oid, critical, extension) for extension, critical in of_entry
+        ]
         entries = [
-            x509.RevokedCertificateBuilder(one.serial, day(made), own).build() for one in revoked
+            x509.RevokedCertificateBuilder(
+                holder.serial, days_from_now(issued_days), extensions
+            ).build()
+            for holder in revoked
         ]
         builder = x509.CertificateRevocationListBuilder(
-            self.name, day(made), day(until), [], entries
-        ).add_extension(x509.CRLNumber(number or next(_SERIALS)), critical=False)
+            self.name, days_from_now(issued_days), days_from_now(expiry_days), [], entries
+        ).add_extension(x509.CRLNumber(crl_number or next(_SERIALS)), critical=False)
         for extension, critical in marks:
             builder = builder.add_extension(extension, critical)
-        return builder.sign(self.key, SHA256()).public_bytes(form)
+        return builder.sign(self.key, SHA256()).public_bytes(encoding)
 
-    def login(self, user: str, *shown: Holder, days: float = 1) -> str:
-        """Return what OpenNebula's X509Auth#login_token does: RSA's private_encrypt, no hash."""
-        text = f"{user}:{day(days).timestamp():.0f}".encode()
+    def login(self, user: str, *chain: CertificateHolder, days: float = 1) -> str:
+        """Return an X.509 login token like OpenNebula's X509Auth#login_token.
+
+        The claim is signed with RSA's private_encrypt, without a hash. The token carries the
+        certificates of ``chain``, by default this holder's.
+        """
+        claim = f"{user}:{days_from_now(days).timestamp():.0f}".encode()
         key = self.key.private_numbers()
-        padded = int.from_bytes(b"\x01" + (b"\0" + text).rjust(254, b"\xff"))
+        padded = int.from_bytes(b"\x01" + (b"\0" + claim).rjust(254, b"\xff"))
         signed = base64.b64encode(pow(padded, key.d, key.public_numbers.n).to_bytes(256))
-        parts = [signed, *(one.pem.encode() for one in shown or [self])]
+        parts = [signed, *(holder.pem.encode() for holder in chain or [self])]
         return base64.b64encode(b":".join(parts)).decode()
 
 
 @cache
-def authority(key: str = "authority") -> Holder:
-    """Return a root authority. All have the same name."""
-    return Holder("Authority", key=key)
+def root_ca(key: str = "authority") -> CertificateHolder:
+    """Return the cached root CA for a key name. All these CAs have the same subject DN."""
+    return CertificateHolder("Authority", key=key)

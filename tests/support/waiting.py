@@ -1,4 +1,4 @@
-"""Waiting for events. Time limits are far away: a test must pass on a busy machine, too."""
+"""Wait for conditions. Timeouts are generous, because tests must also pass on a busy host."""
 
 from __future__ import annotations
 
@@ -6,16 +6,19 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-#: Much longer than anything takes that is waited for, in seconds.
-FAR_S: Final = 600.0
+#: A timeout in seconds that is far longer than any expected wait.
+LONG_TIMEOUT_S: Final = 600.0
 
 
 def until(
-    what: str, met: Callable[[], bool], limit_s: float = FAR_S, pause_s: float = 0.05
+    description: str,
+    condition: Callable[[], bool],
+    limit_s: float = LONG_TIMEOUT_S,
+    pause_s: float = 0.05,
 ) -> float:
-    """Wait until a condition holds; return how long it took."""
-    begun = time.monotonic()
-    while not met():
-        assert time.monotonic() - begun < limit_s, f"not within {limit_s:.0f} s: {what}"
+    """Poll until a condition holds, and return the seconds waited; fail after ``limit_s``."""
+    started_at = time.monotonic()
+    while not condition():
+        assert time.monotonic() - started_at < limit_s, f"not within {limit_s:.0f} s: {description}"
         time.sleep(pause_s)
-    return time.monotonic() - begun
+    return time.monotonic() - started_at

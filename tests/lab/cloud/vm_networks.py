@@ -21,10 +21,14 @@ _NICS = Path(__file__).with_name("nics.sh")
 _DEVICES = {network: f"eth{number}" for number, network in enumerate(NETWORKS)}
 #: The untagged frame comes last: when it has arrived, the others have had their chance.
 _FROM_VMS = [
-    *(tag for vlan in (0, 30, 74, GUEST_VLAN) for tag in frames.tags(vlan)),
+    *(tag for vlan in (0, 30, 74, GUEST_VLAN) for tag in frames.vlan_tag_variants(vlan)),
     frames.UNTAGGED,
 ]
-_FROM_SWITCH = [*frames.tags(0), *frames.tags(GUEST_VLAN), frames.UNTAGGED]
+_FROM_SWITCH = [
+    *frames.vlan_tag_variants(0),
+    *frames.vlan_tag_variants(GUEST_VLAN),
+    frames.UNTAGGED,
+]
 _PORTS_WITHOUT_VMS = {
     "eno1": "bond0",
     "eno2": "bond0",
@@ -87,7 +91,7 @@ def _expected_frames(sender: Vm, receiver: Vm) -> dict[str, set[tuple[str, str]]
     for network, device in _DEVICES.items():
         expected[f"{receiver.id}-{network}"] = set()
         expected[f"{sender.id}-{network}"] = {(device, frames.UNTAGGED)}
-    expected[f"{sender.id}-trunk"].add((_DEVICES["trunk"], frames.tags(GUEST_VLAN)[0]))
+    expected[f"{sender.id}-trunk"].add((_DEVICES["trunk"], frames.vlan_tag_variants(GUEST_VLAN)[0]))
     return expected
 
 
@@ -117,7 +121,7 @@ def _check_traffic(cloud: Cloud, vms: list[Vm]) -> None:
         missing = [
             label
             for log, label, expected in expectations
-            if expected - frames.heard(log.read_text(), label)
+            if expected - frames.received_frames(log.read_text(), label)
         ]
         if missing:
             told(f"sending frames for {missing}")
@@ -130,10 +134,12 @@ def _check_traffic(cloud: Cloud, vms: list[Vm]) -> None:
             listeners.enter_context(frames.listening(logs[vm.id], *vm._ssh("/frames")))
         until("the allowed frames arrive", have_arrived, limit_s=_TRAFFIC_S)
     for log, label, expected in expectations:
-        leaked = frames.heard(log.read_text(), label) - expected
+        leaked = frames.received_frames(log.read_text(), label) - expected
         assert not leaked, f"{log}: frames from {label} have arrived as {leaked}"
     for vm in vms:
-        tags = {tags for _, tags in frames.heard(switch_log.read_text(), f"{vm.id}-service")}
+        tags = {
+            tags for _, tags in frames.received_frames(switch_log.read_text(), f"{vm.id}-service")
+        }
         assert tags == {frames.UNTAGGED}, f"VM {vm.id} has sent {tags} to the switch"
 
 

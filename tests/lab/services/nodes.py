@@ -27,7 +27,7 @@ from tests.lab.cloud import nodes as machines
 from tests.lab.runs import ROOT, SITES, StorageLab, told
 from tests.opennebula import content
 from tests.opennebula.first_site import FOLDER
-from tests.support.doubles.remote_clouds import KEYS
+from tests.support.doubles.remote_clouds import WIREGUARD_KEYS
 
 SITE = SITES / "ha2all"
 INVENTORY = FOLDER / "lab" / inventory.INVENTORY_FOLDER
@@ -113,8 +113,8 @@ def start_front_ends() -> None:
 
 def start_partner() -> None:
     echo = ROOT / "roles/vpn/files/echo.sh"
-    argv = ["sh", _HERE / "partner.sh", network.SERVICE_BRIDGE, KEYS["torino"][1], echo]
-    subprocess.run(argv, input=KEYS["padova"][0], text=True, check=True)
+    argv = ["sh", _HERE / "partner.sh", network.SERVICE_BRIDGE, WIREGUARD_KEYS["torino"][1], echo]
+    subprocess.run(argv, input=WIREGUARD_KEYS["padova"][0], text=True, check=True)
 
 
 @contextmanager

@@ -19,14 +19,14 @@ from tests.lab.services.uses import QUARANTINED, RELEASED
 from tests.opennebula.cloud_user import EC2_SECRET
 from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
 from tests.opennebula.steps import in_order, named
-from tests.support.doubles.remote_clouds import KEYS
+from tests.support.doubles.remote_clouds import WIREGUARD_KEYS
 
 VAULT = {
     "vault_oneadmin_password": clients.PASSWORDS["oneadmin"],
     "vault_opennebula_user_passwords": {USER: clients.PASSWORDS[USER], "jobs": "of-the-queue-123"},
     "vault_ec2_secrets": {USER: EC2_SECRET},
     "vault_se01_hostkey": uses.HOST_KEY,
-    "vault_vpn_key": KEYS["torino"][0],
+    "vault_vpn_key": WIREGUARD_KEYS["torino"][0],
 }
 _ENABLED = 0
 _DISABLED = 1

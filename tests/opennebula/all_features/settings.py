@@ -10,11 +10,11 @@ from ansible.utils.vars import merge_hash
 
 from tests.containers.places import SCENARIOS
 from tests.containers.session import admin_public_key
-from tests.support.doubles.remote_clouds import KEYS
+from tests.support.doubles.remote_clouds import WIREGUARD_KEYS
 
 FILES = SCENARIOS / "all_features/files"
-SITE_KEY, SITE_PUBLIC_KEY = KEYS["torino"]
-PARTNER_KEY, PARTNER_PUBLIC_KEY = KEYS["padova"]
+SITE_KEY, SITE_PUBLIC_KEY = WIREGUARD_KEYS["torino"]
+PARTNER_KEY, PARTNER_PUBLIC_KEY = WIREGUARD_KEYS["padova"]
 HOST_KEY = "not-a-real-host-key"
 VAULT = {
     "vault_opennebula_user_passwords": {

@@ -72,9 +72,9 @@ def main():
         *("--drivers", "/var/lib/one/remotes/auth"),
     ]
     from oned.__main__ import main as double
-    from oned.people import CONFIGURED
+    from oned.people import EXTRA_ONED_CONF
 
-    CONFIGURED.append(["DEFAULT_AUTH", said("DEFAULT_AUTH", "default")])
+    EXTRA_ONED_CONF.append(["DEFAULT_AUTH", said("DEFAULT_AUTH", "default")])
     return double()
 
 

@@ -37,11 +37,11 @@ class ScriptedMembers(ClusterMembers):
     def __init__(self, reply: Reply) -> None:
         super().__init__(SITE, {}, Path("/tmp"))
         object.__setattr__(self, "reply", reply)
-        object.__setattr__(self, "told", [])
+        object.__setattr__(self, "message", [])
 
     def run(self, name: str, command: str, *args: str, **_: object) -> CommandResult:
         line = command % args if args else command
-        self.told.append((name, line))
+        self.message.append((name, line))
         return self.reply(name, line)
 
 

@@ -14,7 +14,7 @@ import pytest
 from passlib.hash import sha512_crypt
 
 from tests.support.deploy.fixtures import EXAMPLE, b2ct, scratch, stages  # noqa: F401 - fixtures
-from tests.support.doubles.ssh_vms import ssh_server
+from tests.support.doubles.ssh_vms import find_or_unpack_sshd
 from tests.support.sites.site_texts import HEAD
 from tests.support.waiting import until
 
@@ -99,7 +99,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         (folder / name).write_text(text)
         (folder / name).chmod(0o644)
     script = Path(__file__).with_name("node.sh")
-    argv = ["unshare", "--mount", "--uts", script, ssh_server(folder), folder]
+    argv = ["unshare", "--mount", "--uts", script, find_or_unpack_sshd(folder), folder]
     log = folder / "log"
     with log.open("w") as log_file, subprocess.Popen(argv, stderr=log_file) as sshd:
         try:

@@ -21,7 +21,7 @@ from b2ct.vendor.checksums import sha256_of
 from iso_builder.image import Image as IsoFile
 from iso_builder.volume import read_volume
 from tests.support.doubles.fake_bmc import PASSWORD, USER, EmulatedBmcs, emulated_bmcs
-from tests.support.media.starters import STARTERS
+from tests.support.media.starters import BOOT_FILES
 from tests.support.sites.site_texts import HEAD
 
 MACS = {"node1": "52:54:00:20:01:1a", "node2": "52:54:00:20:02:1a"}
@@ -167,9 +167,9 @@ def bmc_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[BmcSit
     monkeypatch.setattr(run, "POLL_INTERVAL_S", 0.05)
     monkeypatch.setattr(redfish, "RETRY_PAUSE_S", 0.01)
     monkeypatch.setattr(idrac, "POLL_INTERVAL_S", 0.01)
-    for name in (SQUASHFS_FILE, *STARTERS):
+    for name in (SQUASHFS_FILE, *BOOT_FILES):
         (tmp_path / "image" / name).write_text(name)
-    hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SQUASHFS_FILE, *STARTERS)}
+    hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SQUASHFS_FILE, *BOOT_FILES)}
     image = Image(tmp_path / "image", Manifest("debian-13", "", "", "2026-01-02", 1, 1000, hashes))
     monkeypatch.setattr("b2ct.bmc.isos.choose_images", lambda *_: (image,))
     with emulated_bmcs(tmp_path / "boards", MACS) as bmcs:

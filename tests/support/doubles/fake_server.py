@@ -24,7 +24,7 @@ from pexpect import fdpexpect
 from b2ct.render.el.parse import parse
 from b2ct.render.rendered import Rendered
 from tests.support.installers.programs import make_programs
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 DATA = Path(__file__).parents[2] / "data"
 GIB = 1 << 30
@@ -299,7 +299,7 @@ class FakeServer:
         termios.tcsetattr(master, termios.TCSANOW, modes)
         (self.root / "dev" / name).symlink_to(os.ttyname(slave))
         terminal = Console(
-            name, master, slave, fdpexpect.fdspawn(master, timeout=FAR_S, encoding="utf-8")
+            name, master, slave, fdpexpect.fdspawn(master, timeout=LONG_TIMEOUT_S, encoding="utf-8")
         )
         terminal.expect.logfile_read = (self.root / f"{name}.seen").open("w")
         self.consoles[name] = terminal
@@ -346,7 +346,7 @@ class FakeServer:
         path = self.root / "missing"
         return sorted(set(path.read_text().split())) if path.exists() else []
 
-    def finish(self, timeout: float = FAR_S) -> int:
+    def finish(self, timeout: float = LONG_TIMEOUT_S) -> int:
         """Wait for the script to end, and return its exit code."""
         assert self.process is not None
         return self.process.wait(timeout)

@@ -1,4 +1,4 @@
-"""A site with both tunnels and two other clouds, and the files that its roles write."""
+"""A site with both VPNs and two remote clouds, and the files that its roles render."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.sites.site_texts import HEAD
 
 ROLES = Path(__file__).parents[3] / "roles"
 #: Alice's and Bob's private and public keys in RFC 7748, section 6.1.
-KEYS = {
+WIREGUARD_KEYS = {
     "torino": ("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=",
                "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo="),
     "padova": ("XasIfmJKikt54X+Lg4AO5m87sSkmGLb9HC+LJ/+I4Os=",
@@ -64,7 +64,7 @@ vpn:
   sites:
     padova:
       endpoint: 10.21.0.11
-      public_key: {KEYS["padova"][1]}
+      public_key: {WIREGUARD_KEYS["padova"][1]}
       subnets: [10.214.0.0/22]
       gateway: 10.214.0.1
       allow: [{{to: 10.213.0.20, ports: [2049]}}]
@@ -91,13 +91,15 @@ clouds:
 """
 
 
-def variables(folder: Path, text: str = SITE) -> dict:
-    """Return the variables of the control node, without the secrets."""
-    (folder / "site.yml").write_text(text)
-    found = inventory(load_site(folder / "site.yml"))
-    given = found.site_variables | found.host_variables["control1"]
-    roles = ("vpn", "workers_vpn", "vm_network", "batch")
-    return {name: value for name, value in given.items() if name.startswith(roles)} | {
+def control_node_variables(folder: Path, site_text: str = SITE) -> dict:
+    """Return the control node's VPN and batch variables, with placeholders for the secrets."""
+    (folder / "site.yml").write_text(site_text)
+    site_inventory = inventory(load_site(folder / "site.yml"))
+    all_variables = site_inventory.site_variables | site_inventory.host_variables["control1"]
+    role_prefixes = ("vpn", "workers_vpn", "vm_network", "batch")
+    return {
+        name: value for name, value in all_variables.items() if name.startswith(role_prefixes)
+    } | {
         "ansible_managed": "managed",
         "ansible_facts": {"hostname": "localhost"},
         "__batch_key": {"content": "a2V5"},
@@ -105,19 +107,21 @@ def variables(folder: Path, text: str = SITE) -> dict:
     }
 
 
-def rendered(role: str, name: str, values: dict) -> str:
-    """Return a file as a role writes it."""
+def render_role_file(role: str, name: str, values: dict) -> str:
+    """Render a role's template with the role's defaults and vars, overridden by ``values``."""
     folder = ROLES / role / "templates"
-    own = {}
+    role_variables = {}
     for file in (ROLES / role).glob("[dv]*s/main.yml"):
-        own |= load(file)
+        role_variables |= load(file)
     text = (folder / f"{name.lstrip('/')}.j2").read_text()
-    return evaluate(text, own | values, folder)
+    return evaluate(text, role_variables | values, folder)
 
 
-def worker_files(values: dict, **words: str) -> dict[str, str]:
-    """Return the files of a worker in the first cloud."""
-    text = rendered("batch", "worker.cloud-config", values | {"item": values["batch_clouds"][0]})
-    for name, value in words.items():
+def worker_files(values: dict, **placeholders: str) -> dict[str, str]:
+    """Return the cloud-init files, by path, of a worker in the first remote cloud."""
+    text = render_role_file(
+        "batch", "worker.cloud-config", values | {"item": values["batch_clouds"][0]}
+    )
+    for name, value in placeholders.items():
         text = text.replace(f"@{name}@", value)
-    return {one["path"]: one["content"] for one in yaml.safe_load(text)["write_files"]}
+    return {file["path"]: file["content"] for file in yaml.safe_load(text)["write_files"]}

@@ -1,6 +1,6 @@
-"""The double of oned with a real ssh server for each virtual machine, at the machine's address.
+"""The fake oned with a real sshd for each VM, listening on the VM's address.
 
-The addresses are those of this host's loopback: the virtual network has some of 127.0.0.0/8.
+The virtual network uses addresses in 127.0.0.0/8, so they are on this host's loopback.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from b2ct.remote.connection import Connection, socket_folder
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.debs import unpack
 from tests.support.doubles.oned import Oned
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 
 USER = getpass.getuser()
-_CONFIGURATION = """
+_SSHD_CONFIG = """
 ListenAddress {address}:{port}
 HostKey {folder}/host_key
 AuthorizedKeysFile {folder}/{number}.keys
@@ -33,8 +33,9 @@ UsePAM no
 PasswordAuthentication no
 PermitRootLogin prohibit-password
 """
-#: As root, sshd needs a user and a folder that its package makes: it gets them for itself alone.
-_AS_ROOT = """
+#: Run as root, sshd needs a user and a folder that its package creates. This script provides them
+#: in a private mount namespace.
+_ROOT_SSHD_SCRIPT = """
 set -e
 mount --bind {folder}/passwd /etc/passwd
 mount -t tmpfs none /run
@@ -43,78 +44,83 @@ exec {command}
 """
 
 
-def ssh_server(folder: Path) -> Path:
-    """Return the installed ssh server; unpack one if there is none."""
+def find_or_unpack_sshd(folder: Path) -> Path:
+    """Return the path of the installed sshd, or else unpack its package into ``folder``."""
     installed = Path("/usr/sbin/sshd")
     if installed.exists():
         return installed
     return unpack(folder, "openssh-server") / "usr/sbin/sshd"
 
 
-def users_with_sshd() -> str:
-    """Return this host's users and the one that sshd wants."""
+def passwd_with_sshd_user() -> str:
+    """Return this host's /etc/passwd with the ``sshd`` user added."""
     users = Path("/etc/passwd").read_text()
     return f"{users}sshd:x:999:65534::/run/sshd:/usr/sbin/nologin\n"
 
 
 def sshd_command(sshd: Path, configuration: Path) -> list[str]:
-    """Return the command for a server; :func:`users_with_sshd` is in ``passwd`` beside its file."""
+    """Return the command that runs sshd in the foreground with a configuration file.
+
+    For root, a ``passwd`` file from :func:`passwd_with_sshd_user` must be next to that file.
+    """
     argv = [str(sshd), "-D", "-e", "-f", str(configuration)]
-    script = _AS_ROOT.format(folder=configuration.parent, command=" ".join(argv))
+    script = _ROOT_SSHD_SCRIPT.format(folder=configuration.parent, command=" ".join(argv))
     return ["unshare", "--mount", "sh", "-c", script] if os.getuid() == 0 else argv
 
 
-class SshMachines:
-    """Start and stop the ssh servers as the machines do; use it in a ``with``."""
+class VmSshServers:
+    """Starts and stops an sshd for each VM as the VM starts and stops; use it in a ``with``."""
 
     def __init__(self, oned: Oned, sshd: Path, folder: Path) -> None:
         self._sshd = sshd
         self._folder = folder
         self._servers: dict[int, subprocess.Popen[bytes]] = {}
-        #: Whether a machine lets in the keys of its context.
+        #: Whether a VM authorises the SSH keys in its context.
         self.take_keys = True
-        with socket.socket() as trial:
-            trial.bind(("127.0.0.1", 0))
-            self.port: int = trial.getsockname()[1]
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            self.port: int = probe.getsockname()[1]
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / "host_key")]
         subprocess.run(keygen, check=True)
-        (folder / "passwd").write_text(users_with_sshd())
+        (folder / "passwd").write_text(passwd_with_sshd_user())
         oned.entered = self.entered
 
     @property
     def running(self) -> list[int]:
-        """The numbers of the machines whose ssh server runs."""
-        return [number for number, one in self._servers.items() if one.poll() is None]
+        """The IDs of the VMs whose sshd is running."""
+        return [vm_id for vm_id, process in self._servers.items() if process.poll() is None]
 
-    def entered(self, machine: dict[str, Any]) -> None:
-        """Follow a machine to its new state."""
-        if (machine["state"], machine["lcm"]) == (3, 3):
-            self._start(machine)
-        elif machine["id"] in self._servers:
-            self._stop(machine["id"])
+    def entered(self, vm: dict[str, Any]) -> None:
+        """Start a VM's sshd when the VM enters RUNNING, and stop it in any other state."""
+        if (vm["state"], vm["lcm"]) == (3, 3):
+            self._start(vm)
+        elif vm["id"] in self._servers:
+            self._stop(vm["id"])
 
-    def _start(self, machine: dict[str, Any]) -> None:
-        number = machine["id"]
-        keys = at.get(machine["machine"], "CONTEXT")["SSH_PUBLIC_KEY"]
-        (self._folder / f"{number}.keys").write_text(f"{keys}\n" if self.take_keys else "")
-        address = at.get(machine["machine"], "NIC")["IP"]
-        file = self._folder / f"{number}.conf"
-        where = {"address": address, "port": self.port, "folder": self._folder, "number": number}
-        file.write_text(_CONFIGURATION.format(**where))
-        with (self._folder / f"{number}.log").open("w") as log:
-            self._servers[number] = subprocess.Popen(sshd_command(self._sshd, file), stderr=log)
+    def _start(self, vm: dict[str, Any]) -> None:
+        vm_id = vm["id"]
+        keys = attrs.get(vm["machine"], "CONTEXT")["SSH_PUBLIC_KEY"]
+        (self._folder / f"{vm_id}.keys").write_text(f"{keys}\n" if self.take_keys else "")
+        address = attrs.get(vm["machine"], "NIC")["IP"]
+        config_file = self._folder / f"{vm_id}.conf"
+        settings = {"address": address, "port": self.port, "folder": self._folder, "number": vm_id}
+        config_file.write_text(_SSHD_CONFIG.format(**settings))
+        with (self._folder / f"{vm_id}.log").open("w") as log:
+            self._servers[vm_id] = subprocess.Popen(
+                sshd_command(self._sshd, config_file), stderr=log
+            )
 
-    def _stop(self, number: int) -> None:
-        server = self._servers.pop(number)
+    def _stop(self, vm_id: int) -> None:
+        server = self._servers.pop(vm_id)
         server.terminate()
         server.wait()
 
-    def __enter__(self) -> SshMachines:
+    def __enter__(self) -> VmSshServers:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for number in list(self._servers):
-            self._stop(number)
+        for vm_id in list(self._servers):
+            self._stop(vm_id)
 
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
@@ -133,10 +139,10 @@ CONTEXT=[NETWORK="YES",SSH_PUBLIC_KEY="$USER[SSH_PUBLIC_KEY]",USERNAME="{USER}",
 """
 
 
-class Cloud:
-    """A double of oned with the template ``small``; this host is its front-end."""
+class SmallCloud:
+    """A fake oned with the template ``small``, whose front-end is this host."""
 
-    def __init__(self, oned: Oned, ssh: SshMachines, hosts: RemoteHosts, auth_file: Path) -> None:
+    def __init__(self, oned: Oned, ssh: VmSshServers, hosts: RemoteHosts, auth_file: Path) -> None:
         self.oned = oned
         self.ssh = ssh
         self.hosts = hosts
@@ -144,30 +150,35 @@ class Cloud:
         self.frontend = Frontend("front", oned.endpoint, str(auth_file), "")
 
     @property
-    def machines(self) -> list[dict[str, Any]]:
-        """The machines that are still there."""
+    def vms(self) -> list[dict[str, Any]]:
+        """The VMs that are not terminated."""
         return self.oned.world.live_vms()
 
     def call(self, method: str, *arguments: Any) -> None:
-        """Do a call that must succeed."""
+        """Call an oned method as oneadmin, and assert that it succeeds."""
         answer = self.oned.call(method, [self.auth_file.read_text().strip(), *arguments])
         assert "<boolean>1</boolean>" in answer, answer
 
 
 @contextlib.contextmanager
-def small_cloud(sshd: Path, folder: Path) -> Iterator[Cloud]:
-    """Run a double with a host, an image, a network and a template."""
+def small_cloud(sshd: Path, folder: Path) -> Iterator[SmallCloud]:
+    """Run a fake oned with a host, an image, a network and a template."""
     auth_file = folder / "one_auth"
     auth_file.write_text("oneadmin:correct-horse\n")
-    here = Connection("front", local=True, become=False)
+    local_connection = Connection("front", local=True, become=False)
     with (
         Oned(auth_file) as oned,
-        SshMachines(oned, sshd, folder) as ssh,
+        VmSshServers(oned, sshd, folder) as ssh,
         socket_folder() as sockets,
     ):
-        one = Cloud(oned, ssh, RemoteHosts(load_site(EXAMPLE), {"front": here}, sockets), auth_file)
-        one.call("one.host.allocate", "node1", "kvm", "kvm", -1)
-        one.call("one.image.allocate", 'NAME="debian"\nSIZE="10"', 1)
-        one.call("one.vn.allocate", NETWORK, -1)
-        one.call("one.template.allocate", TEMPLATE)
-        yield one
+        cloud = SmallCloud(
+            oned,
+            ssh,
+            RemoteHosts(load_site(EXAMPLE), {"front": local_connection}, sockets),
+            auth_file,
+        )
+        cloud.call("one.host.allocate", "node1", "kvm", "kvm", -1)
+        cloud.call("one.image.allocate", 'NAME="debian"\nSIZE="10"', 1)
+        cloud.call("one.vn.allocate", NETWORK, -1)
+        cloud.call("one.template.allocate", TEMPLATE)
+        yield cloud

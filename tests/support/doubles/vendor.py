@@ -1,4 +1,4 @@
-"""A vendor on loopback: a medium, its signed list, its key, and the catalogue entry for it."""
+"""A distribution's download site on loopback: ISO, signed checksums, key and catalogue entry."""
 
 from __future__ import annotations
 
@@ -14,21 +14,22 @@ ISO = bytes(range(256)) * 1200 + b"the end"
 ISO_NAME = "Vendor-9-boot.iso"
 
 
-def sha(data: bytes) -> str:
+def sha256_hex(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def bsd_list(**files: bytes) -> bytes:
+def bsd_checksums(**files: bytes) -> bytes:
+    """Return a BSD-style SHA256 checksum file for the given file names and contents."""
     lines = [
-        f"# {name}: {len(data)} bytes\nSHA256 ({name}) = {sha(data)}\n"
+        f"# {name}: {len(data)} bytes\nSHA256 ({name}) = {sha256_hex(data)}\n"
         for name, data in files.items()
     ]
     return "".join(lines).encode()
 
 
 @dataclass
-class Site:
-    """A vendor on the loopback server, with a catalogue entry ``vendor-9`` for it."""
+class VendorSite:
+    """A download site on the loopback web server, with the catalogue entry ``vendor-9``."""
 
     web: WebServer
     maker: KeyMaker
@@ -43,14 +44,14 @@ class Site:
         folder: str = "/9/",
         clock: str | None = None,
     ) -> None:
-        """Put medium, list and key onto the server; the list is signed at the time ``clock``."""
+        """Serve the ISO, its checksum file signed at the time ``clock``, and the public key."""
         self.web.put(folder + name, iso)
-        listed = bsd_list(**{name: iso})
-        self.web.put(folder + "CHECKSUM", self.maker.clearsign(self.key, listed, clock=clock))
+        checksums = bsd_checksums(**{name: iso})
+        self.web.put(folder + "CHECKSUM", self.maker.clearsign(self.key, checksums, clock=clock))
         self.web.put("/KEY", self.key.public)
 
     def write(self, text: str) -> Catalogue:
-        """Write the site's catalogue; %URL% and %FPR% are filled in."""
+        """Write the catalogue file with %URL% and %FPR% filled in; return the loaded catalogue."""
         text = text.replace("%URL%", self.web.url).replace("%FPR%", self.key.fingerprint)
         self.catalogue_file.write_text(text)
         return load_catalogue()

@@ -9,14 +9,14 @@ import trustme
 
 from b2ct.vendor.download import Client, Retries
 from b2ct.vendor.store import Store
-from tests.support.doubles.vendor import SIGNED_ENTRY, Site
+from tests.support.doubles.vendor import SIGNED_ENTRY, VendorSite
 from tests.support.doubles.web_server import WebServer, serve
 from tests.support.keys import Key, KeyMaker
 
 
 @pytest.fixture(autouse=True)
-def alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Neither the tester's store nor catalogue, proxy or certificates play a part."""
+def isolated_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Isolate the test from the tester's own store, catalogue, proxy and CA settings."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.delenv("B2CT_CATALOGUE", raising=False)
@@ -28,25 +28,25 @@ def alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(scope="session")
-def maker() -> Iterator[KeyMaker]:
-    made = KeyMaker()
-    yield made
-    made.close()
+def key_maker() -> Iterator[KeyMaker]:
+    instance = KeyMaker()
+    yield instance
+    instance.close()
 
 
 @pytest.fixture(scope="session")
-def vendor(maker: KeyMaker) -> Key:
-    return maker.make("Vendor <vendor@example.org>", clock="20240101T000000")
+def vendor_key(key_maker: KeyMaker) -> Key:
+    return key_maker.make("Vendor <vendor@example.org>", clock="20240101T000000")
 
 
 @pytest.fixture(scope="session")
-def stranger(maker: KeyMaker) -> Key:
-    return maker.make("Stranger <stranger@example.org>")
+def stranger_key(key_maker: KeyMaker) -> Key:
+    return key_maker.make("Stranger <stranger@example.org>")
 
 
 @pytest.fixture(scope="session")
-def old_key(maker: KeyMaker) -> Key:
-    return maker.make("Old <old@example.org>", expired=True)
+def expired_key(key_maker: KeyMaker) -> Key:
+    return key_maker.make("Old <old@example.org>", expired=True)
 
 
 @pytest.fixture
@@ -56,18 +56,18 @@ def web() -> Iterator[WebServer]:
 
 
 @pytest.fixture(scope="session")
-def authority() -> trustme.CA:
+def tls_ca() -> trustme.CA:
     return trustme.CA()
 
 
 @pytest.fixture
 def tls_web(
-    authority: trustme.CA, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tls_ca: trustme.CA, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[WebServer]:
-    """An https server whose CA the system trusts, as far as SSL_CERT_FILE says."""
+    """An HTTPS server whose CA is trusted through SSL_CERT_FILE."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("localhost").configure_cert(context)
-    authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
+    tls_ca.issue_cert("localhost").configure_cert(context)
+    tls_ca.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     with serve(context) as server:
         yield server
@@ -84,12 +84,17 @@ def store() -> Store:
 
 
 @pytest.fixture
-def site(
-    web: WebServer, maker: KeyMaker, vendor: Key, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Site:
-    file = tmp_path / "catalogue.yml"
-    monkeypatch.setenv("B2CT_CATALOGUE", str(file))
-    made = Site(web, maker, vendor, file)
-    made.publish()
-    made.write(SIGNED_ENTRY)
-    return made
+def vendor_site(
+    web: WebServer,
+    key_maker: KeyMaker,
+    vendor_key: Key,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> VendorSite:
+    """A download site that serves a signed ISO, with its entry in the active catalogue."""
+    catalogue_file = tmp_path / "catalogue.yml"
+    monkeypatch.setenv("B2CT_CATALOGUE", str(catalogue_file))
+    download_site = VendorSite(web, key_maker, vendor_key, catalogue_file)
+    download_site.publish()
+    download_site.write(SIGNED_ENTRY)
+    return download_site

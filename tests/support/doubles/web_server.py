@@ -14,10 +14,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 @dataclass
 class Resource:
-    """A file of the server and its habits.
+    """A file on the server, with the faults to simulate when serving it.
 
-    ``truncate`` cuts the next answers to so many bytes; ``bodies`` are the file's contents
-    at the next answers, before ``body``.
+    Each response consumes the next item of these lists: ``statuses`` (a status to send instead of
+    the file), ``truncate`` (the bytes to send before hanging up) and ``bodies`` (content to send
+    instead of ``body``).
     """
 
     body: bytes = b""
@@ -35,13 +36,14 @@ class Resource:
 
     @property
     def tag(self) -> str | None:
+        """The ETag to send; ``auto`` means the MD5 of the body."""
         if self.etag == "auto":
             return f'"{hashlib.md5(self.body).hexdigest()}"'
         return self.etag
 
 
 @dataclass(frozen=True)
-class Asked:
+class LoggedRequest:
     path: str
     range: str | None
     if_range: str | None
@@ -54,14 +56,16 @@ class WebServer:
     def __init__(self, url: str) -> None:
         self.url = url
         self.files: dict[str, Resource] = {}
-        self.asked: list[Asked] = []
+        self.asked: list[LoggedRequest] = []
 
     def put(self, path: str, body: bytes, **habits: object) -> Resource:
         self.files[path] = Resource(body, **habits)  # type: ignore[arg-type]
         return self.files[path]
 
 
-def _handler(owner: list[WebServer]) -> type[BaseHTTPRequestHandler]:
+def _handler_class(server_slot: list[WebServer]) -> type[BaseHTTPRequestHandler]:
+    """Return a request handler class that serves the files of ``server_slot[0]``."""
+
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
@@ -69,59 +73,60 @@ def _handler(owner: list[WebServer]) -> type[BaseHTTPRequestHandler]:
             pass
 
         def do_GET(self) -> None:
-            server = owner[0]
-            wanted = self.headers.get("Range")
+            """Log the request and serve the file or its range, with the resource's faults."""
+            server = server_slot[0]
+            range_header = self.headers.get("Range")
             if_range = self.headers.get("If-Range")
             cache_control = self.headers.get("Cache-Control")
-            server.asked.append(Asked(self.path, wanted, if_range, cache_control))
-            file = server.files.get(self.path)
-            if file is None or file.statuses:
-                self._plain(404 if file is None else file.statuses.pop(0))
+            server.asked.append(LoggedRequest(self.path, range_header, if_range, cache_control))
+            resource = server.files.get(self.path)
+            if resource is None or resource.statuses:
+                self._send_empty_response(404 if resource is None else resource.statuses.pop(0))
                 return
-            if file.redirect:
+            if resource.redirect:
                 self.send_response(302)
-                self.send_header("Location", file.redirect)
+                self.send_header("Location", resource.redirect)
                 self.send_header("Content-Length", "0")
                 self.end_headers()
                 return
             start = 0
-            body = file.bodies.pop(0) if file.bodies else file.body
-            match = re.fullmatch(r"bytes=(\d+)-", wanted or "")
-            fresh = if_range in {None, file.tag, file.last_modified}
-            if match and fresh and not file.ignore_range:
+            body = resource.bodies.pop(0) if resource.bodies else resource.body
+            match = re.fullmatch(r"bytes=(\d+)-", range_header or "")
+            if_range_matches = if_range in {None, resource.tag, resource.last_modified}
+            if match and if_range_matches and not resource.ignore_range:
                 start = int(match[1])
                 if start >= len(body):
-                    self._plain(416)
+                    self._send_empty_response(416)
                     return
                 self.send_response(206)
-                shown = start + file.shift_range
-                span = f"bytes {shown}-{len(body) - 1}/{len(body)}"
-                self.send_header("Content-Range", span)
+                reported_start = start + resource.shift_range
+                content_range = f"bytes {reported_start}-{len(body) - 1}/{len(body)}"
+                self.send_header("Content-Range", content_range)
             else:
                 self.send_response(200)
-            if file.tag:
-                self.send_header("ETag", file.tag)
-            if file.last_modified:
-                self.send_header("Last-Modified", file.last_modified)
-            self.send_header("Accept-Ranges", file.accept_ranges)
-            rest = body[start:]
-            if file.chunked:
+            if resource.tag:
+                self.send_header("ETag", resource.tag)
+            if resource.last_modified:
+                self.send_header("Last-Modified", resource.last_modified)
+            self.send_header("Accept-Ranges", resource.accept_ranges)
+            payload = body[start:]
+            if resource.chunked:
                 self.send_header("Transfer-Encoding", "chunked")
             else:
-                self.send_header("Content-Length", str(file.announce or len(rest)))
+                self.send_header("Content-Length", str(resource.announce or len(payload)))
             self.end_headers()
-            if file.truncate:
-                rest = rest[: file.truncate.pop(0)]
+            if resource.truncate:
+                payload = payload[: resource.truncate.pop(0)]
                 self.close_connection = True
             with contextlib.suppress(OSError):
-                if file.chunked:
-                    self.wfile.write(b"%x\r\n%s\r\n0\r\n\r\n" % (len(rest), rest))
+                if resource.chunked:
+                    self.wfile.write(b"%x\r\n%s\r\n0\r\n\r\n" % (len(payload), payload))
                 else:
-                    self.wfile.write(rest)
-            if file.announce:
+                    self.wfile.write(payload)
+            if resource.announce:
                 self.close_connection = True
 
-        def _plain(self, status: int) -> None:
+        def _send_empty_response(self, status: int) -> None:
             self.send_response(status)
             self.send_header("Content-Length", "0")
             self.end_headers()
@@ -129,26 +134,26 @@ def _handler(owner: list[WebServer]) -> type[BaseHTTPRequestHandler]:
     return Handler
 
 
-class _Quiet(ThreadingHTTPServer):
+class _QuietServer(ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, *_: object) -> None:
-        """A client that hangs up is what half of the tests are about."""
+        """Do not log errors: many tests make the client disconnect on purpose."""
 
 
 @contextlib.contextmanager
 def serve(tls: ssl.SSLContext | None = None) -> Iterator[WebServer]:
-    """Run a server on loopback for the length of a ``with``."""
-    owner: list[WebServer] = []
-    with _Quiet(("127.0.0.1", 0), _handler(owner)) as http:
+    """Run a web server on loopback for the duration of a ``with`` block."""
+    server_slot: list[WebServer] = []
+    with _QuietServer(("127.0.0.1", 0), _handler_class(server_slot)) as http:
         if tls is not None:
             http.socket = tls.wrap_socket(http.socket, server_side=True)
-        scheme, name = ("https", "localhost") if tls else ("http", "127.0.0.1")
-        owner.append(WebServer(f"{scheme}://{name}:{http.server_port}"))
+        scheme, hostname = ("https", "localhost") if tls else ("http", "127.0.0.1")
+        server_slot.append(WebServer(f"{scheme}://{hostname}:{http.server_port}"))
         thread = threading.Thread(target=http.serve_forever, args=(0.02,), daemon=True)
         thread.start()
         try:
-            yield owner[0]
+            yield server_slot[0]
         finally:
             http.shutdown()
             thread.join()

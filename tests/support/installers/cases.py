@@ -1,4 +1,4 @@
-"""The table that drives the tests of kickstart: every release, every kind."""
+"""Test cases for the kickstart tests: every release with every kind of node."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from b2ct.model import RELEASES, Family, Kind, ReleaseId, Site
 from b2ct.render import Rendered, el, render_node, render_site
 from b2ct.render.el.view import LiveImage
 
-#: One release of each major; the rebuilds of a major differ in addresses only.
+#: One release per major version; the rebuilds of a major version differ only in their URLs.
 EL_RELEASES = ("centos-6", "centos-7", "almalinux-8", "rocky-9", "almalinux-9", "almalinux-10",
                "centos-stream-10")  # fmt: skip
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
@@ -23,8 +23,8 @@ IMAGE_SHA256 = hashlib.sha256(IMAGE).hexdigest()
 NODES = {Kind.CONTROL: "control1", Kind.HYPERVISOR: "node1"}
 
 
-class SomeHashes:
-    """root and one admin have a password."""
+class RootAndAdminHashes:
+    """Fake password hashes for root, the admin ``ada`` and the boot loader."""
 
     def hashed(self, account: str) -> str | None:
         return f"$6$saltsalt${account:x<86}" if account in {"root", "ada"} else None
@@ -39,13 +39,13 @@ def example_values() -> dict:
 
 
 @cache
-def case_site(release: str) -> Site:
-    """The example with every node on ``release``, and what that release cannot do left out."""
-    raw = copy.deepcopy(example_values())
-    raw["install"]["release"] = release
-    raw["install"]["allow_legacy"] = True
-    raw["install"]["packages"] = ["tcpdump"]
-    raw["install"]["repositories"] = [
+def example_site_on(release: str) -> Site:
+    """Return the example site with every node on ``release``, adjusted to what it supports."""
+    site_data = copy.deepcopy(example_values())
+    site_data["install"]["release"] = release
+    site_data["install"]["allow_legacy"] = True
+    site_data["install"]["packages"] = ["tcpdump"]
+    site_data["install"]["repositories"] = [
         {
             "name": "epel",
             "url": "https://epel.example.org/{major}/{arch}",
@@ -53,30 +53,32 @@ def case_site(release: str) -> Site:
         }
     ]
     if release.endswith("-8"):
-        raw["opennebula"]["version"] = "6.10"
+        site_data["opennebula"]["version"] = "6.10"
     if release == "centos-6":
-        # Its installer opens the network by itself for http:// only.
-        raw["install"]["mirrors"] = {release: {"url": "http://mirror.example.org/6.7"}}
-    return Site.model_validate(raw)
+        # The CentOS 6 installer brings up the network automatically only for http:// URLs.
+        site_data["install"]["mirrors"] = {release: {"url": "http://mirror.example.org/6.7"}}
+    return Site.model_validate(site_data)
 
 
 @cache
-def rendered(release: str, kind: Kind | None) -> Rendered:
-    """The kickstart of one kind, or of the whole site."""
-    site = case_site(release)
+def rendered_kickstart(release: str, kind: Kind | None) -> Rendered:
+    """Return the kickstart for a node of this kind, or for the whole site if kind is None."""
+    site = example_site_on(release)
     if kind is None:
-        return render_site(site, RELEASES[ReleaseId(release)], SomeHashes())
-    return render_node(site, site.resolved[NODES[kind]], SomeHashes())
+        return render_site(site, RELEASES[ReleaseId(release)], RootAndAdminHashes())
+    return render_node(site, site.resolved[NODES[kind]], RootAndAdminHashes())
 
 
-def with_image(release: str, kind: Kind | None) -> Rendered:
-    """The same kickstart, with a system image on the key in place of a mirror."""
-    site = case_site(release)
+def kickstart_with_image(release: str, kind: Kind | None) -> Rendered:
+    """Return a kickstart that installs a system image from the USB key, not from a mirror."""
+    site = example_site_on(release)
     node = site.resolved[NODES[kind]] if kind else None
     image = LiveImage(f"/run/install/repo/b2ct/{release}/system.tar.gz", IMAGE_SHA256)
-    text = el.text(site, RELEASES[ReleaseId(release)], node, SomeHashes(), image)
-    return replace(rendered(release, kind), text=text)
+    text = el.text(site, RELEASES[ReleaseId(release)], node, RootAndAdminHashes(), image)
+    return replace(rendered_kickstart(release, kind), text=text)
 
 
 def every_el_release() -> list[str]:
-    return [ident.value for ident, release in RELEASES.items() if release.family is Family.EL]
+    return [
+        release_id.value for release_id, release in RELEASES.items() if release.family is Family.EL
+    ]

@@ -1,4 +1,4 @@
-"""A double of Debian's installer that runs a preseed file's script."""
+"""A test double of the Debian installer that runs the script of a preseed file."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ import os
 
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import render_site
-from tests.support.installers.preseed import OneHash, debian_site, script_of
+from tests.support.installers.preseed import RootOnlyHashes, debian_site, embedded_script
 
 MIB = 1 << 20
-#: Programs that must not be the real ones.
+#: Programs that are replaced by stubs, because the real programs must not run.
 STUBS = (
     *("arping", "blockdev", "chroot", "hostname", "ip", "modprobe", "poweroff", "pvs", "reboot"),
     *("udevadm", "udhcpc", "vconfig", "vgchange", "wget"),
 )
 
-#: What pvs tells of a disk with the metadata of real_pv().
-_PVS = """\
+#: A fake ``pvs`` that reports on a disk with the metadata of real_pv().
+_FAKE_PVS = """\
 for device; do :; done
 case "$*" in
 *vg_uuid*) pattern='[A-Za-z0-9]\\{6\\}-[A-Za-z0-9-]\\{31\\}' ;;
@@ -32,59 +32,67 @@ REPOSITORIES = [
 ]
 
 
-def made(**changes):
+def render_preseed(**changes):
+    """Render the whole-site preseed of the Debian 13 test site, with changed settings."""
     site = debian_site(ReleaseId.DEBIAN_13, install__ask_timeout=60, **changes)
-    return render_site(site, RELEASES[ReleaseId.DEBIAN_13], OneHash())
+    return render_site(site, RELEASES[ReleaseId.DEBIAN_13], RootOnlyHashes())
 
 
-class Installer:
-    """What Debian's installer has, on a fake machine."""
+class FakeDebianInstaller:
+    """The Debian installer's files and programs on a fake server."""
 
-    def __init__(self, machine, rendered, shell):
-        self.machine = machine
+    def __init__(self, server, rendered, shell):
+        self.server = server
         self.shell = shell
         self.rendered = rendered
-        machine.installer = "debian"
-        self.script = script_of(rendered.text)
-        machine.write("preseed.cfg", rendered.text)
+        server.installer = "debian"
+        self.script = embedded_script(rendered.text)
+        server.write("preseed.cfg", rendered.text)
         for path in ("var/lib/dpkg/info", "usr/lib/finish-install.d", "etc", "proc/net/vlan"):
-            (machine.root / path).mkdir(parents=True, exist_ok=True)
-        machine.write("proc/net/vlan/config", "")
-        machine.write("sys/class/net/lo/address", "00:00:00:00:00:00\n")
+            (server.root / path).mkdir(parents=True, exist_ok=True)
+        server.write("proc/net/vlan/config", "")
+        server.write("sys/class/net/lo/address", "00:00:00:00:00:00\n")
         for name in STUBS:
-            machine.program(name, "exit 0")
-        machine.program("pvs", _PVS)
-        machine.program(
-            "debconf-set-selections", f'cp "$1" "{machine.root}/given"; echo asked >&3; cat'
+            server.program(name, "exit 0")
+        server.program("pvs", _FAKE_PVS)
+        server.program(
+            "debconf-set-selections", f'cp "$1" "{server.root}/given"; echo asked >&3; cat'
         )
-        machine.program("wget", "exit 4")
-        machine.program("chroot", f'cat >"{machine.root}/inside"')
+        server.program("wget", "exit 4")
+        server.program("chroot", f'cat >"{server.root}/inside"')
 
-    def start(self, act):
-        return self.machine.start(f"set -- {act}\n{self.script}", self.shell)
+    def start(self, step):
+        """Start a step of the preseed's script in the background."""
+        return self.server.start(f"set -- {step}\n{self.script}", self.shell)
 
-    def act(self, name):
-        self.start(name)
-        assert self.machine.finish() == 0, self.machine.log()
+    def run_step(self, step):
+        """Run a step of the preseed's script, and assert that it succeeds."""
+        self.start(step)
+        assert self.server.finish() == 0, self.server.log()
 
-    def given(self):
-        path = self.machine.root / "given"
+    def debconf_selections(self):
+        """Return the answers that the script passed to debconf-set-selections, or None."""
+        path = self.server.root / "given"
         return path.read_text() if path.exists() else None
 
 
-def node1(machine):
-    machine.nic("eno1", "52:54:00:20:01:11")
-    machine.nic("ens1f0", "aa:00:00:00:00:01", link=False)
-    machine.nic("ens1f1", "aa:00:00:00:00:02", link=False)
-    machine.key()
+def set_up_node1(server):
+    """Give a fake server the NICs of the example site's node1, and the USB key."""
+    server.nic("eno1", "52:54:00:20:01:11")
+    server.nic("ens1f0", "aa:00:00:00:00:01", link=False)
+    server.nic("ens1f1", "aa:00:00:00:00:02", link=False)
+    server.key()
 
 
-def part(path, offset, size):
-    """Bytes of a device, counted from its end if ``offset`` is negative."""
+def read_device(path, offset, size):
+    """Return bytes of a device; a negative ``offset`` counts from the end."""
     with path.open("rb") as device:
         device.seek(offset, os.SEEK_SET if offset >= 0 else os.SEEK_END)
         return device.read(size)
 
 
-def digest(path):
-    return hashlib.sha256(part(path, 0, 8 * MIB) + part(path, -8 * MIB, 8 * MIB)).hexdigest()
+def disk_ends_digest(path):
+    """Return the SHA-256 of the first and last 8 MiB of a disk."""
+    return hashlib.sha256(
+        read_device(path, 0, 8 * MIB) + read_device(path, -8 * MIB, 8 * MIB)
+    ).hexdigest()

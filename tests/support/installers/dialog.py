@@ -8,24 +8,25 @@ from b2ct.model import Site
 from b2ct.render import NoHashes, render_site
 from tests.support.doubles.fake_server import script
 
-#: Time-outs really pass in these: the other shells wait for them in the slow tier.
-EVERY_SHELL_WAITING = pytest.mark.parametrize(
+#: For tests that wait for real timeouts: only bash runs in the fast tier.
+EVERY_SHELL_SLOW_TIMEOUTS = pytest.mark.parametrize(
     "shell",
     ["bash", *(pytest.param(shell, marks=pytest.mark.slow) for shell in ("dash", "busybox"))],
 )
 
 
-class Talk:
-    """Questions and answers in their order."""
+class InstallerDialog:
+    """Waits for the installer's prompts on a console and answers them; "" takes the default."""
 
     def __init__(self, console):
         self.console = console.expect
 
     def __call__(self, question, answer=""):
+        """Wait for a prompt, then type the answer."""
         self.console.expect_exact(question)
         self.console.send(f"{answer}\n")
 
-    def hears(self, *texts):
+    def expect_output(self, *texts):
         for text in texts:
             self.console.expect_exact(text)
 
@@ -35,23 +36,25 @@ class Talk:
     def name(self, answer=""):
         self("Host name (without .cloud.example.org) [", answer)
 
-    def network(self, card="", method=""):
-        self("Number [2]: ", card)
+    def network(self, nic="", method=""):
+        """Answer the prompts for the NIC and for the addressing method."""
+        self("Number [2]: ", nic)
         self("Number [1]: ", method)
 
     def disk(self, answer=""):
-        self.hears("Disk to install on:")
+        self.expect_output("Disk to install on:")
         self("Number [", answer)
 
 
-def brisk(ks, seconds=1):
-    """The script with a short time-out: the model's least is ten seconds."""
-    text = script(ks, "%pre")
+def pre_script_with_timeout(kickstart, seconds=1):
+    """Return the ``%pre`` script with a prompt timeout below the model's minimum of 10 s."""
+    text = script(kickstart, "%pre")
     assert "ASK_TIMEOUT=120" in text
     return text.replace("ASK_TIMEOUT=120", f"ASK_TIMEOUT={seconds}")
 
 
-def asking(raw, *questions):
-    raw["install"]["ask"] = list(questions)
-    site = Site.model_validate(raw)
+def render_with_questions(site_data, *questions):
+    """Render the whole-site kickstart with ``install.ask`` set to these questions."""
+    site_data["install"]["ask"] = list(questions)
+    site = Site.model_validate(site_data)
     return render_site(site, site.resolved["control1"].release, NoHashes())

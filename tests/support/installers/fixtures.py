@@ -1,4 +1,4 @@
-"""Sites, rendered texts and fake machines for the tests of rendering."""
+"""Sites, rendered kickstarts and fake servers for the rendering tests."""
 
 from __future__ import annotations
 
@@ -13,34 +13,36 @@ from b2ct.render import NoHashes, render_node, render_site
 from tests.support.doubles.fake_server import FakeServer
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
-_RAW = yaml.safe_load(EXAMPLE.read_text())
+_EXAMPLE_DATA = yaml.safe_load(EXAMPLE.read_text())
 
 
 @pytest.fixture
-def raw():
-    """The example site as plain values, to be changed."""
-    return copy.deepcopy(_RAW)
+def site_data():
+    """A copy of the example site.yml as a dict, which the test may change."""
+    return copy.deepcopy(_EXAMPLE_DATA)
 
 
 @pytest.fixture(scope="session")
-def example():
-    return Site.model_validate(_RAW)
+def example_site():
+    return Site.model_validate(_EXAMPLE_DATA)
 
 
 @pytest.fixture(scope="session")
-def site_ks(example):
-    """The whole-site kickstart of the example's AlmaLinux 9 nodes, with short time-outs."""
-    return render_site(example, example.resolved["control1"].release, NoHashes())
+def site_ks(example_site):
+    """The whole-site kickstart for the example site's AlmaLinux 9 nodes."""
+    return render_site(example_site, example_site.resolved["control1"].release, NoHashes())
 
 
 @pytest.fixture(scope="session")
-def node_ks(example):
-    return render_node(example, example.resolved["control1"], NoHashes())
+def node_ks(example_site):
+    """The kickstart for the example site's node control1."""
+    return render_node(example_site, example_site.resolved["control1"], NoHashes())
 
 
 @pytest.fixture
-def machine(tmp_path):
-    made = FakeServer(tmp_path / "m")
-    yield made
-    made.close()
-    assert made.missing() == [], f"the installer {made.installer} has no such programs"
+def fake_server(tmp_path):
+    """A fake server; the test fails if a script called a program that the installer lacks."""
+    server = FakeServer(tmp_path / "m")
+    yield server
+    server.close()
+    assert server.missing() == [], f"the installer {server.installer} has no such programs"

@@ -18,22 +18,22 @@ from b2ct.media.make import FinishedMedium, make_usb_from_image
 from b2ct.media.request import MediumRequest
 from b2ct.model import Site
 from iso_builder.progress import silent
-from tests.boot.installer import RELEASE, blank_disk, digest
-from tests.boot.qemu import Drive, Firmware, MachineSpec, Network
+from tests.boot.installer import RELEASE, blank_disk, sparse_file_digest
+from tests.boot.qemu import Drive, Firmware, Network, VmSpec
 from tests.support.installers.vm_install import (
     FIRST_MAC,
     SECOND_MAC,
     SITE,
-    TARGET,
+    TARGET_SERIAL,
     RootHash,
-    machine_spec,
-    public,
+    read_public_key,
+    server_spec,
 )
 
-#: Images stay here for the next run.
-STORE = Path(__file__).resolve().parents[3] / "build" / "base"
-#: The other server of the site.
-OTHER = """\
+#: Built images are cached here between test runs.
+IMAGE_STORE = Path(__file__).resolve().parents[3] / "build" / "base"
+#: The site.yml entry of the site's second server.
+SECOND_SERVER_YAML = """\
   server2:
     roles: [{role}]
     macs: {lan1: "52:54:00:b2:c7:31"}
@@ -46,12 +46,12 @@ OTHER = """\
 
 
 @dataclass(frozen=True)
-class Server:
-    """A server with the site's key, and another disk before its own."""
+class QemuServer:
+    """A QEMU server with the site's USB key, and a decoy disk ahead of its target disk."""
 
     folder: Path
     firmware: Firmware
-    stick: Path
+    usb_key: Path
     blank: bool = True
 
     def __post_init__(self) -> None:
@@ -59,20 +59,20 @@ class Server:
             blank_disk(self.folder / "wrong.img", 16)
             blank_disk(self.folder / "right.img", 16)
 
-    def disks(self) -> tuple[str, str]:
-        """Return digests of the key and of the other disk, which nobody may change."""
-        return digest(self.stick), digest(self.folder / "wrong.img")
+    def untouched_disk_digests(self) -> tuple[str, str]:
+        """Return the digests of the USB key and the decoy disk, which must not change."""
+        return sparse_file_digest(self.usb_key), sparse_file_digest(self.folder / "wrong.img")
 
-    def spec(self, name: str, macs: tuple[str, ...] = (FIRST_MAC, SECOND_MAC)) -> MachineSpec:
-        """Return the machine; its cards lead nowhere."""
+    def spec(self, name: str, macs: tuple[str, ...] = (FIRST_MAC, SECOND_MAC)) -> VmSpec:
+        """Return the QEMU specification of the server; its NICs have no outside access."""
         drives = (
-            Drive(self.stick, "usb", boot=True, serial="KEY01", keep_writes=True),
+            Drive(self.usb_key, "usb", boot=True, serial="KEY01", keep_writes=True),
             Drive(self.folder / "wrong.img", "virtio", serial="WRONG01", keep_writes=True),
-            Drive(self.folder / "right.img", "virtio", serial=TARGET, keep_writes=True),
+            Drive(self.folder / "right.img", "virtio", serial=TARGET_SERIAL, keep_writes=True),
         )
-        plain = machine_spec(name, drives, None)
+        base_spec = server_spec(name, drives, None)
         return dataclasses.replace(
-            plain,
+            base_spec,
             firmware=self.firmware,
             efi_variables=self.folder / "efi-variables.fd",
             networks=tuple(Network(restrict=True, mac=mac) for mac in macs),
@@ -89,8 +89,8 @@ def ssh_key(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @dataclass(frozen=True)
-class Prepared:
-    """The site of the tests, its images, and its key."""
+class PreparedSite:
+    """The test site with its system images and its USB key."""
 
     site: Site
     images: tuple[Image, ...]
@@ -101,35 +101,35 @@ class Prepared:
         return self.key.manifest.kickstarts[f"/b2ct/lab-{release}.preseed"]
 
 
-def prepare(folder: Path, ssh_key: Path, mirror, **choices: str) -> Prepared:
-    """Make the key of the site; ``choices`` are those of :func:`site_text`."""
-    (folder / "site.yml").write_text(site_text(mirror.address, public(ssh_key), **choices))
+def prepare_site(folder: Path, ssh_key: Path, mirror, **choices: str) -> PreparedSite:
+    """Build the test site's images and USB key; ``choices`` go to :func:`site_text`."""
+    (folder / "site.yml").write_text(site_text(mirror.address, read_public_key(ssh_key), **choices))
     site = load_site(folder / "site.yml")
     with pytest.MonkeyPatch.context() as environment:
-        environment.setenv("B2CT_BASE_DIR", str(STORE))
+        environment.setenv("B2CT_BASE_DIR", str(IMAGE_STORE))
         images = tuple(ensure_image(recipe, silent) for recipe in site_recipes(site))
-    return Prepared(site, images, make_key(site, images, folder / "key.img"))
+    return PreparedSite(site, images, make_usb_key(site, images, folder / "key.img"))
 
 
 def site_text(mirror: str, ssh_key: str, release: str = RELEASE, other: str = "hypervisor") -> str:
-    """Return the site file, with the release of server1 and the role of the other server.
+    """Return site.yml with the release of server1, and ``other`` as the role of server2.
 
-    With a hypervisor, the site has the same system image as the rehearsed cloud.
+    With a hypervisor, the site uses the same system image as the rehearsal cloud.
     """
-    address = f'{{url: "{mirror}", security: "{mirror}-security"}}'
+    mirror_entry = f'{{url: "{mirror}", security: "{mirror}-security"}}'
     text = SITE.replace("{mirror}", mirror).replace("{ssh_key}", ssh_key)
-    text = text.replace("  mirrors: {", f"  ask: []\n  mirrors: {{debian-12: {address}, ")
+    text = text.replace("  mirrors: {", f"  ask: []\n  mirrors: {{debian-12: {mirror_entry}, ")
     text = text.replace("  server1:\n", f"  server1:\n    release: {release}\n")
-    return text + OTHER.replace("{role}", other)
+    return text + SECOND_SERVER_YAML.replace("{role}", other)
 
 
-def make_key(site: Site, images: tuple[Image, ...], out: Path) -> FinishedMedium:
-    """Make the key of the whole site, for VMs that are smaller than its servers."""
+def make_usb_key(site: Site, images: tuple[Image, ...], out: Path) -> FinishedMedium:
+    """Build the whole-site USB key without hardware requirements, so that small VMs pass."""
     site = site.without_requirements()
-    everything = MediumRequest(everything=True, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
-    return make_usb_from_image(site, RootHash(), everything, images, out, keys={})
+    request = MediumRequest(everything=True, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
+    return make_usb_from_image(site, RootHash(), request, images, out, keys={})
 
 
-def has_boot_entry(variables: Path) -> bool:
-    """Return whether variables of UEFI have a boot entry for Debian."""
+def has_debian_boot_entry(variables: Path) -> bool:
+    """Return whether a file of UEFI variables has a boot entry for Debian."""
     return "debian\0".encode("utf-16le") in variables.read_bytes()

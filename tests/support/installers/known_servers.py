@@ -1,32 +1,33 @@
-"""Servers that the site knows, for tests of the installer's pre script."""
+"""Servers that site.yml lists, for tests of the installer's pre script."""
 
 from __future__ import annotations
 
 
-def control1(machine, *, serial=True):
+def set_up_control1(server, *, serial=True):
+    """Give a fake server the NICs and (optionally) serial number of control1, and a USB key."""
     if serial:
-        machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.nic("eno1", "52:54:00:20:00:11")
-    machine.nic("eno2", "52:54:00:20:00:12")
-    machine.key()
+        server.dmi("HPE", "DL380", "CZ3001AAAA")
+    server.nic("eno1", "52:54:00:20:00:11")
+    server.nic("eno2", "52:54:00:20:00:12")
+    server.key()
 
 
-def stopped(machine, console, *said):
-    """The script says all of ``said`` on the console, waits for Enter, and fails."""
-    for text in said:
+def assert_script_stops(server, console, *messages):
+    """Assert that the script prints these messages, waits for Enter, and then fails."""
+    for text in messages:
         console.expect.expect_exact(text)
     console.expect.expect_exact("Press Enter to leave the installer.")
-    assert machine.process.poll() is None, "it must wait to be read"
-    assert not (machine.root / "tmp/b2ct/storage.ks").exists()
+    assert server.process.poll() is None, "it must wait to be read"
+    assert not (server.root / "tmp/b2ct/storage.ks").exists()
     console.expect.send("\r\n")
-    assert machine.finish() == 1
+    assert server.finish() == 1
 
 
-def with_disk(raw, disk, name="control1"):
-    """The kickstart of a node whose disk is said to be ``disk``."""
+def kickstart_with_disk(site_data, disk, name="control1"):
+    """Render a node's kickstart with its ``disk`` setting replaced."""
     from b2ct.model import Site
     from b2ct.render import NoHashes, render_node
 
-    raw["nodes"][name]["disk"] = disk
-    site = Site.model_validate(raw)
+    site_data["nodes"][name]["disk"] = disk
+    site = Site.model_validate(site_data)
     return render_node(site, site.resolved[name], NoHashes())

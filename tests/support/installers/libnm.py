@@ -1,6 +1,6 @@
-"""Have the real libnm judge connections. Debian's own Python runs this file: it has gi.
+"""Validate NetworkManager keyfiles with the real libnm. Run it with Debian's Python, for gi.
 
-Standard input is a JSON object of keyfiles by name, standard output what libnm says against each.
+Standard input is a JSON object of keyfiles by name; standard output has libnm's errors for each.
 """
 
 import json
@@ -14,28 +14,33 @@ from gi.repository import NM, GLib  # noqa: E402 - the version comes first
 FOLDER = "/etc/NetworkManager/system-connections"
 
 
-def complaints(text):
-    """Return why libnm refuses a keyfile, and which of its values and keys it does not take."""
-    found = []
+def keyfile_errors(text):
+    """Return libnm's errors and warnings for a keyfile, and the keys that libnm drops."""
+    warnings = []
 
-    def note(_keyfile, _connection, kind, data, _user_data):
+    def collect_warning(_keyfile, _connection, kind, data, _user_data):
         if kind is NM.KeyfileHandlerType.WARN:
-            found.append(data.warn_get()[0])
+            warnings.append(data.warn_get()[0])
         return False
 
     keyfile = GLib.KeyFile()
     keyfile.load_from_data(text, len(text.encode()), GLib.KeyFileFlags.NONE)
     try:
-        connection = NM.keyfile_read(keyfile, FOLDER, NM.KeyfileHandlerFlags.NONE, note, None)
+        connection = NM.keyfile_read(
+            keyfile, FOLDER, NM.KeyfileHandlerFlags.NONE, collect_warning, None
+        )
         connection.normalize()
     except GLib.Error as error:
-        return [*found, error.message]
-    written = NM.keyfile_write(connection, NM.KeyfileHandlerFlags.NONE, None, None)
-    return found + [f"unknown: {lost}" for lost in sorted(keys(keyfile) - keys(written))]
+        return [*warnings, error.message]
+    rewritten = NM.keyfile_write(connection, NM.KeyfileHandlerFlags.NONE, None, None)
+    return warnings + [
+        f"unknown: {dropped_key}"
+        for dropped_key in sorted(keyfile_keys(keyfile) - keyfile_keys(rewritten))
+    ]
 
 
-def keys(keyfile):
-    """Return all keys but the gateway, which libnm writes behind the first address."""
+def keyfile_keys(keyfile):
+    """Return every ``group.key`` except the gateway, which libnm appends to the first address."""
     return {
         f"{group}.{key}"
         for group in keyfile.get_groups()[0]
@@ -44,4 +49,4 @@ def keys(keyfile):
     }
 
 
-json.dump({name: complaints(text) for name, text in json.load(sys.stdin).items()}, sys.stdout)
+json.dump({name: keyfile_errors(text) for name, text in json.load(sys.stdin).items()}, sys.stdout)

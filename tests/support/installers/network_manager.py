@@ -1,4 +1,4 @@
-"""What NetworkManager says to the connections that b2ct and Anaconda hand to it."""
+"""Check the connections that b2ct and Anaconda create against NetworkManager's libnm."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from pykickstart.parser import KickstartParser
 
 from b2ct.render.el.handlers import handler
 
-JUDGE = Path(__file__).with_name("libnm.py")
+LIBNM_VALIDATOR = Path(__file__).with_name("libnm.py")
 
 
-def refused(keyfiles: Mapping[str, str]) -> dict[str, list[str]]:
+def rejected_keyfiles(keyfiles: Mapping[str, str]) -> dict[str, list[str]]:
     """Return the keyfiles that the real libnm refuses, each with its reasons."""
     assert keyfiles, "there is nothing to judge"
-    judged = subprocess.run(
-        ["/usr/bin/python3", str(JUDGE)],
+    result = subprocess.run(
+        ["/usr/bin/python3", str(LIBNM_VALIDATOR)],
         input=json.dumps(keyfiles),
         stdout=subprocess.PIPE,
         text=True,
         check=True,
     )
-    return {name: reasons for name, reasons in json.loads(judged.stdout).items() if reasons}
+    return {name: reasons for name, reasons in json.loads(result.stdout).items() if reasons}
 
 
-def anacondas_keyfiles(lines: str, major: int) -> dict[str, str]:
-    """Return the connections that the installer of EL ``major`` makes of ``network`` lines.
+def anaconda_keyfiles(lines: str, major: int) -> dict[str, str]:
+    """Return the keyfiles that Anaconda of EL ``major`` creates from ``network`` lines.
 
     The keys are the devices. Anaconda sets the same properties through libnm (branches rhel-8,
     rhel-9 and rhel-10, ``pyanaconda/modules/network/nm_client.py``).
@@ -49,13 +49,13 @@ def anacondas_keyfiles(lines: str, major: int) -> dict[str, str]:
 
 
 def _connections(line: Any) -> Iterator[tuple[str, dict[str, dict[str, Any]]]]:
-    """Give the connection of a line, then one for each card of its bond."""
+    """Yield ``(name, settings)`` for a ``network`` line, then for each NIC of its bond."""
     name = (line.interfacename or f"{line.device}.{line.vlanid}") if line.vlanid else line.device
     settings: dict[str, dict[str, Any]] = {
         "connection": {"id": name, "type": "ethernet", "interface-name": name},
         "ethernet": {"mtu": line.mtu} if line.mtu else {},
-        "ipv4": _ipv4(line),
-        "ipv6": _ipv6(line),
+        "ipv4": _ipv4_settings(line),
+        "ipv6": _ipv6_settings(line),
     }
     for server in filter(None, line.nameserver.split(",")):
         settings[f"ipv{ip_address(server).version}"].setdefault("dns", "")
@@ -70,12 +70,12 @@ def _connections(line: Any) -> Iterator[tuple[str, dict[str, dict[str, Any]]]]:
             for option in line.bondopts.split(";" if ";" in line.bondopts else ",")
         )
     yield name, settings
-    for card in filter(None, line.bondslaves.split(",")):
-        port = {"type": "ethernet", "interface-name": card, "master": name, "slave-type": "bond"}
-        yield card, {"connection": {"id": card, **port}}
+    for nic in filter(None, line.bondslaves.split(",")):
+        port = {"type": "ethernet", "interface-name": nic, "master": name, "slave-type": "bond"}
+        yield nic, {"connection": {"id": nic, **port}}
 
 
-def _ipv4(line: Any) -> dict[str, Any]:
+def _ipv4_settings(line: Any) -> dict[str, Any]:
     settings: dict[str, Any] = {"method": "auto"}
     if line.noipv4:
         settings["method"] = "disabled"
@@ -89,7 +89,7 @@ def _ipv4(line: Any) -> dict[str, Any]:
     return settings
 
 
-def _ipv6(line: Any) -> dict[str, Any]:
+def _ipv6_settings(line: Any) -> dict[str, Any]:
     if line.noipv6:
         return {"method": "ignore"}
     if line.ipv6 in ("", "auto", "dhcp"):

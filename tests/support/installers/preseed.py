@@ -11,34 +11,37 @@ from b2ct.model import Site
 from b2ct.render.environment import SCRIPT_MARK
 
 ROOT = Path(__file__).parents[3]
-_RAW = yaml.safe_load((ROOT / "inventories/example/site.yml").read_text())
+_EXAMPLE_DATA = yaml.safe_load((ROOT / "inventories/example/site.yml").read_text())
 
 HASH = "$6$c6gY9e2hVv0.ZzNf$" + "x" * 86
 
 
-class OneHash:
-    """The same hash for root and nobody else."""
+class RootOnlyHashes:
+    """Fake password hashes: a fixed hash for root, and none for other accounts."""
 
     def hashed(self, account):
         return HASH if account == "root" else None
 
 
 def debian_site(release, **changes):
-    """The example site with every node on one release of Debian."""
-    raw = copy.deepcopy(_RAW)
-    raw["install"]["release"] = release.value
-    for node in raw["nodes"].values():
+    """Return the example site with every node on the given Debian release.
+
+    ``changes`` override settings; ``__`` separates the keys, as in ``install__ask_timeout=60``.
+    """
+    site_data = copy.deepcopy(_EXAMPLE_DATA)
+    site_data["install"]["release"] = release.value
+    for node in site_data["nodes"].values():
         node.pop("release", None)
     for path, value in changes.items():
-        *above, last = path.split("__")
-        place = raw
-        for key in above:
-            place = place[key]
-        place[last] = value
-    return Site.model_validate(raw)
+        *parent_keys, last_key = path.split("__")
+        section = site_data
+        for key in parent_keys:
+            section = section[key]
+        section[last_key] = value
+    return Site.model_validate(site_data)
 
 
-def script_of(text):
-    """The script that a preseed carries, as the machine takes it out."""
-    lines = [line for line in text.splitlines() if line.startswith(SCRIPT_MARK)]
+def embedded_script(preseed_text):
+    """Extract the script that a preseed file embeds, as the installer does."""
+    lines = [line for line in preseed_text.splitlines() if line.startswith(SCRIPT_MARK)]
     return "\n".join(line.removeprefix(SCRIPT_MARK) for line in lines) + "\n"

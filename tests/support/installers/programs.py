@@ -1,4 +1,4 @@
-"""The programs that each installer's system has, as a folder for PATH."""
+"""Build a PATH folder with only the programs that a given installer has."""
 
 from __future__ import annotations
 
@@ -12,28 +12,30 @@ from pathlib import Path
 import yaml
 
 DATA = Path(__file__).parents[2] / "data"
-_LISTED = yaml.safe_load((DATA / "installer-programs.yml").read_text())
+_INSTALLER_PROGRAMS = yaml.safe_load((DATA / "installer-programs.yml").read_text())
 
 
 @cache
-def _program(name: str) -> str:
-    """Return the program of this machine; one that always fails if it has none."""
+def _local_program(name: str) -> str:
+    """Return the path of a program on this host, or /bin/false if it is not installed."""
     return shutil.which(name) or "/bin/false"
 
 
 def make_programs(root: Path, installer: str, without: Collection[str] = ()) -> Path:
-    """Return a folder below ``root`` with the programs of ``installer``, but for ``without``.
+    """Create a folder under ``root`` with the installer's programs, except ``without``.
 
-    An interpreter that the installer has beside PATH is put at its place below ``root``.
+    If the installer's Python is outside PATH, it is linked at the same path under ``root``.
     """
     folder = root / "programs"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
-    facts = _LISTED["installers"][installer]
-    assert {*facts["lacks"]} <= {*_LISTED["programs"]}, "lacks a program that is not listed"
-    for name in {*_LISTED["programs"]} - {*facts["lacks"], *without}:
-        (folder / name).symlink_to(_program(name))
-    (folder / "sh").symlink_to(_program("bash"))
+    facts = _INSTALLER_PROGRAMS["installers"][installer]
+    assert {*facts["lacks"]} <= {*_INSTALLER_PROGRAMS["programs"]}, (
+        "lacks a program that is not listed"
+    )
+    for name in {*_INSTALLER_PROGRAMS["programs"]} - {*facts["lacks"], *without}:
+        (folder / name).symlink_to(_local_program(name))
+    (folder / "sh").symlink_to(_local_program("bash"))
     if facts["python"]:
         python = (
             root / facts["python"].lstrip("/")

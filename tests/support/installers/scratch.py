@@ -1,8 +1,8 @@
-"""A scratch root that the chroot %post and the installed programs run in, for real.
+"""A scratch root file system in which the chrooted %post and installed programs really run.
 
-It holds copies of the few programs that they call and of those programs' libraries, so that
-/etc, /root or /usr/libexec are never those of the machine that runs the tests. No mount is
-needed: root uses chroot, anybody else a user namespace of their own.
+It holds copies of the few programs that they call, with their libraries, so the tests never touch
+the host's /etc, /root or /usr/libexec. No mount is needed: root uses chroot, and other users use a
+user namespace.
 """
 
 from __future__ import annotations
@@ -15,24 +15,26 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 PROGRAMS = ("bash", "cat", "chmod", "chown", "cp", "cut", "date", "find", "getent", "grep", "ln",
             "mkdir", "mv", "rm", "sed", "sort")  # fmt: skip
 IS_ROOT = os.geteuid() == 0
-#: The admin's uid. An unprivileged user namespace maps a single account: without root,
-#: the admin is that account.
-ADA = 1000 if IS_ROOT else 0
+#: The UID of the admin ``ada``. An unprivileged user namespace maps only a single account, so
+#: without root the admin must be that account.
+ADA_UID = 1000 if IS_ROOT else 0
 
 
-def make_programs(folder: Path) -> Path:
-    """Copy the programs and their libraries below ``folder``, once for many roots."""
+def copy_programs(folder: Path) -> Path:
+    """Copy the programs and their libraries into ``folder``, for many scratch roots to share."""
     (folder / "usr/bin").mkdir(parents=True)
-    found = [Path(shutil.which(name) or f"/missing/{name}") for name in PROGRAMS]
-    for path in found:
+    program_paths = [Path(shutil.which(name) or f"/missing/{name}") for name in PROGRAMS]
+    for path in program_paths:
         shutil.copy(path, folder / "usr/bin" / path.name)
-    listed = subprocess.run(["ldd", *map(str, found)], capture_output=True, text=True, check=True)
-    for library in sorted(set(re.findall(r"(?m)(?:=> |^\s+)(/\S+) \(0x", listed.stdout))):
+    ldd_result = subprocess.run(
+        ["ldd", *map(str, program_paths)], capture_output=True, text=True, check=True
+    )
+    for library in sorted(set(re.findall(r"(?m)(?:=> |^\s+)(/\S+) \(0x", ldd_result.stdout))):
         target = folder / library.lstrip("/")
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, target)
@@ -40,12 +42,13 @@ def make_programs(folder: Path) -> Path:
 
 
 @dataclass(frozen=True)
-class Scratch:
-    """A root folder with programs, accounts, and nothing else of a system."""
+class ScratchRoot:
+    """A minimal root file system that has only a few programs and accounts."""
 
     root: Path
 
     def fill(self, programs: Path) -> None:
+        """Populate the root with the programs, folders, accounts and stubs that log their calls."""
         shutil.copytree(programs, self.root, copy_function=os.link, dirs_exist_ok=True)
         (self.root / "bin").symlink_to("usr/bin")
         (self.root / "sbin").symlink_to("usr/bin")
@@ -56,8 +59,8 @@ class Scratch:
             (self.root / folder).mkdir(parents=True)
         self.write("dev/null", "")
         self.write("etc/passwd", f"root:x:0:0:root:/root:/bin/bash\n"
-                                 f"ada:x:{ADA}:{ADA}::/home/ada:/bin/bash\n")  # fmt: skip
-        self.write("etc/group", f"root:x:0:\nada:x:{ADA}:\n")
+                                 f"ada:x:{ADA_UID}:{ADA_UID}::/home/ada:/bin/bash\n")  # fmt: skip
+        self.write("etc/group", f"root:x:0:\nada:x:{ADA_UID}:\n")
         self.write("etc/nsswitch.conf", "passwd: files\ngroup: files\n")
         for name in ("restorecon", "chkconfig", "grubby"):
             self.write(f"usr/bin/{name}", f'#!/bin/sh\necho "{name} $*" >>/calls\n', 0o755)
@@ -78,18 +81,18 @@ class Scratch:
         return stat.S_IMODE(self.path(name).stat().st_mode)
 
     def run(self, *command: str) -> subprocess.CompletedProcess[str]:
-        """Run ``command`` with this folder as the root of everything."""
+        """Run ``command`` chrooted into this folder."""
         if IS_ROOT:
-            inside = [shutil.which("chroot") or "/usr/sbin/chroot", str(self.root)]
+            chroot_argv = [shutil.which("chroot") or "/usr/sbin/chroot", str(self.root)]
         else:
-            inside = ["unshare", "-r", "-R", str(self.root)]
+            chroot_argv = ["unshare", "-r", "-R", str(self.root)]
         return subprocess.run(
-            [*inside, *command],
+            [*chroot_argv, *command],
             cwd=self.root,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=FAR_S,
+            timeout=LONG_TIMEOUT_S,
             check=False,
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
         )

@@ -1,4 +1,4 @@
-"""Installers of each family on a server that sees shared disks."""
+"""Run each family's installer on a server that can see shared disks (SAN LUNs)."""
 
 from __future__ import annotations
 
@@ -9,55 +9,56 @@ import pytest
 from b2ct.model import ReleaseId, Site
 from b2ct.render import NoHashes, render_node
 from tests.support.doubles.fake_server import SHELLS, script
-from tests.support.installers.debian_installer import Installer
+from tests.support.installers.debian_installer import FakeDebianInstaller
 
 EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
 EL = ReleaseId.ALMALINUX_9
 DEBIAN = ReleaseId.DEBIAN_13
 EVERY_FAMILY = pytest.mark.parametrize("release", [EL, DEBIAN])
-#: Of the example's san.luns.disk1, and more that the tests add.
-LUN = "600508b400105e210000900000490000"
-SBD = "600508b4000971ca0000f00002a40000"
-NAMESPACE = "eui.0025385b21404321"
+#: The WWID of the example's san.luns.disk1, and those of the disks that the tests add.
+LUN_WWID = "600508b400105e210000900000490000"
+SBD_WWID = "600508b4000971ca0000f00002a40000"
+NVME_WWID = "eui.0025385b21404321"
 
 
-def site_with(raw, release, disk=None):
-    """The example on one release, with a rule that erases anything, and more shared disks."""
-    raw = copy.deepcopy(raw)
-    raw["install"]["release"] = release.value
-    for node in raw["nodes"].values():
+def site_with_shared_disks(site_data, release, disk=None):
+    """Return the example site on a release, with more shared disks and ``erase: anything``."""
+    site_data = copy.deepcopy(site_data)
+    site_data["install"]["release"] = release.value
+    for node in site_data["nodes"].values():
         node.pop("release", None)
-    raw["san"]["luns"]["disk3"] = {"wwid": NAMESPACE}
-    raw["cluster"]["sbd"] = {"disks": {"pills": {"wwid": f"3{SBD}"}}}
-    for hardware in raw["hardware"].values():
+    site_data["san"]["luns"]["disk3"] = {"wwid": NVME_WWID}
+    site_data["cluster"]["sbd"] = {"disks": {"pills": {"wwid": f"3{SBD_WWID}"}}}
+    for hardware in site_data["hardware"].values():
         hardware["disk"] = {"rule": {"min_size": "400GB"}, "erase": "anything"}
-    raw["nodes"]["control1"]["disk"] = disk or raw["hardware"]["control"]["disk"]
-    return Site.model_validate(raw)
+    site_data["nodes"]["control1"]["disk"] = disk or site_data["hardware"]["control"]["disk"]
+    return Site.model_validate(site_data)
 
 
-class Begin:
-    """Start what chooses the disk: %pre, or the second act of Debian's script."""
+class DiskSelection:
+    """Runs the script that selects the disk: %pre on EL, or the ``disk`` step on Debian."""
 
-    def __init__(self, machine, raw):
-        self.machine = machine
-        self.raw = raw
+    def __init__(self, server, site_data):
+        self.server = server
+        self.site_data = site_data
 
     def __call__(self, release, disk=None, shell="bash"):
-        site = site_with(self.raw, release, disk)
-        ks = render_node(site, site.resolved["control1"], NoHashes())
+        """Start the disk selection for control1, optionally with another ``disk`` setting."""
+        site = site_with_shared_disks(self.site_data, release, disk)
+        rendered = render_node(site, site.resolved["control1"], NoHashes())
         if release is EL:
-            self.machine.start(script(ks, "%pre"), shell)
+            self.server.start(script(rendered, "%pre"), shell)
             return
-        installer = Installer(self.machine, ks, shell)
+        installer = FakeDebianInstaller(self.server, rendered, shell)
         for name in ("bonding/mode", "bonding/miimon", "bonding/slaves", "carrier"):
-            self.machine.write(f"sys/class/net/bond0/{name}", "1\n")
-        installer.act("early")
+            self.server.write(f"sys/class/net/bond0/{name}", "1\n")
+        installer.run_step("early")
         installer.start("disk")
 
-    def chosen(self, release):
-        """The disk that the installer is told to take."""
-        assert self.machine.finish() == 0, self.machine.log()
+    def chosen_disk(self, release):
+        """Wait for the script to succeed, and return the name of the disk that it selected."""
+        assert self.server.finish() == 0, self.server.log()
         if release is EL:
-            return self.machine.written("storage.ks").split()[1].removeprefix("--only-use=")
-        given = (self.machine.root / "given").read_text()
-        return given.split("partman-auto/disk string /dev/")[1].split()[0]
+            return self.server.written("storage.ks").split()[1].removeprefix("--only-use=")
+        selections = (self.server.root / "given").read_text()
+        return selections.split("partman-auto/disk string /dev/")[1].split()[0]

@@ -1,4 +1,4 @@
-"""The site and the VM of a whole installation, and the checks of the result."""
+"""The site and the QEMU VM for a full installation, and the checks of the installed system."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from pathlib import Path
 from passlib.hash import sha512_crypt
 
 from tests.boot.installer import GATEWAY, NAME_SERVER, RELEASE, SUBNET
-from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
+from tests.boot.qemu import Drive, Firmware, Network, QemuVm, VmSpec, free_port
 from tests.boot.ssh import Ssh
 
-#: Where QEMU's user-mode network forwards ports to.
+#: The guest address to which QEMU's user-mode network forwards ports.
 ADDRESS = "10.0.2.15"
 FIRST_MAC = "52:54:00:b2:c7:21"
 SECOND_MAC = "52:54:00:b2:c7:22"
-TARGET = "TARGET01"
+TARGET_SERIAL = "TARGET01"
 ROOT_HASH = sha512_crypt.using(rounds=5000, salt="b2ctinstalltest").hash("a password of the test")
 SITE = f"""\
 plugin: b2ct.cloud.site
@@ -58,7 +58,7 @@ nodes:
       service: {{device: bond0}}
       private: {{device: bond0, bridge: br-private}}
     addresses: {{service: {ADDRESS}, private: 10.30.0.15}}
-    disk: {{serial: {TARGET}, size: 16GiB}}
+    disk: {{serial: {TARGET_SERIAL}, size: 16GiB}}
     volumes:
       root: {{size: 10GiB, mount: /}}
       swap: {{purpose: swap, size: 256MiB}}
@@ -68,16 +68,16 @@ nodes:
 
 
 class RootHash:
-    """A password for root; the admin has none."""
+    """Fake password hashes: root has a password, and the admin has none."""
 
     def hashed(self, account):
         return ROOT_HASH if account == "root" else None
 
 
-def machine_spec(name: str, drives: tuple[Drive, ...], port: int | None) -> MachineSpec:
-    """The server, with two cards; ``port`` of the loopback leads to its ssh."""
-    forwards = ((port, 22),) if port else ()
-    return MachineSpec(
+def server_spec(name: str, drives: tuple[Drive, ...], ssh_port: int | None) -> VmSpec:
+    """Return a QEMU server with two NICs; ``ssh_port`` on loopback is forwarded to its SSH."""
+    forwards = ((ssh_port, 22),) if ssh_port else ()
+    return VmSpec(
         name,
         drives=drives,
         networks=(
@@ -90,34 +90,34 @@ def machine_spec(name: str, drives: tuple[Drive, ...], port: int | None) -> Mach
     )
 
 
-def public(key: Path) -> str:
-    """Give the public half of the admin's key."""
+def read_public_key(key: Path) -> str:
+    """Return the public key that belongs to a private SSH key file."""
     return key.with_suffix(".pub").read_text().strip()
 
 
-def check_first_start(
+def check_first_boot(
     folder: Path,
-    key: Path,
-    sha256: str,
+    ssh_key: Path,
+    preseed_sha256: str,
     firmware: Firmware = "bios",
     release: str = RELEASE,
 ) -> None:
-    """Start the installed machine and judge it over ssh."""
+    """Boot the installed system, check it over SSH, and power it off."""
     port = free_port()
-    ssh = Ssh(key, port)
-    drives = (Drive(folder / "right.img", "virtio", serial=TARGET, keep_writes=True),)
-    spec = dataclasses.replace(machine_spec("installed", drives, port), firmware=firmware)
-    with Machine(spec, folder) as machine:
-        machine.qmp("set_link", name="net1", up=False)
-        ssh.wait(machine, 1800)
-        print(f"ssh after {time.monotonic() - machine._started:.0f} s of the first start")
-        assert check_installed(ssh, public(key), release) == sha256
+    ssh = Ssh(ssh_key, port)
+    drives = (Drive(folder / "right.img", "virtio", serial=TARGET_SERIAL, keep_writes=True),)
+    spec = dataclasses.replace(server_spec("installed", drives, port), firmware=firmware)
+    with QemuVm(spec, folder) as vm:
+        vm.qmp("set_link", name="net1", up=False)
+        ssh.wait(vm, 1800)
+        print(f"ssh after {time.monotonic() - vm._started:.0f} s of the first start")
+        assert check_installed(ssh, read_public_key(ssh_key), release) == preseed_sha256
         ssh.run("sudo systemctl poweroff", check=False)
-        machine.wait_exit(limit_s=600)
+        vm.wait_exit(limit_s=600)
 
 
 def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = ROOT_HASH) -> str:
-    """Judge the installed machine from inside; return the SHA256 of its preseed."""
+    """Check the installed system over SSH; return the SHA256 of the preseed that it recorded."""
     installed = json.loads(ssh.run("cat /etc/b2ct/installed.json"))
     sha256 = installed.pop("kickstart_sha256")
     tags = ssh.run("sudo vgs --noheadings -o vg_tags b2ct").split(",")
@@ -134,12 +134,12 @@ def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = R
     }
     assert f'VERSION_ID="{release[-2:]}"' in ssh.run("cat /etc/os-release")
     assert ssh.run("sudo /usr/libexec/b2ct/check-scrub") == "No copy of the preseed is left."
-    # The same question without our own script: where is the hash of root's password?
-    # (What is searched for goes in by standard input: sudo logs its command line.)
-    where = "sudo grep -rlF -f - /boot /etc /home /root /tmp /var 2>/dev/null || true"
-    holders = ssh.run(where, given=f"{root_hash}\n").split()
-    assert set(holders) <= {"/etc/shadow", "/etc/shadow-"}, holders
-    assert ssh.run(where, given="b2ct preseed: site\n") == ""
+    # Check the same without b2ct's script: find the files that contain root's password hash. The
+    # search text goes to standard input, because sudo logs its command line.
+    find_text = "sudo grep -rlF -f - /boot /etc /home /root /tmp /var 2>/dev/null || true"
+    files_with_hash = ssh.run(find_text, stdin=f"{root_hash}\n").split()
+    assert set(files_with_hash) <= {"/etc/shadow", "/etc/shadow-"}, files_with_hash
+    assert ssh.run(find_text, stdin="b2ct preseed: site\n") == ""
     assert ssh.run("sudo getent shadow root").split(":")[1] == root_hash
     assert ssh.run("sudo getent shadow ada").split(":")[1] == "!"
     assert ssh.run("getent passwd ada").split(":")[4] == "Ada Example"
@@ -151,32 +151,34 @@ def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = R
             "sudo lvs --noheadings --units m --nosuffix -o lv_name,lv_size b2ct"
         ).splitlines()
     )
-    images = float(volumes.pop("images"))
+    images_mib = float(volumes.pop("images"))
     assert {name: float(size) for name, size in volumes.items()} == {
         "root": 10240,
         "swap": 256,
         "database": 200,
     }
-    assert images > 3000
+    assert images_mib > 3000
     assert ssh.run("findmnt -n -o SOURCE,FSTYPE /").split() == ["/dev/mapper/b2ct-root", "ext4"]
     assert ssh.run("findmnt -n -o FSTYPE /var/lib/one") == "xfs"
     assert ssh.run("sudo swapon --show=NAME --noheadings | xargs readlink -f") == ssh.run(
         "readlink -f /dev/b2ct/swap"
     )
-    # FinishedMedium, and left without a signature.
+    # The DRBD volume is created but has no file system signature.
     assert ssh.run("sudo blkid -p /dev/b2ct/database; echo $?") == "2"
 
-    sshd = ssh.run("sudo sshd -T").splitlines()
-    assert {"passwordauthentication no", "kbdinteractiveauthentication no"} <= set(sshd)
-    assert {"permitrootlogin without-password"} <= set(sshd)
-    refused = ssh.run("true", "-o", "PubkeyAuthentication=no", check=False)
-    assert "Permission denied (publickey)" in refused
+    sshd_settings = ssh.run("sudo sshd -T").splitlines()
+    assert {"passwordauthentication no", "kbdinteractiveauthentication no"} <= set(sshd_settings)
+    assert {"permitrootlogin without-password"} <= set(sshd_settings)
+    login_error = ssh.run("true", "-o", "PubkeyAuthentication=no", check=False)
+    assert "Permission denied (publickey)" in login_error
 
     for service in ("systemd-networkd", "nftables", "chrony", "ssh"):
         assert ssh.run(f"systemctl is-active {service}") == "active", service
     assert "policy drop" in ssh.run("sudo nft list chain inet b2ct input")
     addresses = {
-        link["ifname"]: [a["local"] for a in link["addr_info"] if a["family"] == "inet"]
+        link["ifname"]: [
+            address["local"] for address in link["addr_info"] if address["family"] == "inet"
+        ]
         for link in json.loads(ssh.run("ip -json address"))
     }
     assert addresses["bond0"] == [ADDRESS]
@@ -193,9 +195,9 @@ def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = R
     assert 'XKBLAYOUT="it"' in ssh.run("cat /etc/default/keyboard")
     assert GATEWAY in ssh.run("sudo chronyc -n sources")
     assert ".pool.ntp.org" not in ssh.run("sudo chronyc sources")
-    failed = ssh.run("systemctl --failed --plain --no-legend")
-    assert failed == "", failed
-    # Package sources are signed, and complete: this reads every one of them.
-    told = ssh.run("sudo apt-get update 2>&1")
-    assert "W:" not in told and "E:" not in told, told
+    failed_units = ssh.run("systemctl --failed --plain --no-legend")
+    assert failed_units == "", failed_units
+    # apt-get update reads every package source, so it reports any that is unsigned or incomplete.
+    apt_output = ssh.run("sudo apt-get update 2>&1")
+    assert "W:" not in apt_output and "E:" not in apt_output, apt_output
     return str(sha256)

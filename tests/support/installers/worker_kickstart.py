@@ -1,4 +1,4 @@
-"""The SSH key in the tests of a worker's kickstart file."""
+"""A fake OpenPGP public key for the tests of a worker's kickstart file."""
 
 from __future__ import annotations
 

@@ -1,13 +1,13 @@
-"""Stand-ins for systemd and Pacemaker on the control nodes of the bench.
+"""Test doubles of systemd and Pacemaker for the control nodes of the test bench.
 
-A node's folder ``units`` has a file for each installed unit, and ``active`` for each that runs.
+A node's folder ``units`` has a file for each installed unit, and ``active`` for each running unit.
 """
 
 from __future__ import annotations
 
 from b2ct.model.opennebula.lines import LINES
 
-#: As systemctl(1): a pattern stops what is loaded, and a masked or missing unit cannot start.
+#: Like systemctl(1): a pattern stops the loaded units, and a masked or missing unit cannot start.
 SYSTEMCTL = """#!/bin/sh
 [ "$1" != show ] || exec $NODES/bin/systemctl "$@"
 verb=$1 code=0; shift
@@ -31,8 +31,8 @@ for unit; do
 done
 exit $code
 """
-#: A group stops from the stopped member on, and what is stopped is not watched. ``group`` has the
-#: units, ``holder`` their node.
+#: Pacemaker stops a group from the stopped member onwards, and does not monitor stopped members.
+#: The file ``group`` lists the units, and ``holder`` links to the node that runs them.
 CRM_RESOURCE = """#!/bin/sh
 case $* in
     *--query-xml) grep -qx "${2#b2ct-unit-}" $NODES/group 2>/dev/null ;;
@@ -47,37 +47,37 @@ case $* in
     *) exit 64 ;;
 esac
 """
-IP = '#!/bin/sh\n[ ! $NODE -ef $NODES/holder ] || echo "2: eno1 inet 10.20.0.5/24"\n'
+FAKE_IP_COMMAND = '#!/bin/sh\n[ ! $NODE -ef $NODES/holder ] || echo "2: eno1 inet 10.20.0.5/24"\n'
 
 
-def give_units(bench, name, line="7.4", active=True):
-    """Install the units of a release line on a node."""
-    bench.program(bench.nodes / name / "bin/systemctl", SYSTEMCTL)
-    bench.program(bench.nodes / name / "bin/crm_resource", CRM_RESOURCE)
-    bench.program(bench.nodes / name / "bin/pgrep", "#!/bin/sh\ntest -e $NODE/stray-oned\n")
+def install_units(bench, node, line="7.4", active=True):
+    """Install the fake systemd tools and the units of an OpenNebula release line on a node."""
+    bench.program(bench.nodes / node / "bin/systemctl", SYSTEMCTL)
+    bench.program(bench.nodes / node / "bin/crm_resource", CRM_RESOURCE)
+    bench.program(bench.nodes / node / "bin/pgrep", "#!/bin/sh\ntest -e $NODE/stray-oned\n")
     for folder in ("active", "etc/systemd/system", "var/lock/one"):
-        (bench.nodes / name / folder).mkdir(parents=True, exist_ok=True)
+        (bench.nodes / node / folder).mkdir(parents=True, exist_ok=True)
     for unit in (*LINES[line].units, "opennebula-hem"):
-        bench.put(name, f"units/{unit}.service")
+        bench.put(node, f"units/{unit}.service")
         if active:
-            bench.put(name, f"active/{unit}.service")
+            bench.put(node, f"active/{unit}.service")
 
 
-def make_pair(bench, engine, line="7.4"):
-    """Add control2, which has the address of the pair; control1 stands by."""
-    like = bench.data["nodes"]["control1"]
-    macs = {card: f"52:54:00:00:09:0{number}" for number, card in enumerate(like["macs"])}
-    own = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.19"}}
-    bench.data["nodes"]["control2"] = like | own
+def make_ha_pair(bench, engine, line="7.4"):
+    """Add control2 as the active node of an HA pair, with the VIP; control1 is the standby."""
+    control1 = bench.data["nodes"]["control1"]
+    macs = {nic: f"52:54:00:00:09:0{index}" for index, nic in enumerate(control1["macs"])}
+    overrides = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.19"}}
+    bench.data["nodes"]["control2"] = control1 | overrides
     bench.save()
-    bench._add("control2", "10.20.0.19")
-    login = "var/lib/one/.one/one_auth"
-    bench.put("control2", login, (bench.nodes / "control1" / login).read_text())
-    pair = "opennebula_frontend_failover_address: 10.20.0.5\n"
+    bench._add_node("control2", "10.20.0.19")
+    auth_file = "var/lib/one/.one/one_auth"
+    bench.put("control2", auth_file, (bench.nodes / "control1" / auth_file).read_text())
+    vip_setting = "opennebula_frontend_failover_address: 10.20.0.5\n"
     for name in ("control1", "control2"):
-        bench.write(bench.folder / f"host_vars/{name}.yml", pair)
-        bench.program(bench.nodes / name / "bin/ip", IP)
-        give_units(bench, name, line, active=name == "control2")
+        bench.write(bench.folder / f"host_vars/{name}.yml", vip_setting)
+        bench.program(bench.nodes / name / "bin/ip", FAKE_IP_COMMAND)
+        install_units(bench, name, line, active=name == "control2")
     (bench.nodes / "holder").symlink_to("control2")
     if engine == "pacemaker":
         bench.write(bench.nodes / "group", "\n".join([*LINES[line].units, "b2ct-vm-gateway\n"]))
@@ -85,9 +85,9 @@ def make_pair(bench, engine, line="7.4"):
         bench.write(bench.nodes / file / "b2ct-vm-gateway.service", "")
 
 
-def active(bench, name):
-    return {file.stem for file in (bench.nodes / name / "active").iterdir()}
+def active_units(bench, node):
+    return {file.stem for file in (bench.nodes / node / "active").iterdir()}
 
 
-def masked(bench, name):
-    return {file.stem for file in (bench.nodes / name / "etc/systemd/system").iterdir()}
+def masked_units(bench, node):
+    return {file.stem for file in (bench.nodes / node / "etc/systemd/system").iterdir()}

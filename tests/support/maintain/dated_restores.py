@@ -6,30 +6,34 @@ import json
 
 import pytest
 
-from tests.support.maintain.restore import Shelf
+from tests.support.maintain.restore import InMemoryBackup
 
 
 @pytest.fixture
-def take(day, monkeypatch):
-    """Return a function that makes a backup, and one that lets the commands find it."""
+def take_backup(restore_site, monkeypatch):
+    """A function that takes a named in-memory backup and makes the commands use it.
 
-    def use(shelf):
-        monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
-        return shelf
+    Its attribute ``use`` switches the commands to a backup that was taken earlier.
+    """
+
+    def use_backup(backup):
+        monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: backup)
+        return backup
 
     def save(name="1"):
-        day.file.unlink(missing_ok=True)
-        day.save()
-        with day.bench.running() as running:
-            shelf = Shelf(running)
-        shelf.name = name
-        return use(shelf)
+        restore_site.file.unlink(missing_ok=True)
+        restore_site.save()
+        with restore_site.bench.running() as running:
+            backup = InMemoryBackup(running)
+        backup.name = name
+        return use_backup(backup)
 
-    save.use = use
+    save.use = use_backup
     return save
 
 
-def run(day, *words, code=0):
-    day.events.clear()
-    done = json.loads(day.bench.b2ct("restore", "--json", *words, code=code).stdout)
-    return "\n".join([*done["obstacles"], *done["problems"], *done["notes"]])
+def run_restore(restore_site, *arguments, code=0):
+    """Run ``b2ct restore``; return its obstacles, problems and notes as a single text."""
+    restore_site.events.clear()
+    report = json.loads(restore_site.bench.b2ct("restore", "--json", *arguments, code=code).stdout)
+    return "\n".join([*report["obstacles"], *report["problems"], *report["notes"]])

@@ -1,7 +1,7 @@
-"""A site whose nodes are mount namespaces of this machine, with the double of oned.
+"""A test site whose nodes are mount namespaces on this host, with the fake oned.
 
-A stand-in for ssh runs each command in its node's namespace. There, /boot, /run, /srv, /var and the
-ID of the start are the node's own, and /etc has its files on top.
+A fake ssh runs each command in its node's namespace. There, the node has its own /boot, /run, /srv,
+/var and boot ID, and its files are overlaid on /etc.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.doubles.oned import Oned
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 from tests.support.sites.site_texts import BASE
 
 HYPERVISORS = ("node1", "node2", "node3")
-MOVING = MigrationOptions(Consents(), 2, 60)
-SSH = r"""#!/bin/sh
+MIGRATION_OPTIONS = MigrationOptions(Consents(), 2, 60)
+FAKE_SSH = r"""#!/bin/sh
 for word; do host=$command; command=$word; done
 export NODE=$NODES/$host
 [ ! -e "$NODE/refuses" ] || { echo "$host: Permission denied (publickey)." >&2; exit 255; }
@@ -43,7 +43,8 @@ exec unshare --mount sh -c 'cd "$NODE" && mount -n --all --fstab "$NODES/../fsta
     mount -n -t overlay -o "lowerdir=$NODE/etc:/etc" etc /etc &&
     PATH=$NODE/bin:$NODES/bin:/usr/bin:/usr/sbin eval "$0"' "$command"
 """
-#: Relative to a node's folder. One start of mount for all halves the cost of a short command.
+#: Paths are relative to a node's folder. A single mount call for all of them halves the time of a
+#: short command.
 FSTAB = """\
 ./boot /boot none bind
 ./run /run none bind
@@ -51,11 +52,11 @@ FSTAB = """\
 ./var /var none bind
 ./boot_id /proc/sys/kernel/random/boot_id none bind
 """
-#: ``systemctl show``: each unit runs, unless the node's file ``stopped`` lists it.
+#: ``systemctl show``: every unit is active, unless the node's file ``stopped`` lists it.
 SHOW_UNITS = """for unit; do case $unit in *.service | *.socket)
             grep -qsx $unit $NODE/stopped && state=inactive || state=active
             printf 'Id=%s\\nLoadState=loaded\\nActiveState=%s\\n\\n' $unit $state ;; esac; done"""
-#: Each says what it does in the file ``log``.
+#: Fake programs for the nodes; they record their actions in the file ``log``.
 PROGRAMS = {
     "systemctl": f"""case $1 in
         show) [ "$2" = --all ] || exit 64; {SHOW_UNITS} ;;
@@ -82,41 +83,46 @@ os.execvp(words[0], words)' "$@" >$NODE/journal 2>&1""",
 
 
 class Killed(BaseException):
-    """b2ct is gone; it cleans nothing up."""
+    """Simulates b2ct being killed: it is no ``Exception``, so b2ct does not clean up."""
 
 
 class Bench:
-    """The site, its nodes and its cloud."""
+    """A test bench: a site folder, fake nodes (a folder each) and the fake oned."""
 
     def __init__(self, folder: Path, oned: Oned) -> None:
         self.folder = folder / "site"
         self.nodes = folder / "nodes"
         self.oned = oned
-        self.stage = Stage(oned, *HYPERVISORS)
+        self.stage = OnedStage(oned, *HYPERVISORS)
         self.data = yaml.safe_load(BASE)
         self.data["install"]["release"] = "debian-12"
         self.data["opennebula"] = {"version": "7.4"}
-        like = self.data["nodes"]["node1"]
-        for number, name in enumerate(HYPERVISORS, 1):
-            macs = {card: mac.replace(":01:", f":0{number}:") for card, mac in like["macs"].items()}
-            own = {"serial": name, "macs": macs, "addresses": {"service": f"10.20.0.2{number}"}}
-            self.data["nodes"][name] = like | own
+        node1 = self.data["nodes"]["node1"]
+        for index, name in enumerate(HYPERVISORS, 1):
+            macs = {nic: mac.replace(":01:", f":0{index}:") for nic, mac in node1["macs"].items()}
+            overrides = {
+                "serial": name,
+                "macs": macs,
+                "addresses": {"service": f"10.20.0.2{index}"},
+            }
+            self.data["nodes"][name] = node1 | overrides
         self.write(
             self.folder / "group_vars/all.yml",
             json.dumps({"ansible_become": False, "opennebula_objects_endpoint": oned.endpoint}),
         )
         self.save()
-        self.program(folder / "bin/ssh", SSH)
+        self.program(folder / "bin/ssh", FAKE_SSH)
         self.write(folder / "fstab", FSTAB)
         for name, script in PROGRAMS.items():
             self.program(
                 self.nodes / "bin" / name, f"#!/bin/sh\nHOST=$(cat $NODE/name)\n{script}\n"
             )
         for name, node in self.data["nodes"].items():
-            self._add(name, node["addresses"]["service"])
+            self._add_node(name, node["addresses"]["service"])
         self.put("control1", "var/lib/one/.one/one_auth", (folder / "one_auth").read_text())
 
-    def _add(self, name: str, address: str) -> None:
+    def _add_node(self, name: str, address: str) -> None:
+        """Create the folder of a fake Debian 12 node, reachable by name and by address."""
         for folder in ("boot", "run", "srv", "var/cache", "var/lib/dpkg", "var/lib/apt/lists"):
             (self.nodes / name / folder).mkdir(parents=True)
         (self.nodes / address).symlink_to(name)
@@ -136,36 +142,43 @@ class Bench:
         return file
 
     def program(self, file: Path, text: str) -> None:
+        """Write an executable script."""
         self.write(file, text).chmod(0o755)
 
     def put(self, node: str, file: str, text: str = "") -> Path:
+        """Write a file into a node's file system."""
         return self.write(self.nodes / node / file, text)
 
     def save(self) -> None:
+        """Write ``data`` to site.yml."""
         text = yaml.safe_dump(json.loads(json.dumps(self.data)), sort_keys=False)
         self.write(self.folder / "site.yml", text)
 
     def log(self) -> list[str]:
+        """Return the lines that the nodes' fake programs have logged."""
         file = self.nodes / "log"
         return file.read_text().splitlines() if file.exists() else []
 
-    def b2ct(self, command: str, *words: str, code: int = 0) -> Result:
-        argv = [*command.split(), str(self.folder), *words]
-        done = CliRunner().invoke(main, argv, catch_exceptions=False)
-        assert done.exit_code == code, done.output
-        return done
+    def b2ct(self, command: str, *arguments: str, code: int = 0) -> Result:
+        """Run a b2ct command on the site, and assert that it exits with ``code``."""
+        argv = [*command.split(), str(self.folder), *arguments]
+        result = CliRunner().invoke(main, argv, catch_exceptions=False)
+        assert result.exit_code == code, result.output
+        return result
 
     def unfinished(self) -> list[str]:
+        """Return the names of the site's unfinished operations."""
         with self.running() as running:
-            return [one.name for one in running.record.entries.values()]
+            return [entry.name for entry in running.record.entries.values()]
 
     def running(self, vault: VaultOptions | None = None) -> Any:
+        """Return a context manager that connects to the site and yields its ``RunningSite``."""
         return open_site(read_site(self.folder), vault or VaultOptions(), Login())
 
 
 @pytest.fixture
 def failing_checks(monkeypatch: pytest.MonkeyPatch) -> set[str]:
-    """The nodes that fail `b2ct verify`, which needs real services."""
+    """Replace ``b2ct verify``, which needs real services; nodes added to this set fail it."""
     failing: set[str] = set()
 
     def check(_self, nodes, _needs=()):
@@ -177,6 +190,7 @@ def failing_checks(monkeypatch: pytest.MonkeyPatch) -> set[str]:
 
 @pytest.fixture
 def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
+    """A test bench with control1, three hypervisors and a running fake oned; needs root."""
     if os.geteuid():
         pytest.skip("mount namespaces need root")
     (tmp_path / "one_auth").write_text("oneadmin:correct-horse\n")
@@ -187,14 +201,14 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
     monkeypatch.delenv("B2CT_LOCK_FILE", raising=False)
     monkeypatch.setattr("b2ct.opennebula.vms.drain.PAUSE_S", 0.01)
     monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 0.01)
-    # These nodes have no nginx, and share the network of this machine.
+    # The fake nodes have no nginx, and share this host's network.
     monkeypatch.setattr("b2ct.maintain.user_access.unusable_services", lambda *_: [])
     with Oned(tmp_path / "one_auth") as oned:
         yield Bench(tmp_path, oned)
 
 
-def finish(work: Work) -> Work:
-    """Do work that must succeed."""
+def perform_successfully(work: Work) -> Work:
+    """Perform an operation, and assert that it has neither obstacles nor problems."""
     assert not work.obstacles
     work.perform()
     assert not work.problems
@@ -202,25 +216,29 @@ def finish(work: Work) -> Work:
 
 
 @contextlib.contextmanager
-def killed_after(changes: int) -> Iterator[list[str]]:
-    """End the block after so many calls of oned or commands on nodes that change something."""
-    made: list[str] = []
+def killed_after(change_limit: int) -> Iterator[list[str]]:
+    """Kill the block after this many changes in oned or on nodes; yield the list of changes."""
+    changes_made: list[str] = []
 
-    def counting(real: Callable[..., Any], is_change: Callable[[str], bool], place: int) -> Any:
+    def count_changes(
+        original: Callable[..., Any], is_change: Callable[[str], bool], argument_index: int
+    ) -> Any:
         def call(*words: Any, **options: Any) -> Any:
-            answer = real(*words, **options)
-            # Of the record's copies, one stands for all; and so does its first writing.
-            is_record = "unfinished.json" in words[place]
-            is_note = is_record and (words[1] != "control1" or words[place] in made)
-            if is_change(words[place]) and not is_note:
-                made.append(words[place])
-                if len(made) == changes:
+            result = original(*words, **options)
+            # Count a write of unfinished.json only on control1, and only the first time.
+            is_record = "unfinished.json" in words[argument_index]
+            is_redundant = is_record and (
+                words[1] != "control1" or words[argument_index] in changes_made
+            )
+            if is_change(words[argument_index]) and not is_redundant:
+                changes_made.append(words[argument_index])
+                if len(changes_made) == change_limit:
                     raise Killed
-            return answer
+            return result
 
         return call
 
-    changing = (
+    changing_commands = (
         "systemctl reboot",
         "systemd-run",
         "begun=",
@@ -230,20 +248,27 @@ def killed_after(changes: int) -> Iterator[list[str]]:
         "mkdir",
     )
     with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
-        patch.setattr(Relay, "call", counting(Relay.call, lambda it: ".info" not in it, 1))
-        run = counting(RemoteHosts.run, lambda it: it.startswith(changing), 2)
+        patch.setattr(
+            Relay, "call", count_changes(Relay.call, lambda method: ".info" not in method, 1)
+        )
+        run = count_changes(
+            RemoteHosts.run, lambda command: command.startswith(changing_commands), 2
+        )
         patch.setattr(RemoteHosts, "run", run)
-        yield made
+        yield changes_made
 
 
-def with_kills(plan: Callable[[], Work], undo: Callable[[], None]) -> Iterator[int]:
-    """Kill the work after its first change, finish it, and yield; then after its second, …"""
-    for changes in count(1):
+def kill_at_each_change(plan: Callable[[], Work], undo: Callable[[], None]) -> Iterator[int]:
+    """Kill the operation after its Nth change, rerun it to the end, and yield N = 1, 2, …
+
+    ``undo`` resets the site before each round. The loop ends when the operation completes unkilled.
+    """
+    for change_limit in count(1):
         undo()
-        with killed_after(changes) as made:
-            finish(plan())
-        if len(made) < changes:
-            assert changes > 2, "it has changed too little to be killed"
+        with killed_after(change_limit) as changes_made:
+            perform_successfully(plan())
+        if len(changes_made) < change_limit:
+            assert change_limit > 2, "it has changed too little to be killed"
             return
-        finish(plan())
-        yield changes
+        perform_successfully(plan())
+        yield change_limit

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 
-HOMES = "srv/batch"
+HOME_ROOT = "srv/batch"
 FILES = {"anna/thesis": "her thesis", "bert/notes": "his notes"}
 
 
-def add_queue(bench):
+def add_batch_queue(bench):
+    """Add a pool of Slurm workers to the bench's site.yml."""
     network = bench.data["networks"]["service"]["ipv4"]
     network["vm_ranges"] = ["10.20.0.150-10.20.0.169"]
     bench.data["opennebula"]["images"] = {"worker": {"cloud_image": "worker"}}
@@ -19,6 +20,7 @@ def add_queue(bench):
     bench.save()
 
 
-def overdue(bench):
+def backup_problems(bench):
+    """Return the problems about backups that ``b2ct status`` reports."""
     problems = json.loads(bench.b2ct("status", "--json", code=1).stdout)["problems"]
     return [problem for problem in problems if "backup" in problem]

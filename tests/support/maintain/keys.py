@@ -1,4 +1,4 @@
-"""What the tests of `b2ct rotate` and `b2ct node remove` share."""
+"""Helpers for the tests of `b2ct rotate` and `b2ct node remove`."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ import pytest
 
 from b2ct.maintain.work import Work
 from b2ct.remote.hosts import RemoteHosts
-from tests.support.maintain.fixtures import SSH, Bench, Killed
+from tests.support.maintain.fixtures import FAKE_SSH, Bench, Killed
 
 REAL_SSH = shutil.which("ssh")
 FENCE = [{"agent": "fence_ipmilan", "options": {"ip": "{node}-board.example.org"}}]
-#: What crm_mon prints, as far as b2ct reads it. Members in the file ``offline`` are away.
+#: The part of crm_mon's output that b2ct reads. Members listed in the file ``offline`` are offline.
 CRM_MON = r"""#!/bin/sh
 echo '<crm_mon><summary><current_dc with_quorum="true"/></summary><nodes>'
 for name in $(cat $NODES/members); do
@@ -30,24 +30,34 @@ echo '</nodes></crm_mon>'
 """
 
 
-def with_own_folders(bench: Bench) -> Path:
+def make_etc_writable(bench: Bench) -> Path:
     """Let the nodes write to their folders in /etc; return the workstation's known_hosts."""
-    known = bench.write(bench.folder / "known_hosts", "")
-    settings = f"-F /dev/null -o UserKnownHostsFile={known} -o GlobalKnownHostsFile=/dev/null"
-    own = "for one in etc/*/; do [ ! -d $one ] || mount -n --bind $one /$one; done && PATH="
-    asks = f'#!/bin/sh\ncase " $* " in *" -G "*) exec {REAL_SSH} {settings} "$@" ;; esac\n'
-    # A node must not take this machine's processes for its own.
-    alone = SSH.replace("--mount ", "--mount --pid --kill-child --mount-proc ")
-    bench.program(bench.folder.parent / "bin/ssh", asks + alone.replace("PATH=", own))
+    known_hosts = bench.write(bench.folder / "known_hosts", "")
+    ssh_options = (
+        f"-F /dev/null -o UserKnownHostsFile={known_hosts} -o GlobalKnownHostsFile=/dev/null"
+    )
+    bind_etc_folders = (
+        "for one in etc/*/; do [ ! -d $one ] || mount -n --bind $one /$one; done && PATH="
+    )
+    config_query = (
+        f'#!/bin/sh\ncase " $* " in *" -G "*) exec {REAL_SSH} {ssh_options} "$@" ;; esac\n'
+    )
+    # Use a PID namespace, so that a node does not mistake this host's processes for its own.
+    isolated_ssh = FAKE_SSH.replace("--mount ", "--mount --pid --kill-child --mount-proc ")
+    bench.program(
+        bench.folder.parent / "bin/ssh",
+        config_query + isolated_ssh.replace("PATH=", bind_etc_folders),
+    )
     for name in bench.data["nodes"]:
         bench.put(name, "etc/passwd", "root:x:0:0::/var/root:/bin/sh\n")
         bench.put(name, "etc/hosts", "")
         for folder in ("ssh", "systemd", "b2ct", "apt", "corosync"):
             (bench.nodes / name / "etc" / folder).mkdir(exist_ok=True)
-    return known
+    return known_hosts
 
 
-def with_cluster(bench: Bench) -> None:
+def add_cluster(bench: Bench) -> None:
+    """Declare a cluster of the three hypervisors with fencing, and install a fake crm_mon."""
     bench.data["cluster"] = {"name": "unit"}
     bench.data["hardware"]["box"]["fence"] = FENCE
     bench.save()
@@ -55,42 +65,43 @@ def with_cluster(bench: Bench) -> None:
     bench.program(bench.nodes / "bin/crm_mon", CRM_MON)
 
 
-def new_key(file: Path, kind: str = "ed25519") -> str:
-    """Make an ssh key, and return its type and public part."""
+def generate_ssh_key(file: Path, kind: str = "ed25519") -> str:
+    """Generate an SSH key, and return its public key without the comment."""
     file.parent.mkdir(parents=True, exist_ok=True)
     subprocess.run(["ssh-keygen", "-q", "-t", kind, "-N", "", "-f", file], check=True)
-    return public(file)
+    return read_public_key(file)
 
 
-def public(file: Path) -> str:
+def read_public_key(file: Path) -> str:
     return " ".join(Path(f"{file}.pub").read_text().split()[:2])
 
 
-def killed_again_and_again(
-    plan: Callable[[], Work], said: list[str], first: int = 1, stride: int = 1
+def kill_and_resume(
+    plan: Callable[[], Work], transcript: list[str], first_limit: int = 1, stride: int = 1
 ) -> Iterator[Work]:
-    """Kill the work after its first commands, and yield; plan anew, kill it a stride later, …
+    """Plan and perform the operation repeatedly, killing it later each time; yield each run.
 
-    It ends when the work is done. ``said`` gets all commands, and what the admin is shown.
+    The first run may execute ``first_limit`` commands, and each later run ``stride`` more, until a
+    run completes. ``transcript`` collects all commands and all output for the admin.
     """
-    real = RemoteHosts.run
+    original_run = RemoteHosts.run
     lock = threading.Lock()
-    for limit in count(first, stride):
+    for limit in count(first_limit, stride):
         work = plan()
-        begun = count(1)
+        command_counter = count(1)
         assert not work.obstacles
 
-        def run(hosts, name, command, *, limit=limit, begun=begun, **options):
+        def run(hosts, name, command, *, limit=limit, command_counter=command_counter, **options):
             with lock:
-                if next(begun) > limit:
+                if next(command_counter) > limit:
                     raise Killed
-                said.append(command)
-                return real(hosts, name, command, **options)
+                transcript.append(command)
+                return original_run(hosts, name, command, **options)
 
         with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
             patch.setattr(RemoteHosts, "run", run)
             work.perform()
-        said.extend([work.as_text(), json.dumps(work.as_json())])
+        transcript.extend([work.as_text(), json.dumps(work.as_json())])
         assert not work.problems
         yield work
         if work.done == len(work.steps):

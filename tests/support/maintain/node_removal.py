@@ -6,14 +6,15 @@ import pytest
 
 from b2ct.load import read_site
 from b2ct.maintain.site import RunningSite
-from tests.support.maintain.keys import with_own_folders
+from tests.support.maintain.keys import make_etc_writable
 
 SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name) $*" >>$NODES/log\n'
 
 
 @pytest.fixture
-def site(bench, failing_checks, monkeypatch):
-    bench.ordered_nodes = with_own_folders(bench)
+def removal_bench(bench, failing_checks, monkeypatch):
+    """A bench whose deployments only append the site's node names to ``deployed``."""
+    bench.ordered_nodes = make_etc_writable(bench)
     bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
     bench.deployed = []
 

@@ -1,13 +1,13 @@
-"""Press the power button of a simulated node."""
+"""Press the power button of simulated VMs."""
 
 from __future__ import annotations
 
 import time
 
 
-def press(bench, guests):
-    """Let guests obey their power button, unless they ignore ACPI."""
+def press_power_button(bench, guests):
+    """Shut down the running VMs with these domain names, unless they ignore ACPI."""
     for guest in guests:
-        one = bench.oned.world.get("vm", int(guest.removeprefix("one-")))
-        if one["fate"]["shutdown"] is not None and one["lcm"] == 3:
-            one["due"] = time.time()
+        vm = bench.oned.world.get("vm", int(guest.removeprefix("one-")))
+        if vm["fate"]["shutdown"] is not None and vm["lcm"] == 3:
+            vm["due"] = time.time()

@@ -1,7 +1,7 @@
-"""Nodes of the bench with a release of OpenNebula: stand-ins for apt, onecfg, onedb and oned.
+"""Bench nodes with an OpenNebula release installed: fakes of apt, onecfg, onedb and oned.
 
-They have the traps that the real programs have shown. The database is a file of SQLite, also where
-it stands for MariaDB. A file ``fail-NAME`` in the folder of the nodes makes a program fail.
+The fakes reproduce the pitfalls seen in the real programs. The database is a SQLite file, even
+where it represents MariaDB. A file ``fail-NAME`` in the nodes' folder makes a program fail.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ import sqlite3
 from pathlib import Path
 
 from b2ct.model.opennebula.lines import LINES, line_of
-from tests.support.maintain.control import give_units
-from tests.support.maintain.fixtures import SSH
+from tests.support.maintain.control import install_units
+from tests.support.maintain.fixtures import FAKE_SSH
 
 PASSWORD = "pass'word-of-the-database"
-SOURCE = "etc/apt/sources.list.d/opennebula.sources"
-#: Here /etc can be written.
-_SSH = SSH.replace(
+APT_SOURCE_FILE = "etc/apt/sources.list.d/opennebula.sources"
+#: Like the bench's fake ssh, but each node can write to its /etc.
+_SSH_WITH_WRITABLE_ETC = FAKE_SSH.replace(
     'mount -n -t overlay -o "lowerdir=$NODE/etc:/etc" etc /etc',
     "mount -n --bind etc /etc && mount -n --bind $NODES/sbin /usr/local/sbin",
 )
@@ -56,14 +56,14 @@ if has != {{line}}:
 _PROGRAMS = {
     "sync": "",
     "runuser": 'shift 3; AS=oneadmin exec "$@"',
-    # A unit has a group of processes of its own.
+    # A systemd unit runs in its own process group.
     "systemd-run": """shift 3
         exec setsid --wait "$1" "$2" "$3" "$4" "$(printf %s "$5" | sed 's/\\$\\$/$/g')" """,
     "dpkg-query": """case $3 in opennebula-common) sed -n 's/^opennebula-common //p' ;;
         *) cat ;; esac <$NODE/installed | sed 's/$/ installed/'""",
-    "apt-cache": f"""read -r line </{SOURCE}; cat $NODES/repo/$line $NODE/installed |
+    "apt-cache": f"""read -r line </{APT_SOURCE_FILE}; cat $NODES/repo/$line $NODE/installed |
         sed -n "/^$2 /{{s/.* /  Candidate: /p;q}}" """,
-    "apt-get": f"""read -r line </{SOURCE}
+    "apt-get": f"""read -r line </{APT_SOURCE_FILE}
         case $* in
         update*) exec test -e $NODES/repo/$line ;;
         download*) grep -qx "${{3%=*}} ${{3#*=}}" $NODES/repo/$line && : >$3.deb; exit ;;
@@ -98,21 +98,22 @@ _DATABASE_PROGRAMS = {
 }
 
 
-def packages(version, *more):
+def package_list(version, *extra_names):
+    """Return a ``name version`` line for each package of an OpenNebula release."""
     line = line_of(version)
-    names = ("opennebula-common", *line.frontend_packages, *line.node_packages, *more)
+    names = ("opennebula-common", *line.frontend_packages, *line.node_packages, *extra_names)
     return "".join(f"{name} {version}-1\n" for name in names)
 
 
-def publish(bench, version):
-    """Make a release the only one in the repository of its line."""
+def publish_release(bench, version):
+    """Make a version the only release in the fake apt repository of its release line."""
     line = line_of(version)
-    bench.write(bench.nodes / "repo" / line.name, packages(version, *line.migration_packages))
+    bench.write(bench.nodes / "repo" / line.name, package_list(version, *line.migration_packages))
 
 
-def writable_etc(bench):
-    """Give each node an /etc of its own."""
-    bench.program(bench.nodes.parent / "bin/ssh", _SSH)
+def give_nodes_own_etc(bench):
+    """Give each node its own writable /etc."""
+    bench.program(bench.nodes.parent / "bin/ssh", _SSH_WITH_WRITABLE_ETC)
     (bench.nodes / "sbin").mkdir()
     for name in bench.data["nodes"]:
         etc = bench.nodes / name / "etc"
@@ -124,26 +125,30 @@ def writable_etc(bench):
 
 
 def install(bench, version, *, sqlite=False):
-    """Put a release on all nodes. The front-end is control2 if there is one."""
-    writable_etc(bench)
+    """Install an OpenNebula release on all nodes. The front-end is control2 if it exists."""
+    give_nodes_own_etc(bench)
     bench.program(bench.nodes / "bin/onedb", _ONEDB)
     for name, text in _PROGRAMS.items():
         bench.program(bench.nodes / "bin" / name, f"#!/bin/sh\n{text}\n")
     for name, text in _DATABASE_PROGRAMS.items():
         bench.program(bench.nodes / f"sbin/b2ct-database-{name}", f"#!/bin/sh\n{text}\n")
     line = line_of(version).name
-    pair = "control2" in bench.data["nodes"]
-    for other in LINES:
-        publish(bench, version if other == line else f"{other}.0")
+    is_ha_pair = "control2" in bench.data["nodes"]
+    for other_line in LINES:
+        publish_release(bench, version if other_line == line else f"{other_line}.0")
     for name in bench.data["nodes"]:
-        control = name.startswith("control")
-        if not (pair and control):
-            give_units(bench, name, line, active=control)
-        own = packages(version).splitlines(keepends=True)
-        own = [one for one in own if "common" in one or ("node" in one) != control]
-        bench.put(name, "installed", "".join(own))
-        bench.put(name, SOURCE, f"{line}\n")
-        if control:
+        is_control = name.startswith("control")
+        if not (is_ha_pair and is_control):
+            install_units(bench, name, line, active=is_control)
+        node_packages = package_list(version).splitlines(keepends=True)
+        node_packages = [
+            package
+            for package in node_packages
+            if "common" in package or ("node" in package) != is_control
+        ]
+        bench.put(name, "installed", "".join(node_packages))
+        bench.put(name, APT_SOURCE_FILE, f"{line}\n")
+        if is_control:
             bench.put(name, "units/opennebula.service", "exec oned")
             bench.put(name, "etc/one/oned.conf", "an admin's setting\n")
             bench.put(name, "etc/onecfg.conf", f"version: '{version}'\noutdated: true\n")

@@ -15,13 +15,12 @@ from b2ct.maintain.backups import backup, restore
 from b2ct.maintain.site import RunningSite
 from b2ct.node.packing import script
 from iso_builder.progress import silent
-from tests.support.doubles.oned import attributes as at
-from tests.support.doubles.oned import database, images, lifecycle, networks
-from tests.support.doubles.oned import vms as machines
-from tests.support.maintain.releases import writable_etc
+from tests.support.doubles.oned import attributes as attrs
+from tests.support.doubles.oned import database, images, lifecycle, networks, vms
+from tests.support.maintain.releases import give_nodes_own_etc
 
-STORES = "var/lib/one/datastores"
-IMAGE = f"{STORES}/1/{'a' * 32}"
+DATASTORES = "var/lib/one/datastores"
+IMAGE_FILE = f"{DATASTORES}/1/{'a' * 32}"
 FILES = {
     "etc/b2ct/ca/key.pem": "the key of the authority",
     "etc/one/oned.conf": "PORT = 2633",
@@ -29,7 +28,7 @@ FILES = {
     "var/lib/one/.ssh/id_rsa": "the key of oneadmin",
     "var/lib/one/remotes/VERSION": "7.4.0\n",
     "var/lib/one/remotes/hooks/own": "a hook",
-    IMAGE: "an image" * 3000,
+    IMAGE_FILE: "an image" * 3000,
 }
 PROGRAMS = {
     "runuser": 'shift 3; exec "$@"',
@@ -39,35 +38,42 @@ PROGRAMS = {
 NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
 
 
-class Shelf:
-    """One backup in memory, since each call of restic takes most of a second."""
+class InMemoryBackup:
+    """A fake restic repository with a single backup; each real restic call takes almost 1 s."""
 
     def __init__(self, running):
-        saving = backup.BackupRun(running, self, silent)
+        backup_run = backup.BackupRun(running, self, silent)
         self.parts = {
-            one.name: b"".join(saving._stream_archive(one)) for one in backup.parts(running, [])
+            part.name: b"".join(backup_run._stream_archive(part))
+            for part in backup.parts(running, [])
         }
-        self.cut = ""
+        self.failing_part = ""
         self.sizes = {}
         self.name = "1"
 
     def snapshots(self, *_):
-        same = {"tags": ["whole", f"run-{self.name}"], "time": "2026-12-01T01:30:00Z"}
-        return [same | {"id": name, "paths": [f"/{name}.tar"]} for name in self.parts]
+        common_fields = {"tags": ["whole", f"run-{self.name}"], "time": "2026-12-01T01:30:00Z"}
+        return [common_fields | {"id": name, "paths": [f"/{name}.tar"]} for name in self.parts]
 
-    def run(self, *words):
-        assert words[0] == "ls"
-        return json.dumps({"size": self.sizes.get(words[-1], len(self.parts[words[-1]]))})
+    def run(self, *arguments):
+        """Answer ``restic ls`` with the size of a part, which a test can override in ``sizes``."""
+        assert arguments[0] == "ls"
+        return json.dumps({"size": self.sizes.get(arguments[-1], len(self.parts[arguments[-1]]))})
 
     def read(self, name, _):
+        """Yield a part in two chunks; fail after the first chunk if it is ``failing_part``."""
         yield self.parts[name][:10240]
-        if name == self.cut:
+        if name == self.failing_part:
             raise B2ctError("the connection has broken")
         yield self.parts[name][10240:]
 
 
-class Day:
-    """A cloud with SQLite. Deployments and systemd are played here, and say what they see."""
+class RestoreSite:
+    """A cloud with a SQLite database, for restore tests.
+
+    Deployment and the control of OpenNebula's services are faked; the fakes assert the order of the
+    steps and record starts and stops in ``events``.
+    """
 
     def __init__(self, bench, monkeypatch):
         self.bench = bench
@@ -79,7 +85,7 @@ class Day:
         bench.data["opennebula"]["database"] = "sqlite"
         bench.data["backup"] = {"repository": str(bench.folder.parent / "repository")}
         bench.save()
-        writable_etc(bench)
+        give_nodes_own_etc(bench)
         for name, text in PROGRAMS.items():
             bench.program(bench.nodes / "bin" / name, f"#!/bin/sh\n{text}\n")
         for name in bench.data["nodes"]:
@@ -87,8 +93,10 @@ class Day:
         for file, text in FILES.items():
             bench.put("control1", file, text)
         networks.vn_allocate(self.oned, self.stage.admin, NETWORK, -1)
-        text = f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE=/{IMAGE}"
-        text = text.replace("one/", "one//")  # as oned writes it
+        text = (
+            f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE=/{IMAGE_FILE}"
+        )
+        text = text.replace("one/", "one//")  # oned writes the path with a double slash
         images.image_allocate(self.oned, self.stage.admin, text, 1)
         monkeypatch.setattr(RunningSite, "deploy", self._deploy)
         monkeypatch.setattr(restore, "set_up_stopped", self._install)
@@ -96,86 +104,93 @@ class Day:
         monkeypatch.setattr(restore, "start_opennebula", self._start)
 
     def _deploy(self, stages, nodes, full):
+        """Fake a deployment; assert that it comes after the CA and the database are restored."""
         assert (self.control / "etc/b2ct/ca/key.pem").exists(), "it makes a new authority"
         assert "opennebula" not in stages or "start" in self.events, "it starts an empty oned"
         return []
 
     def _install(self, *_):
+        """Fake the installation of a stopped OpenNebula 7.4.1, creating its files if missing."""
         assert self.events[-1] == "stop"
         if not (self.control / "var/lib/one/remotes").exists():
             self.bench.put("control1", "var/lib/one/remotes/VERSION", "7.4.1\n")
             self.bench.put("control1", "var/lib/one/.ssh/id_rsa", "a new key")
-            (self.control / STORES).mkdir(exist_ok=True)
+            (self.control / DATASTORES).mkdir(exist_ok=True)
         return []
 
     def _start(self, _, **__):
+        """Fake starting OpenNebula: a stopped oned loads the database file."""
         if self.events[-1] != "start":
             database.load(self.oned, self.file)
         self.events.append("start")
 
-    def machine(self, host, state="running", more=""):
-        number = self.stage.machine(host, 0.1, f"NIC=[NETWORK_ID=0]\n{more}", state)
-        self.place(number, "control1" if state == "undeployed" else host, state == "running")
-        return number
+    def add_vm(self, host, state="running", extra_template=""):
+        """Create a VM in oned, put its files on its host, and return its ID."""
+        vm_id = self.stage.add_vm(host, 0.1, f"NIC=[NETWORK_ID=0]\n{extra_template}", state)
+        self.place_vm(vm_id, "control1" if state == "undeployed" else host, state == "running")
+        return vm_id
 
-    def mac(self, number):
-        return at.get(self.oned.world.get("vm", number)["machine"], "NIC")["MAC"]
+    def mac_of(self, vm_id):
+        return attrs.get(self.oned.world.get("vm", vm_id)["machine"], "NIC")["MAC"]
 
-    def place(self, number, host, runs=True, disk="disk.0"):
-        """Put a machine's files, and perhaps its guest, on one host only."""
-        for old in self.bench.nodes.glob(f"*[a-z]?/{STORES}/0/{number}"):
-            shutil.rmtree(old)
-        for old in self.bench.nodes.glob(f"*[a-z]?/domains/one-{number}"):
-            old.unlink()
+    def place_vm(self, vm_id, host, is_running=True, disk="disk.0"):
+        """Move a VM's files, and its libvirt domain if it runs, to a host; no host removes them."""
+        for old_path in self.bench.nodes.glob(f"*[a-z]?/{DATASTORES}/0/{vm_id}"):
+            shutil.rmtree(old_path)
+        for old_path in self.bench.nodes.glob(f"*[a-z]?/domains/one-{vm_id}"):
+            old_path.unlink()
         if host:
-            text = (
-                f"<domain><devices><interface><mac address='{self.mac(number)}'/></interface>"
+            domain_xml = (
+                f"<domain><devices><interface><mac address='{self.mac_of(vm_id)}'/></interface>"
                 f"<disk><source file='{disk}'/></disk></devices></domain>"
             )
-            self.bench.put(host, f"{STORES}/0/{number}/deployment.0", text)
-            if runs:
-                self.bench.put(host, f"domains/one-{number}", text)
+            self.bench.put(host, f"{DATASTORES}/0/{vm_id}/deployment.0", domain_xml)
+            if is_running:
+                self.bench.put(host, f"domains/one-{vm_id}", domain_xml)
 
     def save(self):
+        """Write the fake oned's state to the SQLite file on control1."""
         database.save(self.oned, self.file)
 
-    def lose(self):
+    def lose_control_node(self):
+        """Delete the data of OpenNebula and b2ct on control1, as a reinstallation would."""
         shutil.rmtree(self.control / "var/lib/one")
         for folder in ("var/lib/b2ct", "var/backups", "etc/b2ct", "etc/one"):
             shutil.rmtree(self.control / folder, ignore_errors=True)
         self.events.clear()
 
-    def act(self, word, number):
-        lifecycle.vm_action(self.oned, self.stage.admin, word, number)
+    def vm_action(self, action, vm_id):
+        lifecycle.vm_action(self.oned, self.stage.admin, action, vm_id)
 
-    def new(self):
-        return machines.vm_allocate(
+    def allocate_held_vm(self):
+        return vms.vm_allocate(
             self.oned, self.stage.admin, "CPU=1\nMEMORY=1\nNIC=[NETWORK_ID=0]", True
         )
 
-    def reconcile(self, without=""):
-        """Run the two programs, and start from the result."""
+    def reconcile(self, unreachable_node=""):
+        """Run the survey and reconcile programs, load the result into oned; return the output."""
         survey = shlex.quote(script("survey"))
-        nodes = {
+        surveys = {
             name: json.loads(subprocess.check_output(["ssh", name, f"python3 -ISc {survey}"]))
             for name in self.bench.data["nodes"]
-            if name != without
-        } | dict.fromkeys(without.split())
+            if name != unreachable_node
+        } | dict.fromkeys(unreachable_node.split())
         argv = [sys.executable, "-ISc", script("reconcile"), self.file]
-        said = subprocess.check_output(argv, input=json.dumps(nodes), text=True)
+        output = subprocess.check_output(argv, input=json.dumps(surveys), text=True)
         database.load(self.oned, self.file)
-        return said
+        return output
 
-    def locked(self):
-        return {one["id"] for one in self.oned.world.live_vms() if one.get("lock")}
+    def locked_vm_ids(self):
+        return {vm["id"] for vm in self.oned.world.live_vms() if vm.get("lock")}
 
 
 @pytest.fixture
-def day(bench, failing_checks, monkeypatch):
-    return Day(bench, monkeypatch)
+def restore_site(bench, failing_checks, monkeypatch):
+    return RestoreSite(bench, monkeypatch)
 
 
-def restored(day):
-    files = {file: (day.control / file).read_text() for file in FILES}
+def assert_files_restored(site):
+    """Assert that control1 has its files back, the new VERSION, and no restore work folder."""
+    files = {file: (site.control / file).read_text() for file in FILES}
     assert files == FILES | {"var/lib/one/remotes/VERSION": "7.4.1\n"}
-    assert not (day.control / "var/lib/b2ct/restore").exists()
+    assert not (site.control / "var/lib/b2ct/restore").exists()

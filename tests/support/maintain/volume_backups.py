@@ -14,8 +14,8 @@ MIB = 1 << 20
 GROUP = "vg-one-0"
 
 
-class Group:
-    """A volume group with extents of 1 MiB, on LUNs that are full of old data."""
+class VolumeGroup:
+    """A volume group with 1 MiB extents, on LUNs that are filled with stale data."""
 
     def __init__(self, san, name=GROUP):
         self.name = name
@@ -26,17 +26,17 @@ class Group:
             Path(lun).write_bytes(b"old!" * (8 * MIB))
         self.lvm("vgcreate", "--physicalextentsize=1m", name, *self.luns)
 
-    def lvm(self, *words):
-        return subprocess.run(words, check=True, capture_output=True, text=True).stdout
+    def lvm(self, *argv):
+        return subprocess.run(argv, check=True, capture_output=True, text=True).stdout
 
     def create(self, name, *pieces):
-        """Create a volume of (LUN, extent, byte) pieces, and return its content."""
-        for place, (lun, extent, byte) in enumerate(pieces):
-            where = f"{self.luns[lun]}:{extent}"
-            if place:
-                self.lvm("lvextend", "-l+1", f"{self.name}/{name}", where)
+        """Create a volume from (LUN index, extent, fill byte) pieces, and return its content."""
+        for index, (lun, extent, byte) in enumerate(pieces):
+            physical_extent = f"{self.luns[lun]}:{extent}"
+            if index:
+                self.lvm("lvextend", "-l+1", f"{self.name}/{name}", physical_extent)
             else:
-                self.lvm("lvcreate", "-an", "-Zn", "-l1", "-n", name, self.name, where)
+                self.lvm("lvcreate", "-an", "-Zn", "-l1", "-n", name, self.name, physical_extent)
             with Path(self.luns[lun]).open("r+b") as file:
                 file.seek((1 + extent) * MIB)
                 file.write(byte * MIB)
@@ -47,17 +47,18 @@ class Group:
         self.lvm("lvremove", "-y", f"{self.name}/{name}")
 
     def volumes(self):
-        """Return the content of each volume, by the map of the physical volumes."""
+        """Return each volume's content by name, read from the LUNs through the extent map."""
         columns = "lv_name,seg_start_pe,pv_name,pvseg_start,pvseg_size"
         report = self.lvm("pvs", "--segments", "--reportformat=json", "-o", columns)
         (rows,) = json.loads(report)["report"][0].values()
-        found = {}
+        contents = {}
         for row in sorted(rows, key=lambda row: int(row["seg_start_pe"])):
             if name := row["lv_name"]:
                 data = Path(row["pv_name"]).read_bytes()[(1 + int(row["pvseg_start"])) * MIB :]
-                found[name] = found.get(name, b"") + data[: int(row["pvseg_size"]) * MIB]
-        return found
+                contents[name] = contents.get(name, b"") + data[: int(row["pvseg_size"]) * MIB]
+        return contents
 
-    def program(self, verb, given):
+    def program(self, verb, stdin):
+        """Run the node program ``volumes`` with a verb on this volume group."""
         argv = [sys.executable, "-ISc", script("volumes"), verb, self.name]
-        return subprocess.run(argv, input=given, capture_output=True, check=False)
+        return subprocess.run(argv, input=stdin, capture_output=True, check=False)

@@ -1,1 +1,1 @@
-"""Install media, images and disks for tests. The vendors' media are stand-ins."""
+"""Install media, images and disks for tests. The distributions' ISOs are imitations."""

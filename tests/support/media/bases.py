@@ -1,4 +1,4 @@
-"""Base ISOs laid out as the vendors' boot ISOs, made from Debian's packages.
+"""Base ISOs with the layout of the distributions' boot ISOs, built from Debian's packages.
 
 The recipes (programs, options, order) are those of lorax's x86 templates for EL 7 to 10 and
 of Anaconda's mk-images for EL 6; kernel, initrd and second stage are stand-ins.
@@ -27,7 +27,7 @@ from tests.support.media import boot_texts, efi_boot
 from tests.support.media.boot_texts import MenuFacts
 
 Style = Literal["el6", "el7", "el8", "el9", "el10"]
-#: The four layouts; "el8" shares that of "el7" but has the modern file names and arguments.
+#: The four layouts; "el8" has the layout of "el7", but the modern file names and arguments.
 LAYOUTS: tuple[Style, ...] = ("el6", "el7", "el9", "el10")
 STYLES: tuple[Style, ...] = ("el6", "el7", "el8", "el9", "el10")
 
@@ -35,16 +35,16 @@ CACHE = Path(__file__).parents[3] / "build" / "test-bases"
 SYSLINUX = Path("/usr/lib/syslinux/modules/bios")
 ISOLINUX = Path("/usr/lib/ISOLINUX")
 GRUB_PC = Path("/usr/lib/grub/i386-pc")
-#: Room left in the FAT image: EL 6 adds 100 KiB, lorax 256 blocks of 2 KiB.
-_SLACK_EL6 = 100 << 10
-_SLACK_LORAX = 256 * 2048
-#: Bigger bases are not kept.
+#: Free space in the FAT image: EL 6 adds 100 KiB, and lorax adds 256 blocks of 2 KiB.
+_FAT_FREE_BYTES_EL6 = 100 << 10
+_FAT_FREE_BYTES_LORAX = 256 * 2048
+#: ISOs with a larger payload are not cached.
 _CACHED_UP_TO_MIB = 64
 
 
 @dataclass(frozen=True)
 class BaseInfo:
-    """What a style's medium is called and where its second stage is."""
+    """The product name, version, volume label and stage 2 path of an ISO style."""
 
     product: str
     version: str
@@ -63,7 +63,7 @@ INFO: dict[Style, BaseInfo] = {
 
 @dataclass(frozen=True)
 class Recipe:
-    """Everything a base medium is made from."""
+    """All inputs from which a base ISO is built."""
 
     style: Style
     payload_mib: int = 2
@@ -77,7 +77,7 @@ class Recipe:
 
     @property
     def info(self) -> BaseInfo:
-        """The style's fixed facts."""
+        """The fixed properties of this recipe's style."""
         return INFO[self.style]
 
     @property
@@ -87,15 +87,15 @@ class Recipe:
 
     @property
     def menu(self) -> MenuFacts:
-        """What the menu texts need."""
+        """The values from which the boot menus are generated."""
         return MenuFacts(
             self.info.product, self.info.version, self.volume_id, self.timeout_s, self.console
         )
 
     def key(self) -> str:
-        """Hash of all that decides the result: values, sources, makers and Debian's files."""
-        facts = (self.style, self.payload_mib, self.media_check, self.signed)
-        digest = hashlib.sha256(repr(facts).encode())
+        """Return a cache key: a hash of the options, the builders' code and Debian's boot files."""
+        options = (self.style, self.payload_mib, self.media_check, self.signed)
+        digest = hashlib.sha256(repr(options).encode())
         digest.update(repr(self.menu).encode())
         folder = Path(__file__).parent
         for source in (Path(__file__), folder / "boot_texts.py", folder / "efi_boot.py"):
@@ -110,8 +110,10 @@ class Recipe:
             efi_boot.GRUB_SIGNED,
         )
         for path in inputs:
-            state = path.stat() if path else None
-            digest.update(repr((path, state and (state.st_size, state.st_mtime_ns))).encode())
+            file_stat = path.stat() if path else None
+            digest.update(
+                repr((path, file_stat and (file_stat.st_size, file_stat.st_mtime_ns))).encode()
+            )
         return digest.hexdigest()[:24]
 
 
@@ -130,13 +132,13 @@ def make_base(
 ) -> Path:
     """Write the base ISO of ``style`` to ``out`` and return ``out``.
 
-    ``payload_mib`` is the size of the second stage (incompressible); without ``kernel`` and
-    ``initrd`` small dummies are used, which boot nothing. ``console`` is appended to each
-    kernel line as ``console=…``. ``media_check`` implants the MD5 as the vendors do.
+    ``payload_mib`` is the size of the incompressible stage 2 image. Without ``kernel`` and
+    ``initrd``, small dummies are used, which cannot boot. ``console`` is appended to each kernel
+    line as ``console=…``. ``media_check`` implants the MD5 sum, as the distributions do.
 
-    ``signed`` (EL 8 to 10) uses Debian's signed grub, so that with Debian's signed kernel the
-    medium starts under Secure Boot. That grub looks for its configuration in /boot/grub; the
-    tree has one there that goes on to the vendors' place.
+    ``signed`` (EL 8 to 10) uses Debian's signed grub, so that the ISO boots under Secure Boot with
+    Debian's signed kernel. That grub reads its configuration from /boot/grub, so a file there loads
+    the configuration from the distributions' location.
 
     The label of "el7" has spaces, as CentOS 7 has. Red Hat's grub hands the ``\\x20`` of
     ``inst.stage2`` on to the kernel, Debian's drops the backslash: booted unmodified in UEFI,
@@ -146,9 +148,9 @@ def make_base(
         style, payload_mib, kernel, initrd, media_check, console, timeout_s, label, signed
     )
     if payload_mib > _CACHED_UP_TO_MIB:
-        _write(recipe, out)
+        _build_iso(recipe, out)
     else:
-        shutil.copyfile(_cached(recipe), out)
+        shutil.copyfile(_cached_iso(recipe), out)
     return out
 
 
@@ -165,13 +167,13 @@ def cached_base(
     signed: bool = False,
 ) -> Path:
     """Like :func:`make_base`, but return the shared, write-protected file itself."""
-    return _cached(
+    return _cached_iso(
         Recipe(style, payload_mib, kernel, initrd, media_check, console, timeout_s, label, signed)
     )
 
 
 def make_once(name: str, make: Callable[[Path], None]) -> Path:
-    """Return the cached file ``name``, made by ``make(path)`` once across all processes."""
+    """Return the cached file ``name``; if it is missing, a single process calls ``make(path)``."""
     target = CACHE / name
     if target.exists():
         return target
@@ -179,47 +181,48 @@ def make_once(name: str, make: Callable[[Path], None]) -> Path:
     with (CACHE / f".{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
-            part = CACHE / f".{name}.part"
-            part.unlink(missing_ok=True)
-            make(part)
-            part.chmod(0o444)
-            part.rename(target)
+            temp_path = CACHE / f".{name}.part"
+            temp_path.unlink(missing_ok=True)
+            make(temp_path)
+            temp_path.chmod(0o444)
+            temp_path.rename(target)
     return target
 
 
-def _cached(recipe: Recipe) -> Path:
+def _cached_iso(recipe: Recipe) -> Path:
     name = f"{recipe.style}-{recipe.key()}.iso"
-    return make_once(name, lambda part: _write(recipe, part))
+    return make_once(name, lambda temp_path: _build_iso(recipe, temp_path))
 
 
-def _write(recipe: Recipe, out: Path) -> None:
+def _build_iso(recipe: Recipe, out: Path) -> None:
     out.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".base-", dir=out.parent) as scratch:
         tree = Path(scratch) / "tree"
-        _common_tree(recipe, tree)
-        makers = {"el6": _finish_el6, "el9": _finish_el9, "el10": _finish_el10}
-        makers.get(recipe.style, _finish_el7)(recipe, tree, out)
+        _write_common_tree(recipe, tree)
+        finishers = {"el6": _finish_el6, "el9": _finish_el9, "el10": _finish_el10}
+        finishers.get(recipe.style, _finish_el7)(recipe, tree, out)
     if recipe.media_check:
-        _quiet(["implantisomd5", "--force", str(out)])
+        _run_quietly(["implantisomd5", "--force", str(out)])
 
 
-def _common_tree(recipe: Recipe, tree: Path) -> None:
+def _write_common_tree(recipe: Recipe, tree: Path) -> None:
+    """Write the files of every style: kernel, initrd, stage 2, .discinfo and .treeinfo."""
     info = recipe.info
     (tree / "images/pxeboot").mkdir(parents=True)
     (tree / "EFI/BOOT").mkdir(parents=True)
-    for name, given in (("vmlinuz", recipe.kernel), ("initrd.img", recipe.initrd)):
+    for name, source in (("vmlinuz", recipe.kernel), ("initrd.img", recipe.initrd)):
         target = tree / "images/pxeboot" / name
-        if given:
-            shutil.copyfile(given, target)
+        if source:
+            shutil.copyfile(source, target)
         else:
             target.write_bytes(random.Random(f"{recipe.style} {name}").randbytes(256 << 10))
     (tree / info.stage2).parent.mkdir(parents=True, exist_ok=True)
-    dice = random.Random(f"{recipe.style} stage2")
+    rng = random.Random(f"{recipe.style} stage2")
     with (tree / info.stage2).open("wb") as stage2:
         for _ in range(recipe.payload_mib):
-            stage2.write(dice.randbytes(1 << 20))
+            stage2.write(rng.randbytes(1 << 20))
     (tree / ".discinfo").write_text(f"1700000000.000000\n{info.version}\nx86_64\n")
-    # lorax's boot.iso has no .treeinfo; the vendors' DVDs, which are bases as well, have one.
+    # lorax's boot.iso has no .treeinfo, but the distributions' DVDs, also used as bases, do.
     (tree / ".treeinfo").write_text(
         f"[general]\nname = {info.product}-{info.version}\nfamily = {info.product}\n"
         f"timestamp = 1700000000.0\nvariant = \nversion = {info.version}\npackagedir = \n"
@@ -229,7 +232,7 @@ def _common_tree(recipe: Recipe, tree: Path) -> None:
     )
 
 
-def _isolinux_folder(recipe: Recipe, tree: Path, config: str) -> None:
+def _write_isolinux(recipe: Recipe, tree: Path, config: str) -> None:
     folder = tree / "isolinux"
     folder.mkdir()
     shutil.copyfile(ISOLINUX / "isolinux.bin", folder / "isolinux.bin")
@@ -244,7 +247,7 @@ def _isolinux_folder(recipe: Recipe, tree: Path, config: str) -> None:
     )
     (folder / "memtest").write_bytes(bytes(2048))
     if recipe.style != "el6":
-        # lorax leaves this one's place holders as they are; nothing boots it.
+        # lorax leaves the placeholders in this file unexpanded; no boot loader reads it.
         (folder / "grub.conf").write_text(
             "#debug --graphics\ndefault=1\nsplashimage=@SPLASHPATH@\ntimeout 60\nhiddenmenu\n"
             f"title Install {recipe.menu.title}\n\tfindiso\n\tkernel @KERNELPATH@ @ROOT@ quiet\n"
@@ -253,48 +256,54 @@ def _isolinux_folder(recipe: Recipe, tree: Path, config: str) -> None:
 
 
 def _finish_el6(recipe: Recipe, tree: Path, out: Path) -> None:
-    _isolinux_folder(recipe, tree, boot_texts.isolinux_el6(recipe.menu))
+    """Add isolinux and legacy GRUB to the tree, and build a hybrid ISO as EL 6 does."""
+    _write_isolinux(recipe, tree, boot_texts.isolinux_el6(recipe.menu))
     efi = tree / "EFI/BOOT"
-    efi_boot.legacy_loader(efi)
+    efi_boot.write_legacy_loader(efi)
     (efi / "BOOTX64.conf").write_text(boot_texts.grub_legacy_el6(recipe.menu))
-    efi_boot.fat_image(efi, tree / "images/efiboot.img", slack=_SLACK_EL6)
+    efi_boot.write_fat_image(efi, tree / "images/efiboot.img", slack=_FAT_FREE_BYTES_EL6)
     _genisoimage(recipe, tree, out)
-    _quiet(["isohybrid", str(out)])
+    _run_quietly(["isohybrid", str(out)])
 
 
 def _finish_el7(recipe: Recipe, tree: Path, out: Path) -> None:
+    """Add isolinux and the UEFI loaders to the tree, and build the ISO as EL 7 and 8 do."""
     rescue = "rescue" if recipe.style == "el7" else "inst.rescue"
     config = boot_texts.isolinux_el7_to_el9(recipe.menu, rescue=rescue, fips=False)
-    _isolinux_folder(recipe, tree, config)
-    _modern_efi(recipe, tree, tree / "images/efiboot.img", command="linuxefi", rescue=rescue)
+    _write_isolinux(recipe, tree, config)
+    _write_modern_efi(recipe, tree, tree / "images/efiboot.img", command="linuxefi", rescue=rescue)
     _genisoimage(recipe, tree, out)
-    _quiet(["isohybrid", "--uefi", str(out)])
+    _run_quietly(["isohybrid", "--uefi", str(out)])
 
 
 def _finish_el9(recipe: Recipe, tree: Path, out: Path) -> None:
+    """Add isolinux and the UEFI loaders to the tree, and build the ISO as EL 9 does."""
     config = boot_texts.isolinux_el7_to_el9(recipe.menu, rescue="inst.rescue", fips=True)
-    _isolinux_folder(recipe, tree, config)
-    _modern_efi(recipe, tree, tree / "images/efiboot.img", command="linuxefi", rescue="inst.rescue")
+    _write_isolinux(recipe, tree, config)
+    _write_modern_efi(
+        recipe, tree, tree / "images/efiboot.img", command="linuxefi", rescue="inst.rescue"
+    )
     argv = ["xorrisofs", "-o", str(out), "-isohybrid-mbr", str(ISOLINUX / "isohdpfx.bin")]
     argv += ["-b", "isolinux/isolinux.bin", "-c", "isolinux/boot.cat"]
     argv += ["-boot-load-size", "4", "-boot-info-table", "-no-emul-boot"]
     argv += ["-eltorito-alt-boot", "-e", "images/efiboot.img", "-no-emul-boot"]
     argv += ["-isohybrid-gpt-basdat", "-R", "-J", "-V", recipe.volume_id, str(tree)]
-    _quiet(argv)
+    _run_quietly(argv)
 
 
 def _finish_el10(recipe: Recipe, tree: Path, out: Path) -> None:
+    """Add GRUB for BIOS and UEFI, and build the ISO with an appended ESP as EL 10 does."""
     menu = recipe.menu
     grub = tree / "boot/grub2"
     grub.mkdir(parents=True)
     text = boot_texts.grub2(menu, command="linux", rescue="inst.rescue", fips=True, bios=True)
     (grub / "grub.cfg").write_text(text)
     shutil.copytree(GRUB_PC, grub / "i386-pc", ignore=shutil.ignore_patterns("*.module"))
-    # The appended image is outside the tree, as on the vendors' media.
+    # The appended EFI image is outside the tree, as on the distributions' ISOs.
     efi_image = tree.parent / "efiboot.img"
-    _modern_efi(recipe, tree, efi_image, command="linux", rescue="inst.rescue")
+    _write_modern_efi(recipe, tree, efi_image, command="linux", rescue="inst.rescue")
     argv = ["grub-mkimage", "-O", "i386-pc-eltorito", "-d", str(GRUB_PC), "-p", "/boot/grub2"]
-    _quiet([*argv, "-o", str(tree / "images/eltorito.img"), "iso9660", "biosdisk"])
+    _run_quietly([*argv, "-o", str(tree / "images/eltorito.img"), "iso9660", "biosdisk"])
     argv = ["xorrisofs", "-o", str(out), "-R", "-J", "-V", recipe.volume_id]
     argv += ["--grub2-mbr", str(GRUB_PC / "boot_hybrid.img"), "-partition_offset", "16"]
     argv += ["-appended_part_as_gpt", "-append_partition", "2"]
@@ -303,12 +312,15 @@ def _finish_el10(recipe: Recipe, tree: Path, out: Path) -> None:
     argv += ["-c", "boot.cat", "--boot-catalog-hide", "-b", "images/eltorito.img"]
     argv += ["-no-emul-boot", "-boot-load-size", "4", "-boot-info-table", "--grub2-boot-info"]
     argv += ["-eltorito-alt-boot", "-e", "--interval:appended_partition_2:all::"]
-    _quiet([*argv, "-no-emul-boot", str(tree)])
+    _run_quietly([*argv, "-no-emul-boot", str(tree)])
 
 
-def _modern_efi(recipe: Recipe, tree: Path, image: Path, *, command: str, rescue: str) -> None:
+def _write_modern_efi(
+    recipe: Recipe, tree: Path, image: Path, *, command: str, rescue: str
+) -> None:
+    """Write EFI/BOOT of EL 7 to 10 into the tree, and its FAT image to ``image``."""
     efi = tree / "EFI/BOOT"
-    efi_boot.modern_loaders(efi, signed=recipe.signed)
+    efi_boot.write_modern_loaders(efi, signed=recipe.signed)
     if recipe.signed:
         (tree / "boot/grub").mkdir(parents=True)
         (tree / "boot/grub/grub.cfg").write_text("configfile $cmdpath/grub.cfg\n")
@@ -320,17 +332,17 @@ def _modern_efi(recipe: Recipe, tree: Path, image: Path, *, command: str, rescue
     if recipe.style in {"el8", "el9"}:
         # The copy that the 32-bit loader of early Macs reads.
         (efi / "BOOT.conf").write_text(text)
-    efi_boot.fat_image(efi, image, slack=_SLACK_LORAX)
+    efi_boot.write_fat_image(efi, image, slack=_FAT_FREE_BYTES_LORAX)
 
 
 def _genisoimage(recipe: Recipe, tree: Path, out: Path) -> None:
     argv = ["genisoimage", "-quiet", "-o", str(out), "-b", "isolinux/isolinux.bin"]
     argv += ["-c", "isolinux/boot.cat", "-boot-load-size", "4", "-boot-info-table"]
     argv += ["-no-emul-boot", "-eltorito-alt-boot", "-e", "images/efiboot.img", "-no-emul-boot"]
-    _quiet([*argv, "-R", "-J", "-V", recipe.volume_id, "-T", str(tree)])
+    _run_quietly([*argv, "-R", "-J", "-V", recipe.volume_id, "-T", str(tree)])
 
 
-def _quiet(argv: list[str]) -> None:
-    done = subprocess.run(argv, check=False, capture_output=True, text=True)
-    if done.returncode != 0:
-        raise RuntimeError(f"{argv[0]} failed: {done.stderr.strip()}")
+def _run_quietly(argv: list[str]) -> None:
+    result = subprocess.run(argv, check=False, capture_output=True, text=True)
+    if result.returncode != 0:
+        raise RuntimeError(f"{argv[0]} failed: {result.stderr.strip()}")

@@ -1,4 +1,4 @@
-"""Boot menus as the vendors' boot ISOs have them.
+"""Boot menus like those on the distributions' boot ISOs.
 
 Shapes, labels, entry names and argument spellings follow lorax's x86 templates (branches
 rhel7 to rhel10) and, for EL 6, Anaconda's mk-images of the rhel6 branch. The texts are
@@ -12,11 +12,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class MenuFacts:
-    """What the menus of one base medium are written from."""
+    """The values from which the boot menus of a base ISO are generated."""
 
     product: str
     version: str
-    label: str  #: volume id of the ISO, as it stands
+    label: str  #: the ISO's volume ID, unescaped
     timeout_s: int
     console: str | None  #: kernel console appended to every line, e.g. ``ttyS0,115200n8``
 
@@ -27,18 +27,18 @@ class MenuFacts:
 
     @property
     def stage2(self) -> str:
-        """The argument that names the volume of the installer's second stage."""
+        """The kernel argument that names the volume with the installer's stage 2."""
         return "inst.stage2=hd:LABEL=" + self.label.replace(" ", "\\x20")
 
     @property
-    def tail(self) -> str:
-        """What a test wants at the end of each kernel command line."""
+    def console_argument(self) -> str:
+        """The `` console=…`` suffix for each kernel command line, or an empty string."""
         return f" console={self.console}" if self.console else ""
 
 
-_RULE = "menu separator # insert an empty line\n"
+_SEPARATOR = "menu separator # insert an empty line\n"
 
-_ISOLINUX_FRAME = """\
+_ISOLINUX_HEADER = """\
 default vesamenu.c32
 timeout {ticks}
 
@@ -63,38 +63,46 @@ menu tabmsg Press Tab for full configuration options on menu items.
 """
 
 
-def _isolinux_entry(name: str, menu_label: str, append: str, *marks: str) -> str:
+def _isolinux_entry(name: str, menu_label: str, append: str, *directives: str) -> str:
     lines = [f"label {name}"]
-    lines += [f"  {mark}" for mark in marks if mark.startswith("menu indent")]
+    lines += [f"  {directive}" for directive in directives if directive.startswith("menu indent")]
     lines += [f"  menu label {menu_label}"]
-    lines += [f"  {mark}" for mark in marks if not mark.startswith("menu indent")]
+    lines += [
+        f"  {directive}" for directive in directives if not directive.startswith("menu indent")
+    ]
     lines += ["  kernel vmlinuz", f"  append {append}", "", ""]
     return "\n".join(lines)
 
 
 def isolinux_el7_to_el9(facts: MenuFacts, *, rescue: str, fips: bool) -> str:
-    """isolinux/isolinux.cfg of EL 7, 8 and 9; ``rescue`` is the release's rescue argument."""
-    root = f"initrd=initrd.img {facts.stage2}"
-    text = _ISOLINUX_FRAME.format(ticks=facts.timeout_s * 10, title=facts.title) + _RULE * 2 + "\n"
-    text += _isolinux_entry("linux", f"^Install {facts.title}", f"{root} quiet{facts.tail}")
+    """Return isolinux.cfg of EL 7, 8 or 9; ``rescue`` is the release's rescue argument."""
+    base_arguments = f"initrd=initrd.img {facts.stage2}"
+    text = (
+        _ISOLINUX_HEADER.format(ticks=facts.timeout_s * 10, title=facts.title)
+        + _SEPARATOR * 2
+        + "\n"
+    )
+    text += _isolinux_entry(
+        "linux", f"^Install {facts.title}", f"{base_arguments} quiet{facts.console_argument}"
+    )
     text += _isolinux_entry(
         "check",
         f"Test this ^media & install {facts.title}",
-        f"{root} rd.live.check quiet{facts.tail}",
+        f"{base_arguments} rd.live.check quiet{facts.console_argument}",
         "menu default",
     )
     if fips:
         text += _isolinux_entry(
             "fips",
             f"^Install {facts.title} in FIPS mode",
-            f"{root} quiet fips=1{facts.tail}",
+            f"{base_arguments} quiet fips=1{facts.console_argument}",
         )
-    text += _RULE + "\n# utilities submenu\nmenu begin ^Troubleshooting\n"
+    text += _SEPARATOR + "\n# utilities submenu\nmenu begin ^Troubleshooting\n"
     text += "  menu title Troubleshooting\n\n"
     text += _isolinux_entry(
         "vesa",
         f"Install {facts.title} in ^basic graphics mode",
-        f"{root} nomodeset quiet{facts.tail}",
+        f"{base_arguments} nomodeset quiet{facts.console_argument}",
         "menu indent count 5",
         f"text help\n\tTry this option out if you're having trouble installing\n"
         f"\t{facts.title}.\n  endtext",
@@ -102,38 +110,40 @@ def isolinux_el7_to_el9(facts: MenuFacts, *, rescue: str, fips: bool) -> str:
     text += _isolinux_entry(
         "rescue",
         f"^Rescue a {facts.product} system",
-        f"{root} {rescue} quiet{facts.tail}",
+        f"{base_arguments} {rescue} quiet{facts.console_argument}",
         "menu indent count 5",
     )
-    text += "label memtest\n  menu label Run a ^memory test\n  kernel memtest\n\n" + _RULE
+    text += "label memtest\n  menu label Run a ^memory test\n  kernel memtest\n\n" + _SEPARATOR
     text += "\nlabel local\n  menu label Boot from ^local drive\n  localboot 0xffff\n\n"
-    text += _RULE * 2 + "\nlabel returntomain\n  menu label Return to ^main menu\n  menu exit\n\n"
+    text += (
+        _SEPARATOR * 2 + "\nlabel returntomain\n  menu label Return to ^main menu\n  menu exit\n\n"
+    )
     return text + "menu end\n"
 
 
 def isolinux_el6(facts: MenuFacts) -> str:
-    """isolinux/isolinux.cfg of EL 6: no second stage is named, entries are not separated."""
-    tail = facts.tail
+    """Return isolinux.cfg of EL 6, which names no stage 2 and has no gaps between entries."""
+    console_argument = facts.console_argument
     return (
         f"default vesamenu.c32\n#prompt 1\ntimeout {facts.timeout_s * 10}\n\ndisplay boot.msg\n\n"
         f"menu background splash.jpg\nmenu title Welcome to {facts.title}!\n"
         "menu color border 0 #ffffffff #00000000\nmenu color sel 7 #ffffffff #ff000000\n\n"
         "label linux\n  menu label ^Install or upgrade an existing system\n  menu default\n"
-        f"  kernel vmlinuz\n  append initrd=initrd.img{tail}\n"
+        f"  kernel vmlinuz\n  append initrd=initrd.img{console_argument}\n"
         "label vesa\n  menu label Install system with ^basic video driver\n"
-        f"  kernel vmlinuz\n  append initrd=initrd.img nomodeset{tail}\n"
+        f"  kernel vmlinuz\n  append initrd=initrd.img nomodeset{console_argument}\n"
         "label rescue\n  menu label ^Rescue installed system\n"
-        f"  kernel vmlinuz\n  append initrd=initrd.img rescue{tail}\n"
+        f"  kernel vmlinuz\n  append initrd=initrd.img rescue{console_argument}\n"
         "label local\n  menu label Boot from ^local drive\n  localboot 0xffff\n"
         "label memtest86\n  menu label ^Memory test\n  kernel memtest\n  append -\n\n"
     )
 
 
 def grub_legacy_el6(facts: MenuFacts) -> str:
-    """EFI/BOOT/BOOTX64.conf of EL 6, in the language of GRUB 0.97."""
+    """Return EFI/BOOT/BOOTX64.conf of EL 6, in the syntax of GRUB 0.97."""
 
     def entry(title: str, arguments: str) -> str:
-        line = f"/images/pxeboot/vmlinuz{arguments}{facts.tail}"
+        line = f"/images/pxeboot/vmlinuz{arguments}{facts.console_argument}"
         return f"title {title}\n\tkernel {line}\n\tinitrd /images/pxeboot/initrd.img\n"
 
     return (
@@ -146,15 +156,15 @@ def grub_legacy_el6(facts: MenuFacts) -> str:
 
 
 def grub2(facts: MenuFacts, *, command: str, rescue: str, fips: bool, bios: bool = False) -> str:
-    """grub.cfg of EL 7 to 10.
+    """Return grub.cfg of EL 7 to 10.
 
     ``command`` is "linuxefi" (EL 7 to 9) or "linux" (EL 10); ``bios`` gives the EL 10 file
     in boot/grub2, which has chain loading entries at its end.
     """
     initrd = command.replace("linux", "initrd")
-    tail = facts.tail
+    console_argument = facts.console_argument
     classes = "--class fedora --class gnu-linux --class gnu --class os"
-    modules = ("all_video",) if bios else _EFI_VIDEO
+    modules = ("all_video",) if bios else _EFI_VIDEO_MODULES
     head = 'set default="1"\n\nfunction load_video {\n'
     head += "".join(f"  insmod {module}\n" for module in modules)
     head += "}\n\nload_video\nset gfxpayload=keep\ninsmod gzio\ninsmod part_gpt\ninsmod ext2\n"
@@ -165,7 +175,7 @@ def grub2(facts: MenuFacts, *, command: str, rescue: str, fips: bool, bios: bool
     head += "### BEGIN /etc/grub.d/10_linux ###\n"
 
     def entry(title: str, arguments: str, indent: str = "") -> str:
-        line = f"{command} /images/pxeboot/vmlinuz {facts.stage2} {arguments}{tail}"
+        line = f"{command} /images/pxeboot/vmlinuz {facts.stage2} {arguments}{console_argument}"
         return (
             f"{indent}menuentry '{title}' {classes} {{\n{indent}\t{line}\n"
             f"{indent}\t{initrd} /images/pxeboot/initrd.img\n{indent}}}\n"
@@ -185,4 +195,4 @@ def grub2(facts: MenuFacts, *, command: str, rescue: str, fips: bool, bios: bool
     return text + "}\n"
 
 
-_EFI_VIDEO = ("efi_gop", "efi_uga", "video_bochs", "video_cirrus", "all_video")
+_EFI_VIDEO_MODULES = ("efi_gop", "efi_uga", "video_bochs", "video_cirrus", "all_video")

@@ -5,18 +5,18 @@ import os
 from b2ct.image.desktop.scratch import scratch_files
 from b2ct.image.desktop.vm import read_desktop_vm
 from iso_builder.progress import silent
-from tests.support.media.desktops import content_of
+from tests.support.media.desktops import raw_content_of
 
 
-def read(*paths, progress=silent):
-    """Return a machine, and the contents of its disks."""
+def read_vm_and_disks(*paths, progress=silent):
+    """Read a desktop VM from its files; return the VM and the raw content of each disk."""
     with scratch_files() as scratch:
-        machine = read_desktop_vm(paths, scratch, progress)
-        files = [f"/proc/{os.getpid()}/fd/{disk.file.fileno()}" for disk in machine.disks]
-        return machine, [content_of(file, "qcow2", paths[0].parent) for file in files]
+        vm = read_desktop_vm(paths, scratch, progress)
+        files = [f"/proc/{os.getpid()}/fd/{disk.file.fileno()}" for disk in vm.disks]
+        return vm, [raw_content_of(file, "qcow2", paths[0].parent) for file in files]
 
 
-def patch(path, offset, content):
+def patch_file(path, offset, content):
     with path.open("r+b") as file:
         file.seek(offset)
         file.write(content)

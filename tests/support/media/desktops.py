@@ -7,7 +7,7 @@ import tarfile
 from pathlib import Path
 
 MIB = 1 << 20
-#: In the manner of VirtualBox's OVF 2. The disks are listed against the order of their ports.
+#: Modelled on VirtualBox's OVF 2. The disks are listed in the reverse order of their ports.
 OVF = """<?xml version="1.0"?>
 <Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/2"
   xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/2" xmlns:r="urn:r" xmlns:vbox="urn:vbox">
@@ -34,39 +34,41 @@ OVF = """<?xml version="1.0"?>
 """
 
 
-def data(seed: int) -> bytes:
-    """Return the content of a disk, with zeros in its middle and at its end."""
-    part = random.Random(seed).randbytes(1 << 17)
-    return part.ljust(MIB, b"\0") + part[::-1].ljust(MIB, b"\0")
+def disk_content(seed: int) -> bytes:
+    """Return 2 MiB of reproducible disk content, with zeros in the middle and at the end."""
+    random_block = random.Random(seed).randbytes(1 << 17)
+    return random_block.ljust(MIB, b"\0") + random_block[::-1].ljust(MIB, b"\0")
 
 
-def qemu_img(*words) -> None:
-    subprocess.run(["qemu-img", *words], check=True, capture_output=True)
+def qemu_img(*arguments) -> None:
+    subprocess.run(["qemu-img", *arguments], check=True, capture_output=True)
 
 
 def make_disk(path: Path, content: bytes, options: str = "") -> Path:
+    """Write a disk image with this content, in the format that the path's suffix names."""
     raw = path.with_name("content.raw")
     raw.write_bytes(content)
-    more = ["-o", options] if options else []
-    qemu_img("convert", "-f", "raw", "-O", path.suffix[1:], *more, raw, path)
+    option_args = ["-o", options] if options else []
+    qemu_img("convert", "-f", "raw", "-O", path.suffix[1:], *option_args, raw, path)
     raw.unlink()
     return path
 
 
-def content_of(path, kind: str, folder: Path) -> bytes:
-    qemu_img("convert", "-f", kind, "-O", "raw", path, folder / "back.raw")
+def raw_content_of(path, disk_format: str, folder: Path) -> bytes:
+    qemu_img("convert", "-f", disk_format, "-O", "raw", path, folder / "back.raw")
     return (folder / "back.raw").read_bytes()
 
 
 def ova_files(folder: Path) -> dict:
+    """Return the files of an OVA with two VMDK disks, as {name: content}."""
     return {"pc.ovf": OVF.encode()} | {
-        name: make_disk(folder / name, data(seed), "subformat=streamOptimized").read_bytes()
+        name: make_disk(folder / name, disk_content(seed), "subformat=streamOptimized").read_bytes()
         for seed, name in ((1, "a.vmdk"), (2, "b.vmdk"))
     }
 
 
-def pack(path: Path, files: dict, mode: str = "w") -> Path:
-    """Write an archive; a path as content makes a symbolic link."""
+def pack_tar(path: Path, files: dict, mode: str = "w") -> Path:
+    """Write a tar archive; a ``Path`` as a file's content becomes a symbolic link."""
     with tarfile.open(path, mode) as archive:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)

@@ -1,4 +1,4 @@
-"""An ISO with one altered number, on which xorriso 1.5 never ends."""
+"""An ISO with a single corrupt length field, on which xorriso 1.5 loops forever."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from tests.support.media.bases import cached_base
 
 
 def endless_iso(folder: Path) -> Path:
-    """Let ``/EFI`` begin its own list with a length that takes in the folder behind it.
+    """Write an ISO whose directory tree has a loop, and return its path.
 
-    That folder then holds itself, and so on.
+    The first record of ``/EFI`` gets a length that also covers the next directory, ``/EFI/BOOT``,
+    which then contains itself.
     """
     with Image(cached_base("el7")) as image:
         folders = read_volume(image).folders

@@ -1,4 +1,4 @@
-"""A real block device that looks like a USB stick: a loop device, and a /sys that says so."""
+"""A real block device that looks like a USB key: a loop device with a matching fake /sys."""
 
 from __future__ import annotations
 
@@ -12,45 +12,48 @@ from pathlib import Path
 from iso_builder.devices import Host
 from tests.support.media.fakehost import FakeHost
 
-STICK = 24 << 20
+USB_KEY_BYTES = 24 << 20
 
 
 @dataclass
-class Stick:
+class FakeUsbKey:
+    """A loop device (``node``) with its backing file, its by-id link and its fake host."""
+
     backing: Path
     node: str
     link: Path
     host: Host
-    machine: FakeHost
+    fake_host: FakeHost
 
     def content(self) -> bytes:
         subprocess.run(["blockdev", "--flushbufs", self.node], check=True)
         return self.backing.read_bytes()
 
 
-def attach(machine: FakeHost, backing: Path, size: int) -> Stick:
-    node = subprocess.run(
+def attach_usb_key(fake_host: FakeHost, backing: Path, size: int) -> FakeUsbKey:
+    """Attach a file as a loop device, and show it as a USB key in the fake host."""
+    loop_device = subprocess.run(
         ["losetup", "-f", "--show", backing], check=True, capture_output=True, text=True
     ).stdout.strip()
-    number = Path(node).stat().st_rdev
-    name = Path(node).name
-    major = os.major(number)
-    minor = os.minor(number)
-    link = machine.disk(name, f"{major}:{minor}", size=size)
-    (machine.root / "dev" / name).unlink()
-    os.mknod(machine.root / "dev" / name, 0o600 | 0o060000, number)
-    return Stick(backing, node, link, machine.host, machine)
+    device_number = Path(loop_device).stat().st_rdev
+    name = Path(loop_device).name
+    major = os.major(device_number)
+    minor = os.minor(device_number)
+    link = fake_host.disk(name, f"{major}:{minor}", size=size)
+    (fake_host.root / "dev" / name).unlink()
+    os.mknod(fake_host.root / "dev" / name, 0o600 | 0o060000, device_number)
+    return FakeUsbKey(backing, loop_device, link, fake_host.host, fake_host)
 
 
 @contextlib.contextmanager
-def plugged_in(folder: Path) -> Iterator[Stick]:
-    """Give a stick of 24 MiB that was used before."""
+def plugged_in_usb_key(folder: Path) -> Iterator[FakeUsbKey]:
+    """Yield a 24 MiB USB key that holds old data; detach it afterwards."""
     backing = folder / "backing"
-    # What an old stick holds: a partition table and data everywhere.
-    old = b"old bootable content".ljust(510, b"!") + b"\x55\xaa"
-    backing.write_bytes(old + b"#" * (STICK - 512))
-    made = attach(FakeHost(folder / "machine"), backing, STICK)
+    # A used USB key has a partition table, and data everywhere.
+    old_boot_sector = b"old bootable content".ljust(510, b"!") + b"\x55\xaa"
+    backing.write_bytes(old_boot_sector + b"#" * (USB_KEY_BYTES - 512))
+    usb_key = attach_usb_key(FakeHost(folder / "machine"), backing, USB_KEY_BYTES)
     try:
-        yield made
+        yield usb_key
     finally:
-        subprocess.run(["losetup", "-d", made.node], check=True)
+        subprocess.run(["losetup", "-d", usb_key.node], check=True)

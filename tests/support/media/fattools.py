@@ -1,4 +1,4 @@
-"""Look at FAT volumes with the tools of other people: fsck.vfat, mtools, blkid."""
+"""Inspect FAT volumes with independent tools: fsck.vfat, mtools and blkid."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ _ENV = {"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin", "LC_ALL": "C.UTF-8", "M
 
 
 def run(*argv: str | Path) -> str:
-    done = subprocess.run(
-        [str(a) for a in argv], env=_ENV, capture_output=True, text=True, check=False
+    result = subprocess.run(
+        [str(argument) for argument in argv], env=_ENV, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, f"{argv}: {done.returncode}\n{done.stdout}\n{done.stderr}"
-    return done.stdout
+    assert result.returncode == 0, f"{argv}: {result.returncode}\n{result.stdout}\n{result.stderr}"
+    return result.stdout
 
 
 def cut_partition(image: Path, volume: Path, offset: int = PARTITION_OFFSET) -> Path:
-    """Copy the partition out of a key, sparsely: fsck.vfat takes no offset."""
+    """Copy a USB key image's partition to a sparse file, since fsck.vfat takes no offset."""
     run("dd", f"if={image}", f"of={volume}", "bs=1M", f"skip={offset >> 20}", "conv=sparse")
     os.truncate(volume, image.stat().st_size - offset)
     return volume
 
 
 def fsck(volume: Path) -> str:
-    """Check a volume without repairing it; anything that fsck would mend is a failure."""
+    """Run fsck.vfat read-only and return its report; fail if it would repair anything."""
     report = run("fsck.vfat", "-n", "-v", volume)
     for complaint in ("differ", "Wrong", "wrong", "bad", "Orphan", "Reclaim", "Truncat", "should"):
         assert complaint not in report.replace(str(volume), ""), report
@@ -36,14 +36,16 @@ def fsck(volume: Path) -> str:
 def extract(volume: Path, folder: Path, offset: int = 0) -> dict[str, bytes]:
     """Copy everything out with mtools and return path -> content; folders end in "/"."""
     folder.mkdir()
-    where = f"{volume}@@{offset}" if offset else str(volume)
-    if run("mdir", "-b", "-i", where, "::/").strip():
-        run("mcopy", "-s", "-n", "-i", where, "::/*", folder)
-    found: dict[str, bytes] = {}
+    mtools_image = f"{volume}@@{offset}" if offset else str(volume)
+    if run("mdir", "-b", "-i", mtools_image, "::/").strip():
+        run("mcopy", "-s", "-n", "-i", mtools_image, "::/*", folder)
+    contents: dict[str, bytes] = {}
     for path in folder.rglob("*"):
         name = "/" + path.relative_to(folder).as_posix()
-        found[name + "/" if path.is_dir() else name] = b"" if path.is_dir() else path.read_bytes()
-    return found
+        contents[name + "/" if path.is_dir() else name] = (
+            b"" if path.is_dir() else path.read_bytes()
+        )
+    return contents
 
 
 def read_file(image: Path, name: str, offset: int = PARTITION_OFFSET) -> bytes:
@@ -56,6 +58,6 @@ def read_file(image: Path, name: str, offset: int = PARTITION_OFFSET) -> bytes:
 
 
 def probe(volume: Path, offset: int = 0) -> dict[str, str]:
-    """Return what blkid finds (TYPE, LABEL, VERSION…): the code that udev uses on the server."""
+    """Return blkid's fields (TYPE, LABEL, VERSION…), which udev would see on the server."""
     text = run("blkid", "-p", "-O", str(offset), "-o", "export", volume)
     return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)

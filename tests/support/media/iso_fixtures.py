@@ -1,4 +1,4 @@
-"""What the tests of ISOs share: a plan, and one build of each layout a test process."""
+"""Shared by the ISO tests: a media plan, and a cached build of each ISO layout."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ PLAN = MediaPlan(
 
 
 @pytest.fixture(scope="session")
-def built(tmp_path_factory):
-    """``built(style, media_check)``: the result of one build, made once a test process."""
+def built_iso(tmp_path_factory):
+    """A function ``(style, media_check)`` that builds an ISO once per test process."""
     folder = tmp_path_factory.mktemp("built")
 
     @functools.cache
     def build(style: Style, media_check: bool = True) -> BuildResult:
-        with tempfile.NamedTemporaryFile(dir=folder, suffix=f"-{style}.iso") as place:
-            name = Path(place.name)
-        return build_iso(cached_base(style), name, PLAN, media_check=media_check)
+        with tempfile.NamedTemporaryFile(dir=folder, suffix=f"-{style}.iso") as temp_file:
+            iso_path = Path(temp_file.name)
+        return build_iso(cached_base(style), iso_path, PLAN, media_check=media_check)
 
     return build

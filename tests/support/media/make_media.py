@@ -16,17 +16,18 @@ SITE = ROOT / "inventories/example"
 
 
 @pytest.fixture
-def base(tmp_path, monkeypatch):
-    """An EL 9 ISO that the admin vouched for."""
+def base_iso(tmp_path, monkeypatch):
+    """An EL 9 base ISO, added to an empty store with ``b2ct base add --sha256``."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     iso = cached_base("el9")
     digest = hashlib.sha256(iso.read_bytes()).hexdigest()
-    run("base", "add", iso, "--sha256", digest)
+    run_b2ct("base", "add", iso, "--sha256", digest)
     return iso
 
 
-def run(*arguments, code=0):
+def run_b2ct(*arguments, code=0):
+    """Run b2ct with the example's vault password, and assert that it exits with ``code``."""
     environment = {"B2CT_VAULT_PASSWORD_FILE": str(SITE / "vault-password.example")}
-    result = CliRunner().invoke(main, [str(a) for a in arguments], env=environment)
+    result = CliRunner().invoke(main, [str(argument) for argument in arguments], env=environment)
     assert result.exit_code == code, result.output
     return result

@@ -1,4 +1,4 @@
-"""Where tests write what thousands of examples throw away again."""
+"""Fast temporary folders for property tests that write files for thousands of examples."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-_MEMORY = Path("/dev/shm")
-_ENOUGH = 1 << 30
+_RAM_DISK = Path("/dev/shm")
+_MIN_FREE_BYTES = 1 << 30
 
 
 @contextmanager
 def scratch() -> Iterator[Path]:
-    """Give a folder that goes away: in memory, or in the usual place where that has no room."""
-    roomy = _MEMORY.is_dir() and shutil.disk_usage(_MEMORY).free >= _ENOUGH
-    place = _MEMORY if roomy else None
-    with tempfile.TemporaryDirectory(prefix="b2ct-test-", dir=place) as name:
+    """Yield a temporary folder: in /dev/shm if that has 1 GiB free, else in the usual place."""
+    has_free_space = _RAM_DISK.is_dir() and shutil.disk_usage(_RAM_DISK).free >= _MIN_FREE_BYTES
+    parent = _RAM_DISK if has_free_space else None
+    with tempfile.TemporaryDirectory(prefix="b2ct-test-", dir=parent) as name:
         yield Path(name)

@@ -23,7 +23,7 @@ from iso_builder.cpio import newc
 from tests.containers.places import CACHE
 from tests.support.debs import unpack
 
-#: Drivers of the disks and cards that OpenNebula gives a machine; others come with them.
+#: Kernel modules for the disks and NICs that OpenNebula gives a VM; their dependencies are added.
 _DRIVERS = ("virtio_pci", "virtio_net", "virtio_blk", "virtio_scsi", "ata_piix", "ahci", "sr_mod",
             "isofs", "virtio_rng")  # fmt: skip
 _INIT = """\
@@ -47,9 +47,9 @@ ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 echo "worker at $ETH0_IP" >/dev/console
 while :; do sleep 3600; done
 """
-_SSHD = "PermitRootLogin prohibit-password\nUsePAM no\nStrictModes no\nUseDNS no\n"
-_PEOPLE = "root:x:0:0::/root:/bin/sh\nsshd:x:100:65534::/var/empty:/bin/false\n"
-_GRUB = f"""\
+_SSHD_CONFIG = "PermitRootLogin prohibit-password\nUsePAM no\nStrictModes no\nUseDNS no\n"
+_PASSWD = "root:x:0:0::/root:/bin/sh\nsshd:x:100:65534::/var/empty:/bin/false\n"
+_GRUB_CONFIG = f"""\
 search --no-floppy --label {LABEL} --set=root
 linux /vmlinuz console=ttyS0 mitigations=off quiet
 initrd /initrd.img
@@ -58,27 +58,32 @@ boot
 
 
 def build() -> Path:
-    """Return the disk, as qcow2; make it if there is none."""
-    found = re.search(r"linux-image-\d\S+", run("apt-cache", "depends", "linux-image-cloud-amd64"))
-    assert found is not None, "run apt-get update"
-    key = hashlib.sha256(Path(__file__).read_bytes() + found[0].encode()).hexdigest()[:16]
-    disk = CACHE / f"small-worker-{key}.qcow2"
+    """Return the path of the worker's qcow2 disk; build it unless it is cached."""
+    kernel_package = re.search(
+        r"linux-image-\d\S+", run("apt-cache", "depends", "linux-image-cloud-amd64")
+    )
+    assert kernel_package is not None, "run apt-get update"
+    cache_key = hashlib.sha256(
+        Path(__file__).read_bytes() + kernel_package[0].encode()
+    ).hexdigest()[:16]
+    disk = CACHE / f"small-worker-{cache_key}.qcow2"
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "small-worker.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not disk.exists():
             with tempfile.TemporaryDirectory(dir=CACHE) as work:
-                _make(Path(work), found[0]).rename(disk)
+                _build_disk(Path(work), kernel_package[0]).rename(disk)
     return disk
 
 
-def _make(work: Path, kernel: str) -> Path:
+def _build_disk(work: Path, kernel_package: str) -> Path:
+    """Build the qcow2 disk with GRUB, kernel and initrd in ``work``; return its path."""
     packages = work / "packages"
     tree = work / "tree"
     packages.mkdir()
-    unpack(packages, kernel, "openssh-server")
-    (image,) = (packages / "boot").glob("vmlinuz-*")
-    version = image.name.removeprefix("vmlinuz-")
+    unpack(packages, kernel_package, "openssh-server")
+    (kernel_image,) = (packages / "boot").glob("vmlinuz-*")
+    version = kernel_image.name.removeprefix("vmlinuz-")
     run("/usr/sbin/depmod", "--basedir", str(packages), version)
     grub = tree / "boot/grub"
     efi = tree / "boot/b2ct-efi"
@@ -89,16 +94,17 @@ def _make(work: Path, kernel: str) -> Path:
     run("grub-mkimage", "-O", "i386-pc", "-o", str(grub / "core.img"), "-p",
         "(,msdos2)/boot/grub", "biosdisk", "part_msdos", "ext2", "normal", "search",
         "search_label", "linux")  # fmt: skip
-    (grub / "grub.cfg").write_text(_GRUB)
-    shutil.copy(image, tree / "vmlinuz")
-    initrd = _initrd(packages, packages / "lib/modules" / version)
+    (grub / "grub.cfg").write_text(_GRUB_CONFIG)
+    shutil.copy(kernel_image, tree / "vmlinuz")
+    initrd = _build_initrd(packages, packages / "lib/modules" / version)
     (tree / "initrd.img").write_bytes(gzip.compress(initrd, 1))
     write_disk(tree, work / "disk.raw")
     run("qemu-img", "convert", "-O", "qcow2", str(work / "disk.raw"), str(work / "disk.qcow2"))
     return work / "disk.qcow2"
 
 
-def _initrd(packages: Path, modules: Path) -> bytes:
+def _build_initrd(packages: Path, modules: Path) -> bytes:
+    """Return a cpio archive with busybox, sshd, their libraries and the kernel modules."""
     programs = {
         "bin/busybox": Path("/bin/busybox"),
         "usr/bin/ssh-keygen": Path("/usr/bin/ssh-keygen"),
@@ -110,22 +116,22 @@ def _initrd(packages: Path, modules: Path) -> bytes:
             files[library[1:]] = Path(library).read_bytes()
     files["init"] = _INIT.encode()
     executable = set(files)
-    files |= {"etc/ssh/sshd_config": _SSHD.encode(), "etc/passwd": _PEOPLE.encode()}
-    order = _order((modules / "modules.dep").read_text())
+    files |= {"etc/ssh/sshd_config": _SSHD_CONFIG.encode(), "etc/passwd": _PASSWD.encode()}
+    order = _module_load_order((modules / "modules.dep").read_text())
     files |= {f"modules/{Path(path).name}": (modules / path).read_bytes() for path in order}
     files["modules/order"] = "\n".join(Path(path).name for path in order).encode()
     return newc(files, programs=executable)
 
 
-def _order(dependencies: str) -> list[str]:
-    """Return the paths of the drivers and of what they need, which comes first."""
-    needs = {}
-    for line in dependencies.splitlines():
-        path, _, others = line.partition(":")
-        needs[Path(path).stem.replace("-", "_")] = [*reversed(others.split()), path]
+def _module_load_order(modules_dep: str) -> list[str]:
+    """Return the paths of the required kernel modules, each after its dependencies."""
+    paths_by_module = {}
+    for line in modules_dep.splitlines():
+        path, _, required = line.partition(":")
+        paths_by_module[Path(path).stem.replace("-", "_")] = [*reversed(required.split()), path]
     # Some drivers are built into the kernel.
-    found = [path for driver in _DRIVERS for path in needs.get(driver, ())]
-    return list(dict.fromkeys(found))
+    paths = [path for driver in _DRIVERS for path in paths_by_module.get(driver, ())]
+    return list(dict.fromkeys(paths))
 
 
 def run(*argv: str) -> str:

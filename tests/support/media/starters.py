@@ -1,3 +1,3 @@
-"""The files beside the system of an image, which start the installation from a key."""
+"""The boot files that accompany a system image and start its installation from a USB key."""
 
-STARTERS = ("vmlinuz", "initrd.img", "shimx64.efi", "grubx64.efi")
+BOOT_FILES = ("vmlinuz", "initrd.img", "shimx64.efi", "grubx64.efi")

@@ -7,9 +7,9 @@ from pathlib import Path
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 
 
-def site(tmp_path: Path, text: str = "") -> Path:
-    """Return the example site with more text at its end."""
+def write_example_site(tmp_path: Path, extra_yaml: str = "") -> Path:
+    """Write the example site.yml with extra YAML appended; return the site's folder."""
     folder = tmp_path / "site"
     folder.mkdir(exist_ok=True)
-    (folder / "site.yml").write_text((EXAMPLE / "site.yml").read_text() + text)
+    (folder / "site.yml").write_text((EXAMPLE / "site.yml").read_text() + extra_yaml)
     return folder

@@ -9,22 +9,27 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
 )
 
 from b2ct.model import Family
-from tests.support.network.role_files import rendered
+from tests.support.network.role_files import files_of_layout
 
 BACKENDS = {Family.EL: NETWORKMANAGER, Family.DEBIAN: NETWORKD}
-CARDS = {"52:54:00:20:01:11": "ens3"}
+NIC_BY_MAC = {"52:54:00:20:01:11": "ens3"}
 
 
-def texts(shape: str, family: Family, *without: str, **changes: str) -> dict[str, str]:
-    """The files of a shape; ``old=new`` pairs replace pieces of text."""
-    files = {path: text for path, (_mode, text) in rendered(shape, family).items()}
+def network_file_texts(
+    shape: str, family: Family, *without: str, **replacements: str
+) -> dict[str, str]:
+    """Return the network files of a named layout as {path: text}.
+
+    Paths that contain a string in ``without`` are left out; ``old=new`` pairs replace text.
+    """
+    files = {path: text for path, (_mode, text) in files_of_layout(shape, family).items()}
     for path in list(files):
         if any(name in path for name in without):
             del files[path]
         else:
-            for old, new in changes.items():
+            for old, new in replacements.items():
                 files[path] = files[path].replace(old, new)
     return files
 
 
-both = pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
+for_both_families = pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])

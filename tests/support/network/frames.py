@@ -1,4 +1,4 @@
-"""Build and run frames.c."""
+"""Build and run frames.c, which sends and receives raw Ethernet frames."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from tests.support.waiting import until
 UNTAGGED = "none"
 
 
-def tags(vlan: int) -> list[str]:
-    """Return the ways into a VLAN: 802.1Q, 802.1ad, the older QinQ, and behind a priority tag."""
-    return [f"{before}{vlan:04x}" for before in ("8100", "88a8", "9100", "810000008100")]
+def vlan_tag_variants(vlan: int) -> list[str]:
+    """Return hex tags for a VLAN: 802.1Q, 802.1ad, legacy QinQ, and behind a priority tag."""
+    return [f"{prefix}{vlan:04x}" for prefix in ("8100", "88a8", "9100", "810000008100")]
 
 
 def build(folder: Path) -> Path:
+    """Compile frames.c into a static program in ``folder``, and return its path."""
     program = folder / "frames"
     source = Path(__file__).with_suffix(".c")
     subprocess.run(["gcc", "-D_GNU_SOURCE", "-static", "-s", "-o", program, source], check=True)
@@ -26,6 +27,7 @@ def build(folder: Path) -> Path:
 
 @contextmanager
 def listening(log: Path, *program: str | Path) -> Iterator[None]:
+    """Run the frame listener during a block; it logs the received frames to ``log``."""
     with log.open("w") as file:
         listener = subprocess.Popen([*program, "listen"], stdin=subprocess.DEVNULL, stdout=file)
     try:
@@ -37,7 +39,7 @@ def listening(log: Path, *program: str | Path) -> Iterator[None]:
         listener.wait()
 
 
-def heard(log: str, label: str) -> set[tuple[str, str]]:
-    """Return the device and the tags of each frame with a label."""
+def received_frames(log: str, label: str) -> set[tuple[str, str]]:
+    """Return ``(device, tags)`` for each frame with this label in the listener's log."""
     lines = (line.split() for line in log.splitlines())
-    return {(words[0], words[2]) for words in lines if len(words) == 3 and words[1] == label}
+    return {(fields[0], fields[2]) for fields in lines if len(fields) == 3 and fields[1] == label}

@@ -15,13 +15,13 @@ from tests.support.sites.lvs import SITE
 ROLE = Path(__file__).parents[3] / "roles/lvs"
 
 
-def described(folder: Path, text: str = SITE) -> Inventory:
-    (folder / "site.yml").write_text(text)
+def site_inventory(folder: Path, site_text: str = SITE) -> Inventory:
+    (folder / "site.yml").write_text(site_text)
     return inventory(load_site(folder))
 
 
-def alone(script: str) -> subprocess.CompletedProcess[str]:
-    """Run a script as root of a network of its own."""
+def run_in_new_netns(script: str) -> subprocess.CompletedProcess[str]:
+    """Run a shell script as root in a new network namespace."""
     return subprocess.run(
         ["unshare", "--map-root-user", "--net", "sh", "-c", script],
         capture_output=True,
@@ -31,9 +31,9 @@ def alone(script: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def write_firewall(folder: Path, host: str, text: str = SITE) -> Path:
-    """Write the firewall of the role ``base`` to a file for nft."""
-    rules = described(folder, text).host_variables[host]["base_firewall_rules"]
+def write_firewall(folder: Path, host: str, site_text: str = SITE) -> Path:
+    """Render a host's nftables.conf from the ``base`` role, and return the file's path."""
+    rules = site_inventory(folder, site_text).host_variables[host]["base_firewall_rules"]
     environment = Environment(trim_blocks=True, keep_trailing_newline=True)
     environment.filters |= {"comment": "# {}".format}
     environment.tests |= {"search": lambda value, pattern: re.search(pattern, value) is not None}

@@ -1,4 +1,4 @@
-"""The rules that close the site to a network of VMs."""
+"""The firewall rules that keep a VM network from reaching the site."""
 
 from __future__ import annotations
 
@@ -7,12 +7,14 @@ from typing import Any
 
 import yaml
 
-from tests.support.network.vm_network import ROLE, Namespaces, rendered
+from tests.support.network.vm_network import ROLE, Namespaces, render_template
 
 
-def guard(site: Namespaces, name: str, values: dict[str, Any], folder: Path) -> None:
-    """Load the rules of the role ``base`` for virtual machines."""
+def load_guest_firewall(
+    namespaces: Namespaces, name: str, values: dict[str, Any], folder: Path
+) -> None:
+    """Load the ``base`` role's nftables rules for VM traffic into a namespace."""
     defaults = yaml.safe_load((ROLE.parent / "base/defaults/main.yml").read_text())
-    rules = rendered("../../base/templates/etc/b2ct/guests.nft", defaults | values)
+    rules = render_template("../../base/templates/etc/b2ct/guests.nft", defaults | values)
     (folder / "guests.nft").write_text(rules)
-    site.run(name, f"nft --file {folder}/guests.nft")
+    namespaces.run(name, f"nft --file {folder}/guests.nft")

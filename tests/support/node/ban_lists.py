@@ -1,4 +1,4 @@
-"""A site that takes ban lists."""
+"""A site that applies ban lists."""
 
 from __future__ import annotations
 
@@ -10,17 +10,19 @@ from tests.support.opennebula.client import LOGIN, Client
 NOW = 1_800_000_000
 
 SUBJECT = "/O=Lab/CN=Carl Gauss"
-OTHERS = "other\nanother\n"
+UNRELATED_ENTRIES = "other\nanother\n"
 
 
-class Site(Client):
+class BanListSite(Client):
+    """A cloud with the users ada, bob, carl (known by subject DN) and the admin boss."""
+
     def __init__(self, oned) -> None:
         super().__init__(oned)
         self.users = {
             name: self("one.user.allocate", name, "a-long-password", "core", groups)
             for name, groups in {"ada": [1], "bob": [1], "carl": [1], "boss": [1, 0]}.items()
         }
-        self.own = client.Client(oned.endpoint, login=LOGIN)
+        self.node_client = client.Client(oned.endpoint, login=LOGIN)
         self.settings = role_settings.settings(
             "ban-list",
             ban_list_url="https://example.org/l",
@@ -28,11 +30,12 @@ class Site(Client):
             ban_list_users=dict.fromkeys(self.users, True),
         )
 
-    def take(self, text: str | BanList, date: int = NOW) -> list[str]:
-        listed = parse(text.encode(), date) if isinstance(text, str) else text
-        return list(apply_list(self.own, self.settings, listed, NOW))
+    def apply_ban_list(self, text: str | BanList, date: int = NOW) -> list[str]:
+        """Apply a ban list, given as text with its date or parsed; return the problems."""
+        ban_list = parse(text.encode(), date) if isinstance(text, str) else text
+        return list(apply_list(self.node_client, self.settings, ban_list, NOW))
 
     @property
     def disabled(self) -> list[str]:
-        users = self.own.info("one.userpool.info").findall("USER[ENABLED='0']")
-        return sorted(one.findtext("NAME") for one in users)
+        users = self.node_client.info("one.userpool.info").findall("USER[ENABLED='0']")
+        return sorted(user.findtext("NAME") for user in users)

@@ -1,4 +1,4 @@
-"""The gateway for EC2 in this process, in front of the double of oned."""
+"""The EC2 gateway running in this process, in front of the fake oned."""
 
 from __future__ import annotations
 
@@ -19,7 +19,12 @@ from tests.support.opennebula.client import Client
 PASSWORD = "a-long-password"
 USERS = ("ada", "bob")
 SECRETS = {name: f"the-secret-key-of-{name}" for name in USERS}
-ONE = {"ImageId": image_id("debian"), "InstanceType": "small", "MinCount": 1, "MaxCount": 1}
+SINGLE_INSTANCE = {
+    "ImageId": image_id("debian"),
+    "InstanceType": "small",
+    "MinCount": 1,
+    "MaxCount": 1,
+}
 _TEMPLATE = """NAME=small
 CPU=0.1
 MEMORY=64
@@ -27,7 +32,7 @@ DISK=[IMAGE="other",IMAGE_UNAME="oneadmin",SIZE=200]
 CONTEXT=[NETWORK="YES",OWN="kept",USER_DATA="the template's"]"""
 
 
-class Site(Client):
+class Ec2Site(Client):
     """A cloud with two users, two images, a template and a host."""
 
     def __init__(self, oned) -> None:
@@ -37,9 +42,9 @@ class Site(Client):
         }
         self("one.host.allocate", "node1", "kvm", "kvm", -1)
         for name in ("debian", "other"):
-            number = self("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=100", 1)
-            self("one.image.chtype", number, "OS")
-            self.share("image", number)
+            image_oid = self("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=100", 1)
+            self("one.image.chtype", image_oid, "OS")
+            self.share("image", image_oid)
         self.share("template", self("one.template.allocate", _TEMPLATE))
         self.asked = tempfile.TemporaryDirectory()
         passwords = dict.fromkeys(USERS, PASSWORD)
@@ -52,11 +57,13 @@ class Site(Client):
         )
         self.settings["asked"] = self.asked.name
 
-    def share(self, kind: str, number: int) -> None:
-        self(f"one.{kind}.chmod", number, *[-1] * 6, 1, 0, 0)
+    def share(self, kind: str, object_id: int) -> None:
+        """Give all users the USE permission on an object."""
+        self(f"one.{kind}.chmod", object_id, *[-1] * 6, 1, 0, 0)
 
     @contextlib.contextmanager
     def serving(self) -> Iterator[None]:
+        """Run the gateway on a free port during a block; sets ``port`` and ``url``."""
         with Server(0, Gateway(self.settings)) as self.server:
             threading.Thread(target=self.server.serve_forever, args=(0.02,), daemon=True).start()
             self.port = self.server.server_address[1]
@@ -68,6 +75,7 @@ class Site(Client):
                 self.asked.cleanup()
 
     def boto(self, user: str = "ada", secret: str = "", attempts: int = 1, **options):
+        """Return a boto3 EC2 client that connects to the gateway as this user."""
         return boto3.client(
             "ec2", **{"endpoint_url": self.url} | options, region_name="one",
             aws_access_key_id=user, aws_secret_access_key=secret or SECRETS[user],
@@ -75,5 +83,5 @@ class Site(Client):
         )  # fmt: skip
 
     @property
-    def machines(self) -> list[dict]:
+    def vms(self) -> list[dict]:
         return list(self.oned.world.pool("vm").values())

@@ -1,4 +1,4 @@
-"""The filter in a thread, and generated content for its tests with and without a real oned."""
+"""The guard's XML-RPC filter in a thread, and generated input for testing it."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from xml.sax.saxutils import escape
 
 from b2ct.node.programs.guard.relay import Relay
 
-#: What people write. Each must be stored, and reach a guest, as it is.
-ORDINARY = (
+#: Values that real users write. Each must be stored, and reach the guest, unchanged.
+ORDINARY_VALUES = (
     "#!/bin/sh\ncat <<EOF >/etc/motd\n<b>Welcome</b> & have fun\nEOF\nsort <a >b 2>&1",
     "cat <<-'END' | tee -a x.toml\n\t[[servers]]\n\tname = \"a\"\nEND",
     "if [[ -f /etc/ready ]] && [ -d /srv ]; then echo ok; fi",
@@ -27,68 +27,83 @@ ORDINARY = (
     "Città, 東京 [draft]",
     "_private",
 )
-#: Parts of the marks that give oned's XML its structure.
-_PARTS = (
+#: Fragments of the markup and separators that structure oned's XML.
+_MARKUP_FRAGMENTS = (
     *("]", "]]", ">", "]>", "]]>", "<![CDATA[", "<MARK/>", "&lt;MARK/&gt;", "&", "<"),
     *("@", "^", "_", "@^", "^_", "_^", "^@", "^_^", "@^_^@", "MARK=1"),
     *("$A", "$B", "$C", "$NONE", "$USER[A]", "$CONTEXT[X]", "$", "\\", '"', " ", "\n", ",", "1"),
 )
-#: With these, an unfiltered oned stores an element that no call has asked for.
-_MARKUP = ("]]><MARK/><![CDATA[", "@^_^@MARK=1")
+#: Without the filter, these values make oned store an element that the call did not request.
+_INJECTIONS = ("]]><MARK/><![CDATA[", "@^_^@MARK=1")
 
 
 @contextlib.contextmanager
-def filter_before(oned: str, tls: ssl.SSLContext | None = None) -> Iterator[int]:
-    """Run the guard's socket for users, and yield its port."""
-    listening = socket.create_server(("127.0.0.1", 0))
+def running_filter(oned_endpoint: str, tls: ssl.SSLContext | None = None) -> Iterator[int]:
+    """Run the guard's filter for users in front of an oned, and yield its port."""
+    listener = socket.create_server(("127.0.0.1", 0))
     if tls:
-        listening = tls.wrap_socket(listening, server_side=True)
-    with listening:
-        Relay(listening, oned, None).start()
+        listener = tls.wrap_socket(listener, server_side=True)
+    with listener:
+        Relay(listener, oned_endpoint, None).start()
         try:
-            yield listening.getsockname()[1]
+            yield listener.getsockname()[1]
         finally:
-            listening.shutdown(socket.SHUT_RDWR)
+            listener.shutdown(socket.SHUT_RDWR)
 
 
-def odd_text(rng: random.Random) -> str:
-    return "".join(rng.choices(_PARTS, k=rng.randint(1, 4)))
+def random_markup(rng: random.Random) -> str:
+    return "".join(rng.choices(_MARKUP_FRAGMENTS, k=rng.randint(1, 4)))
 
 
-def joined_values(rng: random.Random) -> tuple[dict[str, str], str]:
-    """Return the attributes A, B and C, and a context value that uses them."""
+def random_split_injection(rng: random.Random) -> tuple[dict[str, str], str]:
+    """Return the attributes A, B and C, and a context value that may refer to them.
+
+    Half of the time, an injection is split over the attributes, and the context value joins it
+    again.
+    """
     if rng.random() < 0.5:
-        return {name: odd_text(rng) for name in "ABC"}, odd_text(rng) + odd_text(rng)
-    markup = rng.choice(_MARKUP)
-    first, second = sorted(rng.choices(range(7), k=2))
-    pieces = dict(zip("ABC", (markup[:first], markup[first:second], markup[second:]), strict=True))
-    uses = (rng.choice((f"${name}", f"${name}", f"$NONE{piece}")) for name, piece in pieces.items())
-    return pieces, "".join(uses)
+        return {name: random_markup(rng) for name in "ABC"}, random_markup(rng) + random_markup(rng)
+    markup = rng.choice(_INJECTIONS)
+    first_cut, second_cut = sorted(rng.choices(range(7), k=2))
+    pieces = dict(
+        zip(
+            "ABC",
+            (markup[:first_cut], markup[first_cut:second_cut], markup[second_cut:]),
+            strict=True,
+        )
+    )
+    references = (
+        rng.choice((f"${name}", f"${name}", f"$NONE{piece}")) for name, piece in pieces.items()
+    )
+    return pieces, "".join(references)
 
 
-def bare_value(rng: random.Random) -> str:
+def random_non_cdata_value(rng: random.Random) -> str:
     """Return a value for a field that oned writes without CDATA."""
-    return "1" + rng.choice(("", "<MARK/>", "&lt;MARK/&gt;", odd_text(rng)))
+    return "1" + rng.choice(("", "<MARK/>", "&lt;MARK/&gt;", random_markup(rng)))
 
 
-def as_xml(attributes: dict[str, str | dict[str, str]], tag: str = "TEMPLATE") -> str:
-    inner = "".join(
-        f"<{name}>{escape(value)}</{name}>" if isinstance(value, str) else as_xml(value, name)
+def template_as_xml(attributes: dict[str, str | dict[str, str]], tag: str = "TEMPLATE") -> str:
+    children = "".join(
+        f"<{name}>{escape(value)}</{name}>"
+        if isinstance(value, str)
+        else template_as_xml(value, name)
         for name, value in attributes.items()
     )
-    return f"<{tag}>{inner}</{tag}>"
+    return f"<{tag}>{children}</{tag}>"
 
 
-def as_text(attributes: dict[str, str | dict[str, str]], separator: str = "\n") -> str:
-    """Return oned's other syntax, which has no form for a value that ends in a backslash."""
+def template_as_text(attributes: dict[str, str | dict[str, str]], separator: str = "\n") -> str:
+    """Format attributes in oned's ``KEY = "value"`` syntax; no value may end in a backslash."""
     return separator.join(
         '{} = "{}"'.format(name, value.replace('"', '\\"'))
         if isinstance(value, str)
-        else f"{name} = [ {as_text(value, ', ')} ]"
+        else f"{name} = [ {template_as_text(value, ', ')} ]"
         for name, value in attributes.items()
     )
 
 
 def in_any_syntax(rng: random.Random, attributes: dict[str, str | dict[str, str]]) -> str:
-    xml = as_xml(attributes)
-    return xml if "\\<" in xml or rng.random() < 0.5 else as_text(attributes)
+    """Format attributes as XML or text at random; always XML if a value ends in a backslash."""
+    xml = template_as_xml(attributes)
+    return xml if "\\<" in xml or rng.random() < 0.5 else template_as_text(attributes)

@@ -1,4 +1,4 @@
-"""Apply a ban list to the CE's copy."""
+"""Apply a ban list to the grid CE's copy of the list."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ from b2ct.node.programs import grid_bans
 from tests.support.ansible import role_settings
 
 NOW = 1_800_000_000
-FIRST = NOW - 30 * 86400
+MONTH_AGO = NOW - 30 * 86400
 
 
-def apply(copy, listed):
-    given = role_settings.settings("grid-bans", grid_ban_list={"url": "https://example.org/bans"})
-    return list(grid_bans.update_copy(copy, given, listed, NOW))
+def apply_ban_list(copy, ban_list):
+    """Run the grid_bans program's ``apply`` with default settings; return the problems."""
+    settings = role_settings.settings(
+        "grid-bans", grid_ban_list={"url": "https://example.org/bans"}
+    )
+    return list(grid_bans.update_copy(copy, settings, ban_list, NOW))

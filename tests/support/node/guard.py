@@ -1,4 +1,4 @@
-"""The guard in front of the double of oned, started as on a node."""
+"""The guard in front of the fake oned, started as it is on a node."""
 
 from __future__ import annotations
 
@@ -19,48 +19,57 @@ import pytest
 from b2ct.node import serveradmin
 from b2ct.node.client import Client as NodeClient
 from tests.support.doubles.oned import Oned, logins
-from tests.support.node.node_programs import at_oned, installed
+from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import PASSWORD
 
 ROOT = Path(__file__).parents[3]
-DRIVER = ROOT / "roles/opennebula_frontend/files/authenticate.sh"
-#: systemd passes the sockets from descriptor 3 on.
-AS_SYSTEMD = (
+AUTH_DRIVER = ROOT / "roles/opennebula_frontend/files/authenticate.sh"
+#: Starts a program as systemd does, with its sockets as descriptors 3 and 4.
+SOCKET_ACTIVATION = (
     "import os, sys; os.dup2(0, 3); os.dup2(1, 4); os.environ['LISTEN_FDS'] = '2';"
     " os.execv(sys.argv[1], sys.argv[1:])"
 )
 
 
-class Front:
-    """A double of oned with two users, and a guard that oned does not know yet."""
+class GuardedFrontend:
+    """A fake oned with two users, and a running guard that oned only uses after ``deploy``."""
 
-    def __init__(self, oned: Oned, folder: Path, listening: socket.socket) -> None:
+    def __init__(self, oned: Oned, folder: Path, guard_socket: socket.socket) -> None:
         self.oned = oned
         self.folder = folder
         self.admin = Client(oned)
-        self.guard = f"http://127.0.0.1:{listening.getsockname()[1]}/RPC2"
+        self.guard = f"http://127.0.0.1:{guard_socket.getsockname()[1]}/RPC2"
         self.physics, self.second = (self.admin("one.group.allocate", name) for name in "ab")
         self.ada = self.admin("one.user.allocate", "ada", "ada-s-own", "core", [1, self.physics])
         self.admin("one.user.allocate", "bob", "bob-s-own", "core", [1])
         self.secret = folder / "secret"
-        replace = {
+        replacements = {
             "/run/b2ct-guard/secret": str(self.secret),
             serveradmin.GUARD_ENDPOINT: self.guard,
         }
-        replace |= at_oned(oned.endpoint, folder / "one_auth") | {"KNOWN_S = 5.0": "KNOWN_S = 0"}
-        self.program = installed("guard", folder / "b2ct-guard", replace)
+        replacements |= oned_replacements(oned.endpoint, folder / "one_auth") | {
+            "KNOWN_S = 5.0": "KNOWN_S = 0"
+        }
+        self.program = install_program("guard", folder / "b2ct-guard", replacements)
         driver = folder / "auth/server_b2ct/authenticate"
         driver.parent.mkdir(parents=True)
-        driver.write_text(DRIVER.read_text().replace("/run/b2ct-guard/secret", str(self.secret)))
+        driver.write_text(
+            AUTH_DRIVER.read_text().replace("/run/b2ct-guard/secret", str(self.secret))
+        )
         driver.chmod(0o755)
-        with (folder / "log").open("w") as log, socket.create_server(("127.0.0.1", 0)) as second:
-            self.filter = f"http://127.0.0.1:{second.getsockname()[1]}/RPC2"
-            argv = [sys.executable, "-c", AS_SYSTEMD, self.program, "serve"]
-            self.process = subprocess.Popen(argv, stdin=listening, stdout=second, stderr=log)
+        with (
+            (folder / "log").open("w") as log,
+            socket.create_server(("127.0.0.1", 0)) as filter_socket,
+        ):
+            self.filter = f"http://127.0.0.1:{filter_socket.getsockname()[1]}/RPC2"
+            argv = [sys.executable, "-c", SOCKET_ACTIVATION, self.program, "serve"]
+            self.process = subprocess.Popen(
+                argv, stdin=guard_socket, stdout=filter_socket, stderr=log
+            )
 
     def deploy(self) -> None:
-        """Do what the role does."""
+        """Configure oned to authenticate serveradmin through the guard, as the role does."""
         config = self.oned.world.logins
         config.authn = ["server_b2ct"]
         config.session_s = 0
@@ -68,46 +77,54 @@ class Front:
         serveradmin.put_behind_guard(NodeClient(self.oned.endpoint, str(self.folder / "one_auth")))
         self.admin("one.zone.update", 0, f'ENDPOINT="{self.guard}"', 1)
 
-    def token(self, claim: str, lasts: int = 1800) -> str:
-        hashed = serveradmin.password_hash(self.folder / "sunstone_auth")
-        return logins.token(hashed, f"serveradmin:{claim}:{int(time.time()) + lasts}")
+    def token(self, claim: str, lifetime_s: int = 1800) -> str:
+        """Return a valid serveradmin token for the user named in ``claim``."""
+        password_hash = serveradmin.password_hash(self.folder / "sunstone_auth")
+        return logins.serveradmin_token(
+            password_hash, f"serveradmin:{claim}:{int(time.time()) + lifetime_s}"
+        )
 
-    def who(self, login: str, endpoint: str = "") -> str | None:
-        """Return the account that oned takes a login for."""
+    def authenticated_user(self, session: str, endpoint: str = "") -> str | None:
+        """Return the name of the user that a session string authenticates as, or None."""
         with xmlrpc.client.ServerProxy(endpoint or self.guard) as proxy:
-            done, answer, *_ = proxy.one.user.info(login, -1)
-        return ElementTree.fromstring(answer).findtext("NAME") if done else None
+            succeeded, answer, *_ = proxy.one.user.info(session, -1)
+        return ElementTree.fromstring(answer).findtext("NAME") if succeeded else None
 
     def post(self, body: str) -> str:
+        """Send a raw request body to the guard, and return the response."""
         with urllib.request.urlopen(self.guard, body.encode(), timeout=60) as answer:
             return answer.read().decode()
 
     def report(self) -> dict:
+        """Return the parsed output of ``b2ct-guard check``."""
         return json.loads(subprocess.check_output([self.program, "check"]))
 
 
 @contextlib.contextmanager
-def started(folder: Path) -> Iterator[Front]:
+def running_frontend(folder: Path) -> Iterator[GuardedFrontend]:
+    """Run a fake oned and a guard process during a block."""
     (folder / "one_auth").write_text(f"oneadmin:{PASSWORD}\n")
     with (
         Oned(folder / "one_auth", auth_folder=folder) as oned,
-        socket.create_server(("127.0.0.1", 0)) as listening,
+        socket.create_server(("127.0.0.1", 0)) as guard_socket,
     ):
-        front = Front(oned, folder, listening)
+        frontend = GuardedFrontend(oned, folder, guard_socket)
         try:
-            yield front
+            yield frontend
         finally:
-            front.process.kill()
-            front.process.wait()
+            frontend.process.kill()
+            frontend.process.wait()
 
 
 @pytest.fixture
-def unguarded(tmp_path: Path) -> Iterator[Front]:
-    with started(tmp_path) as front:
-        yield front
+def unguarded(tmp_path: Path) -> Iterator[GuardedFrontend]:
+    """A front-end whose guard runs, but whose oned is not yet configured to use it."""
+    with running_frontend(tmp_path) as frontend:
+        yield frontend
 
 
 @pytest.fixture
-def front(unguarded: Front) -> Front:
+def front(unguarded: GuardedFrontend) -> GuardedFrontend:
+    """A front-end whose oned is configured to use the guard."""
     unguarded.deploy()
     return unguarded

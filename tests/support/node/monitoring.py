@@ -8,11 +8,12 @@ from typing import Any
 from tests.support.ansible import role_settings
 
 
-def _wishes(folder: Path, **changes: Any) -> dict[str, Any]:
-    wishes = role_settings.settings(
+def _metrics_settings(folder: Path, **changes: Any) -> dict[str, Any]:
+    """Return the metrics program's settings, with its files in ``folder``."""
+    settings = role_settings.settings(
         "metrics",
         __monitoring_metrics=str(folder),
         monitoring_certificates=str(folder / "tls"),
         monitoring_certificate_days=21,
     )
-    return wishes | changes
+    return settings | changes

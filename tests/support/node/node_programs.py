@@ -1,4 +1,4 @@
-"""A program of the nodes' package in a folder of a test, installed as a role does it."""
+"""Install a node program in a test's folder, as a role would."""
 
 from __future__ import annotations
 
@@ -9,13 +9,16 @@ from pathlib import Path
 from b2ct.node import packing
 
 
-def installed(program: str, script: Path, replace: Mapping[str, str] | None = None) -> Path:
-    """Write the entry point, and the package beside it.
+def install_program(
+    program: str, script: Path, replacements: Mapping[str, str] | None = None
+) -> Path:
+    """Write a program's entry point to ``script``, and the package next to it; return ``script``.
 
-    :param replace: texts of the package, such as paths of a node, and what stands in their place.
+    ``replacements`` maps strings in the package's source, such as paths on a node, to their
+    substitutes.
     """
     files = packing.sources()
-    for old, new in (replace or {}).items():
+    for old, new in (replacements or {}).items():
         assert any(old in text for text in files.values()), old
         files = {path: text.replace(old, new) for path, text in files.items()}
     archive = script.with_name(f"{script.name}.zip")
@@ -26,8 +29,8 @@ def installed(program: str, script: Path, replace: Mapping[str, str] | None = No
     return script
 
 
-def at_oned(endpoint: str, auth_file: Path) -> dict[str, str]:
-    """Return the replacements with which a program asks another oned than that of its node."""
+def oned_replacements(endpoint: str, auth_file: Path) -> dict[str, str]:
+    """Return the source replacements that point a program at this oned and auth file."""
     return {
         '"http://127.0.0.1:2633/RPC2"': repr(endpoint),
         '"/var/lib/one/.one/one_auth"': repr(str(auth_file)),

@@ -18,17 +18,17 @@ DAY = 86400
 NETWORK = 'NAME={0}\nVN_MAD=fw\nBRIDGE={0}\nAR=[TYPE=IP4,IP="10.{1}.0.2",SIZE=9]'
 
 
-class Site(Client):
+class QuarantineSite(Client):
+    """A cloud with two hosts, a quarantine network (0), an open network (1) and the controller."""
+
     def __init__(self, oned, monkeypatch) -> None:
         super().__init__(oned)
         self("one.user.allocate", "ada", "a-long-password", "core", [1])
         self.ada = Client(oned, "ada:a-long-password")
         self.own = client.Client(oned.endpoint, login=LOGIN)
-        for number, name in enumerate(("jailed", "open")):
-            self("one.host.allocate", f"node{number}", "kvm", "kvm", -1)
-            self(
-                "one.vn.chmod", self("one.vn.allocate", NETWORK.format(name, number), -1), *[1] * 9
-            )
+        for index, name in enumerate(("jailed", "open")):
+            self("one.host.allocate", f"node{index}", "kvm", "kvm", -1)
+            self("one.vn.chmod", self("one.vn.allocate", NETWORK.format(name, index), -1), *[1] * 9)
         self.settings = role_settings.settings(
             "jail",
             jail_bridges=["jailed"],
@@ -38,8 +38,8 @@ class Site(Client):
             jail_mirrors=[["192.0.2.8", 80]],
             jail_scanners=["10.0.0.1"],
         )
-        self.told = {}
-        self.silent = set()
+        self.sent_to_host = {}
+        self.unreachable_hosts = set()
         self.now = int(time.time())
         monkeypatch.setattr(controller, "run_on", self.run_on)
         monkeypatch.setattr(checks, "RETRY_PAUSES_S", (0,))
@@ -47,31 +47,39 @@ class Site(Client):
         self.restart()
 
     def restart(self) -> None:
-        self.warden = QuarantineController(self.settings)
+        """Replace the controller with a new instance, as a restart of its service would."""
+        self.controller = QuarantineController(self.settings)
 
     def run_on(self, host: str, _command: str, stdin: str) -> str:
-        if host in self.silent:
+        """Fake a command on a hypervisor: record its JSON input, or fail if it is unreachable."""
+        if host in self.unreachable_hosts:
             raise HostError(f"{host}: no answer")
-        self.told[host] = json.loads(stdin)
+        self.sent_to_host[host] = json.loads(stdin)
         return ""
 
-    def start(self, network: int = 0, more: str = "") -> int:
-        number = self.ada(
-            "one.vm.allocate", f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={network}]\n{more}", False
+    def start(self, network_id: int = 0, extra_template: str = "") -> int:
+        """Start a VM of the user ada on a network, wait until it runs, and return its ID."""
+        vm_id = self.ada(
+            "one.vm.allocate",
+            f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={network_id}]\n{extra_template}",
+            False,
         )
-        self.until(number, ACTIVE, 3)
-        return number
+        self.wait_for_state(vm_id, ACTIVE, 3)
+        return vm_id
 
-    def rounds(self, count: int = 2) -> list[str]:
+    def run_rounds(self, count: int = 2) -> list[str]:
+        """Run controller rounds, waiting for their checks; return the last round's problems."""
         for _ in range(count):
-            problems = list(self.warden.round(self.own, self.now))
-            wait([one for _, one in self.warden._checks._running.values()])
+            problems = list(self.controller.round(self.own, self.now))
+            wait([future for _, future in self.controller._checks._running.values()])
         return problems
 
-    def note(self, number: int) -> str:
-        return self.vm(number).findtext(f"USER_TEMPLATE/{NOTE}")
+    def note(self, vm_id: int) -> str:
+        """Return the quarantine note in a VM's user template."""
+        return self.vm(vm_id).findtext(f"USER_TEMPLATE/{NOTE}")
 
     @property
     def free(self) -> list[str]:
-        assert self.told["node0"] == self.told["node1"]
-        return self.told["node0"]["free"]
+        """The list of released VMs that was last sent, which must be the same on both hosts."""
+        assert self.sent_to_host["node0"] == self.sent_to_host["node1"]
+        return self.sent_to_host["node0"]["free"]

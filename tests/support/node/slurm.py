@@ -14,14 +14,14 @@ from tests.support.ansible.templates import evaluate, load
 from tests.support.waiting import until
 
 ROLE = Path(__file__).parents[3] / "roles/batch"
-SHARES = (
+SHARES_PROGRAM = (
     f"{inline('programs.batch_shares')}\nfrom b2ct_node.programs.batch_shares import main\nmain()"
 )
-#: Accounts that each Debian has.
-PHYS = "games"
+#: An account that exists on every Debian system.
+PHYS_ACCOUNT = "games"
 
 AS_SLURM = "setpriv --reuid slurm --regid slurm --init-groups"
-START = """
+NAMESPACE_INIT = """
 hostname localhost
 ip link set lo up
 ip address add 127.0.0.2/8 dev lo  # without a second address, getaddrinfo offers no IPv4
@@ -37,7 +37,8 @@ read -r end
 """
 
 
-def rendered(path, shares):
+def render_batch_file(path, shares):
+    """Render a template of the ``batch`` role for a single-node pool with these shares."""
     variables = load(ROLE / "defaults/main.yml") | load(ROLE / "vars/main.yml")
     variables |= {
         "ansible_managed": "test",
@@ -47,7 +48,7 @@ def rendered(path, shares):
             {"name": "jobs", "nodes": "jobs", "number": 1, "cpus": 1, "memory": 64}
             | {"lifetime_hours": 2}
         ],
-        # The worker is a process that is always there.
+        # The worker is a process that always runs, so nothing needs to start or stop it.
         "batch_settings": dict.fromkeys(("Prolog", "ResumeProgram", "SuspendProgram"), "/bin/true")
         | {"ProctrackType": "proctrack/linuxproc", "TaskPlugin": "task/none"},
     }
@@ -55,52 +56,76 @@ def rendered(path, shares):
 
 
 class Slurm:
+    """Runs real Slurm daemons and commands in the namespaces of the process ``pid``."""
+
     def __init__(self, pid):
-        self.enter = ["nsenter", f"-t{pid}", "-m", "-n", "-u", f"-p/proc/{pid}/ns/pid_for_children"]
+        self.nsenter = [
+            "nsenter",
+            f"-t{pid}",
+            "-m",
+            "-n",
+            "-u",
+            f"-p/proc/{pid}/ns/pid_for_children",
+        ]
 
-    def run(self, command, text="", check=True):
-        argv = [*self.enter, "sh", "-ec", command]
-        done = subprocess.run(argv, input=text, text=True, capture_output=True, check=False)
-        assert not (check and done.returncode), done.stdout + done.stderr
-        return (done.stdout + done.stderr).strip()
+    def run(self, command, stdin="", check=True):
+        """Run a shell command in the namespaces; return its stdout and stderr together."""
+        argv = [*self.nsenter, "sh", "-ec", command]
+        result = subprocess.run(argv, input=stdin, text=True, capture_output=True, check=False)
+        assert not (check and result.returncode), result.stdout + result.stderr
+        return (result.stdout + result.stderr).strip()
 
-    def wait(self, command, expected):
-        until(command, lambda: re.search(expected, self.run(command, check=False)), pause_s=0.3)
+    def wait(self, command, pattern):
+        """Repeat a command until its output matches a regular expression."""
+        until(command, lambda: re.search(pattern, self.run(command, check=False)), pause_s=0.3)
 
     def start_controller(self, shares):
+        """Start or restart slurmctld with these shares, and wait until it answers."""
         self.run("test ! -s /run/slurmctld.pid || scontrol shutdown slurmctld")
         self.wait("ss -Hltn sport 6817", "^$")
-        text = rendered("etc/slurm/slurm.conf", shares).replace("State=CLOUD", "NodeAddr=127.0.0.1")
-        self.run("cat >/etc/slurm/slurm.conf; slurmctld -L /var/lib/slurm/slurmctld/log", text)
+        slurm_conf = render_batch_file("etc/slurm/slurm.conf", shares).replace(
+            "State=CLOUD", "NodeAddr=127.0.0.1"
+        )
+        self.run(
+            "cat >/etc/slurm/slurm.conf; slurmctld -L /var/lib/slurm/slurmctld/log", slurm_conf
+        )
         self.wait("scontrol ping", "UP")
 
     def start_accounting(self):
+        """Start the accounting database as its systemd unit does, and then slurmdbd."""
         names = ("b2ct-batch-database.service", "slurmdbd.service.d/b2ct.conf")
-        text = "\n".join(rendered(f"etc/systemd/system/{name}", {}) for name in names)
+        text = "\n".join(render_batch_file(f"etc/systemd/system/{name}", {}) for name in names)
         unit = dict(re.findall(r"(?m)^(\w+)=(.*)", text.replace("\\\n", " ")))
-        start = f"cd {unit['WorkingDirectory']}; TMPDIR=$PWD {unit['Environment']} {AS_SLURM}"
-        self.run(f"{start} {unit['ExecStartPre']}; {start} {unit['ExecStart']} >log 2>&1 &")
+        as_slurm_user = (
+            f"cd {unit['WorkingDirectory']}; TMPDIR=$PWD {unit['Environment']} {AS_SLURM}"
+        )
+        self.run(
+            f"{as_slurm_user} {unit['ExecStartPre']}; {as_slurm_user} {unit['ExecStart']}"
+            " >log 2>&1 &"
+        )
         self.wait("cat /var/lib/b2ct-batch-database/log", "ready for connections")
-        text = rendered("etc/slurm/slurmdbd.conf", {})
+        text = render_batch_file("etc/slurm/slurmdbd.conf", {})
         self.run("install -o slurm -m 600 /dev/stdin /etc/slurm/slurmdbd.conf", text)
-        self.run(f"{start} slurmdbd")
+        self.run(f"{as_slurm_user} slurmdbd")
         self.wait("ss -Hltn", ":6819")
 
-    def share(self, shares, groups, option=""):
-        text = role_settings.settings_text(
+    def apply_shares(self, shares, groups, option=""):
+        """Run the batch_shares program with these shares and user groups; return its output."""
+        settings = role_settings.settings_text(
             "batch/shares", batch_shares=shares, batch_user_groups=groups
         )
-        self.run("cat >/run/shares.py", SHARES)
+        self.run("cat >/run/shares.py", SHARES_PROGRAM)
         program = f"/usr/bin/python3 -I /run/shares.py {option}"
-        return self.run(f"cat >/etc/b2ct/batch/shares.json; {program}", text)
+        return self.run(f"cat >/etc/b2ct/batch/shares.json; {program}", settings)
 
     def submit(self, user, options="", command="true"):
+        """Submit a job as a user, and return the job ID."""
         sbatch = f"sbatch --parsable --output /dev/null {options} --wrap '{command}'"
         return self.run(f"setpriv --reuid {user} --regid {user} --init-groups {sbatch}")
 
-    def order(self, *users):
-        """Return in which order the jobs of these users run, when all of them wait."""
-        # It computes the shares at its start, and then only every five minutes.
+    def job_order(self, *users):
+        """Queue a job for each user, then release them; return the users in the order run."""
+        # slurmctld computes the fair shares at startup, and then only every five minutes.
         self.start_controller({"any": 1})
         self.run("scontrol update partition=jobs state=down; install -m 666 /dev/null /run/order")
         for user in users:
@@ -112,8 +137,9 @@ class Slurm:
 
 @pytest.fixture
 def slurm():
-    argv = ["unshare", "-mnup", "--mount-proc", "--kill-child", "bash", "-ec", START]
+    """New namespaces with munged running, in which a test can start Slurm."""
+    argv = ["unshare", "-mnup", "--mount-proc", "--kill-child", "bash", "-ec", NAMESPACE_INIT]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(argv, text=True, **pipes) as first:
-        assert first.stdout.readline() == "ready\n"
-        yield Slurm(first.pid)
+    with subprocess.Popen(argv, text=True, **pipes) as init_process:
+        assert init_process.stdout.readline() == "ready\n"
+        yield Slurm(init_process.pid)

@@ -1,4 +1,4 @@
-"""The storage guard with two hosts, a simulated oned, and scripts that only record their calls."""
+"""The storage guard with two hosts, the fake oned, and driver scripts that only log their calls."""
 
 import base64
 import os
@@ -9,14 +9,14 @@ from pathlib import Path
 
 from b2ct.node.client import Client
 from tests.storage import lvm_double
-from tests.support.doubles.oned.stage import Stage
-from tests.support.node.node_programs import installed
+from tests.support.doubles.oned.stage import OnedStage
+from tests.support.node.node_programs import install_program
 
 DOUBLES = Path(__file__).parents[1] / "doubles/storage_hosts"
 FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
 
 
-class Site:
+class StorageSite:
     """A front-end, and the hosts node1 and node2, each with its own folder of datastores."""
 
     def __init__(self, cloud, folder):
@@ -24,30 +24,37 @@ class Site:
         self.folder = folder
         self.hosts = folder / "hosts"
         self.datastores = folder / "datastores"
-        self.stage = Stage(cloud.oned, "node1", "node2")
+        self.stage = OnedStage(cloud.oned, "node1", "node2")
         cloud.oned.world.datastore_location = str(self.datastores)
         self.client = Client(cloud.oned.endpoint, str(cloud.auth_file))
         self.lvm = folder / "lvm"
         self.devices = folder / "dev"
-        paths = {'f"/dev/{self}"': f'f"{self.devices}/{{self}}"', "/var/lock/one": str(self.lvm)}
-        self.program = installed("storage_step", folder / "libexec/storage_step", paths)
+        replacements = {
+            'f"/dev/{self}"': f'f"{self.devices}/{{self}}"',
+            "/var/lock/one": str(self.lvm),
+        }
+        self.program = install_program(
+            "storage_step", folder / "libexec/storage_step", replacements
+        )
         shutil.copy(FILES / "storage_files.sh", self.program.parent)
-        for place in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
-            place.mkdir(parents=True)
-        for place in (self.lvm, self.devices / "vg-one-0", self.devices / "vg-one-100"):
-            place.mkdir(parents=True)
+        for path in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
+            path.mkdir(parents=True)
+        for path in (self.lvm, self.devices / "vg-one-0", self.devices / "vg-one-100"):
+            path.mkdir(parents=True)
         lvm_double.write_volumes({}, self.lvm)
         for tool in ("ssh", "sudo", "pgrep", "blkdiscard", "rbd"):
             self.replace(tool, tool)
         self.replace("ruby", "record")
 
     def replace(self, tool, double):
+        """Put a test double on PATH under the name of a tool."""
         (self.folder / "bin" / tool).symlink_to(DOUBLES / double)
 
-    def set_lcm(self, state):
+    def set_lcm_state(self, state):
         self.cloud.oned.world.get("vm", 0)["lcm"] = state
 
     def add_volume(self, content, name="vg-one-0/lv-one-0-0", pool=""):
+        """Add a logical volume with this content to the fake LVM."""
         volumes = lvm_double.read_volumes(self.lvm)
         slot = len(volumes)
         (self.lvm / str(slot)).write_bytes(content)
@@ -55,39 +62,42 @@ class Site:
         lvm_double.write_volumes(volumes, self.lvm)
 
     def volumes(self):
-        """Return the content of each volume. None may have been changed without the lock."""
+        """Return each volume's content, and assert that none was changed without the lock."""
         assert not (self.lvm / "unlocked").exists()
         volumes = lvm_double.read_volumes(self.lvm)
         return {name: (self.lvm / str(volumes[name]["slot"])).read_bytes() for name in volumes}
 
-    def share(self):
+    def share_datastores(self):
+        """Make node2 use node1's datastores folder, as with shared storage."""
         shutil.rmtree(self.hosts / "node2")
         (self.hosts / "node2").symlink_to("node1")
 
-    def vm(self, system, state="running", bridges="node1 node2", **disk):
+    def create_vm(self, system, state="running", bridges="node1 node2", **disk):
         """Create VM 0 on node1, and return its folder."""
-        self.cloud.done(
+        self.cloud.run_ok(
             "datastore", name="system", tm_mad=system, template={"BRIDGE_LIST": bridges}
         )
-        self.stage.machine("node1", more="DISK=[TYPE=FS,SIZE=1]", state=state)
-        stored = self.cloud.oned.world.get("vm", 0)
-        stored["history"][-1].update(TM_MAD=system, VM_MAD="kvm")
-        dict(stored["machine"])["DISK"].update(disk)
+        self.stage.add_vm("node1", extra_template="DISK=[TYPE=FS,SIZE=1]", state=state)
+        vm = self.cloud.oned.world.get("vm", 0)
+        vm["history"][-1].update(TM_MAD=system, VM_MAD="kvm")
+        dict(vm["machine"])["DISK"].update(disk)
         (self.hosts / "node1/0/0").mkdir(parents=True)
         if state == "running":
             (self.hosts / "node1.qemu").touch()
         return self.datastores / "0/0"
 
-    def script(self, script, double="record"):
+    def install_driver_script(self, script, double="record"):
+        """Link a driver script under remotes/ to a test double, and return its path."""
         path = self.folder / "remotes" / script
         path.parent.mkdir(parents=True, exist_ok=True)
         path.unlink(missing_ok=True)
         path.symlink_to(DOUBLES / double)
         return path
 
-    def run(self, script, *arguments, feed="", double="record"):
-        path = self.script(script, double)
-        variables = {
+    def run(self, script, *arguments, stdin="", double="record"):
+        """Run a driver script through the storage guard, with base64 input as oned sends it."""
+        path = self.install_driver_script(script, double)
+        environment = {
             "PATH": f"{self.folder}/bin:{os.environ['PATH']}",
             "PYTHON": sys.executable,
             "LVM_DOUBLE": lvm_double.__file__,
@@ -101,18 +111,20 @@ class Site:
         }
         return subprocess.run(
             [self.program, path, *map(str, arguments)],
-            input=base64.b64encode(feed.encode()).decode(),
-            env=variables,
+            input=base64.b64encode(stdin.encode()).decode(),
+            env=environment,
             capture_output=True,
             text=True,
             check=False,
         )
 
     def migrate(self, script, folder):
-        description = self.client.call("one.vm.info", 0)
-        return self.run(script, "node1", "node2", folder, 0, 0, feed=description)
+        """Run a driver script with the arguments for migrating VM 0 from node1 to node2."""
+        vm_xml = self.client.call("one.vm.info", 0)
+        return self.run(script, "node1", "node2", folder, 0, 0, stdin=vm_xml)
 
     def calls(self):
+        """Return the logged calls of the doubles, with the datastores folder shortened to DS."""
         file = self.hosts / "calls"
         text = file.read_text() if file.exists() else ""
         return text.replace(str(self.datastores), "DS").splitlines()

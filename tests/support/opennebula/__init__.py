@@ -1,1 +1,1 @@
-"""Clients and objects for tests against the double of oned."""
+"""Clients and objects for tests against the fake oned."""

@@ -1,4 +1,4 @@
-"""One case of each kind of object: how it is first wanted, and how it is wanted later."""
+"""A test case for each kind of OpenNebula object: a task that creates it, and a later change."""
 
 from __future__ import annotations
 
@@ -7,25 +7,25 @@ from typing import Any
 
 
 @dataclass(frozen=True)
-class Case:
-    """What a test needs to know of a kind."""
+class ObjectCase:
+    """The tasks and expected results for testing the module of a kind of object."""
 
     #: The module's name without its prefix.
     kind: str
-    #: The task, and what is different in a later one.
+    #: The options that create the object, and the options that differ in the later update.
     first: dict[str, Any]
-    later: dict[str, Any]
-    #: The call that makes it.
-    making: str
-    #: Words of the change that the later task makes.
-    change: str
-    #: What must be there first, as tasks of other modules.
-    needs: tuple[tuple[str, dict[str, Any]], ...] = ()
-    #: What says which object is meant, for its removal.
+    update_options: dict[str, Any]
+    #: The oned method that creates the object.
+    create_method: str
+    #: Text that the update must report as its change.
+    expected_change: str
+    #: Objects that must exist first, as (kind, options) tasks of other modules.
+    prerequisites: tuple[tuple[str, dict[str, Any]], ...] = ()
+    #: The options that identify the object for removal, if it has no name.
     identity: dict[str, Any] = field(default_factory=dict)
 
     @property
-    def gone(self) -> dict[str, Any]:
+    def removal_task(self) -> dict[str, Any]:
         return {**(self.identity or {"name": self.first["name"]}), "state": "absent"}
 
 
@@ -34,14 +34,14 @@ _DATASTORE = ("datastore", {"name": "images", "ds_mad": "fs", "tm_mad": "ssh"})
 _GROUP = ("group", {"name": "belle"})
 
 CASES = (
-    Case(
+    ObjectCase(
         "cluster",
         {"name": "production", "template": {"RESERVED_CPU": "10%"}},
         {"template": {"RESERVED_CPU": "20%"}},
         "one.cluster.allocate",
         "set RESERVED_CPU of cluster 'production'",
     ),
-    Case(
+    ObjectCase(
         "host",
         {"name": "node1.example.org", "cluster": "production", "template": {"RACK": 1}},
         {"status": "disabled"},
@@ -49,7 +49,7 @@ CASES = (
         "make host 'node1.example.org' disabled",
         (_CLUSTER,),
     ),
-    Case(
+    ObjectCase(
         "datastore",
         {"name": "images", "type": "image", "ds_mad": "fs", "tm_mad": "shared", "mode": "640"},
         {"clusters": ["default", "production"]},
@@ -57,7 +57,7 @@ CASES = (
         "add datastore 'images' to cluster 'production'",
         (_CLUSTER,),
     ),
-    Case(
+    ObjectCase(
         "network",
         {
             "name": "public",
@@ -72,7 +72,7 @@ CASES = (
         "set SIZE of address range 0 of network 'public'",
         (("security_group", {"name": "ssh"}),),
     ),
-    Case(
+    ObjectCase(
         "image",
         {"name": "scratch", "datastore": "images", "type": "datablock", "size": 10},
         {"persistent": True},
@@ -80,7 +80,7 @@ CASES = (
         "make image 'scratch' persistent",
         (_DATASTORE,),
     ),
-    Case(
+    ObjectCase(
         "template",
         {
             "name": "worker",
@@ -96,21 +96,21 @@ CASES = (
         "one.template.allocate",
         "set MEMORY of template 'worker'",
     ),
-    Case(
+    ObjectCase(
         "security_group",
         {"name": "ssh", "rules": [{"protocol": "tcp", "rule_type": "inbound", "range": "22"}]},
         {"rules": [{"protocol": "all", "rule_type": "outbound"}]},
         "one.secgroup.allocate",
         "set RULE of security group 'ssh'",
     ),
-    Case(
+    ObjectCase(
         "group",
         {"name": "belle", "template": {"SUNSTONE": {"DEFAULT_VIEW": "cloud"}}},
         {"template": {"SUNSTONE": {"DEFAULT_VIEW": "user"}}},
         "one.group.allocate",
         "set SUNSTONE of group 'belle'",
     ),
-    Case(
+    ObjectCase(
         "user",
         {"name": "factory", "password": "s3cret-of-factory", "groups": ["belle"]},
         {"groups": ["users", "belle"]},
@@ -118,7 +118,7 @@ CASES = (
         "put user 'factory' into group 'users'; make 'users' the primary group of user 'factory'",
         (_GROUP,),
     ),
-    Case(
+    ObjectCase(
         "quota",
         {"group": "belle", "vm": {"CPU": 2.5, "VMS": 5}, "datastores": {"images": {"SIZE": 9}}},
         {"vm": {"CPU": "unlimited"}, "datastores": None},
@@ -127,7 +127,7 @@ CASES = (
         (_GROUP, _DATASTORE),
         {"group": "belle"},
     ),
-    Case(
+    ObjectCase(
         "acl",
         {
             "users": "@belle",
@@ -141,7 +141,7 @@ CASES = (
         (_GROUP, _CLUSTER),
         {"users": "@belle", "resources": ["NET", "HOST"], "which": "%production"},
     ),
-    Case(
+    ObjectCase(
         "backup_job",
         {"name": "nightly", "datastore": "safe", "time": "02:30", "keep": 7},
         {"days": ["Sun"]},
@@ -160,7 +160,7 @@ CASES = (
             ),
         ),
     ),
-    Case(
+    ObjectCase(
         "hook",
         {
             "name": "host_error",

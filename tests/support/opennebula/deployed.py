@@ -1,4 +1,4 @@
-"""A site given to the modules as the role does it, and to the checks of `b2ct verify`."""
+"""Deploy a site's objects with the modules, as the role does, and run `b2ct verify` on them."""
 
 from __future__ import annotations
 
@@ -23,86 +23,104 @@ KINDS = (
     *("cluster", "host", "group", "user", "datastore", "security_group", "network", "image"),
     *("template", "quota", "acl", "hook", "backup_job"),
 )
-_OPTIONS = {"attributes": "template", "ranges": "address_ranges", "state": "resource_state"}
+_MODULE_OPTION_NAMES = {
+    "attributes": "template",
+    "ranges": "address_ranges",
+    "state": "resource_state",
+}
 
 
 def password_of(user: str) -> str:
     return f"word-of-{user}"
 
 
-def variables_of(file: Path) -> dict[str, Any]:
-    found = {f"opennebula_objects_{kind}": [] for kind in OBJECT_LISTS}
-    found |= inventory(load_site(file)).site_variables
-    users = [one for one in found["opennebula_objects_users"] if one.get("auth_driver") == "core"]
-    return found | {
+def role_variables_of(site_file: Path) -> dict[str, Any]:
+    """Return the ``opennebula_objects`` role's variables for a site, with test passwords."""
+    variables = {f"opennebula_objects_{kind}": [] for kind in OBJECT_LISTS}
+    variables |= inventory(load_site(site_file)).site_variables
+    core_users = [
+        user for user in variables["opennebula_objects_users"] if user.get("auth_driver") == "core"
+    ]
+    return variables | {
         "opennebula_objects_whole_site": True,
-        "opennebula_objects_user_passwords": {u["name"]: password_of(u["name"]) for u in users},
+        "opennebula_objects_user_passwords": {
+            user["name"]: password_of(user["name"]) for user in core_users
+        },
     }
 
 
-def tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[tuple[str, Any]]:
-    """Return the modules that the role runs, with their options."""
+def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[tuple[str, Any]]:
+    """Return ``(kind, options)`` for each module that the role runs, in order."""
     lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in OBJECT_LISTS}
     passwords = variables["opennebula_objects_user_passwords"]
-    found = []
-    admins = []
+    object_tasks = []
+    admin_tasks = []
     for kind in KINDS:
-        for one in lists[f"{kind}s"]:
-            task = {_OPTIONS.get(key, key): value for key, value in one.items()}
+        for entry in lists[f"{kind}s"]:
+            task = {_MODULE_OPTION_NAMES.get(key, key): value for key, value in entry.items()}
             if kind == "host":
                 task["im_mad"] = task["vm_mad"] = task.pop("drivers")
             if kind == "user":
-                task["password"] = passwords.get(one["name"])
+                task["password"] = passwords.get(entry["name"])
             if "admins" in task:
-                admins.append((kind, {"name": one["name"], "admins": task.pop("admins")}))
-            if task.pop("cloud_image", None):  # an empty image stands for its file
+                admin_tasks.append((kind, {"name": entry["name"], "admins": task.pop("admins")}))
+            if task.pop("cloud_image", None):  # an empty image replaces the cloud image's file
                 task.pop("file", None)
                 task |= {"size": 1, "template": {"B2CT_SHA256": task.pop("sha256", "")}}
                 task["skip_existing"] = True
-            found.append((kind, task))
+            object_tasks.append((kind, task))
     if not recorded:
-        return found + admins
-    vlans = [str(one["attributes"].get("VLAN_ID", "")) for one in lists["networks"]]
-    before = {"moment": "before", "objects": lists, "vlan_ids": vlans}
-    return [("record", before), *found, *admins, ("record", {"moment": "after", "objects": lists})]
+        return object_tasks + admin_tasks
+    vlans = [str(entry["attributes"].get("VLAN_ID", "")) for entry in lists["networks"]]
+    record_before = {"moment": "before", "objects": lists, "vlan_ids": vlans}
+    return [
+        ("record", record_before),
+        *object_tasks,
+        *admin_tasks,
+        ("record", {"moment": "after", "objects": lists}),
+    ]
 
 
 def deploy(cloud: Any, site: Path | Mapping[str, Any], *, recorded: bool = True) -> list[str]:
-    """Run the modules for a site, or its variables; return the changes.
+    """Run the modules for a site file, or for its variables; return the reported changes.
 
-    :param recorded: False for what releases without a record did.
+    ``recorded=False`` imitates the releases that kept no record of the objects in oned.
     """
-    variables = variables_of(site) if isinstance(site, Path) else site
+    variables = role_variables_of(site) if isinstance(site, Path) else site
     changes = []
-    for kind, task in tasks(variables, recorded=recorded):
-        if task.pop("skip_existing", False) and cloud.one("image", task["name"]):
+    for kind, task in role_tasks(variables, recorded=recorded):
+        if task.pop("skip_existing", False) and cloud.find_object("image", task["name"]):
             continue
-        answer = cloud.done(kind, **task)
-        assert kind == "record" or not answer["warnings"]
-        changes += answer["changes"]
+        result = cloud.run_ok(kind, **task)
+        assert kind == "record" or not result["warnings"]
+        changes += result["changes"]
     return changes
 
 
-def failures(cloud: Any, file: Path, variables: Mapping[str, Any] | None = None) -> dict[str, str]:
-    """Run the role's checks against an oned; return what those say that fail, skip or warn."""
+def verify_failures(
+    cloud: Any, site_file: Path, variables: Mapping[str, Any] | None = None
+) -> dict[str, str]:
+    """Run the role's checks on an oned; return the messages of failures, skips and warnings."""
     argv = [sys.executable, "-c", pools_script(), cloud.oned.endpoint, str(cloud.auth_file), ""]
-    answer = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
-    assert "PASSWORD" not in answer
-    found: dict[str, str] = {}
+    probe_output = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
+    assert "PASSWORD" not in probe_output
+    messages: dict[str, str] = {}
     fixtures = {
-        "cloud": checks.CloudObjects(parse_pools(answer), variables or variables_of(file)),
+        "cloud": checks.CloudObjects(
+            parse_pools(probe_output), variables or role_variables_of(site_file)
+        ),
         "job": SimpleNamespace(
             advice=True,
-            site=(site := load_site(file)),
-            fleet=SimpleNamespace(groups={"all": ()}),  # no node can be asked
-            open=lambda kind, _: contextlib.nullcontext(kind(site, {}, file.parent)),
+            site=(site := load_site(site_file)),
+            fleet=SimpleNamespace(groups={"all": ()}),  # there is no node to query
+            open=lambda kind, _: contextlib.nullcontext(kind(site, {}, site_file.parent)),
         ),
-        "warn": lambda words: found.update(warning=words),
+        "warn": lambda message: messages.update(warning=message),
     }
     for name, check in vars(checks).items():
         try:
             if name.startswith("test_"):
                 check(*(fixtures[key] for key in inspect.signature(check).parameters))
         except (AssertionError, pytest.skip.Exception) as error:
-            found[name.removeprefix("test_")] = str(error)
-    return found
+            messages[name.removeprefix("test_")] = str(error)
+    return messages

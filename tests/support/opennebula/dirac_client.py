@@ -1,7 +1,7 @@
-"""Do with a computing element of DIRAC what its SiteDirector does; run by a Python that has DIRAC.
+"""Drive a DIRAC computing element as SiteDirector does. Run it with a Python that has DIRAC.
 
-The argument is a file with the configuration. Each line of standard input is a method and its
-arguments as JSON, each line of standard output that begins with ``@@`` the answer.
+The argument is the configuration file. Each line of standard input is a JSON list of a method and
+its arguments. Each answer is a line of standard output that begins with ``@@``.
 """
 
 import json

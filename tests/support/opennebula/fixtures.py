@@ -1,4 +1,4 @@
-"""A double of oned for each test, and modules run in this process."""
+"""A fake oned for each test, and a runner for the Ansible modules in this process."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from tests.support.doubles.oned import Oned
 PASSWORD = "correct-horse-battery"
 
 
-class Cloud:
-    """A double of oned, and the modules run against it."""
+class ModuleCloud:
+    """A fake oned, with methods that run the ``opennebula_*`` Ansible modules against it."""
 
     def __init__(self, oned: Oned, auth_file: Path) -> None:
         self.oned = oned
         self.auth_file = auth_file
 
     def run(self, kind: str, /, check: bool = False, **arguments: Any) -> dict[str, Any]:
-        """Run a module and give its answer, also where it fails."""
-        given = {
+        """Run the module ``opennebula_KIND`` and return its result, even if it fails."""
+        module_args = {
             "endpoint": self.oned.endpoint,
             "auth_file": str(self.auth_file),
             "_ansible_check_mode": check,
@@ -37,56 +37,58 @@ class Cloud:
             **arguments,
         }
         module = import_module(f"ansible_collections.b2ct.cloud.plugins.modules.opennebula_{kind}")
-        saved = (basic._ANSIBLE_ARGS, getattr(basic, "_ANSIBLE_PROFILE", None))
-        basic._ANSIBLE_ARGS = json.dumps({"ANSIBLE_MODULE_ARGS": given}).encode()
+        saved_globals = (basic._ANSIBLE_ARGS, getattr(basic, "_ANSIBLE_PROFILE", None))
+        basic._ANSIBLE_ARGS = json.dumps({"ANSIBLE_MODULE_ARGS": module_args}).encode()
         basic._ANSIBLE_PROFILE = "legacy"
-        out = io.StringIO()
+        stdout = io.StringIO()
         # In this process Ansible would print the warnings instead of returning them.
-        warned = mock.patch.object(basic.AnsibleModule, "warn")
+        warn_patch = mock.patch.object(basic.AnsibleModule, "warn")
         try:
-            with redirect_stdout(out), warned as warn, pytest.raises(SystemExit):
+            with redirect_stdout(stdout), warn_patch as warn, pytest.raises(SystemExit):
                 module.main()
         finally:
-            basic._ANSIBLE_ARGS, basic._ANSIBLE_PROFILE = saved
-        answer: dict[str, Any] = json.loads(out.getvalue().strip().splitlines()[-1])
-        answer.pop("_ansible_new_secrets", None)  # since 2.22, for the controller to mask
-        return answer | {"warnings": [call.args[0] for call in warn.call_args_list]}
+            basic._ANSIBLE_ARGS, basic._ANSIBLE_PROFILE = saved_globals
+        result: dict[str, Any] = json.loads(stdout.getvalue().strip().splitlines()[-1])
+        result.pop("_ansible_new_secrets", None)  # since 2.22, for the controller to mask
+        return result | {"warnings": [call.args[0] for call in warn.call_args_list]}
 
-    def done(self, kind: str, /, **arguments: Any) -> dict[str, Any]:
-        """Run a module that must succeed."""
-        answer = self.run(kind, **arguments)
-        assert not answer.get("failed"), answer["msg"]
-        return answer
+    def run_ok(self, kind: str, /, **arguments: Any) -> dict[str, Any]:
+        """Run a module, assert that it succeeds, and return its result."""
+        result = self.run(kind, **arguments)
+        assert not result.get("failed"), result["msg"]
+        return result
 
-    def fails(self, kind: str, /, **arguments: Any) -> str:
-        """Run a module that must fail, and give its words."""
-        answer = self.run(kind, **arguments)
-        assert answer.get("failed"), answer
-        return str(answer["msg"])
+    def run_failing(self, kind: str, /, **arguments: Any) -> str:
+        """Run a module, assert that it fails, and return its error message."""
+        result = self.run(kind, **arguments)
+        assert result.get("failed"), result
+        return str(result["msg"])
 
-    def one(self, kind: str, name: str) -> dict[str, Any] | None:
-        """Return an object as the double keeps it."""
+    def find_object(self, kind: str, name: str) -> dict[str, Any] | None:
+        """Return the fake oned's record of the object with this name, or None."""
         return self.oned.world.named(kind, name)
 
     def attributes(self, kind: str, name: str) -> dict[str, Any]:
-        """Return an object's template, of attributes that occur once."""
-        one = self.one(kind, name)
-        assert one is not None
-        return dict(one["template"])
+        """Return an object's template as a dict; a repeated attribute keeps only its last value."""
+        record = self.find_object(kind, name)
+        assert record is not None
+        return dict(record["template"])
 
 
 @pytest.fixture
-def cloud(tmp_path: Path) -> Iterator[Cloud]:
-    with _cloud(tmp_path)() as one:
-        yield Cloud(one, tmp_path / "one_auth")
+def cloud(tmp_path: Path) -> Iterator[ModuleCloud]:
+    """A running fake oned against which the Ansible modules can be run."""
+    with _oned_factory(tmp_path)() as oned:
+        yield ModuleCloud(oned, tmp_path / "one_auth")
 
 
 @pytest.fixture
 def make_oned(tmp_path: Path) -> Callable[..., Oned]:
-    return _cloud(tmp_path)
+    """A factory for fake oneds, not yet started, that share the test's auth file."""
+    return _oned_factory(tmp_path)
 
 
-def _cloud(folder: Path) -> Callable[..., Oned]:
+def _oned_factory(folder: Path) -> Callable[..., Oned]:
     auth_file = folder / "one_auth"
     auth_file.touch(mode=0o600)
     auth_file.write_text(f"oneadmin:{PASSWORD}\n")

@@ -12,8 +12,9 @@ from tests.support.ansible.fast_ansible import FAST
 from tests.support.checkout import keeping_checkout
 from tests.support.opennebula.front import ROOT
 
-#: /etc/one and /var/lib/one are folders of the test, and oneadmin is the caller.
-ALONE = f"""\
+#: Runs a command in a sandbox where /etc/one and /var/lib/one are the test's folders, and oneadmin
+#: is the calling user.
+SANDBOX_SCRIPT = f"""\
 set -eu
 cd "$1"
 shift
@@ -41,8 +42,8 @@ PLAY = """\
 """
 
 
-def played(folder: Path, *files: str) -> bool:
-    """Run task files of the role; return whether they changed something."""
+def run_frontend_tasks(folder: Path, *files: str) -> bool:
+    """Run task files of the role in a sandbox; return whether they changed anything."""
     for name in ("real", "one", "home", "sudoers.d", "sysctl.d"):
         (folder / name).mkdir(exist_ok=True)
     (folder / "play.yml").write_text(PLAY)
@@ -59,10 +60,10 @@ def played(folder: Path, *files: str) -> bool:
         "__opennebula_frontend_installed": {"stat": {"exists": True}},
         "__opennebula_frontend_running": [],
     }
-    done = subprocess.run(
+    result = subprocess.run(
         [
             *("unshare", "--map-root-user", "--mount", "--net"),
-            *("sh", "-c", ALONE, "sh", str(folder)),
+            *("sh", "-c", SANDBOX_SCRIPT, "sh", str(folder)),
             str(Path(sys.executable).with_name("ansible-playbook")),
             *("-i", str(folder / "site.yml"), "-e", json.dumps(variables)),
             str(folder / "play.yml"),
@@ -79,5 +80,5 @@ def played(folder: Path, *files: str) -> bool:
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return "changed=0" not in done.stdout
+    assert result.returncode == 0, result.stdout + result.stderr
+    return "changed=0" not in result.stdout

@@ -16,8 +16,8 @@ from tests.opennebula.node import STAND_IN
 from tests.support.checkout import keeping_checkout
 
 ROOT = Path(__file__).parents[3]
-#: A service manager that keeps the state of unit files in a table, and notes what it is told. As
-#: with systemd, a unit that is masked before it stops leaves its socket.
+#: A fake systemctl that keeps the unit file states in a table and logs its commands. As with
+#: systemd, a unit that is masked before it is stopped leaves its socket behind.
 SYSTEMCTL = """\
 #!/bin/sh
 cd {folder}
@@ -49,8 +49,9 @@ PLAY = """
         tasks_from: "{{ part }}.yml"
         vars_from: "{{ family }}.yml"
 """
-#: EL 9 with its virtualization host: libvirtd is there and disabled, its parts are enabled.
-EL_9 = """\
+#: The units of an EL 9 virtualization host: libvirtd is disabled, and the modular daemons are
+#: enabled.
+EL_9_UNITS = """\
 virtinterfaced.socket enabled enabled
 virtlogd.socket enabled enabled
 virtproxyd.socket enabled enabled
@@ -62,8 +63,8 @@ libvirtd.service disabled disabled
 """
 
 SOCKETS = ("virtqemud-sock", "virtqemud-sock-ro", "virtlogd-sock", "virtlockd-admin-sock")
-#: Runs a command with the machine's folders in the place of the system's.
-INSIDE = f"""
+#: Runs a command with the fake node's folders mounted over those of the system.
+SANDBOX_SCRIPT = f"""
 set -e
 mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
 {keeping_checkout("mount --bind run /run; mount --bind lib /var/lib; mount -t tmpfs volume /mnt")}
@@ -72,55 +73,63 @@ exec "$@"
 
 
 @pytest.fixture
-def machine(tmp_path: Path) -> Path:
-    """Return the folder of a machine with EL 9's libvirt, whose oneadmin is root."""
+def node_folder(tmp_path: Path) -> Path:
+    """Return the folder of a fake node with EL 9's libvirt, on which oneadmin is root."""
     for name in ("etc/libvirt", "work", "run/libvirt", "lib", "bin"):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "etc/libvirt/qemu.conf").write_text('#user = "root"\n')
     (tmp_path / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\noneadmin:x:0:0::/:/bin/sh\n")
     (tmp_path / "etc/group").write_text("root:x:0:\noneadmin:x:0:\n")
-    (tmp_path / "units").write_text(EL_9)
+    (tmp_path / "units").write_text(EL_9_UNITS)
     programs = {"systemctl": SYSTEMCTL, "virsh": STAND_IN.read_text()}
     for name, text in programs.items():
         (tmp_path / "bin" / name).write_text(text.replace("{folder}", str(tmp_path)))
         (tmp_path / "bin" / name).chmod(0o755)
     with chdir(tmp_path / "run/libvirt"):
         for name in SOCKETS:
-            with socket.socket(socket.AF_UNIX) as one:
-                one.bind(name)
+            with socket.socket(socket.AF_UNIX) as sock:
+                sock.bind(name)
     return tmp_path
 
 
-def inside(machine: Path, *argv: str) -> subprocess.CompletedProcess[str]:
+def run_in_sandbox(node_root: Path, *argv: str) -> subprocess.CompletedProcess[str]:
+    """Run a command in a mount namespace where the fake node's folders replace the system's."""
     return subprocess.run(
-        ["unshare", "--mount", "--map-root-user", "sh", "-c", INSIDE, "sh", *argv],
+        ["unshare", "--mount", "--map-root-user", "sh", "-c", SANDBOX_SCRIPT, "sh", *argv],
         env=os.environ
         | {
-            "PATH": f"{machine}/bin:{os.environ['PATH']}",
+            "PATH": f"{node_root}/bin:{os.environ['PATH']}",
             "ANSIBLE_NOCOLOR": "1",
             "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
-            "ANSIBLE_HOME": str(machine / "ansible"),
-            "ANSIBLE_REMOTE_TEMP": str(machine / "ansible"),
+            "ANSIBLE_HOME": str(node_root / "ansible"),
+            "ANSIBLE_REMOTE_TEMP": str(node_root / "ansible"),
             "ANSIBLE_PIPELINING": "true",
         },
-        cwd=machine,
+        cwd=node_root,
         capture_output=True,
         text=True,
         check=False,
     )
 
 
-def played(machine: Path, part: str, family: str = "RedHat", **more: object) -> list[str]:
-    """Run a part of the role; return what the service manager was told."""
+def run_node_tasks(
+    node_root: Path, task_file: str, family: str = "RedHat", **extra_variables: object
+) -> list[str]:
+    """Run a task file of the role on the fake node; return the systemctl commands issued."""
     variables = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
-    variables |= {"part": part, "family": family, "__opennebula_node_qemu": {}, **more}
-    (machine / "play.yml").write_text(PLAY)
-    calls = machine / "calls"
+    variables |= {
+        "part": task_file,
+        "family": family,
+        "__opennebula_node_qemu": {},
+        **extra_variables,
+    }
+    (node_root / "play.yml").write_text(PLAY)
+    calls = node_root / "calls"
     calls.write_text("")
     program = str(Path(sys.executable).with_name("ansible-playbook"))
-    own = f"@{ROOT}/roles/opennebula_node/vars/main.yml"
-    done = inside(
-        machine, program, "-i", "node1,", "-e", own, "-e", json.dumps(variables), "play.yml"
+    role_vars = f"@{ROOT}/roles/opennebula_node/vars/main.yml"
+    result = run_in_sandbox(
+        node_root, program, "-i", "node1,", "-e", role_vars, "-e", json.dumps(variables), "play.yml"
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert result.returncode == 0, result.stdout + result.stderr
     return calls.read_text().splitlines()

@@ -11,37 +11,40 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.ansible.fast_ansible import FAST
-from tests.support.opennebula.fixtures import PASSWORD, Cloud
+from tests.support.opennebula.fixtures import PASSWORD, ModuleCloud
 
 ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
-BELLE = "example-belle-k8w2nd5v"
+BELLE_PASSWORD = "example-belle-k8w2nd5v"
 PLAY = """
 - hosts: control
   gather_facts: false
   roles: [b2ct.cloud.opennebula_objects]
 """
 
-#: The example's control nodes are a failover pair, of which this machine plays both nodes: without
-#: the pair's address it is a site where the first front-end speaks to oned.
-NO_PAIR = {
+#: The example's control nodes are an HA pair, and this host plays both. Without the pair's virtual
+#: IP, only the first front-end talks to oned.
+WITHOUT_HA_PAIR = {
     "opennebula_objects_failover_address": "",
     "opennebula_objects_here": "{{ inventory_hostname == 'control1' }}",
 }
 
 
-def played(
-    cloud: Cloud,
+def run_objects_role(
+    cloud: ModuleCloud,
     folder: Path,
     *options: str,
-    more: dict[str, str] = NO_PAIR,
+    extra_variables: dict[str, str] = WITHOUT_HA_PAIR,
     site: Path = EXAMPLE,
     strategy: Mapping[str, str] = FAST,
-    hidden: tuple[str, ...] = (),
-    says: str = "",
+    other_secrets: tuple[str, ...] = (),
+    expected_output: str = "",
     code: int = 0,
 ) -> dict[str, Any]:
-    """Run the role on this machine in the name of the control nodes; give the statistics."""
+    """Run the role locally for the control nodes; return the PLAY RECAP counters by host.
+
+    Assert the exit code, that the output has ``expected_output``, and that it has no password.
+    """
     play = folder / "play.yml"
     play.write_text(PLAY)
     variables = {
@@ -50,7 +53,7 @@ def played(
         "opennebula_objects_endpoint": cloud.oned.endpoint,
         "opennebula_objects_auth_file": str(cloud.auth_file),
         "opennebula_objects_copy_folder": str(cloud.auth_file.parent),
-        **more,
+        **extra_variables,
     }
     environment = os.environ | {
         "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.default",
@@ -60,7 +63,7 @@ def played(
         "ANSIBLE_REMOTE_TEMP": str(folder / "remote"),
         **strategy,
     }
-    done = subprocess.run(
+    result = subprocess.run(
         [
             str(Path(sys.executable).with_name("ansible-playbook")),
             *("-i", str(site / "site.yml"), "-e", json.dumps(variables)),
@@ -74,16 +77,17 @@ def played(
         text=True,
         check=False,
     )
-    assert done.returncode == code, done.stdout[-5000:] + done.stderr[-2000:]
-    assert says in done.stdout
-    for secret in (BELLE, PASSWORD, *hidden):
-        assert secret not in done.stdout + done.stderr, "a password is in the output"
-    recap = done.stdout.rpartition("PLAY RECAP")[2]
-    found = {}
+    assert result.returncode == code, result.stdout[-5000:] + result.stderr[-2000:]
+    assert expected_output in result.stdout
+    for secret in (BELLE_PASSWORD, PASSWORD, *other_secrets):
+        assert secret not in result.stdout + result.stderr, "a password is in the output"
+    recap = result.stdout.rpartition("PLAY RECAP")[2]
+    stats_by_host = {}
     for line in recap.splitlines():
-        host, colon, rest = line.partition(" : ")
+        host, colon, counters = line.partition(" : ")
         if colon:
-            found[host.strip()] = {
-                key: int(number) for key, _, number in (p.partition("=") for p in rest.split())
+            stats_by_host[host.strip()] = {
+                key: int(count)
+                for key, _, count in (counter.partition("=") for counter in counters.split())
             }
-    return found
+    return stats_by_host

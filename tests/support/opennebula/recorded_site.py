@@ -13,64 +13,75 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
     read_pools,
 )
 
-from b2ct.leftovers import cloud as source
+from b2ct.leftovers import cloud as cloud_leftovers
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.load import load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
-from tests.support.opennebula.deployed import deploy, failures, password_of, tasks, variables_of
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.deployed import (
+    deploy,
+    password_of,
+    role_tasks,
+    role_variables_of,
+    verify_failures,
+)
+from tests.support.opennebula.fixtures import ModuleCloud
 from tests.support.sites.cloud_sites import write_site
 
 LOCAL = Connection("localhost", local=True, become=False)
 
 
-class Site:
-    """A site that changes, and its OpenNebula."""
+class RecordedSite:
+    """A site.yml that a test can rewrite and deploy, with its fake OpenNebula."""
 
-    def __init__(self, cloud: Cloud, folder: Path) -> None:
+    def __init__(self, cloud: ModuleCloud, folder: Path) -> None:
         self.cloud = cloud
         self.folder = folder
         self.client = Client(cloud.oned.endpoint, str(cloud.auth_file))
         self.write()
 
-    def write(self, *parts: str, **sections: str) -> Site:
+    def write(self, *parts: str, **sections: str) -> RecordedSite:
+        """Rewrite site.yml as :func:`write_site` does, and reload the role's variables."""
         self.file = write_site(self.folder, *parts, **sections)
-        self.variables = variables_of(self.file)
+        self.variables = role_variables_of(self.file)
         return self
 
     def deploy(self, *, recorded: bool = True) -> list[str]:
         return deploy(self.cloud, self.variables, recorded=recorded)
 
     def refusal(self) -> str:
-        return self.cloud.fails("record", **tasks(self.variables)[0][1])
+        """Return the error with which the ``record`` module refuses to start a deployment."""
+        return self.cloud.run_failing("record", **role_tasks(self.variables)[0][1])
 
     def failures(self) -> str:
-        return "\n".join(failures(self.cloud, self.file, self.variables).values())
+        """Return the messages of the `b2ct verify` checks that fail, skip or warn."""
+        return "\n".join(verify_failures(self.cloud, self.file, self.variables).values())
 
     def pools(self) -> Pools:
         return Pools(read_pools(self.client.info, self.client.user, RECORD_TYPE))
 
-    def one(self, kind: str, name: str) -> Element:
-        found = self.pools().find(kind, name)
-        assert found is not None
-        return found
+    def find_object(self, kind: str, name: str) -> Element:
+        element = self.pools().find(kind, name)
+        assert element is not None
+        return element
 
-    def number(self, kind: str, name: str) -> int:
+    def object_id(self, kind: str, name: str) -> int:
         return self.pools().id_of(kind, name)
 
-    def rules(self) -> list[str]:
-        return [one.findtext("STRING", "") for one in self.pools().all_of("rule").values()]
+    def acl_rules(self) -> list[str]:
+        return [rule.findtext("STRING", "") for rule in self.pools().all_of("rule").values()]
 
-    def ranges(self, network: str = "private") -> list[str | None]:
-        return [part.text for part in self.one("network", network).findall("AR_POOL/AR/IP")]
+    def range_starts(self, network: str = "private") -> list[str | None]:
+        """Return the first IP address of each address range of a network."""
+        return [ip.text for ip in self.find_object("network", network).findall("AR_POOL/AR/IP")]
 
     def login(self, user: str) -> Client:
-        file = self.folder / user
-        file.touch(mode=0o600)
-        file.write_text(f"{user}:{password_of(user)}")
-        return Client(self.cloud.oned.endpoint, str(file))
+        """Return an oned client that authenticates with a user's test password."""
+        auth_file = self.folder / user
+        auth_file.touch(mode=0o600)
+        auth_file.write_text(f"{user}:{password_of(user)}")
+        return Client(self.cloud.oned.endpoint, str(auth_file))
 
     def can_log_in(self, user: str) -> bool:
         try:
@@ -78,25 +89,32 @@ class Site:
         except OneError:
             return False
 
-    def start(self, name: str) -> None:
-        self.client.call("one.template.instantiate", self.number("template", "small"), name, True)
+    def instantiate_vm(self, name: str) -> None:
+        """Instantiate the template ``small`` as a VM on hold."""
+        self.client.call(
+            "one.template.instantiate", self.object_id("template", "small"), name, True
+        )
 
-    def nodes(self, *names: str, **more: Any) -> tuple[RemoteHosts, Fleet]:
-        own = {
+    def hosts_and_fleet(self, *names: str, **overrides: Any) -> tuple[RemoteHosts, Fleet]:
+        """Return the hosts and fleet for these control nodes, which all run on this host."""
+        role_settings = {
             "endpoint": self.cloud.oned.endpoint,
             "auth_file": str(self.cloud.auth_file),
-            **{"ca_file": "", "here": True, "failover_address": "", **more},
+            **{"ca_file": "", "here": True, "failover_address": "", **overrides},
         }
-        variables = self.variables | {f"opennebula_objects_{k}": v for k, v in own.items()}
+        variables = self.variables | {
+            f"opennebula_objects_{key}": value for key, value in role_settings.items()
+        }
         targets = tuple(Target(name, (), variables, LOCAL) for name in names or ["control1"])
-        connections = {one.name: LOCAL for one in targets}
+        connections = {target.name: LOCAL for target in targets}
         hosts = RemoteHosts(load_site(self.file), connections, self.folder)
         return hosts, Fleet(targets, {}, lambda name: LOCAL)
 
     def leftovers(self) -> dict[str, Leftover]:
-        found = list(source.find(*self.nodes()))
-        assert not [one for one in found if isinstance(one, Unknown)]
-        return {f"{one.kind} {one.name}": one for one in found}
+        """Return the leftover objects in oned, keyed by ``KIND NAME``; none may be unknown."""
+        results = list(cloud_leftovers.find(*self.hosts_and_fleet()))
+        assert not [leftover for leftover in results if isinstance(leftover, Unknown)]
+        return {f"{leftover.kind} {leftover.name}": leftover for leftover in results}
 
     def remove(self, leftover: Leftover) -> None:
-        source.remove(*self.nodes(), leftover)
+        cloud_leftovers.remove(*self.hosts_and_fleet(), leftover)

@@ -14,6 +14,7 @@ PASSWORD_FILE = EXAMPLE / "vault-password.example"
 
 
 def write_vault(folder: Path, **variables: Any) -> None:
+    """Write an encrypted vault.yml with the two required passwords and these variables."""
     secrets = {
         "vault_oneadmin_password": "oneadmins-own-word",
         "vault_opennebula_db_password": "the-databases-word",

@@ -1,4 +1,4 @@
-"""The commands of b2ct, and those that its help shows."""
+"""The commands and parameters that b2ct's help shows."""
 
 from __future__ import annotations
 
@@ -9,19 +9,20 @@ import click
 from b2ct.cli import main
 
 
-def below(group: click.Group, path: str = "") -> Iterator[tuple[str, click.Command]]:
+def visible_commands(group: click.Group, prefix: str = "") -> Iterator[tuple[str, click.Command]]:
+    """Yield ``(full name, command)`` for each command under a group, unless it is hidden."""
     context = click.Context(group)
     for name in group.list_commands(context):
         if not (command := group.get_command(context, name)).hidden:
-            yield f"{path}{name}", command
+            yield f"{prefix}{name}", command
         if isinstance(command, click.Group):
-            yield from below(command, f"{path}{name} ")
+            yield from visible_commands(command, f"{prefix}{name} ")
 
 
-COMMANDS = dict(below(main))
-SHOWN = [
-    (name, one)
+COMMANDS = dict(visible_commands(main))
+VISIBLE_PARAMETERS = [
+    (name, parameter)
     for name, command in COMMANDS.items()
-    for one in command.params
-    if not getattr(one, "hidden", False)
+    for parameter in command.params
+    if not getattr(parameter, "hidden", False)
 ]

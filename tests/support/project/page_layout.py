@@ -15,9 +15,10 @@ PAGES = [
 
 
 def lines_outside_code(text: str) -> Iterator[tuple[int, str]]:
+    """Yield ``(line number, line)`` for the lines outside fenced code blocks."""
     in_code = False
-    for number, line in enumerate(text.splitlines(), 1):
+    for line_number, line in enumerate(text.splitlines(), 1):
         if line.lstrip().startswith("```"):
             in_code = not in_code
         elif not in_code:
-            yield number, line
+            yield line_number, line

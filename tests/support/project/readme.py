@@ -7,6 +7,7 @@ import re
 from tests.support.ansible import plain
 
 
-def commands(purpose: str) -> list[str]:
+def readme_commands(purpose: str) -> list[str]:
+    """Return the commands in the README's table row that starts with ``purpose``."""
     (row,) = re.findall(rf"(?m)^\| {purpose} .*", (plain.ROOT / "README.md").read_text())
     return [code for code in re.findall(r"`(.*?)`", row) if " " in code]

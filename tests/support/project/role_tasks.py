@@ -11,16 +11,16 @@ import yaml
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def tasks(role: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Give every task and handler of a role with its place, those in blocks too."""
+def tasks_of_role(role: str) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield ``("file: task name", task)`` for a role's tasks and handlers, also in blocks."""
 
-    def inside(items: list[dict[str, Any]], place: str) -> Iterator[tuple[str, dict[str, Any]]]:
+    def walk(items: list[dict[str, Any]], file_name: str) -> Iterator[tuple[str, dict[str, Any]]]:
         for task in items or ():
-            yield f"{place}: {task.get('name', 'a task without name')}", task
-            for part in ("block", "rescue", "always"):
-                yield from inside(task.get(part, []), place)
+            yield f"{file_name}: {task.get('name', 'a task without name')}", task
+            for section in ("block", "rescue", "always"):
+                yield from walk(task.get(section, []), file_name)
 
     for folder in ("tasks", "handlers"):
         for file in sorted((ROOT / "roles" / role / folder).rglob("*.yml")):
             items = yaml.safe_load(file.read_text())
-            yield from inside(items, str(file.relative_to(ROOT)))
+            yield from walk(items, str(file.relative_to(ROOT)))

@@ -15,8 +15,8 @@ from b2ct.load import load_site
 from tests.containers.places import ROOT
 from tests.containers.verify import runs_b2ct_deploy
 
-#: Without this variable, a role only removes what it once set up.
-SWITCHES = {
+#: The variable that enables each role; without it, the role only removes what it once set up.
+ENABLING_VARIABLES = {
     "fence": "fence_nodes",
     "monitoring": "monitoring_enabled",
     "rocci": "rocci_enabled",
@@ -30,6 +30,7 @@ def inventory_of(site: Path) -> Inventory:
 
 
 def plays(playbook: Path) -> Iterator[dict]:
+    """Yield the plays of a playbook, following imports; `b2ct deploy` counts as site.yml."""
     if runs_b2ct_deploy(playbook):
         playbook = ROOT / "playbooks/site.yml"
     for play in yaml.safe_load(playbook.read_text()):
@@ -42,23 +43,28 @@ def plays(playbook: Path) -> Iterator[dict]:
             yield play
 
 
-def roles_at_work(playbook: Path, site: Path) -> set[str]:
-    """Return the roles of a playbook for which a site has a host, on which they are switched on."""
-    given = inventory_of(site)
-    hosts = InventoryManager(DataLoader(), parse=False)
-    for name in ("outside", *(group.name for group in given.groups)):
-        hosts.add_group(name)
-    for group in given.groups:
+def active_roles(playbook: Path, site: Path) -> set[str]:
+    """Return the playbook's roles that run, and are enabled, on some host of the site."""
+    site_inventory = inventory_of(site)
+    manager = InventoryManager(DataLoader(), parse=False)
+    for name in ("outside", *(group.name for group in site_inventory.groups)):
+        manager.add_group(name)
+    for group in site_inventory.groups:
         for name in group.hosts:
-            hosts.add_host(name, group.name)
+            manager.add_host(name, group.name)
         for child in group.children:
-            hosts.groups[group.name].add_child_group(hosts.groups[child])
-    hosts.reconcile_inventory()
+            manager.groups[group.name].add_child_group(manager.groups[child])
+    manager.reconcile_inventory()
     roles = set()
     for play in plays(playbook):
         for role in (entry["role"].rpartition(".")[2] for entry in play.get("roles", ())):
-            for host in hosts.get_hosts(play["hosts"]):
-                variables = {**given.site_variables, **given.host_variables[host.name]}
-                if role not in SWITCHES or (variables | play.get("vars", {})).get(SWITCHES[role]):
+            for host in manager.get_hosts(play["hosts"]):
+                variables = {
+                    **site_inventory.site_variables,
+                    **site_inventory.host_variables[host.name],
+                }
+                if role not in ENABLING_VARIABLES or (variables | play.get("vars", {})).get(
+                    ENABLING_VARIABLES[role]
+                ):
                     roles.add(role)
     return roles

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.support.sites.site_texts import BASE
 
-#: A cache node with a volume of its own for squid.
-CACHE = """\
+#: A cache node with a dedicated volume for Squid.
+CACHE_NODE = """\
   cache1:
     roles: [cache]
     release: debian-12
@@ -17,10 +17,11 @@ CACHE = """\
       cache: {purpose: data, size: 100GiB, mount: /var/spool/squid}
     addresses: {service: 10.20.0.31}
 """
-SITE = BASE + CACHE
-#: Where the sections are put in.
-HERE = "hardware:\n  box:"
+SITE = BASE + CACHE_NODE
+#: The text in the site before which tests insert their sections.
+INSERTION_POINT = "hardware:\n  box:"
 
 
-def section(text: str) -> str:
-    return f"{text}\n{HERE}"
+def with_insertion_point(text: str) -> str:
+    """Return the text that replaces ``INSERTION_POINT`` to insert a section before it."""
+    return f"{text}\n{INSERTION_POINT}"

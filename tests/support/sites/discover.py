@@ -9,5 +9,5 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 
 
-def discover(*words: str | Path) -> Result:
-    return CliRunner().invoke(main, ["discover", *map(str, words)])
+def discover(*arguments: str | Path) -> Result:
+    return CliRunner().invoke(main, ["discover", *map(str, arguments)])

@@ -8,5 +8,6 @@ PASSWORD = "correct horse"
 
 
 def encrypted(text: str, password: str = PASSWORD, vault_id: str | None = None) -> bytes:
+    """Return a text encrypted in the Ansible Vault format."""
     secret = VaultSecret(password.encode())
     return VaultLib([("default", secret)]).encrypt(text, secret, vault_id)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.sites.site_texts import HEAD
 
-#: A pair of Debian machines that differ in nothing but name and addresses.
+#: A site with two Debian control nodes that differ only in name and addresses.
 SITE = f"""\
 {HEAD}networks:
   service:

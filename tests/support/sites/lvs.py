@@ -1,10 +1,10 @@
-"""A site with service addresses on LVS."""
+"""A site with virtual IPs that LVS balances."""
 
 from __future__ import annotations
 
 from tests.support.sites.site_texts import HEAD
 
-#: Two control nodes direct; two cache nodes and a machine of the site's own answer.
+#: Two control nodes are the LVS directors; two cache nodes and node1 are the real servers.
 SITE = f"""\
 {HEAD}networks:
   service:

@@ -1,12 +1,13 @@
-"""List the places of a site file that a test can alter."""
+"""List the values in a site file that a test can alter."""
 
 from __future__ import annotations
 
 from typing import Any
 
 
-def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-    found = [path] if path else []
+def value_paths(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
+    """Return the path, as a tuple of keys and indexes, of every nested value."""
+    paths = [path] if path else []
     items = (
         value.items()
         if isinstance(value, dict)
@@ -14,6 +15,6 @@ def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
         if isinstance(value, list)
         else ()
     )
-    for key, part in items:
-        found += places(part, (*path, key))
-    return found
+    for key, child in items:
+        paths += value_paths(child, (*path, key))
+    return paths

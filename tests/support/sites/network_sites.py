@@ -1,4 +1,4 @@
-"""Sites whose node1 is attached and addressed in all the ways that a network can have."""
+"""Variants of the example site that cover the ways to attach and address node1."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ from b2ct.model import Site
 EXAMPLE = yaml.safe_load((Path(__file__).parents[3] / "inventories/example/site.yml").read_text())
 
 
-def shape(**changes: Any) -> dict[str, Any]:
-    """The example site with node1 attached and addressed in another way."""
-    raw = copy.deepcopy(EXAMPLE)
-    node = raw["nodes"]["node1"]
+def with_node1_network(**changes: Any) -> dict[str, Any]:
+    """Return the example site's data with node1's settings, and any ``networks``, replaced."""
+    site_data = copy.deepcopy(EXAMPLE)
+    node = site_data["nodes"]["node1"]
     node.pop("hardware")
     node.update({"nics": ["eno1", "eno2"], "disk": {"serial": "X", "size": "480GB"}})
     node["volumes"] = {"root": {"size": "40GiB", "mount": "/"}}
-    raw["networks"].update(changes.pop("networks", {}))
+    site_data["networks"].update(changes.pop("networks", {}))
     node.update(changes)
-    return raw
+    return site_data
 
 
-V6 = {
+IPV6_NETWORK = {
     "purpose": "service",
     "ipv6": {"subnet": "2001:db8:20::/64", "gateway": "2001:db8:20::1"},
 }
-TAGGED = {**EXAMPLE["networks"]["service"], "vlan": 20}
-NO_ROUTER = {"purpose": "service", "ipv4": {"subnet": "10.20.0.0/24"}}
-LACP = {"bond0": {"members": ["eno1", "eno2"], "mode": "802.3ad"}}
+TAGGED_NETWORK = {**EXAMPLE["networks"]["service"], "vlan": 20}
+NETWORK_WITHOUT_GATEWAY = {"purpose": "service", "ipv4": {"subnet": "10.20.0.0/24"}}
+LACP_BOND = {"bond0": {"members": ["eno1", "eno2"], "mode": "802.3ad"}}
 
 
 def with_name_servers(site: dict[str, Any], *servers: str) -> dict[str, Any]:
-    """The same site with other name servers."""
+    """Set the DNS servers in a site's data, and return the data."""
     site["site"]["dns"] = {"servers": list(servers)}
     return site
 
 
-ROUTED = {
+NETWORK_WITH_ROUTES = {
     "purpose": "service",
     "ipv4": {
         "subnet": "10.20.0.0/24",
@@ -57,32 +57,38 @@ ROUTED = {
         "routes": [{"to": "2001:db8:100::/48", "via": "fe80::fe"}],
     },
 }
-BY_ARP = {"primary": "eno2", "arp_interval": 500, "arp_ip_target": ["10.20.0.1", "10.20.0.2"]}
-LONG_CARD = "enp130s0f0np0"
+ARP_BOND_OPTIONS = {
+    "primary": "eno2",
+    "arp_interval": 500,
+    "arp_ip_target": ["10.20.0.1", "10.20.0.2"],
+}
+LONG_NIC_NAME = "enp130s0f0np0"
 
-#: A name -> the site, of which node1 is looked at.
-SHAPES: dict[str, dict[str, Any]] = {
+#: Site data by layout name; the tests examine node1.
+NETWORK_LAYOUTS: dict[str, dict[str, Any]] = {
     "example": EXAMPLE,
-    "card-dhcp": shape(attach={"service": {"device": "eno1"}}, addresses={"service": "dhcp"}),
-    "card-without-mac": shape(
+    "card-dhcp": with_node1_network(
+        attach={"service": {"device": "eno1"}}, addresses={"service": "dhcp"}
+    ),
+    "card-without-mac": with_node1_network(
         macs={}, attach={"service": {"device": "eno2"}}, addresses={"service": "10.20.0.21"}
     ),
-    "bridge-on-card": shape(
+    "bridge-on-card": with_node1_network(
         attach={"service": {"device": "eno1", "bridge": "br-service"}},
         addresses={"service": "10.20.0.21"},
     ),
-    "vlan-on-card": shape(
-        networks={"service": TAGGED},
+    "vlan-on-card": with_node1_network(
+        networks={"service": TAGGED_NETWORK},
         attach={"service": {"device": "eno1"}},
         addresses={"service": "10.20.0.21"},
     ),
-    "vlan-on-lacp-bond": shape(
-        networks={"service": TAGGED},
-        bonds=LACP,
+    "vlan-on-lacp-bond": with_node1_network(
+        networks={"service": TAGGED_NETWORK},
+        bonds=LACP_BOND,
         attach={"service": {"device": "bond0"}, "private": {"device": "bond0"}},
         addresses={"service": "10.20.0.21", "private": "10.30.0.21"},
     ),
-    "balance-alb-untagged-bridge": shape(
+    "balance-alb-untagged-bridge": with_node1_network(
         bonds={"bond0": {"members": ["eno1", "eno2"], "mode": "balance-alb"}},
         attach={
             "service": {"device": "bond0", "bridge": "br0"},
@@ -90,22 +96,22 @@ SHAPES: dict[str, dict[str, Any]] = {
         },
         addresses={"service": "10.20.0.21", "public": {"ipv6": "auto"}},
     ),
-    "balance-xor": shape(
+    "balance-xor": with_node1_network(
         bonds={"bond0": {"members": ["eno1", "eno2"], "mode": "balance-xor"}},
         attach={"service": {"device": "bond0"}},
         addresses={"service": {"ipv4": "10.20.0.21"}},
     ),
-    "ipv6-only": shape(
-        networks={"service": V6},
+    "ipv6-only": with_node1_network(
+        networks={"service": IPV6_NETWORK},
         attach={"service": {"device": "eno1"}},
         addresses={"service": {"ipv6": "2001:db8:20::21"}},
     ),
-    "ipv6-only-without-gateway": shape(
+    "ipv6-only-without-gateway": with_node1_network(
         networks={"service": {"purpose": "service", "ipv6": {"subnet": "2001:db8:20::/64"}}},
         attach={"service": {"device": "eno1"}},
         addresses={"service": {"ipv6": "2001:db8:20::21"}},
     ),
-    "ipv6-routers": shape(
+    "ipv6-routers": with_node1_network(
         networks={
             "service": {
                 **EXAMPLE["networks"]["service"],
@@ -119,53 +125,53 @@ SHAPES: dict[str, dict[str, Any]] = {
             "public": {"ipv6": "2001:db8:40::21"},
         },
     ),
-    "two-default-routes": shape(
+    "two-default-routes": with_node1_network(
         attach={"service": {"device": "eno1"}, "public": {"device": "eno2", "tagged": False}},
         addresses={
             "service": "10.20.0.21",
             "public": {"ipv4": "dhcp", "ipv6": "2001:db8:40::21"},
         },
     ),
-    "default-route-on-another-vlan": shape(
-        networks={"service": {**NO_ROUTER, "vlan": 20}},
-        bonds=LACP,
+    "default-route-on-another-vlan": with_node1_network(
+        networks={"service": {**NETWORK_WITHOUT_GATEWAY, "vlan": 20}},
+        bonds=LACP_BOND,
         attach={"service": {"device": "bond0"}, "public": {"device": "bond0"}},
         addresses={"service": "10.20.0.21", "public": "198.51.100.21"},
     ),
     "ipv6-service-ipv4-default-route": with_name_servers(
-        shape(
-            networks={"service": V6},
+        with_node1_network(
+            networks={"service": IPV6_NETWORK},
             attach={"service": {"device": "eno1"}, "public": {"device": "eno2"}},
             addresses={"service": {"ipv6": "2001:db8:20::21"}, "public": "198.51.100.21"},
         ),
         "2001:db8::53",
     ),
     "ipv4-name-server-ipv6-default-route": with_name_servers(
-        shape(
-            networks={"service": NO_ROUTER},
+        with_node1_network(
+            networks={"service": NETWORK_WITHOUT_GATEWAY},
             attach={"service": {"device": "eno1"}, "public": {"device": "eno2"}},
             addresses={"service": "10.20.0.21", "public": {"ipv6": "2001:db8:40::21"}},
         ),
         "10.20.0.53",
     ),
-    "routes": shape(
-        networks={"service": ROUTED},
+    "routes": with_node1_network(
+        networks={"service": NETWORK_WITH_ROUTES},
         attach={"service": {"device": "eno1"}},
         addresses={"service": {"ipv4": "10.20.0.21", "ipv6": "2001:db8:20::21"}},
     ),
-    "bond-options": shape(
-        bonds={"bond0": {"members": ["eno1", "eno2"], "options": BY_ARP}},
+    "bond-options": with_node1_network(
+        bonds={"bond0": {"members": ["eno1", "eno2"], "options": ARP_BOND_OPTIONS}},
         attach={"service": {"device": "bond0"}},
         addresses={"service": "10.20.0.21"},
     ),
-    "vlan-on-long-card": shape(
-        networks={"service": {**ROUTED, "vlan": 103}},
-        nics=[LONG_CARD],
+    "vlan-on-long-card": with_node1_network(
+        networks={"service": {**NETWORK_WITH_ROUTES, "vlan": 103}},
+        nics=[LONG_NIC_NAME],
         macs={},
-        attach={"service": {"device": LONG_CARD}},
+        attach={"service": {"device": LONG_NIC_NAME}},
         addresses={"service": "10.20.0.21"},
     ),
-    "infiniband": shape(
+    "infiniband": with_node1_network(
         networks={
             "ib": {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}
         },
@@ -174,7 +180,9 @@ SHAPES: dict[str, dict[str, Any]] = {
         addresses={"service": "10.20.0.21", "ib": "10.2.100.1"},
     ),
     "two-search-domains": {
-        **shape(attach={"service": {"device": "eno1"}}, addresses={"service": "10.20.0.21"}),
+        **with_node1_network(
+            attach={"service": {"device": "eno1"}}, addresses={"service": "10.20.0.21"}
+        ),
         "site": {
             **EXAMPLE["site"],
             "dns": {
@@ -187,7 +195,8 @@ SHAPES: dict[str, dict[str, Any]] = {
 
 
 @cache
-def site_of(name: str, release: str) -> Site:
-    raw = copy.deepcopy(SHAPES[name])
-    raw["install"]["release"] = release
-    return Site.model_validate(raw)
+def site_with_layout(layout: str, release: str) -> Site:
+    """Return the site of a named network layout, installed with this release."""
+    site_data = copy.deepcopy(NETWORK_LAYOUTS[layout])
+    site_data["install"]["release"] = release
+    return Site.model_validate(site_data)

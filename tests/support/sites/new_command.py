@@ -13,8 +13,8 @@ from tests.support.sites.site_texts import SSH_KEY
 
 
 @pytest.fixture(autouse=True)
-def surroundings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An admin's machine of which nothing is known."""
+def blank_workstation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Isolate the test in an empty home folder, as root on the host ``laptop``."""
     for name in ("B2CT_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_PASSWORD_FILE", "SUDO_USER", "LANG"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -24,12 +24,13 @@ def surroundings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def new(*arguments: str) -> Result:
+def run_new(*arguments: str) -> Result:
     return CliRunner().invoke(main, ["new", *arguments])
 
 
-NEEDED = ("--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--disk", "only")
+REQUIRED_OPTIONS = ("--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--disk", "only")
 
 
-def other_hints(loaded: LoadedSite) -> list[str]:
+def hints_except_macs(loaded: LoadedSite) -> list[str]:
+    """Return the hints of a site's notes, except those that advise adding MAC addresses."""
     return [note.hint for note in loaded.notes if not note.hint.startswith("add macs:")]

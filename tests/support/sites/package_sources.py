@@ -1,4 +1,4 @@
-"""A site with package repositories, and its media."""
+"""A site with package repositories, and its rendered installer files."""
 
 from __future__ import annotations
 
@@ -10,18 +10,20 @@ from b2ct.render import NoHashes, render_node, render_site
 from tests.support.sites.site_texts import BASE
 
 
-def text(release: str, cloud: str, install: str = "", nodes: str = "") -> str:
-    changed = BASE.replace("release: almalinux-9", f"release: {release}\n  {install}")
-    return f"{changed}{nodes}opennebula: {{{cloud}}}\n"
+def site_text_with(release: str, opennebula: str, install: str = "", nodes: str = "") -> str:
+    """Return the base site.yml on a release, with extra install, node and OpenNebula settings."""
+    site_text = BASE.replace("release: almalinux-9", f"release: {release}\n  {install}")
+    return f"{site_text}{nodes}opennebula: {{{opennebula}}}\n"
 
 
-def load(folder: Path, content: str) -> Site:
+def write_and_load(folder: Path, content: str) -> Site:
     (folder / "site.yml").write_text(content)
     return load_site(folder)
 
 
-def media(site: Site, name: str) -> list[str]:
-    node = site.resolved[name]
-    own = render_node(site, node, NoHashes())
-    common = render_site(site, node.release, NoHashes())
-    return [own.text, common.text]
+def installer_texts(site: Site, node_name: str) -> list[str]:
+    """Return the kickstart or preseed for a single node, and that for the whole site."""
+    node = site.resolved[node_name]
+    for_node = render_node(site, node, NoHashes())
+    for_site = render_site(site, node.release, NoHashes())
+    return [for_node.text, for_site.text]

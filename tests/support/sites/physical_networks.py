@@ -12,11 +12,14 @@ from b2ct.load import read_site
 from b2ct.model import Site
 from tests.support.sites.site_texts import BASE
 
-HALL = {"purpose": "service", "ipv4": {"subnet": "10.21.0.0/24", "gateway": "10.21.0.1"}}
-IB = {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}
+SECOND_HALL_NETWORK = {
+    "purpose": "service",
+    "ipv4": {"subnet": "10.21.0.0/24", "gateway": "10.21.0.1"},
+}
+INFINIBAND_NETWORK = {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}
 
 TWO_HALLS = {
-    "networks.hall2": HALL,
+    "networks.hall2": SECOND_HALL_NETWORK,
     "nodes.node2": {
         "roles": ["hypervisor"],
         "hardware": "box",
@@ -28,30 +31,31 @@ TWO_HALLS = {
 }
 
 INFINIBAND = {
-    "networks.ib": IB,
+    "networks.ib": INFINIBAND_NETWORK,
     "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", "ib0"],
     "hardware.box.attach.ib": {"device": "ib0"},
     "nodes.node1.addresses.ib": "10.2.0.21",
 }
-ROUTES = "networks.service.ipv4.routes"
+ROUTES_PATH = "networks.service.ipv4.routes"
 
 
-def text_of(changes: dict[str, Any], base: str = BASE) -> str:
-    """Return a site with other values at dotted paths; None removes a key."""
-    raw = yaml.safe_load(base)
+def site_text_with(changes: dict[str, Any], base: str = BASE) -> str:
+    """Return site.yml with values set at dotted paths; None removes the setting."""
+    site_data = yaml.safe_load(base)
     for path, value in json.loads(json.dumps(changes)).items():
-        *above, key = path.split(".")
-        place = raw
-        for name in above:
-            place = place.setdefault(name, {})
-        place[key] = value
+        *parent_keys, key = path.split(".")
+        section = site_data
+        for name in parent_keys:
+            section = section.setdefault(name, {})
+        section[key] = value
         if value is None:
-            del place[key]
-    return yaml.safe_dump(raw, sort_keys=False)
+            del section[key]
+    return yaml.safe_dump(site_data, sort_keys=False)
 
 
-def loaded(folder: Path, changes: dict[str, Any], base: str = BASE) -> Site:
-    (folder / "site.yml").write_text(text_of(changes, base))
+def load_with(folder: Path, changes: dict[str, Any], base: str = BASE) -> Site:
+    """Write site.yml with these changes (see :func:`site_text_with`), and load it."""
+    (folder / "site.yml").write_text(site_text_with(changes, base))
     return read_site(folder / "site.yml").site
 
 

@@ -15,12 +15,16 @@ CA = trustme.CA()
 PEM = CA.cert_pem.bytes().decode()
 
 
-def text(site: str = "", install: str = "", release: str = "almalinux-9", nodes: str = "") -> str:
-    changed = re.sub(r"(?m)^site:\n", lambda _: f"site:\n  {site}\n", BASE)
-    return changed.replace("release: almalinux-9", f"release: {release}\n  {install}") + nodes
+def site_text_with(
+    site: str = "", install: str = "", release: str = "almalinux-9", nodes: str = ""
+) -> str:
+    """Return the base site.yml on a release, with extra site, install and node settings."""
+    site_text = re.sub(r"(?m)^site:\n", lambda _: f"site:\n  {site}\n", BASE)
+    return site_text.replace("release: almalinux-9", f"release: {release}\n  {install}") + nodes
 
 
-def load(folder: Path, content: str) -> Site:
+def load_with_ca(folder: Path, content: str) -> Site:
+    """Write site.yml and the proxy's CA certificate ``ca.pem``, and load the site."""
     (folder / "ca.pem").write_text(f"The institute's authority\n{PEM}")
     (folder / "site.yml").write_text(content)
     return load_site(folder)

@@ -13,11 +13,11 @@ san:
     disk1: {wwid: "3600508b400105e210000900000490000"}
     disk2: {wwid: "3600508b400105e2100009000004a0000"}
 """
-STORE = "opennebula:\n  datastores:\n    system: {tm_mad: qcow2}\n"
-#: The small site with a second hypervisor, fencing for all, and a SAN without fault.
-GOOD = (
+SHARED_DATASTORE = "opennebula:\n  datastores:\n    system: {tm_mad: qcow2}\n"
+#: The base site with a second hypervisor, fencing for all nodes, and a valid SAN.
+VALID_SAN_SITE = (
     BASE.replace("    volumes:\n", FENCE + "    volumes:\n")
-    .replace("hardware:\n", CLUSTER + SAN + STORE + "hardware:\n", 1)
+    .replace("hardware:\n", CLUSTER + SAN + SHARED_DATASTORE + "hardware:\n", 1)
     .rstrip()
     + """
   node2:
@@ -28,4 +28,4 @@ GOOD = (
     addresses: {service: 10.20.0.22}
 """
 )
-AGENT = "agent: fence_ipmilan, options: {ip: 'bmc-{node}.example.org'}"
+FENCE_AGENT = "agent: fence_ipmilan, options: {ip: 'bmc-{node}.example.org'}"

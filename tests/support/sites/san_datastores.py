@@ -8,20 +8,23 @@ LUNS = "transport: fc, luns: {a: {wwid: '350000b2c70000001'}}"
 GFS2 = ""
 
 
-def san_site(folder, san, *cloud, **sections):
+def san_site(folder, san, *opennebula_parts, **sections):
+    """Write a site with fencing and these SAN settings; add a cluster unless they name LVM."""
     if "lvm" not in san:
         sections["cluster"] = "{name: unit}"
-    fenced = "box: {fence: [{agent: fence_b2ctlab}]}"
-    return write_site(folder, *cloud, san=f"{{{LUNS}, {san}}}", hardware=fenced, **sections)
+    fenced_hardware = "box: {fence: [{agent: fence_b2ctlab}]}"
+    return write_site(
+        folder, *opennebula_parts, san=f"{{{LUNS}, {san}}}", hardware=fenced_hardware, **sections
+    )
 
 
-def deployed(file):
-    """Return the driver and all attributes that the role gives each datastore."""
-    variables = site_variables(load_site(file))
+def deployed_datastores(site_file):
+    """Return ``(tm_mad, all attributes)`` by name for the datastores that the role gets."""
+    variables = site_variables(load_site(site_file))
     return {
-        store["name"]: (
-            store.get("tm_mad"),
-            store.get("driver_attributes", {}) | store.get("attributes", {}),
+        datastore["name"]: (
+            datastore.get("tm_mad"),
+            datastore.get("driver_attributes", {}) | datastore.get("attributes", {}),
         )
-        for store in variables["opennebula_objects_datastores"]
+        for datastore in variables["opennebula_objects_datastores"]
     }

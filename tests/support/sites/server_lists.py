@@ -1,4 +1,4 @@
-"""Lists of servers, as text and as a workbook."""
+"""Lists of servers, as CSV text and as an Excel workbook."""
 
 from __future__ import annotations
 
@@ -47,14 +47,19 @@ nodes:
     addresses: {service: 10.20.0.21}
 """
 
-A, B, C, D = (f"52:54:00:20:01:{end}" for end in ("4a", "4b", "5a", "5b"))
+MAC_A, MAC_B, MAC_C, MAC_D = (
+    f"52:54:00:20:01:{last_octet}" for last_octet in ("4a", "4b", "5a", "5b")
+)
 
-HEAD = "node,serial,rack,eno1,eno2\n"
-LIST = f"{HEAD}node4,CZ4,München,{A},{B}\nnode5,CZ5,R3,{C},{D}\n"
-ROWS = [line.split(",") for line in LIST.splitlines()]
+CSV_HEADER = "node,serial,rack,eno1,eno2\n"
+SERVERS_CSV = f"{CSV_HEADER}node4,CZ4,München,{MAC_A},{MAC_B}\nnode5,CZ5,R3,{MAC_C},{MAC_D}\n"
+ROWS = [line.split(",") for line in SERVERS_CSV.splitlines()]
 
 
-def workbook(*merged: str, formats: dict[str, str] | None = None, **sheets: list[Any]) -> bytes:
+def workbook(
+    *merged_ranges: str, number_formats: dict[str, str] | None = None, **sheets: list[Any]
+) -> bytes:
+    """Return an .xlsx file with the rows of each sheet; a sheet named ``hidden`` is hidden."""
     book = openpyxl.Workbook()
     book.remove(book.active)
     for title, rows in sheets.items():
@@ -62,9 +67,9 @@ def workbook(*merged: str, formats: dict[str, str] | None = None, **sheets: list
         sheet.sheet_state = "hidden" if title == "hidden" else "visible"
         for row in rows:
             sheet.append(row)
-        for cells in merged:
+        for cells in merged_ranges:
             sheet.merge_cells(cells)
-        for cell, number_format in (formats or {}).items():
+        for cell, number_format in (number_formats or {}).items():
             sheet[cell].number_format = number_format
     content = io.BytesIO()
     book.save(content)

@@ -1,7 +1,7 @@
-"""A small site as text, to be altered by the tables of bad apples.
+"""A small valid site.yml, which tables of invalid cases alter.
 
-A table entry replaces a piece of the text; ``#!`` in the replacement marks the line whose
-number the problem must carry.
+Each case replaces a piece of the text. ``#!`` in the replacement marks the line whose number the
+reported problem must have.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from b2ct.load import read_site
 
 SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a ada"
 
-#: What every site says before its networks.
+#: The part of site.yml that precedes ``networks``, shared by the test sites.
 HEAD = f"""\
 plugin: b2ct.cloud.site
 site:
@@ -80,39 +80,42 @@ nodes:
 
 
 @dataclass(frozen=True)
-class Apple:
-    """A fault: ``old`` becomes ``new``; ``told`` is the exact message, hint included."""
+class InvalidCase:
+    """An invalid site: ``old`` is replaced by ``new``; ``message`` is the exact error and hint."""
 
     name: str
     old: str
     new: str
-    told: str
+    message: str
 
 
-def altered(old: str, new: str, text: str = BASE) -> tuple[str, int]:
-    """Give the altered text and the marked line, 0 without a mark."""
+def alter_site_text(old: str, new: str, text: str = BASE) -> tuple[str, int]:
+    """Replace ``old`` in a site's text; return the text and the ``#!`` line's number, or 0."""
     assert text.count(old) == 1, f"{old!r} occurs {text.count(old)} times"
-    marked = text.replace(old, new)
-    lines = marked.splitlines(keepends=True)
-    line = next((number for number, found in enumerate(lines, 1) if "#!" in found), 0)
-    return marked, line
+    altered_text = text.replace(old, new)
+    lines = altered_text.splitlines(keepends=True)
+    marked_line = next(
+        (line_number for line_number, line_text in enumerate(lines, 1) if "#!" in line_text), 0
+    )
+    return altered_text, marked_line
 
 
-def told(path: Path, text: str) -> list[str]:
-    """Write the text to ``site.yml`` of a folder and give what is told of it, without the path."""
-    file = path / "site.yml"
+def problems_of(folder: Path, text: str) -> list[str]:
+    """Load an invalid site text from a folder; return its problems without the file's path."""
+    file = folder / "site.yml"
     file.write_text(text)
     with pytest.raises(ProblemsError) as caught:
         read_site(file)
     return [str(problem).removeprefix(f"{file}:") for problem in caught.value.problems]
 
 
-def notes(path: Path, text: str) -> list[str]:
-    """Write a good text and give the advice about it, without the path.
+def notes_of(folder: Path, text: str) -> list[str]:
+    """Load a valid site text from a folder; return its advisory notes without the file's path.
 
-    Left out is that about a missing ``opennebula.version``: many tests add that section to BASE.
+    The note about a missing ``opennebula.version`` is omitted, since many tests add that section to
+    BASE.
     """
-    file = path / "site.yml"
+    file = folder / "site.yml"
     file.write_text(text)
-    found = [str(note).removeprefix(f"{file}:") for note in read_site(file).notes]
-    return [note for note in found if "opennebula.version: it is not set" not in note]
+    all_notes = [str(note).removeprefix(f"{file}:") for note in read_site(file).notes]
+    return [note for note in all_notes if "opennebula.version: it is not set" not in note]

@@ -1,4 +1,4 @@
-"""Change a value in a site file, and see how it is read."""
+"""Change a value in a site file, and see how b2ct parses it."""
 
 from __future__ import annotations
 
@@ -15,38 +15,45 @@ from b2ct.load import check_text
 from tests.support.sites.site_texts import BASE
 
 
-def changed(old: str, new: str) -> str:
+def base_with(old: str, new: str) -> str:
+    """Return the base site.yml with its only occurrence of ``old`` replaced."""
     assert BASE.count(old) == 1
     return BASE.replace(old, new)
 
 
-def cloud(text: str) -> str:
+def base_with_opennebula(text: str) -> str:
     return f"{BASE}opennebula:\n  {text}\n"
 
 
-def value(text: str, path: str) -> Any:
-    here = check_text(text, Path("site.yml")).model_dump(mode="json")
-    for step in path.split("."):
-        here = here[int(step) if isinstance(here, list) else step]
-    return here
+def parsed_value(site_text: str, path: str) -> Any:
+    """Validate a site text, and return the JSON value at a dotted path."""
+    current = check_text(site_text, Path("site.yml")).model_dump(mode="json")
+    for key in path.split("."):
+        current = current[int(key) if isinstance(current, list) else key]
+    return current
 
 
-def problems(text: str) -> list[str]:
+def problems_in(site_text: str) -> list[str]:
+    """Return ``message; hint`` for each problem of an invalid site text."""
     with pytest.raises(ProblemsError) as caught:
-        check_text(text, Path("site.yml"))
-    return [f"{one.message}; {one.hint}" for one in caught.value.problems]
+        check_text(site_text, Path("site.yml"))
+    return [f"{problem.message}; {problem.hint}" for problem in caught.value.problems]
 
 
-def checked(folder: Path, site: str = BASE, lab: str | None = None) -> dict[str, list[str]]:
-    (folder / "site.yml").write_text(site)
-    if lab is not None:
-        (folder / "lab.yml").write_text(lab)
-    done = CliRunner().invoke(main, ["check", str(folder), "--json"])
-    report = json.loads(done.stdout)
-    assert done.exit_code == (2 if report["problems"] else 0)
+def check_report(
+    folder: Path, site_text: str = BASE, lab_text: str | None = None
+) -> dict[str, list[str]]:
+    """Run `b2ct check`; return its problems and notes as ``file:line: message; hint``."""
+    (folder / "site.yml").write_text(site_text)
+    if lab_text is not None:
+        (folder / "lab.yml").write_text(lab_text)
+    result = CliRunner().invoke(main, ["check", str(folder), "--json"])
+    report = json.loads(result.stdout)
+    assert result.exit_code == (2 if report["problems"] else 0)
     return {
         kind: [
-            f"{Path(o['file']).name}:{o['line']}: {o['message']}; {o['hint']}" for o in report[kind]
+            f"{Path(entry['file']).name}:{entry['line']}: {entry['message']}; {entry['hint']}"
+            for entry in report[kind]
         ]
         for kind in ("problems", "notes")
     }

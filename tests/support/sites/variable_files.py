@@ -14,11 +14,11 @@ from tests.support.sites.encrypted_vault import encrypted
 
 PASSWORD_FILE = EXAMPLE / "vault-password.example"
 PASSWORD = PASSWORD_FILE.read_text().strip()
-UNLOCKED = VaultOptions(password_files=(str(PASSWORD_FILE),))
+WITH_VAULT_PASSWORD = VaultOptions(password_files=(str(PASSWORD_FILE),))
 
 
-def site_with(folder: Path, files: Mapping[str, str]) -> Path:
-    """Copy the example site, whose pair runs Pacemaker, and write files beside it."""
+def example_site_with(folder: Path, files: Mapping[str, str]) -> Path:
+    """Copy the example site, whose HA pair runs Pacemaker, and add files; return site.yml."""
     for name in ("site.yml", "vault.yml"):
         shutil.copy(EXAMPLE / name, folder)
     for name, text in files.items():
@@ -27,9 +27,14 @@ def site_with(folder: Path, files: Mapping[str, str]) -> Path:
     return folder / "site.yml"
 
 
-def locked(text: str) -> str:
+def vault_encrypted(text: str) -> str:
+    """Return a text encrypted with the example site's vault password."""
     return encrypted(text, PASSWORD).decode()
 
 
-def values(file: Path, name: str) -> dict[str, Any]:
-    return {one.name: one.variables.get(name) for one in fleet(file, (), UNLOCKED).targets}
+def variable_by_node(site_file: Path, name: str) -> dict[str, Any]:
+    """Return the value of an Ansible variable on each node of a site."""
+    return {
+        target.name: target.variables.get(name)
+        for target in fleet(site_file, (), WITH_VAULT_PASSWORD).targets
+    }

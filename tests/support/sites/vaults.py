@@ -1,4 +1,4 @@
-"""The secret texts of a vault, for tests that search for leaked ones."""
+"""The secret strings of a vault, for tests that search for leaks."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.load import VAULT_FILE, Vault, VaultOptions
 
 
 def vault_texts(folder: Path, password_file: Path) -> set[str]:
-    """Return every text of a site's vault.yml, which is encrypted as a whole."""
+    """Return every string in a site's vault.yml, which is encrypted as a whole file."""
     file = folder / VAULT_FILE
     vault = Vault(VaultOptions(password_files=(str(password_file),)), file)
     values = leaves(yaml.safe_load(vault.decrypt(file.read_bytes())))

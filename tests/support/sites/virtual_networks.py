@@ -8,7 +8,7 @@ from typing import Any
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.model import Site
-from tests.support.sites.site_texts import HEAD, notes
+from tests.support.sites.site_texts import HEAD, notes_of
 
 SITE = f"""\
 {HEAD}networks:
@@ -70,21 +70,26 @@ NO_EDIT = ("", "")
 BRIDGED = ("{device: eno2}", "{device: eno2, bridge: br-ext}")
 
 
-def text(networks: str, edit: Edit = NO_EDIT) -> str:
-    """Return the site with virtual networks, one for each line."""
+def site_text_with(networks: str, edit: Edit = NO_EDIT) -> str:
+    """Return site.yml with a virtual network per line, and an optional (old, new) edit."""
     assert edit[0] in SITE
     return SITE.replace(*edit) + "".join(f"    {line}\n" for line in networks.splitlines())
 
 
-def loaded(folder: Path, networks: str, edit: Edit = NO_EDIT) -> Site:
-    """Return a site about whose virtual networks `b2ct check` says nothing."""
-    assert not [note for note in notes(folder, text(networks, edit)) if "virtual_networks" in note]
+def load_without_notes(folder: Path, networks: str, edit: Edit = NO_EDIT) -> Site:
+    """Load the site, and assert that it has no notes about its virtual networks."""
+    assert not [
+        note
+        for note in notes_of(folder, site_text_with(networks, edit))
+        if "virtual_networks" in note
+    ]
     return load_site(folder / "site.yml")
 
 
-def variable(site: Site, name: str) -> dict[str, Any]:
-    found = site_variables(site)["opennebula_objects_networks"]
-    return next(one for one in found if one["name"] == name)
+def network_variable(site: Site, name: str) -> dict[str, Any]:
+    """Return a virtual network's entry in ``opennebula_objects_networks``."""
+    networks = site_variables(site)["opennebula_objects_networks"]
+    return next(network for network in networks if network["name"] == name)
 
 
 def vlan(attributes: str, name: str = "t") -> str:

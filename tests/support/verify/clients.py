@@ -21,8 +21,8 @@ Answer = tuple[int, dict[str, str], str]
 
 
 @pytest.fixture
-def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
-    """Put a shell script in the place of a program."""
+def fake_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
+    """Return a function that puts a shell script on PATH under a program's name."""
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
 
     def write(name: str, script: str) -> None:
@@ -33,14 +33,14 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
 
 
 @contextlib.contextmanager
-def server(
-    answer: Callable[[Any], Answer], tls: trustme.LeafCert | None = None, socket: str = ""
+def http_server(
+    respond: Callable[[Any], Answer], tls: trustme.LeafCert | None = None, socket_path: str = ""
 ) -> Iterator[int]:
-    """Serve HTTP on loopback or on a Unix socket, and return the port."""
+    """Serve HTTP(S) on loopback or a Unix socket during a block; yield the port, or 0."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            status, headers, body = answer(self)
+            status, headers, body = respond(self)
             self.send_response(status)
             for name, value in headers.items():
                 self.send_header(name, value)
@@ -50,20 +50,20 @@ def server(
         do_HEAD = do_POST = do_GET  # noqa: N815
 
         def log_message(self, format: str, *args: object) -> None:
-            """Say nothing."""
+            """Do not log requests."""
 
-    one: Any = (
-        socketserver.UnixStreamServer(socket, Handler)
-        if socket
+    httpd: Any = (
+        socketserver.UnixStreamServer(socket_path, Handler)
+        if socket_path
         else ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     )
     if tls:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.configure_cert(context)
-        one.socket = context.wrap_socket(one.socket, server_side=True)
-    threading.Thread(target=one.serve_forever, args=(0.01,), daemon=True).start()
+        httpd.socket = context.wrap_socket(httpd.socket, server_side=True)
+    threading.Thread(target=httpd.serve_forever, args=(0.01,), daemon=True).start()
     try:
-        yield 0 if socket else one.server_port
+        yield 0 if socket_path else httpd.server_port
     finally:
-        one.shutdown()
-        one.server_close()
+        httpd.shutdown()
+        httpd.server_close()

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.load import check_text
 from b2ct.model.nodes.bmc import ResolvedBmc
-from tests.support.sites.site_texts import BASE, altered, told
+from tests.support.sites.site_texts import BASE, alter_site_text, problems_of
 
 PRINT = "ab" * 32
 IPMI = '{agent: fence_ipmilan, options: {ip: "bmc-{node}.example.org", username: fence}}'
@@ -17,7 +17,7 @@ URL = "https://bmc-node1.example.org"
 
 def site(hardware: str, node: str = "") -> tuple[str, int]:
     text = BASE.replace("    serial: SN0002\n", f"    serial: SN0002\n    {node}\n")
-    return altered("  box:\n", f"  box:\n    {hardware}\n", text)
+    return alter_site_text("  box:\n", f"  box:\n    {hardware}\n", text)
 
 
 @pytest.mark.parametrize(
@@ -62,6 +62,6 @@ def test_what_is_filled_in(hardware: str, node: str, expected: ResolvedBmc | Non
 )
 def test_faults_have_their_line(tmp_path: Path, board: str, message: str) -> None:
     text, line = site("", f"board: {{{board}}}  #!")
-    (problem,) = told(tmp_path, text)
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: nodes.node1.board") and message in problem
     assert "secret" not in problem

@@ -22,7 +22,7 @@ from tests.support.doubles.bmc_fixtures import MACS, BmcSite
 from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 from tests.support.doubles.fake_bmc import PASSWORD, USER
 from tests.support.media.bases import make_base
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
@@ -277,7 +277,7 @@ def test_it_cleans_up_after_a_signal_and_a_second_one(
         if request.path.endswith((at, "EjectMedia")):
             stopping.clear()
             os.kill(os.getpid(), number)
-            assert stopping.wait(FAR_S)
+            assert stopping.wait(LONG_TIMEOUT_S)
         return response
 
     addresses = watch_insertions(bmc_site, interrupt)
@@ -292,7 +292,7 @@ def test_it_cleans_up_after_a_signal_and_a_second_one(
 @pytest.mark.main_path
 def test_all_nodes_are_installed_at_the_same_time(bmc_site: BmcSite) -> None:
     bmc_site.running("node1")
-    together = threading.Barrier(2, timeout=FAR_S)
+    together = threading.Barrier(2, timeout=LONG_TIMEOUT_S)
     boot = []
 
     def change(request, answer):

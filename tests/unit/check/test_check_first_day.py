@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.sites.site_texts import BASE, altered, notes, told
+from tests.support.sites.site_texts import BASE, alter_site_text, notes_of, problems_of
 
 CLOUD = """\
 opennebula:
@@ -25,14 +25,14 @@ workers:
 
 
 def panics(folder, text: str) -> list[str]:
-    return [note for note in notes(folder, BASE + text) if "panics" in note]
+    return [note for note in notes_of(folder, BASE + text) if "panics" in note]
 
 
 def test_an_enlarged_debian_12_needs_a_serial_port_and_the_hint_gives_one(tmp_path):
     (note,) = panics(tmp_path, CLOUD)
     assert "templates.small.attributes.DISK[0].SIZE" in note
     remedy = note[note.index("RAW:") :]
-    after = notes(tmp_path, f"{BASE}{CLOUD}        {remedy}\n")
+    after = notes_of(tmp_path, f"{BASE}{CLOUD}        {remedy}\n")
     assert [note for note in after if "panics" in note or "RAW" in note] == []
 
 
@@ -51,7 +51,7 @@ def test_workers_enlarge_their_disks(tmp_path):
     [("service: 10.20.0.21, private: 10.30.0.1", True), ("service: 10.20.0.1", False)],
 )
 def test_a_node_with_the_address_of_the_gateway(tmp_path, addresses, offers_nat):
-    text, _ = altered("10.30.0.0/16\n", "10.30.0.0/16\n      gateway: 10.30.0.1\n")
-    (problem,) = told(tmp_path, altered("service: 10.20.0.21", addresses, text)[0])
+    text, _ = alter_site_text("10.30.0.0/16\n", "10.30.0.0/16\n      gateway: 10.30.0.1\n")
+    (problem,) = problems_of(tmp_path, alter_site_text("service: 10.20.0.21", addresses, text)[0])
     assert "is the gateway" in problem
     assert ("nat: true" in problem) == offers_nat

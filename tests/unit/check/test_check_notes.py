@@ -9,85 +9,85 @@ import pytest
 from b2ct.check.nodes.volumes import reserved_bytes
 from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.render.el.facts import FACTS
-from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
 NOTES = [
-    Apple(
+    InvalidCase(
         "legacy_with_consent",
         "release: almalinux-9",
         "release: centos-7 #!\n  allow_legacy: true",
         "install.release: CentOS 7.9 has had no security updates for years;"
         " keep such nodes off public networks",
     ),
-    Apple(
+    InvalidCase(
         "stream_has_no_errata",
         "release: almalinux-9",
         "release: centos-stream-9 #!",
         "install.release: CentOS Stream 9 marks no update as one for security, so none is installed"
         " at night; run b2ct update regularly, or choose AlmaLinux or Rocky Linux",
     ),
-    Apple(
+    InvalidCase(
         "no_control",
         "roles: [control]",
         "roles: [hypervisor]",
         "nodes: no node has the role control, so no cloud front-end will run here;"
         " give one node roles: [control]",
     ),
-    Apple(
+    InvalidCase(
         "hardware_unused",
         "hardware:\n",
         "hardware:\n  old: {} #!\n",
         "hardware.old: no node uses this hardware; remove it, or use it",
     ),
-    Apple(
+    InvalidCase(
         "mirror_unused",
         "  release: almalinux-9",
         "  release: almalinux-9\n  mirrors:\n    debian-12: {url: 'http://m.example.org'} #!",
         "install.mirrors.debian-12: no node installs Debian 12; remove this mirror",
     ),
-    Apple(
+    InvalidCase(
         "lacp",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}",
         "      bond0: {members: [ens1f0, ens1f1], mode: 802.3ad} #!",
         "hardware.box.bonds.bond0: 802.3ad works only with a switch that groups these ports (LACP);"
         " without it use active-backup",
     ),
-    Apple(
+    InvalidCase(
         "consent_to_a_kernel_name",
         "      rule: {type: nvme, min_size: 900GB}\n",
         "      device: nvme0n1 #!\n      consent_to_unstable_name: true\n",
         "hardware.box.disk.device: 'nvme0n1' may be another disk at the next boot, even a USB"
         " key; by_id, by_path, serial and rule stay the same",
     ),
-    Apple(
+    InvalidCase(
         "wide_rule",
         "rule: {type: nvme, min_size: 900GB}",
         "rule: {type: nvme} #!",
         "hardware.box.disk.rule: the rule takes any nvme disk; a server with two of them will"
         " refuse to install; add min_size and max_size",
     ),
-    Apple(
+    InvalidCase(
         "erase_anything",
         "      size: 960GB",
         "      size: 960GB\n      erase: anything #!",
         "hardware.box.disk.erase: everything on the disk is erased without a question;"
         " blank or b2ct is safer once the site runs",
     ),
-    Apple(
+    InvalidCase(
         "size_unknown",
         "    disk:\n      rule: {type: nvme, min_size: 900GB}\n      size: 960GB\n",
         "    disk: #!\n      by_path: pci-0000:3b:00.0-nvme-1\n",
         "hardware.box.disk: b2ct cannot check whether the volumes fit without the disk's size;"
         " add size:, such as 480GB",
     ),
-    Apple(
+    InvalidCase(
         "small_root",
         "root: {size: 40GiB",
         "root: {size: 6GiB #!\n       ",
         "hardware.box.volumes.root.size: 6 GiB is little for /, because updates and logs need"
         " space; 10 GiB or more is usual",
     ),
-    Apple(
+    InvalidCase(
         "kept_by_no_medium",
         "mount: /var/lib/one}",
         "mount: /var/lib/one, keep: true} #!",
@@ -96,7 +96,7 @@ NOTES = [
         "save the data"
         " elsewhere before you install such a server again",
     ),
-    Apple(
+    InvalidCase(
         "kept_on_a_disk_that_stays",
         "mount: /var/lib/one}",
         "mount: /var/lib/one, keep: true} #!",
@@ -104,14 +104,14 @@ NOTES = [
         " blank also protects the old system on the disk; write erase: b2ct below disk:, which"
         " erases the old system and keeps this volume",
     ),
-    Apple(
+    InvalidCase(
         "replicas_of_different_size",
         "    serial: SN0002\n",
         "    serial: SN0002\n    volumes: {r0: {purpose: drbd, size: 9GiB}} #!\n",
         "nodes.node1.volumes.r0.size: 'r0' has a different size on control1, line 49:"
         " DRBD uses the smaller one; give both the same size",
     ),
-    Apple(
+    InvalidCase(
         "unrecognised",
         "    serial: SN0002\n"
         '    macs: {eno1: "52:54:00:20:01:11", ens1f0: "52:54:00:20:01:12",'
@@ -130,17 +130,17 @@ BESIDES = {
 
 
 @pytest.mark.parametrize("apple", NOTES, ids=lambda apple: apple.name)
-def test_advice(apple: Apple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    text, line = altered(apple.old, apple.new)
+def test_advice(apple: InvalidCase, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
     for old, new in BESIDES.get(apple.name, []):
-        text, _ = altered(old, new, text)
-        line = altered(old, new, text.replace(new, old))[1]
+        text, _ = alter_site_text(old, new, text)
+        line = alter_site_text(old, new, text.replace(new, old))[1]
     monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _: "2.16.19")
-    found = notes(tmp_path, text)
-    expected = f"{line}: note: {apple.told}"
+    found = notes_of(tmp_path, text)
+    expected = f"{line}: note: {apple.message}"
     if not line:
         found = [entry.partition(": ")[2] for entry in found]
-        expected = f"note: {apple.told}"
+        expected = f"note: {apple.message}"
     assert found == [expected]
 
 
@@ -148,12 +148,12 @@ def test_advice(apple: Apple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 def test_el_8_needs_an_older_ansible(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    text, line = altered(
+    text, line = alter_site_text(
         "release: almalinux-9", f"release: {release} #!\nopennebula: {{version: '6.10'}}"
     )
     for ours in ("2.17.0", "2.19.14"):
         monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _, ours=ours: ours)
-        assert notes(tmp_path, text) == [
+        assert notes_of(tmp_path, text) == [
             f"{line}: note: install.release: install media can be built, but ansible-core "
             f"{ours} on this"
             " workstation cannot manage the packages of "
@@ -162,11 +162,11 @@ def test_el_8_needs_an_older_ansible(
             " maintained); or choose EL 9"
         ]
     monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _: "2.16.19")
-    assert notes(tmp_path, text) == []
+    assert notes_of(tmp_path, text) == []
 
 
 def test_a_sound_site_needs_no_advice(tmp_path: Path) -> None:
-    assert notes(tmp_path, BASE) == []
+    assert notes_of(tmp_path, BASE) == []
 
 
 def test_without_questions_an_unrecognised_node_is_refused(tmp_path: Path) -> None:
@@ -176,7 +176,7 @@ def test_without_questions_an_unrecognised_node_is_refused(tmp_path: Path) -> No
         ' ens1f1: "52:54:00:20:01:13"}',
         "    nics: [eno1, ens1f0, ens1f1]",
     )
-    assert told(tmp_path, text) == [
+    assert problems_of(tmp_path, text) == [
         "52: nodes.node1: the installer cannot recognise it without a MAC address or serial number;"
         " add macs: or serial:, or let install.ask ask"
     ]
@@ -186,7 +186,7 @@ def test_a_usb_disk_is_refused_by_id(tmp_path: Path) -> None:
     text = BASE.replace(
         "    serial: SN0002\n", "    serial: SN0002\n    disk: {by_id: usb-Stick-0:0}\n"
     ).replace("    serial: SN0001\n", "    serial: SN0001\n    disk: {by_id: wwn-0x5-part1}\n")
-    first, second = told(tmp_path, text)
+    first, second = problems_of(tmp_path, text)
     assert "'wwn-0x5-part1' is a partition; name the whole disk" in first
     assert "'usb-Stick-0:0' is a USB device, like the USB key" in second
 
@@ -196,7 +196,7 @@ def test_a_role_that_no_release_supports(tmp_path: Path, monkeypatch: pytest.Mon
 
     for ident, release in RELEASES.items():
         monkeypatch.setitem(RELEASES, ident, replace(release, roles=frozenset({Role.HYPERVISOR})))
-    assert told(tmp_path, BASE) == [
+    assert problems_of(tmp_path, BASE) == [
         "46: nodes.control1.roles[0]: no release supports the role 'control'; remove the role"
     ]
 
@@ -206,7 +206,7 @@ def test_what_centos_6_cannot(tmp_path: Path) -> None:
         "root: {size: 40GiB", "root: {filesystem: xfs, size: 40GiB"
     )
     text = text.replace("    purpose: service", "    purpose: service\n    vlan: 7")
-    found = told(tmp_path, text)
+    found = problems_of(tmp_path, text)
     assert [entry.partition("; ")[0] for entry in found] == [
         "11: site.admins[0].ssh_keys: CentOS 6.7 understands none of these keys",
         "30: install.release: the installer of CentOS 6.7 can use https:// addresses only if you"
@@ -234,11 +234,11 @@ def test_what_centos_6_cannot(tmp_path: Path) -> None:
     ],
 )
 def test_broken_parts_draw_no_false_findings(old: str, new: str, tmp_path: Path) -> None:
-    text, _ = altered(old, new)
-    assert len(told(tmp_path, text)) == 1
+    text, _ = alter_site_text(old, new)
+    assert len(problems_of(tmp_path, text)) == 1
     # A rule across fields is still judged: the time zone is a matter of rules, not of form.
-    both, _ = altered("timezone: Europe/Rome", "timezone: Europe/Rom", text)
-    found = told(tmp_path, both)
+    both, _ = alter_site_text("timezone: Europe/Rome", "timezone: Europe/Rom", text)
+    found = problems_of(tmp_path, both)
     assert len(found) == 2
     assert any("'Europe/Rom' is not a time zone" in entry for entry in found)
 
@@ -258,5 +258,5 @@ def test_reserved_room() -> None:
 )
 def test_a_system_disk_in_the_network(tmp_path: Path, arguments: str, noted: int) -> None:
     text = BASE.replace("    bonds:\n", f"    kernel_arguments: [{arguments}]\n    bonds:\n")
-    found = [one for one in notes(tmp_path, text) if "hardware.box.kernel_arguments" in one]
+    found = [one for one in notes_of(tmp_path, text) if "hardware.box.kernel_arguments" in one]
     assert ["system disk on iSCSI" in one for one in found] == [True] * noted

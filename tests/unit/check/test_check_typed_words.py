@@ -12,8 +12,8 @@ from b2ct.load import load_site
 from b2ct.load.site import check_text, read_site
 from tests.containers.places import ROOT
 from tests.support.doubles.remote_clouds import SITE
-from tests.support.sites.mutations import places
-from tests.support.sites.site_texts import altered, told
+from tests.support.sites.mutations import value_paths
+from tests.support.sites.site_texts import alter_site_text, problems_of
 
 OURS = "  endpoint: 10.20.0.11\n"
 PEER = "endpoint: 10.21.0.11"
@@ -23,7 +23,7 @@ JAIL = "jail: {networks: [machines], check: 'true', %s}\n"
 
 
 def site_with(folder, old, new):
-    (folder / "site.yml").write_text(altered(old, new, SITE)[0])
+    (folder / "site.yml").write_text(alter_site_text(old, new, SITE)[0])
     return folder
 
 
@@ -58,7 +58,7 @@ def in_ec2(text):
     ],
 )
 def test_a_refusal_names_the_setting_that_was_meant(tmp_path, edit, words):
-    assert words in "\n".join(told(tmp_path, altered(*edit, SITE)[0]))
+    assert words in "\n".join(problems_of(tmp_path, alter_site_text(*edit, SITE)[0]))
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ def test_the_precheck_knows_the_subnets_of_the_nodes_own_vpns(tmp_path):
 def test_two_typos_are_both_reported(tmp_path):
     text = (ROOT / "inventories/example/site.yml").read_text()
     text = text.replace("purpose: service", "purpose: servce").replace("\n  hosts:", "\n  hots:")
-    problems = "\n".join(told(tmp_path, text))
+    problems = "\n".join(problems_of(tmp_path, text))
     assert "'servce' is not a valid value" in problems
     assert "unknown setting 'hots'" in problems
 
@@ -163,7 +163,7 @@ def test_no_damaged_value_crashes_a_rule(name, has_service_network):
         text = text.replace("purpose: service", "purpose: servce")
     data = yaml.safe_load(text)
     refused = 0
-    for *parents, key in places(data):
+    for *parents, key in value_paths(data):
         damaged = section = copy.deepcopy(data)
         for step in parents:
             section = section[step]
@@ -172,4 +172,4 @@ def test_no_damaged_value_crashes_a_rule(name, has_service_network):
             check_text(yaml.dump(damaged, Dumper=yaml.CSafeDumper, sort_keys=False), file)
         except ProblemsError:
             refused += 1
-    assert refused > len(places(data)) * 0.8
+    assert refused > len(value_paths(data)) * 0.8

@@ -10,8 +10,8 @@ import pytest
 from b2ct.derived.equipment import infrastructure_endpoints
 from b2ct.derived.reach import blocked_subnets
 from b2ct.load import load_site, read_site
-from tests.support.sites.cloud_sites import checked, write_site
-from tests.support.sites.storage_clients import CEPH, FENCED, IN_CEPH, SAN, SHARED
+from tests.support.sites.cloud_sites import check_site, write_site
+from tests.support.sites.storage_clients import CEPH, FENCED_HARDWARE, IN_CEPH, SAN, SHARED
 
 GUESTS = "service: {ipv4: {vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]}}"
 BRIDGED = "box: {attach: {service: {bridge: br-service}}, fence: [{agent: fence_b2ctlab}]}"
@@ -30,9 +30,9 @@ def iscsi(more: str = "") -> dict[str, str]:
 
 
 def told(folder: Path, cloud: str, *, guests: bool = True, **sections: str) -> list[str]:
-    shared = {"networks": GUESTS, "hardware": BRIDGED} if guests else {"hardware": FENCED}
+    shared = {"networks": GUESTS, "hardware": BRIDGED} if guests else {"hardware": FENCED_HARDWARE}
     file = write_site(folder, cloud, **shared, **sections)
-    assert checked(file)[0] == []
+    assert check_site(file)[0] == []
     return [one.message for one in read_site(file).notes if "VMs of" in one.message]
 
 

@@ -24,7 +24,7 @@ from b2ct.verify.checks import test_ha as checks
 from tests.support.clusters.pair_answers import ACTIVE, UNITS, answer, unit_properties
 from tests.support.doubles.node_commands import failures, run_with_fake_programs
 from tests.support.sites.ha import SITE
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 
 def cluster(one: str = 'online="true"', two: str = 'online="true" pending="false"') -> str:
@@ -375,7 +375,7 @@ def test_the_relay_ends_with_its_ssh() -> None:
         "16",
         recorder._CONNECTED_MARKER,
     ]
-    done = subprocess.run(argv, input=b"", capture_output=True, timeout=FAR_S, check=True)
+    done = subprocess.run(argv, input=b"", capture_output=True, timeout=LONG_TIMEOUT_S, check=True)
     assert done.stdout == b""
 
 

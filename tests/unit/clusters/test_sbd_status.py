@@ -24,7 +24,7 @@ from tests.support.clusters.san_answers import (
 )
 from tests.support.clusters.sbd_answers import DISK, HEADER, member
 from tests.support.doubles.node_commands import failures, run_with_fake_programs
-from tests.support.sites.sbd import GOOD
+from tests.support.sites.sbd import VALID_SBD_SITE
 
 #: Makes members of a site.
 Ask = Callable[..., ScriptedMembers]
@@ -34,7 +34,7 @@ Ask = Callable[..., ScriptedMembers]
 def ask(tmp_path: Path) -> Ask:
     """Give a function that makes members of a site's text, who answer by a function."""
 
-    def made(reply: Reply, text: str = GOOD) -> ScriptedMembers:
+    def made(reply: Reply, text: str = VALID_SBD_SITE) -> ScriptedMembers:
         (tmp_path / "site.yml").write_text(text)
         found = ScriptedMembers(reply)
         object.__setattr__(found, "site", load_site(tmp_path))
@@ -132,7 +132,7 @@ def test_a_site_without_it_is_not_asked() -> None:
 
 
 def test_a_power_cycle_waits_for_the_pill(ask: Ask) -> None:
-    text = GOOD.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
+    text = VALID_SBD_SITE.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
     members_of_slow_disks = ask(lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text)
     fencing.run_fence_test(members_of_slow_disks, "node1", no_progress)
     told = [line for _, line in members_of_slow_disks.told if "--reboot" in line]

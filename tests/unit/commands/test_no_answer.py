@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.maintain.backups.saved import StoredBackup
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT
-from tests.support.project.command_line import SHOWN
+from tests.support.project.command_line import VISIBLE_PARAMETERS
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
@@ -95,7 +95,9 @@ def repository(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def command_of(line: str) -> str:
-    return max((name for name, _ in SHOWN if f"{line} ".startswith(f"{name} ")), key=len)
+    return max(
+        (name for name, _ in VISIBLE_PARAMETERS if f"{line} ".startswith(f"{name} ")), key=len
+    )
 
 
 def b2ct(line: str, *more: str) -> Result:
@@ -106,13 +108,13 @@ def b2ct(line: str, *more: str) -> Result:
 
 
 def test_the_table_has_each_command_that_logs_in() -> None:
-    logging_in = {name for name, one in SHOWN if "--ask-become-pass" in one.opts}
+    logging_in = {name for name, one in VISIBLE_PARAMETERS if "--ask-become-pass" in one.opts}
     assert {command_of(line) for line, *_ in TABLE} == logging_in - {
         "startup",
         "install",
         "rehearse",
     }
-    dry = {name for name, one in SHOWN if "--dry-run" in one.opts} & logging_in
+    dry = {name for name, one in VISIBLE_PARAMETERS if "--dry-run" in one.opts} & logging_in
     listed = {command_of(line) for line, *_ in TABLE if line.endswith("--dry-run")}
     assert listed == dry - {"startup", "install"}
 

@@ -13,9 +13,9 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from iso_builder.oemdrv import build_oemdrv
-from tests.support.media.fake_usb_key import STICK, plugged_in
+from tests.support.media.fake_usb_key import USB_KEY_BYTES, plugged_in_usb_key
 from tests.support.media.fakehost import FakeHost
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
 
@@ -74,7 +74,7 @@ def test_the_list_is_there_for_programs(machine):
 
 @pytest.fixture
 def stick(tmp_path):
-    with plugged_in(tmp_path) as made:
+    with plugged_in_usb_key(tmp_path) as made:
         yield made
 
 
@@ -92,7 +92,7 @@ def test_writing_with_confirmation_reports_what_was_done(stick, image):
     assert f"{image} is on SanDisk Ultra Fit, serial 4C530001" in result.output
     assert "5.2 MB written in" in result.output
     assert "read back and verified" in result.output
-    assert stick.content() == image.read_bytes() + b"#" * (STICK - (5 << 20))
+    assert stick.content() == image.read_bytes() + b"#" * (USB_KEY_BYTES - (5 << 20))
 
 
 @needs_root
@@ -165,8 +165,8 @@ main(["usb", "write", *sys.argv[2:]], obj=Host(root / "sys", root / "dev", root 
     ("answer", "code"), [("Ultra Fit 4C530001", 0), ("yes", 2), ("Ultra Fit", 2)]
 )
 def test_at_a_terminal_model_and_serial_are_typed_back(stick, image, answer, code):
-    argv = ["-c", _TYPED, str(stick.machine.root), str(image), str(stick.link)]
-    child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=FAR_S)
+    argv = ["-c", _TYPED, str(stick.fake_host.root), str(image), str(stick.link)]
+    child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=LONG_TIMEOUT_S)
     child.expect("All data on this USB key will be lost")
     child.expect("SanDisk Ultra Fit, serial 4C530001")
     child.expect("Type its model and serial number")
@@ -187,8 +187,8 @@ def test_servers_that_a_key_has_noted_are_not_lost_unseen(stick, image, tmp_path
     build_oemdrv(tmp_path / "key.img", files, kind="stick")
     with Path(stick.node).open("r+b") as device:
         device.write((tmp_path / "key.img").read_bytes())
-    argv = ["-c", _TYPED, str(stick.machine.root), str(image), str(stick.link)]
-    child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=FAR_S)
+    argv = ["-c", _TYPED, str(stick.fake_host.root), str(image), str(stick.link)]
+    child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=LONG_TIMEOUT_S)
     child.expect_exact("servers recorded on it: 2 (b2ct discover adds them to site.yml)")
     child.sendline("no")
     child.expect(pexpect.EOF)

@@ -28,8 +28,8 @@ from tests.support.deploy.deployed_site import (
 )
 from tests.support.deploy.fixtures import PASSWORD
 from tests.support.doubles.oned import Oned
-from tests.support.doubles.oned.stage import Stage
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.doubles.oned.stage import OnedStage
+from tests.support.opennebula.fixtures import ModuleCloud
 
 pytestmark = pytest.mark.slow
 WWID, OTHER_WWID, SBD_WWID = (f"3600508b400105e2100009000004{digit}0000" for digit in "9ab")
@@ -68,8 +68,8 @@ def cloud(small, tmp_path):
     with Oned(login) as oned:
         small.variables["opennebula_objects_endpoint"] = oned.endpoint
         small.variables["opennebula_objects_auth_file"] = str(login)
-        cloud = Cloud(oned, login)
-        cloud.stage = Stage(oned, "node1", "node2")
+        cloud = ModuleCloud(oned, login)
+        cloud.stage = OnedStage(oned, "node1", "node2")
         yield cloud
 
 
@@ -326,10 +326,10 @@ def test_a_hypervisor_is_renamed_in_opennebula_and_on_the_node_first(small, clou
 def test_the_module_registers_no_server_twice(small, cloud, monkeypatch):
     monkeypatch.setenv("B2CT_NODE_ROOT", str(small.node("control1").root))
     hosts = [{"name": "node9"}]
-    failure = cloud.fails("host", hosts=hosts, addresses={"node9": "10.20.0.21"})
+    failure = cloud.run_failing("host", hosts=hosts, addresses={"node9": "10.20.0.21"})
     assert "node9 has the address of the host node1" in failure
-    assert cloud.one("host", "node9") is None
-    cloud.done("host", hosts=hosts, addresses={"node9": "10.20.0.29"}, wait=False)
+    assert cloud.find_object("host", "node9") is None
+    cloud.run_ok("host", hosts=hosts, addresses={"node9": "10.20.0.29"}, wait=False)
 
 
 def test_dropping_a_hypervisor_needs_consent_only_if_vms_are_cut_off(
@@ -340,7 +340,7 @@ def test_dropping_a_hypervisor_needs_consent_only_if_vms_are_cut_off(
     monkeypatch.setenv("PATH", str(getent.parent), prepend=":")
     small.edit("nodes.node2", None)
     assert not refusal(small)
-    cloud.stage.machine("node2")
+    cloud.stage.add_vm("node2")
     assert "in use by VM 0; deploy needs --consent" in refusal(small)
     assert not refusal(small, "--consent")
     getent.write_text("#!/bin/sh\necho 10.20.0.22 STREAM node2\n")
@@ -370,14 +370,16 @@ def test_moving_the_slurm_controller_away_from_its_homes_needs_consent(small, re
 
 def test_objects_are_fixed_only_while_a_vm_uses_them(small, cloud, refusal):
     ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
-    cloud.done("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
-    cloud.done("image", name="data", datastore="default", type="datablock", size=1)
+    cloud.run_ok("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
+    cloud.run_ok("image", name="data", datastore="default", type="datablock", size=1)
     small.edit("opennebula.datastores.system", {"tm_mad": "ssh"})
     small.edit("opennebula.images.data", {"type": "datablock", "size": "1MiB", "persistent": True})
     small.edit("hardware.server.attach.service.bridge", "br-new")
     small.edit("networks.service.ipv4.vm_ranges", [{"first": "10.20.0.200", "last": "10.20.0.209"}])
     assert not refusal(small)
-    cloud.stage.machine("node1", more="DISK=[IMAGE_ID=0]\nNIC=[NETWORK_ID=0,IP=10.20.0.240]")
+    cloud.stage.add_vm(
+        "node1", extra_template="DISK=[IMAGE_ID=0]\nNIC=[NETWORK_ID=0,IP=10.20.0.240]"
+    )
     output = refusal(small, "node2")
     assert "system.tm_mad changes from local to ssh, but the old value is in use by VM 0" in output
     assert "data.persistent changes from false to true" in output
@@ -394,9 +396,9 @@ def test_a_new_driver_and_a_reused_vlan_id_are_refused(small, cloud, refusal):
         return {"vn_mad": "802.1Q", "attributes": attributes, "ranges": own}
 
     tagged = {"vn_mad": "802.1Q", "phydev": "eno1", "vlan_id": "75", "bridge": "onebr.74"}
-    cloud.done("network", name="a", **tagged)
-    cloud.done("network", name="c", vn_mad="fw", bridge="br-c", address_ranges=ranges)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
+    cloud.run_ok("network", name="a", **tagged)
+    cloud.run_ok("network", name="c", vn_mad="fw", bridge="br-c", address_ranges=ranges)
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=1]")
     networks = {"a": network(75), "b": network(74), "c": network(76)}
     small.edit("opennebula.virtual_networks", networks)
     output = refusal(small)
@@ -412,8 +414,8 @@ def test_ceph_keeps_the_pool_and_cluster_of_its_images(small, cloud, refusal):
     small.edit("opennebula.datastores.rbd", {"ds_mad": "ceph"})
     small.save()
     template = ceph_datastores(load_site(small.folder))["rbd"]
-    cloud.done("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=template)
-    cloud.done("image", name="data", datastore="rbd", type="datablock", size=1)
+    cloud.run_ok("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=template)
+    cloud.run_ok("image", name="data", datastore="rbd", type="datablock", size=1)
     small.edit("ceph.user", "other")
     assert not refusal(small)
     small.edit("ceph.pool", "other")
@@ -436,8 +438,8 @@ def test_a_host_name_that_was_changed_by_hand_is_repaired(small, refusal):
 
 
 def test_reordered_datastores_do_not_swap_their_mounts(small, cloud, refusal):
-    cloud.done("datastore", name="a", type="system", tm_mad="qcow2")
-    cloud.done("datastore", name="b", type="system", tm_mad="local")
+    cloud.run_ok("datastore", name="a", type="system", tm_mad="qcow2")
+    cloud.run_ok("datastore", name="b", type="system", tm_mad="local")
     small.data |= {section: pair_site()[section] for section in ("cluster", "san")}
     small.edit("san.filesystem.mount", f"{DATASTORES}/100")
     small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ab"})
@@ -447,7 +449,7 @@ def test_reordered_datastores_do_not_swap_their_mounts(small, cloud, refusal):
 
 
 def test_the_format_of_an_image_is_compared_in_any_case(small, cloud, refusal):
-    cloud.done("image", name="data", datastore="default", type="datablock", size=1, format="raw")
+    cloud.run_ok("image", name="data", datastore="default", type="datablock", size=1, format="raw")
     small.edit("opennebula.images.data", {"type": "datablock", "size": "1MiB", "format": "RAW"})
     assert not refusal(small)
     small.edit("opennebula.images.data.format", "qcow2")
@@ -536,12 +538,12 @@ def test_sbd_is_disabled_before_its_section_is_removed(with_sbd, refusal):
 
 def test_a_range_is_replaced_only_without_leases(small, cloud, refusal):
     ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
-    cloud.done("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
+    cloud.run_ok("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
     networks = [{"name": "service", "ranges": ranges}]
-    cloud.done("record", moment="after", objects={"networks": networks})
+    cloud.run_ok("record", moment="after", objects={"networks": networks})
     small.edit("networks.service.ipv4.vm_ranges", [{"first": "10.20.0.150", "last": "10.20.0.159"}])
     assert not refusal(small)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=0]")
     output = refusal(small)
     assert "service.ranges changes from IP4 10.20.0.200" in output, output
     assert "to IP4 10.20.0.150 × 10, but the old value is in use by" in output, output
@@ -551,12 +553,12 @@ def test_thin_volumes_are_chosen_before_the_first_image(small, cloud, refusal):
     thin = {"LVM_THIN_ENABLE": True}
     small.edit("opennebula.datastores.default.attributes", thin)
     small.edit("opennebula.datastores.thin", {"ds_mad": "fs", "attributes": dict(thin)})
-    cloud.done("datastore", name="thin", ds_mad="fs", tm_mad="local", template=thin)
-    cloud.done("image", name="a", datastore="thin", type="datablock", size=1)
+    cloud.run_ok("datastore", name="thin", ds_mad="fs", tm_mad="local", template=thin)
+    cloud.run_ok("image", name="a", datastore="thin", type="datablock", size=1)
     assert not refusal(small)
-    cloud.done("image", name="b", datastore="default", type="datablock", size=1)
+    cloud.run_ok("image", name="b", datastore="default", type="datablock", size=1)
     assert "LVM_THIN_ENABLE changes from none to YES" in refusal(small)
-    assert "would strand image 1" in cloud.fails("datastore", name="default", template=thin)
+    assert "would strand image 1" in cloud.run_failing("datastore", name="default", template=thin)
 
 
 @pytest.mark.parametrize(
@@ -568,7 +570,7 @@ def test_thin_volumes_are_chosen_before_the_first_image(small, cloud, refusal):
     ],
 )
 def test_only_a_new_vlan_is_refused_for_an_automatic_id(small, cloud, refusal, file, text):
-    cloud.done("network", name="a", vn_mad="802.1Q", phydev="eno1", vlan_id="automatic")
+    cloud.run_ok("network", name="a", vn_mad="802.1Q", phydev="eno1", vlan_id="automatic")
     attributes = {"PHYDEV": "eno1", "AUTOMATIC_VLAN_ID": "YES"}
     small.edit("opennebula.virtual_networks.a", {"vn_mad": "802.1Q", "attributes": attributes})
     small.edit(
@@ -600,11 +602,11 @@ def test_a_bridge_with_running_vms_stays(small, refusal, backend):
 def test_nat_stays_while_vms_have_leases(small, cloud, refusal):
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
-    cloud.done("network", name="vms", vn_mad="fw", bridge="br-vms", address_ranges=ranges)
+    cloud.run_ok("network", name="vms", vn_mad="fw", bridge="br-vms", address_ranges=ranges)
     unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
     enabled = small.node("control1").write(unit)
     assert not refusal(small)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=0]")
     expected = "networks.vms.nat changes from true to false, but the old value is in use by VM 0"
     assert expected in refusal(small, "control1")
     small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
@@ -631,12 +633,12 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, clo
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.2", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
-    cloud.done("network", name="vms", address_ranges=ranges, **network)
+    cloud.run_ok("network", name="vms", address_ranges=ranges, **network)
     unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
     small.node("control1").write(unit)
     small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
     assert not refusal(small)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=0]")
     assert "networks.vms.ipv4.gateway changes from 10.9.0.1 to 10.9.0.2" in refusal(small)
     assert not refusal(small, "--consent")
     small.edit("networks.vms.ipv4.gateway", "10.9.0.1")
@@ -646,8 +648,8 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, clo
 def test_replacing_the_nat_network_needs_consent_while_vms_use_its_gateway(small, cloud, refusal):
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
-    cloud.done("network", name="vms", address_ranges=ranges, **network)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    cloud.run_ok("network", name="vms", address_ranges=ranges, **network)
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=0]")
     front = small.node("control1")
     front.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
     unit = "etc/systemd/system/b2ct-vm-gateway.service"
@@ -664,9 +666,9 @@ def test_a_vm_on_a_reservation_uses_the_gateway_of_its_parent(small, cloud, refu
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
     for name in ("vms", "reserved"):
-        cloud.done("network", name=name, address_ranges=ranges, **network)
+        cloud.run_ok("network", name=name, address_ranges=ranges, **network)
     cloud.stage.world.get("vn", 1)["parent"] = 0
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=1]")
     unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
     small.node("control1").write(unit)
     small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
@@ -678,9 +680,9 @@ def test_the_gateway_of_a_users_network_with_the_same_name_is_not_compared(small
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     for name, gateway in (("vms", "10.9.0.1"), ("reserved", "10.9.0.10")):
         network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": gateway}}
-        cloud.done("network", name=name, address_ranges=ranges, **network)
-    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
-    cloud.done("user", name="alice", password="a-long-password")
+        cloud.run_ok("network", name=name, address_ranges=ranges, **network)
+    cloud.stage.add_vm("node1", extra_template="NIC=[NETWORK_ID=1]")
+    cloud.run_ok("user", name="alice", password="a-long-password")
     cloud.stage.world.get("vn", 1).update(name="vms", uid=2, gid=1)
     unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
     small.node("control1").write(unit)
@@ -730,10 +732,10 @@ def test_a_datastore_with_images_gets_no_bridge(small, cloud, refusal):
     bridge = {"BRIDGE_LIST": "node1"}
     small.edit("opennebula.datastores.default.attributes", bridge)
     assert not refusal(small)
-    cloud.done("image", name="a", datastore="default", type="datablock", size=1)
+    cloud.run_ok("image", name="a", datastore="default", type="datablock", size=1)
     assert "BRIDGE_LIST changes from none to node1" in refusal(small)
-    assert "would strand image 0" in cloud.fails("datastore", name="default", template=bridge)
-    cloud.done("datastore", name="default", template=bridge, only_registered_bridges=True)
+    assert "would strand image 0" in cloud.run_failing("datastore", name="default", template=bridge)
+    cloud.run_ok("datastore", name="default", template=bridge, only_registered_bridges=True)
 
 
 def test_san_grow_compares_too(site, stages, monkeypatch):

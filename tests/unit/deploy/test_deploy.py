@@ -20,7 +20,7 @@ from b2ct.errors import B2ctError
 from b2ct.system.process import process
 from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
 from tests.support.sites.site_texts import BASE
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -224,7 +224,7 @@ def test_an_ended_deploy_leaves_no_process(
         assert task is not None
         assert ansibles(tmp_path)
         running.send_signal(number)
-        output, _ = running.communicate(timeout=FAR_S)
+        output, _ = running.communicate(timeout=LONG_TIMEOUT_S)
     if number == signal.SIGKILL:
         # Nothing is left that could end the task at once; Ansible notices and does.
         until("the task has ended", lambda: not task.alive)

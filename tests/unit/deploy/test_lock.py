@@ -11,7 +11,7 @@ import pytest
 
 from b2ct.deploy import lock
 from b2ct.errors import B2ctError
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 #: Takes the lock again and again, and fails if anybody else is inside at the same time.
 _TAKER = """\
@@ -38,7 +38,7 @@ def test_only_one_of_many_processes_is_inside(tmp_path: Path) -> None:
         subprocess.Popen([sys.executable, "-c", _TAKER, tmp_path], stderr=subprocess.PIPE)
         for _ in range(3)
     ]
-    errors = [taker.communicate(timeout=FAR_S)[1] for taker in takers]
+    errors = [taker.communicate(timeout=LONG_TIMEOUT_S)[1] for taker in takers]
     assert errors == [b"", b"", b""]
     assert list(tmp_path.iterdir()) == []
 

@@ -150,8 +150,8 @@ def test_balanced_services_keep_their_marks_and_the_directors_their_network():
         variables = {name: value for name, value in variables.items() if name.startswith("lvs")}
         variables |= {"ansible_managed": "", "inventory_hostname": "lvs1"}
         variables["__lvs_deployed"] = {"results": [{"lvs_marks": state.lvs_marks(conf)}]}
-        conf = abroad.rendered("lvs", state.KEEPALIVED_CONF, variables)
-        rules = abroad.rendered("lvs", "usr/libexec/keepalived/b2ct-lvs-mark", variables)
+        conf = abroad.render_role_file("lvs", state.KEEPALIVED_CONF, variables)
+        rules = abroad.render_role_file("lvs", "usr/libexec/keepalived/b2ct-lvs-mark", variables)
         wanted.add(variables["lvs_instances"][0]["name"])
         written |= {*re.findall(r"lvs_sync.*|.*\n.*fwmark.*|.*mark set.*", conf + rules)}
     assert len(wanted) == 2
@@ -168,10 +168,14 @@ def test_caches_keep_their_ports_on_the_controller_and_on_new_workers(tmp_path, 
     wanted = set()
     written = set()
     for seed in range(6):
-        variables = abroad.variables(tmp_path, json.dumps(shuffled(data, random.Random(seed))))
+        variables = abroad.control_node_variables(
+            tmp_path, json.dumps(shuffled(data, random.Random(seed)))
+        )
         variables["__workers_vpn_deployed"] = {"relay_ports": state.relay_ports()}
         for cache in evaluate("{{ __workers_vpn_caches }}", own | variables):
-            text = abroad.rendered("workers_vpn", f"{unit}.socket", variables | {"item": [cache]})
+            text = abroad.render_role_file(
+                "workers_vpn", f"{unit}.socket", variables | {"item": [cache]}
+            )
             node.write(f"{unit}-{cache['relay']}.socket", text)
             written.add((cache["address"], str(cache["relay"])))
         variables["__batch_deployed"] = {"relay_ports": state.relay_ports()}

@@ -28,9 +28,14 @@ from b2ct.model import Site
 from b2ct.remote.connection import Connection, socket_folder
 from b2ct.system.process import _children, _descendants
 from tests.support.deploy.fixtures import PASSWORD
-from tests.support.doubles.ssh_vms import USER, ssh_server, sshd_command, users_with_sshd
+from tests.support.doubles.ssh_vms import (
+    USER,
+    find_or_unpack_sshd,
+    passwd_with_sshd_user,
+    sshd_command,
+)
 from tests.support.sites.site_texts import BASE
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -115,7 +120,7 @@ class Nodes:
                 self.ports[name] = trial.getsockname()[1]
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / "key")]
         subprocess.run(keygen, check=True)
-        (folder / "passwd").write_text(users_with_sshd())
+        (folder / "passwd").write_text(passwd_with_sshd_user())
         self.site: Site = load_site(self.copy("here"))
         stack.callback(lambda: [self.power_off(name) for name in list(self._servers)])
         for name in NAMES:
@@ -199,7 +204,7 @@ class Nodes:
 
 @pytest.fixture(scope="module")
 def sshd(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return ssh_server(tmp_path_factory.mktemp("sshd"))
+    return find_or_unpack_sshd(tmp_path_factory.mktemp("sshd"))
 
 
 @pytest.fixture
@@ -319,7 +324,7 @@ def test_a_node_that_hangs_is_not_waited_for(nodes: Nodes) -> None:
     begun = time.monotonic()
     with socket.create_server(("127.0.0.1", nodes.ports["control1"])), nodes.hold("ada"):
         assert REFUSED in nodes.refusal("bob")
-    assert time.monotonic() - begun < FAR_S / 10  # half of what a login may take
+    assert time.monotonic() - begun < LONG_TIMEOUT_S / 10  # half of what a login may take
 
 
 def test_a_site_without_a_control_node(nodes: Nodes) -> None:
@@ -337,7 +342,7 @@ def test_the_clock_of_the_holder_does_not_count(nodes: Nodes) -> None:
         file = nodes.folder / name / "lock"
         file.write_text(file.read_text().replace('"since": "20', '"since": "19'))
     holder = site_lock.holder(nodes.site, nodes.connection)
-    assert abs(datetime.now(UTC) - holder.since) < timedelta(seconds=FAR_S)
+    assert abs(datetime.now(UTC) - holder.since) < timedelta(seconds=LONG_TIMEOUT_S)
 
 
 def test_a_damaged_lock_is_no_lock(nodes: Nodes) -> None:

@@ -5,8 +5,8 @@ import pytest
 from b2ct.derived.storage import placements
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from tests.support.sites.cloud_sites import checked
-from tests.support.sites.san_datastores import GFS2, deployed, san_site
+from tests.support.sites.cloud_sites import check_site
+from tests.support.sites.san_datastores import GFS2, deployed_datastores, san_site
 
 THICK = "driver: lvm, volume_group: vg-one-0"
 THIN = "driver: lvm, volume_group: vg-one-100"
@@ -18,8 +18,8 @@ MEMBERS = {"BRIDGE_LIST": "node1 node2"}
 
 def test_gfs2_alone_gives_working_datastores(tmp_path):
     file = san_site(tmp_path, GFS2)
-    assert checked(file) == ([], [])
-    assert deployed(file) == {
+    assert check_site(file) == ([], [])
+    assert deployed_datastores(file) == {
         "system": ("qcow2", MEMBERS),
         "default": ("qcow2", MEMBERS | {"STAGING_DIR": PLACE}),
     }
@@ -27,8 +27,8 @@ def test_gfs2_alone_gives_working_datastores(tmp_path):
 
 def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tmp_path):
     file = san_site(tmp_path, THICK)
-    assert checked(file) == ([], [])
-    assert deployed(file) == {
+    assert check_site(file) == ([], [])
+    assert deployed_datastores(file) == {
         "system": ("fs_lvm_ssh", MEMBERS | {"DISK_TYPE": "BLOCK"}),
         "default": ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"}),
     }
@@ -36,7 +36,7 @@ def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tm
 
 def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path):
     block = MEMBERS | {"DISK_TYPE": "BLOCK"}
-    assert deployed(san_site(tmp_path, THIN, LVM_STORES)) == {
+    assert deployed_datastores(san_site(tmp_path, THIN, LVM_STORES)) == {
         "a": ("lvm", block | {"STAGING_DIR": PLACE}),
         "b": ("lvm", block),
         "default": (None, {}),
@@ -46,8 +46,8 @@ def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path)
 def test_explicit_settings_win_and_new_datastores_follow_them(tmp_path):
     stores = "{system: {tm_mad: shared, attributes: {BRIDGE_LIST: node2}}, more: {ds_mad: fs}}"
     file = san_site(tmp_path, GFS2, f"datastores: {stores}")
-    assert checked(file) == ([], [])
-    found = deployed(file)
+    assert check_site(file) == ([], [])
+    found = deployed_datastores(file)
     assert found["system"] == ("shared", {"BRIDGE_LIST": "node2"})
     assert found["more"] == found["default"] == ("shared", MEMBERS | {"STAGING_DIR": PLACE})
 
@@ -76,14 +76,14 @@ def test_the_model_says_what_the_front_end_stores(tmp_path, san, on_front_end):
 
 def test_a_file_datastore_stays_on_the_front_end(tmp_path):
     cloud = "datastores: {context: {type: file, ds_mad: fs, tm_mad: shared}}"
-    assert deployed(san_site(tmp_path, GFS2, cloud))["context"] == ("shared", {})
+    assert deployed_datastores(san_site(tmp_path, GFS2, cloud))["context"] == ("shared", {})
 
 
 def test_a_host_without_the_san_is_refused_in_the_cluster_of_its_datastore(tmp_path):
     third = """node3: {roles: [hypervisor], hardware: box, nics: [eno1, ens1f0, ens1f1],
                        addresses: {service: 10.20.0.23}}"""
     members = "{name: unit, nodes: [node1, node2]}"
-    problems, _ = checked(san_site(tmp_path, THICK, nodes=third, cluster=members))
+    problems, _ = check_site(san_site(tmp_path, THICK, nodes=third, cluster=members))
     assert "node3 would use that without access to the SAN" in "\n".join(problems)
 
 
@@ -116,27 +116,27 @@ def test_check_refuses_what_cannot_work_but_the_site_can_be_maintained(
     tmp_path, san, cloud, message
 ):
     file = san_site(tmp_path, san, cloud)
-    problems, _ = checked(file)
+    problems, _ = check_site(file)
     assert problems and all(message in problem for problem in problems)
     assert load_site(file).san is not None
 
 
 def test_a_subscription_has_the_driver_lvm_before_7_4(tmp_path):
     cloud = f"{{{LVM_STORES}, version: '7.2', repository: 'https://packages.example.org/one'}}"
-    problems, notes = checked(san_site(tmp_path, THIN, cloud))
+    problems, notes = check_site(san_site(tmp_path, THIN, cloud))
     assert problems == []
     assert any("do not lock the volume group" in note for note in notes)
 
 
 def test_thin_volumes_get_a_warning(tmp_path):
     cloud = "datastores: {default: {attributes: {LVM_THIN_ENABLE: 'YES'}}}"
-    problems, (note,) = checked(san_site(tmp_path, THICK, cloud))
+    problems, (note,) = check_site(san_site(tmp_path, THICK, cloud))
     assert problems == []
     assert "live migration is refused" in note
 
 
 def test_lvm_that_copies_folders_is_refused_on_nfs(tmp_path):
-    (problem,), _ = checked(san_site(tmp_path, THICK, nfs=NFS))
+    (problem,), _ = check_site(san_site(tmp_path, THICK, nfs=NFS))
     assert "the driver 'fs_lvm_ssh' would delete the files of a VM" in problem
 
 
@@ -144,5 +144,5 @@ def test_an_lvm_image_datastore_can_be_added_beside_one_that_keeps_its_files(tmp
     existing = "system: {tm_mad: fs_lvm_ssh}, default: {tm_mad: local}"
     added = "raw: {ds_mad: fs, tm_mad: fs_lvm_ssh}"
     file = san_site(tmp_path, THICK, f"datastores: {{{existing}, {added}}}")
-    assert checked(file) == ([], [])
-    assert deployed(file)["raw"] == ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"})
+    assert check_site(file) == ([], [])
+    assert deployed_datastores(file)["raw"] == ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"})

@@ -21,9 +21,9 @@ from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
-from tests.support.sites.cloud_sites import checked, write_site
-from tests.support.sites.package_sources import load, media, text
-from tests.support.sites.site_texts import BASE, notes
+from tests.support.sites.cloud_sites import check_site, write_site
+from tests.support.sites.package_sources import installer_texts, site_text_with, write_and_load
+from tests.support.sites.site_texts import BASE, notes_of
 
 pytestmark = pytest.mark.integration
 
@@ -54,15 +54,15 @@ def vendors_folder(release: Release) -> str:
 def test_roles_and_precheck_use_what_the_vendor_publishes(
     release: Release, version: str, tmp_path: Path
 ) -> None:
-    content = text(release.id, f"version: '{version}'")
+    content = site_text_with(release.id, f"version: '{version}'")
     if vendors_folder(release) not in PUBLISHED[version]:
         (tmp_path / "site.yml").write_text(content)
-        (problem,), _ = checked(tmp_path / "site.yml")
+        (problem,), _ = check_site(tmp_path / "site.yml")
         assert f"OpenNebula {version} has no public packages for {release.title}," in problem
         better = re.search(r'write version: "(.*?)"', problem)[1]
         assert vendors_folder(release) in PUBLISHED[better]
         return
-    assert about(notes(tmp_path, content)) == []
+    assert about(notes_of(tmp_path, content)) == []
     site = load_site(tmp_path)
     address = f"https://downloads.opennebula.io/repo/{version}/{vendors_folder(release)}"
     index = "dists/stable/Release" if release.suite else "repodata/repomd.xml"
@@ -70,7 +70,7 @@ def test_roles_and_precheck_use_what_the_vendor_publishes(
     for name, role in (("control1", "frontend"), ("node1", "node")):
         assert hosts[name][f"opennebula_{role}_repository"] == address
         assert f"{address}/{index}" in hosts[name]["precheck_repositories"]
-    for medium in media(site, "node1"):
+    for medium in installer_texts(site, "node1"):
         assert "opennebula.io" not in medium, "no installer checks the key's fingerprint"
 
 
@@ -91,7 +91,7 @@ def test_the_table_fits_the_vendors_packages(version: str) -> None:
 
 
 def test_a_site_without_version_keeps_7_0(tmp_path: Path) -> None:
-    assert load(tmp_path, BASE).opennebula.version == "7.0"
+    assert write_and_load(tmp_path, BASE).opennebula.version == "7.0"
     (note,) = read_site(tmp_path).notes
     assert note.message == "opennebula.version: it is not set, so the site gets OpenNebula 7.0"
 
@@ -106,7 +106,7 @@ def test_a_site_without_version_keeps_7_0(tmp_path: Path) -> None:
     ],
 )
 def test_what_may_exist_gets_a_note(cloud: str, note: str, tmp_path: Path) -> None:
-    (found,) = about(notes(tmp_path, text("debian-13", cloud)))
+    (found,) = about(notes_of(tmp_path, site_text_with("debian-13", cloud)))
     assert note in found
 
 
@@ -118,22 +118,29 @@ def test_what_may_exist_gets_a_note(cloud: str, note: str, tmp_path: Path) -> No
     ],
 )
 def test_what_does_not_exist_is_a_problem(cloud: str, problem: str, tmp_path: Path) -> None:
-    (tmp_path / "site.yml").write_text(text("debian-13", cloud))
-    (found,), _ = checked(tmp_path / "site.yml")
+    (tmp_path / "site.yml").write_text(site_text_with("debian-13", cloud))
+    (found,), _ = check_site(tmp_path / "site.yml")
     assert problem in found
 
 
 def test_one_of_several_hypervisors_without_packages(tmp_path: Path) -> None:
     node = CACHE.replace("[cache]", "[hypervisor]")
-    assert about(notes(tmp_path, text("debian-12", "version: '7.0'", nodes=node)))
-    assert about(notes(tmp_path, text("debian-12", "version: '6.10'", nodes=node)))
+    assert about(notes_of(tmp_path, site_text_with("debian-12", "version: '7.0'", nodes=node)))
+    assert about(notes_of(tmp_path, site_text_with("debian-12", "version: '6.10'", nodes=node)))
 
 
 def test_a_cache_needs_no_packages_of_opennebula(tmp_path: Path) -> None:
     for version in ("7.0", "7.4"):
-        assert about(notes(tmp_path, text("debian-12", f"version: '{version}'", nodes=CACHE))) == []
+        assert (
+            about(
+                notes_of(
+                    tmp_path, site_text_with("debian-12", f"version: '{version}'", nodes=CACHE)
+                )
+            )
+            == []
+        )
         site = load_site(tmp_path)
-        assert not any("opennebula.io" in medium for medium in media(site, "cache1"))
+        assert not any("opennebula.io" in medium for medium in installer_texts(site, "cache1"))
         hosts = inventory(site).host_variables
         assert "opennebula" not in str(hosts["cache1"]["precheck_repositories"])
         assert [name for name in hosts if hosts[name]["base_remove_opennebula_repository"]] == [
@@ -150,11 +157,11 @@ def test_a_login_reaches_no_medium(release: str, in_vault: bool, tmp_path: Path)
     if in_vault:
         cloud = f"{cloud}, repository_login: vault_one"
         own = f"{own}, login: vault_own"
-    found = notes(tmp_path, text(release, cloud, f"repositories: [{{{own}}}]"))
+    found = notes_of(tmp_path, site_text_with(release, cloud, f"repositories: [{{{own}}}]"))
     assert sum("contains a password or token" in note for note in found) == (0 if in_vault else 2)
     assert TOKEN not in str(found)
     site = load_site(tmp_path)
-    for medium in media(site, "node1"):
+    for medium in installer_texts(site, "node1"):
         assert not re.search(f"{TOKEN}|ee.example.org|own.example.org", medium)
     node = inventory(site).host_variables["node1"]
     one, other = (
@@ -173,7 +180,7 @@ def test_the_password_of_a_login_is_hidden_in_logs() -> None:
 
 def test_a_login_of_a_mirror_gets_a_note(tmp_path: Path) -> None:
     mirror = f"mirrors: {{debian-12: {{url: 'https://ada:{TOKEN}@m.example.org'}}}}"
-    found = notes(tmp_path, text("debian-12", "", mirror))
+    found = notes_of(tmp_path, site_text_with("debian-12", "", mirror))
     assert "b2ct builds no USB key, ISO" in about(found, "install.mirrors.debian-12.url")[0]
     node = inventory(load_site(tmp_path)).host_variables["node1"]
     assert TOKEN not in str(node["precheck_repositories"])
@@ -191,7 +198,7 @@ def test_no_medium_is_made_with_the_login_of_a_mirror(
     tmp_path: Path, release: str, mirror: str
 ) -> None:
     mirrors = f"mirrors: {{{release}: {{{mirror.format(f'ada:{TOKEN}@')}}}}}"
-    site = load(tmp_path, text(release, "", mirrors))
+    site = write_and_load(tmp_path, site_text_with(release, "", mirrors))
     with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as own:
         render_all(site, NoHashes())
     with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as common:
@@ -202,8 +209,8 @@ def test_no_medium_is_made_with_the_login_of_a_mirror(
 def test_no_worker_is_made_with_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     address = f"https://ada:{TOKEN}@m.example.org"
     mirrors = f"mirrors: {{debian-13: {{url: '{address}'}}}}"
-    content = text("debian-13", "version: '7.4'", mirrors)
-    site = load(tmp_path, f"{content}cvmfs: {{package_repository: '{address}'}}\n")
+    content = site_text_with("debian-13", "version: '7.4'", mirrors)
+    site = write_and_load(tmp_path, f"{content}cvmfs: {{package_repository: '{address}'}}\n")
     monkeypatch.setattr("b2ct.image.workers.cvmfs.Client.get_small_file", lambda *_: b"")
     monkeypatch.setattr("b2ct.image.workers.cvmfs.extract_key", lambda *_, **__: b"key")
     monkeypatch.setattr(
@@ -221,25 +228,25 @@ def test_no_medium_configures_a_repository_whose_key_is_pinned(
     tmp_path: Path, release: str, name: str
 ) -> None:
     own = f"name: {name}, url: 'https://own.example.org', gpg_key: 'https://own.example.org/k'"
-    site = load(tmp_path, text(release, "", f"repositories: [{{{own}}}]"))
-    assert not any("own.example.org" in medium for medium in media(site, "node1"))
+    site = write_and_load(tmp_path, site_text_with(release, "", f"repositories: [{{{own}}}]"))
+    assert not any("own.example.org" in medium for medium in installer_texts(site, "node1"))
 
 
 def test_a_pair_on_el_is_told_the_lines_for_elrepo(tmp_path: Path) -> None:
     raw = yaml.safe_load(EXAMPLE.read_text())
     repositories = raw["install"].pop("repositories")
-    (note,) = about(notes(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
+    (note,) = about(notes_of(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
     assert [yaml.safe_load(re.search(r"add (\{.*\});", note)[1])] == repositories
-    assert about(notes(tmp_path, EXAMPLE.read_text()), "ha.volumes") == []
+    assert about(notes_of(tmp_path, EXAMPLE.read_text()), "ha.volumes") == []
     hosts = inventory(load_site(tmp_path)).host_variables
     assert [one["name"] for one in hosts["control1"]["base_repositories"]] == ["elrepo"]
     assert hosts["node3"]["base_repositories"] == [], "apt cannot read it"
-    found = notes(tmp_path, EXAMPLE.read_text().replace("      family: el\n", ""))
+    found = notes_of(tmp_path, EXAMPLE.read_text().replace("      family: el\n", ""))
     assert any("both apt and dnf will read 'elrepo'" in one for one in found)
 
 
 def test_a_site_from_before_the_key_version_opens_with_a_note(tmp_path: Path) -> None:
-    content = text("debian-13", "database: sqlite")
+    content = site_text_with("debian-13", "database: sqlite")
     (tmp_path / "site.yml").write_text(content)
     found = read_site(tmp_path).notes
     (note,) = [one for one in found if "7.0 has no public packages for Debian 13" in str(one)]
@@ -248,7 +255,7 @@ def test_a_site_from_before_the_key_version_opens_with_a_note(tmp_path: Path) ->
 
 def test_one_hypervisor_without_packages_stops_only_check(tmp_path: Path) -> None:
     file = write_site(tmp_path, "version: '7.0'", nodes="node2: {release: debian-13}")
-    (problem,), _ = checked(file)
+    (problem,), _ = check_site(file)
     assert "7.0 has no public packages for Debian 13, the release of node2" in problem
     assert "node2" in load_site(file).resolved
 
@@ -258,5 +265,5 @@ def test_a_pair_on_centos_stream_needs_its_own_drbd(tmp_path, repository, faults
     raw = yaml.safe_load(EXAMPLE.read_text())
     raw["install"]["release"] = "centos-stream-9"
     raw["install"]["repositories"][0]["name"] = repository
-    found = about(notes(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
+    found = about(notes_of(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
     assert ["ELRepo builds no DRBD module" in note for note in found] == [True] * faults

@@ -12,8 +12,16 @@ from b2ct.inventory import inventory, needed_secrets
 from b2ct.inventory.secrets import check_secret
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, load_site, read_site
-from tests.support.sites.cloud_sites import checked, write_site
-from tests.support.sites.storage_clients import CEPH, FENCED, IN_CEPH, PLACE, SAN, SHARED, nfs
+from tests.support.sites.cloud_sites import check_site, write_site
+from tests.support.sites.storage_clients import (
+    CEPH,
+    DATASTORES_PATH,
+    FENCED_HARDWARE,
+    IN_CEPH,
+    SAN,
+    SHARED,
+    nfs,
+)
 
 
 def variables(file: Path, node: str = "node1") -> dict[str, Any]:
@@ -26,8 +34,13 @@ def notes(file: Path) -> str:
 
 def test_one_line_puts_the_datastores_on_nfs(tmp_path: Path) -> None:
     file = write_site(tmp_path, SHARED, nfs=nfs())
-    assert checked(file) == ([], [])
-    mount = {"source": "198.51.100.9:/export/one", "path": PLACE, "options": [], "datastore": True}
+    assert check_site(file) == ([], [])
+    mount = {
+        "source": "198.51.100.9:/export/one",
+        "path": DATASTORES_PATH,
+        "options": [],
+        "datastore": True,
+    }
     for node in ("control1", "node1", "node2"):
         assert variables(file, node)["nfs_client_mounts"] == [mount]
     assert variables(file)["opennebula_node_nfs"]
@@ -35,7 +48,7 @@ def test_one_line_puts_the_datastores_on_nfs(tmp_path: Path) -> None:
 
 def test_another_folder_is_no_datastore_and_only_for_its_nodes(tmp_path: Path) -> None:
     file = write_site(tmp_path, SHARED, nfs=nfs("mount: /srv/soft, options: [ro], nodes: [node2]"))
-    problems, found = checked(file)
+    problems, found = check_site(file)
     assert problems == [] and "the site gives node1 and node2 none" in found[0]
     assert "nfs_client_mounts" not in variables(file)
     assert not variables(file, "node2")["nfs_client_mounts"][0]["datastore"]
@@ -52,17 +65,20 @@ def test_another_folder_is_no_datastore_and_only_for_its_nodes(tmp_path: Path) -
         (nfs("options: [bg]"), "'bg' disturbs that"),
         (nfs("options: ['hard intr']"), "one option in each entry"),
         (nfs("options: [ro]"), "OpenNebula must write to its datastores"),
-        (f"{nfs()}\ntwo: {{source: 'a:/b', mount: {PLACE}/1}}", "one would be inside the other"),
+        (
+            f"{nfs()}\ntwo: {{source: 'a:/b', mount: {DATASTORES_PATH}/1}}",
+            "one would be inside the other",
+        ),
     ],
 )
 def test_wrong_mounts_are_refused(tmp_path: Path, section: str, message: str) -> None:
-    (problem,) = checked(write_site(tmp_path, SHARED, nfs=section))[0]
+    (problem,) = check_site(write_site(tmp_path, SHARED, nfs=section))[0]
     assert message in problem
 
 
 def test_a_mount_hides_no_volume(tmp_path: Path) -> None:
-    volume = f"box: {{volumes: {{images: {{mount: {PLACE}/0}}}}}}"
-    (problem,) = checked(write_site(tmp_path, SHARED, nfs=nfs(), hardware=volume))[0]
+    volume = f"box: {{volumes: {{images: {{mount: {DATASTORES_PATH}/0}}}}}}"
+    (problem,) = check_site(write_site(tmp_path, SHARED, nfs=nfs(), hardware=volume))[0]
     assert "would hide the volume images of control1" in problem
 
 
@@ -70,7 +86,7 @@ def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
     text = (Path(__file__).parents[2] / "lab/sites/ha2/site.yml").read_text()
     mount = next(iter(check_text(text, tmp_path).ha.volumes.values())).mount
     (tmp_path / "site.yml").write_text(f"{text}nfs: {{{nfs(f'mount: {mount}/nfs')}}}\n")
-    (problem,) = checked(tmp_path / "site.yml")[0]
+    (problem,) = check_site(tmp_path / "site.yml")[0]
     assert "moves with the HA pair" in problem
 
 
@@ -78,15 +94,15 @@ def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
     ("keys", "refused"),
     [
         ("", True),
-        (f"mount: {PLACE}/0", True),
-        (f"mount: {PLACE}/1", False),
+        (f"mount: {DATASTORES_PATH}/0", True),
+        (f"mount: {DATASTORES_PATH}/1", False),
         ("nodes: [node1]", False),
     ],
 )
 def test_a_driver_that_would_delete_shared_disks_is_refused(
     tmp_path: Path, keys: str, refused: bool
 ) -> None:
-    problems = checked(write_site(tmp_path, nfs=nfs(keys)))[0]
+    problems = check_site(write_site(tmp_path, nfs=nfs(keys)))[0]
     assert ["'local' would delete the disks" in one for one in problems] == [True] * refused
 
 
@@ -96,14 +112,14 @@ def test_soft_mounts_get_a_note(tmp_path: Path) -> None:
 
 def test_a_volume_with_nfs_points_to_the_section(tmp_path: Path) -> None:
     volume = "box: {volumes: {images: {filesystem: nfs}}}"
-    (problem,) = checked(write_site(tmp_path, hardware=volume))[0]
+    (problem,) = check_site(write_site(tmp_path, hardware=volume))[0]
     assert "list NFS mounts in the section nfs" in problem
 
 
 def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -> None:
     fast = "datastores: {fast: {ds_mad: ceph, attributes: {POOL_NAME: ssd}}}"
     file = write_site(tmp_path, IN_CEPH, fast, ceph=CEPH)
-    assert checked(file) == ([], [])
+    assert check_site(file) == ([], [])
     stores = inventory(load_site(file)).site_variables["opennebula_objects_datastores"]
     expected = {
         "DISK_TYPE": "RBD",
@@ -116,8 +132,8 @@ def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -
     }
     assert [one["attributes"] for one in stores] == [
         expected,
-        expected | {"STAGING_DIR": PLACE},
-        expected | {"STAGING_DIR": PLACE, "POOL_NAME": "ssd"},
+        expected | {"STAGING_DIR": DATASTORES_PATH},
+        expected | {"STAGING_DIR": DATASTORES_PATH, "POOL_NAME": "ssd"},
     ]
     assert variables(file)["ceph_client_pools"] == ["one", "ssd"]
     assert "ceph_client_key" not in variables(file, "control1")
@@ -142,7 +158,7 @@ def test_a_datastore_with_its_own_access_to_ceph_is_left_alone(tmp_path: Path) -
 )
 def test_wrong_settings_of_ceph_are_refused(tmp_path: Path, keys: str, message: str) -> None:
     file = write_site(tmp_path, IN_CEPH, ceph=f"{CEPH[:-1]}, {keys}}}")
-    (problem,) = checked(file)[0]
+    (problem,) = check_site(file)[0]
     assert message in problem
 
 
@@ -182,8 +198,8 @@ BRIDGED = "attributes: {BRIDGE_LIST: node1}"
 def test_lvm_datastores_have_what_their_drivers_expect(
     tmp_path: Path, stores: str, message: str | None
 ) -> None:
-    file = write_site(tmp_path, f"datastores: {{{stores}}}", san=SAN, hardware=FENCED)
-    problems, found = checked(file)
+    file = write_site(tmp_path, f"datastores: {{{stores}}}", san=SAN, hardware=FENCED_HARDWARE)
+    problems, found = check_site(file)
     assert problems == []
     assert len(found) == bool(message) and all(message in one for one in found)
     assert variables(file)["opennebula_node_lvm"]

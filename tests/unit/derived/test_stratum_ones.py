@@ -14,8 +14,8 @@ from b2ct.derived.stratum_ones import SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model.ports import SQUID_DESTINATION_PORTS
-from tests.support.sites.cache import HERE, SITE, section
-from tests.support.sites.site_texts import altered, notes, told
+from tests.support.sites.cache import INSERTION_POINT, SITE, with_insertion_point
+from tests.support.sites.site_texts import alter_site_text, notes_of, problems_of
 from tests.support.sites.workers import workers
 
 #: From etc/cvmfs/domain.d of cvmfs-contrib/config-repo.
@@ -34,12 +34,12 @@ def variables(folder: Path, text: str) -> dict:
 
 
 def allowed(folder: Path, text: str) -> set[str]:
-    found = variables(folder, altered(HERE, section(text), SITE)[0])
+    found = variables(folder, alter_site_text(INSERTION_POINT, with_insertion_point(text), SITE)[0])
     return {*found["squid_stratum_ones"], *found["squid_further_hosts"]}
 
 
 def advice(folder: Path, text: str, about: str) -> list[str]:
-    return [note for note in notes(folder, text) if f" {about}" in note]
+    return [note for note in notes_of(folder, text) if f" {about}" in note]
 
 
 def test_all_servers_of_the_default_repositories_are_allowed(tmp_path: Path) -> None:
@@ -54,8 +54,15 @@ def test_the_servers_follow_from_the_repositories(tmp_path: Path) -> None:
     hosts = allowed(tmp_path, f"{eessi}\nsquid: {{destinations: [own.example.org]}}")
     assert {*EESSI, "cvmfs-stratum-one.cern.ch", "own.example.org"} <= hosts
     assert "grid-cvmfs-one.desy.de" not in hosts
-    assert advice(tmp_path, altered(HERE, section(eessi), SITE)[0], "cvmfs.") == []
-    text, _ = altered(HERE, workers("repositories: [software.eessi.io]"), SITE)
+    assert (
+        advice(
+            tmp_path,
+            alter_site_text(INSERTION_POINT, with_insertion_point(eessi), SITE)[0],
+            "cvmfs.",
+        )
+        == []
+    )
+    text, _ = alter_site_text(INSERTION_POINT, workers("repositories: [software.eessi.io]"), SITE)
     assert set(variables(tmp_path, text)["squid_stratum_ones"]) >= EESSI
 
 
@@ -74,7 +81,7 @@ def test_the_cache_allows_the_ports_of_the_table() -> None:
 def test_an_own_list_that_drops_the_configuration_repository(tmp_path: Path) -> None:
     own = "cvmfs:\n  repositories: [software.eessi.io]\n  stratum_ones: [.eessi.science] #!"
     assert allowed(tmp_path, own) == {".eessi.science"}
-    text, line = altered(HERE, section(own), SITE)
+    text, line = alter_site_text(INSERTION_POINT, with_insertion_point(own), SITE)
     assert advice(tmp_path, text, "cvmfs.") == [
         f"{line}: note: cvmfs.stratum_ones: it replaces b2ct's list, so the cache refuses servers"
         " of cvmfs-config.cern.ch, which has the clients' configuration, and clients go past the"
@@ -83,20 +90,31 @@ def test_an_own_list_that_drops_the_configuration_repository(tmp_path: Path) -> 
         " cvmfs-s1fnal.opensciencegrid.org"
     ]
     added = "squid: {destinations: [.cern.ch, .rl.ac.uk, .opensciencegrid.org]}"
-    assert advice(tmp_path, altered(HERE, section(added), text)[0], "cvmfs.") == []
+    assert (
+        advice(
+            tmp_path,
+            alter_site_text(INSERTION_POINT, with_insertion_point(added), text)[0],
+            "cvmfs.",
+        )
+        == []
+    )
     text = text.replace("[.eessi.science]", "[.cern.ch, .rl.ac.uk, .opensciencegrid.org]")
     (note,) = advice(tmp_path, text, "cvmfs.")
     assert "servers of software.eessi.io" in note and all(host in note for host in EESSI)
 
 
 def test_a_repository_without_a_known_server(tmp_path: Path) -> None:
-    text, line = altered(HERE, section("cvmfs:\n  repositories: [sw.example.net] #!"), SITE)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("cvmfs:\n  repositories: [sw.example.net] #!"), SITE
+    )
     assert advice(tmp_path, text, "cvmfs.") == [
         f"{line}: note: cvmfs.repositories[0]: b2ct knows no server of sw.example.net, so the cache"
         " may refuse it; add its servers to squid.destinations; if the clients do not know them"
         " either, write them under cvmfs.domains as example.net"
     ]
-    named = altered(HERE, section("squid: {destinations: [s1.example.net]}"), text)[0]
+    named = alter_site_text(
+        INSERTION_POINT, with_insertion_point("squid: {destinations: [s1.example.net]}"), text
+    )[0]
     assert advice(tmp_path, named, "cvmfs.") == []
 
 
@@ -111,13 +129,17 @@ def test_a_repository_without_a_known_server(tmp_path: Path) -> None:
 )
 def test_an_own_server_on_another_port(tmp_path: Path, server: str, *, refused: bool) -> None:
     own = f"cvmfs: {{domains: {{example.net: {{servers: ['{server}/cvmfs/@fqrn@']}}}}}}"
-    found = advice(tmp_path, altered(HERE, section(own), SITE)[0], "cvmfs.")
+    found = advice(
+        tmp_path, alter_site_text(INSERTION_POINT, with_insertion_point(own), SITE)[0], "cvmfs."
+    )
     assert [f"the cache refuses {server}," in note for note in found] == [True] * refused
 
 
 def test_workers_of_squid_are_not_the_section_workers(tmp_path: Path) -> None:
-    text, line = altered(HERE, section("squid: {workers: 4} #!"), SITE)
-    (problem,) = told(tmp_path, text)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("squid: {workers: 4} #!"), SITE
+    )
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: squid.workers: unknown setting 'workers'")
     assert "destinations" in problem and "write it as" not in problem
 
@@ -133,7 +155,7 @@ def test_virtual_networks_have_the_search_domains(tmp_path: Path) -> None:
 
 
 def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
-    text, line = altered(HERE, workers("network: private #!"), SITE)
+    text, line = alter_site_text(INSERTION_POINT, workers("network: private #!"), SITE)
     (tmp_path / "site.yml").write_text(text)
     done = CliRunner().invoke(main, ["check", str(tmp_path)])
     assert done.exit_code == 2
@@ -143,8 +165,17 @@ def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
     ) in done.output
     assert "networks.private.ipv4.gateway" in done.output
     assert CliRunner().invoke(main, ["show", str(tmp_path)]).exit_code == 0
-    assert advice(tmp_path, altered(HERE, workers(), ROUTED)[0], "workers.belle.network") == []
-    idle = altered(HERE, workers("organisation: juno\nrepositories: []"), SITE)[0]
+    assert (
+        advice(
+            tmp_path,
+            alter_site_text(INSERTION_POINT, workers(), ROUTED)[0],
+            "workers.belle.network",
+        )
+        == []
+    )
+    idle = alter_site_text(INSERTION_POINT, workers("organisation: juno\nrepositories: []"), SITE)[
+        0
+    ]
     assert advice(tmp_path, idle, "workers.belle.network") == []
 
 
@@ -162,7 +193,7 @@ def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
 def test_workers_with_other_routes_are_not_judged(
     tmp_path: Path, of_network: str, of_workers: str, is_judged: bool
 ) -> None:
-    data = yaml.safe_load(altered(HERE, workers(), SITE)[0])
+    data = yaml.safe_load(alter_site_text(INSERTION_POINT, workers(), SITE)[0])
     data["opennebula"]["version"] = "7.4"
     data["opennebula"]["virtual_networks"] = {
         "private": {"attributes": yaml.safe_load(of_network) or {}}
@@ -175,9 +206,15 @@ def test_workers_with_other_routes_are_not_judged(
 
 
 def test_the_sites_own_servers_may_need_no_gateway(tmp_path: Path) -> None:
-    text = altered(HERE, workers("organisation: juno\nrepositories: [sw.example.net]"), SITE)[0]
+    text = alter_site_text(
+        INSERTION_POINT, workers("organisation: juno\nrepositories: [sw.example.net]"), SITE
+    )[0]
     own = "cvmfs: {domains: {example.net: {servers: ['http://s1.example.net/cvmfs/@fqrn@']}}}"
-    (note,) = advice(tmp_path, altered(HERE, section(own), text)[0], "workers.belle.network")
+    (note,) = advice(
+        tmp_path,
+        alter_site_text(INSERTION_POINT, with_insertion_point(own), text)[0],
+        "workers.belle.network",
+    )
     assert "its workers go past the cache" in note
 
 
@@ -199,7 +236,7 @@ def test_the_sites_own_servers_may_need_no_gateway(tmp_path: Path) -> None:
     ],
 )
 def test_security_groups_in_the_way(tmp_path: Path, ports: str, said: str | None) -> None:
-    data = yaml.safe_load(altered(HERE, workers(), ROUTED)[0])
+    data = yaml.safe_load(alter_site_text(INSERTION_POINT, workers(), ROUTED)[0])
     rules = [{"protocol": "tcp", "direction": "outbound", "ports": ports}]
     data["opennebula"]["security_groups"] = {"narrow": {"rules": rules}}
     data["opennebula"]["virtual_networks"] = {"private": {"security_groups": ["narrow"]}}

@@ -16,9 +16,9 @@ from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
 from tests.support.sites.discover import discover
-from tests.support.sites.physical_networks import TWO_HALLS, text_of
+from tests.support.sites.physical_networks import TWO_HALLS, site_text_with
 from tests.support.sites.site_texts import BASE
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
@@ -167,7 +167,7 @@ def test_a_new_description_has_the_cards_of_node_and_hardware(tmp_path: Path, no
 
 
 def test_a_copy_of_a_node_in_a_second_subnet_stays_there(tmp_path: Path, noted) -> None:
-    (tmp_path / "site.yml").write_text(text_of(TWO_HALLS))
+    (tmp_path / "site.yml").write_text(site_text_with(TWO_HALLS))
     done = discover(noted(record(1)), tmp_path, "--yes", "--like", "node2")
     assert done.exit_code == 0, done.output
     assert load_site(tmp_path).resolved["node3"].service_address == "10.21.0.22"
@@ -203,7 +203,7 @@ def test_questions_only_where_there_is_a_choice(tmp_path: Path, noted) -> None:
     key = noted(record(1), record(2))
     words = ["-c", "from b2ct.cli import main; main()", "discover", str(key), str(tmp_path)]
     admin = pexpect.spawn(
-        sys.executable, words, timeout=FAR_S, encoding="utf-8", dimensions=(50, 200)
+        sys.executable, words, timeout=LONG_TIMEOUT_S, encoding="utf-8", dimensions=(50, 200)
     )
     admin.expect_exact("without MAC address: node1. Is server 1 (HPE DL360) one of them?")
     admin.expect_exact("Number [1]: ")
@@ -441,7 +441,7 @@ def test_a_consent_to_erase_is_asked_for_and_shown(site: Path, noted) -> None:
     consenting(site)
     words = ["discover", str(noted(record(1))), str(site), "--like", "node1"]
     program = str(Path(sys.executable).with_name("b2ct"))
-    with pexpect.spawn(program, words, encoding="utf-8", timeout=FAR_S) as run:
+    with pexpect.spawn(program, words, encoding="utf-8", timeout=LONG_TIMEOUT_S) as run:
         run.expect_exact("2) yes, erase: anything")
         run.sendline("2")
         run.expect_exact("new: node4, 10.20.0.24; erase: anything")

@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.discover.sheet import read_sheet
 from tests.support.limited import refusal_in_300_mb
-from tests.support.sites.server_lists import LIST, ROWS, SITE, workbook
+from tests.support.sites.server_lists import ROWS, SERVERS_CSV, SITE, workbook
 
 pytestmark = pytest.mark.integration
 
@@ -91,7 +91,7 @@ def test_a_workbook_that_is_too_large(tmp_path: Path, case: str) -> None:
 
 
 def test_a_text_that_is_too_wide(tmp_path: Path) -> None:
-    (tmp_path / "a.csv").write_text(LIST + "a," * 200_000 + "\n" + "a\n" * 200_000)
+    (tmp_path / "a.csv").write_text(SERVERS_CSV + "a," * 200_000 + "\n" + "a\n" * 200_000)
     (tmp_path / "site.yml").write_text(SITE)
     assert "a.csv has more than" in refusal_in_300_mb(tmp_path, "discover", "a.csv", "site.yml")
 

@@ -14,15 +14,25 @@ import yaml
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from tests.support.sites.server_lists import HEAD, LIST, ROWS, SITE, A, B, C, D, workbook
+from tests.support.sites.server_lists import (
+    CSV_HEADER,
+    MAC_A,
+    MAC_B,
+    MAC_C,
+    MAC_D,
+    ROWS,
+    SERVERS_CSV,
+    SITE,
+    workbook,
+)
 
 pytestmark = pytest.mark.integration
 
 WITHOUT_MACS = "".join(line for line in SITE.splitlines(True) if "macs:" not in line)
 BOARD = "52:54:00:99:00:04"
 BOTH = {
-    "node4": ("CZ4", {"eno1": A, "eno2": B}, "10.20.0.22"),
-    "node5": ("CZ5", {"eno1": C, "eno2": D}, "10.20.0.23"),
+    "node4": ("CZ4", {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22"),
+    "node5": ("CZ5", {"eno1": MAC_C, "eno2": MAC_D}, "10.20.0.23"),
 }
 
 
@@ -72,29 +82,36 @@ def table(cases: dict[str, Any]) -> Any:
 
 @table(
     {
-        "plain": LIST,
-        "Excel's Unicode text": LIST.replace(",", "\t").replace("\n", "\r\n").encode("utf-16"),
-        "UTF-16 without mark": LIST.encode("utf-16-be"),
-        "Windows-1252": LIST.replace(",", ";").encode("cp1252"),
-        "old Mac": LIST.replace("\n", "\r").encode("mac-roman"),
-        "bars": LIST.replace(",", " | "),
-        "spaces": LIST.replace(",", "   "),
-        "separator named": "sep=~\r\n" + LIST.replace(",", "~"),
-        "title": "Consegna server 2026;;;;\n;;;;\n" + LIST.replace(",", ";"),
-        "title with commas": "Rome, Turin, Bari, Pisa, a, b, c, d\n" + LIST.replace(",", ";"),
-        "title with known words": "Server,list\nName,Ada\n" + LIST,
-        "sum, comment, subtitle": LIST + f"#node6,,,{BOARD}\nRack 4,,,,\nTotal,2,,,\n",
-        "copied from a page": f"```csv\n{LIST}```\n",
-        "header again": LIST.replace("node5", HEAD + "node5"),
-        "empty first column": "".join(f",{line}\n" for line in LIST.splitlines()),
-        "capitals": LIST.upper(),
-        "usual words": LIST.replace(HEAD, "Host Name,S/N,Rack,MAC (eno1),eno2_mac\n"),
-        "header of two rows": LIST.replace(HEAD, "node,serial,rack,MAC,\n,,,eno1,eno2\n"),
-        "full names": LIST.replace("node4", "node4.cloud.example.org"),
-        "kept as text": LIST.replace("CZ4", '="CZ4"').replace("CZ5", "\u00a0'CZ5\u200b"),
-        "note of two lines": LIST.replace("R3", '"R3,\nbelow ""R2"""'),
-        "note after the last card": LIST.replace(B, f"{B},spare"),
-        "order number": LIST.replace("München", "202600000001").replace("R3", "202600000001"),
+        "plain": SERVERS_CSV,
+        "Excel's Unicode text": SERVERS_CSV.replace(",", "\t")
+        .replace("\n", "\r\n")
+        .encode("utf-16"),
+        "UTF-16 without mark": SERVERS_CSV.encode("utf-16-be"),
+        "Windows-1252": SERVERS_CSV.replace(",", ";").encode("cp1252"),
+        "old Mac": SERVERS_CSV.replace("\n", "\r").encode("mac-roman"),
+        "bars": SERVERS_CSV.replace(",", " | "),
+        "spaces": SERVERS_CSV.replace(",", "   "),
+        "separator named": "sep=~\r\n" + SERVERS_CSV.replace(",", "~"),
+        "title": "Consegna server 2026;;;;\n;;;;\n" + SERVERS_CSV.replace(",", ";"),
+        "title with commas": "Rome, Turin, Bari, Pisa, a, b, c, d\n"
+        + SERVERS_CSV.replace(",", ";"),
+        "title with known words": "Server,list\nName,Ada\n" + SERVERS_CSV,
+        "sum, comment, subtitle": SERVERS_CSV + f"#node6,,,{BOARD}\nRack 4,,,,\nTotal,2,,,\n",
+        "copied from a page": f"```csv\n{SERVERS_CSV}```\n",
+        "header again": SERVERS_CSV.replace("node5", CSV_HEADER + "node5"),
+        "empty first column": "".join(f",{line}\n" for line in SERVERS_CSV.splitlines()),
+        "capitals": SERVERS_CSV.upper(),
+        "usual words": SERVERS_CSV.replace(CSV_HEADER, "Host Name,S/N,Rack,MAC (eno1),eno2_mac\n"),
+        "header of two rows": SERVERS_CSV.replace(
+            CSV_HEADER, "node,serial,rack,MAC,\n,,,eno1,eno2\n"
+        ),
+        "full names": SERVERS_CSV.replace("node4", "node4.cloud.example.org"),
+        "kept as text": SERVERS_CSV.replace("CZ4", '="CZ4"').replace("CZ5", "\u00a0'CZ5\u200b"),
+        "note of two lines": SERVERS_CSV.replace("R3", '"R3,\nbelow ""R2"""'),
+        "note after the last card": SERVERS_CSV.replace(MAC_B, f"{MAC_B},spare"),
+        "order number": SERVERS_CSV.replace("München", "202600000001").replace(
+            "R3", "202600000001"
+        ),
     }
 )
 def test_the_same_list_in_other_forms(admin: Admin, case: str | bytes) -> None:
@@ -102,7 +119,7 @@ def test_the_same_list_in_other_forms(admin: Admin, case: str | bytes) -> None:
 
 
 def test_a_list_with_another_ending(admin: Admin) -> None:
-    assert admin.added(LIST, name="export") == BOTH
+    assert admin.added(SERVERS_CSV, name="export") == BOTH
     assert admin.output.endswith(f"b2ct usb image . --all -o {Path.cwd().name}.img")
 
 
@@ -119,29 +136,29 @@ def test_a_list_with_another_ending(admin: Admin) -> None:
     ],
 )
 def test_spellings_of_a_mac_address(admin: Admin, mac: str) -> None:
-    assert admin.nodes(f"node,MAC Address\nnode4,{mac}\n")["node4"]["macs"] == {"eno1": A}
+    assert admin.nodes(f"node,MAC Address\nnode4,{mac}\n")["node4"]["macs"] == {"eno1": MAC_A}
 
 
 @table(
     {
-        "board first": f"node,serial,iDRAC,NIC1,NIC2\nnode4,CZ4,{BOARD},{A},{B}",
-        "second card first": f"node,serial,LAN 2 MAC,LAN 1 MAC\nnode4,CZ4,{B},{A}",
-        "board and one card": f"node,serial,BMC MAC,MAC\nnode4,CZ4,{BOARD},{A}",
-        "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BOARD},{A}",
+        "board first": f"node,serial,iDRAC,NIC1,NIC2\nnode4,CZ4,{BOARD},{MAC_A},{MAC_B}",
+        "second card first": f"node,serial,LAN 2 MAC,LAN 1 MAC\nnode4,CZ4,{MAC_B},{MAC_A}",
+        "board and one card": f"node,serial,BMC MAC,MAC\nnode4,CZ4,{BOARD},{MAC_A}",
+        "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BOARD},{MAC_A}",
         "OpenManage": "Device Name,Service Tag,Model,NIC.Embedded.1-1-1,NIC.Embedded.2-1-1\n"
-        f"node4,CZ4,PowerEdge R650,{A},{B}",
-        "port of a switch": f"node,serial,port,mac\nnode4,CZ4,Gi1/0/4,{A}",
-        "node beats name": f"name,node,serial,eno1\nada,node4,CZ4,{A}",
+        f"node4,CZ4,PowerEdge R650,{MAC_A},{MAC_B}",
+        "port of a switch": f"node,serial,port,mac\nnode4,CZ4,Gi1/0/4,{MAC_A}",
+        "node beats name": f"name,node,serial,eno1\nada,node4,CZ4,{MAC_A}",
     }
 )
 def test_the_right_card(admin: Admin, case: str) -> None:
-    assert admin.added(case) == {"node4": ("CZ4", {"eno1": A}, "10.20.0.22")}
+    assert admin.added(case) == {"node4": ("CZ4", {"eno1": MAC_A}, "10.20.0.22")}
 
 
 def test_names_decide_which_node_gets_an_address(admin: Admin) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    nodes = admin.nodes(f"hostname,eno1\nnode1,{A}\ncontrol1,{C}\n")
-    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": A}, {"eno1": C})
+    nodes = admin.nodes(f"hostname,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n")
+    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
 
 
 @pytest.mark.parametrize(
@@ -151,19 +168,19 @@ def test_a_server_without_name_takes_no_other_ones_node(
     admin: Admin, header: str, cell: str
 ) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    nodes = admin.nodes(f"{header},eno1\n{cell},{A}\n,{C}\n")
-    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": A}, {"eno1": C})
+    nodes = admin.nodes(f"{header},eno1\n{cell},{MAC_A}\n,{MAC_C}\n")
+    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
 
 
 def test_names_under_an_unknown_header_are_not_passed_over(admin: Admin) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    content = f"Rechner,eno1\nnode1,{A}\ncontrol1,{C}\n"
+    content = f"Rechner,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n"
     assert "list.csv:1: 'Rechner' has names of nodes, such as node1" in admin.refusal(content)
-    assert admin.nodes(content, "--column", "rechner=node")["node1"]["macs"] == {"eno1": A}
+    assert admin.nodes(content, "--column", "rechner=node")["node1"]["macs"] == {"eno1": MAC_A}
 
 
 def test_numbers_and_addresses_leave_room_for_later_lines(admin: Admin) -> None:
-    added = admin.added(f"node,ip,eno1\n,,{A}\nnode2,10.20.0.22,{B}\nnode9,,{C}\n")
+    added = admin.added(f"node,ip,eno1\n,,{MAC_A}\nnode2,10.20.0.22,{MAC_B}\nnode9,,{MAC_C}\n")
     assert {name: one[2] for name, one in added.items()} == {
         "node3": "10.20.0.23",
         "node2": "10.20.0.22",
@@ -174,8 +191,8 @@ def test_numbers_and_addresses_leave_room_for_later_lines(admin: Admin) -> None:
 def test_addresses_and_roles(admin: Admin) -> None:
     nodes = admin.nodes(
         "node,ip,role,Gateway IP,iDRAC IP,iDRAC password,eno1\n"
-        f"node4,10.20.0.104/24,Hypervisor,10.20.0.1,10.30.0.4,calvin,{A}\n"
-        f"cache1,10.20.0.31,cache,10.20.0.1,10.30.0.5,calvin,{C}\n"
+        f"node4,10.20.0.104/24,Hypervisor,10.20.0.1,10.30.0.4,calvin,{MAC_A}\n"
+        f"cache1,10.20.0.31,cache,10.20.0.1,10.30.0.5,calvin,{MAC_C}\n"
     )
     assert {name: (node["roles"], node["addresses"]) for name, node in nodes.items()} == {
         "node4": (["hypervisor"], {"service": "10.20.0.104"}),
@@ -194,12 +211,12 @@ def test_a_node_of_the_site_keeps_its_address(admin: Admin) -> None:
 def test_both_addresses_of_a_dual_stack_are_shown(admin: Admin) -> None:
     text = SITE.replace("10.20.0.1}\n", '10.20.0.1}\n    ipv6: {subnet: "2001:db8::/64"}\n')
     admin.site.write_text(text.replace("10.20.0.21", '{ipv4: 10.20.0.21, ipv6: "2001:db8::21"}'))
-    admin.nodes(LIST)
+    admin.nodes(SERVERS_CSV)
     assert "new: node4, 10.20.0.22, 2001:db8::22 " in admin.output
 
 
 def test_it_says_how_it_read_the_list(admin: Admin) -> None:
-    content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BOARD},{A},{B}\n"
+    content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BOARD},{MAC_A},{MAC_B}\n"
     told = json.loads(admin.run(content, "--dry-run", "--json").stdout)["list"]
     assert [(one["header"], one["taken_for"], one["cards"]) for one in told["columns"]] == [
         ("Host", "node", []),
@@ -220,37 +237,37 @@ def test_it_says_how_it_read_the_list(admin: Admin) -> None:
 @table(
     {
         "NetBox's import of interfaces": "device,name,type,mac_address\n"
-        f"node4,idrac,1000base-t,{BOARD}\nnode4,eno1,1000base-t,{A}\nnode4,eno2,1000base-t,{B}",
+        f"node4,idrac,1000base-t,{BOARD}\nnode4,eno1,1000base-t,{MAC_A}\nnode4,eno2,1000base-t,{MAC_B}",
         "NetBox's interfaces": "ID,Name,Device,Enabled,Type,Management Only,MAC Addresses,"
-        f'Primary MAC,IP Addresses\n1,eno2,node4,True,1000BASE-T (1GE),False,"{B}, {D}",{B},\n'
-        f"2,eno1,node4,True,1000BASE-T (1GE),False,{A},{A},\n"
-        f"3,up,node4,True,Link Aggregation Group (LAG),False,{A},{A},10.20.0.22/24\n"
+        f'Primary MAC,IP Addresses\n1,eno2,node4,True,1000BASE-T (1GE),False,"{MAC_B}, {MAC_D}",{MAC_B},\n'
+        f"2,eno1,node4,True,1000BASE-T (1GE),False,{MAC_A},{MAC_A},\n"
+        f"3,up,node4,True,Link Aggregation Group (LAG),False,{MAC_A},{MAC_A},10.20.0.22/24\n"
         f"4,eth0,node4,True,1000BASE-T (1GE),True,{BOARD},{BOARD},10.30.0.4/24\n"
         "5,eno3,node4,False,1000BASE-T (1GE),False,,,",
         "NetBox's MAC addresses": "MAC Address,Primary,Parent,Interface,Description\n"
-        f"{C},False,node4,eno1,\n{A},True,node4,eno1,\n{B},True,node4,eno2,",
+        f"{MAC_C},False,node4,eno1,\n{MAC_A},True,node4,eno1,\n{MAC_B},True,node4,eno2,",
         "first card without address": "device,name,mac\n"
-        f"node4,eno3,\nnode4,eno1,{A}\nnode4,eno2,{B}",
-        "merged cells as CSV": f"host,interface,mac\nnode4,eno1,{A}\n,eno2,{B}",
+        f"node4,eno3,\nnode4,eno1,{MAC_A}\nnode4,eno2,{MAC_B}",
+        "merged cells as CSV": f"host,interface,mac\nnode4,eno1,{MAC_A}\n,eno2,{MAC_B}",
     }
 )
 def test_a_row_for_each_card(admin: Admin, case: str) -> None:
-    assert admin.added(case) == {"node4": (None, {"eno1": A, "eno2": B}, "10.20.0.22")}
+    assert admin.added(case) == {"node4": (None, {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22")}
 
 
 @table(
     {
-        "header": (f"Tag,Port B,Port A\nnode4,{B},{A}", "tag=node", "Port A=eno1"),
-        "numbers": (f"node4,{B},{A}", "1=node", "3=eno1"),
-        "card": (f"device,name,mac\nnode4,Gig B,{B}\nnode4,Gig A,{A}", "Gig A=eno1"),
-        "ignore": (f"node,ip,eno1\nnode4,192.0.2.4,{A}", "ip=ignore"),
+        "header": (f"Tag,Port B,Port A\nnode4,{MAC_B},{MAC_A}", "tag=node", "Port A=eno1"),
+        "numbers": (f"node4,{MAC_B},{MAC_A}", "1=node", "3=eno1"),
+        "card": (f"device,name,mac\nnode4,Gig B,{MAC_B}\nnode4,Gig A,{MAC_A}", "Gig A=eno1"),
+        "ignore": (f"node,ip,eno1\nnode4,192.0.2.4,{MAC_A}", "ip=ignore"),
     }
 )
 def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> None:
     content, *meanings = case
     admin.refusal(content)
     words = [word for meaning in meanings for word in ("--column", meaning)]
-    assert admin.added(content, *words) == {"node4": (None, {"eno1": A}, "10.20.0.22")}
+    assert admin.added(content, *words) == {"node4": (None, {"eno1": MAC_A}, "10.20.0.22")}
 
 
 @pytest.mark.parametrize(
@@ -263,45 +280,90 @@ def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> Non
     ],
 )
 def test_wrong_options(admin: Admin, words: tuple[str, ...], told: str) -> None:
-    assert told in admin.refusal(LIST, *words)
+    assert told in admin.refusal(SERVERS_CSV, *words)
 
 
-OPEN_QUOTE = f'node,eno1,model\nnode4,{A},"R650\nnode5,{C},R650\n'
+OPEN_QUOTE = f'node,eno1,model\nnode4,{MAC_A},"R650\nnode5,{MAC_C},R650\n'
 WHICH = "2: the list does not say which NIC is eno1"
 
 
 @table(
     {
-        "empty card": (f"node,eno1,eno2\nnode4,,{B}\nnode5,{C},{D}", "2: eno1 is empty"),
-        "empty port": (f"node,NIC1,NIC2\nnode4,-,{B}\nnode5,{C},{D}", "2: NIC1 is empty"),
-        "empty column": (f"node,eno1,MAC\nnode4,,{B}", "2: eno1 is empty"),
-        "only another card": (f"node,eno2\nnode4,{B}", WHICH),
-        "other names": (f"node,eth0,eth1\nnode4,{A},{B}", WHICH),
-        "counted from 0": (f"node,NIC0,NIC1\nnode4,{A},{B}", WHICH),
+        "empty card": (
+            f"node,eno1,eno2\nnode4,,{MAC_B}\nnode5,{MAC_C},{MAC_D}",
+            "2: eno1 is empty",
+        ),
+        "empty port": (
+            f"node,NIC1,NIC2\nnode4,-,{MAC_B}\nnode5,{MAC_C},{MAC_D}",
+            "2: NIC1 is empty",
+        ),
+        "empty column": (f"node,eno1,MAC\nnode4,,{MAC_B}", "2: eno1 is empty"),
+        "only another card": (f"node,eno2\nnode4,{MAC_B}", WHICH),
+        "other names": (f"node,eth0,eth1\nnode4,{MAC_A},{MAC_B}", WHICH),
+        "counted from 0": (f"node,NIC0,NIC1\nnode4,{MAC_A},{MAC_B}", WHICH),
         "only the board": (f"node,iLO MAC\nnode4,{BOARD}", "1: no column has MAC addresses"),
-        "exponent": (LIST.replace("CZ4", "1.23457E+11"), "2: serial: the spreadsheet has damaged"),
-        "lost zero": (LIST.replace(A, "1122334455"), "2: eno1: '1122334455' is not a MAC"),
-        "formula": (LIST.replace("CZ5", "#REF!"), "3: serial: #REF! is an error"),
-        "two in a cell": (LIST.replace(A, f"{A} {BOARD}"), "2: eno1: this cell has several"),
+        "exponent": (
+            SERVERS_CSV.replace("CZ4", "1.23457E+11"),
+            "2: serial: the spreadsheet has damaged",
+        ),
+        "lost zero": (
+            SERVERS_CSV.replace(MAC_A, "1122334455"),
+            "2: eno1: '1122334455' is not a MAC",
+        ),
+        "formula": (SERVERS_CSV.replace("CZ5", "#REF!"), "3: serial: #REF! is an error"),
+        "two in a cell": (
+            SERVERS_CSV.replace(MAC_A, f"{MAC_A} {BOARD}"),
+            "2: eno1: this cell has several",
+        ),
         "open quote": (OPEN_QUOTE, "2: a quote is not closed"),
-        "long open quote": (OPEN_QUOTE + f"node9,{D},R650\n" * 5000, "2: a quote is not closed"),
-        "closed later": (OPEN_QUOTE + f'node6,{D},"R650"\n', "2: a quote is not closed"),
-        "cell too many": (f"eno1,model,serial\n{A},R650, 1U,CZ4", "2: this line has more cells"),
-        "cell missing": (f"node,serial,eno1,eno2\nnode4,{A},{B}", f"2: serial: {A} is a MAC"),
-        "no header": (f"node4,{A}\nnode5,{C}", "1: the list has no header"),
-        "two names": (f"name,host,eno1\na,b,{A}", "1: column 1 (name) and column 2 (host) can"),
-        "two cards": (f"node,eno1,eno1\nnode4,{A},{B}", "1: column 2 (eno1) and column 3 (eno1)"),
-        "node twice": (f"node,mac\nnode4,{A}\nnode4,{B}", "3: node node4 is also in line 2"),
-        "serial twice": (LIST.replace("CZ5", "CZ4"), "3: serial number CZ4 is also in line 2"),
-        "MAC twice": (LIST.replace(C, A), f"3: MAC address {A} is also in line 2"),
-        "card twice": (f"host,nic,mac\nn4,eno1,{A}\n,eno1,{B}", "3: the server of line 2 has eno1"),
-        "cards of nobody": (f"name,mac\neno1,{A}\neno2,{B}", "1: a list with a row for each NIC"),
+        "long open quote": (
+            OPEN_QUOTE + f"node9,{MAC_D},R650\n" * 5000,
+            "2: a quote is not closed",
+        ),
+        "closed later": (OPEN_QUOTE + f'node6,{MAC_D},"R650"\n', "2: a quote is not closed"),
+        "cell too many": (
+            f"eno1,model,serial\n{MAC_A},R650, 1U,CZ4",
+            "2: this line has more cells",
+        ),
+        "cell missing": (
+            f"node,serial,eno1,eno2\nnode4,{MAC_A},{MAC_B}",
+            f"2: serial: {MAC_A} is a MAC",
+        ),
+        "no header": (f"node4,{MAC_A}\nnode5,{MAC_C}", "1: the list has no header"),
+        "two names": (f"name,host,eno1\na,b,{MAC_A}", "1: column 1 (name) and column 2 (host) can"),
+        "two cards": (
+            f"node,eno1,eno1\nnode4,{MAC_A},{MAC_B}",
+            "1: column 2 (eno1) and column 3 (eno1)",
+        ),
+        "node twice": (
+            f"node,mac\nnode4,{MAC_A}\nnode4,{MAC_B}",
+            "3: node node4 is also in line 2",
+        ),
+        "serial twice": (
+            SERVERS_CSV.replace("CZ5", "CZ4"),
+            "3: serial number CZ4 is also in line 2",
+        ),
+        "MAC twice": (
+            SERVERS_CSV.replace(MAC_C, MAC_A),
+            f"3: MAC address {MAC_A} is also in line 2",
+        ),
+        "card twice": (
+            f"host,nic,mac\nn4,eno1,{MAC_A}\n,eno1,{MAC_B}",
+            "3: the server of line 2 has eno1",
+        ),
+        "cards of nobody": (
+            f"name,mac\neno1,{MAC_A}\neno2,{MAC_B}",
+            "1: a list with a row for each NIC",
+        ),
         "another node's": ("node,eno1\nnode1,52:54:00:20:00:11", "2: node1 has a MAC address or"),
-        "address in use": (f"ip,eno1\n10.20.0.11,{A}", "2: 10.20.0.11 is in use"),
-        "other network": (f"ip,eno1\n10.9.0.4,{A}", "2: 10.9.0.4 is on no network"),
-        "bad address": (f"ip,eno1\n10.200.104,{A}", "2: ip: '10.200.104' is not an IP address"),
-        "bad role": (f"role,eno1\ncache,{A}\nswitch,{B}", "3: role: 'switch' is not a role"),
-        "only a header": (HEAD, "1: there is no server below this header"),
+        "address in use": (f"ip,eno1\n10.20.0.11,{MAC_A}", "2: 10.20.0.11 is in use"),
+        "other network": (f"ip,eno1\n10.9.0.4,{MAC_A}", "2: 10.9.0.4 is on no network"),
+        "bad address": (f"ip,eno1\n10.200.104,{MAC_A}", "2: ip: '10.200.104' is not an IP address"),
+        "bad role": (
+            f"role,eno1\ncache,{MAC_A}\nswitch,{MAC_B}",
+            "3: role: 'switch' is not a role",
+        ),
+        "only a header": (CSV_HEADER, "1: there is no server below this header"),
         "empty": ("\n", " this list is empty"),
     }
 )
@@ -329,7 +391,7 @@ def test_numbers_and_merged_cells_of_a_workbook(admin: Admin) -> None:
         ["node4", 123456789012, "cache", 525400200141],
         ["node5", 4711, None, 1122334455],
     ]
-    content = workbook("C2:C3", formats={"B3": "000000", "D3": "0" * 12}, servers=rows)
+    content = workbook("C2:C3", number_formats={"B3": "000000", "D3": "0" * 12}, servers=rows)
     nodes = admin.nodes(content, name="list.xlsx")
     assert [(node["serial"], node["roles"], node["macs"]["eno1"]) for node in nodes.values()] == [
         ("123456789012", ["cache"], "52:54:00:20:01:41"),
@@ -346,7 +408,7 @@ def test_numbers_and_merged_cells_of_a_workbook(admin: Admin) -> None:
     ],
 )
 def test_damaged_cells_of_a_workbook(admin: Admin, serial: object, told: str) -> None:
-    content = workbook(servers=[["node", "serial", "eno1"], ["node4", serial, A]])
+    content = workbook(servers=[["node", "serial", "eno1"], ["node4", serial, MAC_A]])
     assert f"a.xlsx[servers]:2: serial: {told}" in admin.refusal(content, name="a.xlsx")
 
 
@@ -375,10 +437,14 @@ def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -
 
 @table(
     {
-        "plain": f"node,board,eno1\nnode2,10.20.0.22,{A}\nnode3,10.20.0.23,{B}\n",
-        "URL and prefix": f"node,iLO,eno1\nnode2,https://10.20.0.22/,{A}\nnode3,10.20.0.23/24,{B}\n",
-        "two columns": f"node,iLO IP,iDRAC IP,eno1\nnode2,10.20.0.22,,{A}\nnode3,,10.20.0.23,{B}\n",
-        "a row for each NIC": f"node,card,mac,ip\nnode2,eno1,{A},\nnode3,eno1,{B},\n"
+        "plain": f"node,board,eno1\nnode2,10.20.0.22,{MAC_A}\nnode3,10.20.0.23,{MAC_B}\n",
+        "URL and prefix": (
+            f"node,iLO,eno1\nnode2,https://10.20.0.22/,{MAC_A}\nnode3,10.20.0.23/24,{MAC_B}\n"
+        ),
+        "two columns": (
+            f"node,iLO IP,iDRAC IP,eno1\nnode2,10.20.0.22,,{MAC_A}\nnode3,,10.20.0.23,{MAC_B}\n"
+        ),
+        "a row for each NIC": f"node,card,mac,ip\nnode2,eno1,{MAC_A},\nnode3,eno1,{MAC_B},\n"
         f"node3,iDRAC,{BOARD},10.20.0.22 10.20.0.23\n",
     }
 )
@@ -387,6 +453,6 @@ def test_no_node_gets_the_address_of_a_listed_board(admin: Admin, case: str) -> 
 
 
 def test_a_listed_address_of_a_board_is_refused_for_a_node(admin: Admin) -> None:
-    rows = f"node2,10.20.0.30,10.20.0.31,{A}\nnode3,10.20.0.31,10.20.0.32,{B}\n"
+    rows = f"node2,10.20.0.30,10.20.0.31,{MAC_A}\nnode3,10.20.0.31,10.20.0.32,{MAC_B}\n"
     told = admin.refusal(f"node,ip,board,eno1\n{rows}")
     assert "list.csv:3: 10.20.0.31 is the address of a BMC" in told

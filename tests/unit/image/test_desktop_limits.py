@@ -14,8 +14,16 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop import tar
 from b2ct.image.desktop.disks import Disk
 from tests.support.limited import refusal_in_300_mb
-from tests.support.media.desktop_files import patch, read
-from tests.support.media.desktops import MIB, OVF, data, make_disk, ova_files, pack, qemu_img
+from tests.support.media.desktop_files import patch_file, read_vm_and_disks
+from tests.support.media.desktops import (
+    MIB,
+    OVF,
+    disk_content,
+    make_disk,
+    ova_files,
+    pack_tar,
+    qemu_img,
+)
 
 pytestmark = pytest.mark.integration
 
@@ -118,7 +126,7 @@ CONTENTS = {
 @pytest.mark.parametrize("case", CONTENTS)
 def test_contents_that_are_too_large(tmp_path, files, case):
     make, cause = CONTENTS[case]
-    pack(tmp_path / "pc.ova", files | make())
+    pack_tar(tmp_path / "pc.ova", files | make())
     told = refusal_in_300_mb(tmp_path, "pc.ova", code=READ)
     assert "pc.ova" in told and cause in told and "hint: " in told
 
@@ -134,19 +142,19 @@ def test_a_disk_whose_tables_repeat_one_block(tmp_path):
     content = path.read_bytes()
     first, end = struct.unpack_from("<QQ", content, 56)
     (table,) = struct.unpack_from("<I", content, first * 512)
-    patch(path, table * 512, struct.pack("<I", end) * (1 << 16))
+    patch_file(path, table * 512, struct.pack("<I", end) * (1 << 16))
     os.truncate(path, end * 512 + (1 << 16))
     assert "unpacks to" in refusal_in_300_mb(tmp_path, "a.vmdk", code=READ)
 
 
 def test_qemu_img_has_limits(tmp_path, monkeypatch):
-    disk = make_disk(tmp_path / "a.vdi", data(1))
+    disk = make_disk(tmp_path / "a.vdi", disk_content(1))
     program = tmp_path / "qemu-img"
     log = f'echo "$1 $(ulimit -d) $(ulimit -t)" >>{tmp_path}/log'
     program.write_text(f'#!/bin/sh\n{log}\nPATH="{os.environ["PATH"]}" exec qemu-img "$@"\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    read(disk)
+    read_vm_and_disks(disk)
     # The last call is the test's own.
     calls = (tmp_path / "log").read_text().splitlines()[:-1]
     assert len(calls) >= 3 and not [one for one in calls if "unlimited" in one]
@@ -155,7 +163,10 @@ def test_qemu_img_has_limits(tmp_path, monkeypatch):
 @pytest.mark.parametrize("mode", ["w:gz", "w:bz2", "w:xz"])
 def test_a_compressed_archive_with_many_files_is_read(tmp_path, files, mode):
     more = {f"{'ä' * 200}{number}": b"" for number in range(300)}
-    assert read(pack(tmp_path / "pc.ova", more | files, mode))[1] == [data(1), data(2)]
+    assert read_vm_and_disks(pack_tar(tmp_path / "pc.ova", more | files, mode))[1] == [
+        disk_content(1),
+        disk_content(2),
+    ]
 
 
 @pytest.mark.parametrize("kind", ["qcow2", "vdi", "vhdx", "vmdk"])

@@ -28,8 +28,8 @@ from b2ct.opennebula.images import fetch_image, missing_images
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
 from iso_builder.progress import silent
 from tests.support.doubles.web_server import WebServer
-from tests.support.media.published_images import b2ct, make_key, public
-from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.media.published_images import b2ct_image, make_signing_key, read_public_key
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
@@ -56,13 +56,13 @@ class Publisher:
     tmp_path: Path
 
     def publish(self, file: Path) -> str:
-        done = b2ct("publish", file, self.folder, "--key", self.key, "--json")
+        done = b2ct_image("publish", file, self.folder, "--key", self.key, "--json")
         self.upload()
         name: str = json.loads(done.stdout)["name"]
         return name
 
     def revoke(self, name: str, reason: str) -> None:
-        b2ct("revoke", name, self.folder, "--key", self.key, "--reason", reason)
+        b2ct_image("revoke", name, self.folder, "--key", self.key, "--reason", reason)
         self.upload()
 
     def upload(self) -> None:
@@ -76,7 +76,7 @@ class Publisher:
         file.write_text(
             f"{BASE}opennebula:\n"
             f"  publishers: {{kek: {{address: '{self.web.url}/images',"
-            f" key: '{public(key or self.key)}'}}}}\n"
+            f" key: '{read_public_key(key or self.key)}'}}}}\n"
             f"  images: {{belle: {{cloud_image: {name}}}}}\n"
         )
         return load_site(file)
@@ -84,11 +84,11 @@ class Publisher:
 
 @pytest.fixture
 def kek(tmp_path: Path, tls_web: WebServer) -> Publisher:
-    return Publisher(make_key(tmp_path, "kek"), tmp_path / "published", tls_web, tmp_path)
+    return Publisher(make_signing_key(tmp_path, "kek"), tmp_path / "published", tls_web, tmp_path)
 
 
 @pytest.fixture
-def verified(cloud: Cloud) -> Callable[[Site], str]:
+def verified(cloud: ModuleCloud) -> Callable[[Site], str]:
     """Return a function that runs the check of `b2ct verify`, and returns what it says."""
 
     def run(site: Site) -> str:
@@ -112,7 +112,7 @@ def verified(cloud: Cloud) -> Callable[[Site], str]:
 
 
 def test_a_revoked_image_is_found_where_it_is_used(
-    kek: Publisher, cloud: Cloud, verified: Callable[[Site], str]
+    kek: Publisher, cloud: ModuleCloud, verified: Callable[[Site], str]
 ) -> None:
     name = kek.publish(disk(kek.tmp_path / "alma-belle.qcow2"))
     other = kek.publish(disk(kek.tmp_path / "other.qcow2", "-o", "cluster_size=4096"))
@@ -128,10 +128,10 @@ def test_a_revoked_image_is_found_where_it_is_used(
 
     # As the role imports it.
     template = {"B2CT_SHA256": image["sha256"]}
-    cloud.done("image", name="belle", datastore="default", size=64, template=template)
-    cloud.done("image", name="mine", datastore="default", size=64)
+    cloud.run_ok("image", name="belle", datastore="default", size=64, template=template)
+    cloud.run_ok("image", name="mine", datastore="default", size=64)
     attributes = {"CPU": 1, "MEMORY": 128, "DISK": [{"IMAGE": "belle"}, {"IMAGE": "belle"}]}
-    cloud.done("template", name="belle", template=attributes)
+    cloud.run_ok("template", name="belle", template=attributes)
     oned = xmlrpc.client.ServerProxy(cloud.oned.endpoint)
     for name_of_machine in ("worker-0", "worker-1"):
         login = cloud.auth_file.read_text().strip()
@@ -166,7 +166,7 @@ def test_without_the_publisher_the_age_is_told(
     kek.web.files.clear()
     assert "kek: this workstation has never read its list (" in verified(site)
     # From a copy on a stick.
-    told = b2ct("import", kek.folder, kek.tmp_path / "site", "--cloud").output
+    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud").output
     assert "Disk alma for VMs of " in told
     assert published_image(name) is not None
 
@@ -181,7 +181,7 @@ def test_without_the_publisher_the_age_is_told(
 
 def test_only_trusted_publishers_and_only_their_images_count(kek: Publisher) -> None:
     name = kek.publish(disk(kek.tmp_path / "alma.qcow2"))
-    stranger = make_key(kek.tmp_path, "stranger")
+    stranger = make_signing_key(kek.tmp_path, "stranger")
     with pytest.raises(ProblemsError) as caught:
         fetch_image(kek.site(name, stranger), name, silent)
     assert "no publisher of opennebula.publishers offers this image; " in str(
@@ -227,7 +227,7 @@ def test_an_incomplete_disk_is_not_published(
         file.write_bytes(b"a disk")
     else:
         disk(file, *options)
-    assert told in b2ct("publish", file, kek.folder, "--key", kek.key, code=2).output
+    assert told in b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
     assert not kek.folder.exists()
 
 
@@ -258,7 +258,7 @@ def test_a_copy_without_the_disk_is_named(kek: Publisher) -> None:
     kek.site(name)
     missing = kek.folder / f"{name}.disk.qcow2"
     missing.unlink()
-    told = b2ct("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2).output
+    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2).output
     assert f"cannot read {missing}: No such file or directory" in told
 
 
@@ -267,8 +267,8 @@ def test_a_revoked_disk_is_not_published_again(kek: Publisher) -> None:
     name = kek.publish(file)
     kek.site(name)
     kek.revoke(name, "its sshd has a hole")
-    b2ct("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2)
-    told = b2ct("publish", file, kek.folder, "--key", kek.key, code=2).output
+    b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2)
+    told = b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
     assert f"error: {name} was revoked: its sshd has a hole\n" in told
     # This machine has never had it, but knows of the revocation.
     checked = CliRunner().invoke(main, ["check", str(kek.tmp_path / "site")]).output
@@ -277,10 +277,10 @@ def test_a_revoked_disk_is_not_published_again(kek: Publisher) -> None:
 
 def test_wrong_arguments_are_named(kek: Publisher) -> None:
     file = kek.tmp_path / "alma.qcow2"
-    told = b2ct("publish", file, kek.folder, "--key", kek.key, code=2).output
+    told = b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
     assert f"{file} does not exist" in told
     name = kek.publish(disk(file))
-    assert "packages" not in b2ct("list", kek.folder).output
+    assert "packages" not in b2ct_image("list", kek.folder).output
     kek.site(name)
-    told = b2ct("import", kek.folder, kek.tmp_path / "site", code=2).output
+    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", code=2).output
     assert "add --cloud for VM images" in told

@@ -16,7 +16,7 @@ from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId
 from tests.support.keys import Key
 from tests.support.media import fattools
-from tests.support.media.worker_images import EXAMPLE, site
+from tests.support.media.worker_images import EXAMPLE, write_example_site
 
 
 def make(folder: Path, out: Path, *options: str) -> Result:
@@ -35,14 +35,14 @@ cvmfs:
   gpg_key: {address}
   gpg_fingerprint: "{key.fingerprint}"
 """
-    return site(tmp_path, text)
+    return write_example_site(tmp_path, text)
 
 
-def test_a_medium(tmp_path: Path, tls_web, vendor: Key, stranger: Key) -> None:
+def test_a_medium(tmp_path: Path, tls_web, vendor_key: Key, stranger_key: Key) -> None:
     """Only the expected key gets on it, even if the mirror's file has others."""
-    tls_web.put("/key", stranger.public + vendor.public)
+    tls_web.put("/key", stranger_key.public + vendor_key.public)
     out = tmp_path / "out/worker.iso"
-    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor), out, "--release", "rocky-9")
+    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor_key), out, "--release", "rocky-9")
     assert (done.exit_code, done.stderr) == (0, ""), done.output
     assert "worker.iso: " in done.stdout
     assert out.stat().st_mode & 0o777 == 0o644
@@ -59,8 +59,8 @@ def test_a_medium(tmp_path: Path, tls_web, vendor: Key, stranger: Key) -> None:
         ["gpg", "--show-keys", "--with-colons"], input=key, capture_output=True, text=True,
         check=False,
     )  # fmt: skip
-    assert vendor.fingerprint in shown.stdout
-    assert stranger.fingerprint not in shown.stdout
+    assert vendor_key.fingerprint in shown.stdout
+    assert stranger_key.fingerprint not in shown.stdout
     manifest = json.loads(Path(f"{out}.manifest.json").read_text())
     assert manifest["release"] == "rocky-9"
     assert manifest["kickstarts"] == {"/ks.cfg": hashlib.sha256(text.encode()).hexdigest()}
@@ -100,14 +100,14 @@ def test_what_cannot_be_made(tmp_path: Path, options: tuple[str, ...], said: str
     assert list(out.parent.iterdir()) == []
 
 
-def test_no_medium_without_the_right_key(tmp_path: Path, tls_web, vendor, stranger) -> None:
+def test_no_medium_without_the_right_key(tmp_path: Path, tls_web, vendor_key, stranger_key) -> None:
     out = tmp_path / "missing/worker.iso"
-    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor), out)
+    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor_key), out)
     assert (done.exit_code, list(out.parent.iterdir())) == (2, [])
     assert "the signing key of the CVMFS client's packages is missing" in done.stderr
     assert "cvmfs.package_repository and cvmfs.gpg_key" in done.stderr
-    tls_web.put("/key", stranger.public)
+    tls_web.put("/key", stranger_key.public)
     out = tmp_path / "wrong/worker.iso"
-    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor), out)
+    done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor_key), out)
     assert (done.exit_code, list(out.parent.iterdir())) == (2, [])
-    assert f"but {vendor.fingerprint} is expected" in done.stderr
+    assert f"but {vendor_key.fingerprint} is expected" in done.stderr

@@ -29,7 +29,7 @@ from b2ct.load import load_site
 from b2ct.model import RELEASES, Release, ReleaseId, Role
 from iso_builder.progress import silent
 from tests.support.doubles.web_server import serve
-from tests.support.media.node_images import TODAY, TOMORROW, stand_in
+from tests.support.media.node_images import TODAY, TOMORROW, install_fake_mmdebstrap
 
 pytestmark = pytest.mark.integration
 
@@ -57,7 +57,7 @@ tar -C "$TMPDIR/root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --grou
 
 @pytest.fixture(autouse=True)
 def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    return stand_in(tmp_path, monkeypatch, STAND_IN)
+    return install_fake_mmdebstrap(tmp_path, monkeypatch, STAND_IN)
 
 
 def test_the_recipe_has_what_the_nodes_need(tmp_path: Path) -> None:

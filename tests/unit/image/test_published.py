@@ -28,8 +28,8 @@ from b2ct.load import load_site
 from b2ct.model import ReleaseId
 from b2ct.vendor import download
 from tests.support.doubles.web_server import WebServer
-from tests.support.media.published_images import b2ct, make_key, public
-from tests.support.media.starters import STARTERS
+from tests.support.media.published_images import b2ct_image, make_signing_key, read_public_key
+from tests.support.media.starters import BOOT_FILES
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -42,7 +42,7 @@ def make_image(recipe: Recipe, content: str = "alpha", day: int = 1) -> Image:
     """Add a small image to the store, as a build of that day."""
     folder = images_folder() / ".test"
     folder.mkdir(parents=True)
-    for name in (SQUASHFS_FILE, *STARTERS):
+    for name in (SQUASHFS_FILE, *BOOT_FILES):
         (folder / name).write_text(f"{name} {content}\n" * 2000)
     manifest = Manifest(
         release=recipe.release.id.value,
@@ -71,7 +71,9 @@ class Publisher:
 
     def publish(self, content: str = "alpha", day: int = 1, *options: str) -> str:
         image = make_image(self.recipe, content, day)
-        done = b2ct("publish", image.folder, self.folder, "--key", self.key, "--json", *options)
+        done = b2ct_image(
+            "publish", image.folder, self.folder, "--key", self.key, "--json", *options
+        )
         name: str = json.loads(done.stdout)["name"]
         return name
 
@@ -83,11 +85,11 @@ class Publisher:
 
 @pytest.fixture
 def publisher(tmp_path: Path) -> Publisher:
-    key = make_key(tmp_path, "torino")
+    key = make_signing_key(tmp_path, "torino")
     site = tmp_path / "site"
     site.mkdir()
     text = (EXAMPLE / "site.yml").read_text()
-    keys = f"install:\n  image_keys: {{torino: {public(key)}}}\n"
+    keys = f"install:\n  image_keys: {{torino: {read_public_key(key)}}}\n"
     (site / "site.yml").write_text(text.replace("install:\n", keys))
     (recipe,) = site_recipes(load_site(site), ReleaseId.DEBIAN_13)
     return Publisher(key, tmp_path / "published", site, recipe)
@@ -104,13 +106,14 @@ def elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 
 
 def import_from(source: object, publisher: Publisher, *options: str, code: int = 0) -> str:
-    done = b2ct("import", source, publisher.site, "--release", DEBIAN, *options, code=code)
+    done = b2ct_image("import", source, publisher.site, "--release", DEBIAN, *options, code=code)
     return done.output
 
 
 def nothing_is_there(publisher: Publisher) -> bool:
     return (
-        find_stored_image(publisher.recipe) is None and "no system image yet" in b2ct("list").output
+        find_stored_image(publisher.recipe) is None
+        and "no system image yet" in b2ct_image("list").output
     )
 
 
@@ -122,7 +125,7 @@ def test_an_image_goes_to_another_workstation(
     here = find_stored_image(publisher.recipe)
     publisher.upload(tls_web)
     elsewhere()
-    told = b2ct("list", f"{tls_web.url}/images").output
+    told = b2ct_image("list", f"{tls_web.url}/images").output
     assert f"{name}: " in told
     assert "published by Ada, INFN Torino on " in told
     assert here.sha256 in import_from(f"{tls_web.url}/images", publisher)
@@ -145,7 +148,7 @@ def test_the_folder_can_be_checked_by_hand(publisher: Publisher) -> None:
     (listed,) = publisher.folder.glob("SHA256SUMS-*")
     signature = publisher.folder / "SHA256SUMS.minisig"
     for argv in (
-        ["minisign", "-V", "-P", public(publisher.key), "-x", signature, "-m", listed],
+        ["minisign", "-V", "-P", read_public_key(publisher.key), "-x", signature, "-m", listed],
         ["sha256sum", "--check", "--strict", listed],
     ):
         subprocess.run(argv, cwd=publisher.folder, check=True, capture_output=True)
@@ -167,27 +170,27 @@ def test_a_changed_file_is_refused(publisher: Publisher, elsewhere, suffix: str)
 
 
 def test_a_strangers_key_is_refused(publisher: Publisher, tmp_path: Path, elsewhere) -> None:
-    stranger = replace(publisher, key=make_key(tmp_path, "stranger"))
+    stranger = replace(publisher, key=make_signing_key(tmp_path, "stranger"))
     stranger.publish()
     elsewhere()
     assert "is not one of: torino (" in import_from(publisher.folder, publisher, code=2)
     # … also if the signature pretends to be of the trusted key.
     signature = publisher.folder / "SHA256SUMS.minisig"
     lines = signature.read_text().splitlines(keepends=True)
-    raw, trusted = (base64.b64decode(text) for text in (lines[1], public(publisher.key)))
+    raw, trusted = (base64.b64decode(text) for text in (lines[1], read_public_key(publisher.key)))
     lines[1] = base64.b64encode(raw[:2] + trusted[2:10] + raw[10:]).decode() + "\n"
     signature.write_text("".join(lines))
     assert "the signature on" in import_from(publisher.folder, publisher, code=2)
     assert nothing_is_there(publisher)
     # Who publishes here next must not sign what the stranger has put there.
     make_image(publisher.recipe)
-    told = b2ct("publish", publisher.folder, "--key", publisher.key, code=2).output
+    told = b2ct_image("publish", publisher.folder, "--key", publisher.key, code=2).output
     assert "publish in a new folder" in told
 
 
 def test_a_site_without_keys_imports_nothing(publisher: Publisher) -> None:
     publisher.publish()
-    told = b2ct("import", publisher.folder, EXAMPLE, code=2).output
+    told = b2ct_image("import", publisher.folder, EXAMPLE, code=2).output
     assert "trusts no publisher" in told
     assert "image_keys" in told
 
@@ -227,10 +230,10 @@ def test_an_old_list_is_refused(publisher: Publisher, tmp_path: Path, elsewhere)
 
 def test_older_images_stay_until_they_are_removed(publisher: Publisher) -> None:
     names = [publisher.publish("one", 1), publisher.publish("two", 2)]
-    listed = json.loads(b2ct("list", publisher.folder, "--json").stdout)
+    listed = json.loads(b2ct_image("list", publisher.folder, "--json").stdout)
     assert [row["name"] for row in listed] == names[::-1]
     newest = publisher.publish("three", 3, "--remove-older")
-    listed = json.loads(b2ct("list", publisher.folder, "--json").stdout)
+    listed = json.loads(b2ct_image("list", publisher.folder, "--json").stdout)
     assert [row["name"] for row in listed] == [newest]
     left = {path.name.partition(".")[0] for path in publisher.folder.glob("debian-*")}
     assert left == {newest}
@@ -240,13 +243,15 @@ def test_a_revoked_image_is_refused_and_check_warns_of_it(publisher: Publisher, 
     name = publisher.publish()
     elsewhere()
     import_from(publisher.folder, publisher)
-    told = b2ct(
+    told = b2ct_image(
         "revoke", "debian-13-x", publisher.folder, "--key", publisher.key, "--reason", "x", code=2
     )
     assert name in told.output
-    b2ct("revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole")
+    b2ct_image(
+        "revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole"
+    )
     assert sorted(path.suffix for path in publisher.folder.glob("debian-*")) == [".json"]
-    assert "REVOKED: sshd has a hole" in b2ct("list", publisher.folder).output
+    assert "REVOKED: sshd has a hole" in b2ct_image("list", publisher.folder).output
     assert "was revoked: sshd has a hole" in import_from(publisher.folder, publisher, code=2)
     told = CliRunner().invoke(main, ["check", str(publisher.site)]).output
     assert "this system image of Debian 13 was revoked: sshd has a hole" in told
@@ -293,7 +298,7 @@ def test_images_of_a_kind_that_is_not_known_yet_are_left_out(publisher: Publishe
     signature = publisher.folder / "SHA256SUMS.minisig"
     argv = ["minisign", "-S", "-s", publisher.key, "-m", listed, "-x", signature]
     subprocess.run(argv, check=True, capture_output=True)
-    assert len(json.loads(b2ct("list", publisher.folder, "--json").stdout)) == 1
+    assert len(json.loads(b2ct_image("list", publisher.folder, "--json").stdout)) == 1
     # A new list keeps them.
     publisher.publish("next", 2)
     assert "later-1.json" in read_signed_list(LocalFolder(publisher.folder), None).files
@@ -312,7 +317,7 @@ def test_a_list_is_newer_than_the_last_one_even_if_the_clock_is_not(publisher: P
 def test_the_password_comes_from_the_terminal_or_the_environment(
     publisher: Publisher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    make_key(publisher.key.parent, "torino", "open sesame")
+    make_signing_key(publisher.key.parent, "torino", "open sesame")
     make_image(publisher.recipe)
     arguments = ["image", "publish", str(publisher.folder), "--key", str(publisher.key)]
     command = [sys.executable, "-c", "from b2ct.cli import main; main()", *arguments]
@@ -334,8 +339,10 @@ def test_the_password_comes_from_the_terminal_or_the_environment(
     assert b"see its message above" in told
     assert [path.name for path in publisher.folder.iterdir()] == [".lock"]
     monkeypatch.setenv("B2CT_MINISIGN_PASSWORD", "open sesame")
-    b2ct(*arguments[1:])
-    assert read_signed_list(LocalFolder(publisher.folder), {"": public(publisher.key)}).files
+    b2ct_image(*arguments[1:])
+    assert read_signed_list(
+        LocalFolder(publisher.folder), {"": read_public_key(publisher.key)}
+    ).files
 
 
 def killed_at(step: int, *arguments: object) -> bool:
@@ -368,7 +375,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
 ) -> None:
     former = publisher.publish("former", 1)
     image = make_image(publisher.recipe, "next", 2)
-    trusted = {"torino": public(publisher.key)}
+    trusted = {"torino": read_public_key(publisher.key)}
     for step in range(1, 20):
         folder = tmp_path / f"killed-{step}"
         shutil.copytree(publisher.folder, folder)
@@ -381,7 +388,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
         if not killed:
             break
         # The next run completes it, and removes what was left.
-        b2ct(*arguments)
+        b2ct_image(*arguments)
         listed = read_signed_list(LocalFolder(folder), trusted).files
         left = {path.name for path in folder.iterdir() if not path.name.startswith("SHA256SUMS")}
         assert left == {*listed, ".lock"}
@@ -400,17 +407,19 @@ def test_a_killed_import_leaves_nothing_that_could_be_used(
         if not killed_at(step, *arguments):
             break
         assert nothing_is_there(publisher)
-        b2ct(*arguments)
+        b2ct_image(*arguments)
         find_stored_image(publisher.recipe).check()
         left = {path.name for path in images_folder().iterdir()}
         locks = {".lock", ".publishers.lock"}
         assert left == {*locks, "publishers.json", find_stored_image(publisher.recipe).folder.name}
-    assert step == len(STARTERS) + 4  # publishers.json, the system, the image's folder
+    assert step == len(BOOT_FILES) + 4  # publishers.json, the system, the image's folder
 
 
 def test_who_revokes_an_image_no_longer_uses_it(publisher: Publisher) -> None:
     name = publisher.publish()
-    b2ct("revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole")
+    b2ct_image(
+        "revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole"
+    )
     check = ["check", str(publisher.site)]
     assert "was revoked: sshd has a hole" in CliRunner().invoke(main, check).output
     (images_folder() / "publishers.json").write_text("{")

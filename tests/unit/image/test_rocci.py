@@ -16,7 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.image import rocci
 from b2ct.image.archive import AptArchive
 from b2ct.image.rocci import SOURCES, content_sha256, files_in_tar, rocci_system
-from tests.support.media.node_images import TODAY, stand_in
+from tests.support.media.node_images import TODAY, install_fake_mmdebstrap
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 #: Stands in for mmdebstrap: it runs the hook, and cannot install security updates.
@@ -67,7 +67,7 @@ class Web:
 
 @pytest.fixture(autouse=True)
 def archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    stand_in(tmp_path, monkeypatch, STAND_IN)
+    install_fake_mmdebstrap(tmp_path, monkeypatch, STAND_IN)
     known = [replace(one, sha256=content_sha256(FILES[one.name])) for one in SOURCES]
     monkeypatch.setattr(rocci, "SOURCES", known)
     monkeypatch.setattr(rocci, "Client", Web)

@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.service_packages import service_packages
 from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId, Role
-from tests.support.project.role_tasks import tasks
+from tests.support.project.role_tasks import tasks_of_role
 
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
 LINE = "opennebula: {version: '7.4'}\n"
@@ -71,9 +71,9 @@ BEHIND = {"__squid_chosen.packages": "__squid_flavours.distribution.packages"}
 
 def installed(role: str) -> set[str]:
     """Return the packages, and the variables with packages, that the tasks of a role install."""
-    passed = [task.get("vars", {}) for _, task in tasks(role)]
+    passed = [task.get("vars", {}) for _, task in tasks_of_role(role)]
     names: set[str] = set()
-    for _, task in tasks(role):
+    for _, task in tasks_of_role(role):
         for module in ("b2ct.cloud.package", "ansible.builtin.package", "ansible.builtin.apt"):
             options = task.get(module, {})
             if options.get("state", "present") == "present" and "name" in options:

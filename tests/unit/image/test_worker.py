@@ -25,8 +25,8 @@ from b2ct.opennebula.workers.software import DIRAC_SETTINGS
 from iso_builder.image import Image
 from iso_builder.partitions import read_mbr
 from tests.support.keys import Key
-from tests.support.media.node_images import TODAY, TOMORROW, stand_in
-from tests.support.media.worker_images import EXAMPLE, site
+from tests.support.media.node_images import TODAY, TOMORROW, install_fake_mmdebstrap
+from tests.support.media.worker_images import EXAMPLE, write_example_site
 
 pytestmark = pytest.mark.integration
 
@@ -53,7 +53,7 @@ tar -C "$root" -c .
 def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A store of the test's own, a stand-in, and the package archives of a day."""
     monkeypatch.setattr(worker, "read_archive", lambda *_: TODAY)
-    return stand_in(tmp_path, monkeypatch, STAND_IN)
+    return install_fake_mmdebstrap(tmp_path, monkeypatch, STAND_IN)
 
 
 def no_vendor(site: Site, release: Release) -> tuple[ThirdPartyRepo, bytes]:
@@ -117,7 +117,7 @@ cvmfs:
       keys:
       - |-
         {key}"""
-    settings = worker_recipe(load_site(site(tmp_path, text))).settings()
+    settings = worker_recipe(load_site(write_example_site(tmp_path, text))).settings()
     domain = "\n".join(settings["/etc/cvmfs/domain.d/example.org.local"])
     assert shell(domain, "CVMFS_SERVER_URL") == server
     (file,) = shell(domain, "CVMFS_PUBLIC_KEY").split(":")
@@ -183,7 +183,11 @@ def test_without_the_vendor_there_is_an_image_all_the_same(monkeypatch) -> None:
 
 def test_a_mirror_of_the_site_must_answer(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(cvmfs, "read_apt_repository", no_vendor)
-    done = build(site(tmp_path, "\ncvmfs: {package_repository: 'https://mirror.example.org'}\n"))
+    done = build(
+        write_example_site(
+            tmp_path, "\ncvmfs: {package_repository: 'https://mirror.example.org'}\n"
+        )
+    )
     assert (done.exit_code, "cannot get the packages" in done.output) == (2, True)
     assert not (tmp_path / "store/images").exists()
 
@@ -195,7 +199,7 @@ def test_an_image_fits_until_the_site_changes(tmp_path: Path, monkeypatch) -> No
     assert "b2ct image build SITE --worker" in caught.value.hint
     assert build(EXAMPLE, "--release", "debian-12").exit_code == 0
     assert worker_image(load_site(EXAMPLE)).manifest.release == "debian-12"
-    changed = load_site(site(tmp_path, "\ncvmfs: {quota: 5GiB}\n"))
+    changed = load_site(write_example_site(tmp_path, "\ncvmfs: {quota: 5GiB}\n"))
     with pytest.raises(B2ctError, match="has no image for workers"):
         worker_image(changed)
 
@@ -205,7 +209,7 @@ def test_a_deployment_gets_the_file(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(cvmfs, "read_apt_repository", a_vendor)
     text = (EXAMPLE / "site.yml").read_text()
     assert "\n  images:\n" in text
-    folder = site(tmp_path)
+    folder = write_example_site(tmp_path)
     text = text.replace("\n  images:\n", "\n  images:\n    jobs: {cloud_image: worker}\n")
     (folder / "site.yml").write_text(text)
     loaded = load_site(folder)
@@ -230,25 +234,27 @@ def test_check_warns_of_an_old_image(monkeypatch) -> None:
     assert "b2ct image build SITE --worker" in shown
 
 
-def test_the_packages_are_signed_by_the_known_key(tmp_path, tls_web, vendor: Key, stranger) -> None:
+def test_the_packages_are_signed_by_the_known_key(
+    tmp_path, tls_web, vendor_key: Key, stranger_key
+) -> None:
     """The key's address may be that of a mirror: its fingerprint decides."""
     text = f"""
 cvmfs:
   package_repository: {tls_web.url}/repo
   gpg_key: {tls_web.url}/key
-  gpg_fingerprint: "{vendor.fingerprint}"
+  gpg_fingerprint: "{vendor_key.fingerprint}"
 """
-    loaded = load_site(site(tmp_path, text))
+    loaded = load_site(write_example_site(tmp_path, text))
     with pytest.raises(B2ctError, match="trixie-prod/InRelease is not there") as lacking:
         cvmfs.read_apt_repository(loaded, worker.RELEASE)
     assert "correct cvmfs.package_repository" in lacking.value.hint
     tls_web.put("/repo/apt/dists/trixie-prod/InRelease", b"signed")
-    tls_web.put("/key", vendor.public)
+    tls_web.put("/key", vendor_key.public)
     found, state = cvmfs.read_apt_repository(loaded, worker.RELEASE)
     assert (found.address, state) == (f"{tls_web.url}/repo/apt", b"signed")
     sources = AptArchive((), b"", TODAY.date, (found,)).sources(tmp_path)
     assert f"[signed-by={tmp_path}/cernvm.gpg] {tls_web.url}/repo/apt trixie-prod main" in sources
     assert (tmp_path / "cernvm.gpg").read_bytes() == found.keyring
-    tls_web.put("/key", stranger.public)
+    tls_web.put("/key", stranger_key.public)
     with pytest.raises(B2ctError, match="is expected"):
         cvmfs.read_apt_repository(loaded, worker.RELEASE)

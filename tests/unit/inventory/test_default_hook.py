@@ -7,8 +7,8 @@ import pytest
 from b2ct.inventory.roles import opennebula, opennebula_objects
 from b2ct.load import read_site
 from tests.support.opennebula.fixtures import cloud
-from tests.support.sites.san_cluster import AGENT, GOOD, SAN
-from tests.support.sites.site_texts import notes
+from tests.support.sites.san_cluster import FENCE_AGENT, SAN, VALID_SAN_SITE
+from tests.support.sites.site_texts import notes_of
 
 __all__ = ["cloud"]  # for pytest
 
@@ -22,7 +22,7 @@ HOOK = {
 }
 
 
-def with_cloud(lines, text=GOOD):
+def with_cloud(lines, text=VALID_SAN_SITE):
     return text.replace("opennebula:\n", f"opennebula:\n{lines}")
 
 
@@ -40,16 +40,16 @@ def hooks(site):
 
 
 def test_a_san_alone_gives_the_hook(site_of):
-    site = site_of(GOOD)
+    site = site_of(VALID_SAN_SITE)
     (hook,) = hooks(site)
     assert (hook["command"], hook["state"]) == ("b2ct/host_failure", "ERROR")
     assert "fence_failed_hosts: true" in hook["consent_hint"]
     member = opennebula.host_variables(site, site.resolved["node2"])
     assert member["opennebula_node_fence_history"]
-    assert hooks(site_of(GOOD.replace(SAN, ""))) == []
+    assert hooks(site_of(VALID_SAN_SITE.replace(SAN, ""))) == []
 
 
-@pytest.mark.parametrize("text", [GOOD, GOOD.replace(SAN, "")])
+@pytest.mark.parametrize("text", [VALID_SAN_SITE, VALID_SAN_SITE.replace(SAN, "")])
 def test_consent_gives_it_to_any_site(site_of, text):
     (hook,) = hooks(site_of(with_cloud("  fence_failed_hosts: true\n", text)))
     assert "consent_hint" not in hook
@@ -69,29 +69,29 @@ def test_declining_also_withdraws_the_right_to_fence(site_of):
 
 
 def test_fencing_that_leaves_the_power_on_gets_no_hook(site_of, tmp_path):
-    text = GOOD.replace(AGENT, "agent: fence_scsi")
+    text = VALID_SAN_SITE.replace(FENCE_AGENT, "agent: fence_scsi")
     assert hooks(site_of(text)) == []
-    assert any("VMs are not relaunched" in note for note in notes(tmp_path, text))
+    assert any("VMs are not relaunched" in note for note in notes_of(tmp_path, text))
 
 
 def test_a_new_cloud_gets_the_hook_and_keeps_it(cloud):
-    assert cloud.done("hook", **HOOK, consent_hint="write it")["changed"]
-    cloud.done("host", name="node1", wait=False)
-    again = cloud.done("hook", **HOOK, consent_hint="write it")
+    assert cloud.run_ok("hook", **HOOK, consent_hint="write it")["changed"]
+    cloud.run_ok("host", name="node1", wait=False)
+    again = cloud.run_ok("hook", **HOOK, consent_hint="write it")
     assert (again["changed"], again["warnings"]) == (False, [])
 
 
 @pytest.mark.parametrize("check", [False, True])
 def test_an_existing_cloud_is_only_told_about_it(cloud, check):
-    cloud.done("host", name="node1", wait=False)
-    answer = cloud.done("hook", check=check, **HOOK, consent_hint="write it")
+    cloud.run_ok("host", name="node1", wait=False)
+    answer = cloud.run_ok("hook", check=check, **HOOK, consent_hint="write it")
     assert answer["warnings"] == ["hook 'host_error' is left out of this existing cloud: write it"]
     assert not answer["changed"]
-    assert cloud.one("hook", "host_error") is None
-    assert cloud.done("hook", check=check, **HOOK)["changed"]
+    assert cloud.find_object("hook", "host_error") is None
+    assert cloud.run_ok("hook", check=check, **HOOK)["changed"]
 
 
 def test_a_hook_that_the_admin_made_by_hand_is_kept(cloud):
-    cloud.done("hook", **HOOK | {"command": "ft/host_error.rb"})
-    answer = cloud.done("hook", **HOOK, consent_hint="write it")
+    cloud.run_ok("hook", **HOOK | {"command": "ft/host_error.rb"})
+    answer = cloud.run_ok("hook", **HOOK, consent_hint="write it")
     assert (answer["changed"], answer["warnings"]) == (False, [])

@@ -11,11 +11,11 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
 from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import Oned
-from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
 from tests.support.opennebula.front import ROOT
-from tests.support.opennebula.recorded_site import Site
-from tests.support.pki import Holder, authority
-from tests.support.sites.cloud_sites import checked, write_site
+from tests.support.opennebula.recorded_site import RecordedSite
+from tests.support.pki import CertificateHolder, root_ca
+from tests.support.sites.cloud_sites import check_site, write_site
 
 __all__ = ["cloud"]  # for pytest
 
@@ -25,14 +25,14 @@ ADA = "users: {ada: {subject: /O=Lab/CN=Ada King}}"
 
 def section(certificate="", **ldap):
     lab = {
-        "certificate": certificate or authority().pem,
+        "certificate": certificate or root_ca().pem,
         "revocation_list": "http://ca.example.org/lab.crl",
     }
     return json.dumps({"ldap": LDAP | ldap, "x509": {"lab": lab}})
 
 
 def problem(folder, *cloud, **changes):
-    (found,), _notes = checked(write_site(folder, *cloud, identity=section(**changes)))
+    (found,), _notes = check_site(write_site(folder, *cloud, identity=section(**changes)))
     return found
 
 
@@ -72,8 +72,8 @@ def test_only_check_refuses_a_scheme_that_its_port_does_not_speak(tmp_path, serv
 
 
 def test_wrong_certificates_are_refused(tmp_path):
-    root = authority().pem
-    leaf = Holder("Ada King", authority()).pem
+    root = root_ca().pem
+    leaf = CertificateHolder("Ada King", root_ca()).pem
     assert "has no root certificate" in problem(tmp_path, authority=leaf)
     assert "not a CA certificate" in problem(tmp_path, certificate=leaf)
     assert "has 2 certificates" in problem(tmp_path, certificate=root + leaf)
@@ -94,7 +94,7 @@ def test_contradictions_are_refused(tmp_path, cloud, expected):
 
 
 def test_a_subject_needs_an_authority(tmp_path):
-    assert "add identity.x509" in checked(write_site(tmp_path, ADA))[0][0]
+    assert "add identity.x509" in check_site(write_site(tmp_path, ADA))[0][0]
 
 
 def test_the_drivers_join_the_settings_of_the_site_and_leave_again(tmp_path):
@@ -112,7 +112,7 @@ def test_a_certificate_replaces_the_password(tmp_path):
     (tmp_path / "one_auth").touch(0o600)
     (tmp_path / "one_auth").write_text("oneadmin:correct-horse\n")
     with Oned(tmp_path / "one_auth") as oned:
-        site = Site(Cloud(oned, tmp_path / "one_auth"), tmp_path)
+        site = RecordedSite(ModuleCloud(oned, tmp_path / "one_auth"), tmp_path)
         site.write("users: {ada: {}}").deploy()
         former = site.variables["opennebula_objects_user_passwords"]
         site.write(ADA, identity=section()).variables["opennebula_objects_user_passwords"] = former

@@ -7,16 +7,18 @@ from b2ct.load import load_site
 from b2ct.node.client import Client
 from b2ct.node.vms import read_vms
 from b2ct.opennebula.vms_at_risk import vms_at_risk
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
-from tests.support.sites.cloud_sites import checked, write_site
-from tests.support.sites.san_datastores import GFS2, deployed, san_site
-from tests.support.sites.storage_clients import CEPH, PLACE, SHARED, nfs
+from tests.support.sites.cloud_sites import check_site, write_site
+from tests.support.sites.san_datastores import GFS2, deployed_datastores, san_site
+from tests.support.sites.storage_clients import CEPH, DATASTORES_PATH, SHARED, nfs
 
 pytestmark = pytest.mark.integration
 
 BESIDE = "datastores: {rbd: {ds_mad: ceph}, rbd_system: {type: system, tm_mad: ceph}}"
-SEPARATE = "\n".join(f"ds{n}: {{source: '198.51.100.9:/{n}', mount: {PLACE}/{n}}}" for n in (0, 1))
+SEPARATE = "\n".join(
+    f"ds{n}: {{source: '198.51.100.9:/{n}', mount: {DATASTORES_PATH}/{n}}}" for n in (0, 1)
+)
 OPTIONS = {"attributes": "template", "driver_attributes": "driver_template"}
 
 
@@ -28,15 +30,15 @@ def double(cloud):  # noqa: F811 - pytest finds the imported fixture by this nam
 def deploy(double, file):
     """Run the module for each datastore, and return whether anything has changed."""
     answers = [
-        double.done("datastore", **{OPTIONS.get(key, key): value for key, value in store.items()})
+        double.run_ok("datastore", **{OPTIONS.get(key, key): value for key, value in store.items()})
         for store in site_variables(load_site(file))["opennebula_objects_datastores"]
     ]
     return any(answer["changed"] for answer in answers)
 
 
 def add_vm(double, system, driver, source="default", more=""):
-    double.done("image", name="disk", datastore=source, type="datablock", size=1)
-    Stage(double.oned, "node1").machine("node1", more=f"DISK=[IMAGE_ID=0]\n{more}")
+    double.run_ok("image", name="disk", datastore=source, type="datablock", size=1)
+    OnedStage(double.oned, "node1").add_vm("node1", extra_template=f"DISK=[IMAGE_ID=0]\n{more}")
     vm = double.oned.world.get("vm", 0)
     vm["history"][-1] |= {"DS_ID": system, "TM_MAD": driver}
     dict(vm["machine"])["DISK"]["TM_MAD"] = double.attributes("datastore", source)["TM_MAD"]
@@ -52,7 +54,7 @@ def risks(double, file):
 def test_images_on_nfs_get_the_driver_of_their_system_datastore(tmp_path, double, driver):
     stores = f"datastores: {{system: {{tm_mad: {driver}}}, data: {{ds_mad: fs}}}}"
     file = write_site(tmp_path, stores, nfs=nfs())
-    assert checked(file) == ([], [])
+    assert check_site(file) == ([], [])
     deploy(double, file)
     for name in ("default", "data"):
         assert double.attributes("datastore", name)["TM_MAD"] == driver
@@ -61,7 +63,7 @@ def test_images_on_nfs_get_the_driver_of_their_system_datastore(tmp_path, double
 @pytest.mark.parametrize(("keys", "mounts"), [("tm_mad: local", nfs()), ("", SEPARATE)])
 def test_local_images_are_refused_beside_a_shared_system_datastore(tmp_path, keys, mounts):
     data = f"datastores: {{data: {{ds_mad: fs, {keys}}}}}"
-    (problem,), _ = checked(write_site(tmp_path, SHARED, data, nfs=mounts))
+    (problem,), _ = check_site(write_site(tmp_path, SHARED, data, nfs=mounts))
     assert problem.startswith("opennebula.datastores.data: its driver 'local' does not fit")
 
 
@@ -78,7 +80,7 @@ def test_a_vm_that_an_earlier_release_moved_to_nfs_is_listed(tmp_path, double):
 
 def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, double):
     file = write_site(tmp_path, SHARED, BESIDE, nfs=nfs(), ceph=CEPH)
-    (problem,), _ = checked(file)
+    (problem,), _ = check_site(file)
     assert "use one mount for each datastore" in problem
     deploy(double, file)
     add_vm(double, 101, "ceph", "rbd")
@@ -86,7 +88,7 @@ def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, double):
         "live migration is refused for VMs with the driver ceph on a shared file system": [0]
     }
     file = write_site(tmp_path, SHARED, BESIDE, nfs=SEPARATE, ceph=CEPH)
-    assert checked(file) == ([], [])
+    assert check_site(file) == ([], [])
     assert risks(double, file) == {}
 
 
@@ -94,7 +96,7 @@ def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, double):
 def test_a_hypervisor_becomes_a_bridge_once_it_is_registered(tmp_path, double, name):
     file = write_site(tmp_path, BESIDE, ceph=CEPH) if name == "rbd" else san_site(tmp_path, GFS2)
     for host, bridges in (("node2", "node2"), ("node1", "node1 node2")):
-        Stage(double.oned, host)
+        OnedStage(double.oned, host)
         deploy(double, file)
         assert double.attributes("datastore", name)["BRIDGE_LIST"] == bridges
         assert not deploy(double, file)
@@ -102,7 +104,7 @@ def test_a_hypervisor_becomes_a_bridge_once_it_is_registered(tmp_path, double, n
 
 def test_an_admins_bridge_need_not_be_a_hypervisor(tmp_path, double):
     own = "datastores: {rbd: {attributes: {BRIDGE_LIST: node1 gateway}}}"
-    Stage(double.oned, "node1")
+    OnedStage(double.oned, "node1")
     deploy(double, write_site(tmp_path, BESIDE, own, ceph=CEPH))
     assert double.attributes("datastore", "rbd")["BRIDGE_LIST"] == "node1 gateway"
     assert "STAGING_DIR" not in double.attributes("datastore", "rbd")
@@ -110,9 +112,16 @@ def test_an_admins_bridge_need_not_be_a_hypervisor(tmp_path, double):
 
 def test_imports_are_staged_on_the_datastore_volume(tmp_path):
     bridged = "datastores: {default: {attributes: {BRIDGE_LIST: node1}}}"
-    stores = deployed(write_site(tmp_path, SHARED, BESIDE, bridged, nfs=SEPARATE, ceph=CEPH))
+    stores = deployed_datastores(
+        write_site(tmp_path, SHARED, BESIDE, bridged, nfs=SEPARATE, ceph=CEPH)
+    )
     staging = {name: attributes.get("STAGING_DIR") for name, (_, attributes) in stores.items()}
-    assert staging == {"system": None, "default": PLACE, "rbd": PLACE, "rbd_system": None}
+    assert staging == {
+        "system": None,
+        "default": DATASTORES_PATH,
+        "rbd": DATASTORES_PATH,
+        "rbd_system": None,
+    }
 
 
 def compatible(double, name="default"):
@@ -123,10 +132,10 @@ def test_image_files_are_kept_off_the_system_datastore_of_ceph(tmp_path, double)
     file = write_site(tmp_path, BESIDE, ceph=CEPH)
     deploy(double, file)
     assert (compatible(double), compatible(double, "rbd")) == ("0", None)
-    double.done("datastore", name="by_hand", type="system", tm_mad="local")
+    double.run_ok("datastore", name="by_hand", type="system", tm_mad="local")
     deploy(double, file)
     assert compatible(double) == "0,102"
-    double.done("datastore", name="default", template={"COMPATIBLE_SYS_DS": "102"})
+    double.run_ok("datastore", name="default", template={"COMPATIBLE_SYS_DS": "102"})
     assert not deploy(double, file)
 
 
@@ -148,7 +157,7 @@ def test_a_template_may_put_an_image_file_on_ceph(tmp_path, double, more, expect
         f"templates: {{a: {{attributes: {{CPU: 1, MEMORY: 512, DISK: [{{IMAGE: a}}], {more}}}}}}}"
     )
     file = write_site(tmp_path, BESIDE, image, template, ceph=CEPH)
-    assert [note for note in checked(file)[1] if "scheduler" in note] == []
+    assert [note for note in check_site(file)[1] if "scheduler" in note] == []
     deploy(double, file)
     assert compatible(double) == expected
 
@@ -164,18 +173,18 @@ def test_a_template_may_put_an_image_file_on_ceph(tmp_path, double, more, expect
 )
 def test_a_compressed_image_is_refused_for_ceph(tmp_path, name, store, is_refused):
     image = f"images: {{a: {{path: 'https://example.org/{name}', datastore: {store}}}}}"
-    problems, _ = checked(write_site(tmp_path, BESIDE, image, ceph=CEPH))
+    problems, _ = check_site(write_site(tmp_path, BESIDE, image, ceph=CEPH))
     assert ["does not decompress" in problem for problem in problems] == [True] * is_refused
 
 
 def test_the_front_end_needs_the_mount(tmp_path):
-    problems, _ = checked(write_site(tmp_path, SHARED, nfs=nfs("nodes: [node1, node2]")))
+    problems, _ = check_site(write_site(tmp_path, SHARED, nfs=nfs("nodes: [node1, node2]")))
     assert len(problems) == 2
     assert all("nfs.one.nodes: without this mount, control1" in problem for problem in problems)
 
 
 def test_the_mount_of_one_datastore_does_not_count_for_another(tmp_path):
-    _, (note,) = checked(write_site(tmp_path, SHARED, nfs=nfs(f"mount: {PLACE}/0")))
+    _, (note,) = check_site(write_site(tmp_path, SHARED, nfs=nfs(f"mount: {DATASTORES_PATH}/0")))
     assert "datastores.default.tm_mad: 'qcow2' needs one shared file system" in note
 
 
@@ -184,16 +193,16 @@ def test_a_template_is_kept_on_ceph_as_long_as_its_image_is(tmp_path, double):
         image = f"images: {{a: {{path: /var/tmp/a, datastore: {store}}}}}"
         template = "templates: {a: {attributes: {CPU: 1, MEMORY: 512, DISK: {IMAGE: a}}}}"
         file = write_site(tmp_path, BESIDE, image, template, ceph=CEPH)
-        assert [note for note in checked(file)[1] if "scheduler" in note] == []
+        assert [note for note in check_site(file)[1] if "scheduler" in note] == []
         (entry,) = site_variables(load_site(file))["opennebula_objects_templates"]
         task = {"template": entry["attributes"], "system_drivers": entry.get("system_drivers", [])}
-        double.done("template", name="a", **task)
-        assert not double.done("template", name="a", **task)["changed"]
+        double.run_ok("template", name="a", **task)
+        assert not double.run_ok("template", name="a", **task)["changed"]
         return double.attributes("template", "a").get("SCHED_DS_REQUIREMENTS")
 
     assert requirement("rbd") == 'TM_MAD = "ceph"'
     assert requirement("default") == 'TM_MAD = "*"'
-    double.done("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
+    double.run_ok("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
     assert requirement("rbd") == "ID = 101"
 
 

@@ -4,11 +4,11 @@ from pathlib import Path
 
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from tests.support.sites.cloud_sites import IMAGE, SMALL, write_site
+from tests.support.sites.cloud_sites import IMAGE, SMALL_TEMPLATE, write_site
 
 
 def attributes(folder: Path, *cloud: str) -> dict:
-    variables = site_variables(load_site(write_site(folder, IMAGE, SMALL, *cloud)))
+    variables = site_variables(load_site(write_site(folder, IMAGE, SMALL_TEMPLATE, *cloud)))
     return variables["opennebula_objects_templates"][0]["attributes"]
 
 

@@ -46,8 +46,8 @@ def fat_file(iso, offset, path):
 
 
 @pytest.mark.parametrize("style", STYLES)
-def test_checkisomd5_passes(built, style):
-    result = built(style)
+def test_checkisomd5_passes(built_iso, style):
+    result = built_iso(style)
     assert "PASS" in output("checkisomd5", result.out)
     assert re.fullmatch("[0-9a-f]{32}", result.media_check)
     # The algorithm is ours; the reference implants the same bytes.
@@ -62,8 +62,8 @@ def test_checkisomd5_passes(built, style):
 
 
 @pytest.mark.parametrize("style", STYLES)
-def test_without_media_check_nothing_is_implanted_and_nothing_checks(built, style):
-    result = built(style, False)
+def test_without_media_check_nothing_is_implanted_and_nothing_checks(built_iso, style):
+    result = built_iso(style, False)
     assert result.media_check is None
     assert "No checksum information" in output("checkisomd5", result.out, code=1)
     assert b"ISO MD5SUM" not in result.out.read_bytes()
@@ -78,9 +78,9 @@ def xorriso_report(iso):
 
 
 @pytest.mark.parametrize("style", LAYOUTS)
-def test_boot_structures_are_those_of_the_base(built, style):
+def test_boot_structures_are_those_of_the_base(built_iso, style):
     before = xorriso_report(cached_base(style))
-    after = xorriso_report(built(style).out)
+    after = xorriso_report(built_iso(style).out)
 
     def shape(report):
         report = report.replace("cyl-align-off", "cyl-align-on")  # the file is padded, so it is
@@ -102,14 +102,14 @@ def test_boot_structures_are_those_of_the_base(built, style):
 
 
 @pytest.mark.parametrize("style", ["el7", "el9", "el10"])
-def test_gpt_is_as_sound_as_the_vendors(built, style):
+def test_gpt_is_as_sound_as_the_vendors(built_iso, style):
     def problems(iso):
         done = subprocess.run(["sgdisk", "-v", iso], capture_output=True, text=True, check=False)
         text = done.stdout + done.stderr
         return set(re.findall(r"(?m)^(?:Problem|Warning|Caution).*|No problems found", text)), text
 
     before, _ = problems(cached_base(style))
-    after, text = problems(built(style).out)
+    after, text = problems(built_iso(style).out)
     # Isohybrid partitions overlap each other by design; nothing may be added to that.
     assert {re.sub(r"\d+", "N", line) for line in after} == {
         re.sub(r"\d+", "N", line) for line in before
@@ -119,8 +119,8 @@ def test_gpt_is_as_sound_as_the_vendors(built, style):
 
 
 @pytest.mark.parametrize("style", STYLES)
-def test_every_copy_of_the_configuration_is_edited(built, style):
-    result = built(style)
+def test_every_copy_of_the_configuration_is_edited(built_iso, style):
+    result = built_iso(style)
     assert result.layout is NAMES[style]
     with Image(result.out) as image:
         medium = read_medium(image)
@@ -151,8 +151,8 @@ def test_every_copy_of_the_configuration_is_edited(built, style):
 
 
 @pytest.mark.parametrize("style", LAYOUTS)
-def test_files_are_added_and_the_vendors_are_kept(built, style, tmp_path):
-    result = built(style)
+def test_files_are_added_and_the_vendors_are_kept(built_iso, style, tmp_path):
+    result = built_iso(style)
     output("osirrox", "-indev", result.out, "-extract", "/", tmp_path / "new")
     output("osirrox", "-indev", cached_base(style), "-extract", "/", tmp_path / "old")
     output("chmod", "-R", "u+rwX", tmp_path)
@@ -177,9 +177,9 @@ def test_files_are_added_and_the_vendors_are_kept(built, style, tmp_path):
     assert configs
 
 
-def test_second_tree_of_el10_has_the_new_files(built):
+def test_second_tree_of_el10_has_the_new_files(built_iso):
     """A USB stick's first partition is mounted as a volume of its own."""
-    with Image(built("el10").out) as image:
+    with Image(built_iso("el10").out) as image:
         medium = read_medium(image)
         first = medium.gpt.partition(1)
         second = medium.gpt.partition(2)
@@ -192,17 +192,17 @@ def test_second_tree_of_el10_has_the_new_files(built):
 
 
 @pytest.mark.parametrize("style", LAYOUTS)
-def test_the_base_is_untouched_and_builds_are_repeatable(built, style, tmp_path):
+def test_the_base_is_untouched_and_builds_are_repeatable(built_iso, style, tmp_path):
     base = cached_base(style)
     before = sha256(base)
     again = build_iso(base, tmp_path / "again.iso", PLAN)
-    assert sha256(again.out) == sha256(built(style).out)
+    assert sha256(again.out) == sha256(built_iso(style).out)
     assert sha256(base) == before
     assert [p.name for p in tmp_path.iterdir()] == ["again.iso"]
 
 
-def test_result_tells_what_was_built(built):
-    result = built("el9")
+def test_result_tells_what_was_built(built_iso):
+    result = built_iso("el9")
     assert result.size == result.out.stat().st_size
     assert result.label == PLAN.label
     assert result.release == "9.6"
@@ -219,14 +219,14 @@ def test_result_tells_what_was_built(built):
         assert line.title == "Install node1 of torino"
 
 
-def test_a_built_iso_can_be_the_base_of_the_next(built, tmp_path):
+def test_a_built_iso_can_be_the_base_of_the_next(built_iso, tmp_path):
     plan = replace(
         PLAN,
         label="SECOND",
         files={"/second.cfg": b"x\n"},
         entries=(replace(PLAN.entries[0], kickstart="/second.cfg"),),
     )
-    first = built("el10")
+    first = built_iso("el10")
     result = build_iso(first.out, tmp_path / "second.iso", plan)
     assert "PASS" in output("checkisomd5", result.out)
     titles = [line.title for line in result.command_lines if line.file == "/EFI/BOOT/grub.cfg"]

@@ -42,13 +42,13 @@ def test_vendor_media_are_sound(style):
 
 
 @pytest.mark.parametrize("style", LAYOUTS)
-def test_built_media_are_sound(built, style):
-    report = inspect_iso(built(style).out, full=True)
+def test_built_media_are_sound(built_iso, style):
+    report = inspect_iso(built_iso(style).out, full=True)
     assert report.problems == ()
     assert report.label == PLAN.label
     assert report.media_check is CheckState.VALID
-    assert report.media_check_md5 == built(style).media_check
-    assert report.command_lines == built(style).command_lines
+    assert report.media_check_md5 == built_iso(style).media_check
+    assert report.command_lines == built_iso(style).command_lines
     assert all(use.fits for use in report.labels)
     assert {use.path for use in report.kickstarts} == {e.kickstart for e in PLAN.entries}
     assert report.kickstarts[0].sha256 == hashlib.sha256(KICKSTART).hexdigest()
@@ -159,10 +159,10 @@ def test_a_wrong_catalogue_is_found(tmp_path):
     assert report.layout is None
 
 
-def test_a_missing_kickstart_is_found(tmp_path, built):
+def test_a_missing_kickstart_is_found(tmp_path, built_iso):
     iso = tmp_path / "x.iso"
     iso.write_bytes(
-        built("el9").out.read_bytes().replace(b"/b2ct/ks/node2.cfg", b"/b2ct/ks/node3.cfg")
+        built_iso("el9").out.read_bytes().replace(b"/b2ct/ks/node2.cfg", b"/b2ct/ks/node3.cfg")
     )
     problems = inspect_iso(iso).problems
     assert any("/b2ct/ks/node3.cfg is not on the ISO" in problem for problem in problems)
@@ -182,14 +182,14 @@ def test_a_stick_larger_than_the_image_is_sound(tmp_path):
     assert not report.gpt.at_end
 
 
-def test_release_tells_a_remastered_el7_from_el9(built):
-    assert built("el7").layout is Layout.EL7_8
-    assert inspect_iso(built("el7").out).layout is Layout.EL7_8
-    assert inspect_iso(built("el9").out).layout is Layout.EL9
+def test_release_tells_a_remastered_el7_from_el9(built_iso):
+    assert built_iso("el7").layout is Layout.EL7_8
+    assert inspect_iso(built_iso("el7").out).layout is Layout.EL7_8
+    assert inspect_iso(built_iso("el9").out).layout is Layout.EL9
 
 
-def test_mbr_partitions_as_the_kernel_reads_them(built):
-    iso = built("el7").out
+def test_mbr_partitions_as_the_kernel_reads_them(built_iso):
+    iso = built_iso("el7").out
     report = inspect_iso(iso)
     raw = iso.read_bytes()[446:510]
     status = raw[0]

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.integration
 
 @pytest.mark.parametrize("style", STYLES)
 @pytest.mark.parametrize("media_check", [True, False])
-def test_a_build_is_sound(built, style, media_check):
-    report = verify_against_base(built(style, media_check).out, cached_base(style))
+def test_a_build_is_sound(built_iso, style, media_check):
+    report = verify_against_base(built_iso(style, media_check).out, cached_base(style))
     assert report.problems == ()
     assert report.is_sound
     kinds = {change.path: change.change for change in report.changes if not change.in_fat}
@@ -67,13 +67,13 @@ DAMAGES = [
 
 
 @pytest.mark.parametrize(("style", "place", "reason"), DAMAGES)
-def test_damage_is_found(tmp_path, built, style, place, reason):
-    problems = damage(tmp_path, built, style, place)
+def test_damage_is_found(tmp_path, built_iso, style, place, reason):
+    problems = damage(tmp_path, built_iso, style, place)
     assert any(reason in problem for problem in problems), problems
 
 
-def test_another_release_is_found(built):
-    report = verify_against_base(built("el9").out, cached_base("el10"))
+def test_another_release_is_found(built_iso):
+    report = verify_against_base(built_iso("el9").out, cached_base("el10"))
     assert any("the layout was EL 10 and is EL 9" in problem for problem in report.problems)
     assert any("/images/eltorito.img is gone" in problem for problem in report.problems)
 

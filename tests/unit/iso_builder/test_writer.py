@@ -12,7 +12,7 @@ import pytest
 from iso_builder import writer
 from iso_builder.errors import MediaError
 from iso_builder.writer import write_image
-from tests.support.media.fake_usb_key import STICK, attach, plugged_in
+from tests.support.media.fake_usb_key import USB_KEY_BYTES, attach_usb_key, plugged_in_usb_key
 from tests.support.media.fakehost import FakeHost
 
 pytestmark = [
@@ -25,7 +25,7 @@ MIB = 1 << 20
 
 @pytest.fixture
 def stick(tmp_path):
-    with plugged_in(tmp_path) as made:
+    with plugged_in_usb_key(tmp_path) as made:
         yield made
 
 
@@ -54,7 +54,7 @@ def test_the_image_is_on_the_stick_and_the_rest_is_untouched(stick, image):
         host=stick.host,
     )  # fmt: skip
     content = image.read_bytes()
-    assert stick.content() == content + b"#" * (STICK - len(content))
+    assert stick.content() == content + b"#" * (USB_KEY_BYTES - len(content))
     assert asked == ["Ultra Fit 4C530001"]
     assert (result.written, result.device.serial) == (len(content), "4C530001")
     assert {what for what, _, _ in lines} == {"writing", "verifying"}
@@ -107,7 +107,7 @@ def test_an_image_shorter_than_the_head_is_written_too(stick, tmp_path):
     image = tmp_path / "small.iso"
     image.write_bytes(b"i" * 5 * 2048)
     write_image(image, stick.link, confirm=yes, host=stick.host)
-    assert stick.content() == b"i" * 5 * 2048 + b"#" * (STICK - 5 * 2048)
+    assert stick.content() == b"i" * 5 * 2048 + b"#" * (USB_KEY_BYTES - 5 * 2048)
 
 
 def test_a_dry_run_checks_and_asks_but_writes_nothing(stick, image):
@@ -139,7 +139,7 @@ def test_a_device_that_something_holds_open_exclusively_is_refused(stick, image)
 
 
 def test_another_stick_in_its_place_after_the_question_is_refused(stick, image):
-    serial = next((stick.machine.root / "sys/devices").rglob("1-2/serial"))
+    serial = next((stick.fake_host.root / "sys/devices").rglob("1-2/serial"))
 
     def confirm(device):
         serial.write_text("ANOTHER\n")
@@ -152,8 +152,8 @@ def test_another_stick_in_its_place_after_the_question_is_refused(stick, image):
 
 def test_a_mount_after_the_question_is_refused(stick, image):
     def confirm(device):
-        stick.machine.mount(":".join(map(str, device.number)), str(device.path), "/media/x")
-        assert stick.machine.host  # writes the new list
+        stick.fake_host.mount(":".join(map(str, device.number)), str(device.path), "/media/x")
+        assert stick.fake_host.host  # writes the new list
         return True
 
     with pytest.raises(MediaError, match="mounted at /media/x"):
@@ -162,8 +162,8 @@ def test_a_mount_after_the_question_is_refused(stick, image):
 
 
 def test_a_description_that_does_not_fit_the_device_is_refused(stick, image):
-    size = next((stick.machine.root / "sys/devices").rglob("block/*/size"))
-    size.write_text(f"{STICK // 512 + 8}\n")
+    size = next((stick.fake_host.root / "sys/devices").rglob("block/*/size"))
+    size.write_text(f"{USB_KEY_BYTES // 512 + 8}\n")
     with pytest.raises(MediaError, match="no longer the device"):
         write_image(image, stick.link, confirm=yes, host=stick.host)
     assert stick.content()[:20] == b"old bootable content"
@@ -197,7 +197,7 @@ def test_a_head_that_does_not_come_back_is_emptied_again(stick, image, monkeypat
 def test_a_too_small_stick_is_refused_before_the_question(stick, tmp_path):
     image = tmp_path / "large.img"
     with image.open("wb") as handle:
-        handle.truncate(STICK + 512)
+        handle.truncate(USB_KEY_BYTES + 512)
     with pytest.raises(MediaError, match="has 25165824 bytes, the image has 25166336"):
         write_image(image, stick.link, confirm=lambda d: pytest.fail("asked"), host=stick.host)
 
@@ -209,8 +209,10 @@ def test_a_device_that_fails_in_the_middle_is_an_error_that_says_so(tmp_path, im
     try:
         backing = small / "backing"
         with backing.open("wb") as handle:
-            handle.truncate(STICK)  # more than the file system holds: writing fails at 6 MiB
-        stick = attach(FakeHost(tmp_path / "machine"), backing, STICK)
+            handle.truncate(
+                USB_KEY_BYTES
+            )  # more than the file system holds: writing fails at 6 MiB
+        stick = attach_usb_key(FakeHost(tmp_path / "machine"), backing, USB_KEY_BYTES)
         try:
             with pytest.raises(MediaError, match=r"failed: No space left on device.*incomplete"):
                 write_image(image, stick.link, confirm=yes, host=stick.host)
@@ -243,7 +245,7 @@ write_image(Path(image), Path(link), confirm=lambda d: True, progress=progress,
 def test_a_killed_run_leaves_a_stick_that_looks_empty_and_can_be_written_again(
     stick, image, phase, at
 ):
-    argv = [sys.executable, "-c", _KILLED, image, stick.link, stick.machine.root, phase, str(at)]
+    argv = [sys.executable, "-c", _KILLED, image, stick.link, stick.fake_host.root, phase, str(at)]
     done = subprocess.run(argv, check=False, capture_output=True, text=True)
     assert done.returncode == -9, done.stderr
     assert stick.content()[:MIB] == bytes(MIB)

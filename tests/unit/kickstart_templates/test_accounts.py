@@ -11,9 +11,13 @@ from b2ct.model import ReleaseId
 from b2ct.model.nodes.general import Admin
 from b2ct.render import render_node
 from tests.support.doubles.fake_server import script
-from tests.support.installers.cases import SomeHashes, case_site
-from tests.support.installers.debian_installer import Installer, made, node1
-from tests.support.installers.scratch import Scratch, make_programs
+from tests.support.installers.cases import RootAndAdminHashes, example_site_on
+from tests.support.installers.debian_installer import (
+    FakeDebianInstaller,
+    render_preseed,
+    set_up_node1,
+)
+from tests.support.installers.scratch import ScratchRoot, copy_programs
 from tests.support.sites.site_texts import SSH_KEY
 
 KEY = f'from="10.0.0.0/8",command="echo \\"$USER\'s #1\\"" {SSH_KEY} D\'Example'
@@ -22,10 +26,10 @@ RULE = "ada.example ALL=(ALL) NOPASSWD: ALL\n"
 
 
 def kickstart(release):
-    site = case_site(release.value)
+    site = example_site_on(release.value)
     admins = (Admin.model_validate(ADMIN),)
     site = site.with_sections(site=site.site.model_copy(update={"admins": admins}))
-    return render_node(site, site.resolved["control1"], SomeHashes())
+    return render_node(site, site.resolved["control1"], RootAndAdminHashes())
 
 
 def sudo_reads(folder, tmp_path):
@@ -45,8 +49,8 @@ def test_anaconda_gets_them():
 
 
 def test_post_writes_keys_and_a_file_that_sudo_reads(tmp_path):
-    new = Scratch(tmp_path / "root")
-    new.fill(make_programs(tmp_path / "programs"))
+    new = ScratchRoot(tmp_path / "root")
+    new.fill(copy_programs(tmp_path / "programs"))
     new.write("etc/passwd", new.read("etc/passwd").replace("ada:", "ada.example:", 1))
     new.write("etc/ssh/sshd_config", "Port 22\n")
     new.write("tmp/post", script(kickstart(ReleaseId.CENTOS_7), "%post", 1))
@@ -57,15 +61,15 @@ def test_post_writes_keys_and_a_file_that_sudo_reads(tmp_path):
     assert "ada.example ALL" in sudo_reads(new.path("etc/sudoers.d"), tmp_path)
 
 
-def test_debian_s_installer_gets_them(machine):
-    node1(machine)
-    installer = Installer(machine, made(site__admins=[ADMIN]), "busybox")
-    installer.act("early")
-    machine.disk("nvme0n1", 894)
-    installer.act("disk")
-    installer.act("late")
-    assert (machine.root / "target/etc/sudoers.d/b2ct-ada+example").read_text() == RULE
-    inside = (machine.root / "inside").read_text().splitlines()
+def test_debian_s_installer_gets_them(fake_server):
+    set_up_node1(fake_server)
+    installer = FakeDebianInstaller(fake_server, render_preseed(site__admins=[ADMIN]), "busybox")
+    installer.run_step("early")
+    fake_server.disk("nvme0n1", 894)
+    installer.run_step("disk")
+    installer.run_step("late")
+    assert (fake_server.root / "target/etc/sudoers.d/b2ct-ada+example").read_text() == RULE
+    inside = (fake_server.root / "inside").read_text().splitlines()
     calls = [line for line in inside if line.lstrip().startswith(("useradd ", "ssh_keys "))]
     show = "".join(f'{name}() {{ printf "%s\\n" "$@"; }}\n' for name in ("useradd", "ssh_keys"))
     done = subprocess.run(

@@ -12,7 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.installers.kept_volumes import VOLUMES, pytestmark, refused, server, site
+from tests.support.installers.kept_volumes import (
+    VOLUMES,
+    assert_install_refused,
+    preseed_keeping_images,
+    pytestmark,
+    server,
+)
 
 __all__ = ["pytestmark", "server"]  # for pytest
 
@@ -22,23 +28,23 @@ MIB = 1 << 20
 
 def test_the_power_fails_before_every_change(server):
     """Each next start goes on without a question, and the file on the kept volume stays."""
-    server.insert(site())
-    server.group("b2ct-kickstart-old", root=600, swap=64, images=128)
-    again = server.insert(site())
+    server.insert(preseed_keeping_images())
+    server.create_volume_group("b2ct-kickstart-old", root=600, swap=64, images=128)
+    again = server.insert(preseed_keeping_images())
     cuts = 0
     while True:
-        server.machine.write("left", f"{cuts}\n")
+        server.fake_server.write("left", f"{cuts}\n")
         again.start("image")
-        status = server.machine.finish()
-        assert server.stored() == "the data of a year", f"lost after {cuts} changes"
+        status = server.fake_server.finish()
+        assert server.read_marker_file() == "the data of a year", f"lost after {cuts} changes"
         if status == 0:
             break
-        assert status == -signal.SIGKILL, server.machine.log()
+        assert status == -signal.SIGKILL, server.fake_server.log()
         cuts += 1
     assert cuts > 12
-    calls = server.machine.calls()
+    calls = server.fake_server.calls()
     assert "sfdisk --quiet" not in calls, "the partition table was written"
-    tags, volumes = server.listed()
+    tags, volumes = server.lvm_state()
     key = f"b2ct-kickstart-{again.rendered.sha256[:16]}"
     assert tags == {"b2ct-site-example", "b2ct-keep-images", key}
     assert volumes["images"] == (256, ""), "it has the size of site.yml"
@@ -50,19 +56,21 @@ def test_the_power_fails_before_every_change(server):
 
 def test_a_new_disk_and_then_the_same_key(server):
     """On a blank disk the volume is created as any other; from then on it stays."""
-    key = server.insert(site())
-    server.machine.write("left", "12\n")
+    key = server.insert(preseed_keeping_images())
+    server.fake_server.write("left", "12\n")
     key.start("image")
-    assert server.machine.finish() == -signal.SIGKILL
+    assert server.fake_server.finish() == -signal.SIGKILL
     (server.root / "left").unlink()
-    key.act("image")
-    assert "target/var/lib/one" in server.machine.calls(), "it has no data: the image's are copied"
-    tags, _ = server.listed()
+    key.run_step("image")
+    assert "target/var/lib/one" in server.fake_server.calls(), (
+        "it has no data: the image's are copied"
+    )
+    tags, _ = server.lvm_state()
     assert "b2ct-keep-images" in tags and "b2ct-unfinished" not in tags
-    server.store()
-    server.machine.cmdline("b2ct.reinstall=1")
-    key.act("image")
-    assert server.stored() == "the data of a year"
+    server.write_marker_file()
+    server.fake_server.cmdline("b2ct.reinstall=1")
+    key.run_step("image")
+    assert server.read_marker_file() == "the data of a year"
 
 
 OLD = {"root": 512, "swap": 64, "images": 256}
@@ -100,33 +108,38 @@ OLD = {"root": 512, "swap": 64, "images": 256}
     ],
 )
 def test_it_is_refused_before_the_first_change(server, old, tags, changes, expected):
-    server.insert(site())
-    server.group(*tags, **old)
-    refused(server, site(**changes), *expected)
-    assert server.stored() == "the data of a year"
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(*tags, **old)
+    assert_install_refused(server, preseed_keeping_images(**changes), *expected)
+    assert server.read_marker_file() == "the data of a year"
 
 
 def test_a_damaged_file_system(server):
-    server.insert(site())
-    server.group(**OLD)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(**OLD)
     with server.volume("images").open("r+b") as volume:
         volume.seek(1024 + 24)
         volume.write(b"\xff" * 4)  # its size of a block
-    refused(server, site(), "images")
+    assert_install_refused(server, preseed_keeping_images(), "images")
 
 
 def test_a_group_on_two_disks(server):
-    server.insert(site())
-    server.group(**OLD)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(**OLD)
     server.lvm("vgextend", "b2ct", server.other)
-    refused(server, site("anything"), "lies on 2 disks")
+    assert_install_refused(server, preseed_keeping_images("anything"), "lies on 2 disks")
 
 
 def test_the_other_firmware(server):
-    server.insert(site())
-    server.group(**OLD)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(**OLD)
     (server.root / "sys/firmware/efi").mkdir(parents=True)
-    refused(server, site(), "The partitions of the disk do not fit", "starts with UEFI")
+    assert_install_refused(
+        server,
+        preseed_keeping_images(),
+        "The partitions of the disk do not fit",
+        "starts with UEFI",
+    )
 
 
 @pytest.mark.parametrize(
@@ -135,56 +148,56 @@ def test_the_other_firmware(server):
 )
 def test_what_cannot_be_read_is_not_erased(server, place, content, expected):
     """Not even if site.yml allows to erase anything."""
-    server.insert(site())
-    server.group(**OLD)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(**OLD)
     with Path(server.device).open("r+b") as device:
         device.seek(place)
         device.write(content)
-    key = server.insert(site("anything"))
-    server.machine.write("left", "0\n")
-    console = server.machine.console("tty1")
-    server.machine.cmdline("console=tty0")
+    key = server.insert(preseed_keeping_images("anything"))
+    server.fake_server.write("left", "0\n")
+    console = server.fake_server.console("tty1")
+    server.fake_server.cmdline("console=tty0")
     key.start("image")
     console.expect.expect_exact("No disk has been changed")
     console.expect.expect_exact(f"is {expected}")
     console.expect.send("\n")
-    assert server.machine.finish() == 1
-    assert server.stored() == "the data of a year"
+    assert server.fake_server.finish() == 1
+    assert server.read_marker_file() == "the data of a year"
 
 
 def test_an_unknown_server_keeps_the_volume_too(server):
     """Somebody types yes to erase the disk of a server whose mainboard was replaced."""
-    server.insert(site())
-    server.group(**OLD)
-    key = server.insert(site("blank", install__ask=["disk"]))
-    server.machine.write("sys/class/net/eno1/address", "52:54:00:00:00:99\n")
-    console = server.machine.console("tty1")
-    server.machine.cmdline("console=tty0")
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(**OLD)
+    key = server.insert(preseed_keeping_images("blank", install__ask=["disk"]))
+    server.fake_server.write("sys/class/net/eno1/address", "52:54:00:00:00:99\n")
+    console = server.fake_server.console("tty1")
+    server.fake_server.cmdline("console=tty0")
     key.start("image")
     console.expect.expect(r"Number \[\d\]: ")
     console.expect.send("\n")
     console.expect.expect_exact("Type yes to ERASE")
     console.expect.send("yes\n")
-    assert server.machine.finish() == 0, server.machine.log()
-    assert server.stored() == "the data of a year"
+    assert server.fake_server.finish() == 0, server.fake_server.log()
+    assert server.read_marker_file() == "the data of a year"
 
 
 @pytest.mark.parametrize("erase", ["blank", "anything"])
 @pytest.mark.parametrize("content", ["another group", "a file system"])
 def test_a_kept_volume_that_could_be_elsewhere_stops_the_installation(server, content, erase):
-    key = server.insert(site(erase))
+    key = server.insert(preseed_keeping_images(erase))
     subprocess.run([server.root / "bin/sfdisk"], input="name=linux\n", text=True, check=True)
     if content == "another group":
         server.lvm("vgcreate", "vg0", server.device)
     else:
         subprocess.run(["mkfs.ext4", "-q", server.device], check=True)
-    server.machine.write("left", "0\n")
+    server.fake_server.write("left", "0\n")
     (server.root / "calls").unlink(missing_ok=True)
-    console = server.machine.console("tty1")
-    server.machine.cmdline("console=tty0 b2ct.node=node1")
+    console = server.fake_server.console("tty1")
+    server.fake_server.cmdline("console=tty0 b2ct.node=node1")
     key.start("image")
     console.expect.expect_exact("b2ct can keep volumes only in its volume group b2ct")
     console.expect.send("\n")
-    assert server.machine.finish() == 1
-    assert "sfdisk --quiet" not in server.machine.calls()
-    assert "No value erases" not in server.machine.log()
+    assert server.fake_server.finish() == 1
+    assert "sfdisk --quiet" not in server.fake_server.calls()
+    assert "No value erases" not in server.fake_server.log()

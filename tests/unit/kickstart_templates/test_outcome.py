@@ -15,25 +15,27 @@ from b2ct.render.environment import raw
 from iso_builder.oemdrv import build_oemdrv
 from tests.support.doubles.fake_server import script
 from tests.support.doubles.web_server import serve
-from tests.support.installers.arrays import volume
-from tests.support.installers.cases import SomeHashes
-from tests.support.installers.known_servers import stopped
+from tests.support.installers.arrays import physical_volume
+from tests.support.installers.cases import RootAndAdminHashes
+from tests.support.installers.known_servers import assert_script_stops
 from tests.support.installers.outcome import (
-    EXCEPTION,
+    ANACONDA_EXCEPTION_LOG,
     KICKSTART,
     MIRROR,
-    NO_SOURCE,
+    NO_SOURCE_LOG,
+    assert_failure_shown,
     consoles,
-    failed,
 )
-from tests.support.installers.scratch import Scratch, make_programs
+from tests.support.installers.scratch import ScratchRoot, copy_programs
 
 __all__ = ["consoles"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
 TASK = "10:00:01,000 INF installation: Task started: Create storage layout (2/39)\n"
-NO_DOWNLOAD = TASK + EXCEPTION.format("NonInteractiveError: Failed to download kernel.rpm")
+NO_DOWNLOAD = TASK + ANACONDA_EXCEPTION_LOG.format(
+    "NonInteractiveError: Failed to download kernel.rpm"
+)
 
 
 @pytest.fixture
@@ -45,16 +47,16 @@ def mirror():
 
 
 @pytest.fixture
-def prepared(machine, consoles, mirror):
+def prepared(fake_server, consoles, mirror):
     """A server on which %pre has run, with a mirror on the loopback."""
     pre = script(KICKSTART, "%pre")
     assert f"REPOSITORIES='{MIRROR}/" in pre
-    machine.start(pre.replace(MIRROR, mirror.url))
-    assert machine.finish() == 0, machine.log()
-    machine.program("lvm", "")
+    fake_server.start(pre.replace(MIRROR, mirror.url))
+    assert fake_server.finish() == 0, fake_server.log()
+    fake_server.program("lvm", "")
     # lorax's runtime-install.tmpl has curl for EL 8, 9 and 10.
-    (machine.root / "bin/curl").symlink_to(shutil.which("curl"))
-    return machine
+    (fake_server.root / "bin/curl").symlink_to(shutil.which("curl"))
+    return fake_server
 
 
 def run(machine, section, index=0):
@@ -78,9 +80,11 @@ def inspected(tmp_path, files, *options):
 
 def test_a_repository_that_does_not_answer_is_named(prepared, consoles, mirror):
     del mirror.files["/AppStream/x86_64/os/repodata/repomd.xml"]
-    prepared.write("tmp/anaconda.log", NO_SOURCE)
+    prepared.write("tmp/anaconda.log", NO_SOURCE_LOG)
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles, f"{mirror.url}/AppStream/x86_64/os/ does not answer", "404",
+    assert_failure_shown(prepared, consoles, (
+f"{mirror.url}/AppStream/x86_64/os/ does not answer"
+), "404",
            "CmdlineError: The following mandatory spokes", "Installation source",
            "No disk has been changed.")  # fmt: skip
     assert "BaseOS" not in prepared.log()
@@ -88,14 +92,14 @@ def test_a_repository_that_does_not_answer_is_named(prepared, consoles, mirror):
 
 
 def test_an_exception_that_several_threads_log_is_shown_once(prepared, consoles):
-    chained = EXCEPTION.format(
+    chained = ANACONDA_EXCEPTION_LOG.format(
         "DBusError: no mpathconf\n\n"
         "During handling of the above exception, another exception occurred:\n\n"
         "pyanaconda.errors.NonInteractiveError: the installation failed"
     )
     prepared.write("tmp/anaconda.log", chained * 3)
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles)
+    assert_failure_shown(prepared, consoles)
     assert prepared.written("cause").splitlines()[:-1] == [
         "DBusError: no mpathconf",
         "NonInteractiveError: the installation failed",
@@ -104,7 +108,11 @@ def test_an_exception_that_several_threads_log_is_shown_once(prepared, consoles)
 
 def test_a_broken_download_is_saved_without_secrets(prepared, consoles, tmp_path):
     run(prepared, "%pre-install")
-    secrets = (SomeHashes().hashed("root"), SomeHashes().bootloader_hash(), "hunter2")
+    secrets = (
+        RootAndAdminHashes().hashed("root"),
+        RootAndAdminHashes().bootloader_hash(),
+        "hunter2",
+    )
     prepared.write("tmp/anaconda.log", NO_DOWNLOAD)
     prepared.write("tmp/anaconda-tb-x1", KICKSTART.text)
     prepared.write(
@@ -115,7 +123,9 @@ def test_a_broken_download_is_saved_without_secrets(prepared, consoles, tmp_path
         ),
     )
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles, "Failed to download kernel.rpm", "needs no new consent",
+    assert_failure_shown(prepared, consoles, (
+"Failed to download kernel.rpm"
+), "needs no new consent",
            "The logs are on the USB key, in b2ct/logs/control1")  # fmt: skip
     files = on_key(prepared)
     assert files["/b2ct/logs/control1/anaconda.log"] == NO_DOWNLOAD.encode()
@@ -133,7 +143,9 @@ def test_an_error_while_partitioning_on_a_read_only_medium(prepared, consoles):
     prepared.program("mount", "exit 32")
     prepared.write("tmp/anaconda.log", f"{TASK}10:00:03,000 ERR storage: no room\n")
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles, "storage: no room", "The disk may be partitioned already",
+    assert_failure_shown(prepared, consoles, "storage: no room", (
+"The disk may be partitioned already"
+),
            "could not be saved")  # fmt: skip
 
 
@@ -142,7 +154,9 @@ def test_a_failed_post_is_reported_too(prepared, consoles):
     run(prepared, "%pre-install")
     prepared.program("lvm", '[ "$1" != lvcreate ] || { echo no free space >&2; exit 5; }')
     prepared.start(script(KICKSTART, "%post"))
-    failed(prepared, consoles, "%post: volume database could not be created", "no new consent")
+    assert_failure_shown(
+        prepared, consoles, "%post: volume database could not be created", "no new consent"
+    )
     assert on_key(prepared)["/b2ct/results/control1.txt"].startswith(b"failed\n")
     assert b"\nno free space\n" in on_key(prepared)["/b2ct/results/control1.txt"]
 
@@ -151,16 +165,18 @@ def test_the_output_of_the_sites_script_is_shown_but_not_saved(prepared, console
     prepared.write("tmp/b2ct/script-errors", "TOKEN=hunter2 was refused\n")
     prepared.write("tmp/anaconda.log", TASK)
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles, "TOKEN=hunter2 was refused", "The logs are on the USB key")
+    assert_failure_shown(
+        prepared, consoles, "TOKEN=hunter2 was refused", "The logs are on the USB key"
+    )
     assert b"hunter2" not in b"".join(on_key(prepared).values())
 
 
 def test_the_reason_of_an_incomplete_spoke_is_shown(prepared, consoles):
     report = "10:00:01,000 DBG storage: ValidationReport(error_messages={}, warning_messages=[])\n"
     reports = report.format(["Unable to allocate"]) + report.format([]) * 2
-    prepared.write("tmp/anaconda.log", reports + NO_SOURCE)
+    prepared.write("tmp/anaconda.log", reports + NO_SOURCE_LOG)
     prepared.start(script(KICKSTART, "%onerror"))
-    failed(prepared, consoles, "Unable to allocate")
+    assert_failure_shown(prepared, consoles, "Unable to allocate")
 
 
 def test_the_first_start_must_unmark_every_group(prepared):
@@ -171,8 +187,8 @@ def test_the_first_start_must_unmark_every_group(prepared):
 
 
 def test_a_post_in_the_new_system_reports_through_the_installer(tmp_path):
-    new = Scratch(tmp_path / "new")
-    new.fill(make_programs(tmp_path / "programs"))
+    new = ScratchRoot(tmp_path / "new")
+    new.fill(copy_programs(tmp_path / "programs"))
     new.write("proc/1/root/tmp/b2ct/script", "")
     new.write("usr/bin/chroot", '#!/bin/sh\necho "$*" >/reported\n', 0o755)
     new.write("tmp/post", script(KICKSTART, "%post", 1))
@@ -241,36 +257,36 @@ class TestRetry:
         machine.write("run/install/ks.cfg", KICKSTART.text)
         machine.start(script(KICKSTART, "%pre"))
 
-    def test_it_installs_without_a_question(self, machine, consoles):
+    def test_it_installs_without_a_question(self, fake_server, consoles):
         """Even if the first %post has noted this kickstart on the disk."""
         same = f"b2ct-kickstart-{KICKSTART.sha256[:16]}"
-        self.start(machine, volume("b2ct", "b2ct-unfinished", same))
-        assert machine.finish() == 0, machine.log()
-        assert "was interrupted, and begins again" in machine.log()
-        assert "--drives=sda" in machine.written("storage.ks")
+        self.start(fake_server, physical_volume("b2ct", "b2ct-unfinished", same))
+        assert fake_server.finish() == 0, fake_server.log()
+        assert "was interrupted, and begins again" in fake_server.log()
+        assert "--drives=sda" in fake_server.written("storage.ks")
 
-    def test_not_that_of_another_site(self, machine, consoles):
-        self.start(machine, volume("b2ct", "b2ct-unfinished", site="another"))
-        stopped(machine, consoles[0], "is not blank")
+    def test_not_that_of_another_site(self, fake_server, consoles):
+        self.start(fake_server, physical_volume("b2ct", "b2ct-unfinished", site="another"))
+        assert_script_stops(fake_server, consoles[0], "is not blank")
 
-    def test_not_with_kept_volumes(self, machine, consoles):
-        self.start(machine, volume("b2ct", "b2ct-unfinished", "b2ct-keep-images"))
-        stopped(machine, consoles[0], "has data to keep on: images")
+    def test_not_with_kept_volumes(self, fake_server, consoles):
+        self.start(fake_server, physical_volume("b2ct", "b2ct-unfinished", "b2ct-keep-images"))
+        assert_script_stops(fake_server, consoles[0], "has data to keep on: images")
 
-    def test_not_beside_a_small_volume_group(self, machine, consoles):
-        machine.partition("sda", 3, 4000, content=volume("thesis"))
-        self.start(machine, volume("b2ct", "b2ct-unfinished"))
-        stopped(machine, consoles[0], "is not blank")
+    def test_not_beside_a_small_volume_group(self, fake_server, consoles):
+        fake_server.partition("sda", 3, 4000, content=physical_volume("thesis"))
+        self.start(fake_server, physical_volume("b2ct", "b2ct-unfinished"))
+        assert_script_stops(fake_server, consoles[0], "is not blank")
 
-    def test_not_with_a_disk_that_the_installer_cannot_see(self, machine, consoles):
-        head, member, tail = volume("b2ct", "b2ct-unfinished").rpartition(b"pv0 {")
-        self.start(machine, head + b'pv1 {\nid = "x"\n}\n' + member + tail)
-        stopped(machine, consoles[0], "lies on 2 disks")
+    def test_not_with_a_disk_that_the_installer_cannot_see(self, fake_server, consoles):
+        head, member, tail = physical_volume("b2ct", "b2ct-unfinished").rpartition(b"pv0 {")
+        self.start(fake_server, head + b'pv1 {\nid = "x"\n}\n' + member + tail)
+        assert_script_stops(fake_server, consoles[0], "lies on 2 disks")
 
     @pytest.mark.parametrize(("number", "mib"), [(3, 40000), (3, 500), (10, 1)])
-    def test_not_beside_other_data(self, machine, consoles, number, mib):
-        machine.partition("sda", number, mib, content=b"added later")
-        self.start(machine, volume("b2ct", "b2ct-unfinished"))
+    def test_not_beside_other_data(self, fake_server, consoles, number, mib):
+        fake_server.partition("sda", number, mib, content=b"added later")
+        self.start(fake_server, physical_volume("b2ct", "b2ct-unfinished"))
         assert consoles[0].expect.expect_exact(["is not blank", "installing on"]) == 0
 
 

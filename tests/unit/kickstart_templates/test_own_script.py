@@ -14,7 +14,7 @@ from b2ct.render import NoHashes, render_all
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
 from tests.support.doubles.fake_server import script
 from tests.support.installers import scratch
-from tests.support.installers.debian_installer import Installer, node1
+from tests.support.installers.debian_installer import FakeDebianInstaller, set_up_node1
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
@@ -49,19 +49,19 @@ def site_with(folder: Path, content: bytes | None, release: str = "almalinux-9")
 def programs(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(scratch, "PROGRAMS", (*scratch.PROGRAMS, "base64", "tail", "timeout"))
-        return scratch.make_programs(tmp_path_factory.mktemp("programs"))
+        return scratch.copy_programs(tmp_path_factory.mktemp("programs"))
 
 
 @pytest.fixture
 def new(tmp_path, programs):
-    system = scratch.Scratch(tmp_path / "new")
+    system = scratch.ScratchRoot(tmp_path / "new")
     system.fill(programs)
     system.write("usr/bin/sync", "#!/bin/sh\n", 0o755)
     system.write("etc/b2ct/installed.json", '{\n  "site": "unit",\n  "node": "node1",\n}\n')
     return system
 
 
-def last_post(folder: Path, new: scratch.Scratch):
+def last_post(folder: Path, new: scratch.ScratchRoot):
     (kickstart,) = render_all(load_site(folder), NoHashes(), ["node1"])
     # Only the removal of the mark of an unfinished installation comes later.
     assert kickstart.text.split("\n%post")[-2].startswith(" --erroronfail\n")
@@ -90,24 +90,24 @@ def test_a_failure_ends_the_installation_and_stays_known(tmp_path, new):
 
 
 @pytest.mark.parametrize("status", [0, 1])
-def test_debian_runs_it_in_the_new_system(tmp_path, machine, new, status):
+def test_debian_runs_it_in_the_new_system(tmp_path, fake_server, new, status):
     folder = site_with(tmp_path, SCRIPT.encode(), "debian-12")
     (preseed,) = render_all(load_site(folder), NoHashes(), ["node1"])
-    node1(machine)
-    machine.nic("ens1f0x", "52:54:00:20:01:12")
-    machine.nic("ens1f1x", "52:54:00:20:01:13")
-    installer = Installer(machine, preseed, "bash")
-    installer.act("early")
-    machine.disk("nvme0n1", 894)
-    installer.act("disk")
-    installer.act("base")
-    assert '"a=1"' in (machine.root / "target/etc/default/grub.d/zz-b2ct.cfg").read_text()
+    set_up_node1(fake_server)
+    fake_server.nic("ens1f0x", "52:54:00:20:01:12")
+    fake_server.nic("ens1f1x", "52:54:00:20:01:13")
+    installer = FakeDebianInstaller(fake_server, preseed, "bash")
+    installer.run_step("early")
+    fake_server.disk("nvme0n1", 894)
+    installer.run_step("disk")
+    installer.run_step("base")
+    assert '"a=1"' in (fake_server.root / "target/etc/default/grub.d/zz-b2ct.cfg").read_text()
     for name in ("mount", "umount"):
-        machine.program(name, "exit 0")
-    machine.program("chroot", f'cat >{new.root}/tmp/post; [ "$3" = -eu ] || exit {status}')
+        fake_server.program(name, "exit 0")
+    fake_server.program("chroot", f'cat >{new.root}/tmp/post; [ "$3" = -eu ] || exit {status}')
     installer.start("late")
-    assert machine.finish() == status
-    assert machine.calls().count(f"umount {machine.root}/target/") == 3
+    assert fake_server.finish() == status
+    assert fake_server.calls().count(f"umount {fake_server.root}/target/") == 3
     assert new.run("/bin/sh", "/tmp/post").returncode == 0 and new.read("root/made") == MADE
 
 

@@ -7,7 +7,7 @@ import pytest
 from b2ct.model import Site
 from b2ct.render import NoHashes, kernel, render_node
 from tests.support.doubles.fake_server import script
-from tests.support.installers.scratch import Scratch, make_programs
+from tests.support.installers.scratch import ScratchRoot, copy_programs
 
 #: Follows update_args of grubby-bls: it removes arguments by name, and appends the new ones.
 GRUBBY = """\
@@ -43,12 +43,12 @@ SITE_CONSOLES = "console=tty0 console=ttyS0,115200n8"
         ({"serial_console": "none"}, SITE_CONSOLES, "console=tty0", SITE_CONSOLES),
     ],
 )
-def test_the_arguments_are_exact(raw, tmp_path, settings, of_anaconda, expected, replaced):
-    raw["nodes"]["control1"] |= settings
-    site = Site.model_validate(raw)
+def test_the_arguments_are_exact(site_data, tmp_path, settings, of_anaconda, expected, replaced):
+    site_data["nodes"]["control1"] |= settings
+    site = Site.model_validate(site_data)
     node = site.resolved["control1"]
-    new = Scratch(tmp_path / "new")
-    new.fill(make_programs(tmp_path / "programs"))
+    new = ScratchRoot(tmp_path / "new")
+    new.fill(copy_programs(tmp_path / "programs"))
     new.write("usr/bin/grubby", GRUBBY, 0o755)
     new.write("entry", f"ro {of_anaconda} rd.lvm.lv=b2ct/root\n")
     for file in kernel.el_arguments_files(site, node):

@@ -18,8 +18,13 @@ from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, Rendered, render_node
 from b2ct.render.el.facts import FACTS, NetworkFiles
 from tests.support.doubles.fake_server import FakeServer, script
-from tests.support.installers.cases import NODES, SomeHashes, rendered, with_image
-from tests.support.installers.scratch import ADA, Scratch, make_programs
+from tests.support.installers.cases import (
+    NODES,
+    RootAndAdminHashes,
+    kickstart_with_image,
+    rendered_kickstart,
+)
+from tests.support.installers.scratch import ADA_UID, ScratchRoot, copy_programs
 
 pytestmark = pytest.mark.integration
 
@@ -28,7 +33,7 @@ EVERY_RELEASE = pytest.mark.parametrize("release", RELEASES)
 CASES = [*((release, Kind.CONTROL) for release in RELEASES),
          ("centos-6", Kind.HYPERVISOR), ("almalinux-9", Kind.HYPERVISOR),
          ("centos-7", None), ("almalinux-10", None)]  # fmt: skip
-HASHES = SomeHashes()
+HASHES = RootAndAdminHashes()
 SSHD_CONFIG = "Port 22\nPasswordAuthentication yes\nPermitRootLogin yes\n"
 #: The installer's own description of the network, which must not stay.
 LEFTOVERS = (
@@ -42,7 +47,7 @@ CHECK = "/usr/libexec/b2ct/check-scrub"
 
 @pytest.fixture(scope="session")
 def programs(tmp_path_factory):
-    return make_programs(tmp_path_factory.mktemp("programs"))
+    return copy_programs(tmp_path_factory.mktemp("programs"))
 
 
 @dataclass
@@ -50,7 +55,7 @@ class Installation:
     """A machine in the middle of its installation: ``new`` is the system being installed."""
 
     machine: FakeServer
-    new: Scratch
+    new: ScratchRoot
     kickstart: Rendered
 
     @property
@@ -77,7 +82,7 @@ class Installation:
 
 
 @pytest.fixture
-def begin(machine, programs):
+def begin(fake_server, programs):
     """Start the installation of a kickstart on a machine that it knows; %pre has run.
 
     Without ``pre``, for tests that need nothing of it, it has not.
@@ -89,24 +94,24 @@ def begin(machine, programs):
         if kind is Kind.HYPERVISOR:
             for name, mac in (("eno1", "52:54:00:20:01:11"), ("ens1f0", "aa:00:00:00:00:01"),
                               ("ens1f1", "aa:00:00:00:00:02")):  # fmt: skip
-                machine.nic(name, mac)
-            machine.disk("nvme0n1", 894)
+                fake_server.nic(name, mac)
+            fake_server.disk("nvme0n1", 894)
         else:
-            machine.dmi("HPE", "DL380", "CZ3001AAAA")
-            machine.nic("eno1", "52:54:00:20:00:11")
-            machine.nic("eno2", "52:54:00:20:00:12")
-            machine.disk("sda", 447)
-        machine.key()
-        machine.installer = f"el{kickstart.release.major}"
+            fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
+            fake_server.nic("eno1", "52:54:00:20:00:11")
+            fake_server.nic("eno2", "52:54:00:20:00:12")
+            fake_server.disk("sda", 447)
+        fake_server.key()
+        fake_server.installer = f"el{kickstart.release.major}"
         modern = kickstart.release.major >= 7
-        machine.write("run/install/ks.cfg" if modern else "tmp/ks.cfg", kickstart.text)
+        fake_server.write("run/install/ks.cfg" if modern else "tmp/ks.cfg", kickstart.text)
         if pre:
-            machine.start(script(kickstart, "%pre"))
-            assert machine.finish() == 0, machine.log()
+            fake_server.start(script(kickstart, "%pre"))
+            assert fake_server.finish() == 0, fake_server.log()
             # The report of a failure would wait for Enter; test_outcome.py has it.
-            machine.write("tmp/b2ct/script", "")
-        machine.program("lvm", "exit 0")
-        new = Scratch(machine.root / ("mnt/sysroot" if modern else "mnt/sysimage"))
+            fake_server.write("tmp/b2ct/script", "")
+        fake_server.program("lvm", "exit 0")
+        new = ScratchRoot(fake_server.root / ("mnt/sysroot" if modern else "mnt/sysimage"))
         new.fill(programs)
         new.write("etc/ssh/sshd_config", SSHD_CONFIG, 0o600)
         for name in LEFTOVERS:
@@ -116,7 +121,7 @@ def begin(machine, programs):
             f"{who}:{HASHES.hashed(who)}:19000:0:99999:7:::\n" for who in ("root", "ada")
         )
         new.write("etc/shadow", shadow + "bin:*:19000::::::\n", 0o600)
-        return Installation(machine, new, kickstart)
+        return Installation(fake_server, new, kickstart)
 
     return start
 
@@ -126,7 +131,7 @@ class TestPlace:
 
     @pytest.mark.parametrize(("release", "kind"), CASES)
     def test_files_volumes_and_tags(self, begin, release, kind):
-        kickstart = rendered(release, kind)
+        kickstart = rendered_kickstart(release, kind)
         node = begin(kickstart, kind)
         before = datetime.now(UTC).replace(microsecond=0)
         assert node.beside(0) == 0, node.machine.log()
@@ -179,12 +184,12 @@ class TestPlace:
             f"lvm vgchange --addtag b2ct-kickstart-{kickstart.sha256[:16]} b2ct",
         ]
 
-    def test_a_volume_that_takes_the_rest(self, begin, raw):
-        volumes = raw["hardware"]["control"]["volumes"]
+    def test_a_volume_that_takes_the_rest(self, begin, site_data):
+        volumes = site_data["hardware"]["control"]["volumes"]
         del volumes["images"]
         volumes["database"]["size"] = "rest"
         volumes["meta"] = {"purpose": "drbd", "size": "1GiB"}
-        site = Site.model_validate(raw)
+        site = Site.model_validate(site_data)
         node = begin(render_node(site, site.resolved["control1"], NoHashes()))
         assert node.beside(0) == 0, node.machine.log()
         made = [line.split("signatures y ")[1] for line in node.machine.calls().splitlines()
@@ -199,20 +204,20 @@ class TestPlace:
         ],
     )
     def test_lvm_fails(self, begin, failing, said):
-        node = begin(rendered("almalinux-9", Kind.CONTROL))
+        node = begin(rendered_kickstart("almalinux-9", Kind.CONTROL))
         node.machine.program("lvm", f'[ "$1" != {failing} ]')
         assert node.beside(0) == 1
         assert node.machine.log().splitlines()[-1] == said
 
     def test_no_new_system(self, begin):
-        node = begin(rendered("almalinux-9", Kind.CONTROL))
+        node = begin(rendered_kickstart("almalinux-9", Kind.CONTROL))
         shutil.rmtree(node.new.root / "etc")
         assert node.beside(0) == 1
         assert "b2ct: the new system is mounted neither" in node.machine.log()
         assert "lvm " not in node.machine.calls()
 
     def test_a_file_that_cannot_be_written(self, begin):
-        node = begin(rendered("almalinux-9", Kind.CONTROL))
+        node = begin(rendered_kickstart("almalinux-9", Kind.CONTROL))
         node.new.write("etc/b2ct", "a file where a folder should be")
         assert node.beside(0) == 1
         assert "b2ct: /etc/b2ct/installed.json could not be written" in node.machine.log()
@@ -241,7 +246,7 @@ class TestSetup:
 
     @pytest.fixture
     def done(self, begin, release):
-        node = begin(rendered(release, Kind.CONTROL))
+        node = begin(rendered_kickstart(release, Kind.CONTROL))
         assert node.beside(0) == 0, node.machine.log()
         result = node.inside()
         assert result.returncode == 0, result.stderr
@@ -261,7 +266,7 @@ class TestSetup:
             assert new.read(keys).startswith("ssh-ed25519 AAAA") and new.read(keys).count("\n") == 1
             assert (new.mode("home/ada/.ssh"), new.mode(keys)) == (0o700, 0o600)
             owner = new.path(keys).stat()
-            expected = ADA or new.root.stat().st_uid
+            expected = ADA_UID or new.root.stat().st_uid
             assert owner.st_uid == new.path("home/ada/.ssh").stat().st_uid == expected
         for program in (SCRUB, CHECK):
             assert new.mode(program) == 0o755
@@ -343,7 +348,7 @@ class TestSetup:
         ],
     )
     def test_what_cannot_be_done_is_said(self, begin, release, path, said):
-        node = begin(rendered(release, Kind.CONTROL), pre=False)
+        node = begin(rendered_kickstart(release, Kind.CONTROL), pre=False)
         shutil.rmtree(node.new.path(path), ignore_errors=True)
         node.new.write(path, "a file where a folder should be")
         result = node.inside()
@@ -355,7 +360,7 @@ class TestSetup:
         [("centos-6", "services could not be enabled"), ("centos-7", "account ada is missing")],
     )
     def test_what_the_system_lacks_is_said(self, begin, release, said):
-        node = begin(rendered(release, Kind.CONTROL), pre=False)
+        node = begin(rendered_kickstart(release, Kind.CONTROL), pre=False)
         if release == "centos-6":
             node.new.write("usr/bin/chkconfig", "#!/bin/sh\nexit 1\n", 0o755)
         else:
@@ -370,7 +375,7 @@ class TestSystemImage:
 
     @pytest.fixture
     def node(self, begin):
-        node = begin(with_image("almalinux-9", Kind.CONTROL), pre=False)
+        node = begin(kickstart_with_image("almalinux-9", Kind.CONTROL), pre=False)
         node.new.write(".b2ct-image", "complete\n")
         node.new.write(
             "usr/bin/iscsi-iname", "#!/bin/sh\necho iqn.1994-05.com.redhat:1f2e\n", 0o755
@@ -416,7 +421,7 @@ class TestScrub:
 
     def system(self, begin, release: str) -> tuple[Installation, list[str]]:
         """An installed system with every copy that an installer may leave; their paths."""
-        node = begin(rendered(release, Kind.CONTROL))
+        node = begin(rendered_kickstart(release, Kind.CONTROL))
         assert node.beside(0) == 0, node.machine.log()
         result = node.inside()
         assert result.returncode == 0, result.stderr
@@ -436,7 +441,7 @@ class TestScrub:
         node.new.write("var/log/messages", "of the system\n")
         return node, sorted(copies)
 
-    def listed(self, new: Scratch) -> list[str]:
+    def listed(self, new: ScratchRoot) -> list[str]:
         checked = new.run(CHECK)
         assert (checked.returncode, checked.stderr) == (1, "")
         title, *files = checked.stdout.splitlines()
@@ -506,7 +511,7 @@ class TestScrub:
 
     @EVERY_RELEASE
     def test_the_installers_own_copy_goes(self, begin, release):
-        node = begin(rendered(release, Kind.CONTROL), pre=False)
+        node = begin(rendered_kickstart(release, Kind.CONTROL), pre=False)
         for name in ("run/install/ks.cfg", "tmp/ks.cfg"):
             node.machine.write(name, node.kickstart.text)
         for name in ("root/anaconda-ks.cfg", "root/original-ks.cfg"):
@@ -518,7 +523,7 @@ class TestScrub:
         assert (node.machine.root / "tmp/NOSAVE_INPUT_KS").read_bytes() == b""
 
     def test_the_installers_own_copy_stays(self, begin):
-        node = begin(rendered("almalinux-9", Kind.CONTROL), pre=False)
+        node = begin(rendered_kickstart("almalinux-9", Kind.CONTROL), pre=False)
         node.machine.write("tmp/ks.cfg/inside", "a folder that rm -f leaves")
         assert node.beside(2) == 1
         assert "b2ct: the kickstart could not be removed" in node.machine.log()

@@ -15,9 +15,9 @@ import pytest
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
 from tests.support.doubles.fake_server import real_pv, script
-from tests.support.installers.debian_installer import digest
+from tests.support.installers.debian_installer import disk_ends_digest
 from tests.support.installers.image_step import installer, preseed  # noqa: F401 - fixtures
-from tests.support.installers.preseed import debian_site, script_of
+from tests.support.installers.preseed import debian_site, embedded_script
 
 pytestmark = pytest.mark.integration
 
@@ -57,7 +57,7 @@ class Server:
 
     def start(self):
         if self.image:
-            self.image.script = script_of(self.key.text)
+            self.image.script = embedded_script(self.key.text)
             self.machine.write("tmp/b2ct/script", self.image.script)
             self.image.start("image")
         else:
@@ -102,14 +102,14 @@ class Server:
 
 
 @pytest.fixture(params=["kickstart", "image"])
-def server(request, machine):
+def server(request, fake_server):
     if request.param == "image":
-        return Server(machine, request.getfixturevalue("installer"))
-    machine.nic("eno1", "52:54:00:20:01:11")
-    machine.nic("ens1f0", "aa:00:00:00:00:01", link=False)
-    machine.nic("ens1f1", "aa:00:00:00:00:02", link=False)
-    machine.key()
-    return Server(machine, None)
+        return Server(fake_server, request.getfixturevalue("installer"))
+    fake_server.nic("eno1", "52:54:00:20:01:11")
+    fake_server.nic("ens1f0", "aa:00:00:00:00:01", link=False)
+    fake_server.nic("ens1f1", "aa:00:00:00:00:02", link=False)
+    fake_server.key()
+    return Server(fake_server, None)
 
 
 def two_disks(machine):
@@ -170,13 +170,13 @@ def test_a_key_that_was_left_in_asks_even_if_the_disk_has_got_a_further_partitio
 )
 def test_a_member_of_the_firmwares_raid_is_never_erased(server, kind, disk):
     members = firmware_raid(server.machine, kind)
-    before = [digest(member) for member in members]
+    before = [disk_ends_digest(member) for member in members]
     server.insert(**disk)
     message = server.refuses()
     assert f"it belongs to a RAID of the firmware ({kind})" in message
     assert "Delete the array in the setup of the firmware" in message
     assert "Change erase:" not in message and "Name another one" not in message
-    assert [digest(member) for member in members] == before
+    assert [disk_ends_digest(member) for member in members] == before
 
 
 def test_a_rule_that_means_the_array_does_not_take_the_disk_beside_it(server):
@@ -273,16 +273,16 @@ def test_the_usb_card_of_the_board_is_not_the_default(server, link):
 
 
 def test_a_server_with_the_serial_number_of_a_node_is_recorded_whatever_is_on_its_disk(
-    machine, site_ks
+    fake_server, site_ks
 ):
-    machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.nic("eno1", "52:54:00:aa:bb:cc")
-    machine.key()
-    machine.disk("sda", 447, content=b"an old system")
-    server = Server(machine, None)
+    fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
+    fake_server.nic("eno1", "52:54:00:aa:bb:cc")
+    fake_server.key()
+    fake_server.disk("sda", 447, content=b"an old system")
+    server = Server(fake_server, None)
     server.key = site_ks
     assert "This server has no NIC eno1 with MAC address" in server.refuses()
-    assert list(machine.records()) == ["525400aabbcc.json"]
+    assert list(fake_server.records()) == ["525400aabbcc.json"]
 
 
 @pytest.mark.parametrize("server", ["kickstart"], indirect=True)

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from tests.support.doubles.fake_server import SHELLS, script
-from tests.support.installers.dialog import brisk
+from tests.support.installers.dialog import pre_script_with_timeout
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -19,11 +19,11 @@ PROGRAMS = ("tmux", "chvt")
 
 
 @pytest.fixture
-def unknown(machine):
-    machine.nic("eno1", "52:54:00:aa:bb:cc")
-    machine.key()
-    machine.disk("sda", 894)
-    return machine
+def unknown(fake_server):
+    fake_server.nic("eno1", "52:54:00:aa:bb:cc")
+    fake_server.key()
+    fake_server.disk("sda", 894)
+    return fake_server
 
 
 def test_screen_is_the_default(unknown, site_ks):
@@ -61,7 +61,7 @@ def test_the_console_where_enter_is_pressed(unknown, site_ks, shell, answering):
     unknown.cmdline("console=tty0 console=ttyS0,115200n8 quiet")
     unknown.program("chvt", "exit 1")
     consoles = {name: unknown.console(name).expect for name in ("tty1", "ttyS0")}
-    unknown.start(brisk(site_ks, 20), shell)
+    unknown.start(pre_script_with_timeout(site_ks, 20), shell)
     for console in consoles.values():
         console.expect_exact("Press Enter on the console where you want to answer them.")
     consoles[answering].send("\n")
@@ -78,7 +78,7 @@ def test_nobody_presses_enter(unknown, site_ks):
     unknown.program("chvt", "exit 1")
     unknown.console("ttyS0")
     screen = unknown.console("tty1").expect
-    unknown.start(brisk(site_ks))
+    unknown.start(pre_script_with_timeout(site_ks))
     screen.expect_exact("Which role should this server have?")
     assert unknown.finish() == 0, unknown.log()
 
@@ -99,7 +99,7 @@ def test_a_refusal_is_on_every_console(unknown, site_ks, shell):
 
 def test_no_console_at_all(unknown, site_ks):
     """Nobody can be asked, and nobody can read: it waits, and installs nothing."""
-    unknown.start(brisk(site_ks))
+    unknown.start(pre_script_with_timeout(site_ks))
     reason = "There is no console on which to ask questions."
     until("it tells why it waits", lambda: reason in unknown.log())
     with pytest.raises(subprocess.TimeoutExpired):

@@ -10,8 +10,8 @@ from b2ct.data import data_folder
 from b2ct.model import Site
 from b2ct.render import NoHashes, el, render_node
 from tests.support.doubles.fake_server import SHELLS, script
-from tests.support.installers.arrays import members, volume
-from tests.support.installers.known_servers import control1, stopped
+from tests.support.installers.arrays import physical_volume, raid_members
+from tests.support.installers.known_servers import assert_script_stops, set_up_control1
 
 pytestmark = pytest.mark.slow
 
@@ -23,31 +23,31 @@ OWN = {"erase": "b2ct"}
 ANYTHING = {"erase": "anything"}
 SYSTEM_DISKS = ("sda", "sdb")
 DATA_DISKS = ("sdc", "sdd", "sde", "sdf")
-KEPT = volume("b2ct_data", "b2ct-keep-images")
+KEPT = physical_volume("b2ct_data", "b2ct-keep-images")
 
 
 @pytest.fixture
-def console(machine):
-    control1(machine)
-    machine.cmdline("console=ttyS0,115200n8")
-    return machine.console("ttyS0")
+def console(fake_server):
+    set_up_control1(fake_server)
+    fake_server.cmdline("console=ttyS0,115200n8")
+    return fake_server.console("ttyS0")
 
 
 @pytest.fixture
-def begin(machine, raw, console):
+def begin(fake_server, site_data, console):
     """Start %pre of a node with these disks; return its kickstart."""
 
     def begin(disk=MIRROR, data=DATA, *, keep=False, shell="dash"):
-        raw["nodes"]["control1"].pop("disk", None)
+        site_data["nodes"]["control1"].pop("disk", None)
         images = {"size": "rest", "mount": "/srv", "disk": "data", "options": ["noatime"]}
-        raw["hardware"]["control"] |= {
+        site_data["hardware"]["control"] |= {
             "disk": disk,
             "disks": {"data": data},
             "volumes": {"root": {"size": "20GiB", "mount": "/"}, "images": images | {"keep": keep}},
         }
-        site = Site.model_validate(raw)
+        site = Site.model_validate(site_data)
         rendered = render_node(site, site.resolved["control1"], NoHashes())
-        machine.start(script(rendered, "%pre"), shell)
+        fake_server.start(script(rendered, "%pre"), shell)
         return rendered
 
     return begin
@@ -70,32 +70,34 @@ def erased(machine):
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_blank_disks(machine, begin, shell):
-    add(machine, SYSTEM_DISKS + DATA_DISKS)
-    machine.disk("nvme0n1", 900, content=b"not ours")
+def test_blank_disks(fake_server, begin, shell):
+    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
+    fake_server.disk("nvme0n1", 900, content=b"not ours")
     rendered = begin(shell=shell)
-    assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
-    assert machine.written("groups") == "b2ct 1 sda sdb\nb2ct_data 5 sdc sdd sde sdf\n"
-    assert "--fsoptions=noatime" in machine.written("storage.ks")
+    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    assert fake_server.written("groups") == "b2ct 1 sda sdb\nb2ct_data 5 sdc sdd sde sdf\n"
+    assert "--fsoptions=noatime" in fake_server.written("storage.ks")
     assert "\nmdadm\n" in rendered.text and not el.problems(rendered)
 
 
-def test_the_last_member_has_data(machine, console, begin):
+def test_the_last_member_has_data(fake_server, console, begin):
     """The system's consent is not the data disks', and no array is stopped before."""
-    add(machine, SYSTEM_DISKS, [b"old", b"old"])
-    add(machine, DATA_DISKS, [b"", b"", b"", b"a thesis"])
-    machine.write("sys/block/sda/sda1/holders/md127", "")
-    machine.program("mdadm", "")
+    add(fake_server, SYSTEM_DISKS, [b"old", b"old"])
+    add(fake_server, DATA_DISKS, [b"", b"", b"", b"a thesis"])
+    fake_server.write("sys/block/sda/sda1/holders/md127", "")
+    fake_server.program("mdadm", "")
     begin(MIRROR | ANYTHING)
-    stopped(machine, console, "Disk sdf of control1 is not blank", "erase: blank")
-    assert "mdadm" not in machine.calls()
+    assert_script_stops(fake_server, console, "Disk sdf of control1 is not blank", "erase: blank")
+    assert "mdadm" not in fake_server.calls()
 
 
 @pytest.mark.parametrize("number", [3, 5])
-def test_a_rule_matches_exactly_its_count(machine, console, begin, number):
-    add(machine, (*SYSTEM_DISKS, *(*DATA_DISKS, "sdg")[:number]))
+def test_a_rule_matches_exactly_its_count(fake_server, console, begin, number):
+    add(fake_server, (*SYSTEM_DISKS, *(*DATA_DISKS, "sdg")[:number]))
     begin()
-    stopped(machine, console, f"disks.data of control1 must match 4, but matches {number}: sdc")
+    assert_script_stops(
+        fake_server, console, f"disks.data of control1 must match 4, but matches {number}: sdc"
+    )
 
 
 @pytest.mark.parametrize(
@@ -108,120 +110,143 @@ def test_a_rule_matches_exactly_its_count(machine, console, begin, number):
          "by disk and by disks.data."),
     ],
 )  # fmt: skip
-def test_no_disk_is_chosen_twice(machine, console, begin, disk, data, said):
-    add(machine, SYSTEM_DISKS)
+def test_no_disk_is_chosen_twice(fake_server, console, begin, disk, data, said):
+    add(fake_server, SYSTEM_DISKS)
     begin(disk, data)
-    stopped(machine, console, "Disk sda of control1 is chosen twice", said)
+    assert_script_stops(fake_server, console, "Disk sda of control1 is chosen twice", said)
 
 
-def test_a_rule_leaves_out_named_disks(machine, begin):
-    add(machine, SYSTEM_DISKS)
+def test_a_rule_leaves_out_named_disks(fake_server, begin):
+    add(fake_server, SYSTEM_DISKS)
     begin({"rule": SSD}, {"serial": "SDA"})
-    assert erased(machine) == "sdb,sda"
-    assert "--boot-drive=sdb " in machine.written("storage.ks")
+    assert erased(fake_server) == "sdb,sda"
+    assert "--boot-drive=sdb " in fake_server.written("storage.ks")
 
 
-def test_a_member_is_too_small(machine, console, begin):
-    add(machine, ("sda", *DATA_DISKS))
-    add(machine, ["sdb"], gib=20)
+def test_a_member_is_too_small(fake_server, console, begin):
+    add(fake_server, ("sda", *DATA_DISKS))
+    add(fake_server, ["sdb"], gib=20)
     begin()
-    stopped(machine, console, "Disk sdb ", "the volumes need")
+    assert_script_stops(fake_server, console, "Disk sdb ", "the volumes need")
 
 
 @pytest.mark.parametrize("level", [0, 5, 6, 10])
-def test_a_second_installation_knows_its_arrays_and_stops_them(machine, begin, level):
-    add(machine, SYSTEM_DISKS, members("b2ct", 1, volume("b2ct")))
-    add(machine, DATA_DISKS, members("b2ct_data", level, volume("b2ct_data"))[::-1])
-    machine.write("sys/block/sdd/sdd1/holders/md127", "")
-    machine.write("sys/block/md127/holders/dm-3", "")
-    machine.write("sys/block/dm-3/dm/name", "b2ct_data-images\n")
-    machine.program("mdadm", "")
-    machine.program("dmsetup", "")
+def test_a_second_installation_knows_its_arrays_and_stops_them(fake_server, begin, level):
+    add(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
+    add(
+        fake_server,
+        DATA_DISKS,
+        raid_members("b2ct_data", level, physical_volume("b2ct_data"))[::-1],
+    )
+    fake_server.write("sys/block/sdd/sdd1/holders/md127", "")
+    fake_server.write("sys/block/md127/holders/dm-3", "")
+    fake_server.write("sys/block/dm-3/dm/name", "b2ct_data-images\n")
+    fake_server.program("mdadm", "")
+    fake_server.program("dmsetup", "")
     begin(MIRROR | OWN, DATA | OWN)
-    assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
-    assert f"b2ct_data-images\nmdadm --stop {machine.root}/dev/md127\n" in machine.calls()
+    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    assert f"b2ct_data-images\nmdadm --stop {fake_server.root}/dev/md127\n" in fake_server.calls()
 
 
-def test_the_array_of_another_site(machine, console, begin):
-    add(machine, SYSTEM_DISKS)
-    add(machine, DATA_DISKS, members("b2ct_data", 5, volume("b2ct_data", site="another")))
+def test_the_array_of_another_site(fake_server, console, begin):
+    add(fake_server, SYSTEM_DISKS)
+    add(
+        fake_server,
+        DATA_DISKS,
+        raid_members("b2ct_data", 5, physical_volume("b2ct_data", site="another")),
+    )
     begin(data=DATA | OWN)
-    stopped(machine, console, "Disk sdc of control1 is not blank", "part of a RAID 5 with LVM")
+    assert_script_stops(
+        fake_server, console, "Disk sdc of control1 is not blank", "part of a RAID 5 with LVM"
+    )
 
 
-def test_half_of_the_old_mirror_is_not_chosen(machine, console, begin):
-    add(machine, SYSTEM_DISKS, members("b2ct", 1, volume("b2ct")))
-    add(machine, DATA_DISKS)
+def test_half_of_the_old_mirror_is_not_chosen(fake_server, console, begin):
+    add(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
+    add(fake_server, DATA_DISKS)
     begin({"serial": "SDA"} | OWN)
-    stopped(machine, console, "Another disk, sdb, holds a volume group b2ct already")
+    assert_script_stops(
+        fake_server, console, "Another disk, sdb, holds a volume group b2ct already"
+    )
 
 
-def test_kept_data_on_a_disk_that_has_changed_places(machine, console, begin):
-    add(machine, SYSTEM_DISKS, [KEPT, volume("b2ct")])
+def test_kept_data_on_a_disk_that_has_changed_places(fake_server, console, begin):
+    add(fake_server, SYSTEM_DISKS, [KEPT, physical_volume("b2ct")])
     begin({"serial": "SDA"} | ANYTHING, {"serial": "SDB"} | ANYTHING, keep=True)
-    stopped(machine, console, "it holds b2ct_data, with data to keep on: images")
+    assert_script_stops(fake_server, console, "it holds b2ct_data, with data to keep on: images")
 
 
-def test_kept_data_that_site_yml_has_forgotten(machine, console, begin):
-    add(machine, SYSTEM_DISKS)
-    add(machine, DATA_DISKS, members("b2ct_data", 6, KEPT))
+def test_kept_data_that_site_yml_has_forgotten(fake_server, console, begin):
+    add(fake_server, SYSTEM_DISKS)
+    add(fake_server, DATA_DISKS, raid_members("b2ct_data", 6, KEPT))
     begin(data=DATA | ANYTHING)
-    stopped(machine, console, "Disk sdc has data to keep on: images")
+    assert_script_stops(fake_server, console, "Disk sdc has data to keep on: images")
 
 
 @pytest.mark.parametrize("single", [False, True])
-def test_a_kept_group_is_left_out_and_mounted(machine, begin, single):
-    add(machine, SYSTEM_DISKS)
-    add(machine, *((["sdc"], [KEPT]) if single else (DATA_DISKS, members("b2ct_data", 5, KEPT))))
-    machine.write("sys/block/sdc/sdc1/holders/md127", "")
+def test_a_kept_group_is_left_out_and_mounted(fake_server, begin, single):
+    add(fake_server, SYSTEM_DISKS)
+    add(
+        fake_server,
+        *((["sdc"], [KEPT]) if single else (DATA_DISKS, raid_members("b2ct_data", 5, KEPT))),
+    )
+    fake_server.write("sys/block/sdc/sdc1/holders/md127", "")
     rendered = begin(data={"rule": HDD} if single else DATA, keep=True)
-    assert erased(machine) == "sda,sdb"
-    assert "b2ct_data" not in machine.written("storage.ks")
-    calls = post(machine, rendered)
-    assert (machine.root / "mnt/sysroot/etc/fstab").read_text() == (
+    assert erased(fake_server) == "sda,sdb"
+    assert "b2ct_data" not in fake_server.written("storage.ks")
+    calls = post(fake_server, rendered)
+    assert (fake_server.root / "mnt/sysroot/etc/fstab").read_text() == (
         "/dev/mapper/b2ct_data-images /srv auto noatime 0 0\n"
     )
     assert "lvm vgimportdevices b2ct_data" in calls
     assert ("--uuid=000a20275c80ff623263745f64617461" in calls) != single
 
 
-def test_a_kept_group_is_created_on_blank_disks(machine, begin):
-    add(machine, SYSTEM_DISKS + DATA_DISKS)
+def test_a_kept_group_is_created_on_blank_disks(fake_server, begin):
+    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
     rendered = begin(keep=True)
-    assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
-    assert "logvol /srv --vgname=b2ct_data" in machine.written("storage.ks")
-    calls = post(machine, rendered)
+    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    assert "logvol /srv --vgname=b2ct_data" in fake_server.written("storage.ks")
+    calls = post(fake_server, rendered)
     assert "--addtag b2ct-site-example b2ct_data\n" in calls
     assert "--addtag b2ct-keep-images b2ct_data\n" in calls
-    assert not (machine.root / "mnt/sysroot/etc/fstab").exists()
+    assert not (fake_server.root / "mnt/sysroot/etc/fstab").exists()
 
 
-def test_only_groups_without_kept_volumes_are_marked_as_unfinished(machine, begin):
-    add(machine, SYSTEM_DISKS + DATA_DISKS)
+def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, begin):
+    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
     rendered = begin(keep=True)
-    assert machine.finish() == 0, machine.log()
-    machine.program("lvm", "")
+    assert fake_server.finish() == 0, fake_server.log()
+    fake_server.program("lvm", "")
     for section in (script(rendered, "%pre-install"), script(rendered, "%post", -1)):
-        machine.start(section, "dash")
-        assert machine.finish() == 0, machine.log()
-    assert [call for call in machine.calls().splitlines() if call.startswith("lvm")] == [
+        fake_server.start(section, "dash")
+        assert fake_server.finish() == 0, fake_server.log()
+    assert [call for call in fake_server.calls().splitlines() if call.startswith("lvm")] == [
         "lvm vgchange --addtag b2ct-site-example --addtag b2ct-unfinished b2ct",
         "lvm vgchange --addtag b2ct-site-example --addtag b2ct-keep-images b2ct_data",
         "lvm vgchange --deltag b2ct-unfinished b2ct",
     ]
 
 
-def test_interrupted_arrays_are_installed_again(machine, begin):
-    add(machine, SYSTEM_DISKS, members("pv_b2ct", 1, volume("b2ct", "b2ct-unfinished")))
-    add(machine, DATA_DISKS, members("b2ct_data", 5, volume("b2ct_data", "b2ct-unfinished")))
+def test_interrupted_arrays_are_installed_again(fake_server, begin):
+    add(
+        fake_server,
+        SYSTEM_DISKS,
+        raid_members("pv_b2ct", 1, physical_volume("b2ct", "b2ct-unfinished")),
+    )
+    add(
+        fake_server,
+        DATA_DISKS,
+        raid_members("b2ct_data", 5, physical_volume("b2ct_data", "b2ct-unfinished")),
+    )
     begin()
-    assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
+    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
 
 
-def test_a_data_disk_has_no_boot_partitions(machine, console, begin):
-    add(machine, (*SYSTEM_DISKS, "sdc"))
-    machine.partition("sdc", 1, 600)
-    machine.partition("sdc", 2, 300000, content=volume("b2ct_data", "b2ct-unfinished"))
+def test_a_data_disk_has_no_boot_partitions(fake_server, console, begin):
+    add(fake_server, (*SYSTEM_DISKS, "sdc"))
+    fake_server.partition("sdc", 1, 600)
+    fake_server.partition("sdc", 2, 300000, content=physical_volume("b2ct_data", "b2ct-unfinished"))
     begin(data={"serial": "SDC"})
     assert console.expect.expect_exact(["is not blank", "installing on"]) == 0
 
@@ -237,24 +262,28 @@ def post(machine, rendered):
     return machine.calls()
 
 
-_KEPT_ARRAY = members("b2ct_data", 5, KEPT)
+_KEPT_ARRAY = raid_members("b2ct_data", 5, KEPT)
 
 
 @pytest.mark.parametrize(
     "contents",
     [
         pytest.param([*_KEPT_ARRAY[:3], b""], id="a new member"),
-        pytest.param(members("b2ct_data", 5, KEPT, events=(2, 9, 9, 9)), id="a stale member"),
-        pytest.param(members("b2ct_data", 6, KEPT), id="another level"),
-        pytest.param(members("b2ct_data", 5, volume("b2ct_data")), id="not marked yet"),
+        pytest.param(raid_members("b2ct_data", 5, KEPT, events=(2, 9, 9, 9)), id="a stale member"),
+        pytest.param(raid_members("b2ct_data", 6, KEPT), id="another level"),
+        pytest.param(
+            raid_members("b2ct_data", 5, physical_volume("b2ct_data")), id="not marked yet"
+        ),
         pytest.param([b"somebody's data"] * 4, id="other content"),
     ],
 )
-def test_what_may_be_kept_data_is_never_erased(machine, console, begin, contents):
-    add(machine, SYSTEM_DISKS)
-    add(machine, DATA_DISKS, contents)
+def test_what_may_be_kept_data_is_never_erased(fake_server, console, begin, contents):
+    add(fake_server, SYSTEM_DISKS)
+    add(fake_server, DATA_DISKS, contents)
     begin(data=DATA | ANYTHING, keep=True)
-    stopped(machine, console, "keeps the volumes of disks.data, but its disks are neither blank")
+    assert_script_stops(
+        fake_server, console, "keeps the volumes of disks.data, but its disks are neither blank"
+    )
 
 
 @pytest.mark.parametrize("shell", SHELLS)

@@ -6,8 +6,12 @@ import pytest
 
 from b2ct.model import Kind
 from tests.support.doubles.fake_server import SHELLS, real_pv, script
-from tests.support.installers.cases import rendered
-from tests.support.installers.known_servers import control1, stopped, with_disk
+from tests.support.installers.cases import rendered_kickstart
+from tests.support.installers.known_servers import (
+    assert_script_stops,
+    kickstart_with_disk,
+    set_up_control1,
+)
 
 pytestmark = pytest.mark.integration
 
@@ -16,88 +20,94 @@ EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
 
 @pytest.mark.main_path
 @EVERY_SHELL
-def test_known_node_needs_no_typing(machine, site_ks, shell):
-    control1(machine)
-    machine.disk("sda", 447, model="SAMSUNG MZ7L3", serial="S4EVNX0M1")
-    machine.disk("sdb", 14000, rotational=True)
-    machine.write("run/install/ks.cfg", site_ks.text)
-    machine.start(script(site_ks, "%pre"), shell)
-    assert machine.finish() == 0, machine.log()
-    storage = machine.written("storage.ks")
+def test_known_node_needs_no_typing(fake_server, site_ks, shell):
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447, model="SAMSUNG MZ7L3", serial="S4EVNX0M1")
+    fake_server.disk("sdb", 14000, rotational=True)
+    fake_server.write("run/install/ks.cfg", site_ks.text)
+    fake_server.start(script(site_ks, "%pre"), shell)
+    assert fake_server.finish() == 0, fake_server.log()
+    storage = fake_server.written("storage.ks")
     assert storage.startswith("ignoredisk --only-use=sda\nzerombr\nclearpart --all")
     assert "sdb" not in storage and "sdz" not in storage
-    network = machine.written("network.ks")
+    network = fake_server.written("network.ks")
     assert "--hostname=control1.cloud.example.org" in network
     assert "--bondslaves=eno1,eno2" in network and "--ip=10.20.0.11" in network
-    assert machine.written("packages.ks").startswith("@^minimal-environment\n")
-    assert site_ks.sha256 in machine.written("root/etc/b2ct/installed.json")
-    assert machine.written("kickstart").strip() == site_ks.sha256[:16]
+    assert fake_server.written("packages.ks").startswith("@^minimal-environment\n")
+    assert site_ks.sha256 in fake_server.written("root/etc/b2ct/installed.json")
+    assert fake_server.written("kickstart").strip() == site_ks.sha256[:16]
     assert "0600 /etc/NetworkManager/system-connections/b2ct-bond0.40.nmconnection" in (
-        machine.written("files")
+        fake_server.written("files")
     )
 
 
-def test_card_is_found_by_mac_whatever_its_name(machine, site_ks):
-    machine.nic("ens3", "52:54:00:20:01:11")
+def test_card_is_found_by_mac_whatever_its_name(fake_server, site_ks):
+    fake_server.nic("ens3", "52:54:00:20:01:11")
     for name, mac in (("ens1f0", "aa:00:00:00:00:01"), ("ens1f1", "aa:00:00:00:00:02")):
-        machine.nic(name, mac)
-    machine.key()
-    machine.disk("nvme0n1", 894, model="KIOXIA")
-    machine.start(script(site_ks, "%pre"))
-    assert machine.finish() == 0, machine.log()
-    assert "--device=ens3 " in machine.written("network.ks")
-    keyfile = machine.written("root/etc/NetworkManager/system-connections/b2ct-eno1.nmconnection")
+        fake_server.nic(name, mac)
+    fake_server.key()
+    fake_server.disk("nvme0n1", 894, model="KIOXIA")
+    fake_server.start(script(site_ks, "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
+    assert "--device=ens3 " in fake_server.written("network.ks")
+    keyfile = fake_server.written(
+        "root/etc/NetworkManager/system-connections/b2ct-eno1.nmconnection"
+    )
     assert "mac-address=52:54:00:20:01:11" in keyfile
-    assert "@^virtualization-host-environment" in machine.written("packages.ks")
+    assert "@^virtualization-host-environment" in fake_server.written("packages.ks")
 
 
 @pytest.mark.parametrize("efi", [True, False])
-def test_el6_makes_its_own_efi_partition(machine, efi):
-    control1(machine)
+def test_el6_makes_its_own_efi_partition(fake_server, efi):
+    set_up_control1(fake_server)
     if efi:
-        (machine.root / "sys/firmware/efi").mkdir(parents=True)
-    machine.disk("sda", 447)
-    machine.installer = "el6"
-    machine.start(script(rendered("centos-6", Kind.CONTROL), "%pre"))
-    assert machine.finish() == 0, machine.log()
+        (fake_server.root / "sys/firmware/efi").mkdir(parents=True)
+    fake_server.disk("sda", 447)
+    fake_server.installer = "el6"
+    fake_server.start(script(rendered_kickstart("centos-6", Kind.CONTROL), "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
     line = "part /boot/efi --fstype=efi --size=200 --ondisk=sda"
-    assert (line in machine.written("storage.ks")) == efi
+    assert (line in fake_server.written("storage.ks")) == efi
 
 
-def test_missing_card_stops(machine, site_ks):
-    machine.nic("ens3", "52:54:00:20:01:11")
-    machine.key()
-    machine.disk("nvme0n1", 894)
-    console = machine.console("tty0")
-    machine.cmdline("console=tty0")
-    machine.root.joinpath("dev/tty1").symlink_to("tty0")
-    machine.start(script(site_ks, "%pre"))
-    stopped(machine, console, "This server has no NIC ens1f0.", "ens3 52:54:00:20:01:11")
+def test_missing_card_stops(fake_server, site_ks):
+    fake_server.nic("ens3", "52:54:00:20:01:11")
+    fake_server.key()
+    fake_server.disk("nvme0n1", 894)
+    console = fake_server.console("tty0")
+    fake_server.cmdline("console=tty0")
+    fake_server.root.joinpath("dev/tty1").symlink_to("tty0")
+    fake_server.start(script(site_ks, "%pre"))
+    assert_script_stops(
+        fake_server, console, "This server has no NIC ens1f0.", "ens3 52:54:00:20:01:11"
+    )
 
 
 class TestDisk:
     """Exactly one disk, and never the key."""
 
     @pytest.fixture
-    def console(self, machine):
-        machine.cmdline("inst.stage2=hd:LABEL=B2CT-EXAMPL console=ttyS0,115200n8")
-        return machine.console("ttyS0")
+    def console(self, fake_server):
+        fake_server.cmdline("inst.stage2=hd:LABEL=B2CT-EXAMPL console=ttyS0,115200n8")
+        return fake_server.console("ttyS0")
 
     @EVERY_SHELL
-    def test_two_disks_match(self, machine, console, site_ks, shell):
-        control1(machine)
-        machine.disk("sda", 447, serial="ONE")
-        machine.disk("sdb", 447, serial="TWO")
-        machine.start(script(site_ks, "%pre"), shell)
-        stopped(machine, console, "Several disks match type ssd", "sda sdb", "serial ONE",
+    def test_two_disks_match(self, fake_server, console, site_ks, shell):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447, serial="ONE")
+        fake_server.disk("sdb", 447, serial="TWO")
+        fake_server.start(script(site_ks, "%pre"), shell)
+        assert_script_stops(fake_server, console, (
+"Several disks match type ssd"
+), "sda sdb", "serial ONE",
                 "serial TWO", "never: this installer runs from it",
                 "Name one of them in site.yml")  # fmt: skip
 
-    def test_the_key_is_the_only_disk(self, machine, console, site_ks):
-        control1(machine)
-        machine.start(script(site_ks, "%pre"))
-        stopped(
-            machine,
+    def test_the_key_is_the_only_disk(self, fake_server, console, site_ks):
+        set_up_control1(fake_server)
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(
+            fake_server,
             console,
             "The install disk of control1 was not found",
             "sdz: ssd, Flash Voyager",
@@ -110,12 +120,12 @@ class TestDisk:
             ({"bus": "pci0/usb2/2-1/host4"}, "it is a USB device"),
         ],
     )
-    def test_such_a_disk_is_never_taken(self, machine, console, site_ks, how, reason):
-        control1(machine)
-        machine.disk("sda", 447, **how)
-        machine.start(script(site_ks, "%pre"))
-        stopped(
-            machine,
+    def test_such_a_disk_is_never_taken(self, fake_server, console, site_ks, how, reason):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447, **how)
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(
+            fake_server,
             console,
             "The install disk of control1 was not found",
             f"never: {reason}",
@@ -126,30 +136,32 @@ class TestDisk:
         ["inst.ks=hd:LABEL=OTHER:/ks.cfg", "inst.repo=hd:/dev/sda1:/", "root=live:CDLABEL=OTHER",
          "ks=hd:sda1:/ks.cfg", "inst.stage2=hd:UUID=12-34"],
     )  # fmt: skip
-    def test_what_the_command_line_names_is_the_medium(self, machine, console, site_ks, argument):
-        control1(machine)
-        machine.disk("sda", 447)
-        machine.partition("sda", 1, 9000, label="OTHER")
-        machine.link("by-uuid", "12-34", "sda1")
-        machine.cmdline(f"{argument} console=ttyS0,115200n8")
-        machine.start(script(site_ks, "%pre"))
-        stopped(machine, console, "sda: ssd", "never: this installer runs from it")
+    def test_what_the_command_line_names_is_the_medium(
+        self, fake_server, console, site_ks, argument
+    ):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447)
+        fake_server.partition("sda", 1, 9000, label="OTHER")
+        fake_server.link("by-uuid", "12-34", "sda1")
+        fake_server.cmdline(f"{argument} console=ttyS0,115200n8")
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(fake_server, console, "sda: ssd", "never: this installer runs from it")
 
-    def test_what_is_mounted_is_the_medium(self, machine, console, site_ks):
-        control1(machine)
-        machine.disk("sda", 447)
-        machine.partition("sda", 1, 9000)
-        machine.write("proc/mounts", "/dev/sda1 /run/install/repo iso9660 ro 0 0\n")
-        machine.start(script(site_ks, "%pre"))
-        stopped(machine, console, "sda: ssd", "never: this installer runs from it")
+    def test_what_is_mounted_is_the_medium(self, fake_server, console, site_ks):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447)
+        fake_server.partition("sda", 1, 9000)
+        fake_server.write("proc/mounts", "/dev/sda1 /run/install/repo iso9660 ro 0 0\n")
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(fake_server, console, "sda: ssd", "never: this installer runs from it")
 
-    def test_too_small(self, machine, console, raw):
-        ks = with_disk(raw, {"by_id": "wwn-1"})
-        control1(machine)
-        machine.disk("sda", 100, by_id="wwn-1", model="TINY")
-        machine.start(script(ks, "%pre"))
-        stopped(
-            machine, console, "Disk sda (TINY", "has 100.0 GiB (107 GB); the volumes need 359.6"
+    def test_too_small(self, fake_server, console, site_data):
+        ks = kickstart_with_disk(site_data, {"by_id": "wwn-1"})
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 100, by_id="wwn-1", model="TINY")
+        fake_server.start(script(ks, "%pre"))
+        assert_script_stops(
+            fake_server, console, "Disk sda (TINY", "has 100.0 GiB (107 GB); the volumes need 359.6"
         )
 
 
@@ -162,43 +174,49 @@ class TestDisk:
         ({"device": "sdb", "consent_to_unstable_name": True}, {}),
     ],
 )
-def test_selectors(machine, raw, selector, how):
-    control1(machine)
-    machine.disk("sda", 447, serial="OTHER")
-    machine.disk("sdb", 447, **how)
-    machine.start(script(with_disk(raw, selector), "%pre"))
-    assert machine.finish() == 0, machine.log()
-    assert "ignoredisk --only-use=sdb\n" in machine.written("storage.ks")
+def test_selectors(fake_server, site_data, selector, how):
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447, serial="OTHER")
+    fake_server.disk("sdb", 447, **how)
+    fake_server.start(script(kickstart_with_disk(site_data, selector), "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
+    assert "ignoredisk --only-use=sdb\n" in fake_server.written("storage.ks")
 
 
-def test_serial_from_vital_product_data(machine, raw):
-    control1(machine)
-    machine.disk("sda", 447)
-    page = machine.root / "sys/block/sda/device/vpd_pg80"
+def test_serial_from_vital_product_data(fake_server, site_data):
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447)
+    page = fake_server.root / "sys/block/sda/device/vpd_pg80"
     page.write_bytes(b"\x00\x80\x00\x14" + b"    S3Z9NB0K123456  ")
-    machine.start(script(with_disk(raw, {"serial": "S3Z9NB0K123456"}), "%pre"))
-    assert machine.finish() == 0, machine.log()
+    fake_server.start(script(kickstart_with_disk(site_data, {"serial": "S3Z9NB0K123456"}), "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
 
 
-def test_selector_names_a_usb_disk(machine, raw):
-    control1(machine)
-    machine.disk("sda", 447, by_id="usb-1", bus="pci0/usb3/3-1", serial="US1", model="STORE N GO")
-    machine.cmdline("console=ttyS0")
-    console = machine.console("ttyS0")
-    machine.start(script(with_disk(raw, {"by_id": "usb-1"}), "%pre"))
-    stopped(machine, console, "is sda: it is a USB device.", "STORE N GO, serial US1, 447.0 GiB")
+def test_selector_names_a_usb_disk(fake_server, site_data):
+    set_up_control1(fake_server)
+    fake_server.disk(
+        "sda", 447, by_id="usb-1", bus="pci0/usb3/3-1", serial="US1", model="STORE N GO"
+    )
+    fake_server.cmdline("console=ttyS0")
+    console = fake_server.console("ttyS0")
+    fake_server.start(script(kickstart_with_disk(site_data, {"by_id": "usb-1"}), "%pre"))
+    assert_script_stops(
+        fake_server, console, "is sda: it is a USB device.", "STORE N GO, serial US1, 447.0 GiB"
+    )
 
 
-def test_selector_names_a_partition(machine, raw):
-    control1(machine)
-    machine.disk("sda", 447)
-    machine.partition("sda", 1, 9000)
-    machine.link("by-id", "wwn-1-part1", "sda1")
-    machine.cmdline("console=ttyS0")
-    console = machine.console("ttyS0")
-    machine.start(script(with_disk(raw, {"by_id": "wwn-1-part1"}), "%pre"))
-    stopped(
-        machine, console, "The install disk of control1 was not found: /dev/disk/by-id/wwn-1-part1."
+def test_selector_names_a_partition(fake_server, site_data):
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447)
+    fake_server.partition("sda", 1, 9000)
+    fake_server.link("by-id", "wwn-1-part1", "sda1")
+    fake_server.cmdline("console=ttyS0")
+    console = fake_server.console("ttyS0")
+    fake_server.start(script(kickstart_with_disk(site_data, {"by_id": "wwn-1-part1"}), "%pre"))
+    assert_script_stops(
+        fake_server,
+        console,
+        "The install disk of control1 was not found: /dev/disk/by-id/wwn-1-part1.",
     )
 
 
@@ -206,10 +224,10 @@ class TestErase:
     """Nothing is erased without the consent that site.yml gives."""
 
     @pytest.fixture
-    def console(self, machine):
-        control1(machine)
-        machine.cmdline("console=ttyS0,115200n8")
-        return machine.console("ttyS0")
+    def console(self, fake_server):
+        set_up_control1(fake_server)
+        fake_server.cmdline("console=ttyS0,115200n8")
+        return fake_server.console("ttyS0")
 
     def own(self, machine, pv=None):
         machine.disk("sda", 447, serial="DISK1", model="SAMSUNG")
@@ -218,29 +236,31 @@ class TestErase:
         machine.partition("sda", 3, 450000, content=real_pv() if pv is None else pv)
 
     @pytest.mark.parametrize(("erase", "shell"), [("blank", "dash"), ("b2ct", "busybox")])
-    def test_data_without_consent(self, machine, console, raw, shell, erase):
-        machine.disk("sda", 447, serial="DISK1", model="SAMSUNG")
-        machine.partition("sda", 1, 450000)
-        machine.program("blkid", 'echo "$1: LABEL=\\"data\\" UUID=\\"1\\" TYPE=\\"xfs\\""')
-        ks = with_disk(raw, {"serial": "DISK1", "erase": erase})
-        machine.start(script(ks, "%pre"), shell)
-        stopped(machine, console, "Disk sda of control1 is not blank",
+    def test_data_without_consent(self, fake_server, console, site_data, shell, erase):
+        fake_server.disk("sda", 447, serial="DISK1", model="SAMSUNG")
+        fake_server.partition("sda", 1, 450000)
+        fake_server.program("blkid", 'echo "$1: LABEL=\\"data\\" UUID=\\"1\\" TYPE=\\"xfs\\""')
+        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": erase})
+        fake_server.start(script(ks, "%pre"), shell)
+        assert_script_stops(fake_server, console, "Disk sda of control1 is not blank",
                 "SAMSUNG, serial DISK1, 447.0 GiB (479 GB)",
                 "On it: sda1 xfs labelled data, 439.4 GiB",
                 f"erase: {erase}")  # fmt: skip
 
     @EVERY_SHELL
-    def test_own_installation_may_be_erased(self, machine, console, raw, shell):
-        self.own(machine)
-        ks = with_disk(raw, {"serial": "DISK1", "erase": "b2ct"})
-        machine.start(script(ks, "%pre"), shell)
-        assert machine.finish() == 0, machine.log()
-        assert "an installation of site example" in machine.log()
+    def test_own_installation_may_be_erased(self, fake_server, console, site_data, shell):
+        self.own(fake_server)
+        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"})
+        fake_server.start(script(ks, "%pre"), shell)
+        assert fake_server.finish() == 0, fake_server.log()
+        assert "an installation of site example" in fake_server.log()
 
-    def test_own_installation_is_kept_without_consent(self, machine, console, raw):
-        self.own(machine)
-        machine.start(script(with_disk(raw, {"serial": "DISK1"}), "%pre"))
-        stopped(machine, console, "is not blank", "an installation of site example: sda1")
+    def test_own_installation_is_kept_without_consent(self, fake_server, console, site_data):
+        self.own(fake_server)
+        fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
+        assert_script_stops(
+            fake_server, console, "is not blank", "an installation of site example: sda1"
+        )
 
     @pytest.mark.parametrize(
         "change",
@@ -251,166 +271,180 @@ class TestErase:
             (b'tags = ["b2ct-site', b'tags = ["b3ct-site'),
         ],
     )
-    def test_another_sites_installation_is_kept(self, machine, console, raw, change):
-        self.own(machine, real_pv().replace(*change))
-        machine.start(script(with_disk(raw, {"serial": "DISK1", "erase": "b2ct"}), "%pre"))
-        stopped(machine, console, "is not blank")
+    def test_another_sites_installation_is_kept(self, fake_server, console, site_data, change):
+        self.own(fake_server, real_pv().replace(*change))
+        fake_server.start(
+            script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"}), "%pre")
+        )
+        assert_script_stops(fake_server, console, "is not blank")
 
-    def test_a_large_foreign_partition_beside_ours_is_kept(self, machine, console, raw):
-        self.own(machine)
-        machine.partition("sda", 4, 5000)
-        machine.start(script(with_disk(raw, {"serial": "DISK1", "erase": "b2ct"}), "%pre"))
-        stopped(machine, console, "is not blank")
+    def test_a_large_foreign_partition_beside_ours_is_kept(self, fake_server, console, site_data):
+        self.own(fake_server)
+        fake_server.partition("sda", 4, 5000)
+        fake_server.start(
+            script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"}), "%pre")
+        )
+        assert_script_stops(fake_server, console, "is not blank")
 
-    def test_anything(self, machine, console, raw):
-        machine.disk("sda", 447, serial="DISK1", content=b"\x55" * 4096)
-        machine.start(script(with_disk(raw, {"serial": "DISK1", "erase": "anything"}), "%pre"))
-        assert machine.finish() == 0, machine.log()
+    def test_anything(self, fake_server, console, site_data):
+        fake_server.disk("sda", 447, serial="DISK1", content=b"\x55" * 4096)
+        fake_server.start(
+            script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"}), "%pre")
+        )
+        assert fake_server.finish() == 0, fake_server.log()
 
     @pytest.mark.parametrize("where", [0, 447 * (1 << 30) - 512])
-    def test_unknown_bytes_are_not_blank(self, machine, console, raw, where):
-        machine.disk("sda", 447, serial="DISK1")
-        with (machine.root / "dev/sda").open("r+b") as device:
+    def test_unknown_bytes_are_not_blank(self, fake_server, console, site_data, where):
+        fake_server.disk("sda", 447, serial="DISK1")
+        with (fake_server.root / "dev/sda").open("r+b") as device:
             device.seek(where)
             device.write(b"EFI PART")
-        machine.start(script(with_disk(raw, {"serial": "DISK1"}), "%pre"))
-        stopped(machine, console, "is not blank", "no partition, but unknown content")
+        fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
+        assert_script_stops(
+            fake_server, console, "is not blank", "no partition, but unknown content"
+        )
 
-    def test_an_unreadable_disk_is_not_blank(self, machine, console, raw):
-        machine.disk("sda", 447, serial="DISK1")
-        (machine.root / "dev/sda").unlink()
-        machine.start(script(with_disk(raw, {"serial": "DISK1"}), "%pre"))
-        stopped(machine, console, "is not blank")
+    def test_an_unreadable_disk_is_not_blank(self, fake_server, console, site_data):
+        fake_server.disk("sda", 447, serial="DISK1")
+        (fake_server.root / "dev/sda").unlink()
+        fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
+        assert_script_stops(fake_server, console, "is not blank")
 
-    def test_ones_are_blank(self, machine, console, raw):
-        machine.disk("sda", 447, serial="DISK1")
-        with (machine.root / "dev/sda").open("r+b") as device:
+    def test_ones_are_blank(self, fake_server, console, site_data):
+        fake_server.disk("sda", 447, serial="DISK1")
+        with (fake_server.root / "dev/sda").open("r+b") as device:
             device.write(b"\xff" * (1 << 20))
             device.seek(-(1 << 20), 2)
             device.write(b"\xff" * (1 << 20))
-        machine.start(script(with_disk(raw, {"serial": "DISK1"}), "%pre"))
-        assert machine.finish() == 0, machine.log()
+        fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
+        assert fake_server.finish() == 0, fake_server.log()
 
     @pytest.fixture
-    def twice(self, machine, console, raw):
+    def twice(self, fake_server, console, site_data):
         """A disk that this very kickstart has installed."""
-        ks = with_disk(raw, {"serial": "DISK1", "erase": "anything"})
-        machine.write("run/install/ks.cfg", ks.text)
-        self.own(machine, real_pv().replace(b"0123456789abcdef", ks.sha256[:16].encode()))
+        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"})
+        fake_server.write("run/install/ks.cfg", ks.text)
+        self.own(fake_server, real_pv().replace(b"0123456789abcdef", ks.sha256[:16].encode()))
         return ks
 
-    def test_a_forgotten_key_does_not_install_again(self, machine, console, twice):
-        machine.start(script(twice, "%pre"))
+    def test_a_forgotten_key_does_not_install_again(self, fake_server, console, twice):
+        fake_server.start(script(twice, "%pre"))
         console.expect.expect_exact("has already installed control1 on disk sda")
         console.expect.expect_exact("Your answer: ")
         console.expect.send("no\n")
-        stopped(machine, console, "control1 is installed already.")
+        assert_script_stops(fake_server, console, "control1 is installed already.")
 
-    def test_reinstall_on_request(self, machine, console, twice):
-        machine.start(script(twice, "%pre"))
+    def test_reinstall_on_request(self, fake_server, console, twice):
+        fake_server.start(script(twice, "%pre"))
         console.expect.expect_exact("Your answer: ")
         console.expect.send("reinstall\n")
-        assert machine.finish() == 0, machine.log()
+        assert fake_server.finish() == 0, fake_server.log()
 
-    def test_reinstall_by_kernel_argument(self, machine, console, twice):
-        machine.cmdline("b2ct.reinstall=1 console=ttyS0,115200n8")
-        machine.start(script(twice, "%pre"))
-        assert machine.finish() == 0, machine.log()
+    def test_reinstall_by_kernel_argument(self, fake_server, console, twice):
+        fake_server.cmdline("b2ct.reinstall=1 console=ttyS0,115200n8")
+        fake_server.start(script(twice, "%pre"))
+        assert fake_server.finish() == 0, fake_server.log()
 
 
 class TestWhichNode:
     """The boot menu may say which node this is; the machine may contradict."""
 
     @pytest.fixture
-    def console(self, machine):
-        return machine.console("ttyS0")
+    def console(self, fake_server):
+        return fake_server.console("ttyS0")
 
-    def test_unknown_node_argument(self, machine, console, site_ks):
-        control1(machine)
-        machine.cmdline("b2ct.node=control9 console=ttyS0")
-        machine.start(script(site_ks, "%pre"))
-        stopped(machine, console, "selects node control9, which is not on this USB key or ISO",
+    def test_unknown_node_argument(self, fake_server, console, site_ks):
+        set_up_control1(fake_server)
+        fake_server.cmdline("b2ct.node=control9 console=ttyS0")
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(fake_server, console, (
+"selects node control9, which is not on this USB key or ISO"
+),
                 "Nodes on it: control1 control2 node1 node2")  # fmt: skip
 
-    def test_node_argument_that_fits(self, machine, console, site_ks):
-        control1(machine)
-        machine.disk("sda", 447)
-        machine.cmdline("b2ct.node=control1 console=ttyS0")
-        machine.start(script(site_ks, "%pre"))
-        assert machine.finish() == 0, machine.log()
+    def test_node_argument_that_fits(self, fake_server, console, site_ks):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447)
+        fake_server.cmdline("b2ct.node=control1 console=ttyS0")
+        fake_server.start(script(site_ks, "%pre"))
+        assert fake_server.finish() == 0, fake_server.log()
 
     @EVERY_SHELL
-    def test_node_argument_that_contradicts(self, machine, console, site_ks, shell):
-        control1(machine)
-        machine.disk("sda", 447)
-        machine.cmdline("b2ct.node=control2 console=ttyS0")
-        machine.start(script(site_ks, "%pre"), shell)
+    def test_node_argument_that_contradicts(self, fake_server, console, site_ks, shell):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447)
+        fake_server.cmdline("b2ct.node=control2 console=ttyS0")
+        fake_server.start(script(site_ks, "%pre"), shell)
         console.expect.expect_exact("the hardware of this server does not match it")
         console.expect.expect_exact("serial number CZ3001AAAB, MAC addresses 52:54:00:20:00:21")
         console.expect.expect_exact("serial number CZ3001AAAA")
         console.expect.expect_exact("It matches control1.")
         console.expect.expect_exact("as control2 anyway: ")
         console.expect.send("yes\n")
-        assert machine.finish() == 0, machine.log()
-        assert "--ip=10.20.0.12" in machine.written("network.ks")
+        assert fake_server.finish() == 0, fake_server.log()
+        assert "--ip=10.20.0.12" in fake_server.written("network.ks")
         # The cards are this machine's own: by name, with the addresses that they have.
-        keyfile = machine.written(
+        keyfile = fake_server.written(
             "root/etc/NetworkManager/system-connections/b2ct-eno1.nmconnection"
         )
         assert "mac-address=52:54:00:20:00:11" in keyfile
 
     @pytest.mark.parametrize("answer", ["no\n", "y\n", "\n", None])
-    def test_contradiction_without_a_yes(self, machine, console, site_ks, answer):
-        control1(machine)
-        machine.disk("sda", 447)
-        machine.cmdline("b2ct.node=control2 console=ttyS0")
-        machine.start(script(site_ks, "%pre").replace("ASK_TIMEOUT=120", "ASK_TIMEOUT=1"))
+    def test_contradiction_without_a_yes(self, fake_server, console, site_ks, answer):
+        set_up_control1(fake_server)
+        fake_server.disk("sda", 447)
+        fake_server.cmdline("b2ct.node=control2 console=ttyS0")
+        fake_server.start(script(site_ks, "%pre").replace("ASK_TIMEOUT=120", "ASK_TIMEOUT=1"))
         console.expect.expect_exact("anyway: ")
         if answer:
             console.expect.send(answer)
-        stopped(machine, console, "This server is not control2.")
+        assert_script_stops(fake_server, console, "This server is not control2.")
 
-    def test_a_nodes_own_medium_in_another_machine(self, machine, console, node_ks):
-        machine.nic("eno1", "52:54:00:99:99:99")
-        machine.cmdline("console=ttyS0")
-        machine.start(script(node_ks, "%pre"))
+    def test_a_nodes_own_medium_in_another_machine(self, fake_server, console, node_ks):
+        fake_server.nic("eno1", "52:54:00:99:99:99")
+        fake_server.cmdline("console=ttyS0")
+        fake_server.start(script(node_ks, "%pre"))
         console.expect.expect_exact("This installer is for control1, but the hardware")
         console.expect.expect_exact("anyway: ")
         console.expect.send("no\n")
-        stopped(machine, console, "This server is not control1.")
+        assert_script_stops(fake_server, console, "This server is not control1.")
 
-    def test_a_nodes_own_medium_has_no_questions(self, machine, console, node_ks):
-        control1(machine)
-        machine.cmdline("console=ttyS0 b2ct.ask=1")
-        machine.start(script(node_ks, "%pre"))
-        stopped(machine, console, "This installer is only for control1", "with --all")
+    def test_a_nodes_own_medium_has_no_questions(self, fake_server, console, node_ks):
+        set_up_control1(fake_server)
+        fake_server.cmdline("console=ttyS0 b2ct.ask=1")
+        fake_server.start(script(node_ks, "%pre"))
+        assert_script_stops(
+            fake_server, console, "This installer is only for control1", "with --all"
+        )
 
-    def test_two_nodes_at_once(self, machine, console, site_ks):
-        machine.dmi("HPE", "DL380", "CZ3001AAAA")
-        machine.nic("eno1", "52:54:00:20:00:21")
-        machine.cmdline("console=ttyS0")
-        machine.start(script(site_ks, "%pre"))
-        stopped(machine, console, "several nodes of site.yml: control1 control2")
+    def test_two_nodes_at_once(self, fake_server, console, site_ks):
+        fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
+        fake_server.nic("eno1", "52:54:00:20:00:21")
+        fake_server.cmdline("console=ttyS0")
+        fake_server.start(script(site_ks, "%pre"))
+        assert_script_stops(fake_server, console, "several nodes of site.yml: control1 control2")
 
 
-def test_a_bug_is_said_and_not_installed(machine, site_ks):
-    control1(machine)
-    machine.disk("sda", 447)
-    machine.cmdline("console=ttyS0")
-    console = machine.console("ttyS0")
+def test_a_bug_is_said_and_not_installed(fake_server, site_ks):
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447)
+    fake_server.cmdline("console=ttyS0")
+    console = fake_server.console("ttyS0")
     broken = script(site_ks, "%pre").replace("\n    guard_disks\n", "\n    exit 0\n")
     assert broken != script(site_ks, "%pre")
-    machine.start(broken)
-    stopped(machine, console, "The script of b2ct ended unexpectedly.")
+    fake_server.start(broken)
+    assert_script_stops(fake_server, console, "The script of b2ct ended unexpectedly.")
 
 
-def test_members_of_a_bond_that_is_up_are_known_by_their_own_address(machine, site_ks):
+def test_members_of_a_bond_that_is_up_are_known_by_their_own_address(fake_server, site_ks):
     """They take the address of the bond: Documentation/networking/bonding.rst of Linux."""
-    control1(machine, serial=False)
+    set_up_control1(fake_server, serial=False)
     for card, own in (("eno1", "11"), ("eno2", "12")):
-        machine.write(f"sys/class/net/{card}/address", "52:54:00:20:00:11\n")
-        machine.write(f"sys/class/net/{card}/bonding_slave/perm_hwaddr", f"52:54:00:20:00:{own}\n")
-    machine.disk("sda", 447, serial="S4EVNX0M1")
-    machine.start(script(site_ks, "%pre"))
-    assert machine.finish() == 0, machine.log()
-    assert "--bondslaves=eno1,eno2" in machine.written("network.ks")
+        fake_server.write(f"sys/class/net/{card}/address", "52:54:00:20:00:11\n")
+        fake_server.write(
+            f"sys/class/net/{card}/bonding_slave/perm_hwaddr", f"52:54:00:20:00:{own}\n"
+        )
+    fake_server.disk("sda", 447, serial="S4EVNX0M1")
+    fake_server.start(script(site_ks, "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
+    assert "--bondslaves=eno1,eno2" in fake_server.written("network.ks")

@@ -8,8 +8,8 @@ import pytest
 
 from b2ct.model import RELEASES, ReleaseId
 from tests.support.doubles.fake_server import SHELLS, script
-from tests.support.installers.cases import EL_RELEASES, rendered
-from tests.support.installers.dialog import Talk
+from tests.support.installers.cases import EL_RELEASES, rendered_kickstart
+from tests.support.installers.dialog import InstallerDialog
 
 pytestmark = pytest.mark.integration
 
@@ -18,30 +18,30 @@ PATH = "pci-0000:3b:00.0-nvme-1"
 
 
 @pytest.fixture
-def unknown(machine):
+def unknown(fake_server):
     """A server that no site knows, and its only console."""
-    machine.dmi("HPE", 'ProLiant "DL380"\\', "CZ3001ZZZZ")
-    machine.write("sys/class/dmi/id/bios_version", "U30\n")
-    machine.write("proc/cpuinfo", "processor : 0\nmodel name : Xeon 6130\nprocessor : 1\n")
-    machine.write("proc/meminfo", "MemTotal:       131072000 kB\n")
-    machine.nic("eno1", MACS["eno1"])
-    machine.nic("eno2", MACS["eno2"], link=False)
-    machine.nic("usb0", "52:54:00:aa:bb:ff")
-    device = machine.root / "sys/class/net/usb0/device"
+    fake_server.dmi("HPE", 'ProLiant "DL380"\\', "CZ3001ZZZZ")
+    fake_server.write("sys/class/dmi/id/bios_version", "U30\n")
+    fake_server.write("proc/cpuinfo", "processor : 0\nmodel name : Xeon 6130\nprocessor : 1\n")
+    fake_server.write("proc/meminfo", "MemTotal:       131072000 kB\n")
+    fake_server.nic("eno1", MACS["eno1"])
+    fake_server.nic("eno2", MACS["eno2"], link=False)
+    fake_server.nic("usb0", "52:54:00:aa:bb:ff")
+    device = fake_server.root / "sys/class/net/usb0/device"
     device.rmdir()
-    (machine.root / "sys/devices/usb1/1-1").mkdir(parents=True)
-    device.symlink_to(machine.root / "sys/devices/usb1/1-1")
-    machine.key()
-    machine.disk("nvme0n1", 894, model="KIOXIA CD6", serial="K1", by_path=PATH)
-    machine.cmdline("console=ttyS0,115200n8")
-    return machine, Talk(machine.console("ttyS0"))
+    (fake_server.root / "sys/devices/usb1/1-1").mkdir(parents=True)
+    device.symlink_to(fake_server.root / "sys/devices/usb1/1-1")
+    fake_server.key()
+    fake_server.disk("nvme0n1", 894, model="KIOXIA CD6", serial="K1", by_path=PATH)
+    fake_server.cmdline("console=ttyS0,115200n8")
+    return fake_server, InstallerDialog(fake_server.console("ttyS0"))
 
 
 def boot(unknown, text, shell="bash"):
     """Run %pre up to the first question."""
     machine, talk = unknown
     process = machine.start(text, shell)
-    talk.hears("Which role should this server have?")
+    talk.expect_output("Which role should this server have?")
     process.kill()
     process.wait()
     return talk.console.before
@@ -51,7 +51,7 @@ def boot(unknown, text, shell="bash"):
 def test_the_record_is_there_before_the_first_question(unknown, site_ks, shell):
     machine, talk = unknown
     machine.start(script(site_ks, "%pre"), shell)
-    talk.hears("b2ct: recorded as 1 on the USB key", "Which role should this server have?")
+    talk.expect_output("b2ct: recorded as 1 on the USB key", "Which role should this server have?")
     assert machine.records() == {
         "525400aabbcc.json": {
             "b2ct_server": 1,
@@ -87,7 +87,7 @@ def test_the_record_is_there_before_the_first_question(unknown, site_ks, shell):
 def test_every_installer_has_the_programs(unknown, release):
     machine, _ = unknown
     machine.installer = f"el{RELEASES[ReleaseId(release)].major}"
-    boot(unknown, script(rendered(release, None), "%pre"))
+    boot(unknown, script(rendered_kickstart(release, None), "%pre"))
     assert list(machine.records()) == ["525400aabbcc.json"]
 
 
@@ -127,7 +127,7 @@ def test_a_medium_that_cannot_be_written_to(unknown, site_ks):
     machine, talk = unknown
     machine.program("mount", "echo 'wrong fs type' >&2; exit 32")
     machine.start(script(site_ks, "%pre"))
-    talk.hears(
+    talk.expect_output(
         "this server could not be recorded: the USB key or ISO is not writable",
         "serial number CZ3001ZZZZ; eno1 has MAC 52:54:00:aa:bb:cc; eno2 has MAC",
         "Which role",
@@ -143,7 +143,7 @@ def test_a_full_key_keeps_the_old_record(unknown, site_ks):
     cut = text.replace('print_record "$number" >', 'print_record "$number" | head -c 300 >')
     assert cut != text
     machine.start(cut)
-    talk.hears("this server could not be recorded")
+    talk.expect_output("this server could not be recorded")
     assert machine.records() == before
 
 
@@ -156,29 +156,31 @@ def test_the_address_of_the_management_board(unknown, site_ks):
     assert machine.records()["525400aabbcc.json"]["board"] == "10.9.0.7"
 
 
-def test_a_known_server_with_another_card_is_recorded(machine, site_ks):
+def test_a_known_server_with_another_card_is_recorded(fake_server, site_ks):
     """`b2ct discover` then says which address is wrong in site.yml."""
-    machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.nic("eno1", "52:54:00:20:00:11")
-    machine.nic("eno2", "52:54:00:99:99:99")
-    machine.key()
-    machine.disk("sda", 447)
-    machine.cmdline("console=ttyS0")
-    talk = Talk(machine.console("ttyS0"))
-    machine.start(script(site_ks, "%pre"))
-    talk.hears("recorded as 1", "This server has no NIC eno2 with MAC address 52:54:00:20:00:12")
-    assert list(machine.records()) == ["525400200011.json"]
+    fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
+    fake_server.nic("eno1", "52:54:00:20:00:11")
+    fake_server.nic("eno2", "52:54:00:99:99:99")
+    fake_server.key()
+    fake_server.disk("sda", 447)
+    fake_server.cmdline("console=ttyS0")
+    talk = InstallerDialog(fake_server.console("ttyS0"))
+    fake_server.start(script(site_ks, "%pre"))
+    talk.expect_output(
+        "recorded as 1", "This server has no NIC eno2 with MAC address 52:54:00:20:00:12"
+    )
+    assert list(fake_server.records()) == ["525400200011.json"]
 
 
-def test_a_known_server_is_not_recorded(machine, site_ks):
-    machine.nic("eno1", "52:54:00:20:01:11")
-    machine.nic("ens1f0", "aa:00:00:00:00:01")
-    machine.nic("ens1f1", "aa:00:00:00:00:02")
-    machine.key()
-    machine.disk("nvme0n1", 894)
-    machine.start(script(site_ks, "%pre"))
-    assert machine.finish() == 0, machine.log()
-    assert not list((machine.root / "volumes/sdz1").iterdir())
+def test_a_known_server_is_not_recorded(fake_server, site_ks):
+    fake_server.nic("eno1", "52:54:00:20:01:11")
+    fake_server.nic("ens1f0", "aa:00:00:00:00:01")
+    fake_server.nic("ens1f1", "aa:00:00:00:00:02")
+    fake_server.key()
+    fake_server.disk("nvme0n1", 894)
+    fake_server.start(script(site_ks, "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
+    assert not list((fake_server.root / "volumes/sdz1").iterdir())
 
 
 #: The installer's Python in a network of its own, with a switch at the other end of the cable.

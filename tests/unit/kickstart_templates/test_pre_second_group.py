@@ -10,10 +10,16 @@ import pytest
 
 from b2ct.data import data_folder
 from tests.support.doubles.fake_server import real_pv, script
-from tests.support.installers.arrays import members, volume
-from tests.support.installers.dialog import Talk
-from tests.support.installers.known_servers import stopped
-from tests.support.installers.shared_disks import DEBIAN, EL, EVERY_FAMILY, EVERY_SHELL, Begin
+from tests.support.installers.arrays import physical_volume, raid_members
+from tests.support.installers.dialog import InstallerDialog
+from tests.support.installers.known_servers import assert_script_stops
+from tests.support.installers.shared_disks import (
+    DEBIAN,
+    EL,
+    EVERY_FAMILY,
+    EVERY_SHELL,
+    DiskSelection,
+)
 
 pytestmark = pytest.mark.integration
 
@@ -22,41 +28,41 @@ READERS = {EL: "pre/anaconda.sh", DEBIAN: "debian/installer.sh"}
 
 
 @pytest.fixture
-def begin(machine, raw):
-    return Begin(machine, raw)
+def begin(fake_server, site_data):
+    return DiskSelection(fake_server, site_data)
 
 
 @pytest.fixture
-def console(machine):
-    machine.dmi("HPE", "DL380", "CZ3001AAAA")
-    machine.nic("eno1", "52:54:00:20:00:11")
-    machine.nic("eno2", "52:54:00:20:00:12")
-    machine.key()
-    machine.cmdline("console=ttyS0,115200n8")
-    return machine.console("ttyS0")
+def console(fake_server):
+    fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
+    fake_server.nic("eno1", "52:54:00:20:00:11")
+    fake_server.nic("eno2", "52:54:00:20:00:12")
+    fake_server.key()
+    fake_server.cmdline("console=ttyS0,115200n8")
+    return fake_server.console("ttyS0")
 
 
 @EVERY_FAMILY
 @EVERY_SHELL
-def test_another_disk_has_the_group(machine, console, begin, release, shell):
-    machine.disk("sda", 447, content=b"to be erased")
-    machine.disk_of_other_server()
+def test_another_disk_has_the_group(fake_server, console, begin, release, shell):
+    fake_server.disk("sda", 447, content=b"to be erased")
+    fake_server.disk_of_other_server()
     begin(release, shell=shell)
-    stopped(machine, console,
+    assert_script_stops(fake_server, console,
             "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
             "It is OLD, serial LASTYEAR, 365.0 GiB",
             "Take sdb out of the server.", "wipefs --all", "vgrename b2ct old")  # fmt: skip
-    assert not (machine.root / "given").exists()
-    with (machine.root / "dev/sda").open("rb") as device:
+    assert not (fake_server.root / "given").exists()
+    with (fake_server.root / "dev/sda").open("rb") as device:
         assert device.read(12) == b"to be erased"
 
 
 @EVERY_FAMILY
-def test_other_groups_may_stay(machine, console, begin, release):
-    machine.disk("sda", 447)
-    machine.disk("sdb", 200, content=real_pv().replace(b"b2ct {", b"data {"))
+def test_other_groups_may_stay(fake_server, console, begin, release):
+    fake_server.disk("sda", 447)
+    fake_server.disk("sdb", 200, content=real_pv().replace(b"b2ct {", b"data {"))
     begin(release)
-    assert begin.chosen(release) == "sda"
+    assert begin.chosen_disk(release) == "sda"
 
 
 RHEL = real_pv().replace(b"b2ct {", b"rhel {")
@@ -72,68 +78,70 @@ def old_system(machine, second):
 
 
 @EVERY_FAMILY
-def test_a_group_that_spans_another_disk_is_not_erased(machine, console, begin, release):
-    old_system(machine, RHEL)
+def test_a_group_that_spans_another_disk_is_not_erased(fake_server, console, begin, release):
+    old_system(fake_server, RHEL)
     begin(release)
-    stopped(machine, console, "No disk has been changed.",
+    assert_script_stops(fake_server, console, "No disk has been changed.",
             "The volume group rhel on disk sda also lies on sdb, which may not be erased.",
             "serial DISK0002", "vgremove rhel")  # fmt: skip
-    assert not (machine.root / "given").exists()
+    assert not (fake_server.root / "given").exists()
 
 
-def test_a_group_on_an_array_that_spans_another_disk(machine, console, begin):
-    machine.disk("sda", 447, content=members("old", 1, volume("rhel"))[0])
-    machine.disk("sdb", 200, content=RHEL)
+def test_a_group_on_an_array_that_spans_another_disk(fake_server, console, begin):
+    fake_server.disk("sda", 447, content=raid_members("old", 1, physical_volume("rhel"))[0])
+    fake_server.disk("sdb", 200, content=RHEL)
     begin(EL)
-    stopped(machine, console, "The volume group rhel on disk sda also lies on sdb")
+    assert_script_stops(fake_server, console, "The volume group rhel on disk sda also lies on sdb")
 
 
-def test_the_other_half_of_a_mirror_is_no_further_part_of_its_group(machine, console, begin):
-    first, second = members("old", 1, volume("rhel"))
-    machine.disk("sda", 447, content=first)
-    machine.disk("sdb", 200, content=second)
+def test_the_other_half_of_a_mirror_is_no_further_part_of_its_group(fake_server, console, begin):
+    first, second = raid_members("old", 1, physical_volume("rhel"))
+    fake_server.disk("sda", 447, content=first)
+    fake_server.disk("sdb", 200, content=second)
     begin(EL)
-    assert begin.chosen(EL) == "sda"
+    assert begin.chosen_disk(EL) == "sda"
 
 
-def test_another_group_of_the_same_name_is_not_affected(machine, console, begin):
-    old_system(machine, RHEL.replace(b"xDbebr-", b"other0-"))
+def test_another_group_of_the_same_name_is_not_affected(fake_server, console, begin):
+    old_system(fake_server, RHEL.replace(b"xDbebr-", b"other0-"))
     begin(EL)
-    assert begin.chosen(EL) == "sda"
+    assert begin.chosen_disk(EL) == "sda"
 
 
-def test_an_unknown_machine_with_a_spanning_group(machine, site_ks):
-    machine.nic("eno1", "52:54:00:aa:bb:cc")
-    machine.key()
-    machine.cmdline("console=ttyS0")
-    talk = Talk(machine.console("ttyS0"))
-    old_system(machine, RHEL)
-    machine.start(script(site_ks, "%pre").replace("ASK='role hostname network disk'", "ASK=disk"))
+def test_an_unknown_machine_with_a_spanning_group(fake_server, site_ks):
+    fake_server.nic("eno1", "52:54:00:aa:bb:cc")
+    fake_server.key()
+    fake_server.cmdline("console=ttyS0")
+    talk = InstallerDialog(fake_server.console("ttyS0"))
+    old_system(fake_server, RHEL)
+    fake_server.start(
+        script(site_ks, "%pre").replace("ASK='role hostname network disk'", "ASK=disk")
+    )
     talk.disk("1")
-    talk.hears("The volume group rhel on disk sda also lies on sdb")
+    talk.expect_output("The volume group rhel on disk sda also lies on sdb")
 
 
-def test_a_second_path_is_no_second_disk(machine, console, begin):
+def test_a_second_path_is_no_second_disk(fake_server, console, begin):
     same = {"attributes": {"device/wwid": "naa.5000c500a1b2c3d4"}}
-    machine.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same)
-    machine.disk_of_other_server("sdb", **same)
+    fake_server.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same)
+    fake_server.disk_of_other_server("sdb", **same)
     begin(DEBIAN, {"by_id": "wwn-0x5000c500a1b2c3d4", "erase": "anything"})
-    assert begin.chosen(DEBIAN) == "sda"
+    assert begin.chosen_disk(DEBIAN) == "sda"
 
 
-def test_an_unknown_machine(machine, raw, site_ks):
-    machine.nic("eno1", "52:54:00:aa:bb:cc")
-    machine.key()
-    machine.cmdline("console=ttyS0")
-    talk = Talk(machine.console("ttyS0"))
-    machine.disk("sda", 447)
-    machine.disk_of_other_server()
+def test_an_unknown_machine(fake_server, site_data, site_ks):
+    fake_server.nic("eno1", "52:54:00:aa:bb:cc")
+    fake_server.key()
+    fake_server.cmdline("console=ttyS0")
+    talk = InstallerDialog(fake_server.console("ttyS0"))
+    fake_server.disk("sda", 447)
+    fake_server.disk_of_other_server()
     text = script(site_ks, "%pre")
     text = text.replace("ASK='role hostname network disk'", "ASK=disk")
     assert "ASK=disk" in text
-    machine.start(text)
+    fake_server.start(text)
     talk.disk("1")
-    talk.hears("Another disk, sdb, holds a volume group b2ct already, on sdb2.")
+    talk.expect_output("Another disk, sdb, holds a volume group b2ct already, on sdb2.")
 
 
 @pytest.fixture

@@ -14,9 +14,19 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.support.doubles.fake_server import script
 from tests.support.doubles.web_server import serve
-from tests.support.installers.debian_installer import Installer, made, node1
-from tests.support.installers.known_servers import stopped
-from tests.support.installers.outcome import KICKSTART, MIRROR, NO_SOURCE, consoles, failed  # noqa: F401 - a fixture
+from tests.support.installers.debian_installer import (
+    FakeDebianInstaller,
+    render_preseed,
+    set_up_node1,
+)
+from tests.support.installers.known_servers import assert_script_stops
+from tests.support.installers.outcome import (  # noqa: F401 - a fixture
+    KICKSTART,
+    MIRROR,
+    NO_SOURCE_LOG,
+    assert_failure_shown,
+    consoles,
+)
 
 CLOCK = "This server's clock shows"
 #: What GNU wget prints with OpenSSL (src/openssl.c) and with GnuTLS (src/gnutls.c).
@@ -42,29 +52,29 @@ def mirror_url(request, tmp_path) -> Iterator[str]:
         yield server.url
 
 
-def test_anaconda_s_failure(machine, consoles, mirror_url, tmp_path):  # noqa: F811 - a fixture
-    machine.start(script(KICKSTART, "%pre").replace(MIRROR, mirror_url))
-    assert machine.finish() == 0, machine.log()
-    (machine.root / "bin/curl").symlink_to(shutil.which("curl"))
-    machine.write("tmp/anaconda.log", NO_SOURCE)
-    machine.start(script(KICKSTART, "%onerror"), CURL_CA_BUNDLE=str(tmp_path / "ca.pem"))
-    failed(machine, consoles, "does not answer", CLOCK, "firmware")
-    assert machine.written("cause").count(CLOCK) == 1
+def test_anaconda_s_failure(fake_server, consoles, mirror_url, tmp_path):  # noqa: F811 - a fixture
+    fake_server.start(script(KICKSTART, "%pre").replace(MIRROR, mirror_url))
+    assert fake_server.finish() == 0, fake_server.log()
+    (fake_server.root / "bin/curl").symlink_to(shutil.which("curl"))
+    fake_server.write("tmp/anaconda.log", NO_SOURCE_LOG)
+    fake_server.start(script(KICKSTART, "%onerror"), CURL_CA_BUNDLE=str(tmp_path / "ca.pem"))
+    assert_failure_shown(fake_server, consoles, "does not answer", CLOCK, "firmware")
+    assert fake_server.written("cause").count(CLOCK) == 1
 
 
 @pytest.mark.parametrize("error", WGET_ERRORS)
-def test_debian_s_installer_warns_at_once_and_stops_before_it_erases(machine, error):
-    node1(machine)
-    machine.disk("nvme0n1", 894)
-    machine.cmdline("console=ttyS0")
-    console = machine.console("ttyS0")
-    installer = Installer(machine, made(), "busybox")
-    machine.program("wget", f"echo '{error}' >&2; exit 5")
+def test_debian_s_installer_warns_at_once_and_stops_before_it_erases(fake_server, error):
+    set_up_node1(fake_server)
+    fake_server.disk("nvme0n1", 894)
+    fake_server.cmdline("console=ttyS0")
+    console = fake_server.console("ttyS0")
+    installer = FakeDebianInstaller(fake_server, render_preseed(), "busybox")
+    fake_server.program("wget", f"echo '{error}' >&2; exit 5")
     installer.start("early")
     console.expect.expect_exact(CLOCK)
     console.expect.expect_exact("Press Enter")
     console.expect.send("\n")
-    assert machine.finish() == 0, "a time server may still correct the clock"
+    assert fake_server.finish() == 0, "a time server may still correct the clock"
     installer.start("disk")
-    stopped(machine, console, "No disk has been changed", CLOCK)
-    assert installer.given() is None
+    assert_script_stops(fake_server, console, "No disk has been changed", CLOCK)
+    assert installer.debconf_selections() is None

@@ -16,7 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.lab.lab import BOOT_LIMIT_S, Lab
 from b2ct.lab.port import send_request
 from b2ct.system.process import Deadline, process
-from tests.support.sites.lab_layout import lay_out
+from tests.support.sites.lab_layout import create_fake_lab
 from tests.support.waiting import until
 
 
@@ -42,7 +42,7 @@ class SlowServer:
 def test_a_rehearsal_waits_for_ssh_only_as_long_as_the_host_is_the_cause(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, key_is_known: bool
 ) -> None:
-    lab = lay_out(tmp_path / "lab")
+    lab = create_fake_lab(tmp_path / "lab")
     guest = lab.running.guests[0]
     known_hosts = lab.folder / "known_hosts"
 

@@ -25,8 +25,14 @@ from b2ct.lab.translate import Translator
 from b2ct.load import check_text, read_site
 from b2ct.model import Site
 from tests.support.sites.ipv6_only import without_ipv4
-from tests.support.sites.physical_networks import INFINIBAND, ROUTES, TWO_HALLS, loaded, route
-from tests.support.waiting import FAR_S
+from tests.support.sites.physical_networks import (
+    INFINIBAND,
+    ROUTES_PATH,
+    TWO_HALLS,
+    load_with,
+    route,
+)
+from tests.support.waiting import LONG_TIMEOUT_S
 
 SERVER = "2001:db8:20::21"
 NAME_SERVER = "2001:db8:20::53"
@@ -79,9 +85,9 @@ def talk(gateway: str) -> None:
     with translated(gateway), ExitStack() as stack:
         # ssh: the host begins, before the server has ever spoken to the gateway.
         sshd = stack.enter_context(socket.create_server((SERVER, 22), family=socket.AF_INET6))
-        client = stack.enter_context(socket.create_connection(("10.0.2.4", 22), FAR_S))
+        client = stack.enter_context(socket.create_connection(("10.0.2.4", 22), LONG_TIMEOUT_S))
         accepted, (peer, *_) = sshd.accept()
-        stack.enter_context(accepted).settimeout(FAR_S)
+        stack.enter_context(accepted).settimeout(LONG_TIMEOUT_S)
         assert peer == gateway
         for sender, receiver in ((client, accepted), (accepted, client)):
             sender.sendall(data)
@@ -93,7 +99,7 @@ def talk(gateway: str) -> None:
         asking = stack.enter_context(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
         service.bind(("10.0.2.2", 53))
         for one in (service, asking):
-            one.settimeout(FAR_S)
+            one.settimeout(LONG_TIMEOUT_S)
         # A link-local sender is an address that the translator was not told.
         asking.sendto(b"who", (gateway, 53, 0, socket.if_nametoindex("server")))
         question, sender = service.recvfrom(99)
@@ -139,7 +145,7 @@ def test_the_gateway_of_a_site_without_ipv4(tmp_path: Path) -> None:
 
 
 def test_a_rehearsal_has_one_service_network(tmp_path: Path) -> None:
-    site = loaded(tmp_path, TWO_HALLS)
+    site = load_with(tmp_path, TWO_HALLS)
     with pytest.raises(B2ctError, match="these nodes are on service and hall2"):
         servers._ssh_addresses(site, list(site.resolved.values()))
     addresses = servers._ssh_addresses(site, [site.resolved["node2"]])
@@ -147,7 +153,7 @@ def test_a_rehearsal_has_one_service_network(tmp_path: Path) -> None:
 
 
 def test_a_lab_has_neither_infiniband_nor_further_routers(tmp_path: Path) -> None:
-    site = loaded(tmp_path, INFINIBAND | {ROUTES: [route("10.0.0.0/8")]})
+    site = load_with(tmp_path, INFINIBAND | {ROUTES_PATH: [route("10.0.0.0/8")]})
     file = tmp_path / "site.yml"
     in_lab = check_text(lab_site(read_site(file), site.nodes, rehearsal=True).text, file)
     assert in_lab.networks == servers.as_rehearsed(site, [], "key").networks

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.lab.qemu import Cable, gateway_argv
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 MACS = [bytes.fromhex("525400000001"), bytes.fromhex("525400000002")]
 SERVER = socket.inet_aton("10.0.2.21")
@@ -47,7 +47,7 @@ def servers() -> Iterator[list[socket.socket]]:
         for cable in cables[:2]:
             card = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
             card.bind(str(cable.server))
-            card.settimeout(FAR_S)
+            card.settimeout(LONG_TIMEOUT_S)
             cards.append(card)
         subnet = ("10.0.2.0/24", "10.0.2.2", "10.0.2.3")
         argv = gateway_argv(*subnet, {}, cables[:2], inner=cables[2], outer=cables[3])

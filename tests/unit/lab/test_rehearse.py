@@ -32,7 +32,7 @@ from b2ct.model import Site
 from b2ct.render.debian.storage import needed_mib
 from b2ct.render.parts import disk_rows
 from iso_builder.progress import silent
-from tests.support.sites.lab_layout import lay_out
+from tests.support.sites.lab_layout import create_fake_lab
 from tests.support.sites.site_texts import SSH_KEY
 
 SITE = f"""\
@@ -120,7 +120,7 @@ def test_uefi_that_is_not_installed_is_named_before_anything_is_made(
 @pytest.fixture
 def rehearsal(tmp_path: Path) -> Iterator[Lab]:
     """A lab of two servers: the first installs itself, the second depends on the test."""
-    lab = lay_out(tmp_path / "lab")
+    lab = create_fake_lab(tmp_path / "lab")
 
     def command(name: str, text: str) -> tuple[str, ...]:
         console = lab.running.guest(name).folder / "console.log"

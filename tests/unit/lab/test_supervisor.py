@@ -19,7 +19,7 @@ from b2ct.errors import B2ctError
 from b2ct.lab import image, running
 from b2ct.lab.lab import Lab
 from b2ct.system.process import process
-from tests.support.sites.lab_layout import lay_out
+from tests.support.sites.lab_layout import create_fake_lab
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -29,7 +29,7 @@ AGENT = image.GUEST_FILES / "fence_b2ctlab"
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:
-    found = lay_out(tmp_path / "lab")
+    found = create_fake_lab(tmp_path / "lab")
     found.start_supervisor(end_with_caller=True)
     try:
         yield found
@@ -49,7 +49,7 @@ def agent(lab: Lab, action: str, **more: str) -> subprocess.CompletedProcess[str
 
 
 def test_what_is_written_down_is_read_again(tmp_path: Path) -> None:
-    made = lay_out(tmp_path / "lab")
+    made = create_fake_lab(tmp_path / "lab")
     assert running.read_description(tmp_path / "lab") == made.running
     assert (tmp_path / "lab/lab.json").stat().st_mode & 0o777 == 0o600
     made.down()
@@ -105,7 +105,7 @@ while True:
 @contextmanager
 def with_monitors(folder: Path, heard: Path, **more: int) -> Iterator[Lab]:
     """Give a lab whose machines have a monitor, which writes down what it heard."""
-    laid = lay_out(folder)
+    laid = create_fake_lab(folder)
     guests = []
     for guest in laid.running.guests:
         guest.sockets.mkdir()
@@ -231,7 +231,7 @@ def test_machines_die_with_a_killed_keeper(lab: Lab) -> None:
 
 
 def test_down_kills_nobody_elses_process(tmp_path: Path) -> None:
-    lab = lay_out(tmp_path / "lab")
+    lab = create_fake_lab(tmp_path / "lab")
     other = subprocess.Popen(["sleep", "1000"])
     try:
         told = {"pid": other.pid, "started": 1}
@@ -247,7 +247,7 @@ def test_down_kills_nobody_elses_process(tmp_path: Path) -> None:
 def test_a_taken_port_is_told(tmp_path: Path) -> None:
     import socket
 
-    lab = lay_out(tmp_path / "lab")
+    lab = create_fake_lab(tmp_path / "lab")
     with socket.create_server(("127.0.0.1", lab.running.power_port)):
         with pytest.raises(B2ctError, match="Address already in use") as error:
             lab.start_supervisor(end_with_caller=True)

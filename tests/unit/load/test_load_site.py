@@ -8,257 +8,257 @@ import pytest
 
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, SSH_KEY, Apple, altered, told
+from tests.support.sites.site_texts import BASE, SSH_KEY, InvalidCase, alter_site_text, problems_of
 
 APPLES = [
-    Apple(
+    InvalidCase(
         "missing_plugin",
         "plugin: b2ct.cloud.site\nsite:",
         "site: #!",
         "the line that makes this file an Ansible inventory is missing;"
         " add 'plugin: b2ct.cloud.site' at the top",
     ),
-    Apple(
+    InvalidCase(
         "unknown_key",
         "  keyboard: it",
         "  keybord: it #!",
         "site.keybord: unknown setting 'keybord'; did you mean 'keyboard'?",
     ),
-    Apple(
+    InvalidCase(
         "unknown_section",
         "install:",
         "walrus: {} #!\ninstall:",
         "walrus: unknown setting 'walrus'; see docs/reference/site.md for the settings",
     ),
-    Apple(
+    InvalidCase(
         "misspelt_required_key_is_told_once",
         "    roles: [control]",
         "    role: [control] #!",
         "nodes.control1.role: unknown setting 'role'; did you mean 'roles'?",
     ),
-    Apple(
+    InvalidCase(
         "key_in_the_wrong_section",
         "    vlan: 30",
         "    vlan: 30\n    gateway: 10.30.0.1 #!",
         "networks.private.gateway: setting 'gateway' does not belong here;"
         " write it as networks.<name>.ipv4.gateway or networks.<name>.ipv6.gateway",
     ),
-    Apple(
+    InvalidCase(
         "missing_required",
         "  time_servers: [ntp.example.org]\n",
         "",
         "site.time_servers: is missing; add it: NTP servers, names or addresses",
     ),
-    Apple(
+    InvalidCase(
         "empty_section",
         "install:\n  release: almalinux-9",
         "install: #!",
         "install: is empty; give a value",
     ),
-    Apple(
+    InvalidCase(
         "mac_malformed",
         '"52:54:00:20:00:11"',
         '"52:54:00:20:00" #!\n      ',
         "nodes.control1.macs.eno1: '52:54:00:20:00' is not a MAC address;"
         " write it like 52:54:00:12:34:56",
     ),
-    Apple(
+    InvalidCase(
         "address_malformed",
         "service: 10.20.0.11",
         "service: 10.20.0.256 #!\n      ",
         "nodes.control1.addresses.service: '10.20.0.256' is not an IP address;"
         " write it like 10.20.0.11",
     ),
-    Apple(
+    InvalidCase(
         "address_with_prefix",
         "service: 10.20.0.11",
         "service: 10.20.0.11/24 #!\n      ",
         "nodes.control1.addresses.service: '10.20.0.11/24' has a prefix length; write the address"
         " alone, the network defines the length",
     ),
-    Apple(
+    InvalidCase(
         "address_misspelt_dhcp",
         "service: 10.20.0.11",
         "service: {ipv4: dchp} #!\n      ",
         "nodes.control1.addresses.service.ipv4: 'dchp' is not an address; write one like"
         " 10.20.0.11, or dhcp",
     ),
-    Apple(
+    InvalidCase(
         "address_of_the_other_kind",
         "service: 10.20.0.11",
         "service: {ipv6: 10.20.0.11} #!\n      ",
         "nodes.control1.addresses.service.ipv6: 10.20.0.11 is an IPv4 address;"
         " write one like 2001:db8::11",
     ),
-    Apple(
+    InvalidCase(
         "address_as_number",
         "gateway: 10.20.0.1",
         "gateway: 10 #!",
         "networks.service.ipv4.gateway: '10' is not an IPv4 address; write it like 10.20.0.11",
     ),
-    Apple(
+    InvalidCase(
         "subnet_with_host_bits",
         "subnet: 10.30.0.0/16",
         "subnet: 10.30.1.0/16 #!",
         "networks.private.ipv4.subnet: 10.30.1.0/16 has host bits set; the subnet is 10.30.0.0/16",
     ),
-    Apple(
+    InvalidCase(
         "subnet_without_prefix",
         "subnet: 10.30.0.0/16",
         "subnet: 10.30.0.0 #!",
         "networks.private.ipv4.subnet: '10.30.0.0' has no prefix length;"
         " write a subnet like 10.20.0.0/24",
     ),
-    Apple(
+    InvalidCase(
         "role_misspelt",
         "roles: [hypervisor]",
         "roles: [hypervisr] #!",
         "nodes.node1.roles[0]: 'hypervisr' is not a valid value; did you mean 'hypervisor'?",
     ),
-    Apple(
+    InvalidCase(
         "role_no_list",
         "roles: [hypervisor]",
         "roles: {hypervisor: true} #!",
         "nodes.node1.roles: this must be a list, not a mapping; begin each entry with '- '",
     ),
-    Apple(
+    InvalidCase(
         "no_roles",
         "roles: [hypervisor]",
         "roles: [] #!",
         "nodes.node1.roles: has no entries; give at least 1",
     ),
-    Apple(
+    InvalidCase(
         "release_unknown",
         "release: almalinux-9",
         "release: almalinux-99 #!",
         "install.release: 'almalinux-99' is not a valid value; did you mean 'almalinux-9'?",
     ),
-    Apple(
+    InvalidCase(
         "scalar_for_section",
         "    disk:\n      rule: {type: nvme, min_size: 900GB}\n      size: 960GB",
         "    disk: sda #!",
         "hardware.box.disk: this must be a section of 'key: value' lines, not 'sda';"
         " write {device: sda, consent_to_unstable_name: true}",
     ),
-    Apple(
+    InvalidCase(
         "size_without_unit",
         "root: {size: 40GiB",
         "root: {size: 40 #!\n       ",
         "hardware.box.volumes.root.size: 40 has no unit; write for example 40GiB",
     ),
-    Apple(
+    InvalidCase(
         "size_misspelt",
         "size: rest,",
         "size: rset, #!\n       ",
         "hardware.box.volumes.images.size: 'rset' is not a size; write a number with a unit, such"
         " as 40GiB or 480GB",
     ),
-    Apple(
+    InvalidCase(
         "truth_value_for_number",
         "vlan: 30",
         "vlan: yes #!",
         "networks.private.vlan: this is a truth value; write a whole number",
     ),
-    Apple(
+    InvalidCase(
         "number_too_large",
         "vlan: 30",
         "vlan: 4095 #!",
         "networks.private.vlan: '4095' is too large; the maximum is 4094",
     ),
-    Apple(
+    InvalidCase(
         "mtu_too_small_for_ipv6",
         "    vlan: 30",
         "    mtu: 1000 #!",
         "networks.private.mtu: '1000' is too small; the minimum is 1280",
     ),
-    Apple(
+    InvalidCase(
         "number_is_a_word",
         "vlan: 30",
         "vlan: thirty #!",
         "networks.private.vlan: 'thirty' is not a whole number; write digits only",
     ),
-    Apple(
+    InvalidCase(
         "truth_value_is_a_word",
         "release: almalinux-9",
         "release: almalinux-9\n  allow_legacy: maybe #!",
         "install.allow_legacy: 'maybe' is neither true nor false; write true or false",
     ),
-    Apple(
+    InvalidCase(
         "host_name_with_dot",
         "  node1:",
         "  node1.example.org: #!",
         "nodes.node1.example.org: 'node1.example.org' has a dot;"
         " write the short name; the domain stands in site.domain",
     ),
-    Apple(
+    InvalidCase(
         "section_name",
         "      private: {device: bond0",
         "      Private: {device: bond0 #!\n       ",
         "hardware.box.attach.Private: 'Private' is not a valid name here; write 'private'",
     ),
-    Apple(
+    InvalidCase(
         "pattern",
         "    - name: ada",
         "    - name: Ada #!",
         "site.admins[0].name: 'Ada' is not valid; write a login name:"
         " lower-case letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
-    Apple(
+    InvalidCase(
         "label_too_long",
         "label: UNIT",
         "label: UNIT-TORINO-1 #!",
         "site.label: volume label 'UNIT-TORINO-1' has 13 characters, FAT allows 11; shorten it",
     ),
-    Apple(
+    InvalidCase(
         "label_not_fat",
         "label: UNIT",
         "label: unit* #!",
         "site.label: volume label 'unit*' is not valid on FAT; use capital letters, digits, - and"
         " _",
     ),
-    Apple(
+    InvalidCase(
         "ssh_key_cut",
         SSH_KEY,
         SSH_KEY[:40] + " #!\n       ",
         "site.admins[0].ssh_keys[0]: this ssh public key is cut or altered;"
         " copy the .pub file's line",
     ),
-    Apple(
+    InvalidCase(
         "ssh_key_of_something_else",
         SSH_KEY,
         "my key #!\n       ",
         "site.admins[0].ssh_keys[0]: this is not an ssh public key; paste the line of an id_*.pub"
         " file",
     ),
-    Apple(
+    InvalidCase(
         "tab_in_a_name",
         "    - name: ada",
         '    - name: ada\n      full_name: "Ada\\tExample" #!',
         "site.admins[0].full_name: 'Ada\\tExample' is not valid; write a name on one line,"
         " without tab, colon, double quotes, braces, $, ` and backslash",
     ),
-    Apple(
+    InvalidCase(
         "braces_in_a_name",
         "    - name: ada",
         '    - name: ada\n      full_name: "Ada @{disk}" #!',
         "site.admins[0].full_name: 'Ada @{disk}' is not valid; write a name on one line,"
         " without tab, colon, double quotes, braces, $, ` and backslash",
     ),
-    Apple(
+    InvalidCase(
         "braces_in_the_comment_of_a_key",
         f"ssh_keys: [{SSH_KEY}]",
         f'ssh_keys: ["{SSH_KEY} {{{{x}}}}"] #!',
         "site.admins[0].ssh_keys[0]: the comment of this ssh key, 'ada {{x}}', holds braces or"
         " control characters; write another comment, such as your name",
     ),
-    Apple(
+    InvalidCase(
         "mark_of_a_template_in_an_address",
         "  release: almalinux-9",
         "  release: almalinux-9\n  mirrors: {almalinux-9: {url: 'https://x.org/{{ release }}'}} #!",
         "install.mirrors.almalinux-9.url: 'https://x.org/{{ release }}' has '{', which is not"
         " allowed in web addresses; write it without",
     ),
-    Apple(
+    InvalidCase(
         "unknown_gap_in_the_address_of_a_repository",
         "  release: almalinux-9",
         "  release: almalinux-9\n  repositories:\n"
@@ -266,13 +266,13 @@ APPLES = [
         "install.repositories[0].url: 'https://x.org/@{disk}' has '{', which is not allowed in"
         " web addresses; write it without",
     ),
-    Apple(
+    InvalidCase(
         "release_without_its_full_name",
         "release: almalinux-9",
         "release: centos-9 #!",
         "install.release: 'centos-9' is not a valid value; did you mean 'centos-stream-9'?",
     ),
-    Apple(
+    InvalidCase(
         "release_that_had_successors",
         "release: almalinux-9",
         "release: centos #!",
@@ -280,27 +280,27 @@ APPLES = [
         " almalinux-9, centos-stream-10, centos-stream-9, debian-12, debian-13, rocky-10, rocky-8,"
         " rocky-9",
     ),
-    Apple(
+    InvalidCase(
         "typographic_quotes",
         'macs: {eno1: "52:54:00:20:01:11"',
         "macs: {eno1: \u201c52:54:00:20:01:11\u201d",
         'these are typographic quotes, which YAML reads as part of the text; write " instead',
     ),
-    Apple(
+    InvalidCase(
         "non_breaking_blank_in_the_indentation",
         "  keyboard: it",
         "\u00a0 keyboard: it #!",
         "this line has a non-breaking or invisible space, which YAML reads as a letter; type the"
         " line again with ordinary spaces",
     ),
-    Apple(
+    InvalidCase(
         "non_breaking_blank_after_a_colon",
         "{service: 10.20.0.21}",
         "{service:\u00a010.20.0.21} #!",
         "this line has a non-breaking or invisible space, which YAML reads as a letter; type the"
         " line again with ordinary spaces",
     ),
-    Apple(
+    InvalidCase(
         "conflict_of_git",
         "install:\n  release: almalinux-9\n",
         "<<<<<<< HEAD#!\ninstall:\n  release: almalinux-9\n=======\ninstall:\n"
@@ -308,26 +308,26 @@ APPLES = [
         "an unresolved git merge conflict begins here; keep one of the two versions, and remove"
         " the lines of <<<<<<<, ======= and >>>>>>>",
     ),
-    Apple(
+    InvalidCase(
         "no_blank_after_a_colon",
         "{service: 10.20.0.21}",
         "{service:10.20.0.21} #!",
         "a space is missing after the colon of 'service'; write 'service: …'",
     ),
-    Apple(
+    InvalidCase(
         "secret_in_the_site_file",
         "install:",
         "vault_root_password: !vault x #!\ninstall:",
         "an encrypted value does not belong in this file; put secrets into vault.yml beside it",
     ),
-    Apple(
+    InvalidCase(
         "repository_without_tls",
         "  release: almalinux-9",
         "  release: almalinux-9\n  repositories:\n"
         "    - {name: x, gpg_key: 'https://x.org/key', url: 'http://x.org'} #!",
         "install.repositories[0].url: 'http://x.org' is not encrypted; write https://",
     ),
-    Apple(
+    InvalidCase(
         "node_given_twice",
         "  node1:",
         "  control1: #!",
@@ -346,7 +346,7 @@ APPLES = [
 )
 def test_nodes_are_no_list(nodes: str, tmp_path: Path) -> None:
     text = BASE[: BASE.index("nodes:\n")] + "nodes:\n" + nodes
-    (found,) = told(tmp_path, text)
+    (found,) = problems_of(tmp_path, text)
     assert found.endswith(
         " nodes: this must not be a list: each entry has a name;"
         " write 'control1:' without '- ', and indent what belongs to it"
@@ -366,13 +366,13 @@ def test_a_key_may_come_with_tabs(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    expected = f"{line}: {apple.told}"
-    found = told(tmp_path, text)
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    expected = f"{line}: {apple.message}"
+    found = problems_of(tmp_path, text)
     if not line:  # the line of the section in which something is missing
         found = [entry.partition(": ")[2] for entry in found]
-        expected = apple.told
+        expected = apple.message
     assert expected in found
     # A fault of form draws no second message after it; one row of the table has two faults.
     assert len(found) == (2 if apple.name == "secret_in_the_site_file" else 1), found
@@ -396,7 +396,7 @@ def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
     for name in names:
         assert apples[name].old in text
         text = text.replace(apples[name].old, apples[name].new)
-    assert len(told(tmp_path, text)) == len(names)
+    assert len(problems_of(tmp_path, text)) == len(names)
 
 
 def test_anchors_and_merge_keys_work(tmp_path: Path) -> None:
@@ -425,7 +425,7 @@ def test_anchors_and_merge_keys_work(tmp_path: Path) -> None:
     ],
 )
 def test_no_site_at_all(text: str, expected: str, tmp_path: Path) -> None:
-    assert [entry.strip() for entry in told(tmp_path, text)] == [expected]
+    assert [entry.strip() for entry in problems_of(tmp_path, text)] == [expected]
 
 
 @pytest.mark.parametrize(

@@ -18,8 +18,14 @@ from b2ct.load import read_site, shape
 from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.model.marks import Unit
-from tests.support.sites.site_texts import BASE, SSH_KEY, notes, told
-from tests.support.sites.typed_values import changed, checked, cloud, problems, value
+from tests.support.sites.site_texts import BASE, SSH_KEY, notes_of, problems_of
+from tests.support.sites.typed_values import (
+    base_with,
+    base_with_opennebula,
+    check_report,
+    parsed_value,
+    problems_in,
+)
 
 # -- the whole schema
 
@@ -135,7 +141,7 @@ APEL = (
     "    organisations: {users: belle}\n    hepscore: {}\n"
 )
 RULE = "hardware.box.disk.rule"
-MIRROR = changed("      size: 960GB\n", "      size: 960GB\n      count: 2\n      raid: {}\n")
+MIRROR = base_with("      size: 960GB\n", "      size: 960GB\n      count: 2\n      raid: {}\n")
 BACKUP = BASE + "backup:\n  repository: /srv/backups\n  hours: {}\n"
 
 
@@ -147,20 +153,20 @@ def fill(text: str, typed: str) -> str:
 @pytest.mark.parametrize(
     ("text", "path", "expected"),
     [
-        (changed("type: nvme", "type: NVMe"), f"{RULE}.type", "nvme"),
-        (changed("size: 40GiB", "size: 40Gi"), "hardware.box.volumes.root.size", 40 << 30),
+        (base_with("type: nvme", "type: NVMe"), f"{RULE}.type", "nvme"),
+        (base_with("size: 40GiB", "size: 40Gi"), "hardware.box.volumes.root.size", 40 << 30),
         (
-            changed("/var/lib/one", "/var/lib/one/"),
+            base_with("/var/lib/one", "/var/lib/one/"),
             "hardware.box.volumes.images.mount",
             "/var/lib/one",
         ),
         (
-            changed("active-backup", "Active_Backup"),
+            base_with("active-backup", "Active_Backup"),
             "hardware.box.bonds.bond0.mode",
             "active-backup",
         ),
         (
-            changed("service: 10.20.0.21", "service: DHCP"),
+            base_with("service: 10.20.0.21", "service: DHCP"),
             "nodes.node1.addresses.service.ipv4",
             "dhcp",
         ),
@@ -175,11 +181,11 @@ def fill(text: str, typed: str) -> str:
         (fill(APEL, "1"), "usage.apel.since", "2027-01"),
         (BASE + "backup: {repository: 'SFTP:Host:/Srv'}", "backup.repository", "sftp:Host:/Srv"),
         (
-            changed(f"[{SSH_KEY}]", f"{SSH_KEY}, at home"),
+            base_with(f"[{SSH_KEY}]", f"{SSH_KEY}, at home"),
             "site.admins.0.ssh_keys",
             [f"{SSH_KEY}, at home"],
         ),
-        (changed("    - name: ada", "      name: ada"), "site.admins.0.name", "ada"),
+        (base_with("    - name: ada", "      name: ada"), "site.admins.0.name", "ada"),
         (
             BASE + "    kernel_arguments: quiet, splash",
             "nodes.node1.kernel_arguments",
@@ -189,7 +195,7 @@ def fill(text: str, typed: str) -> str:
     ids=lambda one: one if isinstance(one, str) and len(one) < 50 else "",
 )
 def test_one_meaning_is_accepted(text: str, path: str, expected: Any) -> None:
-    assert value(text, path) == expected
+    assert parsed_value(text, path) == expected
 
 
 ROUTE = "      gateway: 10.20.0.1\n      routes: [{to: 10.50.0.0/16, gateway: 10.20.0.254}]\n"
@@ -204,21 +210,21 @@ LDAP = (
     [
         (fill(NFS, "options: none"), "write [] or [none], whichever you mean"),
         (fill(NFS, "nodes: all"), "write each of them or [all], whichever you mean"),
-        (cloud("datastores: {default: {clusters: 'default, default'}}"),
+        (base_with_opennebula("datastores: {default: {clusters: 'default, default'}}"),
          'write [default, default] or ["default, default"], whichever you mean'),
         (BASE + "    kernel_arguments: quiet,isolcpus=nohz,domain",
          'write [isolcpus=nohz, domain] or ["isolcpus=nohz,domain"], whichever you mean'),
-        (changed("ens1f0, ens1f1]", "ens1f0, ens1f1").replace("members: [", "members: "),
+        (base_with("ens1f0, ens1f1]", "ens1f0, ens1f1").replace("members: [", "members: "),
          "put a list in brackets: [ens1f0, ens1f1]"),
-        (changed("name: ada", "name: Ada"), "a letter first"),
-        (cloud("templates: {t: {attributes: {memory: 1}}}"), "write 'MEMORY'"),
+        (base_with("name: ada", "name: Ada"), "a letter first"),
+        (base_with_opennebula("templates: {t: {attributes: {memory: 1}}}"), "write 'MEMORY'"),
         (fill(LDAP, "{cn=belle,ou=groups,dc=org: users}"),
          'put the key in quotes: "cn=belle,ou=groups,dc=org"'),
         (fill(LDAP, "{'cn=a,dc=org': users, cn=b,dc=org: users}"),
          'put the key in quotes: "cn=b,dc=org"'),
-        (changed("      gateway: 10.20.0.1\n", ROUTE), "write via in its place"),
-        (changed("type: nvme", "type: sas"), "choose from: any, hdd, nvme, ssd"),
-        (changed("type: nvme", "type: sdd"), "choose from: any, hdd, nvme, ssd"),
+        (base_with("      gateway: 10.20.0.1\n", ROUTE), "write via in its place"),
+        (base_with("type: nvme", "type: sas"), "choose from: any, hdd, nvme, ssd"),
+        (base_with("type: nvme", "type: sdd"), "choose from: any, hdd, nvme, ssd"),
         (fill(BACKUP, "2 days"), "write the number of hours, such as 48"),
         (fill(BACKUP, "90m"), "write the number of hours"),
         (fill(APEL, "14,5"), "write 14.5"),
@@ -228,26 +234,26 @@ LDAP = (
     ids=lambda text: text[-30:],
 )  # fmt: skip
 def test_one_refusal_says_what_to_write(text: str, end: str) -> None:
-    (problem,) = problems(text)
+    (problem,) = problems_in(text)
     assert problem.endswith(end)
 
 
 def test_a_problem_in_the_only_entry_has_its_line(tmp_path: Path) -> None:
-    text = changed("    - name: ada", "      name: ada\n      shell: sh")
-    (problem,) = told(tmp_path, text)
+    text = base_with("    - name: ada", "      name: ada\n      shell: sh")
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith("11: site.admins[0].shell: unknown setting")
 
 
 def test_an_nfs_url_keeps_its_meaning_and_fails_the_check(tmp_path: Path) -> None:
     text = BASE + "nfs: {sw: {source: 'nfs://filer.example.org/export/sw', mount: /srv/sw}}"
-    (problem,) = checked(tmp_path, text)["problems"]
+    (problem,) = check_report(tmp_path, text)["problems"]
     assert "; write filer.example.org:/export/sw, or" in problem
     assert read_site(tmp_path).site.nfs["sw"].server == "nfs"
 
 
 def new_notes(folder: Path, text: str) -> list[str]:
-    known = [note.partition(": ")[2] for note in notes(folder, BASE)]
-    found = (note.partition(": ")[2] for note in notes(folder, text))
+    known = [note.partition(": ")[2] for note in notes_of(folder, BASE)]
+    found = (note.partition(": ")[2] for note in notes_of(folder, text))
     assert not any(isinstance(note, Fault) for note in read_site(folder).notes)
     return [note for note in found if note not in known]
 
@@ -257,20 +263,20 @@ def of_nodes(control: str, node: str, text: str = BASE) -> str:
 
 
 OWN_CARD = "attach: {service: {device: eno1}}"
-KEPT = changed("/var/lib/one}", "/var/lib/one, keep: true}").replace("almalinux-9", "debian-13")
-PROXY = changed("  label: UNIT\n", "  label: UNIT\n  proxy: http://squid.example.org:3128\n")
+KEPT = base_with("/var/lib/one}", "/var/lib/one, keep: true}").replace("almalinux-9", "debian-13")
+PROXY = base_with("  label: UNIT\n", "  label: UNIT\n  proxy: http://squid.example.org:3128\n")
 ERASE = "disk: {erase: anything}"
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (changed("min_size: 900GB", "min_size: 800G"), "write 800GB, or 800GiB if you mean that"),
+        (base_with("min_size: 900GB", "min_size: 800G"), "write 800GB, or 800GiB if you mean that"),
         (BASE + "    kernel_arguments: a=1, quiet", "the comma of a=1, goes to the kernel"),
         (of_nodes("building: hall-a", "building: Hall-A"), "'Hall-A' and 'hall-a' on line"),
         (BASE + "    volumes: {Swap: {purpose: swap, size: 1GiB}}", "'Swap' and 'swap' on line"),
-        (cloud("groups: {belle: {}, Belle: {}}"), "'Belle' and 'belle' on line"),
-        (cloud("groups: {Users: {}}"), "'Users' and 'users' of OpenNebula"),
+        (base_with_opennebula("groups: {belle: {}, Belle: {}}"), "'Belle' and 'belle' on line"),
+        (base_with_opennebula("groups: {Users: {}}"), "'Users' and 'users' of OpenNebula"),
         (of_nodes(OWN_CARD, OWN_CARD, KEPT), "the server cannot be installed again"),
         (of_nodes(ERASE, ERASE), "nodes.control1.disk.erase: everything on the disk is erased"
          " without a question (the same for node1);"),
@@ -284,8 +290,11 @@ def test_a_note_stands_once(tmp_path: Path, text: str, words: str) -> None:
 
 
 def test_a_bare_letter_stays_binary(tmp_path: Path) -> None:
-    assert value(changed("min_size: 900GB", "min_size: 800G"), f"{RULE}.min_size") == 800 << 30
-    assert new_notes(tmp_path, changed("size: 40GiB", "size: 40G")) == []
+    assert (
+        parsed_value(base_with("min_size: 900GB", "min_size: 800G"), f"{RULE}.min_size")
+        == 800 << 30
+    )
+    assert new_notes(tmp_path, base_with("size: 40GiB", "size: 40G")) == []
 
 
 def test_a_proxy_alone_gets_no_note(tmp_path: Path) -> None:

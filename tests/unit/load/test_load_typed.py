@@ -22,7 +22,13 @@ from b2ct.load.site import MAX_BYTES
 from b2ct.load.text import MAX_DEPTH
 from b2ct.schema import schema_text
 from tests.support.sites.site_texts import BASE, SSH_KEY
-from tests.support.sites.typed_values import changed, checked, cloud, problems, value
+from tests.support.sites.typed_values import (
+    base_with,
+    base_with_opennebula,
+    check_report,
+    parsed_value,
+    problems_in,
+)
 
 RANGE = "{first: 10.30.1.0, last: 10.30.250.255}"
 ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
@@ -37,53 +43,53 @@ RESTRICTED = f'from="10.0.0.0/8,::1",command="echo \\"it\'s ssh-rsa #1\\"",no-pt
 
 
 def attributes(text: str) -> str:
-    return cloud(f"clusters: {{one: {{attributes: {{{text}}}}}}}")
+    return base_with_opennebula(f"clusters: {{one: {{attributes: {{{text}}}}}}}")
 
 
 def with_key(text: str) -> str:
-    return changed(KEYS, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          "))
+    return base_with(KEYS, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          "))
 
 
 ACCEPTED = [
-    (changed("vlan: 30", "vlan: 030"), "networks.private.vlan", 30),
-    (changed("vlan: 30", "vlan: 089"), "networks.private.vlan", 89),
-    (changed("vlan: 30", "vlan: '30'"), "networks.private.vlan", 30),
-    (changed("keyboard: it", "keyboard: no"), "site.keyboard", "no"),
-    (changed("label: UNIT", "label: 007"), "site.label", "007"),
+    (base_with("vlan: 30", "vlan: 030"), "networks.private.vlan", 30),
+    (base_with("vlan: 30", "vlan: 089"), "networks.private.vlan", 89),
+    (base_with("vlan: 30", "vlan: '30'"), "networks.private.vlan", 30),
+    (base_with("keyboard: it", "keyboard: no"), "site.keyboard", "no"),
+    (base_with("label: UNIT", "label: 007"), "site.label", "007"),
     *(
-        (changed("SN0001", serial), "nodes.control1.serial", serial)
+        (base_with("SN0001", serial), "nodes.control1.serial", serial)
         for serial in ("0012", "1e5", "1.10", "0x1F", "1_000", "12:30", "2024-01-01", "ON")
     ),
     (
-        changed("SN0001", "&a 0012") + "opennebula: {clusters: {one: {attributes: {A: *a}}}}",
+        base_with("SN0001", "&a 0012") + "opennebula: {clusters: {one: {attributes: {A: *a}}}}",
         "opennebula.clusters.one.attributes.A",
         "0012",
     ),
     (
-        changed('"52:54:00:20:00:11"', "52:54:00:20:00:11"),
+        base_with('"52:54:00:20:00:11"', "52:54:00:20:00:11"),
         "nodes.control1.macs.eno1",
         "52:54:00:20:00:11",
     ),
     (
-        changed("[192.0.2.53]", "[192.0.2.53, 2001:0:0:0:0:0:0:53]"),
+        base_with("[192.0.2.53]", "[192.0.2.53, 2001:0:0:0:0:0:0:53]"),
         "site.dns.servers.1",
         "2001::53",
     ),
-    (cloud("version: 6.10"), "opennebula.version", "6.10"),
-    (cloud("templates: {t: {mode: 640}}"), "opennebula.templates.t.mode", "640"),
+    (base_with_opennebula("version: 6.10"), "opennebula.version", "6.10"),
+    (base_with_opennebula("templates: {t: {mode: 640}}"), "opennebula.templates.t.mode", "640"),
     (BASE + "mariadb: {backup: {time: 12:30}}", "mariadb.backup.time", "12:30"),
-    (changed("name: ada", "name: ada.example"), "site.admins.0.name", "ada.example"),
+    (base_with("name: ada", "name: ada.example"), "site.admins.0.name", "ada.example"),
     (
-        changed(KEYS, f"{KEYS}\n      full_name: Ada D'Example"),
+        base_with(KEYS, f"{KEYS}\n      full_name: Ada D'Example"),
         "site.admins.0.full_name",
         "Ada D'Example",
     ),
-    (changed(RANGE, "10.30.1.0-10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
-    (changed(RANGE, "10.30.1.0 \u2013 10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
-    (changed(RANGE, "10.30.1.0-99"), "networks.private.ipv4.vm_ranges.0.last", "10.30.1.99"),
+    (base_with(RANGE, "10.30.1.0-10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
+    (base_with(RANGE, "10.30.1.0 \u2013 10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
+    (base_with(RANGE, "10.30.1.0-99"), "networks.private.ipv4.vm_ranges.0.last", "10.30.1.99"),
     *(
         (
-            cloud(f"security_groups: {{s: {{rules: [{{{TCP}, ports: {typed}}}]}}}}"),
+            base_with_opennebula(f"security_groups: {{s: {{rules: [{{{TCP}, ports: {typed}}}]}}}}"),
             "opennebula.security_groups.s.rules.0.ports",
             ports,
         )
@@ -103,7 +109,7 @@ ACCEPTED = [
 
 @pytest.mark.parametrize(("text", "path", "expected"), ACCEPTED, ids=[case[1] for case in ACCEPTED])
 def test_the_key_decides_how_a_value_is_read(text: str, path: str, expected: Any) -> None:
-    assert value(text, path) == expected
+    assert parsed_value(text, path) == expected
 
 
 def test_editors_accept_the_same() -> None:
@@ -113,7 +119,7 @@ def test_editors_accept_the_same() -> None:
     texts = [
         case[0] for case in ACCEPTED if "2024-01-01" not in case[0] and "2001:0" not in case[0]
     ]
-    for text in (*texts, cloud("users: {ada.example: {enabled: no}}")):
+    for text in (*texts, base_with_opennebula("users: {ada.example: {enabled: no}}")):
         for data in (yaml.safe_load(text), YAML(typ="safe", pure=True).load(text)):  # 1.1 and 1.2
             assert [error.message for error in validator.iter_errors(data)] == []
 
@@ -136,28 +142,28 @@ def test_editors_accept_the_same() -> None:
 )
 def test_attributes_keep_their_text(key: str, typed: str, expected: Any) -> None:
     text = attributes(f"{key}: {typed}, V: {{{key}: {typed}}}, L: [{{{key}: {typed}}}]")
-    found = value(text, "opennebula.clusters.one.attributes")
+    found = parsed_value(text, "opennebula.clusters.one.attributes")
     assert repr(found) == repr({key: expected, "V": {key: expected}, "L": [{key: expected}]})
 
 
 def test_settings_keep_their_text(tmp_path: Path) -> None:
-    text = cloud(
+    text = base_with_opennebula(
         "settings: {DEFAULT_UMASK: 077, MAC_PREFIX: 12:00, VM_SUBMIT_ON_HOLD: yes, MAX_CONN: 1_000,"
         " LOG: {USE_VMS_LOCATION: true}}"
     )
-    assert value(text, "opennebula.settings") == {
+    assert parsed_value(text, "opennebula.settings") == {
         "DEFAULT_UMASK": "077",
         "MAC_PREFIX": "12:00",
         "VM_SUBMIT_ON_HOLD": "YES",
         "MAX_CONN": 1000,
         "LOG": {"USE_VMS_LOCATION": 1},
     }
-    (problem,) = checked(tmp_path, text)["problems"]
+    (problem,) = check_report(tmp_path, text)["problems"]
     assert problem.endswith("as 1, which oned reads as NO; write YES")
 
 
 def test_a_number_that_was_octal_gets_a_note(tmp_path: Path) -> None:
-    found = checked(tmp_path, changed("vlan: 30", "vlan: 030"))
+    found = check_report(tmp_path, base_with("vlan: 30", "vlan: 030"))
     assert not found["problems"]
     assert any("030 is read as 30; b2ct 0.2.0 and older read it as 24" in n for n in found["notes"])
 
@@ -166,7 +172,7 @@ def test_a_number_that_was_octal_gets_a_note(tmp_path: Path) -> None:
 def test_an_ambiguous_number_loads_but_fails_the_check(
     tmp_path: Path, typed: str, told: str
 ) -> None:
-    (problem,) = checked(tmp_path, changed("vlan: 30", f"vlan: {typed}"))["problems"]
+    (problem,) = check_report(tmp_path, base_with("vlan: 30", f"vlan: {typed}"))["problems"]
     assert told in problem
     read_site(tmp_path)
 
@@ -175,11 +181,11 @@ def test_an_ambiguous_number_loads_but_fails_the_check(
     ("text", "told"),
     [
         (
-            changed("min_size: 900GB", "min_size: 1,5 TB"),
+            base_with("min_size: 900GB", "min_size: 1,5 TB"),
             "min_size: '1,5 TB' has a comma; write 1.5TB",
         ),
-        (changed("size: 960GB", "size: 1,5 TB"), "size: '1,5 TB' has a comma; write 1.5TB"),
-        (changed("size: 960GB", "size: 1,500GB"), "write 1.500GB or 1500GB, whichever you mean"),
+        (base_with("size: 960GB", "size: 1,5 TB"), "size: '1,5 TB' has a comma; write 1.5TB"),
+        (base_with("size: 960GB", "size: 1,500GB"), "write 1.500GB or 1500GB, whichever you mean"),
         (
             attributes("CPU: 0,5, VCPU: 1"),
             'write 0.5, or put a value with a comma in quotes: "0,5"',
@@ -189,12 +195,12 @@ def test_an_ambiguous_number_loads_but_fails_the_check(
         (attributes("A: X,Y,Y"), 'in quotes: "X,Y,Y"'),
         (attributes("<<: {A: X,Y}"), 'in quotes: "X,Y"'),
         (f"```yaml\n{BASE}", "Markdown's mark around code; remove it"),
-        (changed("purpose: service", "purpose: \uff53\uff45\uff52\uff56ice"), "mean 'service'?"),
+        (base_with("purpose: service", "purpose: \uff53\uff45\uff52\uff56ice"), "mean 'service'?"),
         (attributes("A: X, Y: "), "Y: is empty; give a value"),
         (attributes("A: null"), 'for the word, write "null"'),
-        (changed(RANGE, "10.30.1.0"), "is not a range; write it like 10.20.0.200-10.20.0.249"),
+        (base_with(RANGE, "10.30.1.0"), "is not a range; write it like 10.20.0.200-10.20.0.249"),
         (
-            changed(RANGE, "10.30.1.0-300"),
+            base_with(RANGE, "10.30.1.0-300"),
             "'10.30.1.300' is not an IPv4 address; write it like 10.20.0.11",
         ),
         (
@@ -207,7 +213,7 @@ def test_an_ambiguous_number_loads_but_fails_the_check(
     ids=lambda text: text[-30:],
 )
 def test_one_message_names_the_cause(text: str, told: str) -> None:
-    (problem,) = problems(text)
+    (problem,) = problems_in(text)
     assert problem.endswith(told)
 
 
@@ -235,22 +241,22 @@ def test_one_message_names_the_cause(text: str, told: str) -> None:
 )
 def test_no_hint_points_to_an_unrelated_key(before: str, key: str, hint: str) -> None:
     indent = before.removesuffix(before.lstrip())
-    (problem,) = problems(changed(f"\n{before}", f"\n{indent}{key}: x\n{before}"))
+    (problem,) = problems_in(base_with(f"\n{before}", f"\n{indent}{key}: x\n{before}"))
     assert problem.partition("; ")[2].startswith(hint)
 
 
 def test_a_lab_gets_the_same_values(tmp_path: Path) -> None:
-    text = cloud("version: 6.10").replace("SN0001", "0012")
+    text = base_with_opennebula("version: 6.10").replace("SN0001", "0012")
     (tmp_path / "site.yml").write_text(text)
     copy = lab_site(read_site(tmp_path), ["control1", "node1"], rehearsal=True).text
     assert copy != text
-    assert value(copy, "opennebula.version") == "6.10"
-    assert value(copy, "nodes.control1.serial") == "0012"
+    assert parsed_value(copy, "opennebula.version") == "6.10"
+    assert parsed_value(copy, "nodes.control1.serial") == "0012"
 
 
 def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
     lab = "memory: 01000\nluns:\n  a: {size: 1GiB, wwid: 35000000000000001}\n"
-    assert checked(tmp_path, lab=lab)["problems"] == []
+    assert check_report(tmp_path, lab_text=lab)["problems"] == []
     settings = read_settings(tmp_path / "site.yml")
     assert (settings.memory, settings.luns["a"].wwid) == (1000, "35000000000000001")
 
@@ -267,20 +273,22 @@ def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
     ],
 )
 def test_check_checks_lab_yml(tmp_path: Path, lab: str, told: list[str]) -> None:
-    assert checked(tmp_path, lab=lab)["problems"] == told
+    assert check_report(tmp_path, lab_text=lab)["problems"] == told
 
 
 def test_lab_yml_does_not_stop_the_check_of_a_draft(tmp_path: Path) -> None:
-    assert checked(tmp_path, lab="memroy: 1")["problems"]
+    assert check_report(tmp_path, lab_text="memroy: 1")["problems"]
     draft = (tmp_path / "site.yml").rename(tmp_path / "draft.yml")
     assert CliRunner().invoke(main, ["check", str(draft)]).exit_code == 0
 
 
 def test_a_newer_format_is_the_only_problem(tmp_path: Path) -> None:
     newer = "this file has format 2, and this b2ct reads only format 1; install a newer b2ct"
-    found = checked(tmp_path, "a: !new [\nformat: 2\n", lab="memroy: 1")
+    found = check_report(tmp_path, "a: !new [\nformat: 2\n", lab_text="memroy: 1")
     assert found["problems"] == [f"site.yml:2: {newer}"]
-    assert checked(tmp_path, lab="new: 1\nformat: 2")["problems"] == [f"lab.yml:2: {newer}"]
+    assert check_report(tmp_path, lab_text="new: 1\nformat: 2")["problems"] == [
+        f"lab.yml:2: {newer}"
+    ]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -310,7 +318,7 @@ def test_openssh_agrees_about_options_and_blocks(tmp_path: Path) -> None:
         words = ["ssh-keygen", option, "-f", str(tmp_path / "key")]
         return subprocess.run(words, capture_output=True, text=True, check=True).stdout
 
-    line = value(with_key(json.dumps(RESTRICTED)), "site.admins.0.ssh_keys.0")
+    line = parsed_value(with_key(json.dumps(RESTRICTED)), "site.admins.0.ssh_keys.0")
     assert line == RESTRICTED
     assert keygen("-l", line) == keygen("-l", SSH_KEY)
     assert keygen("-i", PUTTY).split()[:2] == SSH_KEY.split()[:2]

@@ -21,7 +21,7 @@ from b2ct.load.document import parse
 from b2ct.load.site import check_document
 from b2ct.load.text import decode
 from b2ct.model import Site
-from tests.support.sites.mutations import places
+from tests.support.sites.mutations import value_paths
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
@@ -96,7 +96,7 @@ junk = st.one_of(
 
 
 DATA = yaml.safe_load(BASE)
-PLACES = places(DATA)
+PLACES = value_paths(DATA)
 
 
 @st.composite

@@ -15,13 +15,21 @@ from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
 from b2ct.remote.fleet import fleet, select_hosts
 from tests.support.ansible.inventory import ansible
-from tests.support.sites.variable_files import PASSWORD_FILE, UNLOCKED, locked, site_with, values
+from tests.support.sites.variable_files import (
+    PASSWORD_FILE,
+    WITH_VAULT_PASSWORD,
+    example_site_with,
+    variable_by_node,
+    vault_encrypted,
+)
 
 pytestmark = pytest.mark.integration
 
 
-def notes(folder: Path, files: Mapping[str, str], options: VaultOptions = UNLOCKED) -> list[str]:
-    found = variable_notes(folder, load_site(site_with(folder, files)), options)
+def notes(
+    folder: Path, files: Mapping[str, str], options: VaultOptions = WITH_VAULT_PASSWORD
+) -> list[str]:
+    found = variable_notes(folder, load_site(example_site_with(folder, files)), options)
     return [str(note).replace(f"{folder}/", "") for note in sorted(found)]
 
 
@@ -29,10 +37,10 @@ def test_group_vars_override_in_the_order_of_ansible(tmp_path: Path) -> None:
     files = {
         "group_vars/el.yml": "precheck_memory_mb: 1",
         "group_vars/el9/deep/limits.yaml": "precheck_memory_mb: 2",
-        "group_vars/debian12.yml": locked("precheck_memory_mb: 3"),
+        "group_vars/debian12.yml": vault_encrypted("precheck_memory_mb: 3"),
         "host_vars/node2.yml": "precheck_memory_mb: 4",
     }
-    assert values(site_with(tmp_path, files), "precheck_memory_mb") == {
+    assert variable_by_node(example_site_with(tmp_path, files), "precheck_memory_mb") == {
         **dict.fromkeys(("control1", "control2", "node1"), 2),
         "node2": 4,
         "node3": 3500,  # no file is about it
@@ -71,12 +79,12 @@ def test_group_vars_override_in_the_order_of_ansible(tmp_path: Path) -> None:
 def test_old_names_override(
     tmp_path: Path, files: dict[str, str], expected: tuple[int, int]
 ) -> None:
-    found = values(site_with(tmp_path, files), "pair_pacemaker_fence_delay")
+    found = variable_by_node(example_site_with(tmp_path, files), "pair_pacemaker_fence_delay")
     assert (found["control1"], found["control2"]) == expected
 
 
 def test_an_old_group_selects_its_hosts(tmp_path: Path) -> None:
-    selected = select_hosts(site_with(tmp_path, {}), "ha_pacemaker", UNLOCKED)
+    selected = select_hosts(example_site_with(tmp_path, {}), "ha_pacemaker", WITH_VAULT_PASSWORD)
     assert selected.hosts == ("control1", "control2")
 
 
@@ -88,18 +96,22 @@ def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) ->
     ]
     play = [{"hosts": "ha_pacemaker", "gather_facts": False, "tasks": [{"assert": {"that": that}}]}]
     files = {
-        "group_vars/all/secret.yml": locked("opennebula_objects_user_passwords: {belle: own}"),
+        "group_vars/all/secret.yml": vault_encrypted(
+            "opennebula_objects_user_passwords: {belle: own}"
+        ),
         "group_vars/ha_pacemaker.yml": "control_ha_fence_delay: 45",
         "play.yml": json.dumps(play),
     }
-    site_with(tmp_path, files)
+    example_site_with(tmp_path, files)
     unlock = f"--vault-password-file={PASSWORD_FILE}"
     done = ansible("ansible-playbook", "-i", "site.yml", unlock, "play.yml", cwd=tmp_path)
     assert (done.returncode, done.stdout.count("ok=1")) == (0, 2), done.stdout + done.stderr
 
 
 def test_a_locked_file_stops_only_those_who_need_it(tmp_path: Path) -> None:
-    file = site_with(tmp_path, {"group_vars/control.yml": locked("precheck_memory_mb: 1")})
+    file = example_site_with(
+        tmp_path, {"group_vars/control.yml": vault_encrypted("precheck_memory_mb: 1")}
+    )
     assert fleet(file, ("node1",), VaultOptions()).targets
     with pytest.raises(B2ctError, match="vault"):
         fleet(file, ("control1",), VaultOptions())
@@ -115,7 +127,11 @@ def test_a_locked_file_stops_only_those_who_need_it(tmp_path: Path) -> None:
         ),
         ("host_vars/node1/a.yml", "bse_updates: false", "did you mean 'base_updates'?"),
         ("group_vars/all.json", '{\n\t"base_update": 1}', ":2: note: no role reads base_update"),
-        ("group_vars/all.yml", locked("\n\nbase_update: 1"), ":3: note: no role reads base_update"),
+        (
+            "group_vars/all.yml",
+            vault_encrypted("\n\nbase_update: 1"),
+            ":3: note: no role reads base_update",
+        ),
         ("group_vars/all.yml", "heartbeat_deadtim: 1", "did you mean 'pair_heartbeat_deadtime'?"),
         ("group_vars/all.yml", "rocci_commit: abc", "no role reads rocci_commit"),
         (
@@ -154,7 +170,7 @@ def test_a_file_that_another_one_hides_is_noted(tmp_path: Path) -> None:
 
 
 def test_a_locked_file_is_noted_as_not_checked(tmp_path: Path) -> None:
-    (note,) = notes(tmp_path, {"group_vars/all.yml": locked("a: 1")}, VaultOptions())
+    (note,) = notes(tmp_path, {"group_vars/all.yml": vault_encrypted("a: 1")}, VaultOptions())
     assert "no vault password is given, so it is not checked" in note
 
 
@@ -174,7 +190,7 @@ def test_ordinary_files_get_no_note(tmp_path: Path) -> None:
 
 
 def test_check_shows_the_notes_and_still_accepts_the_site(tmp_path: Path) -> None:
-    file = site_with(tmp_path, {"group_vars/all.yml": "base_update: false"})
+    file = example_site_with(tmp_path, {"group_vars/all.yml": "base_update: false"})
     done = CliRunner().invoke(command, [str(file)])
     assert done.exit_code == 0
     assert "all.yml:1: note: no role reads base_update" in done.output

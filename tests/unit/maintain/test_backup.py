@@ -19,8 +19,8 @@ from tests.lab.runs import with_vault
 from tests.support.doubles.oned import images
 from tests.support.maintain import quick_restic
 from tests.support.maintain.backup import FILES, PASSWORD, restic
-from tests.support.maintain.fixtures import Killed, finish
-from tests.support.sites.site_texts import BASE, told
+from tests.support.maintain.fixtures import Killed, perform_successfully
+from tests.support.sites.site_texts import BASE, problems_of
 
 __all__ = ["restic"]  # for pytest
 
@@ -39,7 +39,7 @@ def opened(restic, part):
 @pytest.mark.slow
 def test_from_the_first_backup_to_its_files(bench, restic, tmp_path, monkeypatch):
     images.image_allocate(bench.oned, bench.stage.admin, "NAME=os\nTYPE=DATABLOCK\nSIZE=1", 1)
-    number = bench.stage.machine("node1", state="undeployed")
+    number = bench.stage.add_vm("node1", state="undeployed")
     disks = {f"var/lib/one/datastores/{one}": one for one in ("1/x", f"0/{number}/disk.0")}
     for file, text in disks.items():
         bench.put("control1", file, text)
@@ -103,7 +103,7 @@ def test_a_damaged_repository_fails_the_backup(bench, restic, tmp_path, monkeypa
     only = backup.BackupPart("a", "control1", "a", "echo /etc/one")
     monkeypatch.setattr(backup, "parts", lambda *_: [only])
     with bench.running() as running:
-        finish(backup.backup(running, restic, silent, create=True))
+        perform_successfully(backup.backup(running, restic, silent, create=True))
         for pack in (tmp_path / "repository/data").glob("*/*"):
             pack.write_bytes(b"x" * 40 + pack.read_bytes()[40:])
         work = backup.backup(running, restic, silent, create=False)
@@ -136,7 +136,7 @@ def test_sqlite_is_dumped_while_oned_writes(bench):
     ],
 )
 def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address, words):
-    (problem,) = told(tmp_path, f'{BASE}backup: {{repository: "{address}"}}\n')
+    (problem,) = problems_of(tmp_path, f'{BASE}backup: {{repository: "{address}"}}\n')
     assert words in problem and "secret" not in problem
 
 
@@ -148,6 +148,6 @@ def test_the_counted_usage_is_saved(bench, restic):
     with contextlib.closing(sqlite3.connect(store)) as db:
         db.execute("CREATE TABLE span(vm)")
     with bench.running() as running:
-        finish(backup.backup(running, restic, silent, create=True))
+        perform_successfully(backup.backup(running, restic, silent, create=True))
     saved = opened(restic, "usage")["var/backups/b2ct/usage/usage.db"]
     assert saved.encode("latin-1") == store.read_bytes()

@@ -10,44 +10,46 @@ import pytest
 from b2ct.maintain.backups import backup, saved
 from b2ct.maintain.site import RunningSite
 from tests.support.maintain.backup import restic  # noqa: F401 - a fixture
-from tests.support.maintain.home_backups import FILES, HOMES, add_queue, overdue
-from tests.support.maintain.nightly_backups import STORES, Nights
-from tests.support.maintain.releases import writable_etc
+from tests.support.maintain.home_backups import FILES, HOME_ROOT, add_batch_queue, backup_problems
+from tests.support.maintain.nightly_backups import DATASTORES, BackupSite
+from tests.support.maintain.releases import give_nodes_own_etc
 
 pytestmark = pytest.mark.slow
 #: Shortens anna's sparse file once, while tar reads it.
 SHRINKING_TAR = f"""#!/bin/sh
 cat >/run/names
-if grep -q {HOMES} /run/names && [ ! -e /run/once ]; then
+if grep -q {HOME_ROOT} /run/names && [ ! -e /run/once ]; then
     : >/run/once
-    set -- "$@" --checkpoint=3 '--checkpoint-action=exec=truncate -s 100001 /{HOMES}/anna/output'
+    set -- "$@" --checkpoint=3 '--checkpoint-action=exec=truncate -s 100001 /{HOME_ROOT}/anna/output'
 fi
 exec /usr/bin/tar --sort=name "$@" </run/names
 """
 
 
 def add_shrinking_file(bench):
-    with bench.put("control1", f"{HOMES}/anna/output", "x" * 200_000).open("ab") as file:
+    with bench.put("control1", f"{HOME_ROOT}/anna/output", "x" * 200_000).open("ab") as file:
         file.truncate(1 << 22)
     bench.program(bench.nodes / "bin/tar", SHRINKING_TAR)
 
 
 @pytest.fixture
 def nights(bench, restic, failing_checks, monkeypatch):  # noqa: F811 - the fixture
-    add_queue(bench)
+    add_batch_queue(bench)
     for file, text in FILES.items():
-        bench.put("control1", f"{HOMES}/{file}", text)
+        bench.put("control1", f"{HOME_ROOT}/{file}", text)
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
-    return Nights(bench, restic, monkeypatch)
+    return BackupSite(bench, restic, monkeypatch)
 
 
 def lose_homes(nights):
-    shutil.rmtree(nights.control / HOMES)
-    (nights.control / HOMES).mkdir()
+    shutil.rmtree(nights.control / HOME_ROOT)
+    (nights.control / HOME_ROOT).mkdir()
 
 
 def has_homes(nights):
-    return all((nights.control / HOMES / file).read_text() == text for file, text in FILES.items())
+    return all(
+        (nights.control / HOME_ROOT / file).read_text() == text for file, text in FILES.items()
+    )
 
 
 def backup_days_ago(nights, days):
@@ -60,7 +62,7 @@ def backup_days_ago(nights, days):
 def test_a_sparse_file_that_shrinks_costs_no_other_file(nights, bench):
     add_shrinking_file(bench)
     nights.backup()
-    assert nights.files("batch")[f"{HOMES}/anna/output"] == "x" * 100_001
+    assert nights.saved_files("batch")[f"{HOME_ROOT}/anna/output"] == "x" * 100_001
     assert len(nights.restic.snapshots("--path=/batch.tar")) == 1, "the first attempt is removed"
     lose_homes(nights)
     assert "changed while" not in bench.b2ct("restore", "--only", "batch").output
@@ -68,10 +70,10 @@ def test_a_sparse_file_that_shrinks_costs_no_other_file(nights, bench):
 
 
 def test_grid_jobs_are_not_saved_and_do_not_hold_up_a_restore(nights, bench):
-    job_file = f"{HOMES}/.grid/job/proxy"
+    job_file = f"{HOME_ROOT}/.grid/job/proxy"
     bench.put("control1", job_file, "a credential")
     nights.backup()
-    assert job_file not in nights.files("batch")
+    assert job_file not in nights.saved_files("batch")
     lose_homes(nights)
     bench.put("control1", job_file, "a credential")
     bench.b2ct("restore", "--only", "batch")
@@ -82,33 +84,33 @@ def test_a_damaged_archive_is_no_backup(nights, bench):
     script = '#!/bin/sh\n/usr/bin/tar "$@"; printf "%512s" surplus\n'
     bench.program(bench.nodes / "bin/tar", script)
     assert "the archive is damaged after" in nights.backup(code=1)
-    assert not nights.listed()
+    assert not nights.complete_backups()
 
 
 def test_a_part_that_cannot_be_read_makes_the_backup_overdue(nights, bench):
     away = nights.control / "srv/away"
-    (nights.control / HOMES).rename(away)
+    (nights.control / HOME_ROOT).rename(away)
     nights.backup(code=1)
-    assert overdue(bench) == ["the last backup lacks the part batch: run b2ct backup"]
-    away.rename(nights.control / HOMES)
+    assert backup_problems(bench) == ["the last backup lacks the part batch: run b2ct backup"]
+    away.rename(nights.control / HOME_ROOT)
     for snapshot in nights.restic.snapshots():
         nights.restic.run("forget", snapshot["id"])
     backup_days_ago(nights, 2)
-    (nights.control / HOMES).rename(away)
+    (nights.control / HOME_ROOT).rename(away)
     for _ in range(2):
         nights.backup(code=1)
     message = "the last backup of the part batch is 48 hours old: run b2ct backup"
-    assert overdue(bench) == [message]
+    assert backup_problems(bench) == [message]
     assert message in bench.b2ct("verify", "control1", "--only", "backup").stdout
     assert "batch: last read on" in bench.b2ct("backup list").stdout
 
 
 def test_images_that_are_all_missing_make_the_backup_overdue(nights, bench):
-    nights.image("os")
+    nights.add_image("os")
     backup_days_ago(nights, 2)
-    (nights.control / STORES / "1/os").unlink()
+    (nights.control / DATASTORES / "1/os").unlink()
     nights.backup()
-    assert "the part images is 48 hours old" in overdue(bench)[0]
+    assert "the part images is 48 hours old" in backup_problems(bench)[0]
 
 
 @pytest.mark.parametrize("skeleton", [(), (".profile",)])
@@ -117,16 +119,16 @@ def test_homes_that_have_become_empty_are_reported_and_not_restored_unasked(
 ):
     nights.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     for number in range(20):
-        bench.put("control1", f"{HOMES}/anna/{number}", "data" * 2000)
+        bench.put("control1", f"{HOME_ROOT}/anna/{number}", "data" * 2000)
     backup_days_ago(nights, 2)
-    (full,) = nights.listed()
+    (full,) = nights.complete_backups()
     lose_homes(nights)
     for name in skeleton:
-        bench.put("control1", f"{HOMES}/anna/{name}", "of the deployment")
+        bench.put("control1", f"{HOME_ROOT}/anna/{name}", "of the deployment")
     for _ in range(2):
         assert f"empty{' (1 file' * len(skeleton)}" in nights.backup(code=1)
-    assert nights.listed()[0].name == full.name, "retention keeps it"
-    assert "the part batch is 48 hours old" in overdue(bench)[0]
+    assert nights.complete_backups()[0].name == full.name, "retention keeps it"
+    assert "the part batch is 48 hours old" in backup_problems(bench)[0]
     assert "batch: 22 files" in bench.b2ct("backup list").stdout
     restore = "restore", "--only", "batch", "--consent"
     assert f"--backup {full.name}" in bench.b2ct(*restore, code=2).output
@@ -139,13 +141,13 @@ def test_an_admin_accepts_empty_homes_once(nights):
     lose_homes(nights)
     nights.backup("--consent")
     nights.backup()
-    assert not nights.listed()[-1].emptied
+    assert not nights.complete_backups()[-1].emptied
 
 
 def test_homes_that_an_earlier_release_saved_empty_are_noticed(nights, bench):
-    nights.earlier_release("fu11", {"batch": [HOMES]})
+    nights.save_legacy_backup("fu11", {"batch": [HOME_ROOT]})
     lose_homes(nights)
-    nights.earlier_release("empty", {"batch": [HOMES]}, day="2020-01-02")
+    nights.save_legacy_backup("empty", {"batch": [HOME_ROOT]}, day="2020-01-02")
     assert "--backup fu11" in bench.b2ct("restore", "--only", "batch", code=2).output
     assert "has no files" in bench.b2ct("restore", "--only", "batch", "--backup", "empty").output
     assert "the backup fu11 has its data" in nights.backup(code=1)
@@ -157,7 +159,7 @@ def test_a_lost_controller_gets_its_hours_back_and_other_lost_parts_are_named(ni
     cloud |= {"type": "small", "overflow_of": "jobs", "number": 3, "hours_per_month": 100}
     bench.data["clouds"] = {"padova": cloud | {"operator_can_read_all_jobs_and_homes": True}}
     bench.save()
-    writable_etc(bench)
+    give_nodes_own_etc(bench)
     program = "#!/bin/sh\ncase $1 in report) echo the hours ;; load) cat >>$NODES/log ;; esac\n"
     bench.program(bench.nodes / "sbin/b2ct-overflow", program)
     bench.program(bench.nodes / "bin/systemctl", "#!/bin/sh\n")

@@ -27,11 +27,11 @@ from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import images
 from tests.support.maintain.backup import restic  # noqa: F401 - a fixture
-from tests.support.maintain.dated_restores import run, take  # noqa: F401 - a fixture
-from tests.support.maintain.nightly_backups import nights  # noqa: F401 - a fixture
-from tests.support.maintain.restore import day  # noqa: F401 - a fixture
-from tests.support.maintain.san_backups import add_san, stored_vm
-from tests.support.maintain.volume_backups import MIB, Group
+from tests.support.maintain.dated_restores import run_restore, take_backup  # noqa: F401 - a fixture
+from tests.support.maintain.nightly_backups import backup_site  # noqa: F401 - a fixture
+from tests.support.maintain.restore import restore_site  # noqa: F401 - a fixture
+from tests.support.maintain.san_backups import add_san, add_stored_vm
+from tests.support.maintain.volume_backups import MIB, VolumeGroup
 
 # ruff: noqa: F811 - the fixtures are imported
 
@@ -44,7 +44,7 @@ GROUP = "vg-one-1"
 POOL = "vm-one-1-pool"
 
 
-class ThinGroup(Group):
+class ThinGroup(VolumeGroup):
     def __init__(self, san):
         super().__init__(san, GROUP)
         self.folder = san.folder
@@ -273,12 +273,12 @@ def add_image(bench, name, persistent="YES"):
 
 
 def test_disks_and_persistent_images_are_saved_unless_a_vm_uses_them(
-    nights, bench, group, monkeypatch
+    backup_site, bench, group, monkeypatch
 ):
     use_lvm(bench)
     base = add_image(bench, "base", "NO")
     attached, unused, taken = (add_image(bench, name) for name in "abc")
-    vm = stored_vm(
+    vm = add_stored_vm(
         bench, "lvm", f"DISK=[IMAGE_ID={base}]\nDISK=[IMAGE_ID={attached},PERSISTENT=YES]"
     )
     names = [f"vm-one-{vm}-0", *(f"img-one-{image}" for image in (base, attached, unused, taken))]
@@ -290,19 +290,19 @@ def test_disks_and_persistent_images_are_saved_unless_a_vm_uses_them(
     def read_and_attach(*arguments):
         yield from read(*arguments)
         if f"/dev/{GROUP}/img-one-{taken}" in arguments[-1]:
-            stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={taken}]", "running")
+            add_stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={taken}]", "running")
 
     monkeypatch.setattr(backup, "from_script", read_and_attach)
     with bench.running() as running:
-        backup.backup(running, nights.restic, lambda *_: None, create=False).perform()
-    assert set(nights.files("volumes")) == {f"dev/{GROUP}/{name}" for name in names[:-1]}
-    missing = "\n".join(nights.listed()[-1].about.missing)
+        backup.backup(running, backup_site.restic, lambda *_: None, create=False).perform()
+    assert set(backup_site.saved_files("volumes")) == {f"dev/{GROUP}/{name}" for name in names[:-1]}
+    missing = "\n".join(backup_site.complete_backups()[-1].about.missing)
     assert f"the image {taken} is not saved: a VM used it" in missing
     assert "disk 1" not in missing
 
 
 def test_images_that_are_used_while_another_is_read_cost_no_second_pass(
-    nights, bench, group, monkeypatch
+    backup_site, bench, group, monkeypatch
 ):
     use_lvm(bench)
     earlier, current, later = numbers = [add_image(bench, name) for name in "abc"]
@@ -315,27 +315,31 @@ def test_images_that_are_used_while_another_is_read_cost_no_second_pass(
         yield from read(*arguments)
         if f"/dev/{GROUP}/img-one-{current}" in arguments[-1]:
             for image in (earlier, later):
-                stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={image}]", "running")
+                add_stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={image}]", "running")
 
     monkeypatch.setattr(backup, "from_script", read_and_attach)
     with bench.running() as running:
-        backup.backup(running, nights.restic, lambda *_: None, create=False).perform()
+        backup.backup(running, backup_site.restic, lambda *_: None, create=False).perform()
     # oned's order decides which of the two was read before it was attached.
-    saved = set(nights.files("volumes"))
+    saved = set(backup_site.saved_files("volumes"))
     assert len(saved) == 2 and f"dev/{GROUP}/img-one-{current}" in saved
 
 
-def test_a_pool_that_another_host_has_active_is_left_alone(day, take, group, monkeypatch):
-    use_lvm(day.bench)
-    name = f"img-one-{add_image(day.bench, 'thin')}"
+def test_a_pool_that_another_host_has_active_is_left_alone(
+    restore_site, take_backup, group, monkeypatch
+):
+    use_lvm(restore_site.bench)
+    name = f"img-one-{add_image(restore_site.bench, 'thin')}"
     group.add_pool({})
     group.add_thin(name, 1, 1)
-    take()
+    take_backup()
     group.lvm("lvrename", GROUP, name, "aside")
-    day.bench.put("node3", "etc/one/devices", "vg--one--1-vm--one--1--pool_tmeta\n")
+    restore_site.bench.put("node3", "etc/one/devices", "vg--one--1-vm--one--1--pool_tmeta\n")
     listing = "cat /etc/one/devices; true"
     monkeypatch.setattr("b2ct.maintain.backups.volumes._ACTIVE_DEVICES", listing)
-    assert f"their thin pool active: /dev/{GROUP}/{name}" in run(day, "--only", "volumes")
+    assert f"their thin pool active: /dev/{GROUP}/{name}" in run_restore(
+        restore_site, "--only", "volumes"
+    )
     assert group.names() == {POOL, "aside"}
 
 

@@ -18,11 +18,11 @@ from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned import images
 from tests.support.maintain.backup import restic  # noqa: F401 - a fixture
-from tests.support.maintain.dated_restores import run, take  # noqa: F401 - a fixture
-from tests.support.maintain.nightly_backups import nights  # noqa: F401 - a fixture
-from tests.support.maintain.restore import day  # noqa: F401 - a fixture
-from tests.support.maintain.san_backups import add_san, start_and_undeploy, stored_vm
-from tests.support.maintain.volume_backups import GROUP, MIB, Group
+from tests.support.maintain.dated_restores import run_restore, take_backup  # noqa: F401 - a fixture
+from tests.support.maintain.nightly_backups import backup_site  # noqa: F401 - a fixture
+from tests.support.maintain.restore import restore_site  # noqa: F401 - a fixture
+from tests.support.maintain.san_backups import add_san, add_stored_vm, start_and_undeploy
+from tests.support.maintain.volume_backups import GROUP, MIB, VolumeGroup
 
 # ruff: noqa: F811 - the fixtures are imported
 
@@ -41,7 +41,7 @@ def archive(volumes, group=GROUP):
 
 @pytest.fixture
 def group(san):
-    return Group(san)
+    return VolumeGroup(san)
 
 
 def test_a_restore_that_fails_leaves_no_volume_and_touches_no_other(group):
@@ -83,11 +83,11 @@ def test_a_volume_that_is_removed_while_it_is_read_is_reported(group):
     assert saving.returncode == 1
 
 
-def test_thick_disks_are_saved_and_the_others_are_named(nights, bench, group):
+def test_thick_disks_are_saved_and_the_others_are_named(backup_site, bench, group):
     add_san(bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
-    disk = f"DISK=[IMAGE_ID={nights.image('os')}]"
-    thick, woken, lost = (stored_vm(bench, "fs_lvm_ssh", disk) for _ in range(3))
-    thin = stored_vm(bench, "fs_lvm_ssh", disk.replace("]", ",LVM_THIN_ENABLE=YES]"))
+    disk = f"DISK=[IMAGE_ID={backup_site.add_image('os')}]"
+    thick, woken, lost = (add_stored_vm(bench, "fs_lvm_ssh", disk) for _ in range(3))
+    thin = add_stored_vm(bench, "fs_lvm_ssh", disk.replace("]", ",LVM_THIN_ENABLE=YES]"))
     content = group.create(f"lv-one-{thick}-0", (1, 9, b"a"), (0, 7, b"b"), (0, 2, b"c"))
     group.create(f"lv-one-{woken}-0", (0, 0, b"w"))
     bench.program(bench.nodes / "node1/bin/lvm", "#!/bin/sh\necho no such group >&2; exit 5\n")
@@ -97,25 +97,27 @@ def test_thick_disks_are_saved_and_the_others_are_named(nights, bench, group):
             start_and_undeploy(bench, woken)
 
     with bench.running() as running:
-        work = backup.backup(running, nights.restic, progress, create=False)
+        work = backup.backup(running, backup_site.restic, progress, create=False)
         work.perform()
     assert work.good and "node1 cannot reach the SAN: no such group" in "".join(work.notes)
-    assert nights.files("volumes") == {f"dev/{GROUP}/lv-one-{thick}-0": content.decode()}
-    missing = "\n".join(nights.listed()[-1].about.missing)
+    assert backup_site.saved_files("volumes") == {f"dev/{GROUP}/lv-one-{thick}-0": content.decode()}
+    missing = "\n".join(backup_site.complete_backups()[-1].about.missing)
     assert f"/dev/{GROUP}/lv-one-{thin}-0 is missing" in missing
     assert f"disk 0 of machine {woken} is not saved: the VM was started" in missing
     assert f"/dev/{GROUP}/lv-one-{lost}-0 is missing" in missing
 
 
-def test_images_of_the_driver_lvm_come_back_under_its_lock(day, take, san, monkeypatch):
-    bench = day.bench
-    group = Group(san, "vg-one-1")
+def test_images_of_the_driver_lvm_come_back_under_its_lock(
+    restore_site, take_backup, san, monkeypatch
+):
+    bench = restore_site.bench
+    group = VolumeGroup(san, "vg-one-1")
     add_san(bench, "lvm", driver="lvm", volume_group=group.name)
     at.put(bench.oned.world.get("datastore", 1)["template"], "DS_MAD", "lvm")
     text = "NAME=os\nTYPE=DATABLOCK\nSIZE=1\nFORMAT=raw\nSOURCE=vg-one-1/img-one-1"
     name = f"img-one-{images.image_allocate(bench.oned, bench.stage.admin, text, 1)}"
     content = group.create(name, (1, 5, b"i"))
-    take()
+    take_backup()
     group.remove(name)
     lock = bench.put("control1", "var/lock/one/tm-onelvm-vg-one-1.lock")
     lock.parent.chmod(0o777)
@@ -123,26 +125,32 @@ def test_images_of_the_driver_lvm_come_back_under_its_lock(day, take, san, monke
     with lock.open() as held, monkeypatch.context() as patch:
         fcntl.flock(held, fcntl.LOCK_EX)
         patch.setattr("b2ct.maintain.backups.volumes.LOCK_S", 2)
-        assert "cannot lock the volume group" in run(day, "--only", "volumes", code=1)
+        assert "cannot lock the volume group" in run_restore(
+            restore_site, "--only", "volumes", code=1
+        )
     assert group.volumes() == {}
-    run(day, "--only", "volumes")
+    run_restore(restore_site, "--only", "volumes")
     assert group.volumes() == {name: content}
     assert "skip" in group.lvm("lvs", "--noheadings", "-o", "lv_skip_activation")
 
 
-def test_a_full_group_gets_the_volumes_that_fit_and_the_restore_can_be_given_up(day, take, group):
-    add_san(day.bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
-    vm = stored_vm(day.bench, "fs_lvm_ssh", "DISK=[TYPE=FS,SIZE=2]\nDISK=[TYPE=FS,SIZE=1]")
+def test_a_full_group_gets_the_volumes_that_fit_and_the_restore_can_be_given_up(
+    restore_site, take_backup, group
+):
+    add_san(restore_site.bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
+    vm = add_stored_vm(
+        restore_site.bench, "fs_lvm_ssh", "DISK=[TYPE=FS,SIZE=2]\nDISK=[TYPE=FS,SIZE=1]"
+    )
     large, small = (f"lv-one-{vm}-{disk}" for disk in (0, 1))
     group.create(large, (0, 1, b"a"), (0, 2, b"b"))
     content = group.create(small, (0, 3, b"c"))
-    take()
+    take_backup()
     group.remove(large)
     group.lvm("lvcreate", "-an", "-Zn", "-l100%FREE", "-n", "newer", GROUP)
     group.remove(small)
     before = group.volumes()
-    said = run(day, "--only", "volumes", code=1)
+    said = run_restore(restore_site, "--only", "volumes", code=1)
     assert group.volumes() == before | {small: content}
     assert f"not restored (1): {large};" in said
-    day.bench.b2ct("give-up")
-    assert day.bench.unfinished() == []
+    restore_site.bench.b2ct("give-up")
+    assert restore_site.bench.unfinished() == []

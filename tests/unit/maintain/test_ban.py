@@ -16,11 +16,11 @@ from b2ct.opennebula.oned import Oned as Relay
 from b2ct.verify.checks import test_opennebula_objects as checks
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as at
-from tests.support.maintain.fixtures import finish, killed_after, with_kills
-from tests.support.node.odd_values import garble
-from tests.support.opennebula.deployed import password_of, tasks
-from tests.support.opennebula.fixtures import Cloud
-from tests.support.opennebula.recorded_site import Site
+from tests.support.maintain.fixtures import kill_at_each_change, killed_after, perform_successfully
+from tests.support.node.odd_values import corrupt_info_xml
+from tests.support.opennebula.deployed import password_of, role_tasks
+from tests.support.opennebula.fixtures import ModuleCloud
+from tests.support.opennebula.recorded_site import RecordedSite
 
 pytestmark = pytest.mark.integration
 
@@ -36,7 +36,7 @@ def site(bench, tmp_path):
     bench.save()
     script = '#!/bin/sh\necho "$(cat $NODE/name) $*" >>$NODES/log\n'
     bench.program(bench.nodes / "bin/systemctl", script)
-    site = Site(Cloud(bench.oned, tmp_path / "one_auth"), tmp_path)
+    site = RecordedSite(ModuleCloud(bench.oned, tmp_path / "one_auth"), tmp_path)
     site.write(BOTH).deploy()
     return site
 
@@ -48,7 +48,7 @@ def running(bench, site):
 
 
 def deploy_beside_the_ban(site):
-    answers = [site.cloud.done(kind, **task) for kind, task in tasks(site.variables)]
+    answers = [site.cloud.run_ok(kind, **task) for kind, task in role_tasks(site.variables)]
     assert "user 'ada' is banned" in str([one["warnings"] for one in answers])
 
 
@@ -57,7 +57,7 @@ def gate_key(site):
 
 
 def machine(bench, owner="ada", **how):
-    one = bench.oned.world.get("vm", bench.stage.machine("node1", **how))
+    one = bench.oned.world.get("vm", bench.stage.add_vm("node1", **how))
     one["uid"] = bench.oned.world.named("user", owner)["id"]
     return one
 
@@ -66,11 +66,14 @@ def machine(bench, owner="ada", **how):
 def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
     reason = 'sent "spam" <&> \\'
     _running = machine(bench)
-    before = site.cloud.one("user", "serveradmin")["password"]
+    before = site.cloud.find_object("user", "serveradmin")["password"]
     with lock.hold(bench.folder, state.state_folder(bench.folder / "site.yml", "site")):
         done = bench.b2ct("user ban", "ada", "--reason", reason)
     assert "1 VM still running" in done.output
-    assert RESTART in bench.log() and site.cloud.one("user", "serveradmin")["password"] != before
+    assert (
+        RESTART in bench.log()
+        and site.cloud.find_object("user", "serveradmin")["password"] != before
+    )
     assert bench.oned.changes()[-1] == "one.user.chauth", "the real oned keeps a session otherwise"
     deploy_beside_the_ban(site)
     assert not site.failures()
@@ -105,7 +108,7 @@ def test_a_ban_without_a_format_holds_and_a_newer_one_is_refused(bench, running)
 
 def test_a_user_who_is_back_in_the_site_stays_banned(site, running):
     site.write("users: {bob: {}}").deploy()
-    finish(ban.ban(running, ["ada"]))
+    perform_successfully(ban.ban(running, ["ada"]))
     deploy_beside_the_ban(site.write(BOTH))
     assert not site.can_log_in("ada")
 
@@ -116,11 +119,11 @@ def test_a_kill_after_each_change_loses_neither_the_ban_nor_the_key(site, runnin
 
     def undo():
         with killed_after(1):
-            finish(ban.unban(running, ["ada"]))
-        finish(ban.unban(running, ["ada"]))
+            perform_successfully(ban.unban(running, ["ada"]))
+        perform_successfully(ban.unban(running, ["ada"]))
         assert (site.can_log_in("ada"), gate_key(site)) == (True, key)
 
-    for _ in with_kills(lambda: ban.ban(running, ["ada"]), undo):
+    for _ in kill_at_each_change(lambda: ban.ban(running, ["ada"]), undo):
         assert not site.can_log_in("ada")
         assert gate_key(site)[:32] != key[:32]
 
@@ -128,7 +131,7 @@ def test_a_kill_after_each_change_loses_neither_the_ban_nor_the_key(site, runnin
 def test_a_ban_that_was_undone_is_reported_and_renewed(site, running):
     first, *rest = ban.ban(running, ["ada"]).steps
     first.do()
-    ada = site.cloud.one("user", "ada")
+    ada = site.cloud.find_object("user", "ada")
     checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), pytest.fail)
     ada["enabled"] = True
     # Only a failure makes a deployment run the role.
@@ -147,15 +150,15 @@ def test_only_their_machines_stop_and_none_starts_again(bench, running):
     machine(bench, "bob")
     machine(bench)["lock"] = 1
     actions = (f'SCHED_ACTION=[ACTION="{one}", TIME="+99999"]' for one in ("resume", "terminate"))
-    planned = machine(bench, state="off", more="\n".join(actions))
+    planned = machine(bench, state="off", extra_template="\n".join(actions))
     machine(bench, gib=999).update(state=1, lcm=0)
     busy = machine(bench, state="backup")
     work = ban.ban(running, ["ada"], stop_within_s=0)
     work.perform()
     assert f"VM {busy['id']} " in "".join(work.problems)
     busy["lcm"] = 3
-    finish(ban.ban(running, ["ada"], stop_within_s=600))
-    states = [state for _host, state in bench.stage.places().values()]
+    perform_successfully(ban.ban(running, ["ada"], stop_within_s=600))
+    states = [state for _host, state in bench.stage.vm_placements().values()]
     assert states == ["RUNNING", "POWEROFF", "POWEROFF", "HOLD", "POWEROFF"]
     assert [one["ACTION"] for one in planned["scheduled"]] == ["terminate"]
 
@@ -171,7 +174,7 @@ def test_unban_gives_no_access_that_the_site_withholds(bench, site):
     bench.data["opennebula"]["users"] = {"ada": {"enabled": False}}
     bench.save()
     with bench.running() as running:
-        finish(ban.ban(running, USERS))
+        perform_successfully(ban.ban(running, USERS))
         obstacles = ban.unban(running, USERS).obstacles
     assert obstacles == ["site.yml disables ada", "site.yml no longer has bob"]
 
@@ -185,8 +188,8 @@ def test_a_person_of_the_directory_is_banned_before_the_first_login(bench, site)
             ban.ban(running, ["eve"])
         with pytest.raises(B2ctError, match="makes no account"):
             ban.ban(running, ["Eve"], in_advance=True)
-        finish(ban.ban(running, ["eve"], in_advance=True))
-    eve = site.cloud.one("user", "eve")
+        perform_successfully(ban.ban(running, ["eve"], in_advance=True))
+    eve = site.cloud.find_object("user", "eve")
     assert (eve["driver"], eve["enabled"]) == ("ldap", False)
 
 
@@ -195,20 +198,20 @@ def test_a_person_of_the_directory_is_banned_before_the_first_login(bench, site)
 
 def test_odd_sizes_of_a_machine_do_not_stop_a_ban(bench, site, running):
     at.put(machine(bench)["machine"], "DISK", {"DISK_ID": "0", "SIZE": "10G"})
-    finish(ban.ban(running, ["ada"], stop_within_s=600))
+    perform_successfully(ban.ban(running, ["ada"], stop_within_s=600))
     assert not site.can_log_in("ada")
-    assert [state for _host, state in bench.stage.places().values()] == ["POWEROFF"]
+    assert [state for _host, state in bench.stage.vm_placements().values()] == ["POWEROFF"]
 
 
 def test_a_ban_goes_on_after_a_refused_mark(bench, site, running):
-    before = site.cloud.one("user", "serveradmin")["password"]
+    before = site.cloud.find_object("user", "serveradmin")["password"]
     machine(bench)
     bench.oned.faults.append(Fault("one.user.update", "refuse", times=99))
     work = ban.ban(running, ["ada", "bob"], stop_within_s=600)
     work.perform()
     assert "the mark is missing" in work.as_text() and not work.good
-    assert site.cloud.one("user", "serveradmin")["password"] != before
-    assert [state for _host, state in bench.stage.places().values()] == ["POWEROFF"]
+    assert site.cloud.find_object("user", "serveradmin")["password"] != before
+    assert [state for _host, state in bench.stage.vm_placements().values()] == ["POWEROFF"]
     deploy_beside_the_ban(site)
     assert not site.can_log_in("ada") and not site.can_log_in("bob")
 
@@ -216,7 +219,7 @@ def test_a_ban_goes_on_after_a_refused_mark(bench, site, running):
 @pytest.mark.parametrize("is_mendable", [True, False])
 def test_an_account_that_oned_does_not_store(site, running, monkeypatch, is_mendable):
     """UserAPI::enable ignores that the database refuses the account."""
-    ada = site.cloud.one("user", "ada")
+    ada = site.cloud.find_object("user", "ada")
     call = Relay.call
     at.merge(ada["template"], [["HUGE", "x"], ["EMAIL", "ada@example.org"]])
 
@@ -236,7 +239,7 @@ def test_an_account_that_oned_does_not_store(site, running, monkeypatch, is_mend
 
 
 def test_a_mark_of_the_user_is_no_ban_and_that_of_an_earlier_release_is(bench, site):
-    ada = site.cloud.one("user", "ada")
+    ada = site.cloud.find_object("user", "ada")
     at.put(ada["template"], "B2CT_BANNED", "2026-01-01 00:00 UTC spam")
     assert not site.failures()
     ada["enabled"] = False
@@ -250,8 +253,8 @@ def test_a_mark_of_the_user_is_no_ban_and_that_of_an_earlier_release_is(bench, s
 
 
 def test_a_ban_holds_for_a_new_account_of_the_name(site, running):
-    finish(ban.ban(running, ["ada"]))
-    site.cloud.done("user", name="ada", state="absent")
+    perform_successfully(ban.ban(running, ["ada"]))
+    site.cloud.run_ok("user", name="ada", state="absent")
     site.client.call("one.user.allocate", "ada", password_of("ada"), "core", [1])
     assert "banned, but enabled: ada" in site.failures()
     deploy_beside_the_ban(site)
@@ -260,52 +263,52 @@ def test_a_ban_holds_for_a_new_account_of_the_name(site, running):
 
 @pytest.mark.parametrize("users", [BOTH, "users: {ada: {}, bob: {}}"])
 def test_a_deleted_account_returns_disabled(bench, site, running, users):
-    finish(ban.ban(running, ["ada"]))
-    site.cloud.done("user", name="ada", state="absent")
+    perform_successfully(ban.ban(running, ["ada"]))
+    site.cloud.run_ok("user", name="ada", state="absent")
     deploy_beside_the_ban(site.write(users))
     assert not site.can_log_in("ada") and not site.failures()
-    finish(ban.unban(running, ["ada"]))
+    perform_successfully(ban.unban(running, ["ada"]))
     assert site.can_log_in("ada")
 
 
 def test_the_old_password_never_works_while_a_deleted_account_is_made(bench, site, running):
-    finish(ban.ban(running, ["ada"]))
-    site.cloud.done("user", name="ada", state="absent")
+    perform_successfully(ban.ban(running, ["ada"]))
+    site.cloud.run_ok("user", name="ada", state="absent")
     bench.oned.faults.append(Fault("one.user.enable", "drop-before"))
-    site.cloud.fails("user", name="ada", password=password_of("ada"))
+    site.cloud.run_failing("user", name="ada", password=password_of("ada"))
     assert not site.can_log_in("ada")
-    site.cloud.done("user", name="ada", password=password_of("ada"))
+    site.cloud.run_ok("user", name="ada", password=password_of("ada"))
     assert not site.can_log_in("ada")
 
 
 @pytest.mark.parametrize("moment", [0, -1], ids=["before", "after"])
 def test_a_renewed_ban_changes_the_key_of_onegate_again(site, running, moment):
-    finish(ban.ban(running, ["ada"]))
-    site.client.call("one.user.enable", site.number("user", "ada"), True)
-    at.put(site.cloud.one("user", "ada")["template"], "TOKEN_PASSWORD", "restored")
-    site.cloud.done("record", **tasks(site.variables)[moment][1])
+    perform_successfully(ban.ban(running, ["ada"]))
+    site.client.call("one.user.enable", site.object_id("user", "ada"), True)
+    at.put(site.cloud.find_object("user", "ada")["template"], "TOKEN_PASSWORD", "restored")
+    site.cloud.run_ok("record", **role_tasks(site.variables)[moment][1])
     assert not site.can_log_in("ada")
     assert gate_key(site).endswith("-banned-restored")
 
 
 def test_a_ban_that_cannot_be_renewed_fails_the_deployment_at_its_end(bench, site, running):
-    finish(ban.ban(running, ["ada"]))
-    site.client.call("one.user.enable", site.number("user", "ada"), True)
+    perform_successfully(ban.ban(running, ["ada"]))
+    site.client.call("one.user.enable", site.object_id("user", "ada"), True)
     bench.oned.faults.append(Fault("one.user.enable", "refuse", times=9))
-    (_, before), *_, (_, after) = tasks(site.variables)
-    site.cloud.done("record", **before)
-    assert "STILL ENABLED" in site.cloud.fails("record", **after)
+    (_, before), *_, (_, after) = role_tasks(site.variables)
+    site.cloud.run_ok("record", **before)
+    assert "STILL ENABLED" in site.cloud.run_failing("record", **after)
 
 
 def test_an_ill_formed_account_is_banned(site, running, monkeypatch):
-    garble(monkeypatch, "user", site.number("user", "ada"))
-    finish(ban.ban(running, ["ada"]))
+    corrupt_info_xml(monkeypatch, "user", site.object_id("user", "ada"))
+    perform_successfully(ban.ban(running, ["ada"]))
     assert not site.can_log_in("ada") and "banned" in gate_key(site)
 
 
 def test_an_ill_formed_machine_keeps_no_other_running(bench, running, monkeypatch):
-    garble(monkeypatch, "vm", machine(bench)["id"])
+    corrupt_info_xml(monkeypatch, "vm", machine(bench)["id"])
     machine(bench)
     work = ban.ban(running, ["ada"], stop_within_s=1)
     work.perform()
-    assert "RUNNING" not in [state for _host, state in bench.stage.places().values()]
+    assert "RUNNING" not in [state for _host, state in bench.stage.vm_placements().values()]

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.maintain.node_removal import site  # noqa: F401 - a fixture
+from tests.support.maintain.node_removal import removal_bench  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def outage(site):  # noqa: F811 - the fixture
+def outage(removal_bench):  # noqa: F811 - the fixture
     """Return a site with a shared system datastore, whose node1 is dead."""
-    for name, node in site.data["nodes"].items():
+    for name, node in removal_bench.data["nodes"].items():
         node["building"] = "a" if name == "node1" else "b"
-    site.save()
-    site.stage.share_disks()
-    site.stage.host("node1")["lost"] = True
-    site.put("node1", "down")
-    return site
+    removal_bench.save()
+    removal_bench.stage.share_disks()
+    removal_bench.stage.host("node1")["lost"] = True
+    removal_bench.put("node1", "down")
+    return removal_bench
 
 
 def add_vm(outage, state, system, *disks):
-    number = outage.stage.machine("node1", 1, "B2CT_RELAUNCH=YES", state)
+    number = outage.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", state)
     outage.stage.set_drivers(number, system, *disks)
     return number
 
@@ -33,7 +33,7 @@ def test_a_vm_is_relaunched_only_with_all_its_disks(outage):
     reason = "its disk 1 is on its host, which is off"
     assert reason in outage.b2ct("node remove", "node1", "--is-off", code=2).output
     assert reason in outage.b2ct("evacuate", "a", "--lost", "--is-off", code=1).output
-    places = outage.stage.places()
+    places = outage.stage.vm_placements()
     assert places[mixed] == ("node1", "UNKNOWN") and places[complete][0] != "node1"
 
 
@@ -41,7 +41,7 @@ def test_vms_at_rest_in_a_shared_folder_outlive_their_host(outage):
     for state in ("off", "suspended"):
         add_vm(outage, state, "qcow2", "qcow2")
     outage.b2ct("node remove", "node1", "--is-off")
-    hosts, states = zip(*outage.stage.places().values(), strict=True)
+    hosts, states = zip(*outage.stage.vm_placements().values(), strict=True)
     assert "node1" not in hosts and states == ("POWEROFF", "SUSPENDED")
 
 

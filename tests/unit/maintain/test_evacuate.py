@@ -14,10 +14,14 @@ from b2ct.maintain.site import role_script_command
 from b2ct.model import DatabaseMode, SanDriver
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
-from tests.support.maintain.control import give_units
-from tests.support.maintain.fixtures import MOVING, finish, with_kills
+from tests.support.maintain.control import install_units
+from tests.support.maintain.fixtures import (
+    MIGRATION_OPTIONS,
+    kill_at_each_change,
+    perform_successfully,
+)
 from tests.support.sites.ha import SITE as PAIR
-from tests.support.sites.site_texts import notes
+from tests.support.sites.site_texts import notes_of
 
 pytestmark = pytest.mark.integration
 
@@ -35,35 +39,37 @@ def halls(bench, failing_checks):
 @pytest.mark.main_path
 def test_important_machines_leave_first_and_come_back(halls):
     stage = halls.stage
-    worker = stage.machine("node3", 8, "B2CT_EPHEMERAL=YES")
-    plain = stage.machine("node1", 12)
-    important = stage.machine("node2", 10, "USER_PRIORITY=5")
-    assert worker in stage.places()
+    worker = stage.add_vm("node3", 8, "B2CT_EPHEMERAL=YES")
+    plain = stage.add_vm("node1", 12)
+    important = stage.add_vm("node2", 10, "USER_PRIORITY=5")
+    assert worker in stage.vm_placements()
     kept = halls.b2ct("evacuate", "hall-a", "--keep-workers", "--dry-run").stdout
     assert kept.count("it stays: VM") == 2
     (problem,) = json.loads(halls.b2ct("evacuate", "hall-a", "--json", code=1).stdout)["problems"]
     assert f"VM {plain} " in problem
-    assert stage.places() == {plain: ("node1", "RUNNING"), important: ("node3", "RUNNING")}
-    assert stage.statuses() == {"node1": 1, "node2": 1}
+    assert stage.vm_placements() == {plain: ("node1", "RUNNING"), important: ("node3", "RUNNING")}
+    assert stage.host_statuses() == {"node1": 1, "node2": 1}
     halls.b2ct("evacuate", "hall-a", "--back")
-    assert stage.places()[important] == ("node2", "RUNNING") and not stage.statuses()
+    assert stage.vm_placements()[important] == ("node2", "RUNNING") and not stage.host_statuses()
 
 
 @pytest.mark.slow
 def test_a_kill_after_each_change(halls):
     stage = halls.stage
     for host in ("node1", "node2"):
-        stage.machine(host, 8, moved=0.02)
-    moving = replace(MOVING, consents=Consents(remove_workers=True))
+        stage.add_vm(host, 8, moved=0.02)
+    moving = replace(MIGRATION_OPTIONS, consents=Consents(remove_workers=True))
     with halls.running() as running:
 
         def back():
-            finish(drain.resume(running, ["node1", "node2"], moving, bring_back=True, checked=True))
-            assert [host for host, _ in stage.places().values()] == ["node1", "node2"]
-            stage.machine("node3", 1, "B2CT_EPHEMERAL=YES")
+            perform_successfully(
+                drain.resume(running, ["node1", "node2"], moving, bring_back=True, checked=True)
+            )
+            assert [host for host, _ in stage.vm_placements().values()] == ["node1", "node2"]
+            stage.add_vm("node3", 1, "B2CT_EPHEMERAL=YES")
 
-        for _ in with_kills(lambda: evacuate.evacuate(running, "hall-a", moving), back):
-            assert stage.places() == dict.fromkeys((0, 1), ("node3", "RUNNING"))
+        for _ in kill_at_each_change(lambda: evacuate.evacuate(running, "hall-a", moving), back):
+            assert stage.vm_placements() == dict.fromkeys((0, 1), ("node3", "RUNNING"))
 
 
 @pytest.mark.slow
@@ -91,7 +97,7 @@ def lost(halls, monkeypatch):
     with halls.running() as running:
 
         def plan(is_off=False):
-            return evacuate.recover_building(running, "hall-a", MOVING, is_off=is_off)
+            return evacuate.recover_building(running, "hall-a", MIGRATION_OPTIONS, is_off=is_off)
 
         plan.fenced = fenced
         yield plan
@@ -114,8 +120,8 @@ def test_a_building_that_is_not_lost_is_not_fenced(halls, lost):
 
 def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(halls, lost):
     stage = halls.stage
-    important = stage.machine("node1", 1, IMPORTANT, "unknown")
-    plain = stage.machine("node2", 1, state="unknown")
+    important = stage.add_vm("node1", 1, IMPORTANT, "unknown")
+    plain = stage.add_vm("node2", 1, state="unknown")
     lose(halls)
     assert "its disks are on its host" in lost().notes[0]
     stage.share_disks()
@@ -123,10 +129,10 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
     work = lost()
     work.perform()
     assert "node1 cannot be fenced" in work.problems[0] and "--is-off" in work.problems[-1]
-    assert stage.places()[important] == ("node1", "UNKNOWN")
-    (note,) = finish(lost(is_off=True)).notes
+    assert stage.vm_placements()[important] == ("node1", "UNKNOWN")
+    (note,) = perform_successfully(lost(is_off=True)).notes
     assert f"VM {plain} " in note and ["node2", "off"] in lost.fenced.calls
-    assert stage.places() == {important: ("node3", "RUNNING"), plain: ("node2", "UNKNOWN")}
+    assert stage.vm_placements() == {important: ("node3", "RUNNING"), plain: ("node2", "UNKNOWN")}
 
 
 def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
@@ -143,31 +149,31 @@ def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
 
 
 def test_a_busy_oned_delays_only_the_switch(halls, monkeypatch):
-    give_units(halls, "control1")
+    install_units(halls, "control1")
     halls.data["nodes"]["control1"]["building"] = "hall-a"
     halls.save()
     halls.write(halls.folder / "group_vars/control.yml", "opennebula_frontend_transfer_timeout: 0")
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: state)
-    movable = halls.stage.machine("node1", 1)
-    too_big = halls.stage.machine("node2", 12)
+    movable = halls.stage.add_vm("node1", 1)
+    too_big = halls.stage.add_vm("node2", 12)
     with halls.running() as running:
         monkeypatch.setattr(type(running.site), "ha_nodes", property(lambda _: ("control1",)))
         monkeypatch.setattr(evacuate, "services_lost_with", lambda *_: [])
-        assert "pair" in evacuate.evacuate(running, "hall-a", MOVING).steps[0].title
-        halls.stage.machine("node3", 8, state="backup")
-        work = evacuate.evacuate(running, "hall-a", replace(MOVING, limit_s=2))
+        assert "pair" in evacuate.evacuate(running, "hall-a", MIGRATION_OPTIONS).steps[0].title
+        halls.stage.add_vm("node3", 8, state="backup")
+        work = evacuate.evacuate(running, "hall-a", replace(MIGRATION_OPTIONS, limit_s=2))
         work.perform()
-    assert halls.stage.places()[movable][0] == "node3"
+    assert halls.stage.vm_placements()[movable][0] == "node3"
     assert any(f"VM {too_big} " in problem for problem in work.problems)
     assert "busy with VM 2 (one-2) after 2 s" in work.problems[-1]
 
 
 def test_check_notes_a_pair_in_one_building(tmp_path):
     text = PAIR.replace("roles: [control]", "roles: [control]\n    building: a")
-    assert any("the building of node1 is not named" in one for one in notes(tmp_path, text))
+    assert any("the building of node1 is not named" in one for one in notes_of(tmp_path, text))
     text = text.replace("roles: [hypervisor]", "roles: [hypervisor]\n    building: b")
-    found = [one for one in notes(tmp_path, text) if "building" in one]
+    found = [one for one in notes_of(tmp_path, text) if "building" in one]
     assert len(found) == 1 and "the loss of a takes down both nodes of the HA" in found[0]
 
 
@@ -224,5 +230,5 @@ def test_pacemaker_is_told_after_the_fencing_and_before_any_vm_starts(halls):
     halls.save()
     lose(halls)
     with halls.running() as running:
-        steps = evacuate.recover_building(running, "hall-a", MOVING, is_off=True).steps
+        steps = evacuate.recover_building(running, "hall-a", MIGRATION_OPTIONS, is_off=True).steps
     assert [step.title.split()[0] for step in steps] == ["Fence", "Confirm", "Disable", "Move"]

@@ -14,7 +14,7 @@ from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
 from tests.support.maintain.fixtures import HYPERVISORS
-from tests.support.maintain.keys import with_cluster, with_own_folders
+from tests.support.maintain.keys import add_cluster, make_etc_writable
 
 pytestmark = pytest.mark.integration
 
@@ -77,8 +77,8 @@ def test_rotations_need_areas_that_exist():
 @pytest.fixture
 def keys(bench):
     """Return a function that reads the members' keys of Corosync."""
-    with_own_folders(bench)
-    with_cluster(bench)
+    make_etc_writable(bench)
+    add_cluster(bench)
     for name in ("corosync", "corosync-cmapctl", "corosync-cfgtool"):
         bench.program(bench.nodes / "bin" / name, "#!/bin/sh\n")
     files = [bench.put(name, "etc/corosync/authkey", "old") for name in HYPERVISORS]

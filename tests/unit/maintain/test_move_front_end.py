@@ -13,7 +13,12 @@ import pytest
 from b2ct.deploy.run import Outcome, StageRunner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
-from tests.support.maintain.restore import STORES, Day, Shelf, restored
+from tests.support.maintain.restore import (
+    DATASTORES,
+    InMemoryBackup,
+    RestoreSite,
+    assert_files_restored,
+)
 from tests.support.pages import section
 
 HOW_TO = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
@@ -24,7 +29,7 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     assert re.findall(r"(?m)^ +b2ct (.*)", HOW_TO) == ["backup torino", "restore torino"]
     real_deploy = RunningSite.deploy
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
-    day = Day(bench, monkeypatch)
+    day = RestoreSite(bench, monkeypatch)
     # The restore's deployments go through the comparison of changed settings.
     monkeypatch.setattr(RunningSite, "deploy", real_deploy)
     monkeypatch.setattr(Session, "_read_receipts", lambda *_, **__: None)
@@ -32,11 +37,11 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
     for name in ("control2", "node1"):  # all nodes have the host name of this machine
         bench.write(bench.folder / f"host_vars/{name}.yml", 'base_hostname: ""\n')
-    vm = day.machine("node1")
-    disk = bench.put("node1", f"{STORES}/0/{vm}/disk.0", "a thesis")
+    vm = day.add_vm("node1")
+    disk = bench.put("node1", f"{DATASTORES}/0/{vm}/disk.0", "a thesis")
     day.save()
 
-    bench._add("control2", "10.20.0.12")
+    bench._add_node("control2", "10.20.0.12")
     new = bench.nodes / "control2"
     for folder in ("domains", "var/log", "etc/alternatives"):
         shutil.copytree(day.control / folder, new / folder, symlinks=True)
@@ -44,7 +49,7 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
         shutil.copy(day.control / "etc" / file, new / "etc")
 
     with bench.running() as running:
-        shelf = Shelf(running)
+        shelf = InMemoryBackup(running)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
 
     bench.put("control1", "down")
@@ -58,12 +63,12 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     day.control = new
     day.file = new / "var/lib/one/one.db"
     bench.put("control2", "var/lib/one/remotes/VERSION", "7.4.1\n")
-    (new / STORES).mkdir()
+    (new / DATASTORES).mkdir()
     bench.b2ct("restore")
 
-    restored(day)
-    assert day.stage.places() == {vm: ("node1", "RUNNING")}
-    assert not day.locked()
-    assert day.new() > vm
+    assert_files_restored(day)
+    assert day.stage.vm_placements() == {vm: ("node1", "RUNNING")}
+    assert not day.locked_vm_ids()
+    assert day.allocate_held_vm() > vm
     assert disk.read_text() == "a thesis"
     bench.b2ct("deploy")

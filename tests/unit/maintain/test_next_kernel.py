@@ -21,7 +21,7 @@ from b2ct.maintain.updates.update import update
 from b2ct.verify.checks import test_base
 from b2ct.verify.model import Check, Outcome
 from tests.support.clusters.drbd import rendered
-from tests.support.maintain.fixtures import MOVING, finish
+from tests.support.maintain.fixtures import MIGRATION_OPTIONS, perform_successfully
 
 pytestmark = [
     pytest.mark.integration,
@@ -180,8 +180,8 @@ def test_the_failing_check_does_not_block_the_update(bench, monkeypatch):
     bench.put("control1", "pending", "kernel\n")
     bench.put("control1", "var/lib/b2ct/skipped-kernel", f"{NEW} lacks the module drbd\n")
     with bench.running() as running:
-        work = update(running, ["control1"], MOVING)
-        finish(work)
+        work = update(running, ["control1"], MIGRATION_OPTIONS)
+        perform_successfully(work)
     assert bench.log() == ["control1 updates", "control1 restarts"]
     assert f"control1 boots an older kernel, because {NEW} lacks the module drbd" in work.notes
 

@@ -24,9 +24,15 @@ from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.remote.hosts import RemoteHosts
 from tests.support.doubles.fake_bmc import PASSWORD, USER, emulated_bmcs
 from tests.support.doubles.oned import things
-from tests.support.doubles.oned.direct import Direct
-from tests.support.maintain.fixtures import HYPERVISORS, MOVING, SSH, finish, with_kills
-from tests.support.maintain.power import press
+from tests.support.doubles.oned.direct import DirectOned
+from tests.support.maintain.fixtures import (
+    FAKE_SSH,
+    HYPERVISORS,
+    MIGRATION_OPTIONS,
+    kill_at_each_change,
+    perform_successfully,
+)
+from tests.support.maintain.power import press_power_button
 
 pytestmark = pytest.mark.integration
 
@@ -73,13 +79,13 @@ PROGRAMS = {
 
 @pytest.fixture
 def cloud(bench, monkeypatch):
-    monkeypatch.setattr(Oned, "call", Direct.call)
+    monkeypatch.setattr(Oned, "call", DirectOned.call)
     return Oned("control1", bench.oned)
 
 
 def close(bench, cloud, patience=PATIENT):
     def buttons(guests):
-        press(bench, [guest for own in guests.values() for guest in own])
+        press_power_button(bench, [guest for own in guests.values() for guest in own])
 
     return VmShutdown(cloud, buttons, patience).run(60)
 
@@ -90,7 +96,7 @@ def reopen(cloud, without=()):
 
 
 def states(bench):
-    return {number: state for number, (_, state) in bench.stage.places().items()}
+    return {number: state for number, (_, state) in bench.stage.vm_placements().items()}
 
 
 def notes(cloud):
@@ -108,37 +114,37 @@ def once(function):
 
 def test_the_same_machines_run_afterwards_wherever_it_is_killed(bench, cloud):
     for host, state in (("node1", "running"), ("node1", "off"), ("node2", "running")):
-        bench.stage.machine(host, state=state)
-    bench.stage.machine("node3", state="suspended")
+        bench.stage.add_vm(host, state=state)
+    bench.stage.add_vm("node3", state="suspended")
     cloud.call("one.host.status", 1, 1)
-    before = bench.stage.places()
+    before = bench.stage.vm_placements()
 
     def is_down():
         assert states(bench) == {0: "POWEROFF", 1: "POWEROFF", 2: "POWEROFF", 3: "SUSPENDED"}
-        assert bench.stage.statuses() == {"node1": 1, "node2": 1, "node3": 1}
+        assert bench.stage.host_statuses() == {"node1": 1, "node2": 1, "node3": 1}
         with pytest.raises(RefusedError, match="zone disabled"):
             cloud.call("one.vm.action", "resume", 1)
 
     def is_up():
-        assert (bench.stage.places(), bench.stage.statuses()) == (before, {"node2": 1})
+        assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (before, {"node2": 1})
         assert not notes(cloud) and not machines.is_zone_disabled(cloud)
 
-    for _ in with_kills(once(lambda: close(bench, cloud)), lambda: reopen(cloud)):
+    for _ in kill_at_each_change(once(lambda: close(bench, cloud)), lambda: reopen(cloud)):
         is_down()
         assert not reopen(cloud)
         is_up()
-    for _ in with_kills(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
+    for _ in kill_at_each_change(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
         is_up()
 
 
 def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cloud, monkeypatch):
-    late = bench.stage.machine("node1", state="off")
+    late = bench.stage.add_vm("node1", state="off")
     ended = []
 
     def call(oned, method, *arguments):
         if (method, arguments) == ("one.zone.enable", (0, False)) and not ended:
-            ended.append(Direct.call(oned, "one.vm.action", "resume", late))
-        return Direct.call(oned, method, *arguments)
+            ended.append(DirectOned.call(oned, "one.vm.action", "resume", late))
+        return DirectOned.call(oned, method, *arguments)
 
     monkeypatch.setattr(Oned, "call", call)
     assert not close(bench, cloud) and states(bench) == {late: "POWEROFF"}
@@ -147,23 +153,23 @@ def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cl
 
 def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
     for _ in range(2):
-        bench.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+        bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
     cloud.call("one.vm.lock", 1, 3)
     assert not close(bench, cloud) and not reopen(cloud)
     assert states(bench) == {1: "RUNNING"}
 
 
 def test_a_machine_with_a_tpm_is_shut_down_by_opennebula(bench, cloud):
-    bench.stage.machine("node1", 1, 'TPM=[MODEL="tpm-crb"]')
+    bench.stage.add_vm("node1", 1, 'TPM=[MODEL="tpm-crb"]')
     pressed = []
     assert not VmShutdown(cloud, lambda guests: pressed.extend(guests.values()), PATIENT).run(60)
     assert states(bench) == {0: "POWEROFF"} and not any(pressed)
 
 
 def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
-    bench.stage.machine("node1")
-    bench.stage.machine("node1", shutdown=None)
-    bench.stage.machine("node2", shutdown=None, fails="save")
+    bench.stage.add_vm("node1")
+    bench.stage.add_vm("node1", shutdown=None)
+    bench.stage.add_vm("node2", shutdown=None, fails="save")
     with pytest.raises(B2ctError, match=r"still running after .*VM 2 .*VM 1"):
         close(bench, cloud, ShutdownPolicy(0.1, ()))
     # OpenNebula's poweroff would have destroyed them.
@@ -175,7 +181,7 @@ def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
 
 def test_a_machine_that_may_have_secrets_is_never_suspended(bench, cloud):
     cloud.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
-    bench.stage.machine("node1", shutdown=None)
+    bench.stage.add_vm("node1", shutdown=None)
     with pytest.raises(B2ctError, match="still running") as caught:
         close(bench, cloud, ShutdownPolicy(0.01, ("suspend",)))
     assert caught.value.hint.endswith("add --force-off") and states(bench) == {0: "RUNNING"}
@@ -184,13 +190,13 @@ def test_a_machine_that_may_have_secrets_is_never_suspended(bench, cloud):
 
 
 def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
-    bench.stage.machine("node1")
-    broken = bench.stage.machine("node1", fails="boot")
-    bench.stage.machine("node2")
+    bench.stage.add_vm("node1")
+    broken = bench.stage.add_vm("node1", fails="boot")
+    bench.stage.add_vm("node2")
     close(bench, cloud)
     failed = reopen(cloud, ["node2"])
     assert "VM 1 " in failed[0] and "no space left" in failed[0] and len(failed) == 1
-    assert bench.stage.statuses() == {"node2": 1}, "the hook would fence it"
+    assert bench.stage.host_statuses() == {"node2": 1}, "the hook would fence it"
     cloud.call("one.vm.action", "poweroff", 0)
     bench.oned.world.get("vm", broken)["fate"]["fails"] = ""
     assert not reopen(cloud) and not notes(cloud)
@@ -198,10 +204,10 @@ def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
 
 
 def test_an_owners_lock_is_lifted_for_the_start_and_that_of_a_restore_is_not(bench, cloud):
-    own, held = (bench.oned.world.get("vm", bench.stage.machine("node1")) for _ in range(2))
+    own, held = (bench.oned.world.get("vm", bench.stage.add_vm("node1")) for _ in range(2))
     own["lock"] = 2
     assert "is locked" in machines.locked_vm_notes(machines.read_hosts_and_vms(cloud)[1])[0]
-    for _ in with_kills(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
+    for _ in kill_at_each_change(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
         assert (states(bench)[0], own["lock"]) == ("RUNNING", 2)
     held.update(lock=1, locker=[0, -1])
     close(bench, cloud)
@@ -212,7 +218,7 @@ def test_an_owners_lock_is_lifted_for_the_start_and_that_of_a_restore_is_not(ben
 def test_one_host_does_not_keep_the_machines_of_the_others_off(bench, cloud):
     things.host_allocate(bench.oned, bench.stage.admin, "broken-trial", "kvm", "kvm", -1)
     for host in HYPERVISORS:
-        bench.stage.machine(host)
+        bench.stage.add_vm(host)
     close(bench, cloud)
     bench.stage.host("node2")["lost"] = True
     bench.stage.host("node3")["status"] = 2
@@ -220,7 +226,7 @@ def test_one_host_does_not_keep_the_machines_of_the_others_off(bench, cloud):
     failed = " ".join(machines.start_noted_vms(cloud, (), 1, HYPERVISORS))
     assert states(bench) == {0: "RUNNING", 1: "POWEROFF", 2: "POWEROFF"}
     assert "has not measured node2" in failed and "node3 is offline" in failed
-    assert "broken" not in failed and bench.stage.statuses() == {"node2": 1, "node3": 2}
+    assert "broken" not in failed and bench.stage.host_statuses() == {"node2": 1, "node3": 2}
     bench.stage.host("node2")["lost"] = False
     cloud.call("one.host.status", 2, 0)
     assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"} and not notes(cloud)
@@ -234,7 +240,7 @@ def site(bench, failing_checks, monkeypatch):
     macs = {card: mac.replace(":00:1", ":09:1") for card, mac in control["macs"].items()}
     own = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.12"}}
     data["nodes"]["control2"] = control | own
-    bench._add("control2", "10.20.0.12")
+    bench._add_node("control2", "10.20.0.12")
     bench.put("control2", "var/lib/one/.one/one_auth", "oneadmin:correct-horse\n")
     data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
     data["hardware"]["box"]["volumes"] |= {"one": {"purpose": "drbd", "size": "1GiB"}}
@@ -244,7 +250,7 @@ def site(bench, failing_checks, monkeypatch):
     data["cluster"] = {"name": "test"}
     bench.save()
     units = "mount -n --bind units /etc/systemd/system &&\n    PATH="
-    bench.program(bench.nodes.parent / "bin/ssh", SSH.replace("PATH=", units))
+    bench.program(bench.nodes.parent / "bin/ssh", FAKE_SSH.replace("PATH=", units))
     start = '#!/bin/sh\nread HOST <$NODE/name\nsay() { echo "$HOST $*" >>$NODES/log; }\n'
     for name, text in PROGRAMS.items():
         bench.program(bench.nodes / "bin" / name, f"{start}{text}\n")
@@ -263,7 +269,7 @@ def site(bench, failing_checks, monkeypatch):
     def run(hosts, node, command, **options):
         answer = real(hosts, node, command, **options)
         if node == "node1":
-            press(bench, pressed.read_text().split())
+            press_power_button(bench, pressed.read_text().split())
             pressed.write_text("")
         return answer
 
@@ -295,8 +301,8 @@ def with_a_kill_after_each_step(plan):
 
 @pytest.mark.slow
 def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
-    site.stage.machine("node1")
-    before = running_units(site), site.stage.places()
+    site.stage.add_vm("node1")
+    before = running_units(site), site.stage.vm_placements()
 
     with site.running() as running:
         with_a_kill_after_each_step(lambda: shutdown(running, (), PATIENT, 60))
@@ -315,10 +321,10 @@ def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
         assert work.problems[0] == "no answer from node2" and not running_units(site)
         late.unlink()
         with_a_kill_after_each_step(lambda: startup(running, (), 60))
-        finish(startup(running, (), 60))
+        perform_successfully(startup(running, (), 60))
         assert not running.record.read().entries
     assert {one for one in running_units(site) if "opennebula-" not in one} == before[0]
-    assert (site.stage.places(), site.stage.statuses()) == (before[1], {})
+    assert (site.stage.vm_placements(), site.stage.host_statuses()) == (before[1], {})
     order = [line.split()[-1] for line in lines(site, "starts coro", "starts pace")]
     assert order == ["corosync"] * 3 + ["pacemaker"] * 3
     assert not lines(site, "!") and lines(site, "bootstraps") == ["control2 bootstraps"]
@@ -383,7 +389,7 @@ def test_the_pair_starts_with_one_key_after_an_interrupted_rotation(site):
 
 
 def test_what_is_in_the_way_is_named_before_anything_stops(site):
-    site.stage.machine("node2")
+    site.stage.add_vm("node2")
     site.put("node1", "guests", "by-hand\n")
     site.put("node2", "down")
     site.oned.world.data["closed"] = True
@@ -484,7 +490,7 @@ def test_no_second_database_cluster_is_made(site):
 def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
     site.put("node1", "pending", "corosync\n")
     with site.running() as running:
-        finish(update(running, ["node1"], MOVING))
+        perform_successfully(update(running, ["node1"], MIGRATION_OPTIONS))
     done = ["stops pacemaker", "stops corosync", "updates", "reboot"]
     done += ["starts corosync", "starts pacemaker"]
     assert site.log() == [f"node1 {one}" for one in done]
@@ -492,7 +498,7 @@ def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
 
 def test_a_member_stays_if_another_has_died_during_its_drain(site):
     site.put("node1", "pending", "corosync\n")
-    site.stage.machine("node1")
+    site.stage.add_vm("node1")
     site.oned.entered = lambda _: site.put("node3", "down")
     assert (
         "node1 is needed: node3 is not in the cluster"
@@ -519,7 +525,7 @@ def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
 
 @pytest.mark.slow
 def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
-    site.stage.machine("node1", shutdown=None)
+    site.stage.add_vm("node1", shutdown=None)
     with site.running() as running:
         work = shutdown(running, (), ShutdownPolicy(0.01, ()), 60)
         work.perform()
@@ -528,7 +534,7 @@ def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
     for command in ("deploy", "update", "give-up"):
         assert "b2ct startup" in site.b2ct(command, code=2).output
     site.b2ct("startup")
-    assert not site.unfinished() and not site.stage.statuses()
+    assert not site.unfinished() and not site.stage.host_statuses()
 
 
 def test_a_shutdown_that_reaches_no_node_is_no_success(site):
@@ -545,9 +551,12 @@ def test_a_node_that_answers_is_not_left_out(site, words):
 
 
 def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
-    bench.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+    bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
     closer = VmShutdown(
-        cloud, lambda it: press(bench, it.get("node1", ())), PATIENT, announced_workers=()
+        cloud,
+        lambda it: press_power_button(bench, it.get("node1", ())),
+        PATIENT,
+        announced_workers=(),
     )
     assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
 

@@ -18,8 +18,8 @@ from b2ct.maintain.site import RunningSite
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.maintain.backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
 from tests.support.maintain.home_backups import FILES as HOME_FILES
-from tests.support.maintain.home_backups import HOMES, add_queue, overdue
-from tests.support.maintain.releases import writable_etc
+from tests.support.maintain.home_backups import HOME_ROOT, add_batch_queue, backup_problems
+from tests.support.maintain.releases import give_nodes_own_etc
 
 # ruff: noqa: F811 - the fixtures are imported
 
@@ -33,14 +33,14 @@ def test_its_restore_of_damaged_homes_is_finished_and_backups_go_on(
     repository = Restic(str(stored / "repository"), PASSWORD)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
-    add_queue(bench)
-    writable_etc(bench)
+    add_batch_queue(bench)
+    give_nodes_own_etc(bench)
     for state in ("restored", "restoring"):
         shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
     assert bench.unfinished() == ["restore"]
     said = bench.b2ct("restore").output
     control = bench.nodes / "control1"
-    assert {file: (control / HOMES / file).read_text() for file in HOME_FILES} == HOME_FILES
+    assert {file: (control / HOME_ROOT / file).read_text() for file in HOME_FILES} == HOME_FILES
     assert ("may be wrong: /srv/batch/anna/output" in said) == (stored.name in ("0.3.0", "0.4.0"))
 
     key = control / "etc/b2ct/ca/key.pem"
@@ -63,4 +63,4 @@ def test_its_update_is_finished_and_its_backup_has_an_age(stored, bench, restic,
     assert not bench.unfinished()
     then = time.time() - 30.5 * 3600
     os.utime(bench.nodes / "control1/var/lib/b2ct/backup", (then, then))
-    assert overdue(bench) == ["the last backup is 30 hours old: run b2ct backup"]
+    assert backup_problems(bench) == ["the last backup is 30 hours old: run b2ct backup"]

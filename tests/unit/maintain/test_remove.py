@@ -13,13 +13,13 @@ from b2ct.load import read_site
 from b2ct.load.without import without_node
 from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.work import Step
-from tests.support.maintain.fixtures import MOVING, Killed
-from tests.support.maintain.keys import new_key, with_cluster
-from tests.support.maintain.node_removal import site
+from tests.support.maintain.fixtures import MIGRATION_OPTIONS, Killed
+from tests.support.maintain.keys import add_cluster, generate_ssh_key
+from tests.support.maintain.node_removal import removal_bench
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE
 
-__all__ = ["site"]  # for pytest
+__all__ = ["removal_bench"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -36,22 +36,25 @@ SECRETS = {
 
 
 def refused(running, name, *, dead=False):
-    work = remove(running, name, MOVING, dead=dead)
+    work = remove(running, name, MIGRATION_OPTIONS, dead=dead)
     assert work.obstacles
     return f"{work.as_text()}{work.remedy}"
 
 
 @pytest.mark.slow
-def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
-    key = new_key(site.nodes / "key")
-    machine = site.stage.machine("node3")
+def test_a_kill_after_each_step_leaves_no_trace_in_the_end(removal_bench):
+    key = generate_ssh_key(removal_bench.nodes / "key")
+    machine = removal_bench.stage.add_vm("node3")
     for file, text in SECRETS.items():
-        site.put("node3", file, text)
-    disk = site.put("node3", "var/lib/one/datastores/0/7/disk.0", "data")
-    board = site.put("control1", "etc/b2ct/fence/node3.json")
-    other = site.put("control1", "etc/b2ct/fence/earlier.json")
+        removal_bench.put("node3", file, text)
+    disk = removal_bench.put("node3", "var/lib/one/datastores/0/7/disk.0", "data")
+    board = removal_bench.put("control1", "etc/b2ct/fence/node3.json")
+    other = removal_bench.put("control1", "etc/b2ct/fence/earlier.json")
     stay = f"10.20.0.22 {key}\n*.example.org {key}\n@cert-authority node3 {key}\n"
-    lists = [site.ordered_nodes, site.put("control1", "var/root/.ssh/known_hosts")]
+    lists = [
+        removal_bench.ordered_nodes,
+        removal_bench.put("control1", "var/root/.ssh/known_hosts"),
+    ]
     for file in lists:
         file.write_text(f"10.20.0.23 {key}\n")
         subprocess.run(["ssh-keygen", "-Hf", file], check=True, capture_output=True)
@@ -62,14 +65,14 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
 
     seen = set()
     with contextlib.ExitStack() as stack:
-        listed = stack.enter_context(site.running())
+        listed = stack.enter_context(removal_bench.running())
         while True:
-            gone = "node3" not in (site.folder / "site.yml").read_text()
-            running = stack.enter_context(site.running()) if gone else listed
-            work = remove(running, "node3", MOVING, dead=False)
+            gone = "node3" not in (removal_bench.folder / "site.yml").read_text()
+            running = stack.enter_context(removal_bench.running()) if gone else listed
+            work = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
             if [step.title for step in work.steps] == ["Check the site"]:
                 work.perform()
-                work = remove(running, "node3", MOVING, dead=False)
+                work = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
                 break
             new = next(one for one in work.steps if one.title.split()[0] not in seen)
             seen.add(new.title.split()[0])
@@ -78,90 +81,107 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
                 work.perform()
     assert len(seen) == 9
     assert "nothing in the site knows node3" in work.notes[0]
-    assert site.stage.places()[machine] in {("node1", "RUNNING"), ("node2", "RUNNING")}
-    assert site.stage.host("node3") is None
-    assert set(site.deployed) == {("control1", "node1", "node2")}
+    assert removal_bench.stage.vm_placements()[machine] in {
+        ("node1", "RUNNING"),
+        ("node2", "RUNNING"),
+    }
+    assert removal_bench.stage.host("node3") is None
+    assert set(removal_bench.deployed) == {("control1", "node1", "node2")}
     assert [file.read_text() for file in lists] == [stay, stay]
     assert (board.exists(), other.exists(), disk.read_text()) == (False, True, "data")
-    found = subprocess.run(["grep", "-r", "s3cret", site.nodes], capture_output=True, check=False)
+    found = subprocess.run(
+        ["grep", "-r", "s3cret", removal_bench.nodes], capture_output=True, check=False
+    )
     assert not found.stdout
 
 
-def test_what_cannot_go_is_named_before_anything_moves(site):
-    site.stage.machine("node3")
-    site.stage.machine("node3", 20)
-    before = (site.folder / "site.yml").read_text(), site.stage.places()
-    assert "in the way: VM 1" in site.b2ct("node remove", "node3", code=2).output
-    assert ((site.folder / "site.yml").read_text(), site.stage.places()) == before
-    assert (site.stage.statuses(), site.deployed, site.log()) == ({}, [], [])
+def test_what_cannot_go_is_named_before_anything_moves(removal_bench):
+    removal_bench.stage.add_vm("node3")
+    removal_bench.stage.add_vm("node3", 20)
+    before = (removal_bench.folder / "site.yml").read_text(), removal_bench.stage.vm_placements()
+    assert "in the way: VM 1" in removal_bench.b2ct("node remove", "node3", code=2).output
+    assert (
+        (removal_bench.folder / "site.yml").read_text(),
+        removal_bench.stage.vm_placements(),
+    ) == before
+    assert (removal_bench.stage.host_statuses(), removal_bench.deployed, removal_bench.log()) == (
+        {},
+        [],
+        [],
+    )
 
 
 @pytest.mark.lab
-def test_what_the_site_needs_is_in_the_way(site):
-    with_cluster(site)
-    site.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node1", "node2"]}
-    site.save()
-    site.program(site.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'")
-    site.write(site.nodes / "offline", "node2")
-    with site.running() as running:
+def test_what_the_site_needs_is_in_the_way(removal_bench):
+    add_cluster(removal_bench)
+    removal_bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node1", "node2"]}
+    removal_bench.save()
+    removal_bench.program(
+        removal_bench.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'"
+    )
+    removal_bench.write(removal_bench.nodes / "offline", "node2")
+    with removal_bench.running() as running:
         assert "control1 is the first control node" in refused(running, "control1")
         assert "2 votes give no majority" in refused(running, "node2")
         said = refused(running, "node3")
         assert "the database on node1 is not in step with Galera" in said
         assert "node2 is not in the cluster" in said
-        site.put("node2", "down")
+        removal_bench.put("node2", "down")
         assert "node2 does not answer" in refused(running, "node3")
         with pytest.raises(B2ctError, match="unknown node"):
             refused(running, "../node3")
 
 
 @pytest.mark.main_path
-def test_a_hypervisor_that_was_never_deployed_has_no_libvirt_to_ask(site):
-    site.program(site.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
-    assert "node3 cannot be asked" in site.b2ct("node remove", "node3", code=1).stdout
-    site.stage.host("node3")["name"] = "node9"
-    site.b2ct("node remove", "node3")
+def test_a_hypervisor_that_was_never_deployed_has_no_libvirt_to_ask(removal_bench):
+    removal_bench.program(removal_bench.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
+    assert "node3 cannot be asked" in removal_bench.b2ct("node remove", "node3", code=1).stdout
+    removal_bench.stage.host("node3")["name"] = "node9"
+    removal_bench.b2ct("node remove", "node3")
 
 
-def test_a_node_of_the_pair_stays(site):
-    site.write(site.folder / "site.yml", PAIR)
-    name = read_site(site.folder).site.ha_nodes[1]
-    with site.running() as running:
-        assert "in the failover pair" in remove(running, name, MOVING, dead=True).obstacles[0]
+def test_a_node_of_the_pair_stays(removal_bench):
+    removal_bench.write(removal_bench.folder / "site.yml", PAIR)
+    name = read_site(removal_bench.folder).site.ha_nodes[1]
+    with removal_bench.running() as running:
+        assert (
+            "in the failover pair"
+            in remove(running, name, MIGRATION_OPTIONS, dead=True).obstacles[0]
+        )
 
 
 @pytest.mark.slow
-def test_a_dead_node_needs_a_consent_and_must_be_dead(site):
-    site.stage.share_disks()
-    machine = site.stage.machine("node3", state="unknown")
-    with site.running() as running:
+def test_a_dead_node_needs_a_consent_and_must_be_dead(removal_bench):
+    removal_bench.stage.share_disks()
+    machine = removal_bench.stage.add_vm("node3", state="unknown")
+    with removal_bench.running() as running:
         assert "node3 answers, so it is not dead" in refused(running, "node3", dead=True)
-        site.put("node3", "down")
+        removal_bench.put("node3", "down")
         assert "add --is-off" in refused(running, "node3")
         assert "OpenNebula still uses node3" in refused(running, "node3", dead=True)
-    site.stage.host("node3").update(name="node9", status=1)
-    assert "add --is-off" in site.b2ct("node remove", "node9", code=2).stderr
-    site.stage.host("node9")["name"] = "node3"
-    done = json.loads(site.b2ct("node remove", "node3", "--is-off", "--json").stdout)
+    removal_bench.stage.host("node3").update(name="node9", status=1)
+    assert "add --is-off" in removal_bench.b2ct("node remove", "node9", code=2).stderr
+    removal_bench.stage.host("node9")["name"] = "node3"
+    done = json.loads(removal_bench.b2ct("node remove", "node3", "--is-off", "--json").stdout)
     assert "keys of the site" in done["notes"][-1]
-    assert site.stage.places()[machine][0] != "node3"
-    assert site.stage.host("node3") is None
+    assert removal_bench.stage.vm_placements()[machine][0] != "node3"
+    assert removal_bench.stage.host("node3") is None
 
 
 @pytest.mark.lab
-def test_an_anchor_is_left_to_the_admin_and_the_second_run_ends_the_work(site):
-    file = site.folder / "site.yml"
+def test_an_anchor_is_left_to_the_admin_and_the_second_run_ends_the_work(removal_bench):
+    file = removal_bench.folder / "site.yml"
     plain = file.read_text()
     head, _, rest = plain.rpartition("  node2:\n    roles:\n    - hypervisor\n")
     own, _, last = rest.partition("  node3:\n    roles:\n    - hypervisor\n")
     anchored = f"{head}  node2:\n    roles: &roles [hypervisor]\n{own}"
     file.write_text(f"{anchored}  node3:\n    roles: *roles\n{last}")
     line = head.count("\n") + 1
-    assert f"site.yml:{line}" in site.b2ct("node remove", "node2", code=1).stdout
-    assert not site.deployed
+    assert f"site.yml:{line}" in removal_bench.b2ct("node remove", "node2", code=1).stdout
+    assert not removal_bench.deployed
     file.write_text(f"{head}  node3:\n    roles: [hypervisor]\n{last}")
-    site.b2ct("node remove", "node2")
-    assert site.deployed == [("control1", "node1", "node3")]
+    removal_bench.b2ct("node remove", "node2")
+    assert removal_bench.deployed == [("control1", "node1", "node3")]
 
 
 NEW = "{roles: [hypervisor], hardware: box, serial: SN0009, addresses: {service: 10.20.0.29},"

@@ -77,7 +77,7 @@ def status(site, code):
 def test_status_names_the_cause_first(site, fault):
     node, *_, cause = FAULTS[fault]
     break_node(site, fault)
-    site.stage.machine("node3", state="unknown")
+    site.stage.add_vm("node3", state="unknown")
     first, *others = status(site, code=1)["problems"]
     assert first.startswith(f"{node}: ") and cause in first
     assert others[-1] == "1 VM in the state unknown; see: onevm list"

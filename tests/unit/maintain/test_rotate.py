@@ -12,8 +12,8 @@ from b2ct.data import collection_folder
 from b2ct.maintain.access import rotate
 from b2ct.maintain.work import Work
 from b2ct.remote.hosts import CommandResult, RemoteHosts
-from tests.support.maintain.fixtures import HYPERVISORS, finish
-from tests.support.maintain.keys import killed_again_and_again, with_cluster, with_own_folders
+from tests.support.maintain.fixtures import HYPERVISORS, perform_successfully
+from tests.support.maintain.keys import add_cluster, kill_and_resume, make_etc_writable
 from tests.support.sites.ha import SITE as PAIR
 
 pytestmark = pytest.mark.integration
@@ -28,8 +28,8 @@ VOLUME = (
 
 @pytest.fixture
 def running(bench, failing_checks):
-    with_own_folders(bench)
-    with_cluster(bench)
+    make_etc_writable(bench)
+    add_cluster(bench)
     for name in ("corosync", "corosync-cmapctl", "systemctl"):
         bench.program(bench.nodes / "bin" / name, "#!/bin/sh\n")
     bench.program(bench.nodes / "bin/corosync-cfgtool", RELOAD)
@@ -45,7 +45,7 @@ def test_corosync_reloads_only_when_all_members_have_one_key(bench, running):
     said = []
     files = [bench.nodes / name / "etc/corosync/authkey" for name in HYPERVISORS]
     marks = [bench.nodes / name / "var/lib/b2ct/next-key/cluster" for name in HYPERVISORS]
-    for _ in killed_again_and_again(lambda: rotate.plan_cluster_key(running), said, 4, 3):
+    for _ in kill_and_resume(lambda: rotate.plan_cluster_key(running), said, 4, 3):
         # These keep a deployment from choosing one of the keys.
         assert len({one.read_text() for one in files}) == 1 or all(
             map(type(marks[0]).exists, marks)
@@ -55,7 +55,7 @@ def test_corosync_reloads_only_when_all_members_have_one_key(bench, running):
     assert len(key) == 256
     assert key not in "".join(said)
     assert not any(one.exists() for one in marks)
-    finish(rotate.plan_cluster_key(running))
+    perform_successfully(rotate.plan_cluster_key(running))
     assert files[0].read_text() != key
 
 
@@ -101,7 +101,7 @@ def test_a_change_of_keys_that_cannot_end_is_given_up(bench, what):
 
 
 def test_but_not_while_members_may_have_different_keys(bench):
-    with_cluster(bench)
+    add_cluster(bench)
     bench.put("node1", "var/lib/b2ct/next-key/cluster", "key")
     assert "may use the new key already" in bench.b2ct("give-up", code=2).stdout
 
@@ -125,7 +125,7 @@ def test_drbd_gets_its_secret_and_does_not_show_it(bench, running):
     work.perform()
     assert work.problems == ["node1: cannot write it: no memory drbdadm adjust one has failed"]
     bench.program(bench.nodes / "bin/drbdadm", '#!/bin/sh\necho "$*" >>$NODES/log\n')
-    finish(change(running, "drbd"))
+    perform_successfully(change(running, "drbd"))
     assert bench.log() == ["cstate one", "adjust one"]
     assert secret.read_text() != f"{OLD}\n"
     assert own.read_text() == VOLUME.format("one", secret.read_text().strip())
@@ -148,7 +148,7 @@ def test_munge_gets_its_key_only_while_no_worker_runs(bench, running, tmp_path):
     bench.program(scontrol, f"#!/bin/sh\necho '{nodes.format('ALLOCATED+CLOUD')}'")
     assert "scontrol update nodename=w-2 " in change(running, "batch").obstacles[0]
     bench.program(scontrol, f"#!/bin/sh\necho '{nodes.format('IDLE+CLOUD+POWERING_DOWN')}'")
-    finish(change(running, "batch", 256))
+    perform_successfully(change(running, "batch", 256))
     assert (key.stat().st_size, key.stat().st_mode & 0o777) == (256, 0o400)
     encoded = base64.b64encode(key.read_bytes()).decode()
     assert settings.read_text() == template.read_text().replace(

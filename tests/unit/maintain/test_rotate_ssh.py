@@ -16,9 +16,9 @@ import pytest
 from b2ct.maintain.access import rotate_ssh
 from b2ct.verify.clients import TRANSFER
 from tests.support.doubles.oned import attributes as at
-from tests.support.doubles.ssh_vms import ssh_server
-from tests.support.maintain.fixtures import finish
-from tests.support.maintain.keys import killed_again_and_again, new_key, public
+from tests.support.doubles.ssh_vms import find_or_unpack_sshd
+from tests.support.maintain.fixtures import perform_successfully
+from tests.support.maintain.keys import generate_ssh_key, kill_and_resume, read_public_key
 
 pytestmark = pytest.mark.integration
 
@@ -59,7 +59,7 @@ def block(marker: str, *lines: str) -> str:
 
 @pytest.fixture(scope="module")
 def sshd(tmp_path_factory):
-    return ssh_server(tmp_path_factory.mktemp("sshd"))
+    return find_or_unpack_sshd(tmp_path_factory.mktemp("sshd"))
 
 
 class Site:
@@ -83,14 +83,14 @@ class Site:
             self.port = trial.getsockname()[1]
         self.known = bench.folder / "known_hosts"
         self.settings = bench.folder / "ssh_config"
-        self.admin = new_key(bench.folder / "admin")
+        self.admin = generate_ssh_key(bench.folder / "admin")
         self.settings.write_text(
             f"User root\nPort {self.port}\nIdentityFile {bench.folder}/admin\n{FAST}"
             f"UserKnownHostsFile {self.known}\nGlobalKnownHostsFile /dev/null\n"
             "StrictHostKeyChecking yes\nUpdateHostKeys yes\nHashKnownHosts yes\n"
         )
-        self.old = new_key(bench.nodes / "first")
-        self.hosts = {name: new_key(self.at(name, HOST_KEY)) for name in ADDRESSES}
+        self.old = generate_ssh_key(bench.nodes / "first")
+        self.hosts = {name: generate_ssh_key(self.at(name, HOST_KEY)) for name in ADDRESSES}
         self.known.write_text(
             "".join(f"[{ADDRESSES[name]}]:{self.port} {self.hosts[name]}\n" for name in ADDRESSES)
         )
@@ -108,7 +108,9 @@ class Site:
         return self.bench.nodes / name / file
 
     def known_block(self) -> str:
-        lines = (f"[{name}]:{self.port} {public(self.at(name, HOST_KEY))}" for name in NODES)
+        lines = (
+            f"[{name}]:{self.port} {read_public_key(self.at(name, HOST_KEY))}" for name in NODES
+        )
         return block("the machines of this site", *lines)
 
     def _install(self, name) -> None:
@@ -182,7 +184,7 @@ def site(bench, sshd, failing_checks):
 @pytest.mark.slow
 def test_the_drivers_log_in_after_a_kill_in_each_step(site):
     said = []
-    for _ in killed_again_and_again(lambda: rotate_ssh.oneadmin_key(site.running), said, 4, 2):
+    for _ in kill_and_resume(lambda: rotate_ssh.oneadmin_key(site.running), said, 4, 2):
         assert not site.failed_transfers()
         # A deployment authorizes in its blocks only the keys that the front-ends use now.
         used = [site.at(name, f"{HOME}/id_rsa.pub").read_text().strip() for name in NODES]
@@ -213,10 +215,10 @@ def test_a_backup_server_outside_of_the_site_is_not_locked_out(site):
     work = rotate_ssh.oneadmin_key(site.running)
     work.perform()
     assert "node2 is not in site.yml, and accepts only the old key" in work.problems[0]
-    assert public(site.at("control1", f"{HOME}/id_rsa")) == site.old
+    assert read_public_key(site.at("control1", f"{HOME}/id_rsa")) == site.old
     new = site.at("control1", f"{HOME}/id_rsa.next.pub").read_text()
     site.at("node2", f"{HOME}/authorized_keys").write_text(new)
-    work = finish(rotate_ssh.oneadmin_key(site.running))
+    work = perform_successfully(rotate_ssh.oneadmin_key(site.running))
     assert "node2 is not in site.yml: remove the old key there" in work.notes
     assert site.at("control1", f"{HOME}/id_rsa.pub").read_text() == new
 
@@ -242,10 +244,12 @@ def test_nothing_is_begun_while_a_node_is_down(site):
 @pytest.mark.slow
 def test_everybody_knows_the_hosts_after_a_kill_in_each_step(site):
     """These logins also let ssh drop the keys that a host does not offer yet."""
-    for work in killed_again_and_again(lambda: rotate_ssh.host_keys(site.running, NODES), [], 1, 2):
+    for work in kill_and_resume(lambda: rotate_ssh.host_keys(site.running, NODES), [], 1, 2):
         assert not site.failed_transfers()
         if work.done == 1:
-            new = public(site.at("control1", "etc/ssh/b2ct-next-keys/ssh_host_ed25519_key"))
+            new = read_public_key(
+                site.at("control1", "etc/ssh/b2ct-next-keys/ssh_host_ed25519_key")
+            )
             assert re.search(rf"^\|1\|\S+ {re.escape(new)}$", site.known.read_text(), re.M)
     assert not site.ssh("node1", "true")
     for name in NODES:
@@ -281,7 +285,7 @@ def test_a_clone_that_would_become_unknown_is_in_the_way(site):
     for part in ("", ".pub"):
         clone = site.at("control1", f"etc/ssh/ssh_host_ecdsa_key{part}")
         if not part:
-            new_key(clone, "ecdsa")
+            generate_ssh_key(clone, "ecdsa")
         shutil.copy(clone, site.at("node1", "etc/ssh"))
     work = rotate_ssh.host_keys(site.running, ["node1"])
     assert work.obstacles == ["node1 has the keys of control1; name them, too"]

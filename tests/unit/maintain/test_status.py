@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.support.doubles import remote_clouds as abroad
-from tests.support.node.cache_log import DESY, log_line
+from tests.support.node.cache_log import DESY_URL, log_line
 
 pytestmark = pytest.mark.integration
 
@@ -26,8 +26,8 @@ def certificate(bench, node, file, days):
 
 @pytest.mark.main_path
 def test_a_site_that_is_well(bench):
-    bench.stage.machine("node1", 4)
-    bench.stage.machine("node2", state="undeployed")
+    bench.stage.add_vm("node1", 4)
+    bench.stage.add_vm("node2", state="undeployed")
     bench.put("node2", "pending", "openssl\n")
     bench.put("node2", "run/reboot-required")
     certificate(bench, "control1", "ca.pem", 100)
@@ -68,7 +68,7 @@ def test_every_problem_is_named(bench):
     bench.put("node2", "etc/os-release", "ID=debian\nVERSION_ID=13\n")
     bench.put("node3", "down")
     bench.stage.host("node3")["lost"] = True
-    bench.stage.machine("node3", state="unknown")
+    bench.stage.add_vm("node3", state="unknown")
     assert json.loads(bench.b2ct("status", "--json", code=1).stdout)["problems"] == [
         "node1: squid.service has failed",
         "node2: /var/lib/one is 95 % full",
@@ -87,7 +87,7 @@ def test_a_cache_shows_its_hits_and_refusals(bench):
     bench.data["nodes"]["node1"]["roles"] = ["hypervisor", "cache"]
     bench.save()
     assert "cache node1:   unknown" in bench.b2ct("status").stdout
-    log = log_line("TCP_HIT/200") * 3 + log_line("TCP_DENIED/403", DESY)
+    log = log_line("TCP_HIT/200") * 3 + log_line("TCP_DENIED/403", DESY_URL)
     bench.put("node1", "var/log/squid/access.log", log)
     shown = bench.b2ct("status").stdout
     assert "cache node1:   75 % hits and 1 refusal in the last hour, of 4 requests" in shown

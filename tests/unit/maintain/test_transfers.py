@@ -25,7 +25,7 @@ from b2ct.maintain.services import stop_opennebula
 from b2ct.maintain.switching.power import PowerControl
 from b2ct.node.programs import transfers
 from tests.support.deploy.folder_node import Node
-from tests.support.maintain.control import active, give_units, make_pair
+from tests.support.maintain.control import active_units, install_units, make_ha_pair
 
 pytestmark = pytest.mark.integration
 
@@ -90,8 +90,8 @@ def set_variables(bench, variables):
 
 @pytest.fixture
 def busy(bench):
-    give_units(bench, "control1")
-    bench.stage.machine("node1", state="backup")
+    install_units(bench, "control1")
+    bench.stage.add_vm("node1", state="backup")
     set_variables(bench, NO_WAIT)
     return bench
 
@@ -121,11 +121,11 @@ def test_a_busy_state_counts_unless_the_drivers_are_seen_idle(
 def test_a_restore_stops_oned_only_once_the_stuck_vm_is_named(busy):
     with busy.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
         stop_opennebula(running)
-    assert "opennebula" in active(busy, "control1")
+    assert "opennebula" in active_units(busy, "control1")
     set_variables(busy, NO_WAIT | STUCK)
     with busy.running() as running:
         stop_opennebula(running)
-    assert not active(busy, "control1")
+    assert not active_units(busy, "control1")
 
 
 def test_a_stopped_oned_is_idle_but_an_unreachable_node_is_not(busy):
@@ -161,7 +161,7 @@ def test_shutdown_waits_before_it_stops_the_services(busy, monkeypatch):
 @pytest.mark.main_path
 @pytest.mark.parametrize("command", ["ha switch", "ha drill", "fence test"])
 def test_a_planned_failover_waits(busy, monkeypatch, command):
-    make_pair(busy, "heartbeat")
+    make_ha_pair(busy, "heartbeat")
 
     @contextlib.contextmanager
     def open_nodes(*_):

@@ -17,7 +17,7 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
 from tests.support.maintain.fixtures import Killed, killed_after
-from tests.support.maintain.keys import with_own_folders
+from tests.support.maintain.keys import make_etc_writable
 
 pytestmark = pytest.mark.integration
 
@@ -76,7 +76,7 @@ def test_also_if_the_earlier_was_killed_right_after_its_entry(bench, failing_che
 
 @pytest.mark.slow
 def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks):
-    with_own_folders(bench)
+    make_etc_writable(bench)
     stopped(bench, "node remove", "node1")
     with bench.running() as running:
         assert blocking_entries(running.record, "ha drill") and not blocking_entries(
@@ -172,11 +172,14 @@ def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypa
 
 @pytest.mark.slow
 def test_an_update_of_the_last_release_is_finished(bench, failing_checks):
-    bench.stage.machine("node1")
+    bench.stage.add_vm("node1")
     bench.b2ct("node drain", "node1")
     mark = bench.put("node1", "var/lib/b2ct/update", "resume an-earlier-start\n")
     bench.b2ct("update")
-    assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
+    assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (
+        {0: ("node1", "RUNNING")},
+        {},
+    )
     assert not (mark.exists() or bench.unfinished() or bench.log())
 
 

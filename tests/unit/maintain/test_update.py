@@ -15,8 +15,12 @@ from b2ct.maintain.switching.power import PowerControl
 from b2ct.maintain.updates.update import update
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
-from tests.support.maintain.fixtures import MOVING, finish, with_kills
-from tests.support.maintain.power import press
+from tests.support.maintain.fixtures import (
+    MIGRATION_OPTIONS,
+    kill_at_each_change,
+    perform_successfully,
+)
+from tests.support.maintain.power import press_power_button
 
 pytestmark = pytest.mark.integration
 
@@ -31,7 +35,9 @@ def planned(bench, failing_checks):
     with bench.running() as running:
 
         def plan(*names, limit_s=60):
-            return update(running, names or running.site.nodes, replace(MOVING, limit_s=limit_s))
+            return update(
+                running, names or running.site.nodes, replace(MIGRATION_OPTIONS, limit_s=limit_s)
+            )
 
         plan.running = running
         yield plan
@@ -43,8 +49,8 @@ def watch(bench, monkeypatch):
 
     def run(hosts, node, command, **options):
         if command.startswith(("begun=", "systemctl reboot")):
-            assert node not in dict(bench.stage.places().values())
-            assert set(bench.stage.statuses()) == {node} - {"control1"}
+            assert node not in dict(bench.stage.vm_placements().values())
+            assert set(bench.stage.host_statuses()) == {node} - {"control1"}
         return real(hosts, node, command, **options)
 
     monkeypatch.setattr(RemoteHosts, "run", run)
@@ -53,8 +59,8 @@ def watch(bench, monkeypatch):
 @pytest.mark.main_path
 def test_one_node_after_the_other_and_no_machine_stops(bench, failing_checks, monkeypatch):
     for host in ("node1", "node2", "node3"):
-        bench.stage.machine(host, 8)
-    before = bench.stage.places()
+        bench.stage.add_vm(host, 8)
+    before = bench.stage.vm_placements()
     states = set()
     bench.oned.entered = lambda one: states.add(one["lcm"])
     outdate(bench, "control1", "node1", "node3")
@@ -64,29 +70,32 @@ def test_one_node_after_the_other_and_no_machine_stops(bench, failing_checks, mo
     bench.b2ct("update")
     order = ("node1", "node3", "control1")
     assert bench.log() == [f"{name} {it}" for name in order for it in ("updates", "restarts")]
-    assert (bench.stage.places(), bench.stage.statuses()) == (before, {})
+    assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (before, {})
     assert states == {3, 4}, "RUNNING and MIGRATE"
     assert "There is nothing to do." in bench.b2ct("update").stdout
 
 
 @pytest.mark.slow
 def test_a_kill_after_each_change(bench, planned, monkeypatch):
-    bench.stage.machine("node1", moved=0.02)
+    bench.stage.add_vm("node1", moved=0.02)
     watch(bench, monkeypatch)
 
     def undo():
         outdate(bench, "node1")
         (bench.nodes / "log").write_text("")
 
-    for _ in with_kills(lambda: planned("node1"), undo):
+    for _ in kill_at_each_change(lambda: planned("node1"), undo):
         assert bench.log()[-1] == "node1 restarts" and bench.log().count("node1 restarts") == 1
-        assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
+        assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (
+            {0: ("node1", "RUNNING")},
+            {},
+        )
         assert not bench.unfinished()
 
 
 @pytest.mark.slow
 def test_it_stops_at_a_node_that_stays_broken_and_goes_on_there(bench, planned, failing_checks):
-    bench.stage.machine("node2")
+    bench.stage.add_vm("node2")
     outdate(bench, "node2", "node3")
     broken = bench.put("node2", "broken", "E: dpkg has failed\n")
     work = planned()
@@ -99,10 +108,13 @@ def test_it_stops_at_a_node_that_stays_broken_and_goes_on_there(bench, planned, 
     work.perform()
     assert work.problems == ["node2: a check fails"]
     assert bench.log() == ["node2 updates", "node2 restarts"]
-    assert bench.stage.statuses() == {"node2": 1} and bench.stage.places()[0][1] == "RUNNING"
+    assert (
+        bench.stage.host_statuses() == {"node2": 1}
+        and bench.stage.vm_placements()[0][1] == "RUNNING"
+    )
     failing_checks.clear()
-    finish(planned())
-    assert len(bench.log()) == 6 and bench.stage.places()[0] == ("node2", "RUNNING")
+    perform_successfully(planned())
+    assert len(bench.log()) == 6 and bench.stage.vm_placements()[0] == ("node2", "RUNNING")
 
 
 def test_nothing_is_begun_on_a_site_that_cannot_spare_a_node(bench, planned, failing_checks):
@@ -110,11 +122,11 @@ def test_nothing_is_begun_on_a_site_that_cannot_spare_a_node(bench, planned, fai
     failing_checks.add("node3")
     work = planned()
     work.perform()
-    assert work.problems == ["node3: a check fails"] and not bench.stage.statuses()
+    assert work.problems == ["node3: a check fails"] and not bench.stage.host_statuses()
     down = bench.put("node2", "down")
     assert "node2 cannot be asked: ssh: connect" in planned("node1").obstacles[0]
     down.unlink()
-    bench.stage.machine("node1", 1, 'SCHED_REQUIREMENTS="NAME = node1"')
+    bench.stage.add_vm("node1", 1, 'SCHED_REQUIREMENTS="NAME = node1"')
     assert "SCHED_REQUIREMENTS exclude" in planned().obstacles[0]
 
 
@@ -128,10 +140,10 @@ def test_a_machine_that_opennebula_does_not_know_is_not_killed(bench, planned):
 
 @pytest.mark.slow
 def test_a_host_that_an_admin_has_drained_stays_drained(bench, planned):
-    finish(drain.drain(planned.running, ["node1"], MOVING, partly=False))
+    perform_successfully(drain.drain(planned.running, ["node1"], MIGRATION_OPTIONS, partly=False))
     outdate(bench, "node1")
-    finish(planned())
-    assert bench.stage.statuses() == {"node1": 1} and len(bench.log()) == 2
+    perform_successfully(planned())
+    assert bench.stage.host_statuses() == {"node1": 1} and len(bench.log()) == 2
 
 
 def stopped_after_its_drain(bench):
@@ -165,19 +177,24 @@ def test_it_goes_on_if_its_packages_have_stopped_a_service(bench, failing_checks
 
 @pytest.mark.slow
 def test_an_old_update_does_not_put_back_a_host_that_was_drained_since(bench, failing_checks):
-    bench.stage.machine("node1")
+    bench.stage.add_vm("node1")
     stopped_after_its_drain(bench)
     bench.b2ct("node drain", "node1")
     bench.b2ct("update", "node2")
-    assert bench.stage.statuses() == {"node1": 1} and bench.stage.places()[0][0] != "node1"
+    assert (
+        bench.stage.host_statuses() == {"node1": 1} and bench.stage.vm_placements()[0][0] != "node1"
+    )
 
 
 @pytest.mark.slow
 def test_an_update_is_given_up_until_its_first_package(bench, failing_checks):
-    bench.stage.machine("node1")
+    bench.stage.add_vm("node1")
     stopped_after_its_drain(bench)
     bench.b2ct("give-up", "update", "node1")
-    assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
+    assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (
+        {0: ("node1", "RUNNING")},
+        {},
+    )
     assert not bench.unfinished() and not bench.log()
     said = "x: no room\ndpkg: error processing x\n script failed\nErrors:\n x\nE: dpkg (1)\n"
     bench.put("node1", "broken", said)
@@ -190,12 +207,12 @@ def alone(bench, failing_checks, monkeypatch):
     """One hypervisor, with a machine that is off. Its guests obey their power button."""
     for name in ("node2", "node3"):
         bench.stage.host(name)["status"] = 2
-    bench.stage.machine("node1", state="off")
+    bench.stage.add_vm("node1", state="off")
     outdate(bench, "node1")
     monkeypatch.setattr(
         PowerControl,
         "press_power_buttons",
-        lambda _, guests_by_host: press(bench, guests_by_host.get("node1", ())),
+        lambda _, guests_by_host: press_power_button(bench, guests_by_host.get("node1", ())),
     )
     return bench
 
@@ -203,44 +220,49 @@ def alone(bench, failing_checks, monkeypatch):
 @pytest.mark.slow
 def test_a_machine_that_is_off_may_stay(alone):
     assert "has no other host, and stays off" in alone.b2ct("update", "node1").stderr
-    assert alone.stage.places() == {0: ("node1", "POWEROFF")} and len(alone.log()) == 2
+    assert alone.stage.vm_placements() == {0: ("node1", "POWEROFF")} and len(alone.log()) == 2
 
 
 @pytest.mark.slow
 def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planned, monkeypatch):
-    alone.stage.machine("node1")
+    alone.stage.add_vm("node1")
     assert "add --interrupt" in alone.b2ct("update", "node1", code=2).stderr
-    before = (alone.stage.places(), alone.stage.statuses())
+    before = (alone.stage.vm_placements(), alone.stage.host_statuses())
     real = RemoteHosts.run
 
     def run(hosts, node, command, **options):
         if command == "systemctl reboot":
-            assert set(alone.stage.places().values()) == {("node1", "POWEROFF")}
+            assert set(alone.stage.vm_placements().values()) == {("node1", "POWEROFF")}
         return real(hosts, node, command, **options)
 
     monkeypatch.setattr(RemoteHosts, "run", run)
-    moving = replace(MOVING, consents=Consents(interrupt=True))
+    moving = replace(MIGRATION_OPTIONS, consents=Consents(interrupt=True))
     plan = partial(update, planned.running, ["node1"], moving)
-    for _ in with_kills(plan, lambda: outdate(alone, "node1")):
-        assert (alone.stage.places(), alone.stage.statuses()) == before
+    for _ in kill_at_each_change(plan, lambda: outdate(alone, "node1")):
+        assert (alone.stage.vm_placements(), alone.stage.host_statuses()) == before
 
 
 @pytest.mark.slow
 def test_a_machine_that_does_not_start_does_not_keep_an_update_unfinished(alone):
-    number = alone.stage.machine("node1", fails="boot")
+    number = alone.stage.add_vm("node1", fails="boot")
     alone.b2ct("update", "node1", "--interrupt", code=1)
     assert f"VM {number}" in alone.b2ct("give-up").stdout
     assert not alone.unfinished()
 
 
 def test_the_consent_reaches_neither_workers_nor_machines_that_came_later(alone, planned):
-    work = update(planned.running, ["node1"], replace(MOVING, consents=Consents(interrupt=True)))
-    alone.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+    work = update(
+        planned.running, ["node1"], replace(MIGRATION_OPTIONS, consents=Consents(interrupt=True))
+    )
+    alone.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
     assert "VM 1" in alone.b2ct("update", "node1", "--interrupt", code=2).stdout
-    alone.stage.machine("node1")
+    alone.stage.add_vm("node1")
     work.perform()
     assert "VM 2" in str(work.problems) and not alone.log()
-    assert [state for _, state in alone.stage.places().values()] == ["POWEROFF", *["RUNNING"] * 2]
+    assert [state for _, state in alone.stage.vm_placements().values()] == [
+        "POWEROFF",
+        *["RUNNING"] * 2,
+    ]
 
 
 @pytest.mark.parametrize(

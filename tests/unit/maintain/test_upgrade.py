@@ -30,10 +30,10 @@ from b2ct.remote.hosts import CommandResult, RemoteHosts
 from b2ct.remote.record import FILE
 from tests.lab.runs import with_vault
 from tests.support.maintain import releases
-from tests.support.maintain.control import active, make_pair, masked
-from tests.support.maintain.fixtures import Killed, finish
+from tests.support.maintain.control import active_units, make_ha_pair, masked_units
+from tests.support.maintain.fixtures import Killed, perform_successfully
 from tests.support.maintain.keys import FENCE
-from tests.support.maintain.releases import PASSWORD, SOURCE, install, publish
+from tests.support.maintain.releases import APT_SOURCE_FILE, PASSWORD, install, publish_release
 
 pytestmark = pytest.mark.integration
 
@@ -45,7 +45,7 @@ LONG = pytest.mark.lab
 def site(bench, failing_checks, monkeypatch):
     """One hypervisor with a machine, and two hosts that are not nodes: disabled, and offline."""
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
-    bench.stage.machine("node1")
+    bench.stage.add_vm("node1")
     bench.stage.host("node2")["status"] = 1
     bench.stage.host("node3")["status"] = 2
     bench.oned.entered = lambda _: pytest.fail("a machine has changed its state")
@@ -53,7 +53,7 @@ def site(bench, failing_checks, monkeypatch):
     def play(one, tag, names):
         for name in names:
             if tag == "upgrade_repository":
-                bench.put(name, SOURCE, f"{one.plan.line}\n")
+                bench.put(name, APT_SOURCE_FILE, f"{one.plan.line}\n")
             else:
                 file = bench.nodes / name / "etc/one/oned.conf"
                 file.write_text(file.read_text().replace("0.0.0.0", "127.0.0.1"))
@@ -70,14 +70,14 @@ def state(bench):
     with contextlib.closing(sqlite3.connect(bench.nodes / "database")) as database:
         found = {"database": list(database.iterdump())}
     for name in bench.data["nodes"]:
-        for file in ("installed", SOURCE, "etc/one/oned.conf", "etc/onecfg.conf"):
+        for file in ("installed", APT_SOURCE_FILE, "etc/one/oned.conf", "etc/onecfg.conf"):
             if (path := bench.nodes / name / file).exists():
                 found[name, file] = sorted(path.read_text().splitlines())
-        found[name] = active(bench, name), masked(bench, name)
+        found[name] = active_units(bench, name), masked_units(bench, name)
         record = bench.nodes / name / FILE.lstrip("/")
         found[name, "marks"] = record.exists() and '"plan"' in record.read_text()
     zone = bench.oned.world.data.get("closed", False)
-    return found | {"cloud": (bench.stage.statuses(), bench.stage.places(), zone)}
+    return found | {"cloud": (bench.stage.host_statuses(), bench.stage.vm_placements(), zone)}
 
 
 def assert_upgraded(bench, version="7.4.0", front="control1", migrations=1):
@@ -177,7 +177,7 @@ def test_from_7_0_with_the_command_and_then_a_patch_release(site):
             repo.seek(0)
             repo.write(old.replace("7.4.0", "7.4.1") + old)
         site.put("control1", "etc/one/oned.conf", "an admin's setting\n")
-        finish(upgrade(running, 1))
+        perform_successfully(upgrade(running, 1))
     assert_upgraded(site, "7.4.1")
     set_version(site, "7.2")
     said = site.b2ct("upgrade", code=2).output
@@ -329,7 +329,7 @@ def test_without_room_for_the_way_back_nothing_is_begun(site, sqlite):
 
 
 def test_the_standby_of_a_pair_has_no_database_to_measure(site):
-    make_pair(site, "pacemaker", "7.0")
+    make_ha_pair(site, "pacemaker", "7.0")
     box = site.data["hardware"]["box"]
     del box["volumes"]["images"]
     box["fence"] = FENCE
@@ -395,7 +395,7 @@ def test_a_migration_outlives_the_connection_and_a_killed_one_begins_again(
             os.killpg(int(group), signal.SIGKILL)
         work = upgrade(running, 1)
         slow.unlink()
-        finish(work)
+        perform_successfully(work)
         threads[0].join()
     assert_upgraded(site, migrations=1 + killed)
 
@@ -403,7 +403,7 @@ def test_a_migration_outlives_the_connection_and_a_killed_one_begins_again(
 @pytest.mark.slow
 @pytest.mark.parametrize("engine", ["pacemaker", pytest.param("heartbeat", marks=LONG)])
 def test_a_pair_from_6_10_migrates_once_also_after_a_failover(site, monkeypatch, engine):
-    make_pair(site, engine, "6.10")
+    make_ha_pair(site, engine, "6.10")
     install(site, "6.10.5")
     holder = site.nodes / "holder"
 
@@ -417,7 +417,7 @@ def test_a_pair_from_6_10_migrates_once_also_after_a_failover(site, monkeypatch,
         for step in work.steps[: [one.title for one in work.steps].index("Migrate the database")]:
             assert not step.do()
         hand_over(None, None, "control1")
-        assert "back to control2" in finish(upgrade(running, 1)).steps[0].title
+        assert "back to control2" in perform_successfully(upgrade(running, 1)).steps[0].title
     assert_upgraded(site, front="control2")
     assert "sunstone" not in str(state(site))
     assert engine == "heartbeat" or "scheduler" not in (site.nodes / "group").read_text()
@@ -425,7 +425,7 @@ def test_a_pair_from_6_10_migrates_once_also_after_a_failover(site, monkeypatch,
 
 @pytest.mark.slow
 def test_a_failover_during_a_step_stops_the_upgrade_until_it_is_run_again(site, monkeypatch):
-    make_pair(site, "heartbeat", "6.10")
+    make_ha_pair(site, "heartbeat", "6.10")
     install(site, "6.10.5")
     holder = site.nodes / "holder"
 
@@ -440,7 +440,7 @@ def test_a_failover_during_a_step_stops_the_upgrade_until_it_is_run_again(site, 
             work = upgrade(running, 1)
             work.perform()
         assert "have left control2" in work.problems[0]
-        finish(upgrade(running, 1))
+        perform_successfully(upgrade(running, 1))
     assert_upgraded(site, front="control2")
 
 
@@ -465,13 +465,13 @@ def test_nothing_stops_while_something_is_wrong(site):
             site.write(site.nodes / file, text)
             assert expected in problem()
             (site.nodes / file).unlink()
-        publish(site, "7.0.3")
+        publish_release(site, "7.0.3")
         assert "7.0.2-1, which a roll-back would need" in problem()
-        publish(site, "7.0.2")
-        site.write(site.nodes / "repo/7.4", releases.packages("7.4.0"))
+        publish_release(site, "7.0.2")
+        site.write(site.nodes / "repo/7.4", releases.package_list("7.4.0"))
         assert "the repository has no opennebula-migration 7.4" in problem()
-        publish(site, "7.4.0")
-        site.stage.machine("node1", state="backup")
+        publish_release(site, "7.4.0")
+        site.stage.add_vm("node1", state="backup")
         before = state(site)
         assert "busy with VM 1 (one-1)" in problem()
         with contextlib.closing(sqlite3.connect(site.nodes / "database")) as database:
@@ -487,11 +487,11 @@ def test_a_drained_hypervisor_that_is_off_follows_later(site):
     with site.running() as running:
         drain.disable(running, ["node1"])
         down = site.put("node1", "down")
-        assert "node1 cannot be asked" in finish(upgrade(running, 1)).notes[0]
+        assert "node1 cannot be asked" in perform_successfully(upgrade(running, 1)).notes[0]
         down.unlink()
         with pytest.raises(B2ctError, match=r"node1: OpenNebula 7\.0\.2 is installed"):
             refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
-        work = finish(upgrade(running, 1))
+        work = perform_successfully(upgrade(running, 1))
         assert not any("Stop" in step.title for step in work.steps)
         refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
         assert drain.is_drained(running, "node1")
@@ -537,11 +537,11 @@ def test_a_bare_playbook_refuses_another_line_before_the_repository(site):
     )
     refusal = "control1: OpenNebula 7.0.2 is installed, and site.yml has 7.4; run b2ct upgrade"
     assert refusal in done.stdout, done.stdout + done.stderr
-    assert (site.nodes / "node1" / SOURCE).exists()
+    assert (site.nodes / "node1" / APT_SOURCE_FILE).exists()
 
 
 def test_the_real_apt_upgrades_drops_what_has_ended_and_goes_back(bench, tmp_path):
-    releases.writable_etc(bench)
+    releases.give_nodes_own_etc(bench)
     for name in ("apt-get", "dpkg", "dpkg-query"):
         (bench.nodes / "bin" / name).unlink()
     bench.program(bench.nodes / "bin/sync", "#!/bin/sh\n")
@@ -565,7 +565,7 @@ def test_the_real_apt_upgrades_drops_what_has_ended_and_goes_back(bench, tmp_pat
     def after(script, version=""):
         if version:
             source = f"Types: deb\nURIs: copy:/srv/{version}\nSuites: ./\nTrusted: yes\n"
-            bench.put("node1", SOURCE, source)
+            bench.put("node1", APT_SOURCE_FILE, source)
         return subprocess.check_output(["ssh", "node1", script], text=True).strip()
 
     def step(*words):
@@ -585,4 +585,4 @@ def test_the_real_apt_upgrades_drops_what_has_ended_and_goes_back(bench, tmp_pat
     ]
     assert "6.10" not in after(installed)
     after(f"rm -r /srv/6.10.5 && {step('old-repository')} && {step('old-packages')}")
-    assert after(installed) == before and "6.10.5" in after(f"cat /{SOURCE}")
+    assert after(installed) == before and "6.10.5" in after(f"cat /{APT_SOURCE_FILE}")

@@ -11,9 +11,9 @@ from b2ct.image.capture import BOOT_LOADERS
 from b2ct.image.store import TARBALL_FILE, Manifest, add_to_store, images_folder
 from b2ct.render.el.facts import FACTS
 from tests.support.media import fattools
-from tests.support.media.make_media import SITE, base, run
+from tests.support.media.make_media import SITE, base_iso, run_b2ct
 
-__all__ = ["base"]
+__all__ = ["base_iso"]
 SYSTEM = b"the system as an archive"
 SHA256 = hashlib.sha256(SYSTEM).hexdigest()
 
@@ -39,10 +39,10 @@ def put(*, without=(), date="2026-01-01T00:00:00Z", unpacked=2 << 30):
 
 
 def image(*arguments, code=0):
-    return run("usb", "image", SITE, *arguments, "--from", "image", code=code)
+    return run_b2ct("usb", "image", SITE, *arguments, "--from", "image", code=code)
 
 
-@pytest.mark.usefixtures("base")
+@pytest.mark.usefixtures("base_iso")
 def test_the_key_carries_the_image_and_a_kickstart_that_installs_it(tmp_path):
     put()
     # A newer one of another node, which had no libvirt.
@@ -60,7 +60,7 @@ def test_the_key_carries_the_image_and_a_kickstart_that_installs_it(tmp_path):
     assert "%packages" not in text
 
 
-@pytest.mark.usefixtures("base")
+@pytest.mark.usefixtures("base_iso")
 def test_an_image_that_does_not_suit_the_nodes(tmp_path):
     out = tmp_path / "k.img"
     result = image("node1", "-o", out, code=2)
@@ -75,7 +75,7 @@ def test_an_image_that_does_not_suit_the_nodes(tmp_path):
     assert not out.exists()
 
 
-@pytest.mark.usefixtures("base")
+@pytest.mark.usefixtures("base_iso")
 def test_an_image_that_has_changed(tmp_path):
     put().system.write_bytes(SYSTEM[::-1])
     result = image("node1", "-o", tmp_path / "k.img", code=2)
@@ -84,9 +84,9 @@ def test_an_image_that_has_changed(tmp_path):
     assert not (tmp_path / "k.img").exists()
 
 
-@pytest.mark.usefixtures("base")
+@pytest.mark.usefixtures("base_iso")
 def test_check_warns_of_an_old_one():
     put()
-    told = " ".join(run("check", SITE).output.split())
+    told = " ".join(run_b2ct("check", SITE).output.split())
     assert "this system image of AlmaLinux 9 lacks" in told
     assert "rebuild it: b2ct image capture SITE NODE" in told

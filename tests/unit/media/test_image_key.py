@@ -24,7 +24,7 @@ from b2ct.model import RELEASES, Disk, Drive, ReleaseId, Volume
 from b2ct.render import NoHashes
 from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
-from tests.support.media.image_key import EXAMPLE, KEY, build, store
+from tests.support.media.image_key import EXAMPLE, REPOSITORY_KEY, store, store_fake_image
 
 __all__ = ["store"]  # for pytest
 
@@ -41,8 +41,8 @@ def make(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:
 
 
 def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
-    build(ReleaseId.DEBIAN_12)
-    build(ReleaseId.DEBIAN_13)
+    store_fake_image(ReleaseId.DEBIAN_12)
+    store_fake_image(ReleaseId.DEBIAN_13)
     out = tmp_path / "key.img"
     told = make(out, "--all")
     assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
@@ -64,7 +64,9 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
         assert f"NODES={node}\n".encode() in preseed, other
         archive = files[f"/b2ct/example-{release}.img"]
         assert preseed in archive
-        assert KEY not in archive, "the deployment adds OpenNebula's key, by its fingerprint"
+        assert REPOSITORY_KEY not in archive, (
+            "the deployment adds OpenNebula's key, by its fingerprint"
+        )
         assert f"IMAGE=/run/b2ct/key/b2ct/{release}/system.squashfs\n".encode() in archive
         assert b"USUAL_RELEASE=debian-13\n" in archive, "install.release is not on the USB key"
     report = inspect_key(out)
@@ -78,7 +80,7 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
 
 
 def test_release_restricts_the_key(tmp_path: Path) -> None:
-    build(ReleaseId.DEBIAN_12)
+    store_fake_image(ReleaseId.DEBIAN_12)
     told = make(tmp_path / "key.img", "--all", "--release", "debian-12")
     assert "installs cache1 (Debian 12)" in told
     assert "another USB key or ISO is needed for node3 (Debian 13)" in told
@@ -88,11 +90,14 @@ def test_release_restricts_the_key(tmp_path: Path) -> None:
 
 
 def test_the_key_of_a_further_repository_is_on_the_key(tmp_path: Path) -> None:
-    build(ReleaseId.DEBIAN_12)
+    store_fake_image(ReleaseId.DEBIAN_12)
     file = shutil.copytree(EXAMPLE, tmp_path / "example") / "site.yml"
     file.write_text(file.read_text().replace("family: el", "family: debian"))
     make(tmp_path / "key.img", "--all", "--release", "debian-12", site=file.parent)
-    assert KEY in read_key_folder(tmp_path / "key.img", "/b2ct")["/b2ct/example-debian-12.img"]
+    assert (
+        REPOSITORY_KEY
+        in read_key_folder(tmp_path / "key.img", "/b2ct")["/b2ct/example-debian-12.img"]
+    )
 
 
 def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -100,12 +105,12 @@ def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
     def install_packages(recipe: Recipe, *_: object, **__: object) -> Image | None:
         built.append(recipe.release.id)
-        build(recipe.release.id)
+        store_fake_image(recipe.release.id)
         return build_module.find_stored_image(recipe)
 
     monkeypatch.setattr(build_module, "read_archive", lambda _: None)
     monkeypatch.setattr(build_module, "build_image", install_packages)
-    build(ReleaseId.DEBIAN_13)
+    store_fake_image(ReleaseId.DEBIAN_13)
     assert "installs node3 (Debian 13)" in make(tmp_path / "key.img", "--all")
     assert built == [ReleaseId.DEBIAN_12]
 
@@ -130,8 +135,8 @@ def make_iso(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str
 
 def test_an_iso_has_the_installer_of_the_key_and_a_label_of_its_own(tmp_path: Path) -> None:
     """With the key's label, its boot loader could start a key that was left in the server."""
-    build(ReleaseId.DEBIAN_12)
-    build(ReleaseId.DEBIAN_13)
+    store_fake_image(ReleaseId.DEBIAN_12)
+    store_fake_image(ReleaseId.DEBIAN_13)
     make(tmp_path / "key.img", "cache1", "node3")
     told = make_iso(tmp_path / "cd.iso", "cache1", "node3")
     assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
@@ -151,7 +156,7 @@ def test_an_iso_has_the_installer_of_the_key_and_a_label_of_its_own(tmp_path: Pa
 
 
 def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
-    build(ReleaseId.DEBIAN_13)
+    store_fake_image(ReleaseId.DEBIAN_13)
     told = make_iso(tmp_path / "x.iso", "--all", "--release", "debian-13")
     assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in told
     told = make_iso(tmp_path / "y.iso", "node3", "--base", "debian-13", code=2)
@@ -174,7 +179,7 @@ def test_a_raid_needs_mdadm_and_no_other_site_gets_it(tmp_path: Path) -> None:
     assert "mdadm" in system_recipe(site, newest, services=False).packages, (
         "its initrd starts cache1"
     )
-    build(ReleaseId.DEBIAN_12)
+    store_fake_image(ReleaseId.DEBIAN_12)
     request = MediumRequest(("cache1",))
     out = tmp_path / "key.img"
     with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):

@@ -19,9 +19,9 @@ from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Method, Record, Store, now, stamp
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
-from tests.support.media.make_media import SITE, base, run
+from tests.support.media.make_media import SITE, base_iso, run_b2ct
 
-__all__ = ["base"]  # for pytest
+__all__ = ["base_iso"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -45,10 +45,10 @@ def sha256(path):
 
 
 @pytest.mark.usefixtures("kickstarts")
-def test_one_key_for_the_whole_site(base, tmp_path):
+def test_one_key_for_the_whole_site(base_iso, tmp_path):
     out = tmp_path / "site.img"
-    result = run(
-        "usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base, "-o", out
+    result = run_b2ct(
+        "usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base_iso, "-o", out
     )
     assert "site.img: " in result.stdout
     assert "label B2CT-EXAMPL" in result.stdout
@@ -57,7 +57,7 @@ def test_one_key_for_the_whole_site(base, tmp_path):
     beside = json.loads((tmp_path / "site.img.manifest.json").read_text())
     assert beside["sha256"] == sha256(out)
     assert beside["size"] == out.stat().st_size
-    assert beside["base"]["sha256"] == sha256(base)
+    assert beside["base"]["sha256"] == sha256(base_iso)
     assert beside["base"]["verified_by"] == "SHA256 given by the admin"
     assert {"mtools", "syslinux"} <= set(beside["tools"])
     assert any("inst.ks=hd:LABEL=B2CT-EXAMPL:/b2ct/" in x for x in beside["command_lines"]["menu"])
@@ -71,10 +71,10 @@ def test_one_key_for_the_whole_site(base, tmp_path):
 
 
 @pytest.mark.usefixtures("kickstarts")
-def test_inspection_of_a_key_finds_all_in_order(base, tmp_path):
+def test_inspection_of_a_key_finds_all_in_order(base_iso, tmp_path):
     out = tmp_path / "k.img"
-    run("usb", "image", SITE, "control1", "--base", base, "-o", out)
-    result = run("usb", "inspect", out)
+    run_b2ct("usb", "image", SITE, "control1", "--base", base_iso, "-o", out)
+    result = run_b2ct("usb", "inspect", out)
     assert "FAT32 at 1.0 MB, label B2CT-EXAMPL" in result.stdout
     assert "BIOS: boots by syslinux" in result.stdout
     assert "UEFI: boots /EFI/BOOT/BOOTX64.EFI" in result.stdout
@@ -84,7 +84,7 @@ def test_inspection_of_a_key_finds_all_in_order(base, tmp_path):
     )
     assert result.stdout.count("Install control1") == 1
     assert "problem" not in result.stdout
-    assert json.loads(run("usb", "inspect", out, "--json").stdout)["label"] == "B2CT-EXAMPL"
+    assert json.loads(run_b2ct("usb", "inspect", out, "--json").stdout)["label"] == "B2CT-EXAMPL"
 
 
 @pytest.mark.parametrize("command", [("usb", "image"), ("iso", "build")])
@@ -98,26 +98,28 @@ def test_a_base_for_another_cpu_level_is_refused(tmp_path, monkeypatch, command,
         assert count == 1
     iso = tmp_path / ("alma-x86_64_v2-boot.iso" if place == "name" else "boot.iso")
     iso.write_bytes(content)
-    run("base", "add", iso, "--sha256", sha256(iso))
-    refused = run(*command, SITE, "control1", "--base", iso, "-o", tmp_path / "out", code=2)
+    run_b2ct("base", "add", iso, "--sha256", sha256(iso))
+    refused = run_b2ct(*command, SITE, "control1", "--base", iso, "-o", tmp_path / "out", code=2)
     assert "is built for x86_64_v2, but b2ct installs the x86_64 packages" in refused.stderr
     assert not (tmp_path / "out").exists()
 
 
 def test_inspection_of_something_else_says_so(tmp_path):
     (tmp_path / "x").write_bytes(bytes(4096))
-    assert "is not an image of a USB key" in run("usb", "inspect", tmp_path / "x", code=2).stderr
+    assert (
+        "is not an image of a USB key" in run_b2ct("usb", "inspect", tmp_path / "x", code=2).stderr
+    )
 
 
 @pytest.mark.usefixtures("kickstarts")
 def test_inspection_of_a_damaged_key_fails(tmp_path):
     out = tmp_path / "o.img"
-    run("oemdrv", SITE, "control1", "-o", out)
+    run_b2ct("oemdrv", SITE, "control1", "-o", out)
     content = out.read_bytes()
     at = content.index(b"# control1\n")
     out.write_bytes(content[:at] + b"# CONTROL1\n" + content[at + 11 :])
     # OEMDRV's manifest names the text; a changed one must not pass.
-    result = run("usb", "inspect", out, code=2)
+    result = run_b2ct("usb", "inspect", out, code=2)
     assert "NOT as in the manifest" in result.stdout
     assert "/ks.cfg differs from the manifest" in result.stdout
     assert "has 1 problem" in result.stderr
@@ -127,7 +129,7 @@ def test_inspection_of_a_damaged_key_fails(tmp_path):
 @pytest.mark.parametrize(("name", "kind"), [("o.img", "vfat"), ("o.iso", "iso9660")])
 def test_the_name_of_the_output_chooses_stick_or_iso(tmp_path, name, kind):
     out = tmp_path / name
-    result = run("oemdrv", SITE, "--all", "-o", out)
+    result = run_b2ct("oemdrv", SITE, "--all", "-o", out)
     assert "label OEMDRV" in result.stdout
     offset = fattools.PARTITION_OFFSET if kind == "vfat" else 0
     found = fattools.probe(out, offset)
@@ -138,19 +140,21 @@ def test_the_name_of_the_output_chooses_stick_or_iso(tmp_path, name, kind):
 
 
 @pytest.mark.usefixtures("kickstarts")
-def test_the_manifest_is_there_for_programs(base, tmp_path):
+def test_the_manifest_is_there_for_programs(base_iso, tmp_path):
     out = tmp_path / "k.img"
-    result = run("usb", "image", SITE, "node1", "--base", base, "-o", out, "--json")
+    result = run_b2ct("usb", "image", SITE, "node1", "--base", base_iso, "-o", out, "--json")
     assert json.loads(result.stdout)["nodes"] == ["node1"]
     assert all(json.loads(line)["event"] == "progress" for line in result.stderr.splitlines())
 
 
 @pytest.mark.usefixtures("kickstarts")
-def test_a_size_as_in_the_site_file(base, tmp_path):
+def test_a_size_as_in_the_site_file(base_iso, tmp_path):
     out = tmp_path / "k.img"
-    run("usb", "image", SITE, "node1", "--base", base, "-o", out, "--size", "64MiB")
+    run_b2ct("usb", "image", SITE, "node1", "--base", base_iso, "-o", out, "--size", "64MiB")
     assert out.stat().st_size == 64 << 20
-    result = run("usb", "image", SITE, "node1", "--base", base, "-o", out, "--size", "much", code=2)
+    result = run_b2ct(
+        "usb", "image", SITE, "node1", "--base", base_iso, "-o", out, "--size", "much", code=2
+    )
     assert "'much' is not a size" in result.stderr
 
 
@@ -164,10 +168,12 @@ def test_a_size_as_in_the_site_file(base, tmp_path):
         (("--all",), "use several releases"),
     ],
 )
-def test_what_cannot_be_made_is_said_and_nothing_is_left(base, tmp_path, arguments, says):
+def test_what_cannot_be_made_is_said_and_nothing_is_left(base_iso, tmp_path, arguments, says):
     out = tmp_path / "out"
     out.mkdir()
-    result = run("usb", "image", SITE, *arguments, "--base", base, "-o", out / "k.img", code=2)
+    result = run_b2ct(
+        "usb", "image", SITE, *arguments, "--base", base_iso, "-o", out / "k.img", code=2
+    )
     assert says in result.stderr
     assert "hint:" in result.stderr
     assert list(out.iterdir()) == []
@@ -211,18 +217,20 @@ def test_the_base_is_that_of_the_release(needed, tmp_path):
     assert "--release" in caught.value.hint
 
 
-@pytest.mark.usefixtures("kickstarts", "base")
+@pytest.mark.usefixtures("kickstarts", "base_iso")
 def test_with_one_verified_base_none_is_asked_for(tmp_path):
-    result = run("usb", "image", SITE, "node1", "-o", tmp_path / "k.img")
+    result = run_b2ct("usb", "image", SITE, "node1", "-o", tmp_path / "k.img")
     assert "made from " in result.stdout
-    result = run("usb", "image", SITE, "node3", "--from", "mirror", "-o", tmp_path / "d", code=2)
+    result = run_b2ct(
+        "usb", "image", SITE, "node3", "--from", "mirror", "-o", tmp_path / "d", code=2
+    )
     assert "hint: b2ct base fetch debian-13-netboot" in result.stderr
 
 
 @pytest.mark.usefixtures("kickstarts")
 def test_a_base_that_nobody_verified_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    result = run(
+    result = run_b2ct(
         "usb", "image", SITE, "node1", "--base", cached_base("el9"), "-o", tmp_path / "k", code=2
     )
     assert "b2ct base add" in result.stderr
@@ -233,6 +241,6 @@ def test_a_base_that_nobody_verified_is_refused(tmp_path, monkeypatch):
 def test_a_base_of_another_release_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     iso = cached_base("el10")
-    run("base", "add", iso, "--sha256", sha256(iso))
-    result = run("usb", "image", SITE, "node1", "--base", iso, "-o", tmp_path / "k", code=2)
+    run_b2ct("base", "add", iso, "--sha256", sha256(iso))
+    result = run_b2ct("usb", "image", SITE, "node1", "--base", iso, "-o", tmp_path / "k", code=2)
     assert "laid out as EL 10, but node1 is installed with almalinux-9" in result.stderr

@@ -17,7 +17,7 @@ from b2ct.load import read_site
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
 from tests.support.sites.ipv6_only import without_ipv4
-from tests.support.sites.site_texts import notes, told
+from tests.support.sites.site_texts import notes_of, problems_of
 
 IPV4 = re.compile(r"\b\d+\.\d+\.\d+\.\d+\b")
 
@@ -37,7 +37,7 @@ def test_installers_and_roles_get_no_ipv4_address(tmp_path: Path) -> None:
 
 def test_a_galera_cluster_is_refused(tmp_path: Path) -> None:
     galera = {"mode": "galera", "nodes": ["control1", "control2"], "arbitrator": "cache1"}
-    problems = told(tmp_path, yaml.safe_dump(without_ipv4(mariadb=galera)))
+    problems = problems_of(tmp_path, yaml.safe_dump(without_ipv4(mariadb=galera)))
     assert [problem.partition(": ")[2] for problem in problems] == [
         "mariadb.mode: the members of a Galera cluster connect over IPv4, and"
         f" {name} has no IPv4 address on the service network; give it one, or write mode: single"
@@ -49,7 +49,7 @@ def test_consoles_that_listen_on_ipv4_are_noted(tmp_path: Path) -> None:
     raw = without_ipv4()
     graphics = {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": True}
     raw["opennebula"].setdefault("templates", {})["six"] = {"attributes": {"GRAPHICS": graphics}}
-    (note,) = [one for one in notes(tmp_path, yaml.safe_dump(raw)) if "templates.six.a" in one]
+    (note,) = [one for one in notes_of(tmp_path, yaml.safe_dump(raw)) if "templates.six.a" in one]
     assert note.endswith('write LISTEN: "::"')
 
 

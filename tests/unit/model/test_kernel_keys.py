@@ -19,8 +19,8 @@ from b2ct.render import NoHashes, render_all
 from iso_builder.bootconfig.model import BootChange
 from iso_builder.plan import MediaPlan
 from tests.support.sites.cloud_sites import write_site
-from tests.support.sites.kernel_settings import ROOT, site, text
-from tests.support.sites.site_texts import BASE, notes, told
+from tests.support.sites.kernel_settings import ROOT, kernel_site, kernel_site_text
+from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
 GPU = 'passthrough: ["10DE:20b5"]'
 NODE2 = """\
@@ -56,7 +56,7 @@ def variable(of: Site, name: str) -> dict[str, object]:
     ],
 )
 def test_what_cannot_work_is_refused(tmp_path: Path, key: str, said: str) -> None:
-    (problem,) = told(tmp_path, text(key))
+    (problem,) = problems_of(tmp_path, kernel_site_text(key))
     assert said in problem and "hardware.box" in problem
 
 
@@ -83,36 +83,39 @@ def test_only_check_refuses_a_kernel_without_ipv6_where_it_is_needed(
 
 
 def test_hints_lead_from_a_kickstart_s_habits_to_the_keys(tmp_path: Path) -> None:
-    first, second = told(tmp_path, text(install="kernel_arguments: iommu=pt\n  post: enrol.sh"))
+    first, second = problems_of(
+        tmp_path, kernel_site_text(install="kernel_arguments: iommu=pt\n  post: enrol.sh")
+    )
     assert "hardware.<name>.kernel_arguments" in first
     assert "install.script" in second and "site.playbooks" in second
 
 
 def test_only_hypervisors_pass_through(tmp_path: Path) -> None:
-    assert variable(site(GPU), "hardware_passthrough") == {"node1": ["10de:20b5"]}
-    (problem,) = told(tmp_path, BASE.replace("  control1:\n", f"  control1:\n    {GPU}\n"))
+    assert variable(kernel_site(GPU), "hardware_passthrough") == {"node1": ["10de:20b5"]}
+    (problem,) = problems_of(tmp_path, BASE.replace("  control1:\n", f"  control1:\n    {GPU}\n"))
     assert "control1 runs no VMs" in problem
 
 
 def test_a_node_replaces_the_keys_of_its_hardware() -> None:
     box = "kernel_arguments: a=1 b\n    serial_console: ttyS1,115200n8"
     assert variable(
-        site(box, "kernel_arguments: []\n    serial_console: none"), "hardware_kernel_arguments"
+        kernel_site(box, "kernel_arguments: []\n    serial_console: none"),
+        "hardware_kernel_arguments",
     ) == {
         "control1": ["console=tty0", "console=ttyS1,115200n8", "a=1", "b"],
         "node1": ["console=tty0"],
     }
-    own = site(GPU, "kernel_arguments: [iommu=nopt]")
+    own = kernel_site(GPU, "kernel_arguments: [iommu=nopt]")
     assert variable(own, "hardware_kernel_arguments") == {"node1": ["intel_iommu=on", "iommu=nopt"]}
 
 
 def test_a_site_without_the_keys_leaves_the_boot_loader_alone() -> None:
-    plain = inventory(site(install="serial_console: ttyS0"))
+    plain = inventory(kernel_site(install="serial_console: ttyS0"))
     assert not re.search("'hardware_|pci_devices|PCI_FILTER", str(plain.host_variables))
 
 
 def test_each_node_s_kickstart_has_its_own_arguments() -> None:
-    own = site("kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0")
+    own = kernel_site("kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0")
     control, node = (one.text for one in render_all(own, NoHashes(), jobs=1))
     assert '--append="console=tty0 console=ttyS0 a=1"' in control
     assert '--append="console=tty0 console=ttyS1 a=1"' in node
@@ -120,12 +123,14 @@ def test_each_node_s_kickstart_has_its_own_arguments() -> None:
 
 def test_the_bios_menu_cuts_no_entry():
     among = [RELEASES[ReleaseId("almalinux-9")]]
-    entries = boot_menu(select_nodes(site(), MediumRequest(everything=True), among=among), "/ks")
+    entries = boot_menu(
+        select_nodes(kernel_site(), MediumRequest(everything=True), among=among), "/ks"
+    )
     assert max(len(entry.title) for entry in entries) <= 56  # the width of syslinux's menu
 
 
 def test_the_menu_starts_each_node_s_installer_on_its_console() -> None:
-    own = site(node1="serial_console: ttyS1", install="serial_console: ttyS0")
+    own = kernel_site(node1="serial_console: ttyS1", install="serial_console: ttyS0")
     among = [RELEASES[ReleaseId("almalinux-9")]]
     entries = boot_menu(select_nodes(own, MediumRequest(everything=True), among=among), "/ks")
     change = BootChange(MediaPlan(label="X", title="x", entries=entries, serial="ttyS0"), "OLD")
@@ -142,7 +147,7 @@ def test_the_menu_starts_each_node_s_installer_on_its_console() -> None:
 def test_no_other_host_offers_a_card_that_it_needs(
     version: str, filters: list, guarded: dict
 ) -> None:
-    own = site(node1=GPU, more=f"{NODE2}opennebula: {{version: '{version}'}}\n")
+    own = kernel_site(node1=GPU, extra_sections=f"{NODE2}opennebula: {{version: '{version}'}}\n")
     hosts = inventory(own).site_variables["opennebula_objects_hosts"]
     assert [host.get("attributes", {}).get("PCI_FILTER") for host in hosts] == filters
     assert variable(own, "hardware_offered_devices") == guarded
@@ -155,10 +160,15 @@ def test_notes_lead_from_a_template_and_a_filter_to_the_key(tmp_path: Path) -> N
         "templates: {vm: {attributes: {CPU: 1, MEMORY: 512, PCI: [{VENDOR: 10de, DEVICE: '%s'}]}}}"
     )
     by_hand = "hosts: {node1: {attributes: {PCI_FILTER: '10de:*'}}}"
-    found = notes(tmp_path, text(GPU, more=f"opennebula: {{{template % '2330'}, {by_hand}}}\n"))
+    found = notes_of(
+        tmp_path,
+        kernel_site_text(GPU, extra_sections=f"opennebula: {{{template % '2330'}, {by_hand}}}\n"),
+    )
     assert sum('add passthrough: ["10de:2330"]' in note for note in found) == 1
     assert sum("PCI_FILTER: this replaces the filter" in note for note in found) == 1
-    found = notes(tmp_path, text(GPU, more=f"opennebula: {{{template % '20b5'}}}\n"))
+    found = notes_of(
+        tmp_path, kernel_site_text(GPU, extra_sections=f"opennebula: {{{template % '20b5'}}}\n")
+    )
     assert not [note for note in found if "passthrough" in note]
 
 
@@ -183,7 +193,7 @@ def test_the_probe_s_filter_is_replaced_whole(written: str) -> None:
 
 def test_a_rehearsal_has_neither_the_cards_nor_the_site_s_own_steps(tmp_path: Path) -> None:
     box = f"{GPU}\n    serial_console: ttyS1\n    kernel_arguments: a=1 hugepages=64"
-    written = text(box, install="script: enrol.sh")
+    written = kernel_site_text(box, install="script: enrol.sh")
     (tmp_path / "site.yml").write_text(
         written.replace("site:\n", "site:\n  playbooks: {after: [a.yml]}\n")
     )

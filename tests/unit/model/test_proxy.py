@@ -21,8 +21,8 @@ from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.nodes.proxy import matches_destination
 from b2ct.render import NoHashes, render_node
-from tests.support.sites.proxy import CA, PEM, load, text
-from tests.support.sites.site_texts import BASE, notes, told
+from tests.support.sites.proxy import CA, PEM, load_with_ca, site_text_with
+from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
 PROXY = "http://squid.example.net:3128"
 EPEL = (
@@ -82,20 +82,22 @@ def medium(site: Site, name: str = "") -> str:
 )
 def test_bad_input_is_named(site: str, install: str, message: str, tmp_path: Path) -> None:
     (tmp_path / "key.pem").write_text(PEM + CA.private_key_pem.bytes().decode())
-    (problem,) = told(tmp_path, text(site, install))
+    (problem,) = problems_of(tmp_path, site_text_with(site, install))
     assert message in problem
     assert re.match(r"[1-9]\d*: ", problem)
     assert "not-real" not in problem
 
 
 def test_centos_7_refuses_the_proxy_by_name(tmp_path: Path) -> None:
-    (problem,) = told(tmp_path, text(f"proxy: {PROXY}", "allow_legacy: true", "centos-7"))
+    (problem,) = problems_of(
+        tmp_path, site_text_with(f"proxy: {PROXY}", "allow_legacy: true", "centos-7")
+    )
     assert "site.proxy: this is not supported for CentOS 7.9" in problem
 
 
 def test_the_certificate_of_a_server_is_no_authority(tmp_path: Path) -> None:
     CA.issue_cert("mirror.example.net").cert_chain_pems[0].write_to_path(tmp_path / "leaf.pem")
-    found = notes(tmp_path, text("trust: [leaf.pem]"))
+    found = notes_of(tmp_path, site_text_with("trust: [leaf.pem]"))
     assert any("is the certificate of a server" in one for one in found)
 
 
@@ -125,7 +127,9 @@ def test_workstation_and_nodes_agree_about_what_is_inside(url: str, inside: bool
 
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-9", "almalinux-10"])
 def test_anaconda_gets_proxy_and_authority(release: str, tmp_path: Path) -> None:
-    kickstart = medium(load(tmp_path, text(f"proxy: {PROXY}\n  trust: [ca.pem]", "", release)))
+    kickstart = medium(
+        load_with_ca(tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", release))
+    )
     sources = re.findall(r"(?m)^(?:url|repo) --.*", kickstart)
     assert len(sources) == 2
     (bundle,) = {re.findall(rf"--proxy={PROXY} --sslcacert=(\S+)$", one)[0] for one in sources}
@@ -137,9 +141,11 @@ def test_anaconda_gets_proxy_and_authority(release: str, tmp_path: Path) -> None
 
 @pytest.mark.parametrize("host", ["mirror.{domain}", "10.20.0.5", "mirror.example.net"])
 def test_a_mirror_inside_is_reached_directly(host: str, tmp_path: Path) -> None:
-    host = host.format(domain=load(tmp_path, BASE).site.domain)
+    host = host.format(domain=load_with_ca(tmp_path, BASE).site.domain)
     proxy = f"proxy: {{url: '{PROXY}', direct: [.example.net]}}"
-    site = load(tmp_path, text(proxy, f"mirrors: {{almalinux-9: {{url: 'https://{host}/9'}}}}"))
+    site = load_with_ca(
+        tmp_path, site_text_with(proxy, f"mirrors: {{almalinux-9: {{url: 'https://{host}/9'}}}}")
+    )
     assert "--proxy" not in medium(site)
     assert proxy_for(site, "https://downloads.opennebula.io/repo") == PROXY
     variables = inventory(site).host_variables[next(iter(site.nodes))]
@@ -163,7 +169,9 @@ def run_on_new_system(answers: str, root: Path) -> None:
 
 def test_installed_el_has_the_mirror(tmp_path: Path) -> None:
     mirror = "https://mirror.example.org/almalinux/9"
-    kickstart = medium(load(tmp_path, text("", f"mirrors: {{almalinux-9: {{url: '{mirror}'}}}}")))
+    kickstart = medium(
+        load_with_ca(tmp_path, site_text_with("", f"mirrors: {{almalinux-9: {{url: '{mirror}'}}}}"))
+    )
     repos = tmp_path / "etc/yum.repos.d/almalinux.repo"
     for path in (repos, tmp_path / "etc/dnf/dnf.conf"):
         path.parent.mkdir(parents=True)
@@ -178,7 +186,9 @@ def test_installed_el_has_the_mirror(tmp_path: Path) -> None:
 
 
 def test_installed_debian_has_proxy_and_authority(tmp_path: Path) -> None:
-    site = load(tmp_path, text(f"proxy: {PROXY}\n  trust: [ca.pem]", "", "debian-12"))
+    site = load_with_ca(
+        tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", "debian-12")
+    )
     run_on_new_system(medium(site), tmp_path)
     assert f'https::Proxy "{PROXY}"' in (tmp_path / "etc/apt/apt.conf.d/90b2ct-proxy").read_text()
     (authority,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
@@ -222,9 +232,9 @@ def test_each_family_gets_its_packages(tmp_path: Path) -> None:
         "packages: [tmux, {name: vim-enhanced, family: el}, {name: vim, family: debian},"
         " {name: htop, repository: epel}, '@infiniband', '@rare']"
     )
-    content = text("", f"{EPEL}\n  {packages}", nodes=DEBIAN_NODE)
-    site = load(tmp_path, content)
-    assert not [one for one in notes(tmp_path, content) if "install.packages" in one]
+    content = site_text_with("", f"{EPEL}\n  {packages}", nodes=DEBIAN_NODE)
+    site = load_with_ca(tmp_path, content)
+    assert not [one for one in notes_of(tmp_path, content) if "install.packages" in one]
     kickstart = medium(site)
     section = set(re.findall(r"(?ms)^%packages\n(.*?)^%end", kickstart)[0].split())
     assert section & {"tmux", "vim-enhanced", "vim", "htop", "@infiniband", "@rare"} == {
@@ -241,13 +251,13 @@ def test_each_family_gets_its_packages(tmp_path: Path) -> None:
 
 
 def test_plain_names_beside_a_repository_and_two_families_get_notes(tmp_path: Path) -> None:
-    content = text("", f"{EPEL}\n  packages: [htop, vim-enhanced]", nodes=DEBIAN_NODE)
-    found = "\n".join(notes(tmp_path, content))
+    content = site_text_with("", f"{EPEL}\n  packages: [htop, vim-enhanced]", nodes=DEBIAN_NODE)
+    found = "\n".join(notes_of(tmp_path, content))
     assert "write {name: htop, repository: epel}" in found
     assert "write {name: htop, family: el}" in found
 
 
 def test_the_lab_needs_no_file_of_an_authority(tmp_path: Path) -> None:
-    site = load(tmp_path, text("trust: [ca.pem]"))
+    site = load_with_ca(tmp_path, site_text_with("trust: [ca.pem]"))
     copy = lab_site(read_site(tmp_path), list(site.nodes), rehearsal=False).text
     assert PEM in yaml.safe_load(copy)["site"]["trust"][0]

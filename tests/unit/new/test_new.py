@@ -25,12 +25,17 @@ from b2ct.model import Disk
 from b2ct.model.paths import DATASTORES
 from b2ct.new import read_defaults
 from b2ct.schema import schema_text
-from tests.support.sites.new_command import NEEDED, new, other_hints, surroundings
+from tests.support.sites.new_command import (
+    REQUIRED_OPTIONS,
+    blank_workstation,
+    hints_except_macs,
+    run_new,
+)
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.sites.vaults import vault_texts
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
-__all__ = ["surroundings"]  # for pytest
+__all__ = ["blank_workstation"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -49,7 +54,7 @@ pytestmark = pytest.mark.integration
     ],
 )
 def test_what_it_writes_is_sound(more: tuple[str, ...]) -> None:
-    done = new("torino", *NEEDED, *more)
+    done = run_new("torino", *REQUIRED_OPTIONS, *more)
     assert done.exit_code == 0, done.output
     site = load_site(Path("inventories/torino"))
     assert site.site.name == "torino"
@@ -71,7 +76,7 @@ def test_what_it_writes_is_sound(more: tuple[str, ...]) -> None:
 def test_the_newest_line_of_the_release_is_written(
     release: str, more: tuple[str, ...], version: str
 ) -> None:
-    done = new("torino", *NEEDED, "--release", release, *more)
+    done = run_new("torino", *REQUIRED_OPTIONS, "--release", release, *more)
     assert load_site(Path("inventories/torino")).opennebula.version == version
     assert (f"b2ct base fetch {release}" in done.output) == (release != "debian-13")
     assert done.output.index('sudo "$(command -v b2ct)" usb write') < done.output.index(
@@ -81,7 +86,10 @@ def test_the_newest_line_of_the_release_is_written(
 
 def test_a_virtual_machine_can_start_at_once() -> None:
     """The range is free, the hypervisors have a bridge, and the admin's key opens the machine."""
-    assert new("torino", *NEEDED, "--controls", "2", "--hypervisors", "190").exit_code == 0
+    assert (
+        run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", "--hypervisors", "190").exit_code
+        == 0
+    )
     site = load_site(Path("inventories/torino"))
     (machines,) = virtual_networks(site)
     assert machines == "service"
@@ -120,7 +128,7 @@ def test_a_virtual_machine_can_start_at_once() -> None:
 def test_without_a_range_virtual_machines_have_a_private_network(
     more: tuple[str, ...], subnet: str
 ) -> None:
-    done = new("torino", *NEEDED, "--vm-range", "none", *more)
+    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "none", *more)
     assert done.exit_code == 0, done.output
     site = load_site(Path("inventories/torino"))
     (machines,) = virtual_networks(site)
@@ -133,14 +141,14 @@ def test_without_a_range_virtual_machines_have_a_private_network(
 
 
 def test_a_site_without_hypervisors_has_no_virtual_machines() -> None:
-    assert new("torino", *NEEDED, "--hypervisors", "0").exit_code == 0
+    assert run_new("torino", *REQUIRED_OPTIONS, "--hypervisors", "0").exit_code == 0
     site = load_site(Path("inventories/torino"))
     assert (virtual_networks(site), site.opennebula.images) == ({}, {})
     assert all(link.bridge is None for node in site.resolved.values() for link in node.links)
 
 
 def test_the_nodes_keep_out_of_the_range() -> None:
-    done = new("torino", *NEEDED, "--vm-range", "10.20.0.10 - 10.20.0.21")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "10.20.0.10 - 10.20.0.21")
     assert done.exit_code == 0, done.output
     nodes = load_site(Path("inventories/torino")).resolved.values()
     assert [node.address for node in nodes] == ["10.20.0.22", "10.20.0.23", "10.20.0.24"]
@@ -157,7 +165,7 @@ def test_the_nodes_keep_out_of_the_range() -> None:
     ],
 )
 def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
-    done = new("torino", *NEEDED, "--vm-range", answer)
+    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", answer)
     assert done.exit_code == 2
     assert "--vm-range: " in done.stderr
     assert told in done.stderr
@@ -185,7 +193,7 @@ def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
     ],
 )
 def test_the_disk_and_the_card_are_as_told(answer: str, disk: dict[str, object]) -> None:
-    done = new("torino", *NEEDED, "--disk", answer, "--card", "enp1s0f0")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", answer, "--card", "enp1s0f0")
     assert done.exit_code == 0, done.output
     server = load_site(Path("inventories/torino")).hardware["server"]
     assert server.nics == ("enp1s0f0",)
@@ -209,15 +217,17 @@ def test_the_disk_and_the_card_are_as_told(answer: str, disk: dict[str, object])
     ],
 )
 def test_what_names_no_disk_is_refused(answer: str, told: str) -> None:
-    done = new("torino", *NEEDED, "--disk", answer)
+    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", answer)
     assert done.exit_code == 2
     assert told in done.stderr
     assert not Path("inventories").exists()
 
 
-def test_it_writes_an_encrypted_vault_when_it_can(surroundings: Path) -> None:
-    (surroundings / "password").write_text("correct horse\n")
-    done = new("torino", *NEEDED, "--vault-password-file", "password", "--admin", "ada")
+def test_it_writes_an_encrypted_vault_when_it_can(blank_workstation: Path) -> None:
+    (blank_workstation / "password").write_text("correct horse\n")
+    done = run_new(
+        "torino", *REQUIRED_OPTIONS, "--vault-password-file", "password", "--admin", "ada"
+    )
     assert done.exit_code == 0
     folder = Path("inventories/torino")
     assert (folder / "vault.yml").read_bytes().startswith(b"$ANSIBLE_VAULT;")
@@ -235,7 +245,7 @@ def test_it_writes_an_encrypted_vault_when_it_can(surroundings: Path) -> None:
 def test_the_new_vault_has_all_that_the_roles_want(more: tuple[str, ...]) -> None:
     Path("password").write_text("correct horse\n")
     key = ("--vault-password-file", "password")
-    done = new("torino", *NEEDED, *more, *key)
+    done = run_new("torino", *REQUIRED_OPTIONS, *more, *key)
     assert done.exit_code == 0, done.output
     checked = CliRunner().invoke(main, ["check", "torino", *key])
     assert checked.exit_code == 0, checked.output
@@ -243,13 +253,13 @@ def test_the_new_vault_has_all_that_the_roles_want(more: tuple[str, ...]) -> Non
 
 
 def test_the_next_steps_name_the_secrets_of_the_roles() -> None:
-    done = new("torino", *NEEDED)
+    done = run_new("torino", *REQUIRED_OPTIONS)
     assert "vault_oneadmin_password: …" in done.output
     assert "vault_opennebula_db_password: …" in done.output
 
 
 def test_all_unfit_answers_are_told_in_one_run() -> None:
-    done = new("Torino!", "--subnet", "10.0.0.1/24", "--release", "centos-7", "--controls", "0")
+    done = run_new("Torino!", "--subnet", "10.0.0.1/24", "--release", "centos-7", "--controls", "0")
     assert done.exit_code == 2
     told = {line.partition(":")[0] for line in done.stderr.splitlines()[:-1]}
     assert told == {
@@ -264,19 +274,19 @@ def test_all_unfit_answers_are_told_in_one_run() -> None:
 
 
 def test_answers_that_do_not_go_together() -> None:
-    done = new("torino", *NEEDED, "--gateway", "10.99.0.1", "--hypervisors", "200")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--gateway", "10.99.0.1", "--hypervisors", "200")
     assert "--gateway: 10.99.0.1 is not a host address of 10.20.0.0/24" in done.stderr
-    done = new("torino", *NEEDED, "--subnet", "10.20.0.0/28", "--hypervisors", "20")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--subnet", "10.20.0.0/28", "--hypervisors", "20")
     assert "--subnet: 10.20.0.0/28 has too few addresses for 21 nodes" in done.stderr
 
 
 @pytest.mark.parametrize("existing", ["site.yml", "vault.yml"])
-def test_it_writes_over_nothing(existing: str, surroundings: Path) -> None:
+def test_it_writes_over_nothing(existing: str, blank_workstation: Path) -> None:
     folder = Path("inventories/torino")
     folder.mkdir(parents=True)
     (folder / existing).write_text("mine")
-    (surroundings / "password").write_text("x")
-    done = new("torino", *NEEDED, "--vault-password-file", "password")
+    (blank_workstation / "password").write_text("x")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "password")
     assert done.exit_code == 2
     assert f"{existing} already exists" in done.stderr
     assert [path.name for path in folder.iterdir()] == [existing]
@@ -284,7 +294,7 @@ def test_it_writes_over_nothing(existing: str, surroundings: Path) -> None:
 
 
 def test_a_full_disk_leaves_no_vault_without_a_site(
-    surroundings: Path, monkeypatch: pytest.MonkeyPatch
+    blank_workstation: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write = Path.write_bytes
 
@@ -293,26 +303,26 @@ def test_a_full_disk_leaves_no_vault_without_a_site(
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         write(path, content)
 
-    (surroundings / "password").write_text("x")
+    (blank_workstation / "password").write_text("x")
     monkeypatch.setattr(Path, "write_bytes", full)
-    options = ("torino", *NEEDED, "--vault-password-file", "password")
-    done = new(*options)
+    options = ("torino", *REQUIRED_OPTIONS, "--vault-password-file", "password")
+    done = run_new(*options)
     assert (done.exit_code, "No space left on device" in done.stderr) == (2, True)
     monkeypatch.undo()
-    monkeypatch.chdir(surroundings)
-    assert new(*options).exit_code == 0
+    monkeypatch.chdir(blank_workstation)
+    assert run_new(*options).exit_code == 0
 
 
 def test_a_missing_vault_password_stops_it() -> None:
-    done = new("torino", *NEEDED, "--vault-password-file", "nowhere")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "nowhere")
     assert done.exit_code == 2
     assert "cannot get the vault password" in done.stderr
     assert not Path("inventories").exists()
 
 
-def test_a_folder_that_cannot_be_made(surroundings: Path) -> None:
-    (surroundings / "file").write_text("")
-    done = new("file/torino", *NEEDED)
+def test_a_folder_that_cannot_be_made(blank_workstation: Path) -> None:
+    (blank_workstation / "file").write_text("")
+    done = run_new("file/torino", *REQUIRED_OPTIONS)
     assert done.exit_code == 2
     assert "cannot create the folder file/torino" in done.stderr
 
@@ -343,10 +353,12 @@ def test_the_machine_at_hand_is_asked_first(
     assert machine.language == "ja_JP.UTF-8"
 
 
-def test_questions_at_a_terminal(surroundings: Path) -> None:
+def test_questions_at_a_terminal(blank_workstation: Path) -> None:
     """Each answer is judged at once, and Enter takes the guess."""
     program = Path(sys.executable).parent / "b2ct"
-    child = pexpect.spawn(str(program), ["new", "torino"], cwd=surroundings, timeout=FAR_S)
+    child = pexpect.spawn(
+        str(program), ["new", "torino"], cwd=blank_workstation, timeout=LONG_TIMEOUT_S
+    )
     child.expect("DNS domain of the nodes")
     child.sendline("under_score.example")
     child.expect("is not a valid domain name")
@@ -391,7 +403,7 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     child.expect(pexpect.EOF)
     child.close()
     assert child.exitstatus == 0
-    site = load_site(surroundings / "inventories" / "torino")
+    site = load_site(blank_workstation / "inventories" / "torino")
     assert site.site.admins[0].name == "ada"
     assert len(site.nodes) == 5
     assert site.install.release == "debian-13"
@@ -400,16 +412,16 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
 
 def test_without_a_disk_the_installer_takes_the_only_one() -> None:
     """The rule must match exactly one disk, so no disk is guessed."""
-    done = new("torino", "--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--yes")
+    done = run_new("torino", "--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--yes")
     assert done.exit_code == 0, done.output
     assert "each server must have exactly one fixed disk" in done.stderr
     assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
 
 
 def test_without_questions_the_release_stays_and_gets_a_note() -> None:
-    assert "debian-13 is the best tested" in new("torino", *NEEDED, "--yes").stderr
+    assert "debian-13 is the best tested" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
     assert load_site(Path("inventories/torino")).install.release == "almalinux-9"
-    assert new("chosen", *NEEDED, "--release", "almalinux-9").stderr == ""
+    assert run_new("chosen", *REQUIRED_OPTIONS, "--release", "almalinux-9").stderr == ""
 
 
 @pytest.mark.parametrize(
@@ -422,19 +434,21 @@ def test_without_questions_the_release_stays_and_gets_a_note() -> None:
     ids=lambda more: more[1],
 )
 def test_two_control_nodes_are_a_pair(more: tuple[str, ...]) -> None:
-    done = new("torino", *NEEDED, "--controls", "2", *more)
+    done = run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", *more)
     assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in done.stderr
     assert "vault_fence_passwords: {control1: …, control2: …}" in done.stdout
     loaded = read_site(Path("inventories/torino"))
     assert loaded.site.ha_nodes == ("control1", "control2")
     failover = resolve_ha_pair(loaded.site)
     assert failover and failover.mounts(DATASTORES), "the other node needs the images, too"
-    assert other_hints(loaded) == ["name a second network under links"]
+    assert hints_except_macs(loaded) == ["name a second network under links"]
 
 
 def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
     servers = ("--dns", "10.20.0.21, 10.20.0.249", "--ntp", "ntp.example.org 10.20.0.22")
-    done = new("torino", *NEEDED, *servers, "--controls", "2", "--boards", "10.20.0.11,10.20.0.5")
+    done = run_new(
+        "torino", *REQUIRED_OPTIONS, *servers, "--controls", "2", "--boards", "10.20.0.11,10.20.0.5"
+    )
     assert done.exit_code == 0, done.output
     site = load_site(Path("inventories/torino"))
     assert list(map(str, site.site.dns.servers)) == ["10.20.0.21", "10.20.0.249"]
@@ -456,13 +470,13 @@ def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
     ],
 )
 def test_wrong_servers_and_boards_are_refused(words: str, told: str) -> None:
-    done = new("torino", *NEEDED, *words.split())
+    done = run_new("torino", *REQUIRED_OPTIONS, *words.split())
     assert (done.exit_code, told in done.stderr) == (2, True), done.output
 
 
 def with_further_node(*changes: str) -> Path:
     """Return a new site with a node that has only a name, an address and a MAC address."""
-    new("torino", *NEEDED, "--release", "debian-13")
+    run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13")
     file = Path("inventories/torino/site.yml")
     node = '  node4: {macs: {eno1: "52:54:00:20:01:41"}, addresses: {service: 10.20.0.24}}\n'
     file.write_text(file.read_text().replace(*changes or ("", "")) + node)
@@ -479,7 +493,7 @@ def test_a_further_node_needs_only_name_address_and_mac() -> None:
     loaded = read_site(file)
     node = loaded.site.resolved["node4"]
     assert (node.roles, node.links[0].bridge) == (("hypervisor",), "br-service")
-    assert (other_hints(loaded), editor_s_messages(file)) == ([], [])
+    assert (hints_except_macs(loaded), editor_s_messages(file)) == ([], [])
     Path("more.csv").write_text("node,eno1\nnode5,52:54:00:20:01:51\n")
     done = CliRunner().invoke(main, ["discover", "more.csv", "torino", "--like", "node4", "--yes"])
     assert done.exit_code == 0, done.output
@@ -506,7 +520,7 @@ def test_a_mistake_in_the_nodes_defaults_is_told_once(old: str, typed: str, told
 
 @pytest.mark.parametrize("site", ["torino", "my sites/torino"])
 def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) -> None:
-    file = Path(new(site, *NEEDED).stdout.splitlines()[0].removeprefix("wrote "))
+    file = Path(run_new(site, *REQUIRED_OPTIONS).stdout.splitlines()[0].removeprefix("wrote "))
     for command in re.findall(r"(?m)^#.*  b2ct ((?:schema|check) .*)", file.read_text()):
         assert CliRunner().invoke(main, shlex.split(command)).exit_code == 0
     (schema,) = re.findall(r"\$schema=(.*)", file.read_text())
@@ -514,5 +528,5 @@ def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) 
 
 
 def test_a_bare_letter_in_the_size_of_the_disk_gets_a_note() -> None:
-    done = new("torino", *NEEDED, "--disk", "ssd 480G")
+    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", "ssd 480G")
     assert "note: 480G is read as 480GiB" in done.stderr

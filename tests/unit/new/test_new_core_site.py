@@ -11,11 +11,16 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.load import load_site, read_site
 from b2ct.model import Site
-from tests.support.sites.new_command import NEEDED, new, other_hints, surroundings
+from tests.support.sites.new_command import (
+    REQUIRED_OPTIONS,
+    blank_workstation,
+    hints_except_macs,
+    run_new,
+)
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.sites.vaults import vault_texts
 
-__all__ = ["surroundings"]
+__all__ = ["blank_workstation"]
 
 FOLDER = Path("inventories/torino")
 WWID = "3600508b400105e210000900000490000"
@@ -25,7 +30,7 @@ ISCSI = f"--san iscsi --luns {WWID} --targets {TARGET}"
 
 
 def written(options: str) -> Site:
-    done = new("torino", *NEEDED, "--release", "debian-13", *shlex.split(options))
+    done = run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13", *shlex.split(options))
     assert done.exit_code == 0, done.output
     checked = CliRunner().invoke(main, ["check", "torino"])
     assert checked.exit_code == 0, checked.output
@@ -81,7 +86,7 @@ def test_only_the_hypervisors_get_the_fibre_channel_san_and_its_fencing() -> Non
     options = site.resolved["node3"].fence[0].options
     assert (options["ip"], options["username"]) == ("bmc-node3.cloud.example.org", "root")
     assert site.resolved["control1"].fence == ()
-    assert other_hints(read_site(FOLDER)) == []
+    assert hints_except_macs(read_site(FOLDER)) == []
 
 
 def test_the_hypervisors_reach_each_portal_and_keep_clear_of_portals_and_bmcs() -> None:
@@ -97,7 +102,7 @@ def test_the_hypervisors_reach_each_portal_and_keep_clear_of_portals_and_bmcs() 
     ]
     assert site.resolved["node2"].fence[0].options["ip"] == "10.30.0.22"
     assert site.resolved["control1"].nics == ("eno1", "eno2")
-    assert other_hints(read_site(FOLDER)) == []
+    assert hints_except_macs(read_site(FOLDER)) == []
 
 
 def test_portals_on_the_service_network_need_no_other() -> None:
@@ -115,7 +120,9 @@ def test_a_release_without_gfs2_gets_the_lvm_drivers() -> None:
 def test_the_vault_has_the_passwords_of_the_san() -> None:
     Path("password").write_text("correct horse\n")
     key = ("--vault-password-file", "password")
-    done = new("torino", *NEEDED, *key, *f"{ISCSI} --portals 10.40.0.1 --chap-user ada".split())
+    done = run_new(
+        "torino", *REQUIRED_OPTIONS, *key, *f"{ISCSI} --portals 10.40.0.1 --chap-user ada".split()
+    )
     assert "vault_fence_passwords" in done.stdout
     assert "vault_san_chap_password" in done.stdout
     checked = CliRunner().invoke(main, ["check", "torino", *key])
@@ -168,7 +175,7 @@ def test_the_vault_has_the_passwords_of_the_san() -> None:
     ],
 )
 def test_a_mistake_is_one_problem_of_its_option(options: str, message: str) -> None:
-    done = new("torino", *NEEDED, *shlex.split(options))
+    done = run_new("torino", *REQUIRED_OPTIONS, *shlex.split(options))
     problem, count = done.stderr.splitlines()
     assert (done.exit_code, count) == (2, "1 problem found.")
     assert problem.startswith("--")
@@ -222,12 +229,12 @@ def test_a_san_without_a_pair_asks_for_the_bmcs_user(monkeypatch: pytest.MonkeyP
 
 
 def test_the_help_and_the_note_say_that_the_default_release_is_not_the_suggested_one() -> None:
-    assert "as with --yes, the default is almalinux-9" in " ".join(new("--help").output.split())
-    assert "which the prompt suggests" in new("torino", *NEEDED, "--yes").stderr
+    assert "as with --yes, the default is almalinux-9" in " ".join(run_new("--help").output.split())
+    assert "which the prompt suggests" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
 
 
 def test_check_notes_a_bond_that_is_listed_as_a_nic() -> None:
     written("")
     file = FOLDER / "site.yml"
     file.write_text(file.read_text().replace("eno1", "bond0"))
-    assert any("bonds: {bond0: {members:" in hint for hint in other_hints(read_site(file)))
+    assert any("bonds: {bond0: {members:" in hint for hint in hints_except_macs(read_site(file)))

@@ -14,7 +14,7 @@ from b2ct.node import client
 from b2ct.node.bans import BanManager, Bans
 from b2ct.node.programs.ban_list import BanList, download, parse
 from b2ct.node.programs.guard.values import check_text
-from tests.support.node.ban_lists import NOW, OTHERS, SUBJECT, Site
+from tests.support.node.ban_lists import NOW, SUBJECT, UNRELATED_ENTRIES, BanListSite
 from tests.support.opennebula.fixtures import make_oned
 
 __all__ = ["make_oned"]  # for pytest
@@ -25,17 +25,17 @@ DAY = 86400
 @pytest.fixture
 def site(make_oned):
     with make_oned() as oned:
-        yield Site(oned)
+        yield BanListSite(oned)
 
 
 def test_a_list_bans_and_a_newer_one_lifts(site):
-    assert site.take(f"ADA\n{SUBJECT}\nunknown\n", NOW - 9) == []
+    assert site.apply_ban_list(f"ADA\n{SUBJECT}\nunknown\n", NOW - 9) == []
     assert site.disabled == ["ada", "carl"]
     changes = len(site.oned.changes())
-    site.take(f"ada\n{SUBJECT}\n", NOW - 9)
+    site.apply_ban_list(f"ada\n{SUBJECT}\n", NOW - 9)
     assert len(site.oned.changes()) == changes
-    assert site.take("ada\n") == []
-    (ban,) = Bans.read(site.own.info).all
+    assert site.apply_ban_list("ada\n") == []
+    (ban,) = Bans.read(site.node_client.info).all
     assert site.disabled == ["ada"] and ban.findtext("TEMPLATE/FORMAT") == "1"
 
 
@@ -45,32 +45,32 @@ def test_a_list_bans_and_a_newer_one_lifts(site):
         ("", NOW),
         ("# nobody\n", NOW),
         ("Forbidden\n", NOW),
-        (f"{OTHERS}ad", NOW),
-        (OTHERS, 0),
-        (OTHERS, NOW - 21 * DAY),
-        (OTHERS, NOW - 8 * DAY),
+        (f"{UNRELATED_ENTRIES}ad", NOW),
+        (UNRELATED_ENTRIES, 0),
+        (UNRELATED_ENTRIES, NOW - 21 * DAY),
+        (UNRELATED_ENTRIES, NOW - 8 * DAY),
         ("other\nBad Gateway\n", NOW),
         ("<html>\nbob\n</html>", NOW),
         (BanList(frozenset(), 0, "cannot be fetched"), 0),
     ],
 )
 def test_an_empty_old_or_broken_list_lifts_nothing(site, text, date):
-    site.take("ada\n", NOW - 20 * DAY)
+    site.apply_ban_list("ada\n", NOW - 20 * DAY)
     site("one.user.enable", site.users["ada"], True)  # as an administrator of her group can
-    assert len(site.take(text, date)) == 1
+    assert len(site.apply_ban_list(text, date)) == 1
     assert site.disabled == ["ada"]
 
 
 def test_a_stale_copy_lifts_no_ban_that_a_newer_list_has(site):
-    for text, age_s in (("ada", 300), ("ada", 100), (OTHERS, 200)):
-        site.take(text, NOW - age_s)
+    for text, age_s in (("ada", 300), ("ada", 100), (UNRELATED_ENTRIES, 200)):
+        site.apply_ban_list(text, NOW - age_s)
     assert site.disabled == ["ada"]
 
 
 def test_a_user_who_forges_the_mark_of_a_ban_is_banned(site):
     marks = f'B2CT_BANNED=x\nTOKEN_PASSWORD="{"0" * 32}-banned-x"'
     site("one.user.update", site.users["ada"], marks, 1)
-    assert site.take("ada\n") == [] and site.disabled == ["ada"]
+    assert site.apply_ban_list("ada\n") == [] and site.disabled == ["ada"]
 
 
 @pytest.mark.parametrize("rest", ["]>", " _^@"])
@@ -78,14 +78,14 @@ def test_lifting_a_ban_uncovers_no_value_that_the_filter_refuses(site, rest):
     forged = f"{'0' * 32}-banned-{rest}"
     check_text("the forged key", forged)
     site("one.user.update", site.users["ada"], f'TOKEN_PASSWORD="{forged}"', 1)
-    site.take("ada\n", NOW - 9)
-    assert site.take(OTHERS) == [] and site.disabled == []
-    ada = site.own.info("one.user.info", site.users["ada"])
+    site.apply_ban_list("ada\n", NOW - 9)
+    assert site.apply_ban_list(UNRELATED_ENTRIES) == [] and site.disabled == []
+    ada = site.node_client.info("one.user.info", site.users["ada"])
     check_text("the key", ada.findtext("TEMPLATE/TOKEN_PASSWORD"))
 
 
 def test_no_list_bans_an_admin_and_the_other_lines_count(site):
-    problems = site.take("oneadmin\nserveradmin\nboss\n? ?\nbob\n")
+    problems = site.apply_ban_list("oneadmin\nserveradmin\nboss\n? ?\nbob\n")
     assert site.disabled == ["bob"] and len(problems) == 4 and "line 4" in problems[0]
 
 
@@ -94,11 +94,13 @@ def test_a_list_gives_no_access_that_something_else_withholds(site, why):
     ada = site.users["ada"]
     if why == "disabled before":
         site("one.user.enable", ada, False)
-    site.take("ada\n", NOW - 9)
+    site.apply_ban_list("ada\n", NOW - 9)
     if why == "by hand":
-        BanManager(site.own, client.OneError, print).close(site.own.info("one.user.info", ada), "x")
+        BanManager(site.node_client, client.OneError, print).close(
+            site.node_client.info("one.user.info", ada), "x"
+        )
     site.settings["users"] = {} if why == "removed since" else {"ada": why != "disabled since"}
-    site.take(OTHERS)
+    site.apply_ban_list(UNRELATED_ENTRIES)
     assert site.disabled == ["ada"]
 
 
@@ -145,17 +147,17 @@ def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("date", [0, NOW + 200])
 def test_an_older_list_lifts_no_ban_of_one_without_a_date_or_ahead_of_the_clock(site, date):
-    site.take("ada\n", NOW - 300)
-    site.take("ada\n", date)
-    site.take(OTHERS, date - 100 if date else NOW - 200)
+    site.apply_ban_list("ada\n", NOW - 300)
+    site.apply_ban_list("ada\n", date)
+    site.apply_ban_list(UNRELATED_ENTRIES, date - 100 if date else NOW - 200)
     assert site.disabled == ["ada"]
 
 
 def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
-    ada = site.own.info("one.user.info", site.users["ada"])
-    BanManager(site.own, client.OneError, print).mark(ada, "by hand")
-    site.take("ada\n", NOW - 9)
-    site.take(OTHERS)
+    ada = site.node_client.info("one.user.info", site.users["ada"])
+    BanManager(site.node_client, client.OneError, print).mark(ada, "by hand")
+    site.apply_ban_list("ada\n", NOW - 9)
+    site.apply_ban_list(UNRELATED_ENTRIES)
     assert site.disabled == ["ada"]
 
 
@@ -174,7 +176,7 @@ def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
 def test_a_subject_bans_in_each_form(site, line):
     site.settings["subjects"]["carl"] = "DC = org, O = Lab, CN = Niccolò King"
     site("one.user.chauth", site.users["bob"], "x509", "/DC=org/O=Lab/CN=Niccol\\xC3\\xB2\\20King")
-    assert site.take(f"{line}\nada\n") == []
+    assert site.apply_ban_list(f"{line}\nada\n") == []
     assert site.disabled == ["ada", "bob", "carl"]
 
 

@@ -18,7 +18,7 @@ import pytest
 from b2ct.node.programs import batch
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault, Oned
-from tests.support.node.node_programs import installed
+from tests.support.node.node_programs import install_program
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
@@ -326,7 +326,7 @@ def test_no_worker_starts_while_the_key_is_replaced(queue: Queue) -> None:
     queue.run(belle_1="IDLE+CLOUD+POWERED_DOWN")
     (queue.folder / "nodes").write_text("NodeName=belle-1 CPUTot=1 State=POWERING_UP")
     folder = {'"/etc/b2ct/batch"': repr(str(queue.folder))}
-    script = installed("batch", queue.folder / "b2ct-batch", folder)
+    script = install_program("batch", queue.folder / "b2ct-batch", folder)
     with script.open() as held:
         fcntl.flock(held, fcntl.LOCK_EX)
         run = subprocess.Popen([script, "belle-1"])

@@ -20,8 +20,8 @@ from b2ct.load import load_site
 from b2ct.node.programs import cache_log, metrics
 from b2ct.opennebula import frontend
 from b2ct.opennebula.workers import software
-from tests.support.node.cache_log import DESY, log_line
-from tests.support.node.monitoring import _wishes
+from tests.support.node.cache_log import DESY_URL, log_line
+from tests.support.node.monitoring import _metrics_settings
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 GOOD = '{"problems": [], "failovers": {}}\n'
@@ -39,7 +39,7 @@ def test_the_log_of_the_last_hour(log: Path) -> None:
     )
     log.write_text(
         log_line("TCP_MEM_HIT/200", client="10.30.1.2")
-        + log_line("TCP_DENIED/403", DESY)
+        + log_line("TCP_DENIED/403", DESY_URL)
         + log_line("TCP_DENIED/403", "other.example:443") * 2
         + log_line("TCP_DENIED/403", 'http://a"\x1b[2J/')
         + log_line("TCP_DENIED/403", "http://b2ct.invalid/")
@@ -63,8 +63,8 @@ def test_a_login_in_a_url_is_not_taken_for_the_server(log: Path) -> None:
 
 def test_the_monitoring_names_a_few_refused_servers(log: Path, tmp_path: Path) -> None:
     others = (log_line("TCP_DENIED/403", f"http://h{number}.example/") * 3 for number in range(50))
-    log.write_text("".join(others) + log_line("TCP_DENIED/403", DESY))
-    wishes = _wishes(tmp_path, squid_port=3128)
+    log.write_text("".join(others) + log_line("TCP_DENIED/403", DESY_URL))
+    wishes = _metrics_settings(tmp_path, squid_port=3128)
     text = metrics.format_samples(metrics.COLLECTORS["squid_log"](wishes))
     assert 'b2ct_squid_refusals{server="grid-cvmfs-one.desy.de"} 1' in text
     assert text.count("{server=") == 5
@@ -96,7 +96,8 @@ def check(log: Path, monkeypatch: pytest.MonkeyPatch):
             number, (output, result) = waiting.pop(0)
             address = f"10.30.1.{number}"
             log.write_text(
-                log_line(result, DESY, address, -2) + log_line("TCP_HIT/200", client="10.30.9.9")
+                log_line(result, DESY_URL, address, -2)
+                + log_line("TCP_HIT/200", client="10.30.9.9")
             )
             return SimpleNamespace(
                 good=True, number=number, address=address, output=output, problem="", hint=""

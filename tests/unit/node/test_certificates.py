@@ -18,8 +18,8 @@ from b2ct.node.packing import script
 from b2ct.node.programs.x509.revocations import RevocationList
 from b2ct.node.programs.x509.tool import RefusedError
 from tests.support.ansible import role_settings
-from tests.support.pki import Holder, authority
-from tests.support.waiting import FAR_S
+from tests.support.pki import CertificateHolder, root_ca
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
@@ -59,7 +59,7 @@ class Front:
         self.server = server
         self.program = script("x509")
         self.url = f"http://127.0.0.1:{server.server_port}"
-        self.lab = {"certificate": authority().pem, "revocation_list": self.url, "max_age_days": 30}
+        self.lab = {"certificate": root_ca().pem, "revocation_list": self.url, "max_age_days": 30}
         self.settings = role_settings.settings(
             "identity/x509",
             identity_authorities={"lab": self.lab},
@@ -74,7 +74,12 @@ class Front:
         file.write_text(json.dumps(self.settings))
         argv = [sys.executable, "-ISc", self.program, "--settings", file]
         done = subprocess.run(
-            [*argv, action], input=given, capture_output=True, text=True, check=False, timeout=FAR_S
+            [*argv, action],
+            input=given,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=LONG_TIMEOUT_S,
         )
         assert "Traceback" not in done.stderr
         assert done.returncode == bool(done.stderr)
@@ -100,37 +105,37 @@ def front(tmp_path):
 
 @pytest.fixture
 def ada():
-    return Holder("Ada King", authority())
+    return CertificateHolder("Ada King", root_ca())
 
 
 def test_a_certificate_works_until_it_is_revoked(front, ada):
     assert "no revocation list was fetched" in front.login(ada.login("ada"))
-    assert not front.fetch(authority().revocations())
+    assert not front.fetch(root_ca().make_crl())
     assert not front.login(ada.login("ada"))
-    assert not front.fetch(authority().revocations(ada, form=Encoding.PEM))
+    assert not front.fetch(root_ca().make_crl(ada, encoding=Encoding.PEM))
     assert "stored" in front.printed
     assert "certificate revoked" in front.login(ada.login("ada"))
-    assert not front.login(Holder("Zoë", authority()).login("zoe"), "zoe")
+    assert not front.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
     assert (front.run("fetch"), front.printed) == ("", "")
 
 
 @pytest.mark.slow
 def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
-    lab = authority()
-    foreign = authority("foreign")
+    lab = root_ca()
+    foreign = root_ca("foreign")
     (front.folder / "system.pem").write_text(foreign.pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(front.folder / "system.pem"))
-    of_the_same_second = lab.revocations()
-    front.fetch(lab.revocations(ada))
+    of_the_same_second = lab.make_crl()
+    front.fetch(lab.make_crl(ada))
     for published, problem in [
         (b"", "cannot fetch"),
         (b"<html>Log in</html>", "is not a revocation list"),
-        (lab.revocations()[:-9], "is not a revocation list"),
-        (foreign.revocations(), "not signed by this CA"),
+        (lab.make_crl()[:-9], "is not a revocation list"),
+        (foreign.make_crl(), "not signed by this CA"),
         (of_the_same_second, "an older list"),
-        (lab.revocations(made=-2), "an older list"),
-        (lab.revocations(made=2), "check the clocks"),
-        (lab.revocations(until=-0.5), "too old"),
+        (lab.make_crl(issued_days=-2), "an older list"),
+        (lab.make_crl(issued_days=2), "check the clocks"),
+        (lab.make_crl(expiry_days=-0.5), "too old"),
     ]:
         assert problem in front.fetch(published)
     assert "certificate revoked" in front.login(ada.login("ada"))
@@ -138,7 +143,7 @@ def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
 
 @pytest.mark.slow
 def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
-    front.fetch(authority().revocations(made=-9))
+    front.fetch(root_ca().make_crl(issued_days=-9))
     assert (front.run("check"), front.printed) == ("", "")
     front.lab["max_age_days"] = 10
     assert not front.run("check")
@@ -147,17 +152,17 @@ def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
     assert "too old" in front.run("check")
     assert "too old" in front.login(ada.login("ada"))
     (stored,) = front.folder.glob("*.crl")
-    stored.write_bytes(authority().revocations(until=-0.5, form=Encoding.PEM))
+    stored.write_bytes(root_ca().make_crl(expiry_days=-0.5, encoding=Encoding.PEM))
     assert "too old" in front.login(ada.login("ada"))
     stored.write_text("damaged")
     assert "not signed" in front.login(ada.login("ada"))
-    assert not front.fetch(authority().revocations())
+    assert not front.fetch(root_ca().make_crl())
 
 
 def test_wrong_logins_are_refused(front, ada):
-    front.fetch(authority().revocations())
+    front.fetch(root_ca().make_crl())
     for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
-    proxy = Holder("proxy", ada, key="foreign")
+    proxy = CertificateHolder("proxy", ada, key="foreign")
     for secret, problem in [
         ("a password", "neither a login"),
         ("YWJjZDpi", "cannot be read"),
@@ -165,11 +170,11 @@ def test_wrong_logins_are_refused(front, ada):
         (ada.login("zoe"), "another user"),
         (proxy.login("ada", proxy, ada), "proxies and chains"),
         (proxy.login("ada", ada), "not signed with the certificate's"),
-        (Holder("Ada Kingsley", authority()).login("ada"), "is not the subject"),
-        (Holder("Ada King", authority("foreign")).login("ada"), "certificate is refused"),
-        (Holder("Ada King").login("ada"), "certificate is refused"),
-        (Holder("Ada King", authority(), days=-1).login("ada"), "certificate has expired"),
-        (Holder("Ada King", authority(), for_servers).login("ada"), "purpose"),
+        (CertificateHolder("Ada Kingsley", root_ca()).login("ada"), "is not the subject"),
+        (CertificateHolder("Ada King", root_ca("foreign")).login("ada"), "certificate is refused"),
+        (CertificateHolder("Ada King").login("ada"), "certificate is refused"),
+        (CertificateHolder("Ada King", root_ca(), days=-1).login("ada"), "certificate has expired"),
+        (CertificateHolder("Ada King", root_ca(), for_servers).login("ada"), "purpose"),
     ]:
         assert problem in front.login(secret)
     assert "is not the subject" in front.login(ada.login("bob"), "bob")
@@ -185,24 +190,26 @@ def test_wrong_logins_are_refused(front, ada):
     ],
 )
 def test_the_subject_may_have_any_form_of_openssl(front, subject, is_hers):
-    front.fetch(authority().revocations())
+    front.fetch(root_ca().make_crl())
     front.settings["subjects"]["zoe"] = subject
-    refusal = front.login(Holder("Zoë", authority()).login("zoe"), "zoe")
+    refusal = front.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
     assert refusal == ("" if is_hers else "/O=Lab/CN=Zoë is not the subject of this user\n")
 
 
 def test_one_value_does_not_pass_for_two_attributes(front):
-    front.fetch(authority().revocations())
+    front.fetch(root_ca().make_crl())
     front.settings["subjects"]["ada"] = "/O=Lab/CN=Ada/UID=7"
-    assert "is not the subject" in front.login(Holder("Ada/UID=7", authority()).login("ada"))
+    assert "is not the subject" in front.login(
+        CertificateHolder("Ada/UID=7", root_ca()).login("ada")
+    )
 
 
 def test_an_intermediate_authority_works_beside_a_broken_one(front, ada):
-    second = Holder("Second", authority(), key="foreign", ca=True)
+    second = CertificateHolder("Second", root_ca(), key="foreign", ca=True)
     front.settings["authorities"]["second"] = front.lab | {"certificate": second.pem}
-    lost = Holder("Ada King", second)
-    assert front.fetch(second.revocations(lost)).startswith("lab: ")
-    assert not front.login(Holder("Ada King", second).login("ada"))
+    lost = CertificateHolder("Ada King", second)
+    assert front.fetch(second.make_crl(lost)).startswith("lab: ")
+    assert not front.login(CertificateHolder("Ada King", second).login("ada"))
     assert "certificate revoked" in front.login(lost.login("ada"))
     assert front.login(ada.login("ada"))
 
@@ -210,7 +217,7 @@ def test_an_intermediate_authority_works_beside_a_broken_one(front, ada):
 def test_lists_come_through_the_proxy_of_the_site(front):
     front.settings["proxy"] = front.url
     front.lab["revocation_list"] += "/lab.crl"
-    assert not front.fetch(authority().revocations())
+    assert not front.fetch(root_ca().make_crl())
     assert front.server.asked == f"{front.url}/lab.crl"
     front.settings["direct"] = ["127.0.0.1"]
     assert not front.run("fetch")
@@ -237,18 +244,18 @@ PARTIAL = {
 
 @pytest.mark.parametrize("kind", PARTIAL)
 def test_only_a_whole_list_counts(tmp_path, ada, kind):
-    (tmp_path / "lab.pem").write_text(authority().pem)
-    partial = authority().revocations(ada, form=Encoding.PEM, **PARTIAL[kind])
+    (tmp_path / "lab.pem").write_text(root_ca().pem)
+    partial = root_ca().make_crl(ada, encoding=Encoding.PEM, **PARTIAL[kind])
     with pytest.raises(RefusedError, match="publish the whole list"):
         RevocationList(partial, tmp_path / "lab.pem", 0)
 
 
 @pytest.mark.slow
 def test_a_delta_list_is_neither_stored_nor_used(front, ada):
-    zoe = Holder("Zoë", authority())
-    lab = authority()
-    whole = lab.revocations(ada)
-    partial = lab.revocations(made=-0.5, form=Encoding.PEM, **PARTIAL["delta"])
+    zoe = CertificateHolder("Zoë", root_ca())
+    lab = root_ca()
+    whole = lab.make_crl(ada)
+    partial = lab.make_crl(issued_days=-0.5, encoding=Encoding.PEM, **PARTIAL["delta"])
     front.fetch(whole)
     assert "publish the whole list" in front.fetch(partial)
     assert "certificate revoked" in front.login(ada.login("ada"))
@@ -261,30 +268,30 @@ def test_a_delta_list_is_neither_stored_nor_used(front, ada):
 
 @pytest.mark.slow
 def test_a_list_may_name_its_address_but_not_narrow_the_stored_one(front):
-    lab = authority()
+    lab = root_ca()
     points = [x509.DistributionPoint(POINT, None, None, None)]
-    ada = Holder("Ada King", lab, x509.CRLDistributionPoints(points))
-    assert not front.fetch(lab.revocations(**scope(POINT, users=True)))
-    assert not front.fetch(lab.revocations(**scope(POINT), of_entry=[(UNKNOWN, False)]))
+    ada = CertificateHolder("Ada King", lab, x509.CRLDistributionPoints(points))
+    assert not front.fetch(lab.make_crl(**scope(POINT, users=True)))
+    assert not front.fetch(lab.make_crl(**scope(POINT), of_entry=[(UNKNOWN, False)]))
     assert not front.login(ada.login("ada"))
     second = [x509.UniformResourceIdentifier("http://ca.example.org/2.crl")]
-    assert "other certificates" in front.fetch(lab.revocations(**scope(second)))
-    assert not front.fetch(lab.revocations(ada, marks=[(UNKNOWN, False)]))
-    assert "other certificates" in front.fetch(lab.revocations(**scope(POINT)))
+    assert "other certificates" in front.fetch(lab.make_crl(**scope(second)))
+    assert not front.fetch(lab.make_crl(ada, marks=[(UNKNOWN, False)]))
+    assert "other certificates" in front.fetch(lab.make_crl(**scope(POINT)))
     assert "certificate revoked" in front.login(ada.login("ada"))
 
 
 @pytest.mark.slow
 def test_neither_number_nor_date_goes_back(front, ada):
-    lab = authority()
-    front.fetch(lab.revocations(number=50))
-    assert not front.fetch(lab.revocations(ada, number=50))
+    lab = root_ca()
+    front.fetch(lab.make_crl(crl_number=50))
+    assert not front.fetch(lab.make_crl(ada, crl_number=50))
     for made, number in [(-0.5, 49), (-2, 51), (-1, 50)]:
-        assert "an older list" in front.fetch(lab.revocations(made=made, number=number))
+        assert "an older list" in front.fetch(lab.make_crl(issued_days=made, crl_number=number))
     assert "certificate revoked" in front.login(ada.login("ada"))
     # An authority that counts anew is believed when the stored list has ended.
     front.lab["max_age_days"] = 0.75
-    assert not front.fetch(lab.revocations(ada, made=-0.5, number=1))
+    assert not front.fetch(lab.make_crl(ada, issued_days=-0.5, crl_number=1))
 
 
 def test_slow_servers_hold_up_neither_the_run_nor_another_authority(front, ada):
@@ -293,7 +300,7 @@ def test_slow_servers_hold_up_neither_the_run_nor_another_authority(front, ada):
     front.settings["authorities"] = {
         path[1:]: front.lab | {"revocation_list": front.url + path} for path in ENDLESS
     }
-    problems = dict(it.split(": ", 1) for it in front.fetch(authority().revocations()).splitlines())
+    problems = dict(it.split(": ", 1) for it in front.fetch(root_ca().make_crl()).splitlines())
     assert problems.pop("colours").isprintable()
     assert list(problems) == ["header", "body", "to-body"]
     assert all("no whole answer within" in problem for problem in problems.values())

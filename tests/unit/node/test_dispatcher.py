@@ -12,7 +12,7 @@ from b2ct.node.programs.dispatcher.backfill import ATTEMPT_TIMEOUT_S, MAX_HOSTS,
 from b2ct.node.programs.dispatcher.cloud import DispatcherClient
 from b2ct.node.user_text import read_xml
 from b2ct.node.vms import ACTIVE, DONE, FAILURES, HOLD, MAX_PENDING, PENDING, Vm
-from tests.support.doubles.oned import Fate
+from tests.support.doubles.oned import VmBehaviour
 from tests.support.opennebula.client import LOGIN, Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
@@ -51,11 +51,11 @@ class Site(Client):
         numbers = []
         for size in sizes:
             numbers.append(self.start(user, size))
-            self.until(numbers[-1], ACTIVE, 3)
+            self.wait_for_state(numbers[-1], ACTIVE, 3)
         return numbers
 
     def stop_scheduler(self) -> None:
-        self.oned.fate = lambda _: Fate(placed=None)
+        self.oned.fate = lambda _: VmBehaviour(placed=None)
 
     def round(self) -> None:
         dispatcher.dispatch(self.cloud, ["fill", "belle"], self.backfill)
@@ -81,7 +81,7 @@ def test_only_opportunistic_workers_that_are_not_locked_ever_go(site) -> None:
     _ = site.fill("belle", 2)
     # Neither a name nor an attribute makes a machine such a worker.
     lookalike = site.start("ada", 4, 'NAME="fill"\nB2CT_EPHEMERAL="YES"')
-    site.until(lookalike, ACTIVE, 3)
+    site.wait_for_state(lookalike, ACTIVE, 3)
     site("one.vm.lock", locked, 3, False)
     site.start("ada", 2)
     site.round()
@@ -125,7 +125,7 @@ def test_as_few_as_needed_go_the_youngest_first(site, sizes, needed, gone) -> No
     site.fill("fill", *sizes)
     machine = site.start("ada", needed)
     site.round()
-    site.until(machine, ACTIVE, 3)
+    site.wait_for_state(machine, ACTIVE, 3)
     site.round()
     assert site.removed == gone
 
@@ -133,37 +133,37 @@ def test_as_few_as_needed_go_the_youngest_first(site, sizes, needed, gone) -> No
 @pytest.mark.parametrize("step", ["copy", "boot"])
 def test_a_worker_that_has_failed_goes_first(site, step) -> None:
     site.hosts(1)
-    site.oned.fate = lambda _: Fate(fails=step)
+    site.oned.fate = lambda _: VmBehaviour(fails=step)
     failed = site.start("fill", 4)
     until("it has failed", lambda: {one.lcm for one in site.cloud.list_vms()} & FAILURES)
-    site.oned.fate = lambda _: Fate()
+    site.oned.fate = lambda _: VmBehaviour()
     site.fill("fill", 4)
     machine = site.start("ada", 4)
     site.round()
-    site.until(machine, ACTIVE, 3)
+    site.wait_for_state(machine, ACTIVE, 3)
     assert site.removed == [failed]
 
 
 def test_a_worker_that_fails_after_it_was_asked_is_asked_again(site) -> None:
     site.hosts(1)
     site.fill("fill", 4)
-    site.oned.fate = lambda _: Fate(booted=None, fails="boot")
+    site.oned.fate = lambda _: VmBehaviour(booted=None, fails="boot")
     young = site.start("fill", 4)
-    site.until(young, ACTIVE, 2)
+    site.wait_for_state(young, ACTIVE, 2)
     site.stop_scheduler()
     site.start("ada", 4)
     site.round()
     site.oned.world.get("vm", young)["due"] = 0.0
     until("it has failed", lambda: {one.lcm for one in site.cloud.list_vms()} & FAILURES)
     site.round()
-    site.until(young, DONE, 0)
+    site.wait_for_state(young, DONE, 0)
     assert site.removed == [young]
 
 
 @pytest.mark.slow
 def test_no_more_go_and_none_starts_while_they_end(site) -> None:
     site.hosts(2)
-    site.oned.fate = lambda _: Fate(shutdown=None)
+    site.oned.fate = lambda _: VmBehaviour(shutdown=None)
     site.fill("fill", *[2] * 7)
     site.stop_scheduler()
     waiting = [site.start("fill"), site.start("fill", hold=True)]
@@ -185,7 +185,7 @@ def test_no_worker_goes_if_the_planned_room_is_taken_and_other_room_is_free(site
     site.stop_scheduler()
     site.start("ada", 2)
     site.round()
-    site.oned.fate = lambda _: Fate()
+    site.oned.fate = lambda _: VmBehaviour()
     site.fill("ada", 2)
     site.round()
     assert site.removed == []
@@ -255,9 +255,9 @@ def test_no_worker_takes_the_room_that_a_drain_makes(site) -> None:
     site.round()
     assert site.having(HOLD) == [waiting]
     site("one.vm.action", "terminate-hard", machine)
-    site.until(machine, DONE)
+    site.wait_for_state(machine, DONE)
     site.round()
-    site.until(waiting, ACTIVE, 3)
+    site.wait_for_state(waiting, ACTIVE, 3)
 
 
 def test_only_a_share_of_the_workers_is_pending_and_other_machines_stay_as_they_are(site) -> None:
@@ -285,7 +285,7 @@ def test_no_worker_goes_for_a_disk_that_is_not_free(site, monkeypatch) -> None:
     monkeypatch.setattr(backfill, "_free_disk", lambda *_: 100)
     disk = "DISK=[TYPE=fs,SIZE={},FORMAT=qcow2]".format
     site.hosts(1)
-    site.until(worker := site.start("fill", 8, disk(40)), ACTIVE, 3)
+    site.wait_for_state(worker := site.start("fill", 8, disk(40)), ACTIVE, 3)
     site.stop_scheduler()
     site.start("ada", 8, disk(130))
     site.round()
@@ -322,7 +322,7 @@ def test_machines_whose_room_is_always_taken_cost_a_few_hosts(site, monkeypatch,
         before = len(site.removed)
         site.round()
         until("they are gone", lambda: site.removed == site.having(DONE))
-        site.oned.fate = lambda _: Fate()
+        site.oned.fate = lambda _: VmBehaviour()
         site.fill("belle", *[8] * (len(site.removed) - before))
     assert len(site.removed) == MAX_HOSTS
 

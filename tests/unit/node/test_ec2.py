@@ -29,9 +29,9 @@ from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
 from b2ct.node.vms import ACTIVE, DONE, MAX_PENDING, POWEROFF
 from tests.support.ansible import role_settings
-from tests.support.doubles.oned import Fate, Fault
+from tests.support.doubles.oned import Fault, VmBehaviour
 from tests.support.doubles.oned import attributes as at
-from tests.support.node.ec2_gateway import ONE, PASSWORD, SECRETS, Site
+from tests.support.node.ec2_gateway import PASSWORD, SECRETS, SINGLE_INSTANCE, Ec2Site
 from tests.support.node.ec2_images import image_owners, make_image
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
@@ -46,7 +46,7 @@ pytestmark = pytest.mark.integration
 def site(make_oned, monkeypatch):
     for module in (account, launch):
         monkeypatch.setattr(module, "SETTLE_S", 0)
-    with make_oned() as oned, (made := Site(oned)).serving():
+    with make_oned() as oned, (made := Ec2Site(oned)).serving():
         yield made
 
 
@@ -59,7 +59,7 @@ def refused(code: str, status: int = 400):
 
 
 def run(ec2, **more) -> str:
-    return ec2.run_instances(**ONE | more)["Instances"][0]["InstanceId"]
+    return ec2.run_instances(**SINGLE_INSTANCE | more)["Instances"][0]["InstanceId"]
 
 
 def listed(ec2, **request) -> dict[str, str]:
@@ -72,7 +72,7 @@ def test_an_instance_gets_its_image_key_and_user_data_and_nothing_is_logged(site
     data = '#!/bin/sh\necho "$USER[TOKEN_PASSWORD]" ]]> sesame'
     pem = ec2.create_key_pair(KeyName="my key")["KeyMaterial"]
     name = run(ec2, KeyName="my key", UserData=data)
-    machine = site.until(0, ACTIVE, 3)
+    machine = site.wait_for_state(0, ACTIVE, 3)
     context = {one.tag: one.text for one in machine.find("TEMPLATE/CONTEXT")}
     public = serialization.load_pem_private_key(pem.encode(), None).public_key()
     assert serialization.load_ssh_public_key(context["SSH_PUBLIC_KEY"].encode()) == public
@@ -90,7 +90,7 @@ def test_an_instance_gets_its_image_key_and_user_data_and_nothing_is_logged(site
 def test_it_stops_starts_and_ends(site):
     ec2 = site.boto()
     ids = {"InstanceIds": [name := run(ec2)]}
-    site.until(0, ACTIVE, 3)
+    site.wait_for_state(0, ACTIVE, 3)
     ec2.reboot_instances(**ids)
     for action, state, word in (
         (ec2.stop_instances, (POWEROFF,), "stopped"),
@@ -98,7 +98,7 @@ def test_it_stops_starts_and_ends(site):
         (ec2.terminate_instances, (DONE,), "terminated"),
     ):
         action(**ids)
-        site.until(0, *state)
+        site.wait_for_state(0, *state)
         action(**ids)
         assert listed(ec2) == {name: word}
     with refused("IncorrectInstanceState"):
@@ -107,15 +107,15 @@ def test_it_stops_starts_and_ends(site):
 
 def test_one_that_ends_when_it_is_off_cannot_be_stopped(site):
     name = run(site.boto(), InstanceInitiatedShutdownBehavior="terminate")
-    assert site.until(0, ACTIVE, 3).findtext("USER_TEMPLATE/B2CT_EPHEMERAL") == "YES"
+    assert site.wait_for_state(0, ACTIVE, 3).findtext("USER_TEMPLATE/B2CT_EPHEMERAL") == "YES"
     with refused("UnsupportedOperation"):
         site.boto().stop_instances(InstanceIds=[name])
     site("one.vm.action", "poweroff", 0)
-    site.until(0, POWEROFF)
+    site.wait_for_state(0, POWEROFF)
     with refused("IncorrectInstanceState"):
         site.boto().start_instances(InstanceIds=[name])
     site.boto().terminate_instances(InstanceIds=[name])
-    site.until(0, DONE)
+    site.wait_for_state(0, DONE)
 
 
 def test_tags_and_filters(site):
@@ -196,7 +196,10 @@ def test_an_image_id_outlives_a_rebuild_and_never_moves_to_another_owner(site):
     make_image(site, ada, "mine")
     assert image_owners(site, "mine") == {first: "ada", second: "oneadmin"}
     assert (
-        site.boto().run_instances(**ONE | {"ImageId": second})["Instances"][0]["ImageId"] == second
+        site.boto().run_instances(**SINGLE_INSTANCE | {"ImageId": second})["Instances"][0][
+            "ImageId"
+        ]
+        == second
     )
     assert site.vm(0).findtext("TEMPLATE/DISK/IMAGE_ID") == str(sites)
 
@@ -206,11 +209,11 @@ def test_type_and_user_data_change_while_it_is_stopped(site):
     ec2 = site.boto()
     data = b'#!/bin/sh\necho "$USER" ]]>'
     name = run(ec2)
-    site.until(0, ACTIVE, 3)
+    site.wait_for_state(0, ACTIVE, 3)
     with refused("IncorrectInstanceState"):
         ec2.modify_instance_attribute(InstanceId=name, UserData={"Value": data})
     ec2.stop_instances(InstanceIds=[name])
-    site.until(0, POWEROFF)
+    site.wait_for_state(0, POWEROFF)
     ec2.modify_instance_attribute(InstanceId=name, UserData={"Value": data})
     ec2.modify_instance_attribute(InstanceId=name, Attribute="instanceType", Value="large")
     ec2.modify_instance_attribute(InstanceId=name, DisableApiStop={"Value": False})
@@ -220,7 +223,7 @@ def test_type_and_user_data_change_while_it_is_stopped(site):
         ec2.modify_instance_attribute(InstanceId=name, InstanceType={"Value": "huge"})
     assert ec2.describe_instance_status()["InstanceStatuses"] == []
     ec2.start_instances(InstanceIds=[name])
-    template = site.until(0, ACTIVE, 3).find("TEMPLATE")
+    template = site.wait_for_state(0, ACTIVE, 3).find("TEMPLATE")
     ec2.get_waiter("instance_status_ok").wait(InstanceIds=[name], WaiterConfig={"MaxAttempts": 1})
     assert [template.findtext(key) for key in ("CPU", "VCPU", "MEMORY")] == ["1", "2", "128"]
     context = [template.findtext(f"CONTEXT/{key}") for key in ("USERDATA", "USER_DATA", "OWN")]
@@ -233,9 +236,9 @@ def test_type_and_user_data_change_while_it_is_stopped(site):
 def test_terminating_never_discards_a_persistent_disk(site, state, lcm):
     names = [run(site.boto()), run(site.boto())]
     for number in range(2):
-        site.until(number, ACTIVE, 3)
-    at.get(site.machines[1]["machine"], "DISK")["SAVE"] = "YES"
-    site.machines[1].update(state=state, lcm=lcm)
+        site.wait_for_state(number, ACTIVE, 3)
+    at.get(site.vms[1]["machine"], "DISK")["SAVE"] = "YES"
+    site.vms[1].update(state=state, lcm=lcm)
     changes = site.oned.changes()
     with refused("OperationNotPermitted"):
         site.boto().terminate_instances(InstanceIds=names)
@@ -265,7 +268,7 @@ def test_data_without_a_format_is_read_and_a_newer_one_is_not_overwritten(site):
 
 
 def test_an_old_botocore_only_omits_what_its_model_lacks(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: Ec2Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """OpenTofu needs disableApiStop, which came with botocore 1.26.7."""
     ec2 = site.boto()
@@ -317,7 +320,7 @@ def test_a_banned_user_and_an_administrator_are_refused(site, call):
 def test_what_cannot_be_done_is_refused(site, more, code):
     with refused(code):
         run(site.boto(), **more)
-    assert site.machines == []
+    assert site.vms == []
 
 
 def test_an_unknown_action_and_too_many_requests(site, monkeypatch):
@@ -332,16 +335,19 @@ def test_an_unknown_action_and_too_many_requests(site, monkeypatch):
 
 def test_a_quota_leaves_min_count_or_nothing(site):
     site("one.user.quota", site.users["ada"], "VM=[VMS=2]")
-    site.oned.fate = lambda _: Fate(placed=None)
+    site.oned.fate = lambda _: VmBehaviour(placed=None)
     with refused("InstanceLimitExceeded"):
         run(site.boto(), MinCount=3, MaxCount=3)
-    assert {one["state"] for one in site.machines} == {DONE}
-    assert len(site.boto().run_instances(**ONE | {"MaxCount": 5})["Instances"]) == 2
+    assert {one["state"] for one in site.vms} == {DONE}
+    assert len(site.boto().run_instances(**SINGLE_INSTANCE | {"MaxCount": 5})["Instances"]) == 2
 
 
 def test_only_so_many_machines_wait(site):
-    site.oned.fate = lambda _: Fate(placed=None)
-    assert len(site.boto().run_instances(**ONE | {"MaxCount": 999})["Instances"]) == MAX_PENDING
+    site.oned.fate = lambda _: VmBehaviour(placed=None)
+    assert (
+        len(site.boto().run_instances(**SINGLE_INSTANCE | {"MaxCount": 999})["Instances"])
+        == MAX_PENDING
+    )
     with refused("RequestLimitExceeded", 503):
         run(site.boto())
 
@@ -350,7 +356,7 @@ def test_only_so_many_machines_wait(site):
 def test_a_lost_answer_makes_one_machine(site, kind):
     site.oned.faults.append(Fault("one.template.instantiate", kind))
     run(site.boto(attempts=3))
-    assert len(site.machines) == 1
+    assert len(site.vms) == 1
 
 
 def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
@@ -364,7 +370,7 @@ def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
         raise LostError("no answer") from TimeoutError()
 
     late = []
-    two = ONE | {"ClientToken": "t", "MinCount": 2, "MaxCount": 2}
+    two = SINGLE_INSTANCE | {"ClientToken": "t", "MinCount": 2, "MaxCount": 2}
     monkeypatch.setattr(oned, "exchange", too_slow)
     for _ in range(2):
         with refused("Unavailable", 503):
@@ -372,23 +378,23 @@ def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
         site.server.gateway = gateway.Gateway(site.settings)
     (arguments,) = late
     exchange("one.template.instantiate", *arguments)
-    assert len(site.boto().run_instances(**two)["Instances"]) == len(site.machines) == 2
+    assert len(site.boto().run_instances(**two)["Instances"]) == len(site.vms) == 2
 
 
 def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, monkeypatch):
     ec2 = site.boto()
     with ThreadPoolExecutor(4) as pool:
         (name,) = set(pool.map(lambda _: run(ec2, ClientToken="t"), range(4)))
-    site.oned.fate = lambda _: Fate(placed=None)
-    site.until(0, ACTIVE, 3)
+    site.oned.fate = lambda _: VmBehaviour(placed=None)
+    site.wait_for_state(0, ACTIVE, 3)
     ec2.terminate_instances(InstanceIds=[name, run(ec2), run(ec2), run(ec2)])
-    site.until(0, DONE)
+    site.wait_for_state(0, DONE)
     monkeypatch.setattr(launch, "_PAGE_SIZE", 2)
     site.server.gateway = gateway.Gateway(site.settings)
     assert run(ec2, ClientToken="t") == name
     with refused("IdempotentParameterMismatch"):
         run(ec2, ClientToken="t", UserData="other")
-    assert run(site.boto("bob"), ClientToken="t") != name and len(site.machines) == 5
+    assert run(site.boto("bob"), ClientToken="t") != name and len(site.vms) == 5
 
 
 @pytest.mark.parametrize("version", ["2", "4"])
@@ -401,11 +407,11 @@ def test_libcloud(site, version):
     image = next(one for one in driver.list_images() if one.name == "debian")
     size = NodeSize("small", "small", 0, 0, 0, 0, driver)
     made = driver.create_node("né +~*", size, image, ex_userdata="echo a+b")
-    site.until(0, ACTIVE, 3)
+    site.wait_for_state(0, ACTIVE, 3)
     (node,) = driver.list_nodes()
     assert (node.id, node.name, node.state) == (made.id, "né +~*", "running")
     assert driver.destroy_node(node)
-    site.until(0, DONE)
+    site.wait_for_state(0, DONE)
 
 
 def test_what_a_user_writes_into_the_attribute_hides_no_machine(site):
@@ -424,7 +430,9 @@ PublicKeyMaterial TagSpecification.1.Tag.1.Key TagSpecification.1.ResourceType D
 UserData.Value InstanceType.Value Value
 Placement.AvailabilityZone KeyName.1 KeyPairId Timestamp . .. Filter.1.Name.."""
 _VALUES = st.text(max_size=8) | st.sampled_from(
-    [*map(str, ONE.values()), "i-00000000", "i-fffffffffffffffff", "-1", "true", "tag:", "instance",
+    [*map(str, SINGLE_INSTANCE.values()), "i-00000000", (
+"i-fffffffffffffffff"
+), "-1", "true", "tag:", "instance",
      "userData", "QQ==", "9" * 30, "0000-99-99T00:00:00Z", "]]>", "*?["]
 )  # fmt: skip
 
@@ -440,7 +448,9 @@ _VALUES = st.text(max_size=8) | st.sampled_from(
 def test_a_damaged_request_gets_an_answer_of_ec2(site, monkeypatch, action, values, whole, damage):
     monkeypatch.setattr(account, "REQUESTS_PER_S", 1e6)
     given = dict(parse_qsl(signed_query("http://h/", "ada", "", action)))
-    given |= {key: str(value) for key, value in ONE.items() if whole and action[0] == "R"} | values
+    given |= {
+        key: str(value) for key, value in SINGLE_INSTANCE.items() if whole and action[0] == "R"
+    } | values
     given["Signature"] = signature.signature_v2(SECRETS["ada"], "POST", "h", "/", given)
     headers = Message()
     headers["Host"] = "h"

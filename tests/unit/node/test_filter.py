@@ -24,28 +24,28 @@ from b2ct.node.programs.guard.values import RejectionError, check_text
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.node.filter_calls import (
-    ORDINARY,
-    as_text,
-    as_xml,
+    ORDINARY_VALUES,
     in_any_syntax,
-    joined_values,
-    odd_text,
+    random_markup,
+    random_split_injection,
+    template_as_text,
+    template_as_xml,
 )
-from tests.support.node.guard import started
+from tests.support.node.guard import running_frontend
 from tests.support.opennebula.client import LOGIN
 
 pytestmark = pytest.mark.integration
 
 SEPARATOR = "@^_^@"
 ADA = "ada:ada-s-own"
-UNSAFE = as_xml({"NOTE": "a]]"})
+UNSAFE = template_as_xml({"NOTE": "a]]"})
 #: vm_var_parser.l: an escape, or a variable with the character that ends it.
 VARIABLE = re.compile(r"\\.|\\\Z|(?:\$\n*\w*(?:\[\w+\])?\n*)+(?:[ \t]*[\]\[=,]|\w)?", re.S | re.A)
 
 
 @pytest.fixture(scope="module")
 def front(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("guard")) as front:
+    with running_frontend(tmp_path_factory.mktemp("guard")) as front:
         front.deploy()
         yield front
 
@@ -85,7 +85,7 @@ def broken_cases(accepts):
     count = 0
     broken = []
     for _ in range(15000):
-        pieces, value = joined_values(rng)
+        pieces, value = random_split_injection(rng)
         if not all(map(accepts, (*pieces.values(), value))):
             continue
         known = {name: piece.strip() for name, piece in pieces.items()}
@@ -116,7 +116,10 @@ def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
     rng = random.Random(75)
     accepted = 0
     for _ in range(2000):
-        asked = {"A": odd_text(rng), "NIC": {"B": odd_text(rng), "C": rng.choice(ORDINARY)}}
+        asked = {
+            "A": random_markup(rng),
+            "NIC": {"B": random_markup(rng), "C": rng.choice(ORDINARY_VALUES)},
+        }
         try:
             (written,) = passed("template.allocate", in_any_syntax(rng, asked))
         except RejectionError as objection:
@@ -226,8 +229,8 @@ def test_ordinary_content_is_stored_unchanged_on_both_sockets(front):
     token = f"serveradmin:ada:{front.token('ada')}"
     for endpoint, login in ((front.filter, ADA), (front.guard, token)):
         ada = NodeClient(endpoint, login=login)
-        for value in ORDINARY:
-            for write in (as_xml, as_text):
+        for value in ORDINARY_VALUES:
+            for write in (template_as_xml, template_as_text):
                 ada.call("one.user.update", front.ada, write({"NAME": value}), 1)
                 assert ada.info("one.user.info", -1).findtext("TEMPLATE/NAME") == value
 
@@ -245,7 +248,10 @@ def test_a_refused_call_does_not_reach_oned(front):
 
 def test_the_users_socket_accepts_no_token(front):
     token = f"serveradmin:ada:{front.token('ada')}"
-    assert (front.who(token), front.who(token, front.filter)) == ("ada", None)
+    assert (front.authenticated_user(token), front.authenticated_user(token, front.filter)) == (
+        "ada",
+        None,
+    )
 
 
 def test_an_admin_passes_but_not_a_guest_with_an_admin_s_token(front, monkeypatch):
@@ -265,7 +271,7 @@ def test_any_password_works_if_oned_hashes_it(front):
     number = front.admin("one.user.allocate", "cy", "first", "core", [1])
     password = "]]><a/>&@^_^@]]"
     NodeClient(front.filter, login="cy:first").call("one.user.passwd", number, password)
-    assert front.who(f"cy:{password}", front.filter) == "cy"
+    assert front.authenticated_user(f"cy:{password}", front.filter) == "cy"
     assert passed("user.allocate", "di", password, "", []) == ("di", password, "", [])
 
 
@@ -287,7 +293,7 @@ def test_callers_that_send_nothing_keep_nobody_waiting(front):
 
 
 def test_rocci_s_health_check_sees_whether_oned_runs(tmp_path):
-    with started(tmp_path) as own:
+    with running_frontend(tmp_path) as own:
         statuses = []
         for step in (lambda: None, own.oned.stop):
             step()
@@ -307,16 +313,18 @@ def test_verify_tells_a_filtered_route_from_a_direct_one(front):
 
 
 def test_the_scan_names_what_looks_tampered_with(tmp_path, monkeypatch):
-    with started(tmp_path) as own:
+    with running_frontend(tmp_path) as own:
         oned = NodeClient(own.oned.endpoint, login=LOGIN)
 
         def template(name, attributes, owner=own.ada):
-            number = oned.call("one.template.allocate", as_xml({"NAME": name, **attributes}))
+            number = oned.call(
+                "one.template.allocate", template_as_xml({"NAME": name, **attributes})
+            )
             oned.call("one.template.chown", number, owner, -1)
             return number
 
         template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
-        template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY[0]})
+        template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY_VALUES[0]})
         assert TamperingScan(oned).suspects() == []
         raw = template("raw", {"RAW": {"DATA": "<b/>"}})
         piece = template("piece", {"A": "]"})

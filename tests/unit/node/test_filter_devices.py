@@ -11,7 +11,7 @@ from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.devices import with_safe_devices
 from b2ct.node.programs.guard.values import RejectionError
-from tests.support.node.filter_calls import as_text, as_xml
+from tests.support.node.filter_calls import template_as_text, template_as_xml
 
 #: Each call that takes a VM's disks, with ``None`` in the place of the template.
 WITH_DISKS = {
@@ -58,7 +58,10 @@ def with_disk(method, text):
 @pytest.mark.parametrize("key", ["FS", "FORMAT", "SIZE"])
 def test_no_text_of_a_user_reaches_a_driver_s_script(method, key):
     for value in NOT_PLAIN:
-        for text in (as_xml({"DISK": {key: value}}), as_text({"disk": {key.lower(): value}})):
+        for text in (
+            template_as_xml({"DISK": {key: value}}),
+            template_as_text({"disk": {key.lower(): value}}),
+        ):
             with pytest.raises(RejectionError, match=f"the attribute DISK/{key} must be "):
                 passed(method, *with_disk(method, text))
 
@@ -75,7 +78,7 @@ def test_users_do_not_choose_the_storage_of_a_disk(method, key):
 @pytest.mark.parametrize("key", ["SOURCE", "CLONE", "PERSISTENT", "SAVE", "IMAGE_ID"])
 def test_a_volatile_disk_does_not_pose_as_an_image(method, key):
     for kind in ({"TYPE": "fs"}, {"type": " Swap\n"}, {"TYPE": "0", "type": "FS"}):
-        text = as_xml({"DISK": {**kind, "SIZE": "1", key: "one/one-5"}})
+        text = template_as_xml({"DISK": {**kind, "SIZE": "1", key: "one/one-5"}})
         with pytest.raises(RejectionError, match=f"only admins may set a volatile DISK/{key}"):
             passed(method, *with_disk(method, text))
     assert passed(method, *with_disk(method, f"DISK=[IMAGE=a,{key}=1]\nDISK=[TYPE=fs,SIZE=1]"))
@@ -85,8 +88,8 @@ def test_a_volatile_disk_does_not_pose_as_an_image(method, key):
 @pytest.mark.parametrize("value", [*NOT_PLAIN, "save_as", "0" * 32 + " -n", "0" * 40 + "\n"])
 def test_nor_the_script_that_creates_an_image(key, value):
     for call in (
-        ("image.allocate", as_xml({key: value}), 1),
-        ("image.update", 1, as_xml({key: value})),
+        ("image.allocate", template_as_xml({key: value}), 1),
+        ("image.update", 1, template_as_xml({key: value})),
     ):
         with pytest.raises(RejectionError, match=f"the attribute {key} must be "):
             passed(*call)
@@ -96,7 +99,7 @@ def test_what_the_forms_offer_passes_without_a_question():
     disks = (
         'DISK=[TYPE=fs,SIZE=1536.5,FORMAT=qcow2,FS=xfs]\nDISK=[IMAGE_ID=1,SIZE="",FS=""]\nFS=any'
     )
-    image = as_xml({"FS": "ext4", "FORMAT": "raw", "MD5": "aB" * 16, "SHA1": "01" * 20})
+    image = template_as_xml({"FS": "ext4", "FORMAT": "raw", "MD5": "aB" * 16, "SHA1": "01" * 20})
     for method, text in (("one.vm.allocate", disks), ("one.image.allocate", image)):
         call = Call(method, "ada:her-own", (text, 1))
         assert with_safe_devices(call, pytest.fail) == call
@@ -106,7 +109,7 @@ def test_what_the_forms_offer_passes_without_a_question():
     "method", ["template.update", "template.instantiate", "vrouter.instantiate"]
 )
 def test_a_value_may_stay_as_an_admin_has_set_it(method):
-    oned = Oned(as_xml({"DISK": {"FS": "btrfs", "POOL_NAME": "fast"}}))
+    oned = Oned(template_as_xml({"DISK": {"FS": "btrfs", "POOL_NAME": "fast"}}))
     same = with_disk(method, "DISK=[FS=btrfs,POOL_NAME=fast,SIZE=9]")
     assert list(passed(method, *same, oned=oned)) == same
     for other in ("DISK=[POOL_NAME=other]", "DISK=[CEPH_USER=fast]", "DISK=[FS=btrfs]" * 2):
@@ -116,7 +119,7 @@ def test_a_value_may_stay_as_an_admin_has_set_it(method):
 
 @pytest.mark.parametrize("template", [2, "1", True, [1]])
 def test_a_template_that_the_user_cannot_read_grants_nothing(template):
-    oned = Oned(as_xml({"DISK": {"FS": "btrfs"}}))
+    oned = Oned(template_as_xml({"DISK": {"FS": "btrfs"}}))
     with pytest.raises(RejectionError):
         passed("template.update", template, "DISK=[FS=btrfs]", oned=oned)
 
@@ -148,7 +151,7 @@ def test_a_silent_oned_lets_nothing_pass():
 
 
 def test_a_saved_vm_loses_what_it_has_inherited_and_keeps_its_template_s_limits():
-    oned = Oned(as_xml({"NIC": {"NETWORK": "a", "INBOUND_AVG_BW": "10"}}))
+    oned = Oned(template_as_xml({"NIC": {"NETWORK": "a", "INBOUND_AVG_BW": "10"}}))
     nic = 'NIC=[NETWORK=a,CONF="x=y",FILTER_IP_SPOOFING=YES,INBOUND_AVG_BW=10,MODEL=virtio]\n'
     text = f"{nic}{nic}DISK=[IMAGE_ID=3,POOL_NAME=one,CACHE=none]\n{SAVED}"
     assert templates.read(passed("template.update", 1, text, 1, oned=oned)[1]) == [
@@ -172,7 +175,7 @@ def test_the_other_values_that_transfer_drivers_read_are_single_words(key):
     assert passed("vm.attach", 1, f"DISK=[IMAGE_ID=1,{key}=vdb]")
     for value in ("$(id)", "a;b", "a b", "a\n", "-x"):
         with pytest.raises(RejectionError, match=f"DISK/{key} must be"):
-            passed("vm.attach", 1, as_xml({"DISK": {"IMAGE_ID": "1", key: value}}))
+            passed("vm.attach", 1, template_as_xml({"DISK": {"IMAGE_ID": "1", key: value}}))
 
 
 @pytest.mark.parametrize(
@@ -180,11 +183,11 @@ def test_the_other_values_that_transfer_drivers_read_are_single_words(key):
 )
 def test_a_disk_inherits_no_such_text_from_a_user_s_image(attributes):
     with pytest.raises(RejectionError):
-        passed("image.update", 1, as_xml(attributes))
+        passed("image.update", 1, template_as_xml(attributes))
 
 
 def test_an_admin_s_volatile_disk_may_be_sent_back():
-    disk = as_xml({"DISK": {"TYPE": "fs", "SIZE": "1", "SAVE": "NO"}})
+    disk = template_as_xml({"DISK": {"TYPE": "fs", "SIZE": "1", "SAVE": "NO"}})
     assert passed("template.instantiate", *with_disk("template.instantiate", disk), oned=Oned(disk))
 
 

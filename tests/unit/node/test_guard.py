@@ -25,9 +25,9 @@ from b2ct.verify.checks import test_opennebula_frontend as checks
 from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import logins
 from tests.support.doubles.oned.methods import METHODS
-from tests.support.node.guard import ROOT, Front, front, unguarded
+from tests.support.node.guard import ROOT, GuardedFrontend, front, unguarded
 from tests.support.opennebula.client import Client
-from tests.support.opennebula.fixtures import Cloud
+from tests.support.opennebula.fixtures import ModuleCloud
 from tests.support.sites.cloud_sites import write_site
 
 __all__ = ["front", "unguarded"]  # for pytest
@@ -35,28 +35,33 @@ __all__ = ["front", "unguarded"]  # for pytest
 pytestmark = pytest.mark.integration
 
 
-def test_without_it_a_token_is_worth_everything(unguarded: Front) -> None:
+def test_without_it_a_token_is_worth_everything(unguarded: GuardedFrontend) -> None:
     """The double has the faults of the real oned, so the other tests can fail."""
     front = unguarded
     direct = unguarded.oned.endpoint
-    assert front.who(f"serveradmin:oneadmin:{front.token('ada')}", direct) == "oneadmin"
-    assert front.who("ada:ada-s-own", direct) == "ada"
+    assert (
+        front.authenticated_user(f"serveradmin:oneadmin:{front.token('ada')}", direct) == "oneadmin"
+    )
+    assert front.authenticated_user("ada:ada-s-own", direct) == "ada"
     assert "AUTHN" in Client(front.oned, "serveradmin:ada:0:ada-s-own")("one.system.config")
 
 
-def test_a_token_works_for_its_user_and_groups(front: Front) -> None:
+def test_a_token_works_for_its_user_and_groups(front: GuardedFrontend) -> None:
     for claim in ("ada", "ada:-1", "ada:1", f"ada:{front.physics}", "serveradmin"):
-        assert front.who(f"serveradmin:{claim}:{front.token(claim)}") == claim.partition(":")[0]
-    assert front.who("ada:ada-s-own") == "ada"
-    assert front.who("ada:wrong") is None
+        assert (
+            front.authenticated_user(f"serveradmin:{claim}:{front.token(claim)}")
+            == claim.partition(":")[0]
+        )
+    assert front.authenticated_user("ada:ada-s-own") == "ada"
+    assert front.authenticated_user("ada:wrong") is None
     # So FireEdge 7.4 asks for a console.
-    assert front.who(f"serveradmin:ada:{front.token('serveradmin')}") == "ada"
-    assert front.who(f"serveradmin:ada:0:{front.token('serveradmin')}") is None
+    assert front.authenticated_user(f"serveradmin:ada:{front.token('serveradmin')}") == "ada"
+    assert front.authenticated_user(f"serveradmin:ada:0:{front.token('serveradmin')}") is None
 
 
-def test_a_token_is_worth_nothing_else(front: Front) -> None:
+def test_a_token_is_worth_nothing_else(front: GuardedFrontend) -> None:
     own = front.token("ada")
-    assert front.who(f"serveradmin:ada:{own}") == "ada"
+    assert front.authenticated_user(f"serveradmin:ada:{own}") == "ada"
     logins = [f"serveradmin:{claim}:{own}" for claim in ("oneadmin", "bob", "ada:0", "ada:1", "ad")]
     logins += [f"{name}:oneadmin:{own}" for name in ("Serveradmin", "sérveradmin", " serveradmin")]
     # OneFlow seals whichever group the user has written into the account.
@@ -64,40 +69,42 @@ def test_a_token_is_worth_nothing_else(front: Front) -> None:
     logins += [f"serveradmin:ada:{gid}:{front.token(f'ada:{gid}')}" for gid in groups]
     logins += [f"serveradmin:ada:{front.token('ada', lasts)}" for lasts in (-1, 10**8)]
     logins += [f"serveradmin:ada:{token}" for token in (own[:-24], own[::-1], f"{own}=", "", "0:")]
-    assert [login for login in logins if front.who(login)] == []
-    assert front.who(f"serveradmin:ada:{own}", front.oned.endpoint) is None
+    assert [login for login in logins if front.authenticated_user(login)] == []
+    assert front.authenticated_user(f"serveradmin:ada:{own}", front.oned.endpoint) is None
     log = (front.folder / "log").read_text()
     assert "refused serveradmin:oneadmin: the token was made for somebody else" in log
     assert own not in log and front.secret.read_text().strip() not in log
 
 
-def test_a_password_is_no_token(front: Front) -> None:
+def test_a_password_is_no_token(front: GuardedFrontend) -> None:
     for endpoint in (front.guard, front.oned.endpoint):
-        assert front.who("ada:ada-s-own", endpoint) == "ada"
-        assert front.who("serveradmin:ada:0:ada-s-own", endpoint) is None
+        assert front.authenticated_user("ada:ada-s-own", endpoint) == "ada"
+        assert front.authenticated_user("serveradmin:ada:0:ada-s-own", endpoint) is None
 
 
 @pytest.mark.parametrize("driver", ["server_cipher", "server_x509", "server_b2ct", "server_own"])
 def test_an_account_that_a_group_s_administrator_makes_acts_for_nobody(front, driver: str) -> None:
     front.admin("one.user.allocate", "portal", "k" * 64, driver, [1])
-    token = logins.token("k" * 64, f"portal:oneadmin:{int(time.time()) + 60}")
+    token = logins.serveradmin_token("k" * 64, f"portal:oneadmin:{int(time.time()) + 60}")
     for endpoint in (front.guard, front.oned.endpoint):
-        assert front.who(f"portal:oneadmin:{token}", endpoint) is None
-        assert front.who(f"portal:oneadmin:{'k' * 64}", endpoint) is None
+        assert front.authenticated_user(f"portal:oneadmin:{token}", endpoint) is None
+        assert front.authenticated_user(f"portal:oneadmin:{'k' * 64}", endpoint) is None
     assert front.report()["servers"] == {"portal": driver}
 
 
-def test_a_name_that_fireedge_would_seal_as_another_cannot_log_in(front: Front) -> None:
+def test_a_name_that_fireedge_would_seal_as_another_cannot_log_in(front: GuardedFrontend) -> None:
     """Node's encoding "ascii" keeps the lowest byte: U+016F becomes "o"."""
     front.admin("one.user.allocate", "\u016fneadmin", "its<own>", "core", [1])
-    assert front.who("\u016fneadmin:its<own>") is None
-    assert front.who("\u016fneadmin:its<own>", front.oned.endpoint) == "\u016fneadmin"
+    assert front.authenticated_user("\u016fneadmin:its<own>") is None
+    assert (
+        front.authenticated_user("\u016fneadmin:its<own>", front.oned.endpoint) == "\u016fneadmin"
+    )
     # OneGate makes this token for the account's machines, and shows it to nobody.
     name = "\u016fneadmin"
-    assert front.who(f"serveradmin:{name}:{front.token(name)}") == name
+    assert front.authenticated_user(f"serveradmin:{name}:{front.token(name)}") == name
     assert front.report()["without_web"] == [name]
     front.admin("one.user.update", front.ada, f'NAME="Ada Lövelace"\nX="{"x" * 400_000}"', 1)
-    assert front.who("ada:ada-s-own") == "ada"
+    assert front.authenticated_user("ada:ada-s-own") == "ada"
 
 
 @pytest.mark.parametrize(
@@ -120,36 +127,38 @@ def test_attributes_change_neither_name_nor_groups(front, monkeypatch, added, sh
 
     monkeypatch.setitem(METHODS, "one.user.info", (signature, unescaped))
     for login in ("ada:ada-s-own", f"serveradmin:ada:{front.token('ada')}"):
-        assert front.who(login) == ("ada" if shown else None)
-    assert front.who(f"serveradmin:ada:0:{front.token('ada:0')}") is None
+        assert front.authenticated_user(login) == ("ada" if shown else None)
+    assert front.authenticated_user(f"serveradmin:ada:0:{front.token('ada:0')}") is None
 
 
-def test_a_token_ends_with_the_account_the_group_and_the_password(front: Front) -> None:
+def test_a_token_ends_with_the_account_the_group_and_the_password(front: GuardedFrontend) -> None:
     claim = f"ada:{front.physics}"
     logins = [f"serveradmin:{one}:{front.token(one)}" for one in (claim, "ada", "bob")]
-    assert list(map(front.who, logins)) == ["ada", "ada", "bob"]
+    assert list(map(front.authenticated_user, logins)) == ["ada", "ada", "bob"]
     front.admin("one.user.delgroup", front.ada, front.physics)
-    assert list(map(front.who, logins)) == [None, "ada", "bob"]
+    assert list(map(front.authenticated_user, logins)) == [None, "ada", "bob"]
     front.admin("one.user.enable", front.ada, False)
-    assert list(map(front.who, logins)) == [None, None, "bob"]
+    assert list(map(front.authenticated_user, logins)) == [None, None, "bob"]
     serveradmin.replace_password(NodeClient(front.oned.endpoint, str(front.folder / "one_auth")))
-    assert front.who(logins[2]) is None
-    assert front.who(f"serveradmin:bob:{front.token('bob')}") == "bob"
+    assert front.authenticated_user(logins[2]) is None
+    assert front.authenticated_user(f"serveradmin:bob:{front.token('bob')}") == "bob"
 
 
 @pytest.mark.parametrize("content", [None, "", "\n", "short\n"])
-def test_without_its_secret_the_driver_accepts_nobody(front: Front, content: str | None) -> None:
-    assert front.who(f"serveradmin:ada:{front.token('ada')}") == "ada"
+def test_without_its_secret_the_driver_accepts_nobody(
+    front: GuardedFrontend, content: str | None
+) -> None:
+    assert front.authenticated_user(f"serveradmin:ada:{front.token('ada')}") == "ada"
     front.process.kill()
     front.secret.unlink()
     if content is not None:
         front.secret.write_text(content)
     for token in ("", "short", front.token("ada")):
-        assert front.who(f"serveradmin:ada:{token}", front.oned.endpoint) is None
-    assert front.who("ada:ada-s-own", front.oned.endpoint) == "ada"
+        assert front.authenticated_user(f"serveradmin:ada:{token}", front.oned.endpoint) is None
+    assert front.authenticated_user("ada:ada-s-own", front.oned.endpoint) == "ada"
 
 
-def test_the_secret_goes_into_no_other_place_than_the_login(front: Front) -> None:
+def test_the_secret_goes_into_no_other_place_than_the_login(front: GuardedFrontend) -> None:
     login = f"serveradmin:ada:{front.token('ada')}"
     call = xmlrpc.client.dumps(("ada:ada-s-own", front.ada, f'A="{login}"', 1), "one.user.update")
     decoy = xmlrpc.client.dumps((login,), "one.vm.info").partition("?>")[2]
@@ -170,12 +179,12 @@ def test_the_secret_goes_into_no_other_place_than_the_login(front: Front) -> Non
         "<params>\r\n<param><value><string>{}</string></value></param>\r\n",
     ],
 )
-def test_it_understands_the_services_libraries(front: Front, start: str) -> None:
+def test_it_understands_the_services_libraries(front: GuardedFrontend, start: str) -> None:
     body = start.format("one.system.version", f"serveradmin:ada:{front.token('ada')}")
     assert "7.4.0" in front.post(f"{body}</params></methodCall>")
 
 
-def test_large_calls_and_answers_pass_whole(front: Front) -> None:
+def test_large_calls_and_answers_pass_whole(front: GuardedFrontend) -> None:
     login = f"serveradmin:ada:{front.token('ada')}"
     text = os.urandom(1 << 19).hex()
     client = NodeClient(front.guard, login=login)
@@ -183,15 +192,15 @@ def test_large_calls_and_answers_pass_whole(front: Front) -> None:
     assert client.info("one.user.info", -1).findtext("TEMPLATE/LARGE") == text
 
 
-def test_it_outlives_oned_and_callers_that_hang_up(front: Front) -> None:
+def test_it_outlives_oned_and_callers_that_hang_up(front: GuardedFrontend) -> None:
     address = ("127.0.0.1", int(front.guard.split(":")[2].partition("/")[0]))
     for sent in (b"", b"\0\xff\r\n\r\n", b"POST / HTTP/1.1\r\nContent-Length: 99999\r\n\r\n<"):
         with socket.create_connection(address) as caller:
             caller.sendall(sent)
-    assert front.who(f"serveradmin:ada:{front.token('ada')}") == "ada"
+    assert front.authenticated_user(f"serveradmin:ada:{front.token('ada')}") == "ada"
     front.oned.stop()
     with pytest.raises(xmlrpc.client.ProtocolError, match="503"):
-        front.who(f"serveradmin:ada:{front.token('ada')}")
+        front.authenticated_user(f"serveradmin:ada:{front.token('ada')}")
     assert "Traceback" not in (front.folder / "log").read_text()
 
 
@@ -214,7 +223,7 @@ def test_no_changed_token_is_vouched_for(tmp_path: Path) -> None:
     changed()
 
 
-def test_its_check_finds_each_fault(unguarded: Front) -> None:
+def test_its_check_finds_each_fault(unguarded: GuardedFrontend) -> None:
     front = unguarded
     assert front.report()["problems"] == [
         "serveradmin has the driver server_cipher",
@@ -236,22 +245,24 @@ def test_its_check_finds_each_fault(unguarded: Front) -> None:
     ]
 
 
-def test_the_module_replaces_the_password_once_and_names_a_portal(unguarded: Front) -> None:
+def test_the_module_replaces_the_password_once_and_names_a_portal(
+    unguarded: GuardedFrontend,
+) -> None:
     folder = unguarded.folder
-    cloud = Cloud(unguarded.oned, unguarded.folder / "one_auth")
+    cloud = ModuleCloud(unguarded.oned, unguarded.folder / "one_auth")
     unguarded.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
     old = (folder / "oneflow_auth").read_text()
-    planned = cloud.done("serveradmin", check=True)
+    planned = cloud.run_ok("serveradmin", check=True)
     assert (planned["changed"], planned["servers"]) == (True, {"portal": "server_cipher"})
-    assert cloud.one("user", "serveradmin")["driver"] == "server_cipher"
-    assert [cloud.done("serveradmin")["changed"] for _ in range(2)] == [True, False]
-    assert cloud.one("user", "serveradmin")["driver"] == "server_b2ct"
+    assert cloud.find_object("user", "serveradmin")["driver"] == "server_cipher"
+    assert [cloud.run_ok("serveradmin")["changed"] for _ in range(2)] == [True, False]
+    assert cloud.find_object("user", "serveradmin")["driver"] == "server_b2ct"
     assert (folder / "oneflow_auth").read_text() != old
     # As after a kill between two files.
     (folder / "oneflow_auth").write_text(old)
-    assert cloud.done("serveradmin")["changed"]
+    assert cloud.run_ok("serveradmin")["changed"]
     hashes = {serveradmin.password_hash(folder / f"{one}_auth") for one in ("sunstone", "oneflow")}
-    assert hashes == {cloud.one("user", "serveradmin")["password"]}
+    assert hashes == {cloud.find_object("user", "serveradmin")["password"]}
     assert (folder / "oneflow_auth").stat().st_mode & 0o777 == 0o600
 
 

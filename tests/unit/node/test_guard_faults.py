@@ -25,7 +25,7 @@ from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
 from plugins.module_utils.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned
-from tests.support.node.filter_calls import filter_before
+from tests.support.node.filter_calls import running_filter
 from tests.support.node.guard import ROOT, front, unguarded  # noqa: F401 - fixtures
 from tests.support.opennebula.client import LOGIN
 
@@ -195,7 +195,7 @@ def test_a_call_during_which_oned_ends_gets_an_answer():
                 connection.recv(1)
 
         threading.Thread(target=hang_up, daemon=True).start()
-        with filter_before(f"http://127.0.0.1:{oned.getsockname()[1]}/RPC2") as port:
+        with running_filter(f"http://127.0.0.1:{oned.getsockname()[1]}/RPC2") as port:
             body = write_call(Call("one.vm.action", ADA, ("hold", 1)))
             status, message = post(f"http://127.0.0.1:{port}", body)
     assert status == 502 and "may have" in message
@@ -213,4 +213,4 @@ def test_a_full_volume_stops_only_large_calls(front):
     resource.prlimit(front.process.pid, resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
     status, message = post(front.filter, write_call(Call("one.template.allocate", ADA, (LARGE,))))
     assert status == 503 and "cannot write to /var/tmp" in message
-    assert front.who(ADA) == "ada"
+    assert front.authenticated_user(ADA) == "ada"

@@ -17,7 +17,7 @@ import pytest
 
 from b2ct.node.programs.image_cache import on_host
 from tests.support.ansible import role_settings
-from tests.support.node.node_programs import installed
+from tests.support.node.node_programs import install_program
 
 pytestmark = pytest.mark.integration
 
@@ -54,7 +54,7 @@ class Cache:
             "image-cache", opennebula_frontend_image_cache_percent=10
         )
         (top / "settings").write_text(settings)
-        self.program = installed(
+        self.program = install_program(
             "image_cache",
             top / "clone.b2ct",
             {

@@ -17,7 +17,7 @@ from b2ct.node.programs.jail import controller, gate, script
 from b2ct.node.programs.jail.controller import NOTE
 from b2ct.node.user_text import read_xml
 from b2ct.node.vms import ACTIVE, POWEROFF, read_vms
-from tests.support.node.quarantine import DAY, Site
+from tests.support.node.quarantine import DAY, QuarantineSite
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
 
@@ -29,44 +29,47 @@ pytestmark = pytest.mark.integration
 @pytest.fixture
 def site(make_oned, monkeypatch):
     with make_oned() as oned:
-        yield Site(oned, monkeypatch)
+        yield QuarantineSite(oned, monkeypatch)
 
 
 def test_a_new_machine_is_held_until_its_check_passes_and_an_old_one_is_free(site):
     site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     new = site.start()
     elsewhere = site.start(1)
     site.settings["check"] = 'echo "port 23 of $ADDRESS ]]>"; exit 1'
-    assert site.rounds() == []
-    assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [["one-1-0", "10.0.0.3"]])
+    assert site.run_rounds() == []
+    assert (site.free, site.sent_to_host["node0"]["held"]) == (
+        ["one-0-0"],
+        [["one-1-0", "10.0.0.3"]],
+    )
     assert site.note(new).startswith("shut: the check has failed: port 23 of 10.0.0.3")
     site.settings["check"] = 'test "$OWNER $MACHINE_ID" = "ada 1"'
-    site.rounds()
+    site.run_rounds()
     site.settings["check"] = "false"
     site.restart()
-    site.rounds()
+    site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
     assert site.note(new).startswith("free") and site.note(elsewhere) is None
 
 
 @pytest.mark.parametrize("output", ["ports [[23]]", "a ]]$B ]]]> c", "a@^_^@B=1 ^_"])
 def test_a_guests_answer_becomes_a_note_that_the_filter_would_pass(site, output):
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = f"echo '{output}'; exit 1"
     number = site.start()
-    site.rounds()
+    site.run_rounds()
     check_text("the note", site.note(number))
     assert site.note(number).replace(" ", "").endswith(output.replace(" ", ""))
 
 
 def test_its_owner_cannot_free_it(site):
-    site.rounds(1)
-    number = site.start(more=f'{NOTE}="free: it has passed the check"')
+    site.run_rounds(1)
+    number = site.start(extra_template=f'{NOTE}="free: it has passed the check"')
     record = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)[0]
     assert "Not authorized" in site.ada("one.document.delete", int(record.findtext("ID")))
     site.ada("one.vm.lock", number, 1)
-    assert site.rounds() == [] and site.free == []
+    assert site.run_rounds() == [] and site.free == []
 
 
 @pytest.mark.parametrize(
@@ -85,21 +88,21 @@ def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
     monkeypatch.setattr(controller, "_MAIL_AFTER_FAILURES", 2)
     site.settings |= {"check": check, "mail": {"domain": "example.org"}}
     site.settings["check_minutes"] = 0.002 if "sleep" in check else 1
-    site.rounds(1)
+    site.run_rounds(1)
     number = site.start()
-    assert len(site.rounds(4)) == problems and site.free == []
+    assert len(site.run_rounds(4)) == problems and site.free == []
     assert site.note(number).startswith("shut: the check") and words in site.note(number)
     assert [one[0] for one in mails] == ["ada@example.org"]
 
 
 def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "true"
-    site.silent = {"node0"}
+    site.unreachable_hosts = {"node0"}
     site.start()
-    assert site.rounds(3) == ["node0: no answer"] and site.told["node1"]["free"] == []
-    site.silent = set()
-    site.rounds()
+    assert site.run_rounds(3) == ["node0: no answer"] and site.sent_to_host["node1"]["free"] == []
+    site.unreachable_hosts = set()
+    site.run_rounds()
     assert site.free == ["one-0-0"]
 
 
@@ -108,7 +111,7 @@ def set_gateway(site, monkeypatch, tmp_path):
     """Put a new VM behind NAT, with a check that passes; there is no gateway yet."""
     monkeypatch.setattr(controller, "GATEWAY", str(tmp_path))
     site.settings |= {"nat_bridge": "jailed", "check": "true"}
-    site.rounds(1)
+    site.run_rounds(1)
     site.start()
 
     def write(index: int, state: str) -> None:
@@ -119,37 +122,37 @@ def set_gateway(site, monkeypatch, tmp_path):
 
 
 def test_no_check_runs_before_a_failover_has_started_the_gateway(site, set_gateway):
-    problems = site.rounds()
+    problems = site.run_rounds()
     assert site.free == []
     assert "b2ct-vm-gateway does not run" in problems[0]
     set_gateway(7, "down")
-    site.rounds()
+    site.run_rounds()
     assert site.free == []
     set_gateway(7, "up")
-    assert site.rounds() == []
+    assert site.run_rounds() == []
     assert site.free == ["one-0-0"]
 
 
 @pytest.mark.parametrize(("index", "state"), [(7, "down"), (9, "up")])
 def test_a_check_does_not_count_if_the_gateway_stopped_meanwhile(site, set_gateway, index, state):
     set_gateway(7, "up")
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "false"
     set_gateway(index, state)
-    site.rounds()
+    site.run_rounds()
     assert site.free == []
 
 
 def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "true"
     number = site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "false"
     for action, state in (("poweroff", (POWEROFF,)), ("resume", (ACTIVE, 3))):
         site.ada("one.vm.action", action, number)
-        site.until(number, *state)
-    site.rounds()
+        site.wait_for_state(number, *state)
+    site.run_rounds()
     assert site.free == []
 
 
@@ -157,25 +160,25 @@ def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
 @pytest.mark.parametrize("is_back", [True, False])
 def test_a_machine_that_was_off_for_long_returns(site, days, free, is_back):
     number = site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     site.ada("one.vm.action", "poweroff", number)
-    site.until(number, POWEROFF)
+    site.wait_for_state(number, POWEROFF)
     site.now += days * DAY
     if is_back:  # before any round has seen it off
         site.ada("one.vm.action", "resume", number)
-        site.until(number, ACTIVE, 3)
+        site.wait_for_state(number, ACTIVE, 3)
         site.oned.world.get("vm", number)["history"][-1]["RSTIME"] = site.now
-    site.rounds(1)
+    site.run_rounds(1)
     assert site.free == free
 
 
 def test_an_old_record_sends_no_running_machine_back(site):
     """As after the restore of an old backup."""
     site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     site.now += 90 * DAY
     site.restart()
-    site.rounds(1)
+    site.run_rounds(1)
     assert site.free == ["one-0-0"]
 
 
@@ -189,31 +192,31 @@ def test_a_record_without_a_format_is_read_and_a_newer_one_is_left_alone(site):
         )
 
     site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     (document,) = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)
     record = json.loads(base64.b64decode(document.findtext("TEMPLATE/RECORD")))
     assert record.pop("format") == 1
     store(record)
-    assert site.rounds(1) == [] and site.free == ["one-0-0"]
+    assert site.run_rounds(1) == [] and site.free == ["one-0-0"]
     store({"format": 2})
     changes = site.oned.changes()
     with pytest.raises(client.OneError, match="newer b2ct: it has format 2"):
-        site.rounds(1)
+        site.run_rounds(1)
     assert site.oned.changes() == changes
 
 
 def test_it_is_a_problem_if_no_machine_passes(site):
-    site.rounds(1)
+    site.run_rounds(1)
     site.start()
-    assert site.rounds() == []
+    assert site.run_rounds() == []
     site.now += 3600
-    (problem,) = site.rounds(1)
+    (problem,) = site.run_rounds(1)
     assert problem.startswith("no VM on jailed has passed the check for an hour")
     site.settings["check"] = 'test "$MACHINE_ID" = 1'
     site.start()
-    site.rounds(3)
+    site.run_rounds(3)
     site.now += 3600
-    assert site.rounds(1) == [] and site.free == ["one-1-0"]
+    assert site.run_rounds(1) == [] and site.free == ["one-1-0"]
 
 
 @pytest.mark.parametrize(
@@ -251,21 +254,21 @@ def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path):
 
 def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
     site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     site.start()
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
-    site.rounds()
+    site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
     # That may have been a standby with older settings.
     site.settings |= {"bridges": ["jailed"], "networks": ["jailed"]}
-    site.rounds()
+    site.run_rounds()
     assert site.free == ["one-0-0"]
 
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_new_bridge_of_a_network_changes_nothing_for_its_machines(site, order):
     site.start()
-    site.rounds(1)
+    site.run_rounds(1)
     site.start()
     steps = [
         lambda: site.settings.update(bridges=["new"]),
@@ -273,16 +276,16 @@ def test_a_new_bridge_of_a_network_changes_nothing_for_its_machines(site, order)
     ]
     for step in steps[::order]:
         step()
-        site.rounds()
+        site.run_rounds()
         assert site.free == ["one-0-0"]
 
 
 def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site, monkeypatch):
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "true"
     site.start()
     site.start(1)
-    site.rounds()
+    site.run_rounds()
     decoy = "<NIC><NIC_ID>{}</NIC_ID><NETWORK_ID>0</NETWORK_ID><IP>192.0.2.8</IP></NIC>"
 
     def with_decoys(*arguments, **options):
@@ -291,9 +294,9 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
             yield one
 
     monkeypatch.setattr(controller, "read_vms", with_decoys)
-    site.rounds(3)
+    site.run_rounds(3)
     assert site.free == ["one-0-0"]
-    assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
+    assert [name for name, _ in site.sent_to_host["node0"]["held"]] == ["one-0-1", "one-1-1"]
     assert site.note(0) == "shut: a card has an address without a lease"
 
 
@@ -304,23 +307,23 @@ def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):
     site("one.vn.chmod", plain, *[1] * 9)
     site.settings["check"] = "true"
     site.start(plain)
-    site.rounds(1)
+    site.run_rounds(1)
     new = site.start(plain)
-    assert site.rounds(3) == []
-    assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [])
-    assert site.told["node0"]["unfit"] == ["one-1-0"]
+    assert site.run_rounds(3) == []
+    assert (site.free, site.sent_to_host["node0"]["held"]) == (["one-0-0"], [])
+    assert site.sent_to_host["node0"]["unfit"] == ["one-1-0"]
     assert site.note(new) == "shut: a card without an IPv4 address cannot be checked"
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
-    site.rounds()
+    site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
 
 
 def test_a_card_that_is_down_is_a_problem_and_delays_no_check(site, monkeypatch):
-    site.rounds(1)
+    site.run_rounds(1)
     site.settings["check"] = "true"
     monkeypatch.setattr(controller, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
     site.start()
-    assert sorted(site.rounds(3)) == ["node0: x is down", "node1: x is down"]
+    assert sorted(site.run_rounds(3)) == ["node0: x is down", "node1: x is down"]
     assert site.free == ["one-0-0"]
 
 

@@ -15,7 +15,7 @@ from b2ct.node.programs import ldap_login
 from b2ct.verify.checks import test_identity as checks
 from tests.support.ansible.templates import evaluate, load
 from tests.support.doubles.oned import Oned
-from tests.support.node.node_programs import installed
+from tests.support.node.node_programs import install_program
 from tests.support.opennebula.front import ROOT
 
 PLAIN = ["kim", "KIM", "kim.lee-2_x", "kim+lab@example.org"]
@@ -47,7 +47,7 @@ def test_the_driver_passes_plain_names_on_with_the_answer(tmp_path):
     (tmp_path / "ldap").write_text("#!/bin/sh\ncat; exit 3\n")
     (tmp_path / "ldap").chmod(0o755)
     replace = {ldap_login.LDAP_DRIVER: str(tmp_path / "ldap")}
-    driver = installed("ldap_login", tmp_path / "authenticate", replace)
+    driver = install_program("ldap_login", tmp_path / "authenticate", replace)
 
     def ask(text):
         done = subprocess.run([driver], input=text, capture_output=True, text=True, check=False)

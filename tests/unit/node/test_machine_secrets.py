@@ -66,7 +66,7 @@ class Site(Client):
     def start(self, user: str, more: str = "") -> int:
         own = Client(self.oned, f"{user}:a-long-password")
         number = own("one.vm.allocate", f"NAME=se01\nCPU=1\nMEMORY=64\n{more}", False)
-        self.until(number, ACTIVE, 3)
+        self.wait_for_state(number, ACTIVE, 3)
         return number
 
     def round(self) -> list[str]:

@@ -28,9 +28,9 @@ from b2ct.opennebula.endorse import Endorsement, endorse
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.media.desktops import qemu_img
-from tests.support.node.guard import started
-from tests.support.node.node_programs import installed
-from tests.support.sites.site_texts import BASE, told
+from tests.support.node.guard import running_frontend
+from tests.support.node.node_programs import install_program
+from tests.support.sites.site_texts import BASE, problems_of
 
 pytestmark = pytest.mark.integration
 
@@ -75,7 +75,7 @@ def oned_with(*apps, images=""):
 
 @pytest.fixture(scope="module")
 def front(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("guard")) as front:
+    with running_frontend(tmp_path_factory.mktemp("guard")) as front:
         front.deploy()
         yield front
 
@@ -90,7 +90,7 @@ def front(tmp_path_factory):
     ],
 )
 def test_a_bad_setting_is_reported(tmp_path, section, words):
-    (problem,) = told(tmp_path, f"{BASE}{section}\n")
+    (problem,) = problems_of(tmp_path, f"{BASE}{section}\n")
     assert words in problem
 
 
@@ -153,7 +153,7 @@ def test_an_unfit_image_is_not_published(template, image, words):
 @pytest.fixture
 def publisher(tmp_path):
     """Start the driver's scripts. Its ``import`` writes so many bytes, and exits with a code."""
-    program = installed("storage_step", tmp_path / "storage_step")
+    program = install_program("storage_step", tmp_path / "storage_step")
     folder = tmp_path / "files"
     script = tmp_path / "market/http/import"
     folder.mkdir()

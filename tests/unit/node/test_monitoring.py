@@ -24,20 +24,20 @@ from b2ct.node.programs.metrics import cloud, samples, system
 from b2ct.node.programs.status.layout import NODE_COLUMNS
 from b2ct.node.user_text import read_xml
 from tests.support.ansible.templates import evaluate, load
-from tests.support.node.monitoring import _wishes
-from tests.support.node.node_programs import installed
-from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
+from tests.support.node.monitoring import _metrics_settings
+from tests.support.node.node_programs import install_program
+from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
 ON = "monitoring: {enabled: true}\ninstall:\n"
 APPLES = [
-    Apple(
+    InvalidCase(
         "readers_are_the_world",
         "install:\n",
         "monitoring: {readers: [0.0.0.0/0]} #!\ninstall:\n",
         "monitoring.readers[0]: 0.0.0.0/0 is larger than any site: the page would show strangers"
         " what is broken; name the networks of the site's admins",
     ),
-    Apple(
+    InvalidCase(
         "too_full",
         "install:\n",
         "monitoring: {disk_percent: 100} #!\ninstall:\n",
@@ -47,39 +47,43 @@ APPLES = [
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
 
 
 def test_an_exporter_needs_a_fixed_address(tmp_path: Path) -> None:
-    text, _ = altered("install:\n", ON)
+    text, _ = alter_site_text("install:\n", ON)
     text = text.replace("addresses: {service: 10.20.0.21}", "addresses: {service: dhcp}")
-    assert any("no fixed address on the service network" in line for line in told(tmp_path, text))
+    assert any(
+        "no fixed address on the service network" in line for line in problems_of(tmp_path, text)
+    )
 
 
 def test_epel_10_has_no_prometheus(tmp_path: Path) -> None:
-    text, line = altered("install:\n", ON.replace("\n", " #!\n", 1))
+    text, line = alter_site_text("install:\n", ON.replace("\n", " #!\n", 1))
     told_of = f"{line}: note: monitoring.enabled: control1 will run Prometheus, which EPEL has for"
-    assert not any(note.startswith(told_of) for note in notes(tmp_path, text))
+    assert not any(note.startswith(told_of) for note in notes_of(tmp_path, text))
     text = text.replace("almalinux-9", "almalinux-10")
-    assert any(note.startswith(told_of) for note in notes(tmp_path, text))
+    assert any(note.startswith(told_of) for note in notes_of(tmp_path, text))
 
 
 def test_el_wants_epel_and_debian_does_not(tmp_path: Path) -> None:
-    text, _ = altered("install:\n", ON)
-    assert any("EPEL" in note for note in notes(tmp_path, text))
+    text, _ = alter_site_text("install:\n", ON)
+    assert any("EPEL" in note for note in notes_of(tmp_path, text))
     text = text.replace("almalinux-9", "debian-12")
-    assert not any("EPEL" in note for note in notes(tmp_path, text))
+    assert not any("EPEL" in note for note in notes_of(tmp_path, text))
 
 
 def test_what_is_said_while_it_is_off_is_noted(tmp_path: Path) -> None:
-    text, line = altered("install:\n", "monitoring: {retention_days: 5} #!\ninstall:\n")
-    assert any(note.startswith(f"{line}: note: monitoring: ") for note in notes(tmp_path, text))
+    text, line = alter_site_text("install:\n", "monitoring: {retention_days: 5} #!\ninstall:\n")
+    assert any(note.startswith(f"{line}: note: monitoring: ") for note in notes_of(tmp_path, text))
 
 
 def test_the_roles_are_told(tmp_path: Path) -> None:
-    text, _ = altered("install:\n", "monitoring: {enabled: true, nagios: [192.0.2.9]}\ninstall:\n")
+    text, _ = alter_site_text(
+        "install:\n", "monitoring: {enabled: true, nagios: [192.0.2.9]}\ninstall:\n"
+    )
     (tmp_path / "site.yml").write_text(text)
     described = inventory(load_site(tmp_path))
     assert described.site_variables["monitoring_nrpe_hosts"] == ["192.0.2.9"]
@@ -175,7 +179,7 @@ def test_squid_is_measured(tmp_path: Path) -> None:
         "/squid-internal-mgr/info": "\tStorage Swap capacity:\t12.5% used, 87.5% free\n",
     }
     with _served(pages) as port:
-        found = _found(_wishes(tmp_path, squid_port=port), "squid")
+        found = _found(_metrics_settings(tmp_path, squid_port=port), "squid")
     assert found["squid_requests_total"] == [({}, 40)]
     assert found["squid_hits_total"] == [({}, 10)]
     assert found["squid_disk_used_percent"] == [({}, 12.5)]
@@ -183,7 +187,7 @@ def test_squid_is_measured(tmp_path: Path) -> None:
 
 def test_a_squid_that_refuses_is_no_measurement(tmp_path: Path) -> None:
     with _served({}) as port, pytest.raises(metrics.MetricsError, match="404"):
-        _found(_wishes(tmp_path, squid_port=port), "squid")
+        _found(_metrics_settings(tmp_path, squid_port=port), "squid")
 
 
 def test_certificates_are_measured(tmp_path: Path) -> None:
@@ -195,12 +199,14 @@ def test_certificates_are_measured(tmp_path: Path) -> None:
          "-subj", "/CN=web"],
         check=True, capture_output=True,
     )  # fmt: skip
-    ((labels, end),) = _found(_wishes(tmp_path), "certificates")["certificate_expiry_seconds"]
+    ((labels, end),) = _found(_metrics_settings(tmp_path), "certificates")[
+        "certificate_expiry_seconds"
+    ]
     assert labels == {"name": "web"}
     assert 9.9 * 86400 < end - metrics.time.time() < 10.1 * 86400
-    measured, troubles = metrics.collect_all(_wishes(tmp_path))
+    measured, troubles = metrics.collect_all(_metrics_settings(tmp_path))
     code, line = metrics.nagios_status(
-        _wishes(tmp_path), metrics.format_samples(measured), metrics.time.time()
+        _metrics_settings(tmp_path), metrics.format_samples(measured), metrics.time.time()
     )
     assert code == 2, troubles
     assert "the certificate web ends in 10.0 days" in line
@@ -217,7 +223,7 @@ def test_backups_are_measured_and_a_missing_one_is_too_old(
         {"name": "there", "files": f"{tmp_path}/*.gz", "hours": 2},
         {"name": "missing", "files": f"{tmp_path}/*.zip", "hours": 2},
     ]
-    wishes = _wishes(tmp_path, backups=backups)
+    wishes = _metrics_settings(tmp_path, backups=backups)
     found = _found(wishes, "backups")
     assert found["backup_newest_seconds"] == [({"name": "there"}, 2000), ({"name": "missing"}, 0)]
     stamp = metrics.format_samples(
@@ -241,7 +247,7 @@ def test_libvirt_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     )
     (tmp_path / "virsh").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    found = _found(_wishes(tmp_path, libvirt=True), "libvirt")
+    found = _found(_metrics_settings(tmp_path, libvirt=True), "libvirt")
     assert ({"domain": "one-1"}, 3.0) in found["libvirt_domain_cpu_seconds_total"]
     assert ({"domain": "one-1"}, 1048576) in found["libvirt_domain_memory_bytes"]
     states = {labels["state"]: value for labels, value in found["libvirt_domains"]}
@@ -275,19 +281,19 @@ def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         "enabled": True, "auth": str(auth),
         "endpoint": f"http://127.0.0.1:{server.server_address[1]}/RPC2",
     }  # fmt: skip
-    found = _found(_wishes(tmp_path, opennebula=said), "opennebula")
+    found = _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
     assert found["opennebula_host_state"] == [({"node": "n1"}, 2), ({"node": "n2"}, 3)]
     states = {labels["state"]: value for labels, value in found["opennebula_vms"]}
     assert (states["active"], states["failed"]) == (1, 1)
     assert found["opennebula_datastore_used_bytes"] == [({"datastore": "d"}, 4 << 20)]
     auth.write_text("oneadmin:wrong\n")
     with pytest.raises(metrics.MetricsError, match=r"hostpool\.info: no way$") as caught:
-        _found(_wishes(tmp_path, opennebula=said), "opennebula")
+        _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
     assert "wrong" not in str(caught.value)
     server.shutdown()
     with pytest.raises(metrics.OneError):
         server.server_close()
-        _found(_wishes(tmp_path, opennebula=said), "opennebula")
+        _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
 
 
 def test_a_machine_that_is_too_large_is_named_and_the_others_are_counted(
@@ -305,18 +311,18 @@ def test_a_machine_that_is_too_large_is_named_and_the_others_are_counted(
     monkeypatch.setattr(cloud, "is_standby", lambda: False)
     (tmp_path / "auth").write_text("oneadmin:secret")
     said = {"enabled": True, "auth": str(tmp_path / "auth"), "endpoint": "http://127.0.0.1:1"}
-    found = _found(_wishes(tmp_path, opennebula=said), "opennebula")
+    found = _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
     assert ({"state": "poweroff"}, 2) in found["opennebula_vms"]
     assert "machine 1 is left out" in capsys.readouterr().err
     assert found["opennebula_datastore_used_bytes"] == [({"datastore": "a?b?"}, 0)]
 
 
 def test_one_collector_that_fails_stops_no_other(tmp_path: Path) -> None:
-    wishes = _wishes(tmp_path, squid_port=1)
+    wishes = _metrics_settings(tmp_path, squid_port=1)
     configuration = tmp_path / "metrics.json"
     configuration.write_text(json.dumps(wishes))
     done = subprocess.run(  # noqa: PLW1510
-        [installed("metrics", tmp_path / "b2ct-metrics")],
+        [install_program("metrics", tmp_path / "b2ct-metrics")],
         env={**os.environ, "B2CT_METRICS": str(configuration)}, capture_output=True, text=True,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr

@@ -33,7 +33,7 @@ from b2ct.node.vms import ACTIVE, HOLD, Vm
 from b2ct.opennebula.workers import send_image
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault
-from tests.support.node.ec2_gateway import PASSWORD, SECRETS, Site
+from tests.support.node.ec2_gateway import PASSWORD, SECRETS, Ec2Site
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
@@ -127,7 +127,7 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
     (tmp_path / "padova.cloud-config").write_text("@NODE@ @ADDRESS@ @KEY@ @CONTROLLER_KEY@")
     logged = []
     monkeypatch.setattr(account, "SETTLE_S", 0)
-    with make_oned() as oned, (other := Site(oned)).serving():
+    with make_oned() as oned, (other := Ec2Site(oned)).serving():
         one = Abroad(other, request.param)
         clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
         for owner, name, value in (

@@ -32,15 +32,15 @@ def replay(client, file):
 @since("0.3.0")
 def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
     with make_oned() as oned:
-        site = ban_lists.Site(oned)
+        site = ban_lists.BanListSite(oned)
         replay(site, stored / "calls/ban.json")
-        assert site.take(ban_lists.OTHERS) == [] and site.disabled == ["ada"]
-        banned = site.own.info("one.user.info", site.users["ada"])
-        assert Bans.read(site.own.info).note(banned).endswith("UTC spam")
+        assert site.apply_ban_list(ban_lists.UNRELATED_ENTRIES) == [] and site.disabled == ["ada"]
+        banned = site.node_client.info("one.user.info", site.users["ada"])
+        assert Bans.read(site.node_client.info).note(banned).endswith("UTC spam")
 
-        BanManager(site.own, OneError, print).lift(banned)
-        lifted = site.own.info("one.user.info", site.users["ada"])
-        assert site.disabled == [] and not Bans.read(site.own.info).note(lifted)
+        BanManager(site.node_client, OneError, print).lift(banned)
+        lifted = site.node_client.info("one.user.info", site.users["ada"])
+        assert site.disabled == [] and not Bans.read(site.node_client.info).note(lifted)
     gate_key = "TEMPLATE/TOKEN_PASSWORD"
     assert lifted.findtext(gate_key) == banned.findtext(gate_key).partition("-banned-")[2]
 
@@ -49,41 +49,48 @@ def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
 def test_a_ban_from_a_list_is_lifted_only_by_a_newer_list(stored, make_oned):
     listed_at = ban_lists.NOW - 9
     with make_oned() as oned:
-        site = ban_lists.Site(oned)
+        site = ban_lists.BanListSite(oned)
         replay(site, stored / "calls/ban-list.json")
-        (problem,) = site.take(ban_lists.OTHERS, listed_at)
+        (problem,) = site.apply_ban_list(ban_lists.UNRELATED_ENTRIES, listed_at)
         assert "is not newer" in problem and site.disabled == ["bob"]
-        assert site.take(ban_lists.OTHERS, listed_at + 1) == [] and site.disabled == []
+        assert (
+            site.apply_ban_list(ban_lists.UNRELATED_ENTRIES, listed_at + 1) == []
+            and site.disabled == []
+        )
 
 
 @since("0.4.0")
 def test_free_vms_stay_free_and_a_quarantined_one_stays_held(stored, make_oned, monkeypatch):
     """The first VM is older than the quarantine, and the second has passed the check."""
     with make_oned() as oned:
-        site = quarantine.Site(oned, monkeypatch)
+        site = quarantine.QuarantineSite(oned, monkeypatch)
         for _ in range(3):
             site.start()
         replay(site, stored / "calls/quarantine.json")
         site.now = 100 * quarantine.DAY  # the time of the release's rounds
-        assert site.rounds() == []
+        assert site.run_rounds() == []
     assert site.free == ["one-0-0", "one-1-0"]
-    assert site.told["node0"]["held"] == [["one-2-0", "10.0.0.4"]]
+    assert site.sent_to_host["node0"]["held"] == [["one-2-0", "10.0.0.4"]]
 
 
 @since("0.4.0")
 def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned, monkeypatch):
     for module in (account, launch):
         monkeypatch.setattr(module, "SETTLE_S", 0)
-    request = ec2.ONE | {"KeyName": "my key", "ClientToken": "first", "UserData": "hello"}
+    request = ec2.SINGLE_INSTANCE | {
+        "KeyName": "my key",
+        "ClientToken": "first",
+        "UserData": "hello",
+    }
     tags = [{"Key": "Name", "Value": "old"}, {"Key": "added", "Value": "today"}]
-    with make_oned() as oned, (site := ec2.Site(oned)).serving():
+    with make_oned() as oned, (site := ec2.Ec2Site(oned)).serving():
         replay(Client(oned, f"ada:{ec2.PASSWORD}"), stored / "calls/ec2.json")
         api = site.boto()
         (pair,) = api.describe_key_pairs()["KeyPairs"]
         assert (pair["KeyName"], pair["Tags"]) == ("my key", tags[:1])
 
         (instance,) = api.run_instances(**request)["Instances"]
-        assert len(site.machines) == 1 and instance["Tags"] == tags[:1]
+        assert len(site.vms) == 1 and instance["Tags"] == tags[:1]
         for key in ("ImageId", "InstanceType", "KeyName", "ClientToken"):
             assert instance[key] == request[key]
         name = instance["InstanceId"]
@@ -97,10 +104,10 @@ def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned,
 
 @since("0.5.0")
 def test_an_ec2_image_id_stays_with_its_owner(stored, make_oned):
-    with make_oned() as oned, (site := ec2.Site(oned)).serving():
+    with make_oned() as oned, (site := ec2.Ec2Site(oned)).serving():
         ada = Client(oned, f"ada:{ec2.PASSWORD}")
         replay(ada, stored / "calls/ec2.json")
         ec2_images.make_image(site, ada, "debian")
         oned.world.pool("image").pop("0")
         (image_id,) = ec2_images.image_owners(site, "debian")
-    assert image_id != ec2.ONE["ImageId"]
+    assert image_id != ec2.SINGLE_INSTANCE["ImageId"]

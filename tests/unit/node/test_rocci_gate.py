@@ -18,10 +18,10 @@ from b2ct.verify.checks import test_rocci as checks
 from tests.support.ansible.templates import evaluate, load
 from tests.support.debs import unpack
 from tests.support.doubles.oned import Oned
-from tests.support.node.filter_calls import filter_before
-from tests.support.node.node_programs import installed
+from tests.support.node.filter_calls import running_filter
+from tests.support.node.node_programs import install_program
 from tests.support.opennebula.front import free_ports, serving_nginx
-from tests.support.verify.clients import HOST, server
+from tests.support.verify.clients import HOST, http_server
 from tests.support.waiting import until
 
 pytestmark = [
@@ -40,7 +40,7 @@ def nginx(tmp_path_factory):
 
 @contextlib.contextmanager
 def running_gate(folder, sockets, endpoint):
-    program = installed("rocci_gate", folder / "program", sockets)
+    program = install_program("rocci_gate", folder / "program", sockets)
     with subprocess.Popen([program, endpoint], umask=0) as gate:
         try:
             until("the gate listens", (folder / "gate").exists, 60)
@@ -82,9 +82,9 @@ def site(nginx, request):
         oned = parts["oned"].enter_context(Oned(folder / "one_auth"))
         admin = Client(oned.endpoint, str(folder / "one_auth"))
         admin.call("one.user.allocate", *ALICE, "core", [1])
-        endpoint = f"http://127.0.0.1:{stack.enter_context(filter_before(oned.endpoint))}/RPC2"
+        endpoint = f"http://127.0.0.1:{stack.enter_context(running_filter(oned.endpoint))}/RPC2"
         parts["gate"].enter_context(running_gate(folder, sockets, endpoint))
-        parts["puma"].enter_context(server(record, socket=f"{folder}/puma"))
+        parts["puma"].enter_context(http_server(record, socket_path=f"{folder}/puma"))
         (folder / "puma").chmod(0o666)
         port = free_ports(11443)[11443]
         text = configuration(

@@ -10,7 +10,7 @@ from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
 from b2ct.node.vms import Vm
 from tests.storage.lvm_double import EXTENT
-from tests.support.node.storage_site import Site
+from tests.support.node.storage_site import StorageSite
 from tests.support.opennebula.fixtures import cloud
 
 __all__ = ["cloud"]  # for pytest
@@ -25,7 +25,7 @@ EPILOG = 11
 
 @pytest.fixture
 def site(cloud, tmp_path):
-    return Site(cloud, tmp_path)
+    return StorageSite(cloud, tmp_path)
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def move(site, driver, *, datastore=0, file=""):
 
 
 def vm_with_file(site, system, state="off"):
-    site.vm(system, state, TYPE="FILE", TM_MAD="local", FORMAT="raw")
+    site.create_vm(system, state, TYPE="FILE", TM_MAD="local", FORMAT="raw")
     disk = site.hosts / "node1/0/0/disk.0"
     disk.write_text("data")
     return disk
@@ -80,7 +80,7 @@ def vm_with_file(site, system, state="off"):
 
 @pytest.mark.parametrize("kind", ["raw", "qcow2"])
 def test_a_new_volume_equals_its_image_also_after_a_retry(site, image, kind):
-    site.vm("fs_lvm_ssh")
+    site.create_vm("fs_lvm_ssh")
     subprocess.run(["qemu-img", "create", "-q", "-f", kind, image, "1M"], check=True)
     for _ in range(2):
         assert_success(clone(site, image))
@@ -88,20 +88,20 @@ def test_a_new_volume_equals_its_image_also_after_a_retry(site, image, kind):
 
 
 def test_a_volatile_disk_that_cannot_be_zeroed_is_removed(site):
-    folder = site.vm("fs_lvm")
+    folder = site.create_vm("fs_lvm")
     (site.hosts / "blkdiscard.fails").touch()
     assert site.run("tm/fs_lvm/mkimage", 4, "raw", f"node1:{folder}/disk.0", 0, 0).returncode == 1
     assert site.volumes() == {}
 
 
 def test_a_disk_that_only_claims_to_be_thin_is_refused(site, image):
-    site.vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
+    site.create_vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     assert_refusal(clone(site, image), "no thin volumes")
     assert not (site.devices / VOLUME).exists()
 
 
 def test_a_volume_of_unknown_origin_is_neither_replaced_nor_deleted(site, image):
-    site.vm("fs_lvm_ssh")
+    site.create_vm("fs_lvm_ssh")
     site.add_volume(b"data")
     assert_refusal(clone(site, image), "already exists")
     assert_success(disk_step(site, "fs_lvm_ssh/delete"))
@@ -109,7 +109,7 @@ def test_a_volume_of_unknown_origin_is_neither_replaced_nor_deleted(site, image)
 
 
 def test_a_volume_grows_only_by_zeroed_space(site):
-    site.vm("fs_lvm_ssh")
+    site.create_vm("fs_lvm_ssh")
     site.add_volume(SPARSE)
     (site.hosts / "blkdiscard.fails").touch()
     assert disk_step(site, "fs_lvm_ssh/resize", 2).returncode == 1
@@ -121,7 +121,7 @@ def test_a_volume_grows_only_by_zeroed_space(site):
 
 
 def test_a_volume_moves_to_another_group_with_its_zeros(site):
-    site.vm("fs_lvm_ssh", "off")
+    site.create_vm("fs_lvm_ssh", "off")
     site.add_volume(SPARSE)
     for _ in range(2):
         assert_success(move(site, "fs_lvm_ssh", datastore=100, file="/disk.0"))
@@ -176,7 +176,7 @@ def test_a_retry_is_refused_while_the_first_step_runs(site):
 
 def test_a_vm_leaves_a_dead_host_only_with_its_files(site):
     vm_with_file(site, "ceph")
-    site.set_lcm(PROLOG_MIGRATE_UNKNOWN)
+    site.set_lcm_state(PROLOG_MIGRATE_UNKNOWN)
     dead = (site.hosts / "node1").rename(site.folder / "dead")
     assert_refusal(move(site, "ceph"), "only on node1")
     dead.rename(site.hosts / "node1")
@@ -190,18 +190,18 @@ def test_a_kernel_from_a_datastore_stays_on_a_dead_host():
 
 
 def test_a_relaunched_vm_gets_the_link_to_its_volume(site):
-    site.vm("fs_lvm_ssh", "off")
-    site.set_lcm(PROLOG_MIGRATE_UNKNOWN)
+    site.create_vm("fs_lvm_ssh", "off")
+    site.set_lcm_state(PROLOG_MIGRATE_UNKNOWN)
     assert_success(move(site, "fs_lvm_ssh", file="/disk.0"))
     assert (site.hosts / "node2/0/0/disk.0").readlink() == site.devices / VOLUME
 
 
 @pytest.mark.parametrize("running", [["node2"], ["node1", "node2"], []])
 def test_a_retried_live_migration_does_not_clear_the_target(site, running):
-    folder = site.vm("local", "off")
+    folder = site.create_vm("local", "off")
     for host in running:
         (site.hosts / f"{host}.qemu").touch()
-    site.script("tm/local/postmigrate")
+    site.install_driver_script("tm/local/postmigrate")
     assert site.migrate("tm/local/premigrate", folder).returncode == 1
     is_finished = running == ["node2"]
     assert site.calls() == (["front postmigrate node1 node2 DS/0/0 0 0"] if is_finished else [])
@@ -225,7 +225,7 @@ def test_a_persistent_disk_replaces_its_image_only_if_there_is_room(site, image,
 
 @pytest.mark.parametrize("is_reported", [True, False])
 def test_a_volume_that_is_not_read_to_its_end_is_kept(site, image, is_reported):
-    site.vm("fs_lvm_ssh")
+    site.create_vm("fs_lvm_ssh")
     site.add_volume(SPARSE)
     site.replace("cat", "record")
     if is_reported:
@@ -237,14 +237,14 @@ def test_a_volume_that_is_not_read_to_its_end_is_kept(site, image, is_reported):
 
 @pytest.mark.parametrize("script", ["local/mvds", "fs_lvm_ssh/mvds", "ceph/mvds.ssh"])
 def test_a_missing_disk_does_not_count_as_saved(site, image, script):
-    site.vm("local")
+    site.create_vm("local")
     assert_refusal(disk_step(site, script, image), "keeps the last saved version")
     assert image.read_text() == "saved"
 
 
 @pytest.mark.parametrize("script", ["local/mvds", "qcow2/mvds.ssh"])
 def test_a_saved_qcow2_chain_does_not_depend_on_the_vm(site, image, script):
-    site.vm("local")
+    site.create_vm("local")
     chain = site.hosts / "node1/0/0/disk.0.snap"
     chain.mkdir()
     chain.with_name("disk.0").symlink_to("disk.0.snap/1")
@@ -263,7 +263,7 @@ def test_a_saved_qcow2_chain_does_not_depend_on_the_vm(site, image, script):
 def test_the_retry_for_an_undeployed_vm_finds_its_folder_on_the_front_end(site, image):
     vm_with_file(site, "local")
     (site.hosts / "node1/0").rename(site.datastores / "0")
-    site.set_lcm(EPILOG)
+    site.set_lcm_state(EPILOG)
     assert_success(disk_step(site, "local/mvds", image))
     assert image.read_text() == "data"
     assert_success(site.run("tm/local/delete", f"node1:{site.datastores}/0/0", 0, 0))
@@ -272,7 +272,7 @@ def test_the_retry_for_an_undeployed_vm_finds_its_folder_on_the_front_end(site, 
 
 @pytest.mark.parametrize("has_link", [True, False])
 def test_the_script_that_would_remove_the_thin_pool_does_not_run_twice(site, has_link):
-    site.vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
+    site.create_vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     link = site.hosts / "node1/0/0/disk.0"
     if has_link:
         link.symlink_to(site.devices / VOLUME)
@@ -282,7 +282,7 @@ def test_the_script_that_would_remove_the_thin_pool_does_not_run_twice(site, has
 
 
 def test_a_revert_replaces_the_persistent_image_or_nothing(site, image):
-    site.vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
+    site.create_vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
     link = site.hosts / "node1/0/0/disk.0"
     link.symlink_to(image)
     assert disk_step(site, "shared/snap_revert", 0).returncode == 1
@@ -294,7 +294,7 @@ def test_a_revert_replaces_the_persistent_image_or_nothing(site, image):
 
 
 def test_an_interrupted_revert_of_a_thin_volume_is_repeated_under_the_lock(site):
-    site.vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
+    site.create_vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     site.add_volume(b"data", f"{VOLUME}_s0", pool="lv-one-0-pool")
     assert_success(disk_step(site, "fs_lvm_ssh/snap_revert", 0, double="remove-volume"))
     assert site.volumes() == {f"{VOLUME}_s0": b"data"}
@@ -308,7 +308,7 @@ def test_the_export_of_a_killed_save_is_removed(site, image):
 
 
 def test_interrupted_steps_of_ceph_can_be_repeated(site):
-    site.vm("ceph", SOURCE="one/one-3", TYPE="RBD", SIZE="8", ORIGINAL_SIZE="1")
+    site.create_vm("ceph", SOURCE="one/one-3", TYPE="RBD", SIZE="8", ORIGINAL_SIZE="1")
     assert_success(clone(site, "one/one-3", "ceph/clone", "record"))
     assert_success(disk_step(site, "ceph/snap_revert", 0))
     (site.hosts / "delete.fails").touch()
@@ -323,7 +323,7 @@ def test_interrupted_steps_of_ceph_can_be_repeated(site):
 
 
 def test_a_volatile_disk_of_ceph_can_be_created_and_resized_again(site):
-    disk = f"node1:{site.vm('ceph')}/disk.0"
+    disk = f"node1:{site.create_vm('ceph')}/disk.0"
     for _ in range(2):
         assert_success(site.run("tm/ceph/mkimage", 1, "raw", disk, 0, 0))
         (site.hosts / "pool").write_text("one-sys-0-0")
@@ -333,7 +333,7 @@ def test_a_volatile_disk_of_ceph_can_be_created_and_resized_again(site):
 
 
 def test_a_missing_script_is_reported_in_one_line(site):
-    site.vm("qcow2")
+    site.create_vm("qcow2")
     (line,) = disk_step(site, "qcow2/delete", double="missing").stderr.splitlines()
     assert line.startswith("b2ct: ")
     assert "tm/qcow2/delete" in line
@@ -341,7 +341,7 @@ def test_a_missing_script_is_reported_in_one_line(site):
 
 @pytest.mark.parametrize("driver", ["local", "fs_lvm_ssh"])
 def test_a_second_terminate_keeps_a_disk_that_could_not_be_saved(site, image, driver):
-    site.vm(driver, SAVE="YES")
+    site.create_vm(driver, SAVE="YES")
     site.add_volume(SPARSE)
     (site.hosts / "node1/0/0/disk.0").symlink_to(site.lvm / "0")
     break_tool(site, "mktemp")
@@ -352,7 +352,7 @@ def test_a_second_terminate_keeps_a_disk_that_could_not_be_saved(site, image, dr
 
 
 def test_a_persistent_disk_that_an_unguarded_revert_has_unlinked_is_saved(site, image):
-    site.vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
+    site.create_vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
     (site.hosts / "node1/0/0/disk.0").write_text("data")
     image.with_suffix(".snap").mkdir()
     (image.with_suffix(".snap") / "0").write_text("older")
@@ -363,7 +363,7 @@ def test_a_persistent_disk_that_an_unguarded_revert_has_unlinked_is_saved(site, 
 
 @pytest.mark.parametrize("is_attach", [True, False])
 def test_only_an_attach_is_repeated_in_a_new_record_of_history(site, image, is_attach):
-    site.vm("fs_lvm_ssh", ATTACH="YES" if is_attach else "NO")
+    site.create_vm("fs_lvm_ssh", ATTACH="YES" if is_attach else "NO")
     assert_success(clone(site, image))
     history = site.cloud.oned.world.get("vm", 0)["history"]
     history.append(history[-1] | {"SEQ": 1})
@@ -371,7 +371,7 @@ def test_only_an_attach_is_repeated_in_a_new_record_of_history(site, image, is_a
 
 
 def test_a_read_only_copy_is_refused_before_lvm_removes_its_image(site, image):
-    site.vm("lvm", TM_MAD="lvm", READONLY="YES", DATASTORE_ID="100", IMAGE_ID="3")
+    site.create_vm("lvm", TM_MAD="lvm", READONLY="YES", DATASTORE_ID="100", IMAGE_ID="3")
     site.add_volume(b"data", "vg-one-100/img-one-3")
     assert_refusal(clone(site, image, "lvm/clone"), "Remove READONLY")
 
@@ -388,13 +388,13 @@ def test_a_disk_is_not_saved_to_an_empty_mount_point(site, image, driver):
 
 def test_an_old_copy_does_not_pass_for_the_disk_on_a_dead_host(site):
     vm_with_file(site, "ceph")
-    site.set_lcm(PROLOG_MIGRATE_UNKNOWN)
+    site.set_lcm_state(PROLOG_MIGRATE_UNKNOWN)
     (site.hosts / "node1").replace(site.hosts / "node2")
     assert_refusal(move(site, "ceph"), "only on node1")
 
 
 def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
-    site.vm("fs_lvm_ssh")
+    site.create_vm("fs_lvm_ssh")
     site.add_volume(SPARSE)
     break_tool(site, "rm")
     assert disk_step(site, "fs_lvm_ssh/cpds", image.with_name("first"), -1).returncode == 1
@@ -405,7 +405,7 @@ def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
 
 @pytest.mark.parametrize(("content", "code"), [(b"data\0\0", 0), (b"da\0\0\0\0", 1)])
 def test_an_enlarged_copy_must_begin_with_its_image(site, content, code):
-    site.vm("shared", FORMAT="raw", SIZE="2", ORIGINAL_SIZE="1")
+    site.create_vm("shared", FORMAT="raw", SIZE="2", ORIGINAL_SIZE="1")
     (site.hosts / "node1/1").mkdir()
     (site.hosts / "node1/1/image").write_text("data")
     (site.hosts / "node1/0/0/disk.0").write_bytes(content)
@@ -413,7 +413,7 @@ def test_an_enlarged_copy_must_begin_with_its_image(site, content, code):
 
 
 def test_a_failed_deletion_leaves_no_volume_active_on_a_bridge(site):
-    folder = site.vm("fs_lvm", "undeployed", bridges="node1")
+    folder = site.create_vm("fs_lvm", "undeployed", bridges="node1")
     site.add_volume(b"data")
     (site.hosts / "node1/0/0/disk.0").symlink_to(site.devices / VOLUME)
     (site.hosts / "delete.fails").touch()
@@ -422,8 +422,8 @@ def test_a_failed_deletion_leaves_no_volume_active_on_a_bridge(site):
 
 
 def test_a_retried_deletion_removes_the_link_that_a_bridge_got(site):
-    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
-    site.set_lcm(EPILOG)
+    folder = site.create_vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    site.set_lcm_state(EPILOG)
     site.add_volume(b"data")
     folder.mkdir(parents=True)
     (folder / "disk.0").symlink_to(site.devices / VOLUME)

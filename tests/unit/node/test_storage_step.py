@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.support.node.storage_site import DOUBLES, FILES, Site
+from tests.support.node.storage_site import DOUBLES, FILES, StorageSite
 from tests.support.opennebula.fixtures import cloud
 
 __all__ = ["cloud"]  # for pytest
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.integration
 
 @pytest.fixture
 def site(cloud, tmp_path):
-    return Site(cloud, tmp_path)
+    return StorageSite(cloud, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -38,9 +38,9 @@ def site(cloud, tmp_path):
     ],
 )
 def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, refusal):
-    folder = site.vm(system, **disk)
+    folder = site.create_vm(system, **disk)
     if is_shared:
-        site.share()
+        site.share_datastores()
     refused = site.migrate(f"tm/{system}/premigrate", folder)
     assert refused.returncode == 1
     assert refusal in refused.stderr
@@ -63,16 +63,16 @@ def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, 
     ],
 )
 def test_a_safe_live_migration_runs(site, system, disk, is_shared):
-    folder = site.vm(system, TM_MAD=disk)
+    folder = site.create_vm(system, TM_MAD=disk)
     (site.hosts / "node2/0/0").mkdir(parents=True)  # as an earlier attempt leaves it
     if is_shared:
-        site.share()
+        site.share_datastores()
     assert site.migrate(f"tm/{system}/premigrate", folder).returncode == 0
     assert site.calls() == ["front premigrate node1 node2 DS/0/0 0 0"]
 
 
 def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
-    folder = site.vm("qcow2", TM_MAD="local")
+    folder = site.create_vm("qcow2", TM_MAD="local")
     (site.hosts / "node2").rmdir()
     assert "node2: No route to host" in site.migrate("tm/qcow2/premigrate", folder).stderr
     assert site.calls() == []
@@ -80,10 +80,10 @@ def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
 
 @pytest.mark.parametrize("is_shared", [True, False])
 def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared):
-    folder = site.vm("local")
+    folder = site.create_vm("local")
     (site.hosts / "node1/0/0/disk.0").write_text("data")
     if is_shared:
-        site.share()
+        site.share_datastores()
     assert site.run("tm/local/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
     assert (site.hosts / "node2/0/0/disk.0").read_text() == "data"
     assert (site.hosts / "node1/0/0").exists() == is_shared
@@ -91,7 +91,7 @@ def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared
 
 @pytest.mark.parametrize("source", ["runs the VM", "has rebooted", "is dead"])
 def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, source):
-    disk = site.vm("fs_lvm") / "disk.0"
+    disk = site.create_vm("fs_lvm") / "disk.0"
     site.cloud.oned.world.get("vm", 0)["lcm"] = 60
     if source == "is dead":
         shutil.rmtree(site.hosts / "node1")
@@ -105,7 +105,7 @@ def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, 
 
 @pytest.mark.parametrize("fault", ["dead", "unmounted", "disabled", "in error"])
 def test_an_undeployed_vm_is_deleted_on_a_member_that_has_the_san(site, fault):
-    folder = site.vm("qcow2", "undeployed")
+    folder = site.create_vm("qcow2", "undeployed")
     if fault == "dead":
         shutil.rmtree(site.hosts / "node1")
     elif fault == "unmounted":
@@ -120,7 +120,7 @@ def test_an_undeployed_vm_is_deleted_on_a_member_that_has_the_san(site, fault):
 
 
 def test_without_a_member_the_deletion_fails_instead_of_leaving_the_disks(site):
-    folder = site.vm("qcow2", "undeployed", bridges="node2")
+    folder = site.create_vm("qcow2", "undeployed", bridges="node2")
     (site.hosts / "node2").rmdir()
     failed = site.run("tm/qcow2/delete", f"front:{folder}", 0, 0)
     assert failed.returncode == 1
@@ -129,7 +129,7 @@ def test_without_a_member_the_deletion_fails_instead_of_leaving_the_disks(site):
 
 
 def test_a_vm_whose_host_lacks_the_mount_is_deleted_on_another_member(site):
-    folder = site.vm("qcow2", "off")
+    folder = site.create_vm("qcow2", "off")
     (site.hosts / "node1.unmounted").touch()
     assert site.run("tm/qcow2/delete", f"node1:{folder}", 0, 0).returncode == 0
     assert site.calls() == ["front delete node2:DS/0/0 0 0"]
@@ -137,14 +137,14 @@ def test_a_vm_whose_host_lacks_the_mount_is_deleted_on_another_member(site):
 
 @pytest.mark.parametrize(("host", "bridges"), [("node1", "node2"), ("front", "")])
 def test_other_steps_keep_their_host(site, host, bridges):
-    folder = site.vm("qcow2", bridges=bridges)
+    folder = site.create_vm("qcow2", bridges=bridges)
     assert site.run("tm/qcow2/delete", f"{host}:{folder}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {host}:DS/0/0 0 0"]
 
 
 @pytest.mark.parametrize("driver", ["fs_lvm_ssh", "fs_lvm"])
 def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
-    folder = site.vm(driver, "undeployed", bridges="node2")
+    folder = site.create_vm(driver, "undeployed", bridges="node2")
     site.add_volume(b"data")
     image = site.folder / "image"
     image.touch()
@@ -158,7 +158,7 @@ def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
 
 @pytest.mark.parametrize(("host", "member"), [("front", "node2"), ("node1", "node1")])
 def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, member):
-    folder = site.vm("fs_lvm_ssh", bridges="node2")
+    folder = site.create_vm("fs_lvm_ssh", bridges="node2")
     site.add_volume(b"new")
     image = site.folder / "image"
     image.write_text("saved")
@@ -171,7 +171,7 @@ def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, m
 
 @pytest.mark.parametrize(("lcm", "is_marked"), [(8, True), (30, False)])
 def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_marked):
-    folder = site.vm("fs_lvm_ssh")
+    folder = site.create_vm("fs_lvm_ssh")
     site.cloud.oned.world.get("vm", 0)["lcm"] = lcm
     (site.hosts / "node1/0/0/disk.0").symlink_to("volume")
     assert site.run("tm/fs_lvm_ssh/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
@@ -179,7 +179,7 @@ def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_
 
 
 def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):
-    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    folder = site.create_vm("fs_lvm_ssh", "undeployed", bridges="node2")
     folder.mkdir(parents=True)
     (folder / "disk.0").symlink_to(site.devices / "vg-one-0/lv-one-0-0")
     site.add_volume(b"data")
@@ -195,7 +195,7 @@ def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_d
 
 
 def test_the_driver_lvm_runs_with_its_fixes(site):
-    folder = site.vm("lvm", "undeployed", bridges="node2")
+    folder = site.create_vm("lvm", "undeployed", bridges="node2")
     assert site.run("tm/lvm/delete", f"front:{folder}", 0, 0).returncode == 0
     fixes = site.program.with_name("lvm_fixes.rb")
     script = site.folder / "remotes/tm/lvm/delete"
@@ -203,11 +203,11 @@ def test_the_driver_lvm_runs_with_its_fixes(site):
 
 
 def import_image(site):
-    site.cloud.done("datastore", name="default", template={"BRIDGE_LIST": "node1 node2 later"})
+    site.cloud.run_ok("datastore", name="default", template={"BRIDGE_LIST": "node1 node2 later"})
     image = "<IMAGE><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
     store = site.client.call("one.datastore.info", 1)
     feed = f"<DS_DRIVER_ACTION_DATA>{image}{store}</DS_DRIVER_ACTION_DATA>"
-    return site.run("datastore/fs/cp", 7, feed=feed)
+    return site.run("datastore/fs/cp", 7, stdin=feed)
 
 
 def test_an_import_gets_one_bridge_that_works(site):
@@ -261,7 +261,7 @@ def test_the_drivers_start_their_scripts_through_the_program(tmp_path, program, 
     [("front", "", ["node2", "front"]), ("node1", "", ["node1"]), ("front", "/disk.0", ["front"])],
 )
 def test_the_checkpoint_of_a_stopped_vm_is_deleted_by_a_client_of_ceph(site, host, file, runs_on):
-    folder = site.vm("ceph", "undeployed", bridges="node2")
+    folder = site.create_vm("ceph", "undeployed", bridges="node2")
     assert site.run("tm/ceph/delete", f"{host}:{folder}{file}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {name}:DS/0/0{file} 0 0" for name in runs_on]
 
@@ -272,12 +272,12 @@ def staged_import(site, path, driver="ceph"):
         "DISK_TYPE": "RBD",
         "STAGING_DIR": str(site.datastores),
     }
-    site.cloud.done("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
+    site.cloud.run_ok("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
     store = site.client.call("one.datastore.info", 100)
     feed = (
         f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{store}</DS_DRIVER_ACTION_DATA>"
     )
-    return site.run(f"datastore/{driver}/cp", 7, feed=feed)
+    return site.run(f"datastore/{driver}/cp", 7, stdin=feed)
 
 
 @pytest.mark.parametrize("code", [0, 1])

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from b2ct.node.subjects import read_subject
-from tests.support.pki import day
+from tests.support.pki import days_from_now
 
 PARTS = (
     ("C", "IT"),
@@ -28,7 +28,9 @@ def certificate():
             names.COMMON_NAME, names.EMAIL_ADDRESS)  # fmt: skip
     name = x509.Name(map(x509.NameAttribute, oids, dict(PARTS).values()))
     key = Ed25519PrivateKey.generate()
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, day(0), day(1))
+    builder = x509.CertificateBuilder(
+        name, name, key.public_key(), 1, days_from_now(0), days_from_now(1)
+    )
     return builder.sign(key, None).public_bytes(Encoding.PEM)
 
 

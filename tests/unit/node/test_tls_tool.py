@@ -28,7 +28,7 @@ from b2ct.node.packing import script
 from b2ct.node.programs.tls import renewal
 from tests.support.ansible import role_settings
 from tests.support.sites.site_texts import BASE
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -140,7 +140,7 @@ def test_two_runs_at_once_make_one_authority(tmp_path: Path) -> None:
         fcntl.flock(lock, fcntl.LOCK_EX)
         runs = [machine.start("authority", "--subject", "x") for _ in range(2)]
         until("both wait for the lock", lambda: all(map(waits_for_a_lock, runs)))
-    one, two = (json.loads(run.communicate(timeout=FAR_S)[0]) for run in runs)
+    one, two = (json.loads(run.communicate(timeout=LONG_TIMEOUT_S)[0]) for run in runs)
     assert one["certificate"] == two["certificate"] == (machine.ca / "ca.pem").read_text()
     assert sorted([one["changed"], two["changed"]]) == [False, True]
 
@@ -617,7 +617,7 @@ def test_the_probe_tells_old_from_new(
             threading.Event().wait(0.05)
         done = subprocess.run(  # noqa: PLW1510
             [sys.executable, "-c", checks().PROBE, version, "127.0.0.1", str(port)],
-            capture_output=True, text=True, timeout=FAR_S,
+            capture_output=True, text=True, timeout=LONG_TIMEOUT_S,
         )  # fmt: skip
     finally:
         server.kill()

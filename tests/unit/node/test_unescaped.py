@@ -14,9 +14,9 @@ from b2ct.node import client
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, text_of
 from tests.support.doubles.oned.attributes import cdata
-from tests.support.node.odd_values import garble
-from tests.support.opennebula.fixtures import Cloud, cloud
-from tests.support.opennebula.recorded_site import Site
+from tests.support.node.odd_values import corrupt_info_xml
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
+from tests.support.opennebula.recorded_site import RecordedSite
 
 __all__ = ["cloud"]  # for pytest
 
@@ -45,26 +45,26 @@ def test_nor_in_a_pool() -> None:
 
 
 def test_an_ill_formed_account_stops_no_deployment(
-    cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    site = Site(cloud, tmp_path).write("users: {ada: {}}")
+    site = RecordedSite(cloud, tmp_path).write("users: {ada: {}}")
     site.deploy()
-    garble(monkeypatch, "user", site.number("user", "ada"))
+    corrupt_info_xml(monkeypatch, "user", site.object_id("user", "ada"))
     assert not site.deploy()
 
 
 def test_an_ill_formed_network_is_named_and_left_out(
-    cloud: Cloud, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     oned = client.Client(cloud.oned.endpoint, str(cloud.auth_file))
     text = 'NAME="a"\nVN_MAD="bridge"\nAR=[TYPE="IP4",IP="10.9.0.1",SIZE="4"]'
     number = oned.call("one.vn.allocate", text, -1)
     oned.call("one.vm.allocate", f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={number}]", True)
-    garble(monkeypatch, "vn", number)
+    corrupt_info_xml(monkeypatch, "vn", number)
     pools = read_pools(oned.info, oned.user, RECORD_TYPE)
     assert f"network {number} is left out" in text_of(pools, "LEFT_OUT/WHY")
 
 
-def test_a_number_beyond_xml_rpc_is_no_object(cloud: Cloud) -> None:
+def test_a_number_beyond_xml_rpc_is_no_object(cloud: ModuleCloud) -> None:
     with pytest.raises(client.RefusedError):
         client.Client(cloud.oned.endpoint, str(cloud.auth_file)).call("one.vm.info", 1 << 40)

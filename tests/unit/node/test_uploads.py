@@ -14,7 +14,7 @@ import pytest
 
 from b2ct.node.programs.uploads import ABANDONED_AFTER_S, TMPDIR_LINK
 from tests.support.doubles.oned import Oned
-from tests.support.node.node_programs import at_oned, installed
+from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.waiting import until
@@ -38,8 +38,8 @@ class Front(Client):
         self.install(oned.endpoint)
 
     def install(self, endpoint: str) -> None:
-        place = at_oned(endpoint, self.auth_file) | {str(TMPDIR_LINK): str(self.link)}
-        self.program = installed("uploads", self.link.with_name("b2ct-uploads"), place)
+        place = oned_replacements(endpoint, self.auth_file) | {str(TMPDIR_LINK): str(self.link)}
+        self.program = install_program("uploads", self.link.with_name("b2ct-uploads"), place)
 
     def run(self, command: str) -> subprocess.CompletedProcess[str]:
         argv = [str(self.program), command, str(self.datastores)]

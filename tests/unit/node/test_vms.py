@@ -14,14 +14,14 @@ from b2ct.node.vms import EPHEMERAL, read_vms
 from b2ct.opennebula.objects import compare
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.client import Client
-from tests.support.opennebula.fixtures import Cloud, cloud
-from tests.support.opennebula.recorded_site import Site
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
+from tests.support.opennebula.recorded_site import RecordedSite
 
 __all__ = ["cloud"]  # for pytest
 
 
 def test_a_large_pool_is_read_in_parts_and_a_large_machine_is_named(
-    cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for size in (9000, 9000, 50000, 9000, 9000, 9000):
         text = f'CPU=0.5\nMEMORY=64\n{EPHEMERAL}="yes"\nNOTE="{"x" * size}"'
@@ -36,11 +36,11 @@ def test_a_large_pool_is_read_in_parts_and_a_large_machine_is_named(
 
 
 def test_an_object_that_is_too_large_is_not_taken_for_gone(
-    cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    site = Site(cloud, tmp_path).write("users: {ada: {}, bob: {}}", "clusters: {old: {}}")
+    site = RecordedSite(cloud, tmp_path).write("users: {ada: {}, bob: {}}", "clusters: {old: {}}")
     site.deploy()
-    ada = site.number("user", "ada")
+    ada = site.object_id("user", "ada")
     site.client.call("one.user.update", ada, f'NOTE="{"x" * 50000}"', 1)
     monkeypatch.setattr(client, "_MAX_REPLY_BYTES", 30000)
     oned = client.Client(cloud.oned.endpoint, str(cloud.auth_file))
@@ -54,7 +54,7 @@ def test_an_object_that_is_too_large_is_not_taken_for_gone(
     ]
 
 
-def test_a_refusal_has_no_control_codes(cloud: Cloud) -> None:
+def test_a_refusal_has_no_control_codes(cloud: ModuleCloud) -> None:
     cloud.oned.faults.append(Fault("one.vm.info", "refuse", words="a\x9b2J\x1b\nb"))
     with pytest.raises(client.RefusedError, match=r"a\?2J. b"):
         client.Client(cloud.oned.endpoint, str(cloud.auth_file)).call("one.vm.info", 0)

@@ -23,11 +23,18 @@ from b2ct.verify.checks.test_desktops import test_imported_templates as check
 from iso_builder.progress import silent
 from tests.support.doubles.oned import Fault, Oned, images
 from tests.support.doubles.oned import attributes as at
-from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.oned.direct import DirectOned
 from tests.support.doubles.ssh_vms import NETWORK
-from tests.support.media.desktops import content_of, data, make_disk, ova_files, pack, qemu_img
+from tests.support.media.desktops import (
+    disk_content,
+    make_disk,
+    ova_files,
+    pack_tar,
+    qemu_img,
+    raw_content_of,
+)
 from tests.support.sites.site_texts import BASE
-from tests.support.waiting import FAR_S, until
+from tests.support.waiting import LONG_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -42,18 +49,18 @@ class Cloud:
         self.files.mkdir()
         self.copies.mkdir()
         self.world.data["files"] = str(self.files)
-        self.call = Direct("front", oned).call
+        self.call = DirectOned("front", oned).call
         self.front = Frontend("front", oned.endpoint, str(folder / "auth"), "", str(self.copies))
         self.hosts = RemoteHosts(None, {"front": Connection("", local=True, become=False)}, folder)
-        self.ova = pack(folder / "pc.ova", ova_files(folder))
+        self.ova = pack_tar(folder / "pc.ova", ova_files(folder))
         self.call("one.host.allocate", "node1", "kvm", "kvm", -1)
         self.call("one.vn.allocate", NETWORK, -1)
         self.call("one.user.allocate", "anna", "a-password", "core", [1])
 
-    def transfer(self, name, progress=silent, limit_s=FAR_S):
+    def transfer(self, name, progress=silent, limit_s=LONG_TIMEOUT_S):
         return transfers.open_transfer(self.hosts, self.front, name, limit_s, progress)
 
-    def load(self, progress=silent, limit_s=FAR_S, **options):
+    def load(self, progress=silent, limit_s=LONG_TIMEOUT_S, **options):
         with self.transfer("import-pc", progress, limit_s) as transfer:
             return import_vm(transfer, ImportRequest("pc", [self.ova], **options))
 
@@ -65,11 +72,11 @@ class Cloud:
         return [one["name"] for one in self.world.pool(kind).values() if not one.get("gone")]
 
     def content(self, image):
-        return content_of(self.files / str(image), "qcow2", self.folder)
+        return raw_content_of(self.files / str(image), "qcow2", self.folder)
 
     def machine(self, more=""):
         """Make machine 0 with a raw disk, and switch it off."""
-        (self.folder / "raw").write_bytes(data(5))
+        (self.folder / "raw").write_bytes(disk_content(5))
         self.call("one.image.allocate", f'NAME="raw"\nPATH="{self.folder}/raw"', 1)
         self.call("one.vm.allocate", f"CPU=1\nMEMORY=64\nDISK=[IMAGE_ID=0]\n{more}")
         self.switch_off()
@@ -107,7 +114,7 @@ def cloud(tmp_path):
 def test_there_and_back_and_there_again(cloud, tmp_path):
     text = cloud.b2ct("import", cloud.ova, "--memory", "1GiB")
     assert "4 processors, 1024 MiB, UEFI, 1 NIC, clock in local time" in text
-    assert [cloud.content(0), cloud.content(1)] == [data(1), data(2)]
+    assert [cloud.content(0), cloud.content(1)] == [disk_content(1), disk_content(2)]
     template = cloud.world.get("template", 0)["template"]
     assert at.get(template, "CPU_MODEL") == {"MODEL": "host-passthrough"}
     assert "virtio" not in str(template)
@@ -121,7 +128,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     out = tmp_path / "out.ova"
     assert "onevm poweroff 0" in cloud.b2ct("export", "my pc", "-o", out, code=2)
     cloud.switch_off()
-    make_disk(tmp_path / "written.qcow2", data(3)).rename(cloud.files / "0.1")
+    make_disk(tmp_path / "written.qcow2", disk_content(3)).rename(cloud.files / "0.1")
     assert "Wrote VM 0, my pc" in cloud.b2ct("export", 0, "-o", out)
     assert "add --consent" in cloud.b2ct("export", 0, "-o", out, code=2)
     assert "does not tell the format" in cloud.b2ct("export", 0, "-o", tmp_path / "x", code=2)
@@ -134,7 +141,10 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
 
     again = json.loads(cloud.b2ct("import", out, "--json", "--no-network"))
     assert Hardware(**again["hardware"]) == Hardware(4, 1024, True, False, 0)
-    assert [cloud.content(one["id"]) for one in again["disks"]] == [data(1), data(3)]
+    assert [cloud.content(one["id"]) for one in again["disks"]] == [
+        disk_content(1),
+        disk_content(3),
+    ]
 
 
 def test_options_and_an_older_release(cloud):
@@ -235,7 +245,7 @@ def test_each_format_has_what_the_guest_wrote(cloud, tmp_path):
     disk.write_bytes(content := disk.read_bytes().ljust(3 << 20, b"\0"))
     for kind in ("vmdk", "vdi", "vhdx", "qcow2"):
         assert cloud.export(f"my pc.{kind}").notes == ["disk 1 has the type SWAP, and is left out"]
-        assert content_of(tmp_path / f"my pc.{kind}", kind, tmp_path) == content
+        assert raw_content_of(tmp_path / f"my pc.{kind}", kind, tmp_path) == content
     assert b'SPARSE "my pc.vmdk"' in (tmp_path / "my pc.vmdk").read_bytes()
     cloud.world.get("image", 0)["format"] = "qcow2"
     with pytest.raises(B2ctError, match="disk 0 refers to other files"):
@@ -292,7 +302,7 @@ def test_an_image_that_is_no_file_comes_through_the_drivers(cloud, tmp_path, mon
     with cloud.transfer("export-0") as transfer:
         image = transfer.oned.info("one.image.info", 0)
         script(tmp_path / "downloader.sh", 'cat "$2"')
-        assert b"".join(transfer.download(image, "")) == data(5)
+        assert b"".join(transfer.download(image, "")) == disk_content(5)
         script(tmp_path / "downloader.sh", 'head -c 9 "$2"')
         with pytest.raises(B2ctError, match="has not delivered all of image 0"):
             list(transfer.download(image, ""))
@@ -303,7 +313,7 @@ def test_the_check_of_verify(cloud, tmp_path, monkeypatch):
     job = SimpleNamespace(site=site, open=lambda *_: contextlib.nullcontext(cloud.hosts))
 
     def warnings():
-        check(Direct("front", cloud.oned), job, (lines := []).append)
+        check(DirectOned("front", cloud.oned), job, (lines := []).append)
         return "".join(lines)
 
     with pytest.raises(pytest.skip.Exception):

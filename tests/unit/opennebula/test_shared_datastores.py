@@ -20,7 +20,7 @@ from b2ct.opennebula.shared_datastores import (
     volume_groups,
 )
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
-from tests.support.opennebula.fixtures import Cloud, cloud  # noqa: F401 - a fixture
+from tests.support.opennebula.fixtures import ModuleCloud, cloud  # noqa: F401 - a fixture
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="other accounts need root")
 STORE = SharedDatastore("nas", "/mnt/100", ("front", "kvm1", "kvm2", "foreign"), on_demand=False)
@@ -85,16 +85,18 @@ def test_a_folder_that_opennebula_has_not_mounted_yet_is_no_problem(disks: Path)
     assert sharing_problems(Machines(disks), store) == []
 
 
-def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> None:  # noqa: F811
-    cloud.done("cluster", name="san")
+def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: ModuleCloud) -> None:  # noqa: F811
+    cloud.run_ok("cluster", name="san")
     for name, more in {"kvm1": {}, "kvm2": {}, "off": {"status": "offline"}}.items():
-        cloud.done("host", name=name, cluster="san", **more)
-    cloud.done("host", name="other")
+        cloud.run_ok("host", name=name, cluster="san", **more)
+    cloud.run_ok("host", name="other")
     images = {"type": "image", "ds_mad": "fs", "clusters": ["san"]}
-    cloud.done("datastore", name="copied", tm_mad="ssh", **images)
-    cloud.done("datastore", name="nas", tm_mad="shared", **images)
-    cloud.done("datastore", name="gfs", tm_mad="qcow2", template={"BRIDGE_LIST": "kvm2"}, **images)
-    cloud.done("datastore", name="running", type="system", tm_mad="qcow2", clusters=["san"])
+    cloud.run_ok("datastore", name="copied", tm_mad="ssh", **images)
+    cloud.run_ok("datastore", name="nas", tm_mad="shared", **images)
+    cloud.run_ok(
+        "datastore", name="gfs", tm_mad="qcow2", template={"BRIDGE_LIST": "kvm2"}, **images
+    )
+    cloud.run_ok("datastore", name="running", type="system", tm_mad="qcow2", clusters=["san"])
     argv = [sys.executable, "-c", DATASTORES_SCRIPT, cloud.oned.endpoint, str(cloud.auth_file), ""]
     found = list(select_shared(json.loads(subprocess.check_output(argv)), "front"))
     assert {store.name: store.nodes for store in found} == {
@@ -105,10 +107,10 @@ def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> N
     assert {store.name: store.folder for store in found}["nas"] == "/var/lib/one/datastores/101"
 
 
-def test_volume_groups_follow_the_ids_that_oned_gave(cloud: Cloud) -> None:  # noqa: F811 - a fixture
-    cloud.done("host", name="kvm1")
-    cloud.done("datastore", name="images", type="image", ds_mad="fs", tm_mad="fs_lvm_ssh")
-    cloud.done("datastore", name="running", type="system", tm_mad="fs_lvm_ssh")
+def test_volume_groups_follow_the_ids_that_oned_gave(cloud: ModuleCloud) -> None:  # noqa: F811 - a fixture
+    cloud.run_ok("host", name="kvm1")
+    cloud.run_ok("datastore", name="images", type="image", ds_mad="fs", tm_mad="fs_lvm_ssh")
+    cloud.run_ok("datastore", name="running", type="system", tm_mad="fs_lvm_ssh")
     argv = [sys.executable, "-c", DATASTORES_SCRIPT, cloud.oned.endpoint, str(cloud.auth_file), ""]
     assert volume_groups(json.loads(subprocess.check_output(argv))) == {"vg-one-101": ["kvm1"]}
 

@@ -14,7 +14,7 @@ from b2ct.opennebula.shared_datastores import DATASTORES_SCRIPT
 from b2ct.opennebula.storage_contents import SharedStorage, StorageContents
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_storage_contents as checks
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 
 OLD_IMAGE = "0123456789abcdef" * 2
@@ -46,8 +46,8 @@ class Hosts:
 
 @pytest.fixture
 def double(cloud):  # noqa: F811
-    Stage(cloud.oned, "node1", "node2").machine("node1", state="undeployed")
-    cloud.done("image", name="disk", datastore="default", type="datablock", size=1)
+    OnedStage(cloud.oned, "node1", "node2").add_vm("node1", state="undeployed")
+    cloud.run_ok("image", name="disk", datastore="default", type="datablock", size=1)
     return cloud
 
 
@@ -103,9 +103,9 @@ def test_the_size_of_another_disk_is_a_wrong_capacity(oned):
 
 def test_the_storages_come_from_oned(double):
     double.oned.world.get("vm", 0)["history"][-1]["TM_MAD"] = "qcow2"
-    double.done("datastore", name="system", tm_mad="qcow2", template={"BRIDGE_LIST": "node2"})
-    double.done("datastore", name="images", ds_mad="fs", tm_mad="fs_lvm_ssh")
-    double.done("datastore", name="volumes", type="system", tm_mad="fs_lvm_ssh")
+    double.run_ok("datastore", name="system", tm_mad="qcow2", template={"BRIDGE_LIST": "node2"})
+    double.run_ok("datastore", name="images", ds_mad="fs", tm_mad="fs_lvm_ssh")
+    double.run_ok("datastore", name="volumes", type="system", tm_mad="fs_lvm_ssh")
     argv = [
         sys.executable,
         "-c",

@@ -25,12 +25,12 @@ from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.handover import Handover
 from b2ct.opennebula.workers.probe import probe
 from tests.support.doubles.oned import Fault, Oned
-from tests.support.node.filter_calls import filter_before
-from tests.support.node.node_programs import at_oned, installed
+from tests.support.node.filter_calls import running_filter
+from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.dirac import Dirac
-from tests.support.opennebula.fixtures import Cloud
-from tests.support.opennebula.objects_role import BELLE, EXAMPLE, played
+from tests.support.opennebula.fixtures import ModuleCloud
+from tests.support.opennebula.objects_role import BELLE_PASSWORD, EXAMPLE, run_objects_role
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -43,8 +43,8 @@ def over_tls(oned: Oned, host: str = "localhost") -> Iterator[CloudAccess]:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("localhost").configure_cert(context)
     pem = authority.cert_pem.bytes().decode()
-    with filter_before(oned.endpoint, context) as port:
-        yield CloudAccess(host, port, pem, {"belle": BELLE})
+    with running_filter(oned.endpoint, context) as port:
+        yield CloudAccess(host, port, pem, {"belle": BELLE_PASSWORD})
 
 
 @pytest.fixture
@@ -70,7 +70,9 @@ def test_dirac_fills_the_cloud_again_and_again(
     hooks = tmp_path / "hooks"
     hooks.mkdir()
     with make_oned(hooks=hooks) as oned, over_tls(oned) as access:
-        played(Cloud(oned, tmp_path / "one_auth"), tmp_path, "--limit", "control1", site=site)
+        run_objects_role(
+            ModuleCloud(oned, tmp_path / "one_auth"), tmp_path, "--limit", "control1", site=site
+        )
         model = load_site(site)
         with contextlib.closing(Dirac(tmp_path / "dirac", handover(model, access))) as dirac:
             _fill(dirac, oned, access, model, hooks, tmp_path)
@@ -84,8 +86,8 @@ def test_nobody_else_gets_an_address_in_an_own_network(
     file = site / "site.yml"
     file.write_text(file.read_text().replace("number: 3", "number: 3\n    own_network: true"))
     with make_oned(hooks=tmp_path) as oned:
-        cloud = Cloud(oned, tmp_path / "one_auth")
-        played(cloud, tmp_path, "--limit", "control1", site=site)
+        cloud = ModuleCloud(oned, tmp_path / "one_auth")
+        run_objects_role(cloud, tmp_path, "--limit", "control1", site=site)
         admin = Client(oned)
         admin("one.user.allocate", "eve", "her-password", "", [])
         admin("one.secgroup.chmod", 100, *[1, 1, 0, 0, 0, 0, 1, 0, 0])  # that of public
@@ -99,7 +101,9 @@ def test_nobody_else_gets_an_address_in_an_own_network(
             started[network] = eve("one.template.instantiate", template, "")
         assert "limit of 0 reached for LEASES quota in NETWORK" in str(started["private"])
         assert isinstance(started["public"], int)
-        assert isinstance(Client(oned, f"belle:{BELLE}")("one.template.instantiate", 0, ""), int)
+        assert isinstance(
+            Client(oned, f"belle:{BELLE_PASSWORD}")("one.template.instantiate", 0, ""), int
+        )
         closed = {"all_users": True, "networks": {"private": {"LEASES": 0}}}
         assert cloud.run("quota", **closed)["changed"] is False
         assert cloud.run("quota", **closed, state="absent")["changed"] is True
@@ -132,10 +136,10 @@ def _fill(
     (problem,) = probe(access, "belle", model.workers["belle"]).problems
     assert problem.startswith("3 finished workers still count as running")
 
-    hook = installed(
+    hook = install_program(
         "finished_workers",
         hooks / "b2ct/finished_workers",
-        at_oned(oned.endpoint, folder / "one_auth"),
+        oned_replacements(oned.endpoint, folder / "one_auth"),
     )
     subprocess.run([str(hook)], check=True)
     for _ in range(3):
@@ -153,7 +157,7 @@ def cloud(make_oned: Callable[..., Oned]) -> Iterator[tuple[Oned, CloudAccess]]:
     with make_oned() as oned, over_tls(oned) as access:
         call = Client(oned)
         group = call("one.group.allocate", "belle")
-        call("one.user.allocate", "belle", BELLE, "core", [group])
+        call("one.user.allocate", "belle", BELLE_PASSWORD, "core", [group])
         call("one.image.allocate", 'NAME="worker"\nSIZE=100', 1)
         call("one.image.chmod", 0, *[-1] * 6, 1, 0, 0)
         number = call("one.template.allocate", 'NAME="belle"\nCPU="4"\nMEMORY="8192"')
@@ -166,7 +170,7 @@ def test_a_context_of_its_own_needs_the_right_to_create_templates(
     cloud: tuple[Oned, CloudAccess],
 ) -> None:
     """DIRAC always sends one; so the site gives its user this right."""
-    as_belle = Client(cloud[0], f"belle:{BELLE}")
+    as_belle = Client(cloud[0], f"belle:{BELLE_PASSWORD}")
     assert as_belle("one.template.instantiate", 0, "plain", False, "") == 0
     refusal = as_belle("one.template.instantiate", 0, "own", False, 'CONTEXT=[NETWORK="YES"]')
     assert "Not authorized to perform CREATE TEMPLATE" in refusal
@@ -224,15 +228,15 @@ def test_probe_says_why_there_is_no_answer(cloud: tuple[Oned, CloudAccess]) -> N
 def test_handover_has_no_password_unless_asked() -> None:
     site = load_site(EXAMPLE)
     access = CloudAccess(
-        "cloud.example.org", 443, "-----BEGIN CERTIFICATE-----\nQUJD\n", {"belle": BELLE}
+        "cloud.example.org", 443, "-----BEGIN CERTIFICATE-----\nQUJD\n", {"belle": BELLE_PASSWORD}
     )
     for text in (handover(site, access, False), access):
-        assert BELLE not in repr(text)
+        assert BELLE_PASSWORD not in repr(text)
     silent = handover(site, access, False)
-    assert BELLE not in silent.as_text() + json.dumps(silent.as_json())
+    assert BELLE_PASSWORD not in silent.as_text() + json.dumps(silent.as_json())
     asked = handover(site, access)
-    assert asked.as_text().count(BELLE) == 2
-    assert asked.as_json()["password"] == BELLE
+    assert asked.as_text().count(BELLE_PASSWORD) == 2
+    assert asked.as_json()["password"] == BELLE_PASSWORD
     assert f"[{asked.as_json()['element']}]" in asked.as_text(), "the section of cloud.auth"
     text = silent.as_text()
     for part in (
@@ -317,8 +321,8 @@ def test_commands(command: Callable[..., Result], cloud: tuple[Oned, CloudAccess
     told = command("handover", vault=False)
     assert told.exit_code == 0, told.output
     assert cloud[1].authority.strip() in told.stdout
-    assert BELLE not in told.output
-    assert BELLE in command("handover", "belle", "--with-password").stdout
+    assert BELLE_PASSWORD not in told.output
+    assert BELLE_PASSWORD in command("handover", "belle", "--with-password").stdout
     told = command("probe", "--json")
     assert (told.exit_code, json.loads(told.stdout)["good"]) == (0, True), told.output
     Client(cloud[0])("one.template.chmod", 0, *[0] * 9)

@@ -28,7 +28,7 @@ from hypothesis import strategies as st
 
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned.attributes import parse as oneds_reading
-from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
+from tests.support.opennebula.fixtures import PASSWORD, ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest
 
@@ -45,19 +45,19 @@ CLUSTER = {"name": "production"}
         ("502", "HTTP status 502"),
     ],
 )
-def test_strange_answers_are_told(cloud: Cloud, kind: str, words: str) -> None:
+def test_strange_answers_are_told(cloud: ModuleCloud, kind: str, words: str) -> None:
     cloud.oned.faults.append(Fault("one.clusterpool.info", kind, times=9))
-    assert words in cloud.fails("cluster", **CLUSTER)
+    assert words in cloud.run_failing("cluster", **CLUSTER)
 
 
-def test_reading_is_tried_twice_and_changing_once(cloud: Cloud) -> None:
+def test_reading_is_tried_twice_and_changing_once(cloud: ModuleCloud) -> None:
     cloud.oned.faults.append(Fault("one.clusterpool.info", "drop-before"))
-    cloud.done("cluster", **CLUSTER)
+    cloud.run_ok("cluster", **CLUSTER)
     cloud.oned.faults.append(Fault("one.cluster.update", "silence", seconds=1.5))
     task = {**CLUSTER, "template": {"RESERVED_CPU": 5}, "timeout": 1}
-    words = cloud.fails("cluster", **task)
+    words = cloud.run_failing("cluster", **task)
     assert "no answer in time" in words and "may have made this change or not" in words
-    assert cloud.done("cluster", **{**task, "timeout": 30})["changed"]
+    assert cloud.run_ok("cluster", **{**task, "timeout": 30})["changed"]
 
 
 @pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 200 OK\r\nContent-Length: 300\r\n\r\n<?xml"])
@@ -82,9 +82,9 @@ def test_only_a_call_that_reads_is_repeated(answer: bytes, method: str, sent: in
     assert [method.encode() in request for request in requests] == [True] * sent
 
 
-def test_nobody_answers(cloud: Cloud) -> None:
+def test_nobody_answers(cloud: ModuleCloud) -> None:
     cloud.oned.stop()
-    words = cloud.fails("cluster", **CLUSTER)
+    words = cloud.run_failing("cluster", **CLUSTER)
     assert "cannot be reached" in words and "nothing was changed" in words
     assert "systemctl status opennebula" in words
 
@@ -97,31 +97,31 @@ def test_nobody_answers(cloud: Cloud) -> None:
         ("one.example.org", "is not an address of oned"),
     ],
 )
-def test_endpoints_that_are_refused(cloud: Cloud, endpoint: str, words: str) -> None:
-    said = cloud.fails("cluster", **CLUSTER, endpoint=endpoint)
+def test_endpoints_that_are_refused(cloud: ModuleCloud, endpoint: str, words: str) -> None:
+    said = cloud.run_failing("cluster", **CLUSTER, endpoint=endpoint)
     assert words in said
 
 
-def test_login_must_be_closed_to_others(cloud: Cloud) -> None:
+def test_login_must_be_closed_to_others(cloud: ModuleCloud) -> None:
     cloud.auth_file.chmod(0o644)
-    assert "other users can read the login" in cloud.fails("cluster", **CLUSTER)
+    assert "other users can read the login" in cloud.run_failing("cluster", **CLUSTER)
     cloud.auth_file.chmod(0o600)
     cloud.auth_file.write_text("no login\n")
-    assert "contains no login" in cloud.fails("cluster", **CLUSTER)
+    assert "contains no login" in cloud.run_failing("cluster", **CLUSTER)
     cloud.auth_file.unlink()
-    assert "cannot be read" in cloud.fails("cluster", **CLUSTER)
+    assert "cannot be read" in cloud.run_failing("cluster", **CLUSTER)
 
 
-def test_caller_without_rights(cloud: Cloud) -> None:
-    cloud.done("user", name="bob", password="bobs-password")
+def test_caller_without_rights(cloud: ModuleCloud) -> None:
+    cloud.run_ok("user", name="bob", password="bobs-password")
     cloud.auth_file.write_text("bob:bobs-password\n")
-    words = cloud.fails("cluster", **CLUSTER)
+    words = cloud.run_failing("cluster", **CLUSTER)
     assert "Not authorized to perform CREATE CLUSTER" in words
     assert "'bob' lacks this right" in words
 
 
 @pytest.fixture
-def tls(cloud: Cloud, tmp_path: Path) -> Iterator[tuple[str, Path]]:
+def tls(cloud: ModuleCloud, tmp_path: Path) -> Iterator[tuple[str, Path]]:
     """A TLS front before the double, as nginx is before oned."""
     authority = trustme.CA()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -153,18 +153,18 @@ def tls(cloud: Cloud, tmp_path: Path) -> Iterator[tuple[str, Path]]:
     server.server_close()
 
 
-def test_tls_endpoint_is_verified(cloud: Cloud, tls: tuple[str, Path]) -> None:
+def test_tls_endpoint_is_verified(cloud: ModuleCloud, tls: tuple[str, Path]) -> None:
     endpoint, ca_file = tls
-    words = cloud.fails("cluster", **CLUSTER, endpoint=endpoint)
+    words = cloud.run_failing("cluster", **CLUSTER, endpoint=endpoint)
     assert "certificate" in words and "ca_file" in words and "nothing was changed" in words
-    assert cloud.done("cluster", **CLUSTER, endpoint=endpoint, ca_file=str(ca_file))["changed"]
+    assert cloud.run_ok("cluster", **CLUSTER, endpoint=endpoint, ca_file=str(ca_file))["changed"]
     other = endpoint.replace("localhost", "127.0.0.1")
-    assert "is not trusted" in cloud.fails(
+    assert "is not trusted" in cloud.run_failing(
         "cluster", **CLUSTER, endpoint=other, ca_file=str(ca_file)
     )
 
 
-def test_login_is_in_no_message(cloud: Cloud) -> None:
+def test_login_is_in_no_message(cloud: ModuleCloud) -> None:
     client = Client(cloud.oned.endpoint, str(cloud.auth_file))
     with pytest.raises(OneError) as caught:
         client.call("one.host.info", 77)
@@ -177,31 +177,33 @@ def test_login_is_in_no_message(cloud: Cloud) -> None:
 # -- what must not happen again (as with community.general) ------------------
 
 
-def test_host_stays_in_its_cluster(cloud: Cloud) -> None:
-    cloud.done("cluster", **CLUSTER)
-    cloud.done("host", name="node1", cluster="production")
-    assert not cloud.done("host", name="node1")["changed"]
-    assert cloud.one("host", "node1")["clusters"] == [100]
-    assert "the cluster 'test' does not exist" in cloud.fails("host", name="node1", cluster="test")
+def test_host_stays_in_its_cluster(cloud: ModuleCloud) -> None:
+    cloud.run_ok("cluster", **CLUSTER)
+    cloud.run_ok("host", name="node1", cluster="production")
+    assert not cloud.run_ok("host", name="node1")["changed"]
+    assert cloud.find_object("host", "node1")["clusters"] == [100]
+    assert "the cluster 'test' does not exist" in cloud.run_failing(
+        "host", name="node1", cluster="test"
+    )
 
 
-def test_host_that_cannot_be_monitored(cloud: Cloud) -> None:
-    words = cloud.fails("host", name="broken1", wait_timeout=0)
+def test_host_that_cannot_be_monitored(cloud: ModuleCloud) -> None:
+    words = cloud.run_failing("host", name="broken1", wait_timeout=0)
     assert "Error monitoring Host broken1" in words
-    assert "host 'broken1' has failed" in cloud.done("host", name="broken1")["warnings"][0]
+    assert "host 'broken1' has failed" in cloud.run_ok("host", name="broken1")["warnings"][0]
 
 
-def test_many_hosts_are_added_before_any_is_waited_for(cloud: Cloud) -> None:
-    cloud.done("cluster", **CLUSTER)
-    cloud.done("host", name="old")
+def test_many_hosts_are_added_before_any_is_waited_for(cloud: ModuleCloud) -> None:
+    cloud.run_ok("cluster", **CLUSTER)
+    cloud.run_ok("host", name="old")
     names = ["broken1", "old", "later", *(f"node{number}" for number in range(20))]
     hosts = [{"name": name, "cluster": "production"} for name in names]
     task = {"hosts": hosts, "not_ready": ["old", "later"], "wait_timeout": 86400}
-    planned = cloud.done("host", check=True, **task)
-    assert len(planned["changes"]) == 22 and not cloud.one("host", "node0")
+    planned = cloud.run_ok("host", check=True, **task)
+    assert len(planned["changes"]) == 22 and not cloud.find_object("host", "node0")
     assert planned["diff"][0]["after"].startswith("host 'broken1'\ncluster: production\n")
     cloud.oned.calls.clear()
-    answer = cloud.done("host", **task)
+    answer = cloud.run_ok("host", **task)
     methods = [method for method, *_ in cloud.oned.calls]
     assert methods.count("one.hostpool.info") == methods.count("one.clusterpool.info") == 1
     adding = methods[: len(methods) - methods[::-1].index("one.host.allocate")]
@@ -211,13 +213,13 @@ def test_many_hosts_are_added_before_any_is_waited_for(cloud: Cloud) -> None:
     assert sorted(answer["problems"]) == ["broken1", "later"]
     assert answer["problems"]["broken1"].startswith("host 'broken1' has failed: ")
     assert "/var/log/one/monitor.log" in answer["problems"]["broken1"]
-    assert [name for name in names if not cloud.one("host", name)] == ["later"]
-    assert cloud.one("host", "old")["clusters"] == [100]
-    again = cloud.done("host", **task)
+    assert [name for name in names if not cloud.find_object("host", name)] == ["later"]
+    assert cloud.find_object("host", "old")["clusters"] == [100]
+    again = cloud.run_ok("host", **task)
     assert (again["changed"], list(again["problems"])) == (False, ["later"])
 
 
-def test_hosts_that_are_never_monitored_share_one_timeout(cloud: Cloud, monkeypatch) -> None:
+def test_hosts_that_are_never_monitored_share_one_timeout(cloud: ModuleCloud, monkeypatch) -> None:
     now = [0.0]
     clock = SimpleNamespace(
         monotonic=lambda: now[0], sleep=lambda seconds: now.append(now.pop() + seconds)
@@ -225,77 +227,77 @@ def test_hosts_that_are_never_monitored_share_one_timeout(cloud: Cloud, monkeypa
     for module in (engine, opennebula_host):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(opennebula_host.Host, "pending_reason", lambda *_: "it is not monitored")
-    answer = cloud.done("host", hosts=[{"name": f"node{n}"} for n in range(5)], wait_timeout=30)
+    answer = cloud.run_ok("host", hosts=[{"name": f"node{n}"} for n in range(5)], wait_timeout=30)
     assert len(answer["problems"]) == 5
     assert 30 < now[0] < 60
 
 
 @pytest.mark.parametrize("cluster", ["default", "missing"])
-def test_secrets_of_several_hosts_are_hidden(cloud: Cloud, cluster: str) -> None:
+def test_secrets_of_several_hosts_are_hidden(cloud: ModuleCloud, cluster: str) -> None:
     secret = {"attributes": {"BMC": "open-sesame"}, "secret_attributes": ["bmc"]}
     answer = cloud.run("host", hosts=[{"name": "a", "cluster": cluster}, {"name": "b", **secret}])
     assert answer.get("failed", False) == (cluster == "missing")
     assert "open-sesame" not in str(answer)
 
 
-def test_image_that_fails_is_told_in_oneds_words(cloud: Cloud) -> None:
+def test_image_that_fails_is_told_in_oneds_words(cloud: ModuleCloud) -> None:
     task = {"name": "broken", "datastore": "default", "size": 5, "type": "datablock"}
-    assert "Error copying image" in cloud.fails("image", **task)
-    assert "state: absent" in cloud.fails("image", **task)
-    words = cloud.fails("image", name="broken", datastore="files")
+    assert "Error copying image" in cloud.run_failing("image", **task)
+    assert "state: absent" in cloud.run_failing("image", **task)
+    words = cloud.run_failing("image", name="broken", datastore="files")
     assert "has datastore 'default', which cannot be changed" in words
 
 
-def test_image_in_a_datastore_that_was_just_made(cloud: Cloud) -> None:
+def test_image_in_a_datastore_that_was_just_made(cloud: ModuleCloud) -> None:
     """oned knows no room in it at first, and refuses images until it has looked."""
     cloud.oned.world.image_delay = 1.0
-    cloud.done("datastore", name="images", ds_mad="fs", tm_mad="ssh")
-    cloud.done("image", name="disk", datastore="images", size=5, type="datablock")
+    cloud.run_ok("datastore", name="images", ds_mad="fs", tm_mad="ssh")
+    cloud.run_ok("image", name="disk", datastore="images", size=5, type="datablock")
 
 
-def test_attributes_that_oned_added_stay(cloud: Cloud) -> None:
+def test_attributes_that_oned_added_stay(cloud: ModuleCloud) -> None:
     task = {"name": "images", "ds_mad": "fs", "tm_mad": "ssh"}
-    cloud.done("datastore", **task)
-    cloud.done("datastore", **task, template={"LIMIT_MB": 5})
+    cloud.run_ok("datastore", **task)
+    cloud.run_ok("datastore", **task, template={"LIMIT_MB": 5})
     attributes = cloud.attributes("datastore", "images")
     assert attributes["RESTRICTED_DIRS"] == "/"
     assert attributes["SAFE_DIRS"] == "/var/tmp"
     assert attributes["DISK_TYPE"] == "FILE"
 
 
-def test_own_safe_folders_keep_that_of_uploads(cloud: Cloud) -> None:
+def test_own_safe_folders_keep_that_of_uploads(cloud: ModuleCloud) -> None:
     uploads = "/volume/.b2ct-uploads/"
-    cloud.done("datastore", name="default", template={"SAFE_DIRS": f"/old {uploads}"})
-    cloud.done("datastore", name="default", template={"SAFE_DIRS": "/srv"})
+    cloud.run_ok("datastore", name="default", template={"SAFE_DIRS": f"/old {uploads}"})
+    cloud.run_ok("datastore", name="default", template={"SAFE_DIRS": "/srv"})
     assert cloud.attributes("datastore", "default")["SAFE_DIRS"] == f"/srv {uploads}"
 
 
-def test_security_groups_and_ranges_of_a_network(cloud: Cloud) -> None:
-    cloud.done("security_group", name="ssh")
+def test_security_groups_and_ranges_of_a_network(cloud: ModuleCloud) -> None:
+    cloud.run_ok("security_group", name="ssh")
     one = {"type": "IP4", "ip": "10.0.0.5", "size": 10}
     task = {"name": "public", "vn_mad": "bridge", "security_groups": ["ssh"]}
-    cloud.done("network", **task, address_ranges=[one])
-    assert not cloud.done("network", name="public", address_ranges=[one])["changed"]
+    cloud.run_ok("network", **task, address_ranges=[one])
+    assert not cloud.run_ok("network", name="public", address_ranges=[one])["changed"]
     assert cloud.attributes("vn", "public")["SECURITY_GROUPS"] == "100"
     two = {"type": "IP4", "ip": "10.0.1.5", "size": 10}
-    cloud.done("network", name="public", address_ranges=[one, two])
-    assert len(cloud.one("vn", "public")["ranges"]) == 2
-    assert not cloud.done("network", name="public", address_ranges=[two])["changed"]
+    cloud.run_ok("network", name="public", address_ranges=[one, two])
+    assert len(cloud.find_object("vn", "public")["ranges"]) == 2
+    assert not cloud.run_ok("network", name="public", address_ranges=[two])["changed"]
     over = {"type": "IP4", "ip": "10.0.0.1", "size": 10}
-    words = cloud.fails("network", name="public", address_ranges=[over])
+    words = cloud.run_failing("network", name="public", address_ranges=[over])
     assert "overlaps range 0" in words and "twice" in words
-    cloud.done("network", name="public", address_ranges=[two], purge_address_ranges=True)
-    assert [part["IP"] for part in cloud.one("vn", "public")["ranges"]] == ["10.0.1.5"]
+    cloud.run_ok("network", name="public", address_ranges=[two], purge_address_ranges=True)
+    assert [part["IP"] for part in cloud.find_object("vn", "public")["ranges"]] == ["10.0.1.5"]
 
 
-def test_template_without_vcpu(cloud: Cloud) -> None:
-    cloud.done("template", name="small", template={"CPU": 1})
-    assert not cloud.done("template", name="small", template={"CPU": 1})["changed"]
+def test_template_without_vcpu(cloud: ModuleCloud) -> None:
+    cloud.run_ok("template", name="small", template={"CPU": 1})
+    assert not cloud.run_ok("template", name="small", template={"CPU": 1})["changed"]
 
 
-def test_own_account_is_kept(cloud: Cloud) -> None:
-    assert "logs in as" in cloud.fails("user", name="oneadmin", password="another-password")
-    assert "logs in as" in cloud.fails("user", name="oneadmin", state="absent")
+def test_own_account_is_kept(cloud: ModuleCloud) -> None:
+    assert "logs in as" in cloud.run_failing("user", name="oneadmin", password="another-password")
+    assert "logs in as" in cloud.run_failing("user", name="oneadmin", state="absent")
 
 
 # -- templates -----------------------------------------------------------------------------------

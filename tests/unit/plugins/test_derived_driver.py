@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 from tests.support.opennebula.fixtures import cloud
 
 __all__ = ["cloud"]  # for pytest
@@ -11,7 +11,7 @@ BRIDGES = {"BRIDGE_LIST": "node1 node2"}
 
 
 def derive(cloud, name, **options):
-    return cloud.done(
+    return cloud.run_ok(
         "datastore",
         name=name,
         tm_mad="qcow2",
@@ -24,11 +24,11 @@ def derive(cloud, name, **options):
 
 
 def add_image(cloud):
-    cloud.done("image", name="disk", datastore="default", type="datablock", size=1)
+    cloud.run_ok("image", name="disk", datastore="default", type="datablock", size=1)
 
 
 def add_vm(cloud):
-    Stage(cloud.oned, "node1").machine("node1")
+    OnedStage(cloud.oned, "node1").add_vm("node1")
 
 
 def test_unused_datastores_get_the_driver_and_its_attributes(cloud):
@@ -57,7 +57,7 @@ def test_one_datastore_in_use_keeps_the_driver_of_all(cloud, use, used):
 
 def test_an_explicit_driver_is_the_consent(cloud):
     add_image(cloud)
-    cloud.done("datastore", name="default", tm_mad="qcow2")
+    cloud.run_ok("datastore", name="default", tm_mad="qcow2")
     derive(cloud, "system")
     assert cloud.attributes("datastore", "system")["TM_MAD"] == "qcow2"
 
@@ -65,6 +65,6 @@ def test_an_explicit_driver_is_the_consent(cloud):
 def test_no_consent_is_suggested_that_would_be_refused(cloud):
     add_image(cloud)
     options = {"tm_mad": "fs_lvm_ssh", "update_tm_mad": "while_unused"}
-    (warning,) = cloud.done("datastore", name="default", **options)["warnings"]
+    (warning,) = cloud.run_ok("datastore", name="default", **options)["warnings"]
     assert "set tm_mad: local" in warning
-    assert cloud.done("datastore", name="default", tm_mad="local")["warnings"] == []
+    assert cloud.run_ok("datastore", name="default", tm_mad="local")["warnings"] == []

@@ -22,8 +22,8 @@ from b2ct.deploy.run import Outcome
 from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.support.doubles.oned.faults import Fault
-from tests.support.opennebula.cases import CASES, Case
-from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.opennebula.cases import CASES, ObjectCase
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest
 
@@ -45,51 +45,53 @@ def entries(kind: str, count: int) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("case", [it for it in CASES if it.kind in KINDS], ids=lambda it: it.kind)
-def test_an_entry_does_what_the_arguments_for_a_single_object_do(cloud: Cloud, case: Case) -> None:
-    for kind, task in case.needs:
-        cloud.done(kind, **task)
-    for task in (case.first, case.first | case.later, case.gone):
+def test_an_entry_does_what_the_arguments_for_a_single_object_do(
+    cloud: ModuleCloud, case: ObjectCase
+) -> None:
+    for kind, task in case.prerequisites:
+        cloud.run_ok(kind, **task)
+    for task in (case.first, case.first | case.update_options, case.removal_task):
         cloud.oned.calls.clear()
-        single = cloud.done(case.kind, check=True, **task)
-        listed = cloud.done(case.kind, check=True, entries=[task])
+        single = cloud.run_ok(case.kind, check=True, **task)
+        listed = cloud.run_ok(case.kind, check=True, entries=[task])
         assert cloud.oned.changes() == []
         assert listed["changes"] == single["changes"] != []
         assert listed["diff"][0].items() > single["diff"].items()
-        assert cloud.done(case.kind, entries=[task])["changed"]
-        assert not cloud.done(case.kind, **task)["changed"]
-        assert not cloud.done(case.kind, entries=[task])["changed"]
+        assert cloud.run_ok(case.kind, entries=[task])["changed"]
+        assert not cloud.run_ok(case.kind, **task)["changed"]
+        assert not cloud.run_ok(case.kind, entries=[task])["changed"]
 
 
-def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: Cloud) -> None:
+def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: ModuleCloud) -> None:
     count = 10
     creation = [(kind, "present") for kind in KINDS]
     removal = [(kind, "absent") for kind in reversed(KINDS)]
     for kind, state in creation + removal:
         cloud.oned.calls.clear()
-        assert len(cloud.done(kind, entries=entries(kind, count), state=state)["diff"]) == count
+        assert len(cloud.run_ok(kind, entries=entries(kind, count), state=state)["diff"]) == count
         calls = Counter(method for method, _, _ in cloud.oned.calls)
         assert {calls[method] for method in calls if "pool" in method} == {1}
         assert calls.total() < 7 * count
     cloud.oned.calls.clear()
     rules = [rule | {"users": f"#{at}"} for at, rule in enumerate(entries("acl", count))]
-    cloud.done("acl", entries=rules, state="absent")
+    cloud.run_ok("acl", entries=rules, state="absent")
     assert len(cloud.oned.calls) == 1
 
 
 @pytest.mark.parametrize("count", [1, 20])
-def test_unchanged_users_and_quotas_cost_no_calls(cloud: Cloud, count: int) -> None:
-    cloud.done("group", entries=entries("group", count + 1))
+def test_unchanged_users_and_quotas_cost_no_calls(cloud: ModuleCloud, count: int) -> None:
+    cloud.run_ok("group", entries=entries("group", count + 1))
     for kind in ("user", "quota"):
-        cloud.done(kind, entries=entries(kind, count))
+        cloud.run_ok(kind, entries=entries(kind, count))
         cloud.oned.calls.clear()
-        assert len(cloud.done(kind, entries=entries(kind, count + 1))["changes"]) == 1
+        assert len(cloud.run_ok(kind, entries=entries(kind, count + 1))["changes"]) == 1
         assert len(cloud.oned.calls) == {"user": 5, "quota": 4}[kind]
 
 
-def test_a_repeated_quota_is_not_compared_with_the_outdated_pool(cloud: Cloud) -> None:
-    cloud.done("quota", group="users", vm={"VMS": 3})
-    cloud.done("quota", entries=[{"group": "users", "vm": {"VMS": limit}} for limit in (4, 3)])
-    assert cloud.one("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
+def test_a_repeated_quota_is_not_compared_with_the_outdated_pool(cloud: ModuleCloud) -> None:
+    cloud.run_ok("quota", group="users", vm={"VMS": 3})
+    cloud.run_ok("quota", entries=[{"group": "users", "vm": {"VMS": limit}} for limit in (4, 3)])
+    assert cloud.find_object("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
 
 
 def as_callbacks_see(answer: dict[str, Any]) -> str:
@@ -101,7 +103,7 @@ def as_callbacks_see(answer: dict[str, Any]) -> str:
     return mask_secrets(str(answer))
 
 
-def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
+def test_bad_entries_neither_stop_nor_hide_the_others(cloud: ModuleCloud) -> None:
     users = [
         {"name": "refused", "password": "hidden-1"},
         {"name": "typed", "password": "hidden-2", "enabled": "perhaps"},
@@ -124,26 +126,28 @@ def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
 
 
 @pytest.mark.parametrize("limit", ["inf", "nan"])
-def test_a_limit_that_is_no_finite_number_stops_no_other_quota(cloud: Cloud, limit: str) -> None:
+def test_a_limit_that_is_no_finite_number_stops_no_other_quota(
+    cloud: ModuleCloud, limit: str
+) -> None:
     quotas = [{"all_users": True, "vm": {"VMS": limit}}, {"group": "users", "vm": {"VMS": 3}}]
-    assert "write a number, unlimited or default" in cloud.fails("quota", entries=quotas)
-    assert cloud.one("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
+    assert "write a number, unlimited or default" in cloud.run_failing("quota", entries=quotas)
+    assert cloud.find_object("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
 
 
 @pytest.mark.parametrize("wrong", [{"name": "ada"}, {"colour": "red"}, {"auth_file": "/missing"}])
-def test_a_refused_task_shows_no_password(cloud: Cloud, wrong: dict[str, str]) -> None:
+def test_a_refused_task_shows_no_password(cloud: ModuleCloud, wrong: dict[str, str]) -> None:
     answer = cloud.run("user", entries=entries("user", 1), **wrong)
     assert answer["failed"]
     assert "hidden-" not in str(answer)
 
 
-def test_a_single_object_still_needs_its_required_options(cloud: Cloud) -> None:
-    assert "name, entries" in cloud.fails("user")
-    assert "name has no value" in cloud.fails("user", name=None)
-    assert "resources, entries" in cloud.fails("acl", users="*")
+def test_a_single_object_still_needs_its_required_options(cloud: ModuleCloud) -> None:
+    assert "name, entries" in cloud.run_failing("user")
+    assert "name has no value" in cloud.run_failing("user", name=None)
+    assert "resources, entries" in cloud.run_failing("acl", users="*")
 
 
-def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: Cloud) -> None:
+def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: ModuleCloud) -> None:
     cloud.oned.faults.append(Fault("one.group.allocate", "drop-before"))
     assert cloud.run("group", entries=entries("group", 2))["changes"] == ["create group 'n1'"]
     for method in ("one.group.allocate", "one.system.version"):
@@ -153,8 +157,8 @@ def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: Cloud) -> None:
     assert "problems" not in answer
 
 
-def test_a_repeated_name_changes_the_same_object(cloud: Cloud) -> None:
-    cloud.done("group", entries=[{"name": "a"}, {"name": "a", "template": {"B": "c"}}])
+def test_a_repeated_name_changes_the_same_object(cloud: ModuleCloud) -> None:
+    cloud.run_ok("group", entries=[{"name": "a"}, {"name": "a", "template": {"B": "c"}}])
     assert cloud.attributes("group", "a")["B"] == "c"
 
 
@@ -165,17 +169,17 @@ def test_no_module_assigns_to_a_tuple_of_which_ansible_doc_warns() -> None:
 
 
 @pytest.mark.slow
-def test_the_keys_of_hosts_are_documented(cloud: Cloud) -> None:
+def test_the_keys_of_hosts_are_documented(cloud: ModuleCloud) -> None:
     name = "b2ct.cloud.opennebula_host"
     argv = [sys.executable, "-m", "ansible", "doc", "--json", name]
     printed = subprocess.run(argv, capture_output=True, check=True, stdin=subprocess.DEVNULL)
     keys = json.loads(printed.stdout)[name]["doc"]["options"]["hosts"]["suboptions"]
-    refusal = cloud.fails("host", hosts=[{"name": "node1", "colour": "red"}])
+    refusal = cloud.run_failing("host", hosts=[{"name": "node1", "colour": "red"}])
     assert f"include: {', '.join(sorted(keys))}." in refusal
 
 
 def run_role(
-    cloud: Cloud,
+    cloud: ModuleCloud,
     folder: Path,
     count: int,
     *,
@@ -215,7 +219,7 @@ def run_role(
 
 @pytest.mark.slow
 def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
-    cloud: Cloud, tmp_path: Path
+    cloud: ModuleCloud, tmp_path: Path
 ) -> None:
     for count in (1, 30):
         code, log, _ = run_role(cloud, tmp_path, count)
@@ -228,20 +232,20 @@ def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
 
 @pytest.mark.slow
 def test_the_role_names_a_bad_user_and_gives_the_others_their_quotas(
-    cloud: Cloud, tmp_path: Path
+    cloud: ModuleCloud, tmp_path: Path
 ) -> None:
     code, log, _ = run_role(cloud, tmp_path, 2, without_password="n0")
     assert code == 2
     assert "user 'n0' is new and has no password" in log
     assert "Record what was made, and enable" not in log
-    assert cloud.one("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
+    assert cloud.find_object("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
     # What the failed run has created is still withdrawn when the site drops it.
-    withdrawn = cloud.done("record", objects={}, moment="before")["changes"]
+    withdrawn = cloud.run_ok("record", objects={}, moment="before")["changes"]
     assert "disable user 'n1'" in withdrawn
 
 
 @pytest.mark.slow
-def test_a_plan_has_one_change_for_each_object(cloud: Cloud, tmp_path: Path) -> None:
+def test_a_plan_has_one_change_for_each_object(cloud: ModuleCloud, tmp_path: Path) -> None:
     code, log, changes = run_role(cloud, tmp_path, 2, check=True)
     assert code == 0, log[-3000:]
     assert cloud.oned.changes() == []
@@ -254,7 +258,7 @@ def test_a_plan_has_one_change_for_each_object(cloud: Cloud, tmp_path: Path) -> 
 @pytest.mark.ansible_release
 @pytest.mark.parametrize("mitogen", [False, True])
 def test_debug_logs_each_call_of_the_modules_once(
-    cloud: Cloud, tmp_path: Path, capsys: pytest.CaptureFixture[str], mitogen: bool
+    cloud: ModuleCloud, tmp_path: Path, capsys: pytest.CaptureFixture[str], mitogen: bool
 ) -> None:
     with debug.enabled():
         code, log, _ = run_role(cloud, tmp_path, 2, mitogen=mitogen)
@@ -266,21 +270,21 @@ def test_debug_logs_each_call_of_the_modules_once(
 
 
 @pytest.mark.parametrize("check", [False, True])
-def test_a_second_rule_of_one_scope_is_refused(cloud: Cloud, check: bool) -> None:
+def test_a_second_rule_of_one_scope_is_refused(cloud: ModuleCloud, check: bool) -> None:
     first = {"users": "@users", "resources": ["HOST"], "rights": ["USE"]}
-    cloud.done("acl", entries=[first, first | {"users": "@1"}])
+    cloud.run_ok("acl", entries=[first, first | {"users": "@1"}])
     cloud.oned.calls.clear()
     second = first | {"users": "@1", "rights": ["MANAGE"]}
-    refusal = cloud.fails("acl", check=check, entries=[first, second])
+    refusal = cloud.run_failing("acl", check=check, entries=[first, second])
     assert "rule @1 HOST/* has the same users and resources as rule @users HOST/*" in refusal
     assert cloud.oned.changes() == []
 
 
-def test_a_missing_object_is_not_taken_for_the_first_one(cloud: Cloud) -> None:
+def test_a_missing_object_is_not_taken_for_the_first_one(cloud: ModuleCloud) -> None:
     rule = {"users": "@users", "resources": ["HOST"], "which": "%default", "rights": ["USE"]}
-    cloud.done("acl", **rule)
+    cloud.run_ok("acl", **rule)
     new = [rule | {"which": "%a", "rights": ["MANAGE"]}, rule | {"which": "%b"}]
-    assert cloud.done("acl", check=True, entries=new)["changes"] == [
+    assert cloud.run_ok("acl", check=True, entries=new)["changes"] == [
         "add rule @users HOST/%a MANAGE #0",
         "add rule @users HOST/%b USE #0",
     ]

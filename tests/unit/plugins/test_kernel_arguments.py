@@ -19,7 +19,7 @@ from plugins.modules.kernel_arguments import (
     argument_name,
     ensure_arguments,
 )
-from tests.support.sites.kernel_settings import ROOT, site
+from tests.support.sites.kernel_settings import ROOT, kernel_site
 
 TEMPLATE = (ROOT / "roles/hardware/files/grub.cfg").read_text().rstrip("\n")
 VENDOR = "ro crashkernel=auto console=tty0 console=ttyS0"
@@ -139,7 +139,7 @@ def test_a_variable_cannot_put_a_command_into_grub_s_file(node: Node) -> None:
 
 
 def test_the_role_takes_over_what_the_installer_has_set(node: Node) -> None:
-    own = site("kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0")
+    own = kernel_site("kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0")
     machine = own.resolved["node1"]
     (file,) = (
         kernel.grub_drop_in(machine) if node.debian else kernel.el_arguments_files(own, machine)

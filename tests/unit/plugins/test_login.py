@@ -11,12 +11,12 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
 from ansible_collections.b2ct.cloud.plugins.modules import opennebula_login
 
-from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
+from tests.support.opennebula.fixtures import PASSWORD, ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest
 
 
-def good(cloud: Cloud, password: str) -> bool:
+def good(cloud: ModuleCloud, password: str) -> bool:
     """Whether file and oned have the password, and nothing else is left."""
     login = f"oneadmin:{password}"
     left = {path.name for path in cloud.auth_file.parent.glob("*one_auth*")}
@@ -28,20 +28,22 @@ def good(cloud: Cloud, password: str) -> bool:
     )
 
 
-def test_the_password_is_changed_once(cloud: Cloud) -> None:
-    assert cloud.done("login", password=PASSWORD)["changed"] is False
-    assert cloud.done("login", password="another-one", check=True)["changed"] is True
+def test_the_password_is_changed_once(cloud: ModuleCloud) -> None:
+    assert cloud.run_ok("login", password=PASSWORD)["changed"] is False
+    assert cloud.run_ok("login", password="another-one", check=True)["changed"] is True
     assert good(cloud, PASSWORD)
-    answer = cloud.done("login", password="another-one")
+    answer = cloud.run_ok("login", password="another-one")
     assert answer["changed"] is True
     assert "another-one" not in str(answer)
     assert good(cloud, "another-one")
-    assert cloud.done("login", password="another-one")["changed"] is False
+    assert cloud.run_ok("login", password="another-one")["changed"] is False
 
 
-def test_before_the_first_start_only_the_file_is_written(cloud: Cloud, tmp_path: Path) -> None:
+def test_before_the_first_start_only_the_file_is_written(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
     cloud.auth_file.unlink()
-    cloud.done("login", password="first", first_start=True)
+    cloud.run_ok("login", password="first", first_start=True)
     assert cloud.auth_file.read_text() == "oneadmin:first\n"
     assert cloud.auth_file.stat().st_mode & 0o777 == 0o600
     assert cloud.oned.calls == []
@@ -76,7 +78,7 @@ def deadly(monkeypatch: pytest.MonkeyPatch, point: int) -> None:
 
 
 @pytest.mark.parametrize("following", ["second", "third", PASSWORD])
-def test_every_killed_run_is_taken_up(cloud: Cloud, following: str) -> None:
+def test_every_killed_run_is_taken_up(cloud: ModuleCloud, following: str) -> None:
     """Also where the vault has yet another password by then, or the first one again."""
     point = 0
     killed = True
@@ -91,22 +93,22 @@ def test_every_killed_run_is_taken_up(cloud: Cloud, following: str) -> None:
                 killed = False
             except Killed:
                 pass
-        cloud.done("login", password=following)
+        cloud.run_ok("login", password=following)
         assert good(cloud, following), f"killed at point {point}"
-        cloud.done("login", password=PASSWORD)
+        cloud.run_ok("login", password=PASSWORD)
     assert point > 10
 
 
-def test_what_an_older_version_left_is_taken_up(cloud: Cloud) -> None:
+def test_what_an_older_version_left_is_taken_up(cloud: ModuleCloud) -> None:
     """It told oned first, was killed, and had nothing but the old password in the file."""
     cloud.auth_file.write_text("oneadmin:the old one\n")
-    cloud.done("login", password=PASSWORD)
+    cloud.run_ok("login", password=PASSWORD)
     assert good(cloud, PASSWORD)
 
 
-def test_an_unknown_password_is_told(cloud: Cloud) -> None:
+def test_an_unknown_password_is_told(cloud: ModuleCloud) -> None:
     cloud.auth_file.write_text("oneadmin:not a secret to show\n")
-    told = cloud.fails("login", password="neither this")
+    told = cloud.run_failing("login", password="neither this")
     assert "accepts neither the login in" in told
     assert "write the login that works" in told
     assert "secret to show" not in told
@@ -114,7 +116,7 @@ def test_an_unknown_password_is_told(cloud: Cloud) -> None:
     assert cloud.auth_file.read_text() == "oneadmin:not a secret to show\n"
 
 
-def test_why_it_fails_is_told(cloud: Cloud) -> None:
-    told = cloud.fails("login", password="another-one", endpoint="http://127.0.0.1:1/RPC2")
+def test_why_it_fails_is_told(cloud: ModuleCloud) -> None:
+    told = cloud.run_failing("login", password="another-one", endpoint="http://127.0.0.1:1/RPC2")
     assert "oned cannot be reached" in told
     assert "systemctl status opennebula" in told

@@ -16,19 +16,26 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import
 )
 
 from b2ct.model import Family
-from tests.support.network.changes import BACKENDS, CARDS, both, texts
+from tests.support.network.changes import (
+    BACKENDS,
+    NIC_BY_MAC,
+    for_both_families,
+    network_file_texts,
+)
 
 
 def change(family: Family, before: dict[str, str], after: dict[str, str]) -> Activation:
     backend = BACKENDS[family]
     return plan_activation(
-        parse_devices(backend, before, CARDS), parse_devices(backend, after, CARDS)
+        parse_devices(backend, before, NIC_BY_MAC), parse_devices(backend, after, NIC_BY_MAC)
     )
 
 
-@both
+@for_both_families
 def test_devices_of_a_bond_with_vlans(family: Family) -> None:
-    found = parse_devices(BACKENDS[family], texts("vlan-on-lacp-bond", family), CARDS)
+    found = parse_devices(
+        BACKENDS[family], network_file_texts("vlan-on-lacp-bond", family), NIC_BY_MAC
+    )
     assert {name: (d.kind, d.parent, d.controller) for name, d in found.items()} == {
         "ens3": ("card", "", "bond0"),
         "eno2": ("card", "", "bond0"),
@@ -38,27 +45,27 @@ def test_devices_of_a_bond_with_vlans(family: Family) -> None:
     }
 
 
-@both
+@for_both_families
 def test_nothing_is_done_where_nothing_differs(family: Family) -> None:
-    files = texts("vlan-on-lacp-bond", family)
+    files = network_file_texts("vlan-on-lacp-bond", family)
     commented = {path: f"; another comment\n\n{text}" for path, text in files.items()}
     assert change(family, files, commented) == Activation()
 
 
-@both
+@for_both_families
 def test_an_address_touches_its_own_device_only(family: Family) -> None:
-    before = texts("vlan-on-lacp-bond", family)
-    after = texts("vlan-on-lacp-bond", family, **{"10.20.0.21": "10.20.0.99"})
+    before = network_file_texts("vlan-on-lacp-bond", family)
+    after = network_file_texts("vlan-on-lacp-bond", family, **{"10.20.0.21": "10.20.0.99"})
     found = change(family, before, after)
     assert [name for name, _uuid in found.links] == ["bond0.20"]
     assert (found.delete, found.released) == ((), ())
 
 
-@both
+@for_both_families
 def test_another_mode_makes_a_bond_anew_and_what_stands_on_it(family: Family) -> None:
-    before = texts("vlan-on-lacp-bond", family)
+    before = network_file_texts("vlan-on-lacp-bond", family)
     new = {"mode=802.3ad": "mode=active-backup", "Mode=802.3ad": "Mode=active-backup"}
-    found = change(family, before, texts("vlan-on-lacp-bond", family, **new))
+    found = change(family, before, network_file_texts("vlan-on-lacp-bond", family, **new))
     assert found.delete == ("bond0", "bond0.20", "bond0.30")
     assert next(name for name, _uuid in found.links) == "bond0"
     assert {name for name, _uuid in found.links} == {
@@ -70,10 +77,10 @@ def test_another_mode_makes_a_bond_anew_and_what_stands_on_it(family: Family) ->
     }
 
 
-@both
+@for_both_families
 def test_a_network_more_leaves_the_others_alone(family: Family) -> None:
-    after = texts("vlan-on-lacp-bond", family)
-    before = texts("vlan-on-lacp-bond", family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
+    after = network_file_texts("vlan-on-lacp-bond", family)
+    before = network_file_texts("vlan-on-lacp-bond", family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
     found = change(family, before, after)
     assert found.delete == ("bond0.30",)
     assert {name for name, _uuid in found.links} <= {"bond0", "bond0.30"}
@@ -82,23 +89,25 @@ def test_a_network_more_leaves_the_others_alone(family: Family) -> None:
     assert back.delete == ("bond0.30",)
 
 
-@both
+@for_both_families
 def test_a_bridge_is_never_made_anew(family: Family) -> None:
-    before = texts("bridge-on-card", family)
-    after = texts("bridge-on-card", family, **{"stp=false": "stp=true", "STP=no": "STP=yes"})
+    before = network_file_texts("bridge-on-card", family)
+    after = network_file_texts(
+        "bridge-on-card", family, **{"stp=false": "stp=true", "STP=no": "STP=yes"}
+    )
     assert change(family, before, after).delete == ()
     assert change(family, {}, after).delete == ()
 
 
-@both
+@for_both_families
 def test_a_card_that_is_not_used_any_more_is_released(family: Family) -> None:
-    before = texts("two-default-routes", family)
-    after = texts("two-default-routes", family, "eno2")
+    before = network_file_texts("two-default-routes", family)
+    after = network_file_texts("two-default-routes", family, "eno2")
     assert change(family, before, after).released == ("eno2",)
 
 
 def test_every_connection_is_brought_up_by_its_uuid() -> None:
-    found = change(Family.EL, {}, texts("vlan-on-lacp-bond", Family.EL))
+    found = change(Family.EL, {}, network_file_texts("vlan-on-lacp-bond", Family.EL))
     assert all(len(uuid) == 36 for _name, uuid in found.links)
 
 
@@ -123,8 +132,8 @@ def test_meaning_is_without_comments() -> None:
     ],
 )
 def test_files_that_come_before_ours_are_found(path: str, text: str, shadows: bool) -> None:
-    ours = texts("bridge-on-card", Family.DEBIAN)
-    found = list(shadowing_files(ours, {path: text}, CARDS))
+    ours = network_file_texts("bridge-on-card", Family.DEBIAN)
+    found = list(shadowing_files(ours, {path: text}, NIC_BY_MAC))
     assert ((path, "ens3") in found) is shadows
 
 

@@ -23,7 +23,12 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
 )
 
 from b2ct.model import Family
-from tests.support.network.changes import BACKENDS, CARDS, both, texts
+from tests.support.network.changes import (
+    BACKENDS,
+    NIC_BY_MAC,
+    for_both_families,
+    network_file_texts,
+)
 
 pytestmark = pytest.mark.integration
 
@@ -39,13 +44,13 @@ ROUTED = "203.0.113.5"
 
 
 def cuts(family: Family, old: dict[str, str], new: dict[str, str], peer: str = NEAR) -> bool:
-    before, after = (parse_devices(BACKENDS[family], files, CARDS) for files in (old, new))
+    before, after = (parse_devices(BACKENDS[family], files, NIC_BY_MAC) for files in (old, new))
     assert before != after
     down = with_upper_devices(interrupted_devices(before, after), KERNEL)
     return is_cut(Link("Corosync", "2", "10.20.0.21", peer, "bond0.20"), down, before, after)
 
 
-@both
+@for_both_families
 @pytest.mark.parametrize(
     ("edit", "peer", "expected"),
     [
@@ -61,32 +66,45 @@ def cuts(family: Family, old: dict[str, str], new: dict[str, str], peer: str = N
     ],
 )
 def test_edits(family, edit, peer, expected):
-    assert cuts(family, texts(SHAPE, family), texts(SHAPE, family, **edit), peer) is expected
+    assert (
+        cuts(
+            family,
+            network_file_texts(SHAPE, family),
+            network_file_texts(SHAPE, family, **edit),
+            peer,
+        )
+        is expected
+    )
 
 
-@both
+@for_both_families
 @pytest.mark.parametrize(("to", "expected"), [("10.0.0.0/8", False), (f"{NEAR}/32", True)])
 def test_a_new_route(family, to, expected):
     route = {
         "gateway=10.20.0.1\n": f"gateway=10.20.0.1\nroute1={to},10.20.0.9\n",
         "Gateway=10.20.0.1\n": f"Gateway=10.20.0.1\n[Route]\nDestination={to}\nGateway=10.20.0.9\n",
     }
-    assert cuts(family, texts(SHAPE, family), texts(SHAPE, family, **route)) is expected
+    assert (
+        cuts(family, network_file_texts(SHAPE, family), network_file_texts(SHAPE, family, **route))
+        is expected
+    )
 
 
-@both
+@for_both_families
 def test_a_further_vlan_is_harmless_unlike_a_further_port_or_an_adoption(family):
-    files = texts(SHAPE, family)
-    without_vlan = texts(SHAPE, family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
+    files = network_file_texts(SHAPE, family)
+    without_vlan = network_file_texts(SHAPE, family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
     assert not cuts(family, without_vlan, files)
     assert not cuts(family, files, without_vlan)
-    assert cuts(family, texts(SHAPE, family, "eno2"), files)
+    assert cuts(family, network_file_texts(SHAPE, family, "eno2"), files)
     assert cuts(family, {}, files)
 
 
 def test_networkd_restarts_only_to_create_a_device_differently():
-    bond = parse_devices(NETWORKD, texts(SHAPE, Family.DEBIAN), CARDS)
-    slow_bond = parse_devices(NETWORKD, texts(SHAPE, Family.DEBIAN, fast="slow"), CARDS)
+    bond = parse_devices(NETWORKD, network_file_texts(SHAPE, Family.DEBIAN), NIC_BY_MAC)
+    slow_bond = parse_devices(
+        NETWORKD, network_file_texts(SHAPE, Family.DEBIAN, fast="slow"), NIC_BY_MAC
+    )
     assert not needs_networkd_restart({}, bond, set())
     assert not needs_networkd_restart(bond, {}, set(bond))
     assert needs_networkd_restart(bond, slow_bond, set(bond))

@@ -41,7 +41,7 @@ from b2ct.vendor.route import downloads_for
 from b2ct.verify.checks import test_base as checks
 from tests.support.ansible.proxy_templates import run, template
 from tests.support.debs import unpack, unpack_with_dependencies
-from tests.support.sites.proxy import CA, PEM, load, text
+from tests.support.sites.proxy import CA, PEM, load_with_ca, site_text_with
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -247,7 +247,7 @@ def test_the_precheck_takes_the_way_that_the_node_will_have(world: World) -> Non
 def test_a_command_downloads_as_its_site_says(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    load(tmp_path, text(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
+    load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
     url = f"{world.outside.url}/to/{world.inside.url[8:]}/file"
 
     @click.command()
@@ -267,7 +267,7 @@ def test_a_command_downloads_as_its_site_says(
 def test_the_apt_of_an_image_has_the_proxy_and_the_image_has_not(
     world: World, tmp_path: Path
 ) -> None:
-    load(tmp_path, text(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
+    load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
     suites = ((world.inside.url, "a"), (world.outside.url, "b"))
     with downloads_for(lambda: load_site(tmp_path)):
         argv = with_proxy_and_cas(
@@ -307,7 +307,7 @@ def test_check_mode_and_verify_name_what_this_machine_lacks(tmp_path: Path) -> N
 
 
 def test_the_curl_of_oned_has_the_proxy(world: World, tmp_path: Path) -> None:
-    site = load(tmp_path, text(f"proxy: {world.proxy}"))
+    site = load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}"))
     own = inventory(site).host_variables[next(iter(site.nodes))]
     variables = {name: value for name, value in own.items() if "_frontend_proxy" in name}
     source = "etc/systemd/system/opennebula-proxy.conf.j2"
@@ -322,7 +322,10 @@ def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Pa
     """In a network of its own, because the cache refuses servers on loopback."""
     (tmp_path / "debs").mkdir()
     debs = unpack_with_dependencies(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
-    site = load(tmp_path, text("proxy: {url: 'http://192.0.2.8:8888', direct: [a.test, b.a.test]}"))
+    site = load_with_ca(
+        tmp_path,
+        site_text_with("proxy: {url: 'http://192.0.2.8:8888', direct: [a.test, b.a.test]}"),
+    )
     variables = {k: v for k, v in inventory(site).site_variables.items() if "squid_parent" in k}
     variables |= {
         "squid_further_hosts": ["10.20.0.5", "b.a.test", "192.0.2.80"],

@@ -18,11 +18,11 @@ from b2ct.leftovers.model import Unknown
 from b2ct.leftovers.sources import SearchResult
 from tests.support.doubles.oned.faults import Fault
 from tests.support.opennebula.deployed import deploy, password_of
-from tests.support.opennebula.fixtures import Cloud, cloud
-from tests.support.opennebula.objects_role import played
-from tests.support.opennebula.recorded_site import Site
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
+from tests.support.opennebula.objects_role import run_objects_role
+from tests.support.opennebula.recorded_site import RecordedSite
 from tests.support.opennebula.site_vault import write_vault
-from tests.support.sites.cloud_sites import IMAGE, SMALL
+from tests.support.sites.cloud_sites import IMAGE, SMALL_TEMPLATE
 
 __all__ = ["cloud"]  # for pytest
 
@@ -40,8 +40,8 @@ RENAMED = "virtual_networks: {%s: {bridge: %s, ranges: [{type: IP4, ip: 10.9.0.1
 
 
 @pytest.fixture
-def site(cloud: Cloud, tmp_path: Path) -> Site:
-    return Site(cloud, tmp_path)
+def site(cloud: ModuleCloud, tmp_path: Path) -> RecordedSite:
+    return RecordedSite(cloud, tmp_path)
 
 
 # -- access
@@ -49,12 +49,12 @@ def site(cloud: Cloud, tmp_path: Path) -> Site:
 
 @pytest.mark.parametrize("by_earlier_release", [False, True])
 def test_a_removed_user_loses_all_access_and_can_come_back(
-    site: Site, by_earlier_release: bool
+    site: RecordedSite, by_earlier_release: bool
 ) -> None:
     site.write(*PEOPLE).deploy(recorded=not by_earlier_release)
     site.deploy()
-    rule = f"#{site.number('user', 'ada')} HOST/* ADMIN #0"
-    assert rule in site.rules()
+    rule = f"#{site.object_id('user', 'ada')} HOST/* ADMIN #0"
+    assert rule in site.acl_rules()
     site.write(*BOB)
     assert "user ada: can still log in" in site.failures()
     assert {name for name, one in site.leftovers().items() if one.access} > {
@@ -63,9 +63,9 @@ def test_a_removed_user_loses_all_access_and_can_come_back(
     assert "disable user 'ada'" in site.deploy()
     assert not site.can_log_in("ada")
     assert site.can_log_in("bob")
-    assert rule not in site.rules()
-    assert [one.text for one in site.one("user", "ada").findall("GROUPS/ID")] == ["1"]
-    assert site.one("group", "lab").findall("ADMINS/ID") == []
+    assert rule not in site.acl_rules()
+    assert [one.text for one in site.find_object("user", "ada").findall("GROUPS/ID")] == ["1"]
+    assert site.find_object("group", "lab").findall("ADMINS/ID") == []
     assert (site.deploy(), site.failures()) == ([], "")
     assert list(site.leftovers()) == ["quota group/lab", "user ada"]
 
@@ -75,15 +75,15 @@ def test_a_removed_user_loses_all_access_and_can_come_back(
     assert (site.deploy(), site.failures(), site.leftovers()) == ([], "", {})
 
 
-def test_a_user_disabled_by_hand_stays_disabled(site: Site) -> None:
+def test_a_user_disabled_by_hand_stays_disabled(site: RecordedSite) -> None:
     site.write(*BOB).deploy()
-    site.cloud.done("user", name="bob", enabled=False)
+    site.cloud.run_ok("user", name="bob", enabled=False)
     site.write().deploy()
     site.write(*BOB).deploy()
     assert not site.can_log_in("bob")
 
 
-def test_what_b2ct_did_not_make_is_never_touched(site: Site) -> None:
+def test_what_b2ct_did_not_make_is_never_touched(site: RecordedSite) -> None:
     own = (
         "{users: {oneadmin: {}, serveradmin: {groups: [oneadmin]}}, groups: {users: {}}}",
         "{datastores: {default: {}}, clusters: {default: {}}, groups: {lab: {}}}",
@@ -91,18 +91,18 @@ def test_what_b2ct_did_not_make_is_never_touched(site: Site) -> None:
         " {users: '@lab', resources: [HOST], rights: [MANAGE]}]",
     )
     site.write(*own).deploy()
-    site.cloud.done("user", name="eve", password=password_of("eve"))
-    site.cloud.done("user", name="ada", auth_driver="ldap")
-    site.cloud.done("acl", users="#ada", resources=["HOST"], rights=["ADMIN"])
-    site.cloud.done("image", name="os", datastore="default", size=1024)
-    rules = site.rules()
+    site.cloud.run_ok("user", name="eve", password=password_of("eve"))
+    site.cloud.run_ok("user", name="ada", auth_driver="ldap")
+    site.cloud.run_ok("acl", users="#ada", resources=["HOST"], rights=["ADMIN"])
+    site.cloud.run_ok("image", name="os", datastore="default", size=1024)
+    rules = site.acl_rules()
     site.write(*own, IMAGE, "users: {ada: {auth_driver: ldap}}", f"acls: [{RULE}]").deploy()
     assert set(site.write("groups: {lab: {}}").deploy()) <= {"record what b2ct makes"}
-    assert (site.rules(), site.leftovers()) == (rules, {})
+    assert (site.acl_rules(), site.leftovers()) == (rules, {})
 
 
-def test_a_users_document_is_not_the_record(site: Site) -> None:
-    site.cloud.done("user", name="eve", password=password_of("eve"))
+def test_a_users_document_is_not_the_record(site: RecordedSite) -> None:
+    site.cloud.run_ok("user", name="eve", password=password_of("eve"))
     eve = site.login("eve")
     eve.call("one.document.allocate", 'NAME="b2ct"\nRECORD="e30="', RECORD_TYPE)
     site.write(*BOB).deploy()
@@ -117,7 +117,7 @@ def test_a_users_document_is_not_the_record(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_a_run_may_end_after_any_call(site: Site) -> None:
+def test_a_run_may_end_after_any_call(site: RecordedSite) -> None:
     """What the broken run made is withdrawn, although no later site.yml names it."""
     oned = site.cloud.oned
     site.deploy()
@@ -136,58 +136,64 @@ def test_a_run_may_end_after_any_call(site: Site) -> None:
                 deploy(site.cloud, first)
             deploy(site.cloud, second)
             assert site.can_log_in("ada") == (second is people), (place, method)
-            assert any("HOST/* ADMIN" in rule for rule in site.rules()) == (second is people)
+            assert any("HOST/* ADMIN" in rule for rule in site.acl_rules()) == (second is people)
         oned.world.data = end
 
 
 @pytest.mark.slow
-def test_the_role_disables_a_renamed_user_and_moves_a_range(site: Site) -> None:
+def test_the_role_disables_a_renamed_user_and_moves_a_range(site: RecordedSite) -> None:
     passwords = {name: password_of(name) for name in ("ada", "bob")}
     write_vault(site.folder, vault_opennebula_user_passwords=passwords)
     site.write("users: {ada: {}}").deploy()
     site.write("users: {bob: {}}", networks=MOVED)
-    played(site.cloud, site.folder, site=site.folder, more={}, hidden=tuple(passwords.values()))
+    run_objects_role(
+        site.cloud,
+        site.folder,
+        site=site.folder,
+        extra_variables={},
+        other_secrets=tuple(passwords.values()),
+    )
     assert (site.can_log_in("ada"), site.can_log_in("bob")) == (False, True)
-    assert site.ranges() == ["10.30.2.0"]
+    assert site.range_starts() == ["10.30.2.0"]
     assert site.deploy() == []
 
 
 # -- ranges
 
 
-def test_a_moved_range_is_removed_but_not_a_foreign_one(site: Site) -> None:
+def test_a_moved_range_is_removed_but_not_a_foreign_one(site: RecordedSite) -> None:
     site.deploy()
     foreign = 'AR=[TYPE="IP4", IP="10.30.255.1", SIZE="5"]'
-    site.client.call("one.vn.add_ar", site.number("network", "private"), foreign)
+    site.client.call("one.vn.add_ar", site.object_id("network", "private"), foreign)
     site.write(networks=MOVED)
     assert "private still has the range IP4 10.30.1.0" in site.failures()
     assert "private lacks its range IP4 10.30.2.0" in site.failures()
     site.deploy()
-    assert site.ranges() == ["10.30.255.1", "10.30.2.0"]
+    assert site.range_starts() == ["10.30.255.1", "10.30.2.0"]
     assert (site.deploy(), site.failures()) == ([], "")
 
 
-def test_a_used_range_is_refused_after_access_is_withdrawn(site: Site) -> None:
-    site.write(IMAGE, SMALL, *BOB).deploy()
-    site.start("web")
-    assert "is used by VM 0 (web)" in site.write(IMAGE, SMALL, networks=MOVED).refusal()
-    assert site.ranges() == ["10.30.1.0"]
+def test_a_used_range_is_refused_after_access_is_withdrawn(site: RecordedSite) -> None:
+    site.write(IMAGE, SMALL_TEMPLATE, *BOB).deploy()
+    site.instantiate_vm("web")
+    assert "is used by VM 0 (web)" in site.write(IMAGE, SMALL_TEMPLATE, networks=MOVED).refusal()
+    assert site.range_starts() == ["10.30.1.0"]
     assert not site.can_log_in("bob")
 
 
-def test_a_renamed_network_is_refused_until_the_old_one_is_gone(site: Site) -> None:
+def test_a_renamed_network_is_refused_until_the_old_one_is_gone(site: RecordedSite) -> None:
     site.write(RENAMED % ("old", "br-old")).deploy()
     assert "onevnet rename old new" in site.write(RENAMED % ("new", "br-new")).refusal()
     site.remove(site.leftovers()["network old"])
     site.deploy()
-    assert site.ranges("new") == ["10.9.0.1"]
+    assert site.range_starts("new") == ["10.9.0.1"]
 
 
 @pytest.mark.parametrize("bridge", ["br-a", "br-elsewhere"])
-def test_only_networks_on_one_wire_conflict(site: Site, bridge: str) -> None:
+def test_only_networks_on_one_wire_conflict(site: RecordedSite, bridge: str) -> None:
     site.deploy()
     part = {"type": "IP4", "ip": "10.9.0.9", "size": 2}
-    site.cloud.done("network", name="hand", vn_mad="bridge", bridge=bridge, address_ranges=[part])
+    site.cloud.run_ok("network", name="hand", vn_mad="bridge", bridge=bridge, address_ranges=[part])
     site.write(RENAMED % ("a", "br-a"))
     if bridge == "br-a":
         assert "of network 'hand', so two VMs" in site.refusal()
@@ -196,7 +202,7 @@ def test_only_networks_on_one_wire_conflict(site: Site, bridge: str) -> None:
     assert ("overlaps" in site.failures()) == (bridge == "br-a")
 
 
-def test_tenants_in_their_own_vlans_may_have_the_same_addresses(site: Site) -> None:
+def test_tenants_in_their_own_vlans_may_have_the_same_addresses(site: RecordedSite) -> None:
     part = {"type": "IP4", "ip": "10.9.0.1", "size": 9}
     for name, vlan in (("a", 101), ("b", 102)):
         attributes = {"PHYDEV": "bond0", "VLAN_ID": vlan}
@@ -208,17 +214,17 @@ def test_tenants_in_their_own_vlans_may_have_the_same_addresses(site: Site) -> N
     assert "onevnet rename b c" in site.refusal()
 
 
-def test_verify_finds_a_nodes_address_in_an_unrecorded_range(site: Site) -> None:
+def test_verify_finds_a_nodes_address_in_an_unrecorded_range(site: RecordedSite) -> None:
     site.deploy()
     old = 'AR=[TYPE="IP4", IP="10.20.0.20", SIZE="2"]'
-    site.client.call("one.vn.add_ar", site.number("network", "private"), old)
+    site.client.call("one.vn.add_ar", site.object_id("network", "private"), old)
     assert site.failures().startswith("10.20.0.21 is in the range 1 of private. ")
 
 
 # -- images
 
 
-def with_image(site: Site, cloud_image: str, content: str) -> Site:
+def with_image(site: RecordedSite, cloud_image: str, content: str) -> RecordedSite:
     site.write(f"images: {{os: {{cloud_image: {cloud_image}}}}}")
     site.variables["opennebula_objects_images"][0]["sha256"] = hashlib.sha256(
         content.encode()
@@ -226,35 +232,37 @@ def with_image(site: Site, cloud_image: str, content: str) -> Site:
     return site
 
 
-def test_another_cloud_image_under_the_same_name_is_refused(site: Site) -> None:
+def test_another_cloud_image_under_the_same_name_is_refused(site: RecordedSite) -> None:
     with_image(site, "debian-12-cloud", "a").deploy()
     with_image(site, "debian-12-cloud", "a newer build").deploy()
     assert site.failures().startswith("the image 'os' keeps its data")
     words = "'os' has the data of debian-12-cloud, and cannot get those of debian-13-cloud"
     assert words in with_image(site, "debian-13-cloud", "b").refusal()
     assert words in site.failures()
-    site.cloud.done("image", name="os", state="absent")
+    site.cloud.run_ok("image", name="os", state="absent")
     site.deploy()
     assert site.failures() == ""
 
 
 @pytest.mark.parametrize("is_first_run", [True, False])
-def test_an_image_made_by_hand_is_only_looked_for(site: Site, is_first_run: bool) -> None:
+def test_an_image_made_by_hand_is_only_looked_for(site: RecordedSite, is_first_run: bool) -> None:
     if not is_first_run:
         site.deploy()
     site.write("images: {os: {existing: true, persistent: true}}")
     (task,) = site.variables["opennebula_objects_images"]
-    assert "but OpenNebula does not have it" in site.cloud.fails("image", **task)
+    assert "but OpenNebula does not have it" in site.cloud.run_failing("image", **task)
     assert "images missing in OpenNebula: os" in site.failures()
-    site.cloud.done("image", name="os", datastore="default", size=1)
+    site.cloud.run_ok("image", name="os", datastore="default", size=1)
     assert [change for change in site.deploy() if "image" in change] == []
     assert site.failures() == ""
-    assert "belongs to oneadmin, not to" in site.cloud.fails("image", **task, owner="serveradmin")
+    assert "belongs to oneadmin, not to" in site.cloud.run_failing(
+        "image", **task, owner="serveradmin"
+    )
     site.write().deploy()
     assert site.failures() == ""  # it is no leftover
 
 
-def test_an_image_of_b2ct_may_become_an_existing_one(site: Site) -> None:
+def test_an_image_of_b2ct_may_become_an_existing_one(site: RecordedSite) -> None:
     with_image(site, "debian-12-cloud", "a").deploy()
     assert site.write("images: {os: {existing: true}}").deploy() == []
     assert site.failures() == ""
@@ -263,15 +271,15 @@ def test_an_image_of_b2ct_may_become_an_existing_one(site: Site) -> None:
 # -- a restored database
 
 
-def test_verify_finds_what_an_old_database_has(site: Site) -> None:
+def test_verify_finds_what_an_old_database_has(site: RecordedSite) -> None:
     group = "security_groups: {ssh: {rules: [{protocol: tcp, direction: inbound, ports: '22'}]}}"
     site.write(*PEOPLE, group, "users: {bob: {quota: {networks: {private: {LEASES: 0}}}}}").deploy()
     assert site.failures() == ""
-    site.cloud.done("user", name="bob", password="an-old-word")
-    site.cloud.done("quota", group="lab", vm={"CPU": 9})
-    site.cloud.done("quota", user="bob", state="absent")
-    site.cloud.done("acl", users="#ada", resources=["HOST"], rights=["ADMIN", "USE"])
-    site.cloud.done(
+    site.cloud.run_ok("user", name="bob", password="an-old-word")
+    site.cloud.run_ok("quota", group="lab", vm={"CPU": 9})
+    site.cloud.run_ok("quota", user="bob", state="absent")
+    site.cloud.run_ok("acl", users="#ada", resources=["HOST"], rights=["ADMIN", "USE"])
+    site.cloud.run_ok(
         "security_group", name="ssh", rules=[{"protocol": "all", "rule_type": "inbound"}]
     )
     found = site.failures()
@@ -295,7 +303,7 @@ def test_verify_finds_what_an_old_database_has(site: Site) -> None:
 
 EVERYTHING = (
     *BOB,
-    SMALL,
+    SMALL_TEMPLATE,
     "images: {os: {size: 1GiB, datastore: store, owner: bob}}",
     "{datastores: {store: {ds_mad: fs, clusters: [default, far]}}, clusters: {far: {}}}",
     "security_groups: {ssh: {rules: [{protocol: all, direction: inbound}]}}",
@@ -306,7 +314,7 @@ EVERYTHING = (
 
 
 @pytest.mark.slow
-def test_leftovers_of_every_kind_are_removed_in_their_order(site: Site) -> None:
+def test_leftovers_of_every_kind_are_removed_in_their_order(site: RecordedSite) -> None:
     site.write(*EVERYTHING).deploy()
     del site.write().variables["opennebula_objects_hosts"][1]
     site.deploy()
@@ -327,7 +335,7 @@ def test_leftovers_of_every_kind_are_removed_in_their_order(site: Site) -> None:
     assert (site.leftovers(), site.failures()) == ({}, "")
 
 
-def test_the_group_of_a_user_who_is_kept_stays_too(site: Site) -> None:
+def test_the_group_of_a_user_who_is_kept_stays_too(site: RecordedSite) -> None:
     site.write(*BOB).deploy()
     site.write().deploy()
     found = SearchResult(dict.fromkeys(site.leftovers().values(), source))
@@ -340,9 +348,9 @@ def test_the_group_of_a_user_who_is_kept_stays_too(site: Site) -> None:
     assert site.leftovers() == {}
 
 
-def test_leftovers_in_use_are_refused_by_name(site: Site) -> None:
+def test_leftovers_in_use_are_refused_by_name(site: RecordedSite) -> None:
     site.write(*EVERYTHING).deploy()
-    site.start("web")
+    site.instantiate_vm("web")
     site.write().deploy()
     found = site.leftovers()
     assert found["image os"].blocked == "it is used by VM 0 (web)"
@@ -351,16 +359,16 @@ def test_leftovers_in_use_are_refused_by_name(site: Site) -> None:
         site.remove(found["image os"])
 
 
-def test_a_lost_limit_goes_and_the_others_stay(site: Site) -> None:
+def test_a_lost_limit_goes_and_the_others_stay(site: RecordedSite) -> None:
     site.write("groups: {lab: {quota: {vm: {CPU: 8, VMS: 2}}}}").deploy()
-    site.cloud.done("quota", group="lab", vm={"MEMORY": 512})
+    site.cloud.run_ok("quota", group="lab", vm={"MEMORY": 512})
     site.write("groups: {lab: {quota: {vm: {VMS: 3}}}}")
     site.remove(site.leftovers()["quota group/lab"])
-    limits = site.one("group", "lab").find("VM_QUOTA/VM")
+    limits = site.find_object("group", "lab").find("VM_QUOTA/VM")
     assert [limits.findtext(key) for key in ("CPU", "VMS", "MEMORY")] == ["-1", "2", "512"]
 
 
-def test_the_default_quota_is_compared_and_reset(site: Site) -> None:
+def test_the_default_quota_is_compared_and_reset(site: RecordedSite) -> None:
     closed = [{"all_users": True, "networks": {"private": {"LEASES": 0}}}]
     site.deploy()
     site.variables["opennebula_objects_quotas"] = closed
@@ -373,18 +381,20 @@ def test_the_default_quota_is_compared_and_reset(site: Site) -> None:
     assert site.leftovers() == {}
 
 
-def test_a_disabled_user_of_a_directory_is_no_leftover(site: Site) -> None:
+def test_a_disabled_user_of_a_directory_is_no_leftover(site: RecordedSite) -> None:
     """After a deletion, the next login would create the user anew."""
     site.write("users: {ada: {auth_driver: ldap}}").deploy()
     assert "disable user 'ada'" in site.write().deploy()
     assert site.leftovers() == {}
 
 
-def test_nothing_is_a_leftover_where_b2ct_cannot_tell(site: Site) -> None:
+def test_nothing_is_a_leftover_where_b2ct_cannot_tell(site: RecordedSite) -> None:
     site.write(*BOB).deploy()
-    (found,) = source.find(*site.nodes("a", "b", failover_address="192.0.2.77"))
+    (found,) = source.find(*site.hosts_and_fleet("a", "b", failover_address="192.0.2.77"))
     assert found == Unknown("a", "OpenNebula is active on no node of the HA pair")
-    assert list(source.find(*site.nodes(auth_file=str(site.folder / "not-installed")))) == []
+    assert (
+        list(source.find(*site.hosts_and_fleet(auth_file=str(site.folder / "not-installed")))) == []
+    )
     del site.variables["opennebula_objects_users"]  # as with a locked vault
-    (found,) = source.find(*site.nodes())
+    (found,) = source.find(*site.hosts_and_fleet())
     assert "attributes from the vault" in found.reason

@@ -12,12 +12,12 @@ from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
 from b2ct.verify.objects import XML_TAGS
 from tests.support.doubles.oned import Oned
-from tests.support.opennebula.deployed import deploy, failures, variables_of
-from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
-from tests.support.opennebula.objects_role import played
+from tests.support.opennebula.deployed import deploy, role_variables_of, verify_failures
+from tests.support.opennebula.fixtures import ModuleCloud, cloud, make_oned
+from tests.support.opennebula.objects_role import run_objects_role
 from tests.support.opennebula.site_vault import PASSWORD_FILE, write_vault
-from tests.support.sites.cloud_sites import IMAGE, SMALL, checked, write_site
-from tests.support.sites.placement import CLOUDS, PRODUCTION
+from tests.support.sites.cloud_sites import IMAGE, SMALL_TEMPLATE, check_site, write_site
+from tests.support.sites.placement import PLACEMENT_CASES, PRODUCTION
 from tests.support.waiting import until
 
 __all__ = ["cloud", "make_oned"]  # for pytest
@@ -27,14 +27,16 @@ pytestmark = pytest.mark.integration
 RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
 
 
-def drivers(cloud: Cloud, name: str) -> tuple[Any, ...]:
+def drivers(cloud: ModuleCloud, name: str) -> tuple[Any, ...]:
     attributes = cloud.attributes("datastore", name)
     return attributes["TYPE"], attributes.get("DS_MAD"), attributes["TM_MAD"]
 
 
 @pytest.mark.main_path
 @pytest.mark.parametrize("section", ["{tm_mad: shared}", "{ds_mad: fs, tm_mad: shared}"])
-def test_built_in_datastores_keep_their_types(cloud: Cloud, tmp_path: Path, section: str) -> None:
+def test_built_in_datastores_keep_their_types(
+    cloud: ModuleCloud, tmp_path: Path, section: str
+) -> None:
     names = ("system", "default", "files")
     file = write_site(tmp_path, *(f"datastores: {{{name}: {section}}}" for name in names))
     assert deploy(cloud, file)
@@ -46,7 +48,7 @@ def test_built_in_datastores_keep_their_types(cloud: Cloud, tmp_path: Path, sect
     assert deploy(cloud, file) == []
 
 
-def test_transfer_driver_follows_the_datastore_driver(cloud: Cloud, tmp_path: Path) -> None:
+def test_transfer_driver_follows_the_datastore_driver(cloud: ModuleCloud, tmp_path: Path) -> None:
     file = write_site(
         tmp_path,
         "datastores: {a: {ds_mad: ceph, attributes: {DISK_TYPE: RBD, BRIDGE_LIST: node1}}}",
@@ -64,19 +66,19 @@ def test_datastores_of_6_10_keep_ssh(make_oned: Callable[..., Oned], tmp_path: P
     stores = "datastores: {a: {ds_mad: fs}, b: {type: system}, default: {mode: '644'}}"
     for version in ("6.10", "7.4"):
         with make_oned(version=f"{version}.0", state=tmp_path / "state") as oned:
-            cloud = Cloud(oned, tmp_path / "one_auth")
+            cloud = ModuleCloud(oned, tmp_path / "one_auth")
             changes = deploy(cloud, write_site(tmp_path, f"version: '{version}'", stores))
             assert bool(changes) == (version == "6.10")
             assert {drivers(cloud, name)[2] for name in ("a", "b", "default")} == {"ssh"}
 
 
-def test_opennebulas_own_users_keep_driver_and_groups(cloud: Cloud, tmp_path: Path) -> None:
+def test_opennebulas_own_users_keep_driver_and_groups(cloud: ModuleCloud, tmp_path: Path) -> None:
     users = "users: {oneadmin: {attributes: {A: b}}, serveradmin: {}, ada: {auth_driver: ldap}}"
     file = write_site(tmp_path, users)
     deploy(cloud, file)
-    assert cloud.one("user", "serveradmin")["driver"] == "server_cipher"
-    assert cloud.one("user", "oneadmin")["groups"] == [0]
-    cloud.one("user", "ada").update(gid=0, groups=[0])  # as the driver does at a login
+    assert cloud.find_object("user", "serveradmin")["driver"] == "server_cipher"
+    assert cloud.find_object("user", "oneadmin")["groups"] == [0]
+    cloud.find_object("user", "ada").update(gid=0, groups=[0])  # as the driver does at a login
     assert deploy(cloud, file) == []
 
 
@@ -117,14 +119,14 @@ def test_check_reports_a_missing_variable(tmp_path: Path) -> None:
     file = write_site(tmp_path, RESTIC.replace("vault_a", "vault_boot_password"))
     options = ("--vault-password-file", str(PASSWORD_FILE))
     write_vault(tmp_path)
-    (problem,), _ = checked(file, *options)
+    (problem,), _ = check_site(file, *options)
     assert problem.startswith("vault_boot_password is missing")
     write_vault(tmp_path, vault_boot_password="two\nlines\n")
-    assert checked(file, *options)[0] == []
+    assert check_site(file, *options)[0] == []
 
 
 @pytest.mark.slow
-def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
+def test_secrets_reach_oned_and_no_output(cloud: ModuleCloud, tmp_path: Path) -> None:
     context = "{CONTEXT: {KEY: '{{ vault_b }}', TEXT: '{{ 1 + 1 }}'}}"
     own = "attributes: {A: '{{ vault_a }}'}"
     others = f"{{hosts: {{node2: {{{own}}}}}, groups: {{a: {{{own}}}}}}}"
@@ -132,7 +134,9 @@ def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
     hidden = ("first-word", "second-word")
     for word, changes in zip((*hidden, hidden[1]), (True, True, False), strict=True):
         write_vault(tmp_path, vault_a=word, vault_b=f"{{{{ x }}}}\n{word}\n")
-        told = played(cloud, tmp_path, site=tmp_path, more={}, hidden=hidden)
+        told = run_objects_role(
+            cloud, tmp_path, site=tmp_path, extra_variables={}, other_secrets=hidden
+        )
         assert bool(told["control1"]["changed"]) is changes
         assert cloud.attributes("datastore", "safe")["RESTIC_PASSWORD"] == word
         assert cloud.attributes("host", "node2")["A"] == cloud.attributes("group", "a")["A"] == word
@@ -152,39 +156,41 @@ def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
         *("hosts_out_of_service", "shared_images_on_local", "shared_images_on_ssh"),
     ],
 )
-def test_check_verify_and_oned_agree_on_placement(cloud: Cloud, tmp_path: Path, name: str) -> None:
-    parts, reason = CLOUDS[name]
-    file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL, *parts)
+def test_check_verify_and_oned_agree_on_placement(
+    cloud: ModuleCloud, tmp_path: Path, name: str
+) -> None:
+    parts, reason = PLACEMENT_CASES[name]
+    file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL_TEMPLATE, *parts)
     deploy(cloud, file)
-    failed = failures(cloud, file)
+    failed = verify_failures(cloud, file)
     assert list(failed) == ([] if reason is None else ["templates_can_be_placed"])
     login = cloud.auth_file.read_text().strip()
     answer = cloud.oned.call("one.template.instantiate", [login, 0, "a"])
     if name == "network_elsewhere":
         assert "Incompatible clusters in NIC" in answer
         return
-    machine = cloud.one("vm", "a")
+    machine = cloud.find_object("vm", "a")
     until("the scheduler decides", lambda: bool(machine["history"] or machine["template"]))
     assert bool(machine["history"]) == (reason is None)
 
 
-def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> None:
+def test_verify_finds_what_was_changed_by_hand(cloud: ModuleCloud, tmp_path: Path) -> None:
     parts = (
         "datastores: {a: {ds_mad: fs, tm_mad: ssh, clusters: [default]}}",
         "users: {ada: {auth_driver: ldap, enabled: true}}",
         "templates: {small: {mode: '644'}}",
     )
-    file = write_site(tmp_path, IMAGE, SMALL, *parts)
+    file = write_site(tmp_path, IMAGE, SMALL_TEMPLATE, *parts)
     deploy(cloud, file)
-    asked = (cloud, file, variables_of(file))
-    assert failures(*asked) == {}
-    cloud.done("datastore", name="a", tm_mad="local")
-    cloud.done("network", name="private", vn_mad="bridge")
-    cloud.done("template", name="small", mode="600")
-    cloud.done("user", name="ada", enabled=False)
-    cloud.done("host", name="node1", vm_mad="qemu")
-    cloud.one("datastore", "a")["monitored"] = float("inf")
-    found = "\n".join(failures(*asked).values())
+    asked = (cloud, file, role_variables_of(file))
+    assert verify_failures(*asked) == {}
+    cloud.run_ok("datastore", name="a", tm_mad="local")
+    cloud.run_ok("network", name="private", vn_mad="bridge")
+    cloud.run_ok("template", name="small", mode="600")
+    cloud.run_ok("user", name="ada", enabled=False)
+    cloud.run_ok("host", name="node1", vm_mad="qemu")
+    cloud.find_object("datastore", "a")["monitored"] = float("inf")
+    found = "\n".join(verify_failures(*asked).values())
     for words in (
         "oned cannot measure a:",
         "a has tm_mad 'local' instead of 'ssh'",
@@ -195,10 +201,10 @@ def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> 
     ):
         assert words in found
     del asked[2]["opennebula_objects_users"]  # as with a locked vault
-    assert "attributes from the vault" in failures(*asked)["people_are_there"]
+    assert "attributes from the vault" in verify_failures(*asked)["people_are_there"]
 
 
-def test_oned_takes_the_datastores_of_the_section_ceph(cloud: Cloud, tmp_path: Path) -> None:
+def test_oned_takes_the_datastores_of_the_section_ceph(cloud: ModuleCloud, tmp_path: Path) -> None:
     stores = "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}, more: {ds_mad: ceph}}"
     ceph = "{monitors: [mon1], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
     file = write_site(tmp_path, stores, ceph=ceph)

@@ -11,10 +11,10 @@ from ansible.module_utils.basic import AnsibleModule
 
 from tests.support.doubles.oned import Fault, Oned
 from tests.support.doubles.oned.core import NO_EXISTS
-from tests.support.doubles.oned.methods import ENCRYPTED
-from tests.support.opennebula.cases import CASES, Case
-from tests.support.opennebula.fixtures import Cloud, cloud, make_oned
-from tests.support.opennebula.object_kinds import prepared
+from tests.support.doubles.oned.methods import ENCRYPTED_ATTRIBUTES
+from tests.support.opennebula.cases import CASES, ObjectCase
+from tests.support.opennebula.fixtures import ModuleCloud, cloud, make_oned
+from tests.support.opennebula.object_kinds import create_prerequisites
 
 __all__ = ["cloud", "make_oned"]  # for pytest
 
@@ -24,40 +24,40 @@ every_kind = pytest.mark.parametrize("case", NAMED, ids=[case.kind for case in N
 POOLS = {"network": "vn", "security_group": "secgroup", "backup_job": "backupjob"}
 
 
-def with_attributes(case: Case, **attributes: Any) -> dict[str, Any]:
+def with_attributes(case: ObjectCase, **attributes: Any) -> dict[str, Any]:
     return {**case.first, "template": attributes}
 
 
 @every_kind
-def test_trimmed_values_are_no_change(cloud: Cloud, case: Case) -> None:
-    prepared(cloud, case)
+def test_trimmed_values_are_no_change(cloud: ModuleCloud, case: ObjectCase) -> None:
+    create_prerequisites(cloud, case)
     many = [] if case.kind in ("image", "user", "backup_job") else [{"X": "1\n"}, {"X": " 2"}]
     task = with_attributes(case, TEXT="a\nb\n", ONE={"X": " y "}, MANY=many)
-    assert not cloud.done(case.kind, **task).get("warnings")
+    assert not cloud.run_ok(case.kind, **task).get("warnings")
     assert cloud.attributes(POOLS.get(case.kind, case.kind), task["name"])["TEXT"] == "a\nb"
-    assert not cloud.done(case.kind, **task)["changed"]
-    assert cloud.done(case.kind, **with_attributes(case, TEXT="a b\n"))["changed"]
+    assert not cloud.run_ok(case.kind, **task)["changed"]
+    assert cloud.run_ok(case.kind, **with_attributes(case, TEXT="a b\n"))["changed"]
 
 
 def test_before_7_4_values_keep_their_ends(make_oned: Callable[..., Oned], tmp_path: Path) -> None:
     with make_oned(version="7.2.0") as oned:
-        cloud = Cloud(oned, tmp_path / "one_auth")
+        cloud = ModuleCloud(oned, tmp_path / "one_auth")
         for changed in (True, False):
-            assert cloud.done("cluster", name="a", template={"X": "y\n"})["changed"] is changed
+            assert cloud.run_ok("cluster", name="a", template={"X": "y\n"})["changed"] is changed
         assert cloud.attributes("cluster", "a")["X"] == "y\n"
-        assert cloud.done("cluster", name="a", template={"X": "y"})["changed"]
+        assert cloud.run_ok("cluster", name="a", template={"X": "y"})["changed"]
 
 
 @every_kind
 def test_encrypted_values_are_compared_in_clear_and_never_shown(
-    cloud: Cloud, case: Case, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, case: ObjectCase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(ENCRYPTED, POOLS.get(case.kind, case.kind), {"PIN", "DOOR/CODE"})
-    prepared(cloud, case)
+    monkeypatch.setitem(ENCRYPTED_ATTRIBUTES, POOLS.get(case.kind, case.kind), {"PIN", "DOOR/CODE"})
+    create_prerequisites(cloud, case)
     old = with_attributes(case, PIN="old-pin", DOOR={"CODE": "old-code"})
-    assert not cloud.done(case.kind, **old).get("warnings")
-    assert not cloud.done(case.kind, **old)["changed"]
-    answer = cloud.done(case.kind, **with_attributes(case, PIN="new-pin", DOOR={"COLOUR": "red"}))
+    assert not cloud.run_ok(case.kind, **old).get("warnings")
+    assert not cloud.run_ok(case.kind, **old)["changed"]
+    answer = cloud.run_ok(case.kind, **with_attributes(case, PIN="new-pin", DOOR={"COLOUR": "red"}))
     assert answer["changed"]
     assert 'COLOUR="red"' in answer["diff"]["after"]
     assert not any(word in str(answer["diff"]) for word in ("old-pin", "new-pin", "old-code"))
@@ -65,14 +65,14 @@ def test_encrypted_values_are_compared_in_clear_and_never_shown(
 
 @every_kind
 def test_secret_attributes_are_in_no_answer_and_no_log(
-    cloud: Cloud, case: Case, monkeypatch: pytest.MonkeyPatch
+    cloud: ModuleCloud, case: ObjectCase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     journal: list[Any] = []
     monkeypatch.setattr(AnsibleModule, "log", lambda *words, **more: journal.append((words, more)))
-    prepared(cloud, case)
+    create_prerequisites(cloud, case)
     for word in ("first-hidden", "second-hidden"):
         task = with_attributes(case, A=word, B={"C": f"{word}\nline"})
-        answer = cloud.done(case.kind, **task, secret_attributes=["A", "C"])
+        answer = cloud.run_ok(case.kind, **task, secret_attributes=["A", "C"])
         assert answer["changed"]
         assert "-hidden" not in f"{answer} {journal}"
     # oned logs the first 20 characters of each argument.
@@ -81,51 +81,53 @@ def test_secret_attributes_are_in_no_answer_and_no_log(
 
 
 @every_kind
-def test_object_that_vanishes_between_list_and_info_is_gone(cloud: Cloud, case: Case) -> None:
-    prepared(cloud, case)
-    cloud.done(case.kind, **case.first)
+def test_object_that_vanishes_between_list_and_info_is_gone(
+    cloud: ModuleCloud, case: ObjectCase
+) -> None:
+    create_prerequisites(cloud, case)
+    cloud.run_ok(case.kind, **case.first)
     info = f"one.{POOLS.get(case.kind, case.kind)}.info"
     cloud.oned.faults.append(Fault(info, "refuse", code=NO_EXISTS))
-    assert not cloud.done(case.kind, **case.gone)["changed"]
+    assert not cloud.run_ok(case.kind, **case.removal_task)["changed"]
     cloud.oned.faults.append(Fault(info, "refuse", words="the database is away"))
-    assert "the database is away" in cloud.fails(case.kind, **case.gone)
+    assert "the database is away" in cloud.run_failing(case.kind, **case.removal_task)
 
 
-def test_blanks_of_a_certificates_subject_are_escaped(cloud: Cloud) -> None:
+def test_blanks_of_a_certificates_subject_are_escaped(cloud: ModuleCloud) -> None:
     user = {"name": "ada", "auth_driver": "x509"}
     for changed in (True, False):
-        assert cloud.done("user", **user, password="/O=A Lab/CN=Ada King")["changed"] is changed
-    assert cloud.one("user", "ada")["password"] == r"/O=A\20Lab/CN=Ada\20King"
-    assert not cloud.done("user", **user, password=r"/O=A\20Lab/CN=Ada\20King")["changed"]
-    cloud.done("user", name="ada", password="/CN=Ada Byron")
-    assert cloud.one("user", "ada")["password"] == r"/CN=Ada\20Byron"
-    cloud.done("user", name="bob", password="a-password")
-    cloud.done("user", name="bob", auth_driver="x509", password="/CN=Bob B")
-    assert cloud.one("user", "bob")["password"] == r"/CN=Bob\20B"
-    assert "subject of the certificate" in cloud.fails("user", name="eve", auth_driver="x509")
+        assert cloud.run_ok("user", **user, password="/O=A Lab/CN=Ada King")["changed"] is changed
+    assert cloud.find_object("user", "ada")["password"] == r"/O=A\20Lab/CN=Ada\20King"
+    assert not cloud.run_ok("user", **user, password=r"/O=A\20Lab/CN=Ada\20King")["changed"]
+    cloud.run_ok("user", name="ada", password="/CN=Ada Byron")
+    assert cloud.find_object("user", "ada")["password"] == r"/CN=Ada\20Byron"
+    cloud.run_ok("user", name="bob", password="a-password")
+    cloud.run_ok("user", name="bob", auth_driver="x509", password="/CN=Bob B")
+    assert cloud.find_object("user", "bob")["password"] == r"/CN=Bob\20B"
+    assert "subject of the certificate" in cloud.run_failing("user", name="eve", auth_driver="x509")
 
 
-def test_groups_of_a_directorys_user_are_left_to_its_driver(cloud: Cloud) -> None:
-    cloud.done("group", name="physics")
+def test_groups_of_a_directorys_user_are_left_to_its_driver(cloud: ModuleCloud) -> None:
+    cloud.run_ok("group", name="physics")
     user = {"name": "ada", "auth_driver": "ldap"}
-    assert not cloud.done("user", **user, groups=["physics"]).get("warnings")
-    answer = cloud.done("user", **user, groups=["users"])
+    assert not cloud.run_ok("user", **user, groups=["physics"]).get("warnings")
+    answer = cloud.run_ok("user", **user, groups=["users"])
     assert not answer["changed"]
     assert "the driver ldap sets the groups of user 'ada'" in str(answer["warnings"])
-    cloud.done("user", name="ada", auth_driver="core", password="a-password", groups=["users"])
-    assert cloud.one("user", "ada")["groups"] == [1]
+    cloud.run_ok("user", name="ada", auth_driver="core", password="a-password", groups=["users"])
+    assert cloud.find_object("user", "ada")["groups"] == [1]
 
 
-def test_type_that_oned_keeps_is_refused(cloud: Cloud) -> None:
-    words = cloud.fails("datastore", name="system", type="image", ds_mad="fs")
+def test_type_that_oned_keeps_is_refused(cloud: ModuleCloud) -> None:
+    words = cloud.run_failing("datastore", name="system", type="image", ds_mad="fs")
     assert "is a SYSTEM_DS, and oned never changes its type" in words
 
 
-def test_a_new_datastore_is_mounted_without_setuid_and_devices(cloud: Cloud) -> None:
+def test_a_new_datastore_is_mounted_without_setuid_and_devices(cloud: ModuleCloud) -> None:
     nfs = {"NFS_AUTO_ENABLE": "YES", "NFS_AUTO_HOST": "filer", "NFS_AUTO_PATH": "/one"}
     task = {"name": "nfs", "ds_mad": "fs", "tm_mad": "qcow2"}
-    made = cloud.done("datastore", **task, template=nfs)
+    made = cloud.run_ok("datastore", **task, template=nfs)
     assert "nosuid,nodev" in made["diff"]["after"]
-    assert cloud.done("datastore", **task, template=nfs | {"NFS_AUTO_OPTS": "hard"})["changed"]
+    assert cloud.run_ok("datastore", **task, template=nfs | {"NFS_AUTO_OPTS": "hard"})["changed"]
     # oned would refuse the change as soon as it has images.
-    assert not cloud.done("datastore", **task, template=nfs)["changed"]
+    assert not cloud.run_ok("datastore", **task, template=nfs)["changed"]

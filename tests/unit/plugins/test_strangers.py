@@ -9,8 +9,8 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.programs.trial_frontend import TrialVm
-from tests.support.opennebula.fixtures import Cloud, cloud
-from tests.support.opennebula.recorded_site import Site
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
+from tests.support.opennebula.recorded_site import RecordedSite
 from tests.support.sites.cloud_sites import write_site
 
 __all__ = ["cloud"]  # for pytest
@@ -26,26 +26,26 @@ OBJECTS = {
 
 
 @pytest.fixture
-def site(cloud: Cloud, tmp_path: Path) -> Site:
-    site = Site(cloud, tmp_path).write(EVE)
+def site(cloud: ModuleCloud, tmp_path: Path) -> RecordedSite:
+    site = RecordedSite(cloud, tmp_path).write(EVE)
     site.deploy()
     return site
 
 
-def of_eve(site: Site, kind: str) -> dict:
+def of_eve(site: RecordedSite, kind: str) -> dict:
     more = {"datastore": "default", "size": 1} if kind == "image" else {}
     noun = "security_group" if kind == "secgroup" else kind
-    number = site.cloud.done(noun, name="x", owner="eve", mode="600", **more)["id"]
+    number = site.cloud.run_ok(noun, name="x", owner="eve", mode="600", **more)["id"]
     return site.cloud.oned.world.get(kind, number)
 
 
-def owners(site: Site, kind: str) -> list[int]:
+def owners(site: RecordedSite, kind: str) -> list[int]:
     pool = site.cloud.oned.world.pool(kind).values()
     return sorted(one["uid"] for one in pool if one["name"] == "x")
 
 
 @pytest.mark.parametrize("kind", OBJECTS)
-def test_an_object_of_a_user_does_not_become_the_sites(site: Site, kind: str) -> None:
+def test_an_object_of_a_user_does_not_become_the_sites(site: RecordedSite, kind: str) -> None:
     hers = of_eve(site, kind)
     before = str(hers)
     assert "missing in OpenNebula: x" in site.write(EVE, OBJECTS[kind] % "").failures()
@@ -56,13 +56,13 @@ def test_an_object_of_a_user_does_not_become_the_sites(site: Site, kind: str) ->
 
 
 @pytest.mark.parametrize("kind", OBJECTS)
-def test_what_the_record_has_stays_the_sites_with_any_owner(site: Site, kind: str) -> None:
+def test_what_the_record_has_stays_the_sites_with_any_owner(site: RecordedSite, kind: str) -> None:
     site.write(EVE, OBJECTS[kind] % ", owner: eve").deploy()
     assert site.write(EVE, OBJECTS[kind] % "").deploy() == []
-    assert owners(site, kind) == [site.number("user", "eve")]
+    assert owners(site, kind) == [site.object_id("user", "eve")]
 
 
-def test_what_another_admin_has_made_gets_no_duplicate(site: Site) -> None:
+def test_what_another_admin_has_made_gets_no_duplicate(site: RecordedSite) -> None:
     admin = "users: {eve: {groups: [oneadmin]}}"
     site.write(admin).deploy()
     hers = of_eve(site, "template")
@@ -70,15 +70,15 @@ def test_what_another_admin_has_made_gets_no_duplicate(site: Site) -> None:
     assert owners(site, "template") == [hers["uid"]]
 
 
-def test_a_name_in_an_option_never_means_the_object_of_a_user(site: Site) -> None:
+def test_a_name_in_an_option_never_means_the_object_of_a_user(site: RecordedSite) -> None:
     hers = of_eve(site, "secgroup")
     network = {"name": "lan", "vn_mad": "fw", "bridge": "br0", "security_groups": ["x"]}
-    assert "it belongs to eve" in site.cloud.fails("network", **network)
-    site.cloud.done("network", **network, owners={"security_groups": {"x": "eve"}})
+    assert "it belongs to eve" in site.cloud.run_failing("network", **network)
+    site.cloud.run_ok("network", **network, owners={"security_groups": {"x": "eve"}})
     assert str(hers["id"]) in site.cloud.attributes("vn", "lan")["SECURITY_GROUPS"]
 
 
-def test_the_test_machine_is_not_started_from_the_template_of_a_user(site: Site) -> None:
+def test_the_test_machine_is_not_started_from_the_template_of_a_user(site: RecordedSite) -> None:
     of_eve(site, "template")
     machine = TrialVm(site.cloud.oned.endpoint, str(site.cloud.auth_file), "")
     with pytest.raises(Exception, match="is not the site's: it belongs to eve"):

@@ -25,7 +25,7 @@ from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_system
 from iso_builder.progress import silent
 from tests.support.doubles.fake_server import FakeServer
-from tests.support.installers.arrays import members, volume
+from tests.support.installers.arrays import physical_volume, raid_members
 from tests.support.installers.fixtures import EXAMPLE
 from tests.support.verify.clients import HOST
 
@@ -202,10 +202,10 @@ def test_data_need_the_consent(server):
 @pytest.mark.slow
 def test_a_former_member_needs_the_consent_and_kept_data_stay(server):
     server.new()
-    server.partition("sdb", 4, 100000, content=members("b2ct", 1, volume("b2ct"))[1])
+    server.partition("sdb", 4, 100000, content=raid_members("b2ct", 1, physical_volume("b2ct"))[1])
     server.refused("is not blank, and site.yml has erase: blank")
     assert server.replace(erase="b2ct", dry_run=True).joined
-    kept = members("b2ct", 1, volume("b2ct", "b2ct-keep-images"))[1]
+    kept = raid_members("b2ct", 1, physical_volume("b2ct", "b2ct-keep-images"))[1]
     (server.root / "dev/sdb4").write_bytes(kept)
     server.refused("has data to keep on: images", erase="anything")
 
@@ -270,9 +270,12 @@ def test_a_run_that_was_cut_after_the_last_add_loses_its_mark(server):
 @pytest.mark.parametrize(
     ("content", "words"),
     [
-        (members("b2ct", 1, volume("b2ct", "b2ct-keep-images"))[1], "has data to keep on"),
-        (members("b2ct", 5, volume("b2ct"))[3], "is not blank"),
-        (volume("other"), "is not blank"),
+        (
+            raid_members("b2ct", 1, physical_volume("b2ct", "b2ct-keep-images"))[1],
+            "has data to keep on",
+        ),
+        (raid_members("b2ct", 5, physical_volume("b2ct"))[3], "is not blank"),
+        (physical_volume("other"), "is not blank"),
     ],
     ids=["mirror", "raid5", "plain"],
 )

@@ -25,7 +25,7 @@ from b2ct.remote.liveness import Liveness, liveness_of
 from tests.support import ordinary
 from tests.support.deploy.fixtures import PASSWORD, ROOT
 from tests.support.deploy.workstation import SUDO_PASSWORD, Node
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.slow
 
@@ -100,7 +100,7 @@ def test_a_refusal_has_its_reason_and_remedy(
     names = {"folder": node.folder, "port": node.port, "closed": closed_port, "changed": changed}
     node.ssh_config(tmp_path / "ssh_config", config.format(**names))
     with pytest.raises(NotReachableError) as refusal:
-        NodeBackend(replace(bob, **values), None, FAR_S).run("true")
+        NodeBackend(replace(bob, **values), None, LONG_TIMEOUT_S).run("true")
     shown_reason, _, shown_remedy = str(refusal.value).partition("; hint: ")
     assert reason in shown_reason
     assert remedy.format(**names) in shown_remedy
@@ -111,7 +111,7 @@ def test_the_named_key_is_offered_alone_also_behind_a_jump_host(
     node: Node, bob: Connection, tmp_path: Path
 ) -> None:
     node.ssh_config(tmp_path / "ssh_config", GOOD_JUMP.format(folder=node.folder, port=node.port))
-    backend = NodeBackend(bob, None, FAR_S)
+    backend = NodeBackend(bob, None, LONG_TIMEOUT_S)
     assert backend.run("id -un; echo $SUDO_USER").stdout.split() == ["root", "bob"]
 
 
@@ -171,14 +171,18 @@ def test_a_wrong_sudo_password_is_named(command: str, site: Path, stages: Path) 
 
 
 def test_a_session_does_not_wait_after_a_wrong_password(bob: Connection, tmp_path: Path) -> None:
-    backend = SessionBackend(replace(bob, user="ada", become_password="wrong"), tmp_path, FAR_S)
+    backend = SessionBackend(
+        replace(bob, user="ada", become_password="wrong"), tmp_path, LONG_TIMEOUT_S
+    )
     with pytest.raises(NotReachableError, match="sudo refuses the password"):
         backend.run("true")
 
 
 @pytest.mark.parametrize("user", ["ada", "bob"])
 def test_a_program_does_not_read_the_password(user: str, bob: Connection) -> None:
-    backend = NodeBackend(replace(bob, user=user, become_password=SUDO_PASSWORD), None, FAR_S)
+    backend = NodeBackend(
+        replace(bob, user=user, become_password=SUDO_PASSWORD), None, LONG_TIMEOUT_S
+    )
     with contextlib.closing(LineProgram(backend, "print(input())")) as program:
         program.write("first line")
-        assert program.read(FAR_S) == "first line\n"
+        assert program.read(LONG_TIMEOUT_S) == "first line\n"

@@ -25,7 +25,7 @@ from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
 from tests.support.deploy.workstation import Node
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.slow
 
@@ -122,7 +122,7 @@ def test_ssh_gets_ansible_s_settings(site: Path, node: Node, tmp_path: Path, mon
             site / "site.yml", VaultOptions((), (PASSWORD,)), Login("bob")
         )
         with socket_folder() as sockets:
-            backend = NodeBackend(connection("node1"), sockets, FAR_S)
+            backend = NodeBackend(connection("node1"), sockets, LONG_TIMEOUT_S)
             with contextlib.closing(backend):
                 assert backend.run("echo $SUDO_USER").stdout == "bob\n"
                 assert len(list(sockets.iterdir())) == 1

@@ -15,7 +15,13 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.verify.checks import test_consents
 from tests.support.ansible.fast_ansible import FAST
-from tests.support.installers.kept_volumes import VOLUMES, pytestmark, refused, server, site
+from tests.support.installers.kept_volumes import (
+    VOLUMES,
+    assert_install_refused,
+    preseed_keeping_images,
+    pytestmark,
+    server,
+)
 from tests.support.sites.site_texts import BASE
 
 __all__ = ["pytestmark", "server"]
@@ -53,30 +59,30 @@ def verify(volumes):
 
 
 def test_an_older_key_does_not_erase_a_volume_that_is_kept_now(server, deploy):
-    older = site(volumes={"images": VOLUMES["images"] | {"keep": False}})
+    older = preseed_keeping_images(volumes={"images": VOLUMES["images"] | {"keep": False}})
     server.insert(older)
-    server.group("b2ct-kickstart-old", "b2ct-unfinished", root=600, images=128)
+    server.create_volume_group("b2ct-kickstart-old", "b2ct-unfinished", root=600, images=128)
     volumes = {"root": False, "images": True}
     with pytest.raises(AssertionError, match="images"):
         verify(volumes)
-    assert deploy(volumes, "--check") and "b2ct-keep-images" not in server.listed()[0]
+    assert deploy(volumes, "--check") and "b2ct-keep-images" not in server.lvm_state()[0]
     assert deploy(volumes)
-    assert server.listed()[0] == {"b2ct-site-example", "b2ct-kickstart-old", "b2ct-keep-images"}
+    assert server.lvm_state()[0] == {"b2ct-site-example", "b2ct-kickstart-old", "b2ct-keep-images"}
     verify(volumes)
     assert not deploy(volumes)
 
-    refused(server, older, "Volume images has data to keep")
-    assert server.stored() == "the data of a year"
+    assert_install_refused(server, older, "Volume images has data to keep")
+    assert server.read_marker_file() == "the data of a year"
 
 
 def test_only_a_volume_that_site_yml_names_loses_its_protection(server, deploy):
     assert not deploy({"images": True}), "this server has no volume group"
-    server.insert(site())
-    server.group("b2ct-keep-images", "b2ct-keep-renamed", images=128, renamed=64)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group("b2ct-keep-images", "b2ct-keep-renamed", images=128, renamed=64)
     with pytest.raises(AssertionError, match="images"):
         verify({"images": False})
     assert deploy({"images": False, "absent": True})
-    assert server.listed()[0] == {"b2ct-site-example", "b2ct-keep-renamed"}
+    assert server.lvm_state()[0] == {"b2ct-site-example", "b2ct-keep-renamed"}
     verify({"images": False})
 
 
@@ -88,8 +94,8 @@ def test_the_inventory_names_every_volume(tmp_path):
 
 
 def test_a_further_volume_group_is_protected_too(server, deploy):
-    server.insert(site())
-    server.group(root=600)
+    server.insert(preseed_keeping_images())
+    server.create_volume_group(root=600)
     for words in (
         ["vgcreate", "--addtag", "b2ct-unfinished", "b2ct_data", server.other],
         ["lvcreate", "--zero=n", "--size=8m", "--name=images", "b2ct_data"],
@@ -100,6 +106,6 @@ def test_a_further_volume_group_is_protected_too(server, deploy):
         verify(volumes)
     assert deploy(volumes)
     assert HOST.check_output("vgs --noheadings -o vg_tags b2ct_data").strip() == "b2ct-keep-images"
-    assert server.listed()[0] == {"b2ct-site-example"}
+    assert server.lvm_state()[0] == {"b2ct-site-example"}
     verify(volumes)
     test_consents.test_the_installation_has_ended(HOST)

@@ -9,12 +9,12 @@ import pytest
 from pykickstart.version import makeVersion
 
 from b2ct.model import Kind
-from tests.support.installers.cases import rendered
+from tests.support.installers.cases import rendered_kickstart
 
 pytestmark = pytest.mark.integration
 
 parse = importlib.import_module("b2ct.render.el.parse")
-BASE = rendered("almalinux-9", Kind.HYPERVISOR).text
+BASE = rendered_kickstart("almalinux-9", Kind.HYPERVISOR).text
 TEXTS = [
     BASE,
     BASE.replace("selinux --enforcing", "selinux --nonsense"),

@@ -6,7 +6,7 @@ import pytest
 
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.network_install import network_lines
-from tests.support.sites.network_sites import site_of
+from tests.support.sites.network_sites import site_with_layout
 
 _END = "--mtu=1500 --onboot=yes --activate"
 _LACP = (
@@ -48,7 +48,7 @@ LINES = {
 
 @pytest.mark.parametrize("name", LINES)
 def test_lines(name):
-    site = site_of(name, "almalinux-9")
+    site = site_with_layout(name, "almalinux-9")
     hostname, *lines = network_lines(FACTS[9], site, site.resolved["node1"])
     assert hostname == "network --hostname=node1.cloud.example.org"
     assert lines == [f"network {words}" for words in LINES[name]]

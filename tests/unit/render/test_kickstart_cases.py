@@ -19,12 +19,12 @@ from b2ct.render.el import problems
 from tests.support.doubles.fake_server import script
 from tests.support.installers.cases import (
     EL_RELEASES,
-    SomeHashes,
-    case_site,
+    RootAndAdminHashes,
     every_el_release,
-    rendered,
+    example_site_on,
+    rendered_kickstart,
 )
-from tests.support.installers.kickstart_text import shortened
+from tests.support.installers.kickstart_text import abbreviate_kickstart
 
 pytestmark = pytest.mark.integration
 
@@ -49,11 +49,15 @@ def golden_name(release, kind):
 @pytest.mark.parametrize(("release", "kind"), CASES)
 def test_text(release, kind, compare_golden):
     """The text is the golden one, and nothing is wrong with it."""
-    ks = rendered(release, kind)
+    ks = rendered_kickstart(release, kind)
     assert problems(ks) == ()
-    text = shortened(ks.text)
+    text = abbreviate_kickstart(ks.text)
     assert text.count(".sh]") >= 11, "the constant parts are not in the text as they stand"
-    base = shortened(rendered(similar(release), kind).text) if similar(release) else None
+    base = (
+        abbreviate_kickstart(rendered_kickstart(similar(release), kind).text)
+        if similar(release)
+        else None
+    )
     compare_golden(f"kickstart/{golden_name(release, kind)}", text, base)
 
 
@@ -63,14 +67,14 @@ def test_no_golden_file_is_left_over():
 
 def test_the_whole_site_renders_the_same_in_processes(monkeypatch):
     monkeypatch.setattr("b2ct.render.run._MIN_NODES_PER_PROCESS", 2)
-    site = case_site("almalinux-9")
-    alone, together = (render_all(site, SomeHashes(), jobs=jobs) for jobs in (1, 2))
+    site = example_site_on("almalinux-9")
+    alone, together = (render_all(site, RootAndAdminHashes(), jobs=jobs) for jobs in (1, 2))
     assert together == alone
 
 
 def test_nothing_differs_from_one_rendering_to_the_next():
-    again = rendered.__wrapped__("almalinux-9", Kind.CONTROL)
-    assert again == rendered("almalinux-9", Kind.CONTROL)
+    again = rendered_kickstart.__wrapped__("almalinux-9", Kind.CONTROL)
+    assert again == rendered_kickstart("almalinux-9", Kind.CONTROL)
 
 
 MACHINES = {
@@ -81,18 +85,18 @@ MACHINES = {
 
 @pytest.mark.parametrize("release", EACH_MAJOR)
 @pytest.mark.parametrize("whole_site", [True, False])
-def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
+def test_what_pre_writes_is_what_was_judged(release, whole_site, fake_server):
     """%pre runs on the machine; pykickstart follows the includes to what it has written."""
     kind = Kind.HYPERVISOR if whole_site else Kind.CONTROL
-    ks = rendered(release, None if whole_site else kind)
+    ks = rendered_kickstart(release, None if whole_site else kind)
     for card in MACHINES[kind]:
-        machine.nic(*card)
-    machine.key()
-    machine.disk("sda", 447)
-    machine.disk("nvme0n1", 894)
-    machine.start(script(ks, "%pre"))
-    assert machine.finish() == 0, machine.log()
-    text = ks.text.replace("%include /tmp/", f"%include {machine.root}/tmp/")
+        fake_server.nic(*card)
+    fake_server.key()
+    fake_server.disk("sda", 447)
+    fake_server.disk("nvme0n1", 894)
+    fake_server.start(script(ks, "%pre"))
+    assert fake_server.finish() == 0, fake_server.log()
+    text = ks.text.replace("%include /tmp/", f"%include {fake_server.root}/tmp/")
     handler = makeVersion(ks.release.handler)
     with warnings.catch_warnings():
         warnings.simplefilter("error")
@@ -114,15 +118,15 @@ def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
 @pytest.mark.parametrize("kind", Kind)
 def test_without_appstream_anaconda_stops_before_it_erases(major, kind):
     """It goes on without a further repository that does not answer, but not without a package."""
-    text = rendered(f"almalinux-{major}", kind).text
-    packages = script(rendered(f"almalinux-{major}", kind), "%packages").split()
+    text = rendered_kickstart(f"almalinux-{major}", kind).text
+    packages = script(rendered_kickstart(f"almalinux-{major}", kind), "%packages").split()
     assert "--ignoremissing" not in text
     known = set(packages) & set(el_facts("package"))
     assert "AppStream" in {package_repository(name, major) for name in known}
 
 
 def test_a_nodes_kickstart_begins_with_a_summary_and_has_only_its_own_parts():
-    text = rendered("almalinux-9", Kind.HYPERVISOR).text
+    text = rendered_kickstart("almalinux-9", Kind.HYPERVISOR).text
     summary = text.partition("\n\n")[0]
     for fact in ("type nvme, at least 900 GB", "(erase: blank)", "images (/var/lib/one, the rest)",
                  "service: 10.20.0.21/24 on eno1", "bridge br-private"):  # fmt: skip
@@ -137,7 +141,7 @@ class TestSays:
 
     @pytest.fixture(params=EACH_MAJOR)
     def ks(self, request):
-        return rendered(request.param, Kind.CONTROL)
+        return rendered_kickstart(request.param, Kind.CONTROL)
 
     def test_passwords_are_hashes(self, ks):
         assert f'rootpw --iscrypted "$6$saltsalt${"root":x<86}"' in ks.text
@@ -181,14 +185,14 @@ class TestCannotBeWritten:
     def refused(self, raw):
         site = Site.model_validate(raw)
         with pytest.raises(ProblemsError) as refusal:
-            render_all(site, SomeHashes())
+            render_all(site, RootAndAdminHashes())
         return [str(problem) for problem in refusal.value.problems]
 
-    def test_all_nodes_in_one_run(self, raw):
-        raw["networks"]["service"]["vlan"] = 20
-        raw["install"]["release"] = "centos-6"
-        del raw["nodes"]["control2"]["addresses"]["service"]
-        found = self.refused(raw)
+    def test_all_nodes_in_one_run(self, site_data):
+        site_data["networks"]["service"]["vlan"] = 20
+        site_data["install"]["release"] = "centos-6"
+        del site_data["nodes"]["control2"]["addresses"]["service"]
+        found = self.refused(site_data)
         assert [line.split(":")[0] for line in found] == [
             "control1.ks", "control2.ks", "node1.ks", "node2.ks",
         ]  # fmt: skip
@@ -198,17 +202,17 @@ class TestCannotBeWritten:
         )
         assert "control2 has no address on the service network" in found[1]
 
-    def test_two_untagged_networks_on_one_card(self, raw):
-        raw["nodes"]["node1"]["attach"] = {"private": {"device": "eno1", "tagged": False}}
-        (found,) = self.refused(raw)
+    def test_two_untagged_networks_on_one_card(self, site_data):
+        site_data["nodes"]["node1"]["attach"] = {"private": {"device": "eno1", "tagged": False}}
+        (found,) = self.refused(site_data)
         assert "node1: networks service and private are both untagged on eno1" in found
 
-    def test_a_card_twice(self, raw):
-        raw["nodes"]["node1"]["attach"] = {"service": {"device": "ens1f0"}}
-        (found,) = self.refused(raw)
+    def test_a_card_twice(self, site_data):
+        site_data["nodes"]["node1"]["attach"] = {"service": {"device": "ens1f0"}}
+        (found,) = self.refused(site_data)
         assert "node1: ens1f0 would be set up twice" in found
 
-    def test_no_root_volume(self, raw):
-        raw["hardware"]["hypervisor"]["volumes"]["root"]["mount"] = "/srv"
-        found = self.refused(raw)
+    def test_no_root_volume(self, site_data):
+        site_data["hardware"]["hypervisor"]["volumes"]["root"]["mount"] = "/srv"
+        found = self.refused(site_data)
         assert "no volume is mounted on /; give one volume `mount: /`" in found[0]

@@ -9,9 +9,14 @@ from pykickstart.version import makeVersion
 from b2ct.model import Kind
 from b2ct.render.el import problems
 from tests.support.doubles.fake_server import script
-from tests.support.installers.cases import IMAGE, IMAGE_SHA256, rendered, with_image
-from tests.support.installers.kickstart_text import shortened
-from tests.support.installers.known_servers import control1, stopped
+from tests.support.installers.cases import (
+    IMAGE,
+    IMAGE_SHA256,
+    kickstart_with_image,
+    rendered_kickstart,
+)
+from tests.support.installers.kickstart_text import abbreviate_kickstart
+from tests.support.installers.known_servers import assert_script_stops, set_up_control1
 
 PATH = "run/install/repo/b2ct/almalinux-9/system.tar.gz"
 
@@ -19,31 +24,32 @@ PATH = "run/install/repo/b2ct/almalinux-9/system.tar.gz"
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-9", "almalinux-10"])
 @pytest.mark.parametrize("kind", [*Kind, None])
 def test_the_linter_and_pykickstart_accept_it(release, kind):
-    ks = with_image(release, kind)
+    ks = kickstart_with_image(release, kind)
     assert problems(ks) == ()
 
 
 def test_what_differs_from_an_installation_from_a_mirror(compare_golden):
     text, base = (
-        shortened(make("almalinux-9", Kind.CONTROL).text) for make in (with_image, rendered)
+        abbreviate_kickstart(make("almalinux-9", Kind.CONTROL).text)
+        for make in (kickstart_with_image, rendered_kickstart)
     )
     compare_golden("kickstart-image/almalinux-9-control.diff", text, base)
 
 
 @pytest.fixture
-def prepared(machine):
+def prepared(fake_server):
     """control1 with a blank disk, and an image on the key."""
-    control1(machine)
-    machine.disk("sda", 447)
-    machine.cmdline("console=ttyS0,115200n8")
-    (machine.root / PATH).parent.mkdir(parents=True, exist_ok=True)
-    (machine.root / PATH).write_bytes(IMAGE)
-    return machine, machine.console("ttyS0")
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447)
+    fake_server.cmdline("console=ttyS0,115200n8")
+    (fake_server.root / PATH).parent.mkdir(parents=True, exist_ok=True)
+    (fake_server.root / PATH).write_bytes(IMAGE)
+    return fake_server, fake_server.console("ttyS0")
 
 
 def test_anaconda_gets_the_image(prepared):
     machine, _ = prepared
-    ks = with_image("almalinux-9", Kind.CONTROL)
+    ks = kickstart_with_image("almalinux-9", Kind.CONTROL)
     machine.start(script(ks, "%pre"))
     assert machine.finish() == 0, machine.log()
     handler = makeVersion(ks.release.handler)
@@ -62,7 +68,7 @@ def test_a_damaged_or_missing_image_stops_before_a_disk_is_chosen(prepared, cont
         (machine.root / PATH).unlink()
     else:
         (machine.root / PATH).write_bytes(content)
-    machine.start(script(with_image("almalinux-9", Kind.CONTROL), "%pre"))
-    stopped(
+    machine.start(script(kickstart_with_image("almalinux-9", Kind.CONTROL), "%pre"))
+    assert_script_stops(
         machine, console, "No disk has been changed.", "The system image on this USB key is damaged"
     )

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 from b2ct.model import Kind, Site
 from b2ct.render import NoHashes, render_node
 from b2ct.render.el import text_problems
-from tests.support.installers.cases import rendered
+from tests.support.installers.cases import rendered_kickstart
 
 pytestmark = pytest.mark.integration
 
-GOOD = rendered("almalinux-9", Kind.CONTROL).text
-CENTOS7 = rendered("centos-7", Kind.CONTROL).text
+GOOD = rendered_kickstart("almalinux-9", Kind.CONTROL).text
+CENTOS7 = rendered_kickstart("centos-7", Kind.CONTROL).text
 HASH = f'"$6$saltsalt${"root":x<86}"'
 
 #: What is changed, into what, and what is said of it.
@@ -140,7 +140,7 @@ def test_the_line_is_the_files_own(old, new, line_of):
 
 @pytest.mark.parametrize("call", ["        last_screen && break\n", "    run_dialog\n"])
 def test_an_unknown_machine_needs_its_consent(call):
-    whole = rendered("almalinux-9", None).text
+    whole = rendered_kickstart("almalinux-9", None).text
     assert call in whole
     (found,) = text_problems("x.ks", whole.replace(call, ""), 9)
     assert "%pre writes clearpart without asking whether" in found.message
@@ -170,7 +170,9 @@ def test_a_release_is_judged_by_its_own_rules():
 
 
 def test_old_installer_needs_http():
-    text = rendered("centos-6", Kind.CONTROL).text.replace("http://mirror", "https://mirror")
+    text = rendered_kickstart("centos-6", Kind.CONTROL).text.replace(
+        "http://mirror", "https://mirror"
+    )
     (first, second) = text_problems("x.ks", text, 6)
     assert "opens the network by itself for http:// only" in first.message
     assert first.line and second.line
@@ -263,17 +265,17 @@ NASTY = st.text(
 
 @settings(max_examples=25)
 @given(comment=NASTY)
-def test_no_value_breaks_out(comment, example):
+def test_no_value_breaks_out(comment, example_site):
     """Whatever an admin is called, the text has the same lines and the value is one word."""
-    admin = example.site.admins[0].model_copy(update={"full_name": comment})
-    general = example.site.model_copy(update={"admins": (admin,)})
-    site = Site.model_construct(**{**dict(example), "site": general})
+    admin = example_site.site.admins[0].model_copy(update={"full_name": comment})
+    general = example_site.site.model_copy(update={"admins": (admin,)})
+    site = Site.model_construct(**{**dict(example_site), "site": general})
     node = site.resolved["control1"]
     from pykickstart.parser import KickstartParser
     from pykickstart.version import makeVersion
 
     text = render_node(site, node, NoHashes()).text
-    assert text.count("\n") == render_node(example, node, NoHashes()).text.count("\n")
+    assert text.count("\n") == render_node(example_site, node, NoHashes()).text.count("\n")
     handler = makeVersion("RHEL9")
     KickstartParser(handler, missingIncludeIsFatal=False).readKickstartFromString(text)
     assert handler.user.userList[0].gecos == comment

@@ -14,7 +14,7 @@ from b2ct.errors import B2ctError
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_all, render_node, render_site
 from b2ct.render.environment import SCRIPT_MARK, carried, raw
-from tests.support.installers.preseed import HASH, OneHash, debian_site, script_of
+from tests.support.installers.preseed import HASH, RootOnlyHashes, debian_site, embedded_script
 
 pytestmark = pytest.mark.integration
 
@@ -45,9 +45,9 @@ def test_golden(kind, node, compare_golden):
     for release in RELEASE_IDS:
         site = debian_site(release)
         if node is None:
-            rendered = render_site(site, RELEASES[release], OneHash())
+            rendered = render_site(site, RELEASES[release], RootOnlyHashes())
         else:
-            rendered = render_all(site, OneHash(), [node])[0]
+            rendered = render_all(site, RootOnlyHashes(), [node])[0]
         texts.append(shortened(rendered.text))
         assert texts[-1].count("[partials/") >= 12, "the script lacks shared parts as they stand"
     compare_golden(f"preseed/debian-12-{kind}.preseed", texts[0])
@@ -56,8 +56,8 @@ def test_golden(kind, node, compare_golden):
 
 @pytest.fixture(scope="module")
 def site_script():
-    return script_of(
-        render_site(debian_site(ReleaseId.DEBIAN_13), RELEASES["debian-13"], OneHash()).text
+    return embedded_script(
+        render_site(debian_site(ReleaseId.DEBIAN_13), RELEASES["debian-13"], RootOnlyHashes()).text
     )
 
 
@@ -100,7 +100,7 @@ def test_the_installer_sees_no_answer_in_the_script():
 
 
 def test_no_hash_is_an_answer():
-    text = render_all(debian_site(ReleaseId.DEBIAN_12), OneHash(), ["control1"])[0].text
+    text = render_all(debian_site(ReleaseId.DEBIAN_12), RootOnlyHashes(), ["control1"])[0].text
     assert [line for line in text.splitlines() if HASH in line] == [f"{SCRIPT_MARK}root:{HASH}"]
 
 
@@ -114,7 +114,7 @@ def test_busybox_takes_the_script_out(tmp_path):
     )
     (tmp_path / "p").write_text(text)
     subprocess.run(["busybox", "sh", "-c", command], check=True)
-    assert (tmp_path / "b2ct/script").read_text() == script_of(text)
+    assert (tmp_path / "b2ct/script").read_text() == embedded_script(text)
 
 
 VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", "size": "4GiB"}}

@@ -10,7 +10,7 @@ from b2ct.lab.servers import as_rehearsed
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
-from tests.support.sites.variable_files import locked, site_with, values
+from tests.support.sites.variable_files import example_site_with, variable_by_node, vault_encrypted
 
 
 def required(site: Site, name: str) -> tuple[int, bool]:
@@ -28,9 +28,9 @@ def test_the_variables_count_in_the_order_of_ansible(tmp_path):
         "group_vars/control": "precheck_virtualization: true",
         "host_vars/node2.json": '{"precheck_memory_mb": 9000}',
     }
-    file = site_with(tmp_path, files)
-    memory = values(file, "precheck_memory_mb")
-    virtualization = values(file, "precheck_virtualization")
+    file = example_site_with(tmp_path, files)
+    memory = variable_by_node(file, "precheck_memory_mb")
+    virtualization = variable_by_node(file, "precheck_virtualization")
     assert len(set(memory.values())) > 2
     site = load_site(file)
     for name in site.nodes:
@@ -43,17 +43,19 @@ def test_the_variables_count_in_the_order_of_ansible(tmp_path):
         ("precheck_memory_mb: '{{ a }}'\nprecheck_virtualization: '{{ b }}'", (0, False)),
         ("precheck_memory_mb: '2000'\nprecheck_virtualization: 'yes'", (2000, True)),
         ("precheck_memory_mb: [", (3500, True)),
-        (locked("precheck_memory_mb: 1"), (3500, True)),
+        (vault_encrypted("precheck_memory_mb: 1"), (3500, True)),
     ],
     ids=["templates", "strings", "broken", "encrypted"],
 )
 def test_odd_files(tmp_path, text, expected):
-    site = load_site(site_with(tmp_path, {"host_vars/node1.yml": text}))
+    site = load_site(example_site_with(tmp_path, {"host_vars/node1.yml": text}))
     assert required(site, "node1") == expected
 
 
 def test_the_vms_of_a_rehearsal_need_not_be_as_large_as_the_servers(tmp_path):
-    site = load_site(site_with(tmp_path, {"host_vars/node3.yml": "precheck_memory_mb: 64000"}))
+    site = load_site(
+        example_site_with(tmp_path, {"host_vars/node3.yml": "precheck_memory_mb: 64000"})
+    )
     rehearsed = as_rehearsed(site, (), site.site.admins[0].ssh_keys[0])
     assert required(rehearsed.narrowed(["node3"]), "node3") == (0, False)
     assert required(site, "node3") == (64000, True)

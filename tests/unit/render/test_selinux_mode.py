@@ -6,23 +6,23 @@ from b2ct.inventory.roles.base import host_variables
 from b2ct.load import read_site
 from b2ct.render import render_node
 from b2ct.render.el import problems
-from tests.support.installers.cases import SomeHashes
-from tests.support.sites.site_texts import BASE, notes
+from tests.support.installers.cases import RootAndAdminHashes
+from tests.support.sites.site_texts import BASE, notes_of
 
 PERMISSIVE = BASE.replace("\ninstall:\n", "\ninstall:\n  selinux: permissive\n")
 
 
 def test_a_permissive_site_is_installed_and_deployed_so_with_a_warning(tmp_path):
-    (note,) = [note for note in notes(tmp_path, PERMISSIVE) if "install.selinux" in note]
+    (note,) = [note for note in notes_of(tmp_path, PERMISSIVE) if "install.selinux" in note]
     assert "confines neither services nor VMs" in note
     site = read_site(tmp_path).site
     node = site.resolved["node1"]
-    kickstart = render_node(site, node, SomeHashes())
+    kickstart = render_node(site, node, RootAndAdminHashes())
     assert "\nselinux --permissive\n" in kickstart.text and not problems(kickstart)
     assert host_variables(site, node)["base_selinux"] == "permissive"
 
 
 def test_without_the_setting_a_deployment_leaves_the_mode_alone(tmp_path):
-    assert not [note for note in notes(tmp_path, BASE) if "selinux" in note.lower()]
+    assert not [note for note in notes_of(tmp_path, BASE) if "selinux" in note.lower()]
     site = read_site(tmp_path).site
     assert "base_selinux" not in host_variables(site, site.resolved["node1"])

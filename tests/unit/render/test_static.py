@@ -17,10 +17,10 @@ from b2ct.render import NoHashes, render_node
 from b2ct.render.el.static import render_static
 from tests.support.doubles.fake_server import script
 from tests.support.installers.fixtures import EXAMPLE
-from tests.support.installers.kickstart_text import shortened
-from tests.support.installers.known_servers import control1
-from tests.support.installers.scratch import Scratch, make_programs
-from tests.support.installers.script_lint import scripts_of, shellcheck
+from tests.support.installers.kickstart_text import abbreviate_kickstart
+from tests.support.installers.known_servers import set_up_control1
+from tests.support.installers.scratch import ScratchRoot, copy_programs
+from tests.support.installers.script_lint import extract_scripts, shellcheck
 
 BY_ID = "/dev/disk/by-id/"
 CONSENT = {"erase": "anything"}
@@ -41,55 +41,55 @@ def parsed(made):
     return handler
 
 
-def test_text(raw, compare_golden, tmp_path):
-    made = static(raw, "node1")
-    compare_golden("kickstart-static/almalinux-9-hypervisor.ks", shortened(made.text))
+def test_text(site_data, compare_golden, tmp_path):
+    made = static(site_data, "node1")
+    compare_golden("kickstart-static/almalinux-9-hypervisor.ks", abbreviate_kickstart(made.text))
     assert len(made.text.splitlines()) < 250
     assert not [line for line in made.text.splitlines() if line.startswith(("%pre", "%include"))]
     assert "@{" not in made.text
-    shellcheck(*scripts_of(made, tmp_path))
+    shellcheck(*extract_scripts(made, tmp_path))
     handler = parsed(made)
     assert handler.ignoredisk.onlyuse == handler.clearpart.drives == [BY_ID + DISK["by_id"]]
     assert handler.network.network[1].device == "52:54:00:20:01:11"
 
 
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-10"])
-def test_other_releases_are_valid(raw, release):
-    assert static(raw, release=release).release.id == release
+def test_other_releases_are_valid(site_data, release):
+    assert static(site_data, release=release).release.id == release
 
 
 @pytest.mark.filterwarnings("ignore:.*biosboot has already been defined")
 @pytest.mark.parametrize(("firmware", "boot"), [("bios", "biosboot"), ("uefi", "/boot/efi")])
-def test_a_mirror_gets_the_partitions_of_its_firmware(raw, firmware, boot):
-    handler = parsed(static(raw, firmware=firmware, disk=MIRROR))
+def test_a_mirror_gets_the_partitions_of_its_firmware(site_data, firmware, boot):
+    handler = parsed(static(site_data, firmware=firmware, disk=MIRROR))
     assert handler.clearpart.drives == [f"{BY_ID}wwn-1", f"{BY_ID}wwn-2"]
     assert {part.disk for part in handler.partition.partitions} == set(handler.clearpart.drives)
     mounts = {part.mountpoint for part in (*handler.partition.partitions, *handler.raid.raidList)}
     assert mounts & {"biosboot", "/boot/efi"} == {boot}
 
 
-def test_the_node_gets_what_the_usual_kickstart_gives_it(raw, machine, tmp_path):
+def test_the_node_gets_what_the_usual_kickstart_gives_it(site_data, fake_server, tmp_path):
     """So b2ct deploy finds the same files, volumes and tag of the site."""
-    made = static(raw, kernel_arguments="iommu=pt")
-    site = Site.model_validate(raw)
+    made = static(site_data, kernel_arguments="iommu=pt")
+    site = Site.model_validate(site_data)
     usual = render_node(site, site.resolved["control1"], NoHashes())
-    control1(machine)
-    machine.disk("sda", 447, by_id=DISK["by_id"])
-    machine.program("lvm", "")
-    target = machine.root / "mnt/sysroot"
+    set_up_control1(fake_server)
+    fake_server.disk("sda", 447, by_id=DISK["by_id"])
+    fake_server.program("lvm", "")
+    target = fake_server.root / "mnt/sysroot"
     (target / "etc").mkdir(parents=True)
     calls = []
     for text in (script(usual, "%pre"), script(usual, "%post"), script(made, "%post")):
-        machine.start(text)
-        assert machine.finish() == 0, machine.log()
-        calls.append(machine.calls())
-        machine.write("calls", "")
+        fake_server.start(text)
+        assert fake_server.finish() == 0, fake_server.log()
+        calls.append(fake_server.calls())
+        fake_server.write("calls", "")
     assert calls[2] == calls[1] and "lvcreate" in calls[2]
-    storage = machine.written("storage.ks").replace("=sda", f"={BY_ID}{DISK['by_id']}")
-    assert storage in made.text and machine.written("network.ks") in made.text
+    storage = fake_server.written("storage.ks").replace("=sda", f"={BY_ID}{DISK['by_id']}")
+    assert storage in made.text and fake_server.written("network.ks") in made.text
 
-    new = Scratch(tmp_path / "new")
-    new.fill(make_programs(tmp_path / "programs"))
+    new = ScratchRoot(tmp_path / "new")
+    new.fill(copy_programs(tmp_path / "programs"))
     leftovers = ("NetworkManager/system-connections/x.nmconnection",
                  "sysconfig/network-scripts/ifcfg-x")  # fmt: skip
     for name in leftovers:
@@ -137,19 +137,19 @@ KEPT = {
         ({"release": "centos-7"}, "which has no static kickstart"),
     ],
 )
-def test_refusals(raw, settings, said):
+def test_refusals(site_data, settings, said):
     with pytest.raises(ProblemsError) as refusal:
-        static(raw, **settings)
+        static(site_data, **settings)
     assert any(said in str(problem) for problem in refusal.value.problems)
 
 
-def test_the_command(raw, tmp_path):
+def test_the_command(site_data, tmp_path):
     def b2ct(*arguments):
         password = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE.with_name("vault-password.example"))}
         return CliRunner().invoke(main, ["kickstart", str(tmp_path), *arguments], env=password)
 
-    raw["nodes"]["node1"]["disk"] = DISK
-    (tmp_path / "site.yml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    site_data["nodes"]["node1"]["disk"] = DISK
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(site_data, sort_keys=False))
     (tmp_path / "vault.yml").write_bytes(EXAMPLE.with_name("vault.yml").read_bytes())
     made = b2ct("node1", "--static")
     assert made.exit_code == 0, made.output

@@ -15,10 +15,10 @@ from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import Rendered
 from b2ct.render.el import text_problems
 from tests.support.doubles.fake_server import SHELLS, script
-from tests.support.installers.kickstart_text import shortened
-from tests.support.installers.known_servers import stopped
-from tests.support.installers.scratch import Scratch, make_programs
-from tests.support.installers.script_lint import scripts_of, shellcheck
+from tests.support.installers.kickstart_text import abbreviate_kickstart
+from tests.support.installers.known_servers import assert_script_stops
+from tests.support.installers.scratch import ScratchRoot, copy_programs
+from tests.support.installers.script_lint import extract_scripts, shellcheck
 from tests.support.installers.worker_kickstart import KEY
 
 pytestmark = pytest.mark.integration
@@ -36,20 +36,20 @@ CONTEXT = {
 
 
 @pytest.fixture
-def kickstart(example, monkeypatch):
+def kickstart(example_site, monkeypatch):
     """Return the kickstart of a release, without a download."""
     monkeypatch.setattr(cvmfs.Client, "get_small_file", lambda *_: KEY)
     monkeypatch.setattr(cvmfs, "extract_key", lambda key, *_, **__: key)
-    return lambda release=ALMA: worker_kickstart(example, release)
+    return lambda release=ALMA: worker_kickstart(example_site, release)
 
 
 @pytest.mark.parametrize("release", WORKER_RELEASES, ids=lambda release: release.id)
 def test_text(kickstart, release, compare_golden, tmp_path):
     made = kickstart(release)
     if release is ALMA:
-        compare_golden("kickstart-worker/almalinux-9-worker.ks", shortened(made.text))
-        shellcheck(*scripts_of(made, tmp_path))
-        for path in scripts_of(made, tmp_path):
+        compare_golden("kickstart-worker/almalinux-9-worker.ks", abbreviate_kickstart(made.text))
+        shellcheck(*extract_scripts(made, tmp_path))
+        for path in extract_scripts(made, tmp_path):
             for shell in (["bash"], ["dash"], ["busybox", "sh"]):
                 subprocess.run([*shell, "-n", path], check=True)
     assert f"/EL/{release.major}/x86_64" in made.text
@@ -75,16 +75,16 @@ class TestPre:
 
     @pytest.mark.parametrize("shell", SHELLS)
     @pytest.mark.parametrize("mtu", ["1450", ""])
-    def test_address_and_disk(self, machine, kickstart, shell, mtu):
+    def test_address_and_disk(self, fake_server, kickstart, shell, mtu):
         made = kickstart()
-        virtual(machine, ETH0_MTU=mtu)
-        machine.disk("vda", 8)
-        machine.start(script(made, "%pre"), shell)
-        assert machine.finish() == 0, machine.log()
+        virtual(fake_server, ETH0_MTU=mtu)
+        fake_server.disk("vda", 8)
+        fake_server.start(script(made, "%pre"), shell)
+        assert fake_server.finish() == 0, fake_server.log()
         handler = makeVersion(made.release.handler)
         with warnings.catch_warnings():
             warnings.simplefilter("error")
-            text = made.text.replace("%include /tmp/", f"%include {machine.root}/tmp/")
+            text = made.text.replace("%include /tmp/", f"%include {fake_server.root}/tmp/")
             KickstartParser(handler).readKickstartFromString(text)
         (card,) = handler.network.network
         assert (card.device, card.ip, card.netmask) == (
@@ -98,18 +98,18 @@ class TestPre:
         (root,) = handler.partition.partitions
         assert (root.mountpoint, root.disk, root.grow) == ("/", "vda", True)
 
-    def test_a_server_is_left_alone(self, machine, kickstart):
-        machine.disk("sda", 447)
-        machine.cmdline("console=ttyS0")
-        console = machine.console("ttyS0")
-        machine.start(script(kickstart(), "%pre"))
-        stopped(machine, console, "This is not an OpenNebula")
+    def test_a_server_is_left_alone(self, fake_server, kickstart):
+        fake_server.disk("sda", 447)
+        fake_server.cmdline("console=ttyS0")
+        console = fake_server.console("ttyS0")
+        fake_server.start(script(kickstart(), "%pre"))
+        assert_script_stops(fake_server, console, "This is not an OpenNebula")
 
-    def test_a_network_without_name_servers(self, machine, kickstart):
-        console = virtual(machine, ETH0_DNS="")
-        machine.disk("vda", 8)
-        machine.start(script(kickstart(), "%pre"))
-        stopped(machine, console, "gives this VM no ETH0_DNS", 'NETWORK = "YES"')
+    def test_a_network_without_name_servers(self, fake_server, kickstart):
+        console = virtual(fake_server, ETH0_DNS="")
+        fake_server.disk("vda", 8)
+        fake_server.start(script(kickstart(), "%pre"))
+        assert_script_stops(fake_server, console, "gives this VM no ETH0_DNS", 'NETWORK = "YES"')
 
     @pytest.mark.parametrize(
         ("disks", "said"),
@@ -119,12 +119,12 @@ class TestPre:
             ({"vda": b"\xeb\x63\x90 a boot loader"}, "Disk vda is not blank"),
         ],
     )
-    def test_only_one_empty_disk_will_do(self, machine, kickstart, disks, said):
-        console = virtual(machine)
+    def test_only_one_empty_disk_will_do(self, fake_server, kickstart, disks, said):
+        console = virtual(fake_server)
         for name, content in disks.items():
-            machine.disk(name, 8, content=content)
-        machine.start(script(kickstart(), "%pre"))
-        stopped(machine, console, said)
+            fake_server.disk(name, 8, content=content)
+        fake_server.start(script(kickstart(), "%pre"))
+        assert_script_stops(fake_server, console, said)
 
 
 class TestPost:
@@ -132,14 +132,14 @@ class TestPost:
 
     @pytest.fixture
     def new(self, tmp_path):
-        made = Scratch(tmp_path / "new")
-        made.fill(make_programs(tmp_path / "programs"))
+        made = ScratchRoot(tmp_path / "new")
+        made.fill(copy_programs(tmp_path / "programs"))
         for name in ("dnf", "systemctl"):
             made.write(f"usr/bin/{name}", f'#!/bin/sh\necho "{name} $*" >>/calls\n', 0o755)
         (made.root / "usr/local/bin").mkdir(parents=True)
         return made
 
-    def run(self, new: Scratch, made: Rendered) -> subprocess.CompletedProcess[str]:
+    def run(self, new: ScratchRoot, made: Rendered) -> subprocess.CompletedProcess[str]:
         new.write("tmp/ks-script", script(made, "%post"), 0o700)
         return new.run("/bin/sh", "/tmp/ks-script")
 

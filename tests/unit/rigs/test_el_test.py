@@ -36,7 +36,7 @@ from tests.support.doubles.web_server import serve
 from tests.support.installers.worker_kickstart import KEY
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
@@ -290,7 +290,7 @@ def test_the_bar_of_anaconda_s_tmux_is_not_taken_for_the_last_line(tmp_path: Pat
     ) as client:
         try:
             while b"401" not in screen or b"main*" not in screen:
-                assert select.select([master], [], [], FAR_S)[0], screen
+                assert select.select([master], [], [], LONG_TIMEOUT_S)[0], screen
                 screen += os.read(master, 65536)
         finally:
             subprocess.run([*server, "kill-server"], check=True)

@@ -16,8 +16,8 @@ from lxml import etree
 from pyone import bindings
 
 from tests.support.doubles.oned.methods import METHODS
-from tests.support.doubles.oned.stage import Stage
-from tests.support.opennebula.fixtures import PASSWORD, Cloud, cloud
+from tests.support.doubles.oned.stage import OnedStage
+from tests.support.opennebula.fixtures import PASSWORD, ModuleCloud, cloud
 from tests.support.waiting import until
 
 __all__ = ["cloud"]  # for pytest
@@ -56,7 +56,7 @@ def faults(parsed: Any, place: str = "") -> Iterator[str]:
                 yield from faults(part, place)
 
 
-def filled(cloud: Cloud) -> Any:
+def filled(cloud: ModuleCloud) -> Any:
     """Return a client of a cloud with an object of each kind, all made with that client."""
     one = pyone.OneServer(cloud.oned.endpoint, session=f"oneadmin:{PASSWORD}")
     one.host.allocate("node1", "kvm", "kvm", -1)
@@ -80,7 +80,9 @@ def filled(cloud: Cloud) -> Any:
     machine = one.template.instantiate(template, "first")
     until("the machine runs", lambda: one.vm.info(machine).LCM_STATE == pyone.LCM_STATE.RUNNING)
     hosts = {"HOST_AFFINED": [0], "HOST_ANTI_AFFINED": [1]}
-    Stage(cloud.oned).group(hosts | {"ID": "0", "NAME": "a", "POLICY": "AFFINED", "VMS": [machine]})
+    OnedStage(cloud.oned).group(
+        hosts | {"ID": "0", "NAME": "a", "POLICY": "AFFINED", "VMS": [machine]}
+    )
     return one
 
 
@@ -93,7 +95,7 @@ def answer(one: Any, method: str) -> Any:
     return getattr(one, method.removeprefix("one."))(*arguments)
 
 
-def test_every_description_fits_the_vendors_schema(cloud: Cloud) -> None:
+def test_every_description_fits_the_vendors_schema(cloud: ModuleCloud) -> None:
     one = filled(cloud)
     assert len(READING) >= 25
     found = []

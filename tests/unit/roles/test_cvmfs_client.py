@@ -11,7 +11,7 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, altered
+from tests.support.sites.site_texts import BASE, alter_site_text
 
 ROLE = Path(__file__).resolve().parents[3] / "roles/cvmfs_client/templates/etc/cvmfs"
 KEY = "-----BEGIN PUBLIC KEY-----\nMIIBIjANBgkqhkiG9w0B\n-----END PUBLIC KEY-----"
@@ -61,7 +61,7 @@ def read(folder: Path, template: str, variables: dict[str, object], *names: str)
 
 @pytest.mark.slow
 def test_what_the_client_reads(tmp_path: Path) -> None:
-    text, _ = altered("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
+    text, _ = alter_site_text("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
     (tmp_path / "site.yml").write_text(text + CACHES)
     described = inventory(load_site(tmp_path))
     groups = {group.name: group.hosts for group in described.groups}
@@ -92,7 +92,7 @@ def test_what_the_client_reads(tmp_path: Path) -> None:
 
 
 def test_the_cache_may_fetch_from_the_servers_of_own_domains(tmp_path: Path) -> None:
-    text, _ = altered("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
+    text, _ = alter_site_text("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
     (tmp_path / "site.yml").write_text(text + CACHES)
     hosts = inventory(load_site(tmp_path)).site_variables["squid_stratum_ones"]
     assert {"one.kek.jp", "two.kek.jp"} <= set(hosts)

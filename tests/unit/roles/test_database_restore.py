@@ -21,7 +21,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.deploy import playbook
 from tests.support.doubles.oned import Oned, database
-from tests.support.doubles.oned.stage import Stage
+from tests.support.doubles.oned.stage import OnedStage
 from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.slow
@@ -320,7 +320,7 @@ def test_nothing_changes_while_oned_is_busy(machines: Machines) -> None:
     auth_file.write_text("oneadmin:correct-horse\n")
     plays = yaml.safe_load((ROOT / "playbooks/database_restore.yml").read_text())
     with Oned(auth_file) as oned:
-        Stage(oned, "node1").machine("node1", state="backup")
+        OnedStage(oned, "node1").add_vm("node1", state="backup")
         options = {"endpoint": oned.endpoint, "auth_file": str(auth_file)}
         plays[1]["module_defaults"] = {"b2ct.cloud.wait_for_transfers": options}
         plays[1]["vars"]["opennebula_frontend_transfer_timeout"] = 0

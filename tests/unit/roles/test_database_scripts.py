@@ -14,7 +14,7 @@ import pytest
 from jinja2 import Environment
 
 from b2ct.deploy import on_host, receipts
-from tests.support.node.node_programs import installed
+from tests.support.node.node_programs import install_program
 
 ROOT = Path(__file__).parents[3]
 #: The database is the file ``data``; it cannot be dumped while there is a file ``damaged``.
@@ -51,7 +51,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         )
         program(tmp_path / file.stem, text.replace("/usr/local/sbin", str(tmp_path)))
     for name in ("dumps", "receipts"):
-        installed(f"database_{name}", tmp_path / f"b2ct-database-{name}")
+        install_program(f"database_{name}", tmp_path / f"b2ct-database-{name}")
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("HERE", str(tmp_path))
     monkeypatch.chdir(tmp_path)

@@ -14,7 +14,7 @@ from jinja2 import Environment
 from b2ct.inventory.roles.pair import host_variables
 from b2ct.load import load_site
 from b2ct.model.clusters.ha import DRBD_TUNING
-from tests.support.sites.site_texts import told
+from tests.support.sites.site_texts import problems_of
 
 ROOT = Path(__file__).parents[3]
 SMALLEST = {
@@ -79,5 +79,5 @@ def test_drbdadm_passes_every_option_on(tmp_path, family, version, settings):
     ],
 )
 def test_bad_options_are_refused(tmp_path, name, value, message):
-    (problem,) = told(tmp_path, site_text({name: value}))
+    (problem,) = problems_of(tmp_path, site_text({name: value}))
     assert name in problem and message in problem

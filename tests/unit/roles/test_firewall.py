@@ -11,7 +11,7 @@ import pytest
 from b2ct.render.debian import view
 from b2ct.verify.checks.test_base import _assert_no_other_drop_table
 from b2ct.verify.openings import uncovered_rules
-from tests.support.network.lvs_rules import alone, write_firewall
+from tests.support.network.lvs_rules import run_in_new_netns, write_firewall
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,7 @@ class Loaded:
 
     def run(self, command: str) -> SimpleNamespace:
         load = "".join(f"nft --file {file} && " for file in self.files)
-        done = alone(f"{load}{command}")
+        done = run_in_new_netns(f"{load}{command}")
         assert done.returncode == 0, done.stderr
         return SimpleNamespace(stdout=done.stdout)
 

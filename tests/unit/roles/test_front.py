@@ -17,14 +17,19 @@ from b2ct.model import ports
 from b2ct.model.opennebula.lines import LINES
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.debs import unpack
-from tests.support.opennebula.front import NAME, PASSWORD, Front, front
+from tests.support.opennebula.front import (
+    FRONTEND_NAME,
+    PASSWORD,
+    NginxFrontend,
+    running_nginx_frontend,
+)
 from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning"),
 ]
-Start = Callable[..., Front]
+Start = Callable[..., NginxFrontend]
 CHECKS = ("xmlrpc", "web", "oneflow", "onegate")
 LOGIN = f"oneadmin:{PASSWORD}"
 
@@ -39,10 +44,10 @@ def start(nginx: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Itera
     """Start a front-end with one host, and point the checks of verify at it."""
     with contextlib.ExitStack() as stack:
 
-        def start(version: str, **options: Any) -> Front:
-            one = stack.enter_context(front(nginx, tmp_path, version, **options))
+        def start(version: str, **options: Any) -> NginxFrontend:
+            one = stack.enter_context(running_nginx_frontend(nginx, tmp_path, version, **options))
             oned(one).one.host.allocate(LOGIN, "kvm1", "kvm", "kvm", -1)
-            give_endpoint(one, f"https://{NAME}:{one.ports[443]}/onegate")
+            give_endpoint(one, f"https://{FRONTEND_NAME}:{one.ports[443]}/onegate")
             monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "fullchain.pem"))
             monkeypatch.setattr(checks, "ONEADMIN_HOME", str(tmp_path))
             monkeypatch.setattr(checks, "ONED_CONF", str(tmp_path / "oned.conf"))
@@ -61,20 +66,20 @@ def start(nginx: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Itera
 def client() -> Iterator[requests.Session]:
     with requests.Session() as session:
         session.verify = session.trust_env = False
-        session.headers["Host"] = NAME
+        session.headers["Host"] = FRONTEND_NAME
         yield session
 
 
-def oned(one: Front) -> Any:
+def oned(one: NginxFrontend) -> Any:
     return xmlrpc.client.ServerProxy(one.oned.endpoint)
 
 
-def give_endpoint(one: Front, endpoint: str) -> None:
+def give_endpoint(one: NginxFrontend, endpoint: str) -> None:
     text = f'#ONEGATE_ENDPOINT = "http://frontend:5030"\nONEGATE_ENDPOINT = "{endpoint}"\n'
     (one.home / "oned.conf").write_text(text)
 
 
-def guest(one: Front) -> dict[str, str]:
+def guest(one: NginxFrontend) -> dict[str, str]:
     """Start a machine with a token; return the headers that it sends."""
     number = oned(one).one.vm.allocate(LOGIN, "CPU=1\nMEMORY=64", False)[1]
     until("it runs", lambda: "<STATE>3<" in oned(one).one.vm.info(LOGIN, number, False)[1])
@@ -83,11 +88,11 @@ def guest(one: Front) -> dict[str, str]:
     return {"X-ONEGATE-TOKEN": "dG9rZW4=", "X-ONEGATE-VMID": str(number)}
 
 
-def verify(one: Front, *names: str) -> dict[str, str]:
+def verify(one: NginxFrontend, *names: str) -> dict[str, str]:
     """Return the first line of each check that does not pass."""
     variables = {
         "opennebula_frontend_version": one.version,
-        "opennebula_frontend_names": [NAME],
+        "opennebula_frontend_names": [FRONTEND_NAME],
         "opennebula_frontend_address": "127.0.0.1",
     }
     told = {}
@@ -110,7 +115,7 @@ def test_every_client_is_served(start: Start, client: requests.Session, version:
     for path in ("/vm", "/onegate/vm"):
         assert client.put(one.url + path, "READY=YES", headers=token).status_code == 200
     assert client.get(f"{one.url}/service", headers=token).text == "Empty or invalid SERVICE_ID"
-    behind_a_proxy = {**token, "X-Forwarded-Host": NAME}
+    behind_a_proxy = {**token, "X-Forwarded-Host": FRONTEND_NAME}
     assert client.get(f"{one.url}/vm", headers=behind_a_proxy).status_code == 200
     without_token = client.get(f"{one.url}/vm")
     if version == "6.10":
@@ -120,12 +125,12 @@ def test_every_client_is_served(start: Start, client: requests.Session, version:
 
 
 def test_verify_sees_whether_nginx_leads_to_the_filter(start: Start) -> None:
-    one = start("7.4", change=lambda text: text.replace(":262/", ":2633/"))
+    one = start("7.4", edit_config=lambda text: text.replace(":262/", ":2633/"))
     assert "does not send /RPC2 through" in verify(one, "xmlrpc_is_filtered")["xmlrpc_is_filtered"]
 
 
 def test_verify_sees_that_sinatra_refuses_a_name(start: Start) -> None:
-    one = start("7.2", change=lambda text: text.replace("Host localhost", "Host $host"))
+    one = start("7.2", edit_config=lambda text: text.replace("Host localhost", "Host $host"))
     assert verify(one) == {
         "oneflow": "GET /oneflow/service answers 403: Host not permitted",
         "onegate": "GET /onegate/vm answers 403: Host not permitted",
@@ -136,12 +141,12 @@ def test_verify_sees_that_sinatra_refuses_a_name(start: Start) -> None:
     ("version", "answer"), [("6.10", "401: csrftoken"), ("7.4", "404: 404 Not Found")]
 )
 def test_verify_sees_that_guests_miss_onegate(start: Start, version: str, answer: str) -> None:
-    one = start(version, change=lambda text: re.sub(r"rewrite .*", "", text))
+    one = start(version, edit_config=lambda text: re.sub(r"rewrite .*", "", text))
     assert verify(one, "onegate")["onegate"].startswith(f"GET /vm answers {answer}")
 
 
 def test_verify_sees_that_nobody_can_log_in(start: Start) -> None:
-    one = start("7.4", consoles="")
+    one = start("7.4", console_url="")
     guest(one)
     oned(one).one.user.passwd(LOGIN, 0, "another-password")
     told = verify(one)
@@ -151,7 +156,7 @@ def test_verify_sees_that_nobody_can_log_in(start: Start) -> None:
 
 
 def test_verify_sees_that_sunstone_has_no_consoles(start: Start) -> None:
-    told = verify(start("6.10", consoles="http://localhost:2616"), "web")
+    told = verify(start("6.10", console_url="http://localhost:2616"), "web")
     assert told == {"web": "it sends browsers to 'http://localhost:2616' for consoles"}
 
 
@@ -159,7 +164,7 @@ def test_verify_judges_the_endpoint(start: Start) -> None:
     one = start("7.4")
     for endpoint, told in (
         ("http://localhost:5030", "guests cannot reach http://localhost:5030"),
-        (f"http://{NAME}:{one.ports[80]}", "GET /vm answers 301"),
+        (f"http://{FRONTEND_NAME}:{one.ports[80]}", "GET /vm answers 301"),
         ("https://192.0.2.99", "OneGate answers here, but guests get https://192.0.2.99, which"),
     ):
         give_endpoint(one, endpoint)

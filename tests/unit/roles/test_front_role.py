@@ -15,7 +15,7 @@ from b2ct.load import load_site
 from b2ct.node.programs.uploads import TMPDIR_LINK
 from plugins.module_utils.oned_conf import parse
 from tests.support.opennebula.front import ROOT
-from tests.support.opennebula.frontend_role import played
+from tests.support.opennebula.frontend_role import run_frontend_tasks
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, SSH_KEY
 
@@ -62,7 +62,7 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
 
     site = BASE + 'opennebula:\n  version: "6.10"\n  settings:\n'
     (tmp_path / "site.yml").write_text(site + "    VM_RESTRICTED_ATTR: [CPU_MODEL, OS/KERNEL]\n")
-    played(tmp_path, "oned", "services")
+    run_frontend_tasks(tmp_path, "oned", "services")
     assert values("ONEGATE_ENDPOINT") == ["https://10.20.0.11"]
     assert values("MAX_HOST", "sched.conf") + values("MAX_DISPATCH", "sched.conf") == ["8", "128"]
     restricted = values("VM_RESTRICTED_ATTR")
@@ -70,13 +70,13 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     assert "DISK/ISCSI_HOST" in restricted
     assert read("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
     assert "attachdisk" in str(read("onegate")[":restricted_actions"])
-    assert not played(tmp_path, "oned", "services")
+    assert not run_frontend_tasks(tmp_path, "oned", "services")
 
     site = site.replace("6.10", "7.4")
     (tmp_path / "site.yml").write_text(site + "    ONEGATE_ENDPOINT: https://192.0.2.10\n")
     by_onecfg = ":server:\n    :bind: 0.0.0.0\n    :port: 5030\n"
     (one / "onegate-server.conf").write_text(by_onecfg + GATE.replace("#- hold", "- hold"))
-    played(tmp_path, "oned", "services")
+    run_frontend_tasks(tmp_path, "oned", "services")
     assert read("onegate")[":server"] == {":bind": "127.0.0.1", ":port": 5030}
     assert values("ONEGATE_ENDPOINT") == ["https://192.0.2.10"]
     assert values("MAX_HOST", "schedulers/rank.conf") == values("MAX_ACTIONS_PER_HOST") == ["8"]
@@ -96,12 +96,12 @@ def test_uploads_and_buttons_of_the_web_interfaces(tmp_path: Path) -> None:
     view.write_text(
         "actions:\n  create_app_dialog: true # a\n  save_as_template: true\n  vnc: true\n"
     )
-    played(tmp_path, "web_interfaces")
+    run_frontend_tasks(tmp_path, "web_interfaces")
     assert fireedge.read_text() == "tmpdir: '/var/tmp/own'\n"
     assert sunstone.read_text() == f":tmpdir: {TMPDIR_LINK}\n"
     actions = yaml.safe_load(view.read_text())["actions"]
     assert actions == {"create_app_dialog": False, "save_as_template": False, "vnc": True}
-    assert not played(tmp_path, "web_interfaces")
+    assert not run_frontend_tasks(tmp_path, "web_interfaces")
 
 
 @pytest.mark.slow
@@ -116,17 +116,17 @@ def test_a_new_key_of_oneadmin_replaces_the_old_one(tmp_path: Path) -> None:
     for _ in range(2):
         for key in ssh.glob("id_rsa*"):
             key.unlink()
-        assert played(tmp_path, "ssh")
+        assert run_frontend_tasks(tmp_path, "ssh")
         text = (ssh / "authorized_keys").read_text()
         assert text.startswith(others)
         own = [line for line in text.removeprefix(others).splitlines() if line[0] != "#"]
         assert [line.split()[1] for line in own] == [(ssh / "id_rsa.pub").read_text().split()[1]]
     assert ssh.parent.stat().st_mode & 0o777 == 0o755
-    assert not played(tmp_path, "ssh")
+    assert not run_frontend_tasks(tmp_path, "ssh")
     subprocess.run(
         ["ssh-keygen", "-q", "-p", "-N", "a passphrase", "-f", ssh / "id_rsa"], check=True
     )
-    assert not played(tmp_path, "ssh")
+    assert not run_frontend_tasks(tmp_path, "ssh")
 
 
 @pytest.mark.slow
@@ -139,7 +139,7 @@ def test_former_rules_for_fencing_go_and_an_admin_s_stays(tmp_path: Path, admin:
     own = "fence ALL=(ALL) NOPASSWD: ALL\n" * admin
     (folder / "b2ct-fence").write_text(own or hook)
     (folder / "b2ct_fence").write_text(hook)
-    played(tmp_path, "former_fencing")
+    run_frontend_tasks(tmp_path, "former_fencing")
     assert "".join(file.read_text() for file in folder.iterdir()) == own
 
 
@@ -152,6 +152,6 @@ def test_the_hook_can_use_a_ping_without_capabilities(tmp_path, monkeypatch):
     runuser.write_text(f'#!/bin/sh\nshift 3; setpriv --bounding-set=-all "$@" >>{tmp_path}/log\n')
     runuser.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    assert played(tmp_path, "ping", "ping")
+    assert run_frontend_tasks(tmp_path, "ping", "ping")
     assert (tmp_path / "log").read_text().count("1 received") == 1
     assert "= 0 0" in (tmp_path / "sysctl.d/40-b2ct-ping.conf").read_text()

@@ -14,7 +14,12 @@ import pytest
 
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from b2ct.verify.clients import TRANSFER
-from tests.support.doubles.ssh_vms import _AS_ROOT, _CONFIGURATION, ssh_server, users_with_sshd
+from tests.support.doubles.ssh_vms import (
+    _ROOT_SSHD_SCRIPT,
+    _SSHD_CONFIG,
+    find_or_unpack_sshd,
+    passwd_with_sshd_user,
+)
 from tests.support.opennebula.front import free_ports, serving
 
 pytestmark = pytest.mark.slow
@@ -26,7 +31,7 @@ def folder(tmp_path: Path) -> Iterator[Path]:
     for name in ("host_key", "key"):
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(tmp_path / name)]
         subprocess.run(keygen, check=True)
-    (tmp_path / "passwd").write_text(users_with_sshd())
+    (tmp_path / "passwd").write_text(passwd_with_sshd_user())
     (tmp_path / "known").write_text(f"server {(tmp_path / 'host_key.pub').read_text()}")
     (tmp_path / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {tmp_path}/config "$@"\n')
     (tmp_path / "ssh").chmod(0o755)
@@ -35,16 +40,16 @@ def folder(tmp_path: Path) -> Iterator[Path]:
         f"HostName 127.0.0.1\nHostKeyAlias server\nUserKnownHostsFile {tmp_path}/known\n"
         "IdentityFile none\n" + "".join(f"Host {name}\nPort {ports[name]}\n" for name in ports)
     )
-    sshd = ssh_server(tmp_path)
+    sshd = find_or_unpack_sshd(tmp_path)
     with contextlib.ExitStack() as stack:
         for name in ("front", "kvm1"):
             shutil.copy(tmp_path / "key.pub", tmp_path / f"{name}.keys")
             where = {"address": "127.0.0.1", "port": ports[name], "folder": tmp_path}
-            text = _CONFIGURATION.format(**where, number=name)
+            text = _SSHD_CONFIG.format(**where, number=name)
             (tmp_path / name).write_text(f"{text}SetEnv PATH={tmp_path}:/usr/bin:/bin\n")
             argv = [str(sshd), "-D", "-e", "-f", str(tmp_path / name)]
             if os.getuid() == 0:
-                script = _AS_ROOT.format(folder=tmp_path, command=" ".join(argv))
+                script = _ROOT_SSHD_SCRIPT.format(folder=tmp_path, command=" ".join(argv))
                 argv = ["unshare", "--mount", "sh", "-c", script]
             stack.enter_context(serving(argv, ports[name]))
         yield tmp_path

@@ -15,7 +15,7 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.support.ansible.templates import evaluate, load
 from tests.support.opennebula.front import ROOT
-from tests.support.pki import Holder, authority
+from tests.support.pki import CertificateHolder, root_ca
 from tests.support.sites.cloud_sites import write_site
 from tests.support.waiting import until
 
@@ -48,7 +48,7 @@ def servers(tmp_path_factory):
     """Yield the addresses of a slapd, and one that is down."""
     folder = tmp_path_factory.mktemp("slapd")
     names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
-    server = Holder("directory", authority(), names)
+    server = CertificateHolder("directory", root_ca(), names)
     (folder / "fullchain.pem").write_text(server.pem)
     (folder / "key.pem").write_bytes(server.key_pem)
     (folder / "data").mkdir()
@@ -87,7 +87,7 @@ def ask(tmp_path, servers):
     def ask(group="belle", password=PASSWORD, edit=("", ""), **changes):
         ldap = {
             "servers": [servers["tls"], servers["starttls"]],
-            "authority": authority().pem,
+            "authority": root_ca().pem,
             "base": BASE,
             "bind_dn": f"cn=cloud,{BASE}",
             "groups": {f"CN={group}, {BASE}": "users"},
@@ -159,10 +159,10 @@ def test_the_programs_for_nodes_use_no_method_that_is_newer_than_ruby_2_5():
 
 def test_the_certificate_is_verified(ask, servers, tmp_path, monkeypatch):
     assert ask(authority=None)[0].count("certificate verify failed") == 2
-    (tmp_path / "system.pem").write_text(authority().pem)
+    (tmp_path / "system.pem").write_text(root_ca().pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     assert ask(authority=None) == ("", "")
-    assert ask(authority=authority("foreign").pem)[0].count("certificate verify failed") == 2
+    assert ask(authority=root_ca("foreign").pem)[0].count("certificate verify failed") == 2
     assert ask(edit=("127.0.0.1", "localhost"))[0].count("the server's name") == 2
 
 

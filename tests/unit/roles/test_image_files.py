@@ -15,7 +15,7 @@ import pytest
 
 from b2ct.opennebula.images import IMAGE_NAMES_SCRIPT
 from tests.support.ansible.fast_ansible import FAST
-from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest
 
@@ -49,7 +49,7 @@ def image(file: Path, **more: Any) -> dict[str, Any]:
     return {"name": "worker", "datastore": "default", "file": str(file), "sha256": sha256, **more}
 
 
-def play(cloud: Cloud, folder: Path, one: dict[str, Any], *options: str) -> tuple[int, str]:
+def play(cloud: ModuleCloud, folder: Path, one: dict[str, Any], *options: str) -> tuple[int, str]:
     """Run the role for one image; return the exit code, and the output without line breaks."""
     (folder / "play.yml").write_text(PLAY)
     variables = {
@@ -81,7 +81,7 @@ def play(cloud: Cloud, folder: Path, one: dict[str, Any], *options: str) -> tupl
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
-def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> None:
+def test_a_file_is_imported_once(cloud: ModuleCloud, tmp_path: Path, file: Path) -> None:
     one = image(file, attributes={"DEV_PREFIX": "vd"}, mode="644")
     code, output = play(cloud, tmp_path, one, "--check")
     assert (code, cloud.oned.changes()) == (0, []), output
@@ -90,7 +90,7 @@ def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> No
     code, output = play(cloud, tmp_path, one)
     assert code == 0, output
     assert copies(tmp_path) == []
-    made = cloud.one("image", "worker")
+    made = cloud.find_object("image", "worker")
     assert made is not None
     assert made["path"].startswith(f"{tmp_path}/b2ct-image.")
     assert cloud.attributes("image", "worker")["DEV_PREFIX"] == "vd"
@@ -112,7 +112,9 @@ def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> No
     assert "changed=0 " in output
 
 
-def test_after_a_kill_the_next_run_cleans_up(cloud: Cloud, tmp_path: Path, file: Path) -> None:
+def test_after_a_kill_the_next_run_cleans_up(
+    cloud: ModuleCloud, tmp_path: Path, file: Path
+) -> None:
     """Killed while it copied; and killed after the import, before the copy was removed."""
     for _ in range(2):
         left = tmp_path / "b2ct-image.killed"
@@ -124,21 +126,21 @@ def test_after_a_kill_the_next_run_cleans_up(cloud: Cloud, tmp_path: Path, file:
         assert len(cloud.oned.world.pool("image")) == 1
 
 
-def test_a_wrong_file_is_not_imported(cloud: Cloud, tmp_path: Path, file: Path) -> None:
+def test_a_wrong_file_is_not_imported(cloud: ModuleCloud, tmp_path: Path, file: Path) -> None:
     file.write_bytes(DATA + b"x")
     code, output = play(cloud, tmp_path, image(file))
     assert code == 2
     assert f"{file} is not the expected file: its SHA256 on the front-end is" in output
-    assert cloud.one("image", "worker") is None
+    assert cloud.find_object("image", "worker") is None
 
 
-def test_an_image_made_by_hand_needs_no_file(cloud: Cloud, tmp_path: Path) -> None:
+def test_an_image_made_by_hand_needs_no_file(cloud: ModuleCloud, tmp_path: Path) -> None:
     code, output = play(cloud, tmp_path, {"name": "os", "existing": True})
     assert code == 2
     assert "has existing: true, but OpenNebula does not have it" in output
 
 
-def test_a_missing_cloud_image_names_the_command(cloud: Cloud, tmp_path: Path) -> None:
+def test_a_missing_cloud_image_names_the_command(cloud: ModuleCloud, tmp_path: Path) -> None:
     one = {"name": "debian-13", "datastore": "default", "cloud_image": "debian-13-cloud"}
     code, output = play(cloud, tmp_path, one)
     assert code == 2

@@ -11,7 +11,7 @@ import yaml
 from jinja2 import Environment
 
 from b2ct.verify.checks.test_base import _parse_nft_rule, _required_rules
-from tests.support.network.lvs_rules import ROLE, alone, described, write_firewall
+from tests.support.network.lvs_rules import ROLE, run_in_new_netns, site_inventory, write_firewall
 from tests.support.sites.lvs import PORTAL, SITE
 
 MARK = "/usr/libexec/keepalived/b2ct-lvs-mark"
@@ -29,7 +29,7 @@ ip link set eno1 up
 
 def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
     """Return a file of the role as a host gets it."""
-    given = described(folder, text).host_variables[host]
+    given = site_inventory(folder, text).host_variables[host]
     variables: dict[str, Any] = {
         **yaml.safe_load((ROLE / "defaults/main.yml").read_text()),
         **given,
@@ -52,12 +52,12 @@ def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
 
 
 def test_the_group_has_directors_and_servers(tmp_path: Path) -> None:
-    groups = {group.name: group.hosts for group in described(tmp_path).groups}
+    groups = {group.name: group.hosts for group in site_inventory(tmp_path).groups}
     assert groups["lvs"] == ("control1", "control2", "node1", "cache1", "cache2")
 
 
 def test_a_director_knows_all_and_holds_nothing(tmp_path: Path) -> None:
-    variables = described(tmp_path).host_variables["control2"]
+    variables = site_inventory(tmp_path).host_variables["control2"]
     assert variables["lvs_director"] is True
     assert variables["lvs_held_addresses"] == []
     assert variables["lvs_instances"] == [
@@ -93,13 +93,13 @@ def test_a_director_knows_all_and_holds_nothing(tmp_path: Path) -> None:
 
 
 def test_both_directors_are_told_the_same(tmp_path: Path) -> None:
-    hosts = described(tmp_path).host_variables
+    hosts = site_inventory(tmp_path).host_variables
     assert hosts["control1"]["lvs_services"] == hosts["control2"]["lvs_services"]
     assert hosts["control1"]["lvs_instances"][0]["priority"] == 150
 
 
 def test_a_server_holds_its_addresses_once(tmp_path: Path) -> None:
-    hosts = described(tmp_path).host_variables
+    hosts = site_inventory(tmp_path).host_variables
     for name in ("cache1", "node1"):
         assert hosts[name]["lvs_held_addresses"] == ["10.20.0.6"]
         assert hosts[name]["lvs_director"] is False
@@ -108,13 +108,13 @@ def test_a_server_holds_its_addresses_once(tmp_path: Path) -> None:
 
 def test_another_question_has_another_answer(tmp_path: Path) -> None:
     text = SITE.replace("address: cache}", "address: cache, check: {path: /x}}")
-    (proxy, _) = described(tmp_path, text).host_variables["control1"]["lvs_services"]
+    (proxy, _) = site_inventory(tmp_path, text).host_variables["control1"]["lvs_services"]
     assert proxy["path"] == "/x"
     assert "status" not in proxy
 
 
 def test_the_firewall_lets_in_the_other_director_and_clients_only(tmp_path: Path) -> None:
-    hosts = described(tmp_path).host_variables
+    hosts = site_inventory(tmp_path).host_variables
 
     def of_lvs(name: str) -> dict[str, dict[str, Any]]:
         rules = hosts[name]["base_firewall_rules"]
@@ -138,21 +138,21 @@ def test_the_firewall_lets_in_the_other_director_and_clients_only(tmp_path: Path
 
 def test_clients_of_a_service_of_one_s_own(tmp_path: Path) -> None:
     text = SITE.replace(PORTAL, PORTAL.replace("}", ", clients: [192.0.2.0/24]}"))
-    rules = described(tmp_path, text).host_variables["control1"]["base_firewall_rules"]
+    rules = site_inventory(tmp_path, text).host_variables["control1"]["base_firewall_rules"]
     (portal,) = [rule for rule in rules if rule["name"] == "LVS portal"]
     assert portal["sources"] == ["192.0.2.0/24"]
 
 
 def test_a_node_without_a_part_is_told_nothing(tmp_path: Path) -> None:
     text = SITE.replace("servers: [cache, node1]", "servers: [cache]")
-    variables = described(tmp_path, text).host_variables["node1"]
+    variables = site_inventory(tmp_path, text).host_variables["node1"]
     assert not [name for name in variables if name.startswith("lvs")]
 
 
 def load_firewall(folder: Path, host: str) -> set[tuple[str, str, str]]:
     """Let nft load the firewall of the role ``base``; give what verify's check reads of it."""
     file = write_firewall(folder, host)
-    done = alone(f"nft --file {file} && nft --json list chain inet b2ct input")
+    done = run_in_new_netns(f"nft --file {file} && nft --json list chain inet b2ct input")
     assert done.returncode == 0, done.stderr
     parts = json.loads(done.stdout)["nftables"]
     return {
@@ -163,7 +163,7 @@ def load_firewall(folder: Path, host: str) -> set[tuple[str, str, str]]:
 def test_nft_and_the_check_know_vrrp(tmp_path: Path) -> None:
     found = load_firewall(tmp_path, "control1")
     assert {rule for rule in found if rule[0] == "vrrp"} == {("vrrp", "", "10.20.0.12")}
-    wanted = _required_rules(described(tmp_path).host_variables["control1"])
+    wanted = _required_rules(site_inventory(tmp_path).host_variables["control1"])
     assert found - {("tcp", "22", "")} == wanted
 
 
@@ -194,11 +194,11 @@ def test_keepalived_takes_the_configuration(tmp_path: Path, service: str, questi
     file = tmp_path / "keepalived.conf"
     # The program that is told of changes must be there.
     file.write_text(written.replace(MARK, "/bin/true"))
-    done = alone(f"{NETWORK}keepalived --config-test --use-file {file}")
+    done = run_in_new_netns(f"{NETWORK}keepalived --config-test --use-file {file}")
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
     # The test sees faults at all.
     file.write_text(written.replace(MARK, "/bin/true").replace("delay_loop", "delay_lop"))
-    assert alone(f"{NETWORK}keepalived --config-test --use-file {file}").returncode != 0
+    assert run_in_new_netns(f"{NETWORK}keepalived --config-test --use-file {file}").returncode != 0
 
 
 def marks(folder: Path, host: str, text: str, *steps: str) -> list[set[str]]:
@@ -208,7 +208,7 @@ def marks(folder: Path, host: str, text: str, *steps: str) -> list[set[str]]:
     script = "set -eu\n"
     for step in steps:
         script += f"sh {program} {step}\nnft list ruleset\necho ===\n"
-    done = alone(script)
+    done = run_in_new_netns(script)
     assert done.returncode == 0, done.stderr
     return [
         {
@@ -265,7 +265,7 @@ def test_addresses_are_held_and_those_of_before_are_gone(tmp_path: Path) -> None
     show = "ip -oneline -4 address show dev lo"
     old = "ip address add 10.20.0.9/32 dev lo label lo:b2ct"
     commands = [NETWORK, old, *begin, show, *begin, show, "echo ===", stop, show]
-    done = alone("\n".join(commands))
+    done = run_in_new_netns("\n".join(commands))
     assert done.returncode == 0, done.stderr
     before, after = done.stdout.split("===")
     assert before.count(" 10.20.0.6/32 scope host lo:b2ct") == 2
@@ -316,7 +316,7 @@ def test_connections_to_the_service_address_are_not_tracked(tmp_path: Path) -> N
     rules.write_text(rendered(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
     (tmp_path / "site.nft").write_text(SITE_RULES)
     (tmp_path / "answer.py").write_text(ANSWER)
-    done = alone(
+    done = run_in_new_netns(
         f"""
         set -eu
         ip link set lo up
@@ -336,7 +336,7 @@ def test_a_dead_service_is_silent_at_the_service_address_only(tmp_path: Path) ->
     rules = tmp_path / "held.nft"
     rules.write_text(rendered(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
     (tmp_path / "knock.py").write_text(KNOCK)
-    done = alone(
+    done = run_in_new_netns(
         f"""
         set -eu
         unshare --net sleep 20 & server=$!

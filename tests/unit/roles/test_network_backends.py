@@ -16,9 +16,9 @@ from ansible.errors import AnsibleFilterError
 from b2ct.inventory import inventory
 from b2ct.model.networks.bonding import OPTIONS
 from b2ct.verify.checks import test_network as checks
-from tests.support.installers.network_manager import refused
+from tests.support.installers.network_manager import rejected_keyfiles
 from tests.support.network.role_files import role_files
-from tests.support.sites.network_sites import site_of
+from tests.support.sites.network_sites import site_with_layout
 from tests.support.waiting import until
 
 #: With a read-only /sys, networkd does not wait for udev.
@@ -90,7 +90,10 @@ def test_libnm_takes_every_option() -> None:
     connected = {"name": "ib0", "type": "card", "infiniband": "connected", "mtu": 65520}
     with pytest.raises(AnsibleFilterError, match="cannot set the mode connected"):
         files_of([connected], "networkd")
-    assert refused(files_of([*EVERYTHING, connected], "NetworkManager", ".nmconnection")) == {}
+    assert (
+        rejected_keyfiles(files_of([*EVERYTHING, connected], "NetworkManager", ".nmconnection"))
+        == {}
+    )
 
 
 @pytest.mark.slow
@@ -105,7 +108,7 @@ def test_networkd_takes_every_option(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_networkd_sets_the_routes_and_verify_sees_a_wrong_one(tmp_path: Path) -> None:
-    (card,) = inventory(site_of("routes", "debian-12")).host_variables["node1"][
+    (card,) = inventory(site_with_layout("routes", "debian-12")).host_variables["node1"][
         "network_interfaces"
     ]
     del card["mac"]  # a veth has no permanent one

@@ -13,29 +13,29 @@ from b2ct.derived.interfaces import interfaces
 from b2ct.model import Family
 from b2ct.render.debian.network import network_files as debian_files
 from b2ct.render.el.network_files import keyfiles
-from tests.support.installers.network_manager import refused
-from tests.support.network.role_files import RELEASES, rendered, role_files
-from tests.support.sites.network_sites import SHAPES, site_of
+from tests.support.installers.network_manager import rejected_keyfiles
+from tests.support.network.role_files import RELEASES, files_of_layout, role_files
+from tests.support.sites.network_sites import NETWORK_LAYOUTS, site_with_layout
 
 pytestmark = pytest.mark.integration
 
 
-@pytest.mark.parametrize("name", SHAPES)
+@pytest.mark.parametrize("name", NETWORK_LAYOUTS)
 @pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
 def test_golden_files(name: str, family: Family, compare_golden: Callable[..., None]) -> None:
-    files = rendered(name, family)
+    files = files_of_layout(name, family)
     text = "".join(f"==> {path} {mode}\n{body}\n" for path, (mode, body) in files.items())
     compare_golden(f"network/{name}.{family.value}", text)
 
 
-@pytest.mark.parametrize("name", SHAPES)
+@pytest.mark.parametrize("name", NETWORK_LAYOUTS)
 @pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
 def test_the_variables_describe_what_the_media_write(name: str, family: Family) -> None:
-    site = site_of(name, RELEASES[family])
+    site = site_with_layout(name, RELEASES[family])
     devices = interfaces(site, site.resolved["node1"])
     macs = {device.name: device.mac or "" for device in devices}
     media = (keyfiles if family is Family.EL else debian_files)(devices)
-    role = rendered(name, family)
+    role = files_of_layout(name, family)
     assert {file.path: (file.mode, file.text(macs)) for file in media} == {
         path: (mode, text.partition("\n")[2])
         for path, (mode, text) in role.items()
@@ -46,15 +46,17 @@ def test_the_variables_describe_what_the_media_write(name: str, family: Family) 
 def test_network_manager_takes_every_file() -> None:
     keyfiles = {
         f"{name}: {path}": text
-        for name in SHAPES
-        for path, (_mode, text) in rendered(name, Family.EL).items()
+        for name in NETWORK_LAYOUTS
+        for path, (_mode, text) in files_of_layout(name, Family.EL).items()
         if path.endswith(".nmconnection")
     }
-    assert refused(keyfiles) == {}
+    assert rejected_keyfiles(keyfiles) == {}
 
 
 def test_every_file_says_who_wrote_it() -> None:
-    files = rendered("vlan-on-lacp-bond", Family.EL) | rendered("vlan-on-lacp-bond", Family.DEBIAN)
+    files = files_of_layout("vlan-on-lacp-bond", Family.EL) | files_of_layout(
+        "vlan-on-lacp-bond", Family.DEBIAN
+    )
     assert all(text.startswith("# Managed by b2ct") for _mode, text in files.values())
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support.opennebula.fixtures import Cloud, cloud
+from tests.support.opennebula.fixtures import ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest
 
@@ -72,9 +72,9 @@ def test_known_keys_are_found_once_but_each_node_gets_its_own_peers(tmp_path: Pa
 
 
 def test_such_hosts_do_not_keep_the_other_objects_from_being_made(
-    cloud: Cloud, tmp_path: Path
+    cloud: ModuleCloud, tmp_path: Path
 ) -> None:
-    cloud.done("host", name="old")
+    cloud.run_ok("host", name="old")
     hosts = {"new": DEAD, "old": DEAD, "broken1": HERE, "good": HERE}
     role = {
         "role": "b2ct.cloud.opennebula_objects",
@@ -92,10 +92,10 @@ def test_such_hosts_do_not_keep_the_other_objects_from_being_made(
     assert "new: it becomes a host of OpenNebula when it has been deployed" in output
     assert "broken1: host 'broken1' has failed: " in output
     assert "good: " not in output
-    assert [name for name in hosts if cloud.one("host", name)] == ["old", "broken1", "good"]
-    assert not cloud.done("host", name="old", status="offline")["changed"]
-    assert cloud.one("group", "physics")
+    assert [name for name in hosts if cloud.find_object("host", name)] == ["old", "broken1", "good"]
+    assert not cloud.run_ok("host", name="old", status="offline")["changed"]
+    assert cloud.find_object("group", "physics")
     output = played(tmp_path, hosts | {"new": HERE}, role)
-    assert cloud.one("host", "new")
+    assert cloud.find_object("host", "new")
     # Each would cost a login.
     assert [name for name in hosts if f"(item={name})" in output] == ["new"]

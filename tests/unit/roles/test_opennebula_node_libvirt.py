@@ -12,7 +12,7 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.load import check_text
 from tests.support.deploy.workstation import SITE
-from tests.support.opennebula.node_role import ROOT, inside, machine, played  # noqa: F401 - a fixture
+from tests.support.opennebula.node_role import ROOT, node_folder, run_in_sandbox, run_node_tasks  # noqa: F401 - a fixture
 
 ROLE = ROOT / "roles/opennebula_node"
 FIRMWARE_UUID = "03000200-0400-0500-0006-000700080009"
@@ -21,15 +21,15 @@ VIRSH = Path(__file__).with_name("virsh-networks.sh")
 
 
 @pytest.fixture
-def node(machine: Path) -> Path:  # noqa: F811 - the fixture
+def node(node_folder: Path) -> Path:  # noqa: F811 - the fixture
     """Return a hypervisor whose default network runs, and starts at boot."""
-    (machine / "bin/virsh").write_text(VIRSH.read_text())
-    (machine / AUTOSTART).parent.mkdir(parents=True)
-    (machine / AUTOSTART).touch()
-    (machine / "run/libvirt/qemu").mkdir()
-    (machine / "run/libvirt/default-is-active").touch()
-    (machine / "net/virbr0/brif").mkdir(parents=True)
-    return machine
+    (node_folder / "bin/virsh").write_text(VIRSH.read_text())
+    (node_folder / AUTOSTART).parent.mkdir(parents=True)
+    (node_folder / AUTOSTART).touch()
+    (node_folder / "run/libvirt/qemu").mkdir()
+    (node_folder / "run/libvirt/default-is-active").touch()
+    (node_folder / "net/virbr0/brif").mkdir(parents=True)
+    return node_folder
 
 
 def network_state(node: Path) -> tuple[bool, bool]:
@@ -39,7 +39,9 @@ def network_state(node: Path) -> tuple[bool, bool]:
 
 def switch_off(node: Path, mode: str = "write") -> str:
     script = 'mount --bind net /sys/class/net && exec sh "$@"'
-    done = inside(node, "sh", "-c", script, "sh", str(ROLE / "files/default-network.sh"), mode)
+    done = run_in_sandbox(
+        node, "sh", "-c", script, "sh", str(ROLE / "files/default-network.sh"), mode
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -55,11 +57,11 @@ def test_a_clone_gets_its_own_uuid_and_no_default_network(node: Path) -> None:
     (node / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
     others = f'#host_uuid = "{FIRMWARE_UUID}"\nhost_uuid_source = "smbios"\n'
     (node / "etc/libvirt/libvirtd.conf").write_text(others)
-    played(node, "libvirt", opennebula_node_keep_default_network=True)
+    run_node_tasks(node, "libvirt", opennebula_node_keep_default_network=True)
     original = host_uuid(node, "libvirtd")
     assert network_state(node) == (True, True)
 
-    assert played(node, "libvirt", inventory_hostname="node2") == ["restart libvirtd"]
+    assert run_node_tasks(node, "libvirt", inventory_hostname="node2") == ["restart libvirtd"]
     assert host_uuid(node, "virtqemud") == host_uuid(node, "libvirtd") != original
     assert (node / "etc/libvirt/libvirtd.conf").read_text().startswith(others)
     assert network_state(node) == (False, False)

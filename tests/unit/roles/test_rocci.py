@@ -15,7 +15,7 @@ import yaml
 from b2ct.image.local import local_files
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, altered, told
+from tests.support.sites.site_texts import BASE, alter_site_text, problems_of
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ def test_its_node_gets_the_system_that_was_built(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    text, _ = altered("install:\n", ON)
+    text, _ = alter_site_text("install:\n", ON)
     (tmp_path / "site.yml").write_text(text)
     variables = inventory(load_site(tmp_path)).host_variables
     assert variables["control1"]["rocci_enabled"] is True
@@ -47,8 +47,8 @@ def test_its_node_gets_the_system_that_was_built(
 
 
 def test_check_refuses_another_node(tmp_path: Path) -> None:
-    text, line = altered("install:\n", ON.replace("enabled", "node: node1, enabled"))
-    (said,) = told(tmp_path, text)
+    text, line = alter_site_text("install:\n", ON.replace("enabled", "node: node1, enabled"))
+    (said,) = problems_of(tmp_path, text)
     assert said == f"{line}: rocci.node: 'node1' is not a control node; choose from: control1"
 
 

@@ -13,7 +13,7 @@ from b2ct.inventory.restricted import with_restrictions
 from b2ct.load import load_site
 from b2ct.verify.checks import test_lvs
 from tests.support.pages import section
-from tests.support.sites.site_texts import notes
+from tests.support.sites.site_texts import notes_of
 
 ROOT = Path(__file__).parents[3]
 CONTROL = ("control1", "control2")
@@ -30,7 +30,7 @@ def host_variables(folder, site):
 
 
 def rocci_notes(folder, site):
-    found = notes(folder, yaml.safe_dump(site, sort_keys=False))
+    found = notes_of(folder, yaml.safe_dump(site, sort_keys=False))
     return [note for note in found if "rocci" in note.partition(": ")[2]]
 
 
@@ -110,9 +110,9 @@ def test_check_says_that_the_batch_queue_does_not_fail_over(tmp_path):
     site["nodes"]["control2"]["release"] = "debian-13"
     next(iter(site["workers"].values()))["started_by"] = "slurm"
     expected = "stay on control1 in a failover"
-    assert expected in str(notes(tmp_path, yaml.safe_dump(site, sort_keys=False)))
+    assert expected in str(notes_of(tmp_path, yaml.safe_dump(site, sort_keys=False)))
     site["batch"] = {"node": "control1"}
-    assert expected not in str(notes(tmp_path, yaml.safe_dump(site, sort_keys=False)))
+    assert expected not in str(notes_of(tmp_path, yaml.safe_dump(site, sort_keys=False)))
 
 
 def test_the_how_to_sends_an_ssh_key():

@@ -16,8 +16,8 @@ from b2ct.load import load_site
 from b2ct.verify.checks import test_san
 from tests.support.clusters.drbd import rendered
 from tests.support.debs import unpack_with_dependencies
-from tests.support.sites.san_cluster import GOOD
-from tests.support.sites.site_texts import told
+from tests.support.sites.san_cluster import VALID_SAN_SITE
+from tests.support.sites.site_texts import problems_of
 
 ROLE = Path(__file__).parents[3] / "roles/san"
 EVERYTHING = """{no_path_retry: 30, path_selector: round-robin 0, path_grouping_policy: multibus,
@@ -28,7 +28,7 @@ WITH_CONFIGURATION = 'mount -n -t overlay -o "lowerdir=$0:/etc" etc /etc && exec
 
 
 def site_text(settings):
-    return GOOD.replace("  luns:\n", f"  multipath: {settings}\n  luns:\n")
+    return VALID_SAN_SITE.replace("  luns:\n", f"  multipath: {settings}\n  luns:\n")
 
 
 def variables(folder, settings):
@@ -98,7 +98,7 @@ def test_a_newer_multipath_does_not_detect_another_grouping(tmp_path):
     ],
 )
 def test_bad_settings_are_refused(tmp_path, settings, message):
-    (problem,) = told(tmp_path, site_text(settings))
+    (problem,) = problems_of(tmp_path, site_text(settings))
     assert message in problem
 
 

@@ -7,9 +7,15 @@ import subprocess
 import pytest
 import yaml
 
-from tests.support.doubles.remote_clouds import KEYS, SITE, rendered, variables, worker_files
-from tests.support.network.tunnel_site import PADOVA
-from tests.support.network.tunnels import ECHO, Machines
+from tests.support.doubles.remote_clouds import (
+    SITE,
+    WIREGUARD_KEYS,
+    control_node_variables,
+    render_role_file,
+    worker_files,
+)
+from tests.support.network.tunnel_site import PADOVA_SITE
+from tests.support.network.tunnels import ECHO_SCRIPT, VpnHosts
 from tests.support.network.vm_network import unit_commands
 from tests.support.waiting import until
 
@@ -20,77 +26,85 @@ SHORT = 1
 @pytest.fixture
 def sites(tmp_path):
     """Two gateways, each with a virtual machine. Padova may reach one port in Torino."""
-    with Machines() as spaces:
-        for name, text, number in (("torino", SITE, 0), ("padova", PADOVA, 1)):
+    with VpnHosts() as spaces:
+        for name, text, number in (("torino", SITE, 0), ("padova", PADOVA_SITE, 1)):
             spaces.join(name, f"10.2{number}.0.11")
-            spaces.gateway(name, variables(tmp_path, text), KEYS[name][0])
+            spaces.gateway(name, control_node_variables(tmp_path, text), WIREGUARD_KEYS[name][0])
             spaces.join(f"vm-{name}", f"10.21{3 + number}.0.20", name, "br-vms")
             spaces.serve(f"vm-{name}", 22, 2049)
             spaces.serve(name, 22)
-            spaces.serve(name, 4483, script=ECHO)
+            spaces.serve(name, 4483, script=ECHO_SCRIPT)
         until("the sites answer each other", lambda: not spaces.watch("torino"))
         yield spaces
 
 
 @pytest.mark.slow
 def test_only_what_is_listed_crosses_between_sites(sites):
-    assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
-    assert sites.ask("vm-padova", "10.213.0.20", 22) == ""
-    assert sites.ask("vm-torino", "10.214.0.20", 2049) == ""
-    assert sites.ask("vm-padova", "10.213.0.1", 22) == ""
-    assert sites.ask("vm-padova", "10.213.0.1", 4483) == ""
+    assert sites.read_reply("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
+    assert sites.read_reply("vm-padova", "10.213.0.20", 22) == ""
+    assert sites.read_reply("vm-torino", "10.214.0.20", 2049) == ""
+    assert sites.read_reply("vm-padova", "10.213.0.1", 22) == ""
+    assert sites.read_reply("vm-padova", "10.213.0.1", 4483) == ""
     # Neither a gateway's own programs, nor a node that routes through it.
-    assert sites.ask("padova", "10.213.0.20", 2049) == ""
+    assert sites.read_reply("padova", "10.213.0.20", 2049) == ""
     sites.join("node1", "10.21.0.21")
     sites.sh("node1", "ip address add 10.214.0.21 dev lo")
     sites.sh("node1", "ip route add 10.213.0.20 via 10.21.0.11 src 10.214.0.21")
     sites.sh("padova", "ip route add 10.214.0.21 via 10.21.0.21")
-    assert sites.ask("node1", "10.213.0.20", 2049, SHORT) == ""
+    assert sites.read_reply("node1", "10.213.0.20", 2049, SHORT) == ""
 
     # The other site has no rules at all, and sends the service network into the tunnel.
     sites.join("node2", "10.20.0.21")
     sites.serve("node2", 2049)
     sites.sh("node2", "ip route add 10.214.0.0/22 via 10.20.0.11")
-    peer = f"peer {KEYS['torino'][1]} allowed-ips 0.0.0.0/0"
+    peer = f"peer {WIREGUARD_KEYS['torino'][1]} allowed-ips 0.0.0.0/0"
     sites.sh("padova", f"nft flush ruleset; wg set b2ct-sites {peer}")
     sites.sh("padova", "ip route add 10.20.0.21 dev b2ct-sites")
-    assert sites.ask("padova", "10.213.0.20", 2049) == "10.214.0.1"
-    assert sites.ask("padova", "10.20.0.21", 2049, SHORT) == ""
-    assert sites.ask("padova", "10.213.0.1", 22) == ""
-    assert sites.ask("node2", "10.214.0.20", 2049, SHORT) == ""
+    assert sites.read_reply("padova", "10.213.0.20", 2049) == "10.214.0.1"
+    assert sites.read_reply("padova", "10.20.0.21", 2049, SHORT) == ""
+    assert sites.read_reply("padova", "10.213.0.1", 22) == ""
+    assert sites.read_reply("node2", "10.214.0.20", 2049, SHORT) == ""
 
 
 @pytest.mark.slow
 def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
-    assert sites.trial("torino", "10.214.0.1") == sites.trial("padova", "10.213.0.1") == ""
+    assert (
+        sites.verify_tunnel("torino", "10.214.0.1")
+        == sites.verify_tunnel("padova", "10.213.0.1")
+        == ""
+    )
     narrow = "add table ip t; add chain ip t c { type filter hook forward priority 0; };"
     sites.sh("router", f"nft '{narrow} add rule ip t c meta length > 1450 drop'")
-    assert sites.trial("torino", "10.214.0.1") == ""
-    for name in KEYS:
+    assert sites.verify_tunnel("torino", "10.214.0.1") == ""
+    for name in WIREGUARD_KEYS:
         sites.sh(name, "nft flush ruleset")
-    assert "reaches this node's ssh port" in sites.trial("torino", "10.214.0.1")
-    for name in KEYS:
+    assert "reaches this node's ssh port" in sites.verify_tunnel("torino", "10.214.0.1")
+    for name in WIREGUARD_KEYS:
         sites.sh(name, "ip link set b2ct-sites mtu 1420")
     sites.sh("torino", "ping -c1 10.214.0.1")
-    assert "a large transfer does not; lower vpn.mtu" in sites.trial("torino", "10.214.0.1", 4)
+    assert "a large transfer does not; lower vpn.mtu" in sites.verify_tunnel(
+        "torino", "10.214.0.1", 4
+    )
 
 
 @pytest.mark.slow
 def test_the_tunnel_moves_with_the_gateway(sites, tmp_path):
-    values = variables(tmp_path)
-    unit = rendered("vpn", "etc/systemd/system/b2ct-tunnel-sites.service", values)
+    values = control_node_variables(tmp_path)
+    unit = render_role_file("vpn", "etc/systemd/system/b2ct-tunnel-sites.service", values)
     sites.sh("torino", unit_commands(unit, "ExecStopPost"))
     # Nothing for the other site takes the way to the internet meanwhile.
     sites.sh("router", "ip address add 10.214.0.20 dev lo")
     sites.serve("router", 2049)
-    assert sites.ask("vm-torino", "10.214.0.20", 2049) == ""
+    assert sites.read_reply("vm-torino", "10.214.0.20", 2049) == ""
 
     sites.join("standby", "10.20.0.12")
-    sites.gateway("standby", values | {"vm_network_address": "10.20.0.12"}, KEYS["torino"][0])
+    sites.gateway(
+        "standby", values | {"vm_network_address": "10.20.0.12"}, WIREGUARD_KEYS["torino"][0]
+    )
     sites.join("moved", "10.213.0.20", "standby", "br-vms")
     sites.serve("moved", 2049)
     until("the new gateway has called", lambda: not sites.watch("standby"))
-    assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
+    assert sites.read_reply("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
 
 
 @pytest.mark.parametrize(
@@ -103,22 +117,24 @@ def test_the_tunnel_moves_with_the_gateway(sites, tmp_path):
     ],
 )
 def test_a_rule_opens_only_its_protocol(tmp_path, more, match):
-    values = variables(tmp_path, SITE.replace(", ports: [2049]", more))
-    rules = rendered("vpn", "etc/b2ct/tunnel-sites.nft", values)
+    values = control_node_variables(tmp_path, SITE.replace(", ports: [2049]", more))
+    rules = render_role_file("vpn", "etc/b2ct/tunnel-sites.nft", values)
     assert f'ip daddr 10.213.0.20/32 {match}accept comment "padova"' in rules
     subprocess.run(["unshare", "--net", "nft", "-f", "-"], input=rules, text=True, check=True)
 
 
 def test_a_gateway_rule_without_ports_opens_only_its_protocol(tmp_path):
     opened = {"vm_network_open_ports": [{"address": "10.5.0.1", "protocol": "udp", "ports": []}]}
-    rules = rendered("vm_network", "etc/b2ct/vm-gateway.nft", variables(tmp_path) | opened)
+    rules = render_role_file(
+        "vm_network", "etc/b2ct/vm-gateway.nft", control_node_variables(tmp_path) | opened
+    )
     assert "ip daddr 10.5.0.1 udp dport { 1-65535 } accept" in rules
 
 
 def test_a_silent_site_is_named(tmp_path):
-    with Machines() as spaces:
+    with VpnHosts() as spaces:
         spaces.join("torino", "10.20.0.11")
-        spaces.gateway("torino", variables(tmp_path), KEYS["torino"][0])
+        spaces.gateway("torino", control_node_variables(tmp_path), WIREGUARD_KEYS["torino"][0])
         said = spaces.watch("torino")
     assert said == "the tunnel to padova is down: no answer from 10.21.0.11:51820"
 
@@ -126,8 +142,8 @@ def test_a_silent_site_is_named(tmp_path):
 @pytest.fixture
 def workers(tmp_path):
     """The controller, and two workers behind NAT."""
-    with Machines() as spaces:
-        spaces.values = variables(tmp_path)
+    with VpnHosts() as spaces:
+        spaces.values = control_node_variables(tmp_path)
         spaces.peers = {}
         spaces.join("control1", "10.20.0.11")
         spaces.controller("control1", spaces.values)
@@ -135,7 +151,7 @@ def workers(tmp_path):
         spaces.sh("router", f"nft '{nat} add rule ip t c ip saddr 10.50.0.0/24 masquerade'")
         for number in (2, 3):
             spaces.join(name := f"worker{number}", f"10.50.0.{number}")
-            spaces.files = spaces.worker(name, "control1", spaces.values, spaces.peers)
+            spaces.files = spaces.join_as_worker(name, "control1", spaces.values, spaces.peers)
         yield spaces
 
 
@@ -148,54 +164,58 @@ def test_a_worker_reaches_the_queue_the_homes_and_the_caches_and_nothing_else(wo
     workers.sh("cache1", "ip route add 10.99.0.0/22 via 10.20.0.11")
     item = {"item": workers.values["workers_vpn_caches"]}
     unit = "\n".join(
-        rendered("workers_vpn", f"etc/systemd/system/b2ct-tunnel-cache.{it}", workers.values | item)
+        render_role_file(
+            "workers_vpn", f"etc/systemd/system/b2ct-tunnel-cache.{it}", workers.values | item
+        )
         for it in ("socket", "service")
     )
     relay = f"-l {unit_commands(unit, 'ListenStream')} {unit_commands(unit, 'ExecStart')}"
     workers.sh("control1", f"systemd-socket-activate {relay} >/dev/null 2>&1 &")
     until("the relay listens", lambda: ":4490" in workers.sh("control1", "ss -ltn"))
     for port in (2049, 6817, 60001):
-        assert workers.ask("worker2", "10.99.0.1", port) == "10.99.0.2"
-    assert workers.ask("worker2", "10.20.0.31", 3128) == "10.20.0.11"
+        assert workers.read_reply("worker2", "10.99.0.1", port) == "10.99.0.2"
+    assert workers.read_reply("worker2", "10.20.0.31", 3128) == "10.20.0.11"
     workers.serve("worker3", 6818)
     workers.serve("worker3", 4483, script=workers.files["/usr/local/sbin/b2ct-tunnel-echo"])
-    assert workers.ask("control1", "10.99.0.3", 6818) == "10.99.0.1"
-    assert workers.trial("control1", "10.99.0.3") == ""
-    assert workers.ask("worker2", "10.50.0.3", 6818) == "", "its neighbours in that cloud"
+    assert workers.read_reply("control1", "10.99.0.3", 6818) == "10.99.0.1"
+    assert workers.verify_tunnel("control1", "10.99.0.3") == ""
+    assert workers.read_reply("worker2", "10.50.0.3", 6818) == "", "its neighbours in that cloud"
 
     # Its root sends all into the tunnel.
     (peer,) = workers.sh("worker2", "wg show b2ct peers").split()
     workers.sh("worker2", f"nft flush ruleset; wg set b2ct peer {peer} allowed-ips 0.0.0.0/0")
     workers.sh("worker2", "for to in 10.20.0.31 10.99.0.3; do ip route add $to dev b2ct; done")
     closed = (("10.99.0.1", 22), ("10.99.0.1", 2633), ("10.20.0.31", 22), ("10.99.0.3", 6818))
-    assert [workers.ask("worker2", *one, SHORT) for one in closed] == [""] * 4
+    assert [workers.read_reply("worker2", *one, SHORT) for one in closed] == [""] * 4
     workers.sh("worker2", "ip address add 10.99.0.9 dev b2ct")
     workers.sh("worker2", "ip route replace 10.99.0.1 dev b2ct src 10.99.0.9")
-    assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
+    assert workers.read_reply("worker2", "10.99.0.1", 2049, SHORT) == ""
 
 
 def test_a_worker_abroad_has_all_files_of_one_at_home(tmp_path):
-    values = variables(tmp_path)
-    home = rendered("batch", "worker.cloud-config", values | {"item": values["batch_pools"][0]})
+    values = control_node_variables(tmp_path)
+    home = render_role_file(
+        "batch", "worker.cloud-config", values | {"item": values["batch_pools"][0]}
+    )
     assert {one["path"] for one in yaml.safe_load(home)["write_files"]} < {*worker_files(values)}
 
 
 def test_a_key_ends_with_its_machine(workers):
     workers.serve("control1", 2049)
-    assert workers.ask("worker2", "10.99.0.1", 2049) == "10.99.0.2"
+    assert workers.read_reply("worker2", "10.99.0.1", 2049) == "10.99.0.2"
     del workers.peers[next(iter(workers.peers))]
     workers.join("next", "10.50.0.4")
-    workers.worker("next", "control1", workers.values, workers.peers)
-    assert workers.ask("next", "10.99.0.1", 2049) == "10.99.0.2"
-    assert workers.ask("worker3", "10.99.0.1", 2049) == "10.99.0.3"
-    assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
+    workers.join_as_worker("next", "control1", workers.values, workers.peers)
+    assert workers.read_reply("next", "10.99.0.1", 2049) == "10.99.0.2"
+    assert workers.read_reply("worker3", "10.99.0.1", 2049) == "10.99.0.3"
+    assert workers.read_reply("worker2", "10.99.0.1", 2049, SHORT) == ""
 
 
 @pytest.mark.slow
 def test_only_root_reads_the_metadata_service(workers):
     workers.sh("router", "ip address add 169.254.169.254 dev lo")
     workers.serve("router", 80)
-    assert workers.ask("worker2", "169.254.169.254", 80) == "10.50.0.2"
+    assert workers.read_reply("worker2", "169.254.169.254", 80) == "10.50.0.2"
     job = "setpriv --reuid nobody bash -c 'cat </dev/tcp/169.254.169.254/80' 2>&1 || :"
     assert "Connection refused" in workers.sh("worker2", job)
 
@@ -213,7 +233,7 @@ def test_a_worker_that_has_lost_the_site_switches_itself_off(workers):
             "if child := os.fork():\n    print(child)\n"
             "else:\n    os.closerange(0, 3)\n    sign.run()"
         )
-        return workers.overflow("control1", code)
+        return workers.run_scaler_code("control1", code)
 
     assert hours_of_life() == 0
     pid = controller("time.monotonic")

@@ -14,7 +14,7 @@ from b2ct.inventory import inventory
 from b2ct.verify.checks.test_base import _parse_nft_rule
 from b2ct.verify.checks.test_security_groups import RULES_SCRIPT
 from tests.support.network.vm_network import Namespaces, ping, unit_commands
-from tests.support.sites.virtual_networks import OVERLAY, loaded
+from tests.support.sites.virtual_networks import OVERLAY, load_without_notes
 from tests.support.waiting import until
 
 BASE = Path(__file__).parents[3] / "roles/base"
@@ -24,7 +24,9 @@ def rendered(folder: Path, template: str, node: str, networks: str = OVERLAY) ->
     environment = jinja2.Environment(trim_blocks=True, undefined=jinja2.StrictUndefined)
     environment.filters["comment"] = lambda *_: ""
     environment.tests["search"] = lambda text, part: part in text
-    rules = inventory(loaded(folder, networks)).host_variables[node]["base_firewall_rules"]
+    rules = inventory(load_without_notes(folder, networks)).host_variables[node][
+        "base_firewall_rules"
+    ]
     values = {"ansible_managed": "", "__base_ssh_ports": [22], "__base_rules": rules}
     return environment.from_string((BASE / "templates/etc" / template).read_text()).render(values)
 

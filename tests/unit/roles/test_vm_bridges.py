@@ -16,11 +16,16 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import De
 from b2ct.inventory import inventory
 from tests.support.network import frames
 from tests.support.network.vm_network import Namespaces
-from tests.support.network.vm_network_guard import guard
-from tests.support.sites.virtual_networks import loaded
+from tests.support.network.vm_network_guard import load_guest_firewall
+from tests.support.sites.virtual_networks import load_without_notes
 from tests.support.waiting import until
 
-SENT = (*frames.tags(0), *frames.tags(30), *frames.tags(41), frames.UNTAGGED)
+SENT = (
+    *frames.vlan_tag_variants(0),
+    *frames.vlan_tag_variants(30),
+    *frames.vlan_tag_variants(41),
+    frames.UNTAGGED,
+)
 #: Their ports in the bridge are one-eth0, like a VM's, and lan-eth0.
 VM = "one"
 LAN = "lan"
@@ -47,7 +52,7 @@ def spaces() -> Iterator[Namespaces]:
 
 
 def hypervisor(folder: Path, networks: str = "service: {}") -> dict[str, Any]:
-    return inventory(loaded(folder, networks)).host_variables["kvm2"]
+    return inventory(load_without_notes(folder, networks)).host_variables["kvm2"]
 
 
 def enter(spaces: Namespaces, name: str) -> list[str]:
@@ -59,15 +64,15 @@ def passing(spaces: Namespaces, program: Path, source: str, target: str) -> set[
     with frames.listening(log, *enter(spaces, target), program):
         spaces.run(source, f"{program} send eth0 test {' '.join(SENT)}")
         until("the last frame arrives", lambda: frames.UNTAGGED in log.read_text())
-    return {tags for _, tags in frames.heard(log.read_text(), "test")}
+    return {tags for _, tags in frames.received_frames(log.read_text(), "test")}
 
 
 @pytest.mark.parametrize("way", [(VM, LAN), (LAN, VM)])
 def test_tagged_frames_are_dropped(spaces, program, way, tmp_path):
     variables = hypervisor(tmp_path)
-    guard(spaces, "host", variables, tmp_path)
+    load_guest_firewall(spaces, "host", variables, tmp_path)
     assert passing(spaces, program, *way) == {frames.UNTAGGED}
-    guard(spaces, "host", variables | {"base_firewall_guest_ports": []}, tmp_path)
+    load_guest_firewall(spaces, "host", variables | {"base_firewall_guest_ports": []}, tmp_path)
     assert passing(spaces, program, *way) == set(SENT)
 
 
@@ -76,13 +81,13 @@ def test_a_trunk_passes_only_its_vlans(spaces, program, way, tmp_path):
     variables = hypervisor(tmp_path, "service: {attributes: {VLAN_TAGGED_ID: '7, 49-40'}}")
     assert variables["base_firewall_guest_trunks"] == {"br0": ["7", "40-49"]}
     try:
-        guard(spaces, "host", variables, tmp_path)
+        load_guest_firewall(spaces, "host", variables, tmp_path)
     except AssertionError as error:
         if "Operation not supported" not in str(error):
             raise
         # A kernel without NFT_BRIDGE_META cannot match the bridge; the rest of the rule is tested.
         spaces.run("host", f"sed 's/meta .brname \"br0\"//' {tmp_path}/guests.nft | nft --file -")
-    assert passing(spaces, program, *way) == {frames.UNTAGGED, frames.tags(41)[0]}
+    assert passing(spaces, program, *way) == {frames.UNTAGGED, frames.vlan_tag_variants(41)[0]}
 
 
 def test_attaching_a_host_to_the_vlan_of_running_vms_is_refused(spaces, tmp_path):

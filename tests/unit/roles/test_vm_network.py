@@ -22,16 +22,16 @@ from tests.support.network.vm_network import (
     SITE,
     Namespaces,
     ping,
-    rendered,
+    render_template,
     start_gateway,
     unit_commands,
-    variables,
+    variables_by_node,
 )
-from tests.support.sites.site_texts import Apple, altered, told
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, problems_of
 from tests.support.waiting import until
 
 APPLES = [
-    Apple(
+    InvalidCase(
         "a_second_one",
         "install:\n",
         "  others: {purpose: private, nat: true, ipv4: {subnet: 10.9.0.0/24, gateway: 10.9.0.1,"
@@ -39,19 +39,19 @@ APPLES = [
         "networks.others.nat: a second network with NAT, beside 'machines' on line 30; keep one; it"
         " has enough addresses for all VMs",
     ),
-    Apple(
+    InvalidCase(
         "a_vlan",
         "    nat: true\n",
         "    nat: true\n    vlan: 31 #!\n",
         "networks.machines.vlan: a network with NAT cannot have this; remove it, or remove nat",
     ),
-    Apple(
+    InvalidCase(
         "public",
         "    purpose: private\n    nat: true\n",
         "    purpose: public #!\n    nat: true\n",
         "networks.machines.purpose: a network with NAT is private; write purpose: private",
     ),
-    Apple(
+    InvalidCase(
         "no_gateway",
         "  machines:\n    purpose: private\n    nat: true\n    ipv4:\n"
         "      subnet: 10.213.0.0/22\n      gateway: 10.213.0.1\n",
@@ -61,7 +61,7 @@ APPLES = [
         " their gateway; write ipv4: {subnet: 10.213.0.0/22, gateway: 10.213.0.1, vm_ranges:"
         " [{first: 10.213.0.10, last: 10.213.3.254}]}",
     ),
-    Apple(
+    InvalidCase(
         "a_node_in_it",
         "  node2:\n    roles: [hypervisor]\n",
         "  node2: #!\n    attach: {machines: {device: eno2}}\n    nics: [eno2]\n"
@@ -69,7 +69,7 @@ APPLES = [
         "nodes.node2: node2 is attached to 'machines', which is for VMs only; remove"
         " machines from attach and addresses, or remove its nat",
     ),
-    Apple(
+    InvalidCase(
         "a_hypervisor_with_dhcp",
         "  node2:\n    roles: [hypervisor]\n    hardware: box\n    serial: SN0003\n"
         "    addresses: {service: 10.20.0.22}\n",
@@ -82,13 +82,13 @@ APPLES = [
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_a_network_that_cannot_work_is_refused(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new, SITE)
-    assert f"{line}: {apple.told}" in told(tmp_path, text)
+def test_a_network_that_cannot_work_is_refused(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new, SITE)
+    assert f"{line}: {apple.message}" in problems_of(tmp_path, text)
 
 
 def test_what_the_nodes_are_told(tmp_path: Path) -> None:
-    hosts = variables(tmp_path)
+    hosts = variables_by_node(tmp_path)
     control = hosts["control1"]
     assert control["vm_network_peers"] == ["10.20.0.21", "10.20.0.22"]
     assert control["vm_network_gateway"] == "10.213.0.1/22"
@@ -111,7 +111,7 @@ def test_what_the_nodes_are_told(tmp_path: Path) -> None:
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Namespaces]:
     """The site's nodes on a switch, set up by the role's files; a machine on each hypervisor."""
-    hosts = variables(tmp_path)
+    hosts = variables_by_node(tmp_path)
     spaces = Namespaces()
     try:
         for name in ("lan", "outside", "control1", "node1", "node2", "vm1", "vm2"):
@@ -122,7 +122,7 @@ def site(tmp_path: Path) -> Iterator[Namespaces]:
         for name in ("control1", "node1", "node2"):
             spaces.plug(name, "eno1", "lan", "switch", f"{hosts[name]['vm_network_address']}/24")
             spaces.run(name, "ip route add default via 10.20.0.1")
-            spaces.run(name, rendered("usr/libexec/b2ct/vm-network", hosts[name]))
+            spaces.run(name, render_template("usr/libexec/b2ct/vm-network", hosts[name]))
         start_gateway(spaces, tmp_path, hosts["control1"])
         for number in (1, 2):
             address = f"10.213.0.1{number}/22"
@@ -233,15 +233,15 @@ def test_security_groups_see_a_machine_beside_the_gateway(site: Namespaces) -> N
 def test_machines_follow_the_gateway_to_a_new_device(site: Namespaces, tmp_path: Path) -> None:
     site.run("vm1", "ip neighbour replace 10.213.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale")
     site.run("control1", "ip address add 10.213.0.1/22 dev br-vms")
-    start_gateway(site, tmp_path, variables(tmp_path)["control1"])
+    start_gateway(site, tmp_path, variables_by_node(tmp_path)["control1"])
     until("it is told", lambda: "02:00:0a:d5:00:01" in site.run("vm1", "ip neighbour"))
     assert ping(site, "vm1", "198.51.100.1")
 
 
 @pytest.mark.slow
 def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: Path) -> None:
-    hosts = variables(tmp_path)
-    site.run("node1", rendered("usr/libexec/b2ct/vm-network", hosts["node1"]))
+    hosts = variables_by_node(tmp_path)
+    site.run("node1", render_template("usr/libexec/b2ct/vm-network", hosts["node1"]))
     start_gateway(site, tmp_path, hosts["control1"])
     assert ping(site, "vm1", "10.213.0.12")
     assert ping(site, "vm1", "198.51.100.1")
@@ -249,7 +249,7 @@ def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: P
         f"{sys.executable} -c {shlex.quote(ARP_PROBE_SCRIPT)} br-vms 10.213.0.1 2>&1 && echo answer"
     )
     assert [site.run(name, who_has) for name in ("node1", "control1")] == ["answer"] * 2
-    unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
+    unit = render_template("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     site.run("control1", unit_commands(unit, "ExecStopPost"))
     assert not ping(site, "vm1", "10.213.0.1")
     assert site.run("node1", who_has, check=False) == "no answer"

@@ -24,14 +24,14 @@ from tests.support.network.vm_network import (
     SITE,
     Namespaces,
     ping,
-    rendered,
+    render_template,
     start_gateway,
     unit_commands,
-    variables,
+    variables_by_node,
 )
-from tests.support.network.vm_network_guard import guard
-from tests.support.sites.san_cluster import GOOD as WITH_SAN
-from tests.support.sites.site_texts import BASE, altered, notes, told
+from tests.support.network.vm_network_guard import load_guest_firewall
+from tests.support.sites.san_cluster import VALID_SAN_SITE as WITH_SAN
+from tests.support.sites.site_texts import BASE, alter_site_text, notes_of, problems_of
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -76,7 +76,7 @@ for target in sys.argv[1:]:
 
 @pytest.fixture
 def hosts(tmp_path: Path) -> dict[str, dict[str, Any]]:
-    return variables(tmp_path, FULL)
+    return variables_by_node(tmp_path, FULL)
 
 
 @pytest.fixture
@@ -93,7 +93,7 @@ def site(tmp_path: Path, hosts: dict[str, dict[str, Any]]) -> Iterator[Namespace
         for name in ("control1", "node1"):
             spaces.plug(name, "eno1", "lan", "switch", f"{hosts[name]['vm_network_address']}/24")
             spaces.run(name, "ip route add default via 10.20.0.1")
-            spaces.run(name, rendered("usr/libexec/b2ct/vm-network", hosts[name]))
+            spaces.run(name, render_template("usr/libexec/b2ct/vm-network", hosts[name]))
         spaces.run("control1", "ip address add 10.20.0.5/24 dev eno1")
         start_gateway(spaces, tmp_path, hosts["control1"])
         spaces.plug("vm", "eth0", "node1", "br-vms", "10.213.0.11/22")
@@ -146,7 +146,7 @@ def test_a_former_gateway_does_not_forward(
     site.run("beside", "ip route add default via 10.99.0.1")
     site.run("outside", "ip route add 10.99.0.0/24 via 10.20.0.11")
     assert ping(site, "beside", "10.20.0.1"), "a device that site.yml does not know"
-    unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
+    unit = render_template("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     steps = f"{unit_commands(unit, 'ExecStop')}\n{unit_commands(unit, 'ExecStopPost')}"
     for step in (*steps.split("\n"), "nft flush ruleset"):
         site.run("control1", step)
@@ -159,7 +159,7 @@ def test_a_former_gateway_does_not_forward(
 
 def test_a_failed_start_ends_forwarding(hosts: dict[str, dict[str, Any]]) -> None:
     """After a failed or killed start, systemd runs ExecStopPost, but not ExecStop."""
-    unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
+    unit = render_template("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     assert "ip_forward=0" in unit_commands(unit, "ExecStopPost")
     assert unit_commands(unit, "ExecStart").startswith("/usr/sbin/nft --file")
 
@@ -191,7 +191,7 @@ def test_a_node_takes_nothing_from_a_bridge_without_its_address(
     ways = ["10.20.0.21", "fe80::1%eth0", "10.20.0.1", "10.30.1.3"]
     assert [one for one in ways if ping(site, "guest", one)] == ways
     assert "br-private" in hosts["node1"]["base_firewall_guest_bridges"]
-    guard(site, "node1", hosts["node1"], tmp_path)
+    load_guest_firewall(site, "node1", hosts["node1"], tmp_path)
     assert [one for one in ways if ping(site, "guest", one)] == ["10.30.1.3"]
     site.run("node1", f"ip address add 10.30.0.21/16 dev {bridge}")
     assert ping(site, "guest", "10.30.0.21"), "an address that the admin has added"
@@ -209,7 +209,7 @@ def test_a_node_with_an_address_among_machines_knows_forgers(
     site.plug("guest", "eth0", "node1", "br-private", "10.30.1.2/16", "10.20.0.11/32")
     site.run("guest", "ip route add default via 10.30.0.21")
     assert ping(site, "guest", "10.20.0.1")
-    guard(site, "node1", variables(tmp_path, text)["node1"], tmp_path)
+    load_guest_firewall(site, "node1", variables_by_node(tmp_path, text)["node1"], tmp_path)
     assert not ping(site, "guest", "10.20.0.1")
     assert ping(site, "guest", "10.30.0.21")
     count(site, "node1", "udp dport 4124")
@@ -224,7 +224,7 @@ def test_the_guard_leaves_nat_alone(
     site: Namespaces, hosts: dict[str, dict[str, Any]], tmp_path: Path
 ) -> None:
     for name in ("control1", "node1"):
-        guard(site, name, hosts[name], tmp_path)
+        load_guest_firewall(site, name, hosts[name], tmp_path)
     assert reached(site, "vm", f"{INTERNET}:22", "10.20.0.5:443") == [
         f"{INTERNET}:22",
         "10.20.0.5:443",
@@ -245,18 +245,18 @@ def test_the_guard_leaves_nat_alone(
     ],
 )
 def test_a_bad_exception_is_refused(entry: str, message: str, tmp_path: Path) -> None:
-    text, line = altered(ALLOW, f"    allow: [{entry}] #!\n", FULL)
-    (problem,) = told(tmp_path, text)
+    text, line = alter_site_text(ALLOW, f"    allow: [{entry}] #!\n", FULL)
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: networks.machines.allow")
     assert message in problem
 
 
 def test_exceptions_need_nat_and_a_wide_one_gets_a_note(tmp_path: Path) -> None:
-    (problem,) = told(tmp_path, SITE.replace("    vlan: 30\n", f"    vlan: 30\n{ALLOW}"))
+    (problem,) = problems_of(tmp_path, SITE.replace("    vlan: 30\n", f"    vlan: 30\n{ALLOW}"))
     assert "networks.private.allow: b2ct is not the router" in problem
-    assert not [note for note in notes(tmp_path, FULL) if ".allow" in note]
+    assert not [note for note in notes_of(tmp_path, FULL) if ".allow" in note]
     wide = FULL.replace("172.16.9.0/24", "203.0.113.0/24")
-    (note,) = [note for note in notes(tmp_path, wide) if ".allow" in note]
+    (note,) = [note for note in notes_of(tmp_path, wide) if ".allow" in note]
     assert "all ports of fence device of node1" in note
 
 

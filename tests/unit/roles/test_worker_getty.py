@@ -6,12 +6,12 @@ import subprocess
 
 import pytest
 
-from tests.support.doubles.remote_clouds import variables, worker_files
+from tests.support.doubles.remote_clouds import control_node_variables, worker_files
 
 
 @pytest.mark.parametrize(("uart_type", "exit_code"), [("0", 1), ("4", 0), ("10", 0)])
 def test_the_getty_needs_a_uart(tmp_path, uart_type, exit_code):
-    files = worker_files(variables(tmp_path))
+    files = worker_files(control_node_variables(tmp_path))
     unit = files["/etc/systemd/system/serial-getty@ttyS0.service.d/b2ct.conf"]
     command = unit.partition("ExecCondition=")[2].replace("/sys/class/tty/%I", str(tmp_path))
     (tmp_path / "type").write_text(f"{uart_type}\n")

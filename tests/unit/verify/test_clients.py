@@ -23,10 +23,10 @@ from b2ct.verify.checks import (
     test_tls,
 )
 from b2ct.verify.failure import CheckError
-from tests.support.network.lvs_rules import alone
-from tests.support.verify.clients import HOST, Answer, Program, program, server
+from tests.support.network.lvs_rules import run_in_new_netns
+from tests.support.verify.clients import HOST, Answer, Program, fake_program, http_server
 
-__all__ = ["program"]  # for pytest
+__all__ = ["fake_program"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -44,9 +44,9 @@ BLOCKED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
     ],
 )
 def test_a_cache_that_fetches_nothing(
-    program: Program, answer: Answer, resolves: bool, outcome: Any
+    fake_program: Program, answer: Answer, resolves: bool, outcome: Any
 ) -> None:
-    program("getent", "true" if resolves else "false")
+    fake_program("getent", "true" if resolves else "false")
     kinds = ("conditions_servers", "package_hosts", "image_hosts", "further_hosts")
     variables: dict[str, Any] = {f"squid_{kind}": [] for kind in kinds}
     variables |= {
@@ -54,7 +54,9 @@ def test_a_cache_that_fetches_nothing(
         "squid_destination_ports": [80],
     }
     with (
-        server(lambda asked: answer if asked.path == "http://b.example:80/" else DENIED) as port,
+        http_server(
+            lambda asked: answer if asked.path == "http://b.example:80/" else DENIED
+        ) as port,
         pytest.raises(outcome) if outcome else contextlib.nullcontext(),
     ):
         test_squid.test_fetches(HOST, variables | {"squid_port": port})
@@ -70,14 +72,14 @@ def test_a_cache_that_fetches_nothing(
     ],
 )
 def test_each_cache_is_asked_for_each_server_of_cvmfs(
-    program: Program, last: str, answer: Answer, said: str | None
+    fake_program: Program, last: str, answer: Answer, said: str | None
 ) -> None:
     servers = "http://a.example/cvmfs/@fqrn@;http://b.example/cvmfs/@fqrn@"
     shown = f"CVMFS_SERVER_URL='{servers}'    # from /x\nCVMFS_CONFIG_REPOSITORY=config.example"
-    program("cvmfs2", f'echo "{shown}"')
+    fake_program("cvmfs2", f'echo "{shown}"')
     with (
-        server(lambda _: (200, {}, "")) as good,
-        server(lambda asked: answer if last in asked.path else (200, {}, "")) as other,
+        http_server(lambda _: (200, {}, "")) as good,
+        http_server(lambda asked: answer if last in asked.path else (200, {}, "")) as other,
         pytest.raises(AssertionError, match=said) if said else contextlib.nullcontext(),
     ):
         variables = {
@@ -92,12 +94,12 @@ def test_each_cache_is_asked_for_each_server_of_cvmfs(
     [("http://c:3128", 0), ("http://c:3128", 2), ("DIRECT", 0), ("http://backup:3126", 1)],
 )
 def test_a_client_of_cvmfs_that_goes_past_the_cache(
-    program: Program, proxy: str, failovers: int
+    fake_program: Program, proxy: str, failovers: int
 ) -> None:
-    program("mountpoint", "true")
-    program("find", "true")
+    fake_program("mountpoint", "true")
+    fake_program("find", "true")
     lines = f"Active proxy: [0] {proxy}\ndownload.n_proxy_failover|{failovers}|Number of"
-    program("cvmfs_talk", f"echo '{lines}'")
+    fake_program("cvmfs_talk", f"echo '{lines}'")
     variables = {"cvmfs_client_proxies": ["http://c:3128"], "cvmfs_client_repositories": ["x.y"]}
     warnings: list[str] = []
     if proxy in variables["cvmfs_client_proxies"] or failovers:
@@ -110,10 +112,10 @@ def test_a_client_of_cvmfs_that_goes_past_the_cache(
 
 def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
-    with server(lambda _: BLOCKED) as port:
+    with http_server(lambda _: BLOCKED) as port:
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
     with (
-        server(lambda asked: DENIED if "nikhef" in asked.path else (200, {}, "")) as port,
+        http_server(lambda asked: DENIED if "nikhef" in asked.path else (200, {}, "")) as port,
         pytest.raises(AssertionError, match=r"it refuses cvmfs01\.nikhef\.nl, so"),
     ):
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
@@ -122,7 +124,7 @@ def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
 def test_a_403_that_is_not_the_caches_own_gets_no_advice_about_its_lists() -> None:
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
     with (
-        server(lambda asked: (403 if "nikhef" in asked.path else 200, {}, "")) as port,
+        http_server(lambda asked: (403 if "nikhef" in asked.path else 200, {}, "")) as port,
         pytest.raises(AssertionError, match=r"^it allows cvmfs01\.nikhef\.nl, but gets 403"),
     ):
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
@@ -157,22 +159,22 @@ def test_a_user_cannot_fail_verify_by_raising_an_alert(
         test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
 
 
-def test_a_queue_whose_nodes_are_down(program: Program) -> None:
-    program("sinfo", "echo a up down~; echo a up idle~")
+def test_a_queue_whose_nodes_are_down(fake_program: Program) -> None:
+    fake_program("sinfo", "echo a up down~; echo a up idle~")
     test_batch.test_partitions_take_jobs(HOST, {})
-    program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
+    fake_program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
     with pytest.raises(AssertionError, match="no job can start in a, b;"):
         test_batch.test_partitions_take_jobs(HOST, {})
 
 
-def test_only_a_paused_cloud_is_excused(program: Program) -> None:
+def test_only_a_paused_cloud_is_excused(fake_program: Program) -> None:
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
-    program("sinfo", "echo a up drained~; echo b up drained~; echo b up drained%")
+    fake_program("sinfo", "echo a up drained~; echo b up drained~; echo b up drained%")
     test_batch.test_partitions_take_jobs(HOST, variables)
-    program("sinfo", "echo a up drained; echo b down idle~")
+    fake_program("sinfo", "echo a up drained; echo b down idle~")
     with pytest.raises(AssertionError, match="no job can start in a, b;"):
         test_batch.test_partitions_take_jobs(HOST, variables)
-    program("sinfo", "echo a up idle~; echo b up idle~; echo b up inval")
+    fake_program("sinfo", "echo a up idle~; echo b up idle~; echo b up inval")
     with pytest.raises(AssertionError, match="Slurm refuses a worker in b;"):
         test_batch.test_partitions_take_jobs(HOST, variables)
 
@@ -187,21 +189,23 @@ def test_only_a_paused_cloud_is_excused(program: Program) -> None:
         ("up down", "up inval", "site"),
     ],
 )
-def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(program, home, remote, cause):
+def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(fake_program, home, remote, cause):
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
-    program("sinfo", f"echo a {home}; echo b {remote}")
+    fake_program("sinfo", f"echo a {home}; echo b {remote}")
     with pytest.raises(AssertionError) as failure:
         test_batch.test_partitions_take_jobs(HOST, variables)
     assert getattr(failure.value, "cause", "site") == cause
 
 
 def test_a_database_that_refuses_oned(
-    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "oned.conf"
     monkeypatch.setattr(test_mariadb, "ONED_CONF", str(file))
     refuse = 'echo "ERROR 1045 (28000): Access denied" >&2; exit 1'
-    program("mariadb", f"""[ "$MYSQL_PWD" = 'a"], b' ] || {{ {refuse}; }}; echo "$@" | grep -v ]""")
+    fake_program(
+        "mariadb", f"""[ "$MYSQL_PWD" = 'a"], b' ] || {{ {refuse}; }}; echo "$@" | grep -v ]"""
+    )
     text = '# DB = [ BACKEND = "x" ]\nDB = [\n BACKEND = "mysql", SERVER = "localhost", PORT = 0,\n'
     text += ' USER = "oneadmin", PASSWD = "a\\"], b", DB_NAME = "opennebula" ]\n'
     file.write_text(text)
@@ -212,9 +216,9 @@ def test_a_database_that_refuses_oned(
 
 
 def test_nrpe_without_its_plugin(
-    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    program("runuser", 'shift 3; exec "$@"')
+    fake_program("runuser", 'shift 3; exec "$@"')
     file = tmp_path / "nrpe.cfg"
     monkeypatch.setattr(test_monitoring, "NRPE_CONFIG", str(file))
     text = f"nrpe_user={getpass.getuser()}\ncommand[check_load]=echo WARNING 5%; exit 1\n"
@@ -226,13 +230,13 @@ def test_nrpe_without_its_plugin(
 
 
 def test_a_renewed_certificate_that_is_not_in_use(
-    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old, new = (trustme.CA().issue_cert("localhost") for _ in range(2))
     services = ({"name": "opennebula", "folder": str(tmp_path)},)
-    with server(lambda _: (200, {}, ""), old) as port:
+    with http_server(lambda _: (200, {}, ""), old) as port:
         monkeypatch.setattr(test_tls, "TLS_PORTS", (port,))
-        program("ss", f"echo LISTEN 0 5 127.0.0.1:{port} 0.0.0.0:*")
+        fake_program("ss", f"echo LISTEN 0 5 127.0.0.1:{port} 0.0.0.0:*")
         old.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
         test_tls.test_certificates_are_in_use(HOST, services)
         new.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
@@ -240,10 +244,12 @@ def test_a_renewed_certificate_that_is_not_in_use(
             test_tls.test_certificates_are_in_use(HOST, services)
 
 
-def test_an_inner_port_on_the_service_network(program: Program) -> None:
-    program("ss", "echo 'LISTEN 0 5 127.0.0.1:2633 0.0.0.0:*'; echo 'LISTEN 0 5 [::1]:2616 *:*'")
+def test_an_inner_port_on_the_service_network(fake_program: Program) -> None:
+    fake_program(
+        "ss", "echo 'LISTEN 0 5 127.0.0.1:2633 0.0.0.0:*'; echo 'LISTEN 0 5 [::1]:2616 *:*'"
+    )
     test_opennebula_frontend.test_inner_ports(HOST, {})
-    program("ss", "echo 'LISTEN 0 5 192.0.2.10:5030 0.0.0.0:*'")
+    fake_program("ss", "echo 'LISTEN 0 5 192.0.2.10:5030 0.0.0.0:*'")
     with pytest.raises(AssertionError, match="OneGate on port 5030"):
         test_opennebula_frontend.test_inner_ports(HOST, {})
 
@@ -255,7 +261,7 @@ def test_a_file_system_that_is_read_only(option: str) -> None:
 
         def run(self, command: str, folder: str) -> Any:
             script = f"mount -t tmpfs -o {option} none /var/log && {command % '/var/log'}"
-            done = alone(f"unshare --mount sh -c '{script}'")
+            done = run_in_new_netns(f"unshare --mount sh -c '{script}'")
             return type("Done", (), {"rc": done.returncode})
 
     with pytest.raises(AssertionError) if option == "ro" else contextlib.nullcontext():

@@ -21,7 +21,7 @@ from b2ct.remote.hosts import Hosts
 from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
 from tests.support.clusters import pair_answers, san_answers, sbd_answers
 from tests.support.sites.ha import SITE as PAIR
-from tests.support.sites.sbd import GOOD as CLUSTER
+from tests.support.sites.sbd import VALID_SBD_SITE as CLUSTER
 
 pytestmark = pytest.mark.integration
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from b2ct.verify.checks import test_consents
-from tests.support.verify.clients import HOST, Program, program
+from tests.support.verify.clients import HOST, Program, fake_program
 
-__all__ = ["program"]
+__all__ = ["fake_program"]
 
 
 def warnings(**variables: Any) -> list[str]:
@@ -41,46 +41,48 @@ def test_each_consent_is_named(variables: dict[str, Any], named: str) -> None:
     assert named in warning
 
 
-def test_the_mark_of_an_unfinished_installation_is_reported(program: Program) -> None:
-    program("vgs", "echo '  b2ct,b2ct-site-a,b2ct-keep-images'")
+def test_the_mark_of_an_unfinished_installation_is_reported(fake_program: Program) -> None:
+    fake_program("vgs", "echo '  b2ct,b2ct-site-a,b2ct-keep-images'")
     test_consents.test_the_installation_has_ended(HOST)
-    program("vgs", "echo '  b2ct,b2ct-site-a' '  b2ct_data,b2ct-unfinished,b2ct-site-a'")
+    fake_program("vgs", "echo '  b2ct,b2ct-site-a' '  b2ct_data,b2ct-unfinished,b2ct-site-a'")
     with pytest.raises(AssertionError, match="vgchange --deltag b2ct-unfinished b2ct_data"):
         test_consents.test_the_installation_has_ended(HOST)
 
 
-def test_a_kept_volume_outside_the_group_is_reported(program: Program) -> None:
+def test_a_kept_volume_outside_the_group_is_reported(fake_program: Program) -> None:
     given: list[str] = []
-    program("lvs", "exit 5")
+    fake_program("lvs", "exit 5")
     variables = {"base_keep_volumes": {"root": False, "images": True}}
     test_consents.test_kept_volumes_are_protected(HOST, variables, given.append)
     assert len(given) == 1 and "images" in given[0] and "root" not in given[0]
 
 
-def test_a_volume_whose_formatting_was_interrupted_is_reported(program: Program) -> None:
+def test_a_volume_whose_formatting_was_interrupted_is_reported(fake_program: Program) -> None:
     given: list[str] = []
-    program("ls", "exit 2")
+    fake_program("ls", "exit 2")
     test_consents.test_no_step_was_left_out(HOST, given.append)
     assert given == []
-    program("ls", "echo database")
-    program("grep", "exit 0")  # and no check-scrub says that the disk is clean
+    fake_program("ls", "echo database")
+    fake_program("grep", "exit 0")  # and no check-scrub says that the disk is clean
     test_consents.test_no_step_was_left_out(HOST, given.append)
     assert "database" in given[0] and "check-scrub" in given[1]
 
 
-def test_a_volume_on_the_wrong_disk_or_without_its_options_is_reported(program: Program) -> None:
+def test_a_volume_on_the_wrong_disk_or_without_its_options_is_reported(
+    fake_program: Program,
+) -> None:
     variables = {
         "b2ct_volumes": {"images": {"disk": "data"}},
         "base_mount_options": {"/srv": ["noatime", "nodev"]},
     }
     given: list[str] = []
-    program("lvs", "echo '  b2ct,images'")
-    program("findmnt", "exit 1")
+    fake_program("lvs", "echo '  b2ct,images'")
+    fake_program("findmnt", "exit 1")
     test_consents.test_volumes_are_as_described(HOST, variables, given.append)
     assert "images in the volume group b2ct_data" in given[0] and "no line for /srv" in given[1]
-    program("lvs", "echo '  b2ct_data,images'")
-    program("findmnt", "echo defaults,nodev")
+    fake_program("lvs", "echo '  b2ct_data,images'")
+    fake_program("findmnt", "echo defaults,nodev")
     with pytest.raises(AssertionError, match="lacks noatime for /srv"):
         test_consents.test_volumes_are_as_described(HOST, variables, pytest.fail)
-    program("findmnt", "echo nodev,noatime")
+    fake_program("findmnt", "echo nodev,noatime")
     test_consents.test_volumes_are_as_described(HOST, variables, pytest.fail)

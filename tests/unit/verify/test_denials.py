@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.verify.checks import test_base
-from tests.support.verify.clients import HOST, program  # noqa: F401 - a fixture
+from tests.support.verify.clients import HOST, fake_program  # noqa: F401 - a fixture
 
 NODE = SimpleNamespace(
     file=lambda _: SimpleNamespace(exists=True), run=HOST.run, run_expect=HOST.run_expect
@@ -29,12 +29,12 @@ def avc(source, *, verdict="denied", name="b2ct.prom"):
 
 
 @pytest.fixture
-def warnings(program, tmp_path):  # noqa: F811 - the fixture
+def warnings(fake_program, tmp_path):  # noqa: F811 - the fixture
     def run(*lines, auditd=0, error=""):
         (tmp_path / "log").write_text("".join(f"{line}\n" for line in lines))
-        program("systemctl", f"exit {auditd}")
+        fake_program("systemctl", f"exit {auditd}")
         # It ends with 1 if nothing matches.
-        program("ausearch", f'echo "{error}" >&2; grep . {tmp_path}/log')
+        fake_program("ausearch", f'echo "{error}" >&2; grep . {tmp_path}/log')
         found = []
         test_base.test_selinux_denies_nothing(NODE, found.append)
         return found

@@ -19,7 +19,7 @@ from b2ct.node.temporary_user import temporary_user
 from b2ct.verify.checks import test_rocci
 from tests.containers.places import SCENARIOS
 from tests.support.doubles.oned import Oned
-from tests.support.verify.clients import HOST, server
+from tests.support.verify.clients import HOST, http_server
 
 pytestmark = pytest.mark.integration
 
@@ -60,7 +60,7 @@ def rocci(oned, tmp_path, monkeypatch):
             return status, {}, text
 
         tls = None if use_socket else authority.issue_cert(certificate)
-        with server(answer, tls, "socket" if use_socket else "") as port:
+        with http_server(answer, tls, "socket" if use_socket else "") as port:
             variables = {
                 "rocci_enabled": True,
                 "rocci_names": ["127.0.0.1"],

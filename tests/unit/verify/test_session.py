@@ -8,12 +8,14 @@ from pathlib import Path
 import pytest
 
 from b2ct.remote.connection import CommandTimeoutError, Connection, SessionBackend
-from tests.support.waiting import FAR_S
+from tests.support.waiting import LONG_TIMEOUT_S
 
 
 @pytest.fixture
 def backend(tmp_path: Path) -> Iterator[SessionBackend]:
-    made = SessionBackend(Connection("localhost", local=True, become=False), tmp_path, FAR_S)
+    made = SessionBackend(
+        Connection("localhost", local=True, become=False), tmp_path, LONG_TIMEOUT_S
+    )
     yield made
     if made._session is not None:
         made._session.close()
@@ -35,7 +37,7 @@ def test_a_slow_command_ends_the_session_and_the_next_one_has_another(
     backend._timeout_s = 0.1
     with pytest.raises(CommandTimeoutError, match="no answer within 0 s to: sleep 5"):
         backend.run("sleep 5")
-    backend._timeout_s = FAR_S
+    backend._timeout_s = LONG_TIMEOUT_S
     assert backend.run("echo again").stdout == "again\n"
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from b2ct import verify
-from tests.support.doubles.ssh_vms import Cloud, small_cloud, ssh_server
-from tests.support.verify.vm_report import report
+from tests.support.doubles.ssh_vms import SmallCloud, find_or_unpack_sshd, small_cloud
+from tests.support.verify.vm_report import verify_with_template
 
 pytestmark = pytest.mark.slow
 
@@ -22,16 +22,18 @@ NETWORK = {
 
 
 @pytest.fixture
-def cloud(tmp_path: Path) -> Iterator[Cloud]:
-    with small_cloud(ssh_server(tmp_path), tmp_path) as one:
+def cloud(tmp_path: Path) -> Iterator[SmallCloud]:
+    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as one:
         yield one
 
 
-def checked(cloud: Cloud) -> verify.Report:
-    return report(cloud, None, "virtual_networks", opennebula_objects_networks=[NETWORK])[0]
+def checked(cloud: SmallCloud) -> verify.Report:
+    return verify_with_template(
+        cloud, None, "virtual_networks", opennebula_objects_networks=[NETWORK]
+    )[0]
 
 
-def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: Cloud) -> None:
+def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: SmallCloud) -> None:
     def said() -> str:
         return " ".join(verify.text(checked(cloud)).split())
 
@@ -53,13 +55,15 @@ def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: Cloud) -> N
     ] * 3
 
 
-def test_what_unguarded_changes_have_left_is_found(cloud: Cloud) -> None:
+def test_what_unguarded_changes_have_left_is_found(cloud: SmallCloud) -> None:
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
     cloud.call("one.vn.update", 0, "VN_MAD=fw\nPHYDEV=bond0\nVLAN_ID=30\nBRIDGE=br-new", 1)
     overlay = "NAME=o\nVN_MAD=vxlan\nPHYDEV=bond0\nAUTOMATIC_VLAN_ID=YES\nBRIDGE=br-new"
     cloud.call("one.vn.allocate", overlay, -1)
     networks = [NETWORK, {"name": "o", "vn_mad": "vxlan", "reserved_ids": [3]}]
-    checks = report(cloud, None, "virtual_networks", opennebula_objects_networks=networks)[0]
+    checks = verify_with_template(
+        cloud, None, "virtual_networks", opennebula_objects_networks=networks
+    )[0]
     text = " ".join(verify.text(checks).split())
     assert "o has bond0.3 (vxlan) in the bridge br-new" in text
     assert "o has the automatic ID 3" in text
@@ -67,19 +71,21 @@ def test_what_unguarded_changes_have_left_is_found(cloud: Cloud) -> None:
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
 
 
-def test_vms_at_risk_are_found_on_a_network_that_does_not_filter(cloud: Cloud) -> None:
+def test_vms_at_risk_are_found_on_a_network_that_does_not_filter(cloud: SmallCloud) -> None:
     cloud.call("one.vn.update", 0, 'VN_MAD="802.1Q"\nPHYDEV=bond0\nVLAN_ID=30', 1)
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
     cloud.call("one.vn.update", 0, "VN_MAD=bridge", 1)
     networks = [{"name": "vms", "vn_mad": "bridge"}]
-    checks = report(cloud, None, "virtual_networks", opennebula_objects_networks=networks)[0]
+    checks = verify_with_template(
+        cloud, None, "virtual_networks", opennebula_objects_networks=networks
+    )[0]
     text = " ".join(verify.text(checks).split())
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
     assert [check.outcome for check in checks.checks].count(verify.Outcome.SKIPPED) == 2
 
 
-def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: Cloud) -> None:
+def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
     addresses = "AR=[TYPE=IP4,IP=10.9.0.1,SIZE=2]"
     cloud.call("one.vn.allocate", f"NAME=reserved\nVN_MAD=bridge\nBRIDGE=br0\n{addresses}", -1)
     # The simulator has no reservations. oned marks their NICs like this (VirtualNetwork.cc).

@@ -7,22 +7,22 @@ from pathlib import Path
 import pytest
 
 from b2ct import verify
-from tests.support.doubles.oned.stage import Stage
-from tests.support.doubles.ssh_vms import small_cloud, ssh_server
-from tests.support.verify.vm_report import report
+from tests.support.doubles.oned.stage import OnedStage
+from tests.support.doubles.ssh_vms import find_or_unpack_sshd, small_cloud
+from tests.support.verify.vm_report import verify_with_template
 
 pytestmark = pytest.mark.slow
 
 
 def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Path) -> None:
-    with small_cloud(ssh_server(tmp_path), tmp_path) as cloud:
+    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as cloud:
         cloud.call("one.datastore.update", 0, "TM_MAD=qcow2", 1)
-        stage = Stage(cloud.oned, "node2")
+        stage = OnedStage(cloud.oned, "node2")
         for number, driver in enumerate(("qcow2", "local")):
-            stage.machine("node2", more="DISK=[IMAGE_ID=0]")
+            stage.add_vm("node2", extra_template="DISK=[IMAGE_ID=0]")
             vm = cloud.oned.world.get("vm", number)
             vm["history"][-1] |= {"DS_ID": 0, "TM_MAD": "qcow2"}
             dict(vm["machine"])["DISK"]["TM_MAD"] = driver
-        checks, _ = report(cloud, None, "storage_contents")
+        checks, _ = verify_with_template(cloud, None, "storage_contents")
     text = " ".join(verify.text(checks).split())
     assert "a disk with the driver local on a shared file system: 1 (see" in text, text

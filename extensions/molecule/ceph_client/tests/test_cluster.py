@@ -13,7 +13,7 @@ from b2ct.derived.datastores import datastores
 from b2ct.load import load_site
 from tests.containers import secrets
 from tests.containers.places import SCENARIOS
-from tests.support.media.boot_sector import GREETING, SECTOR, domain
+from tests.support.media.boot_sector import GREETING, SECTOR, domain_xml
 from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "ceph_client"
@@ -44,7 +44,7 @@ def boot_vm_from_clone(name: str) -> None:
 <auth username="{DATASTORE["CEPH_USER"]}">
 <secret type="ceph" uuid="{DATASTORE["CEPH_SECRET"]}"/></auth></disk>"""
     log = f"/var/log/libvirt/qemu/{name}.serial"
-    as_oneadmin(f"echo '{domain(name, disk, log)}' >{name}.xml")
+    as_oneadmin(f"echo '{domain_xml(name, disk, log)}' >{name}.xml")
     as_oneadmin(f"virsh -c qemu:///system create {name}.xml")
     until("it has started", lambda: GREETING in NODE.file(log).content_string, pause_s=1)
 

@@ -11,7 +11,7 @@ by itself: ``python -m tests.support.doubles.oned --help`` here, ``python3 -m on
 """
 
 from .faults import Fault
-from .lifecycle import Fate
+from .lifecycle import VmBehaviour
 from .server import Oned
 
-__all__ = ["Fate", "Fault", "Oned"]
+__all__ = ["Fault", "Oned", "VmBehaviour"]

@@ -6,7 +6,7 @@ from typing import Any
 
 from . import attributes as attrs
 from .core import now
-from .vms import _record, vm_xml
+from .vms import _history_xml, vm_xml
 
 
 def _visible_vms(oned: Any, user: Any, owner_id: int) -> list[Any]:
@@ -18,7 +18,7 @@ def _visible_vms(oned: Any, user: Any, owner_id: int) -> list[Any]:
 def history(oned: Any, user: Any, owner_id: int, start: int, end: int) -> str:
     """Return the XML of whole history records that overlap a period, each with the current VM."""
     records = (
-        _record(vm, record, True).removesuffix("</HISTORY>")
+        _history_xml(vm, record, True).removesuffix("</HISTORY>")
         + f"{vm_xml(oned.world, vm | {'history': []})}</HISTORY>"
         for vm in _visible_vms(oned, user, owner_id)
         for record in vm["history"]

@@ -8,7 +8,7 @@ import time
 from typing import Any
 
 from . import attributes as attrs
-from .logins import Logins
+from .logins import Authenticator
 
 AUTHENTICATION = 0x0100
 AUTHORIZATION = 0x0200
@@ -80,7 +80,7 @@ class World:
     ) -> None:
         self.release = tuple(int(part) for part in version.split(".")[:2])
         self.host_delay = host_delay
-        self.logins = Logins()
+        self.logins = Authenticator()
         self.image_delay = image_delay
         self.datastore_location = "/var/lib/one//datastores"
         self.data = data or {"last": {}, "objects": {kind: {} for kind in KINDS}}
@@ -167,7 +167,7 @@ class World:
     def _denial_message(self, user: dict[str, Any], op: str, kind: str, oid: int) -> str:
         """Return oned's "Not authorized" message for an operation, or "" if it is allowed."""
         obj = None if oid < 0 else self.get(kind, oid)
-        from .people import RIGHTS, allows
+        from .people import RIGHTS, acl_allows
 
         # A lock also blocks oneadmin (AclManager::oneadmin_authorize), but it never blocks reading.
         op, ignores_lock, _ = op.partition("_NO_LCK")
@@ -175,7 +175,7 @@ class World:
         if not is_locked and (
             self.is_admin(user)
             or (obj is not None and self._granted(user, op, kind, obj))
-            or allows(self, user, op, kind, obj)
+            or acl_allows(self, user, op, kind, obj)
         ):
             return ""
         id_suffix = f" [{oid}]" if oid >= 0 else ""

@@ -1,17 +1,17 @@
-"""b2ct's client of oned, without ssh and HTTP."""
+"""b2ct's oned client, connected to the fake oned without ssh or HTTP."""
 
 from xml.etree.ElementTree import fromstring
 
 from b2ct.opennebula.oned import Oned, RefusedError
 
 
-class Direct(Oned):
-    """Has the double in place of its relay, and lets its machines go on at each call."""
+class DirectOned(Oned):
+    """An oned client that calls the fake oned in-process, and advances its VMs before each call."""
 
     def call(self, method, *arguments):
         self._relay.tick()
-        answer = fromstring(self._relay.call(method, ["oneadmin:correct-horse", *arguments]))
-        good, value = (one[0].text for one in answer.findall(".//data/value")[:2])
-        if good != "1":
+        response = fromstring(self._relay.call(method, ["oneadmin:correct-horse", *arguments]))
+        succeeded, value = (field[0].text for field in response.findall(".//data/value")[:2])
+        if succeeded != "1":
             raise RefusedError(value)
         return value

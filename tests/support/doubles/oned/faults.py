@@ -1,4 +1,4 @@
-"""What a test can make go wrong."""
+"""Faults that a test can inject into calls to the fake oned."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ from dataclasses import dataclass
 
 @dataclass
 class Fault:
-    """Something that goes wrong with calls of a method.
+    """A fault injected into calls of an XML-RPC method.
 
-    ``kind`` is one of ``refuse`` (answer ``code`` and ``words``), ``drop-before`` (the connection
-    ends and nothing was done), ``drop-after`` (it was done, and the connection ends before the
-    answer), ``silence`` (no answer for ``seconds``), ``garbage`` (an answer that is no XML-RPC),
-    ``bomb`` (an answer that declares entities) and ``502`` (as a proxy without oned).
+    ``kind`` is ``refuse`` (answer with ``code`` and ``words``), ``drop-before`` (close the
+    connection without running the call), ``drop-after`` (run the call, then close the connection
+    without answering), ``silence`` (no answer for ``seconds``), ``garbage`` (an answer that is not
+    XML-RPC), ``bomb`` (an answer that declares XML entities) or ``502`` (like a proxy whose oned is
+    down).
     """
 
     method: str
@@ -21,11 +22,11 @@ class Fault:
     code: int = 0x2000
     words: str = "it does not want to"
     seconds: float = 2.0
-    #: Calls of the method that pass before the fault strikes.
+    #: Number of calls of the method that succeed before the fault triggers.
     after: int = 0
 
-    def strikes(self, method: str) -> bool:
-        """Whether the fault befalls this call; counts."""
+    def triggers(self, method: str) -> bool:
+        """Return whether the fault applies to this call, and count the call."""
         if method != self.method or self.times <= 0:
             return False
         if self.after > 0:

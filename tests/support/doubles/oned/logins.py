@@ -1,4 +1,4 @@
-"""Who a login is: UserPool::authenticate, and the drivers of accounts that act for others."""
+"""Authentication in the fake oned: UserPool::authenticate and the server auth drivers."""
 
 from __future__ import annotations
 
@@ -13,76 +13,92 @@ from typing import Any
 from xml.sax.saxutils import escape
 
 
-def cipher(hashed: str, data: bytes, *options: str) -> bytes:
-    """Encrypt as server_cipher_auth.rb does, or decrypt with -d. The keys are those of tests."""
-    key = ["-K", hashed[:32].encode().hex(), "-iv", hashed[:16].encode().hex()]
-    argv = ["openssl", "enc", "-aes-256-cbc", *key, *options]
-    done = subprocess.run(argv, input=data, capture_output=True, check=False)
-    return b"" if done.returncode else done.stdout
+def run_server_cipher(password_hash: str, data: bytes, *options: str) -> bytes:
+    """Encrypt as server_cipher_auth.rb does, or decrypt with ``-d``. For test keys only."""
+    key_options = [
+        "-K",
+        password_hash[:32].encode().hex(),
+        "-iv",
+        password_hash[:16].encode().hex(),
+    ]
+    argv = ["openssl", "enc", "-aes-256-cbc", *key_options, *options]
+    result = subprocess.run(argv, input=data, capture_output=True, check=False)
+    return b"" if result.returncode else result.stdout
 
 
-def token(hashed: str, text: str, encoding: str = "utf-8") -> str:
-    """Return a token of serveradmin, whose password has this hash."""
-    return base64.b64encode(cipher(hashed, text.encode(encoding))).decode()
+def serveradmin_token(password_hash: str, text: str, encoding: str = "utf-8") -> str:
+    """Return ``text`` encrypted as a token of serveradmin, given its password hash."""
+    return base64.b64encode(run_server_cipher(password_hash, text.encode(encoding))).decode()
 
 
-class Logins:
-    """The settings are those of the package's oned.conf."""
+class Authenticator:
+    """Authenticates session strings as oned does with the packaged oned.conf."""
 
     def __init__(self) -> None:
         self.authn = ["ssh", "x509", "ldap", "server_cipher", "server_x509", "saml"]
         self.session_s = 900
-        #: remotes/auth, for the drivers that are not the vendor's.
+        #: The remotes/auth directory, for drivers that OpenNebula does not ship.
         self.drivers: Path | None = None
         self._sessions: dict[int, tuple[tuple[str, ...], float]] = {}
 
     def user(self, world: Any, session: str) -> dict[str, Any] | None:
+        """Return the user that a ``name:secret`` session string authenticates, or None."""
         name, _, secret = session.partition(":")
         user = world.named("user", name)
         if user is None or not user["enabled"]:
             return None
         if user["driver"].startswith("server"):
-            return self._for_another(world, user, secret)
-        core = user["driver"] == "core"
-        given = hashlib.sha256(secret.encode()).hexdigest() if core else secret
-        if not secrets.compare_digest(user["password"].encode(), given.encode()):
+            return self._impersonate(world, user, secret)
+        is_core = user["driver"] == "core"
+        presented = hashlib.sha256(secret.encode()).hexdigest() if is_core else secret
+        if not secrets.compare_digest(user["password"].encode(), presented.encode()):
             return None
-        self._remember(user, secret)
+        self._cache_session(user, secret)
         return user
 
-    def _for_another(self, world: Any, server: Any, text: str) -> dict[str, Any] | None:
-        """oned asks neither whether the user is enabled, nor whether it is in the group."""
-        found = re.fullmatch(r"([^:]*):(?:(-?\d+):)?([^:]*)", text)
-        user = found and world.named("user", found[1])
-        if not found or not user:
+    def _impersonate(
+        self, world: Any, server_user: Any, credential_text: str
+    ) -> dict[str, Any] | None:
+        """Return the user that a server account acts for with ``user[:gid]:token``, or None.
+
+        oned checks neither that the user is enabled nor that it belongs to the group.
+        """
+        match = re.fullmatch(r"([^:]*):(?:(-?\d+):)?([^:]*)", credential_text)
+        user = match and world.named("user", match[1])
+        if not match or not user:
             return None
-        kept, end = self._sessions.get(user["id"], ((), 0.0))
-        if kept != (found[3], user["password"], user["driver"]) or time.time() >= end:
-            if not self._driver_accepts(server, found[3]):
+        credentials, expires_at = self._sessions.get(user["id"], ((), 0.0))
+        if credentials != (match[3], user["password"], user["driver"]) or time.time() >= expires_at:
+            if not self._driver_accepts(server_user, match[3]):
                 return None
-            self._remember(user, found[3])
-        group = int(found[2] or -1)
-        return user if group == -1 else user | {"gid": group, "groups": [group]}
+            self._cache_session(user, match[3])
+        group_id = int(match[2] or -1)
+        return user if group_id == -1 else user | {"gid": group_id, "groups": [group_id]}
 
-    def _remember(self, user: Any, secret: str) -> None:
-        # A new password or driver ends the session.
-        kept = secret, user["password"], user["driver"]
-        self._sessions[user["id"]] = kept, time.time() + self.session_s
+    def _cache_session(self, user: Any, secret: str) -> None:
+        # Changing the password or the driver invalidates the cached session.
+        credentials = secret, user["password"], user["driver"]
+        self._sessions[user["id"]] = credentials, time.time() + self.session_s
 
-    def _driver_accepts(self, server: Any, secret: str) -> bool:
-        driver = server["driver"]
+    def _driver_accepts(self, server_user: Any, secret: str) -> bool:
+        """Return whether the server account's auth driver accepts the token."""
+        driver = server_user["driver"]
         if driver not in self.authn:
             return False
         if driver == "server_cipher":
-            text = cipher(server["password"], secret.encode(), "-d", "-a", "-A")
-            found = re.fullmatch(rb"([^:]*):.*:(\d+)", text)
-            return bool(found and found[1] == server["name"].encode()) and (
-                time.time() < int(found[2])
+            text = run_server_cipher(server_user["password"], secret.encode(), "-d", "-a", "-A")
+            match = re.fullmatch(rb"([^:]*):.*:(\d+)", text)
+            return bool(match and match[1] == server_user["name"].encode()) and (
+                time.time() < int(match[2])
             )
         program = self.drivers and self.drivers / driver / "authenticate"
         if not (program and program.is_file()):
             return False
-        fields = {"USERNAME": server["name"], "PASSWORD": server["password"], "SECRET": secret}
+        fields = {
+            "USERNAME": server_user["name"],
+            "PASSWORD": server_user["password"],
+            "SECRET": secret,
+        }
         xml = "".join(f"\n  <{tag}>{escape(value)}</{tag}>" for tag, value in fields.items())
         text = f"<AUTHN>{xml}\n</AUTHN>".encode()
         return (

@@ -1,7 +1,7 @@
-"""The table of methods: what each takes, and who does it.
+"""The XML-RPC methods of the fake oned: the signature and handler of each.
 
-The signature leaves out the login; what follows ``?`` may be missing. ``s`` is a text, ``i`` a
-whole number, ``b`` a truth value, ``A`` an array.
+A signature omits the session string. ``s`` is a string, ``i`` an integer, ``b`` a boolean and ``A``
+an array; the arguments after ``?`` are optional.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from . import (
     security_groups,
     texts,
     things,
+    vms,
 )
-from . import attributes as at
-from . import vms as machines
+from . import attributes as attrs
 from .core import API, AUTHORIZATION, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]
-_XML = {
+_XML_RENDERERS = {
     "backupjob": backup_jobs.xml,
     "cluster": things.cluster_xml,
     "datastore": datastores.datastore_xml,
@@ -43,10 +43,10 @@ _XML = {
     "secgroup": texts.secgroup_xml,
     "template": texts.template_xml,
     "user": people.user_xml,
-    "vm": machines.vm_xml,
+    "vm": vms.vm_xml,
     "vn": networks.vn_xml,
 }
-#: kind -> (root of the pool's XML, what its method takes)
+#: kind -> (root element of the pool's XML, signature of the pool's info method)
 _POOLS = {
     "backupjob": ("BACKUPJOB_POOL", "iii"),
     "cluster": ("CLUSTER_POOL", ""),
@@ -70,8 +70,8 @@ _AFTER_UPDATE = {
     "secgroup": texts.secgroup_updated,
     "vn": networks.vn_updated,
 }
-#: The ``…_ENCRYPTED_ATTR`` of oned.conf. Templates take those of machines (VMTemplatePool.cc).
-ENCRYPTED = {
+#: The ``…_ENCRYPTED_ATTR`` of oned.conf. Templates use the list for VMs (VMTemplatePool.cc).
+ENCRYPTED_ATTRIBUTES = {
     "datastore": {"RESTIC_PASSWORD", "NETAPP_PASS", "PUREFA_API_TOKEN"},
     "template": {"CONTEXT/PASSWORD"},
     "user": {"SSH_PRIVATE_KEY", "SSH_PASSPHRASE"},
@@ -79,141 +79,178 @@ ENCRYPTED = {
 }
 
 
-def _encrypted(kind: str, one: Any) -> Any:
-    """Give a copy of an object with base64 of something else in place of its secrets."""
+def _with_encrypted_secrets(kind: str, resource: Any) -> Any:
+    """Return a copy of an object with each secret replaced by the base64 of its hash."""
 
-    def cipher(path: str, value: str) -> str:
-        secret = path in ENCRYPTED.get(kind, ())
-        return base64.b64encode(bytes.fromhex(sha256(value))).decode() if secret else value
+    def fake_encrypt(path: str, value: str) -> str:
+        is_secret = path in ENCRYPTED_ATTRIBUTES.get(kind, ())
+        return base64.b64encode(bytes.fromhex(sha256(value))).decode() if is_secret else value
 
-    parts = {key: at.map_values(one[key], cipher) for key in ("template", "machine") if key in one}
-    return {**one, **parts}
+    templates = {
+        key: attrs.map_values(resource[key], fake_encrypt)
+        for key in ("template", "machine")
+        if key in resource
+    }
+    return {**resource, **templates}
 
 
-def _sweep(oned: Any) -> None:
+def _purge_deleted(oned: Any) -> None:
     images.image_sweep(oned.world)
     networks.vn_sweep(oned.world)
 
 
-def _info(kind: str) -> Callable[..., str]:
+def _info_handler(kind: str) -> Callable[..., str]:
+    """Return the handler of ``one.KIND.info``; only admins can have secrets decrypted."""
+
     def info(oned: Any, user: Any, oid: int, *flags: bool) -> str:
-        _sweep(oned)
+        _purge_deleted(oned)
         if kind == "user" and oid == -1:
             oid = user["id"]
         oned.world.may(user, "USE_NO_LCK", kind, oid)
-        one = oned.world.get(kind, oid)
-        # A template's first flag is "extended".
+        resource = oned.world.get(kind, oid)
+        # For templates, the first flag is "extended" and the second is "decrypt".
         decrypt = any(flags[1:2] if kind == "template" else flags[:1]) and oned.world.is_admin(user)
-        return str(_XML[kind](oned.world, one if decrypt else _encrypted(kind, one)))
+        return str(
+            _XML_RENDERERS[kind](
+                oned.world, resource if decrypt else _with_encrypted_secrets(kind, resource)
+            )
+        )
 
     return info
 
 
-def _selected(
-    world: World, kind: str, user: Any, whose: int, first: int, last: int, state: int = -2
+def _visible_objects(
+    world: World,
+    kind: str,
+    user: Any,
+    owner_filter: int,
+    start_id: int,
+    end_id: int,
+    state: int = -2,
 ) -> list[Any]:
-    """Give the objects that a caller may see, newest first.
+    """Return the objects that match a pool filter and that the user may see, newest first.
 
-    :param whose: -4 of the caller's group, -3 the caller's, -2 all, -1 the caller's and of its
-        groups; from 0 on, a user's number.
-    :param first: the lowest number; with a ``last`` below -1, how many objects to pass over.
-    :param last: the highest number; below -1, how many objects to give.
-    :param state: of machines: their state, -1 any but done, -2 any.
+    ``owner_filter`` is -4 for the user's primary group, -3 for the user's own objects, -2 for all,
+    -1 for the user's own and those of its groups, or else an owner's user ID.
+
+    ``start_id`` and ``end_id`` bound the IDs. If ``end_id`` is below -1, they paginate instead:
+    skip ``start_id`` objects and return ``-end_id`` objects.
+
+    ``state`` filters VMs: a state, -1 for any but DONE, or -2 for any.
     """
-    if whose < -4:
+    if owner_filter < -4:
         raise RefusalError(API, "Incorrect filter_flag")
-    found = []
-    for one in sorted(world.pool(kind).values(), key=lambda one: -one["id"]):
-        mine = one["uid"] == user["id"]
-        group = one["gid"]
+    visible = []
+    for resource in sorted(world.pool(kind).values(), key=lambda resource: -resource["id"]):
+        is_owner = resource["uid"] == user["id"]
+        group_id = resource["gid"]
         if not {
-            -4: group == user["gid"],
-            -3: mine,
+            -4: group_id == user["gid"],
+            -3: is_owner,
             -2: True,
-            -1: mine or group in user["groups"],
-        }.get(whose, one["uid"] == whose):
+            -1: is_owner or group_id in user["groups"],
+        }.get(owner_filter, resource["uid"] == owner_filter):
             continue
-        if (state == -1 and one["state"] == 6) or (state >= 0 and one["state"] != state):
+        if (state == -1 and resource["state"] == 6) or (state >= 0 and resource["state"] != state):
             continue
-        if last >= -1 and first != -1 and (one["id"] < first or (last >= 0 and one["id"] > last)):
+        if (
+            end_id >= -1
+            and start_id != -1
+            and (resource["id"] < start_id or (end_id >= 0 and resource["id"] > end_id))
+        ):
             continue
         try:
-            world.may(user, "USE_NO_LCK", kind, one["id"])
+            world.may(user, "USE_NO_LCK", kind, resource["id"])
         except RefusalError:
             continue
-        found.append(one)
-    return found[max(first, 0) :][:-last] if last < -1 else found
+        visible.append(resource)
+    return visible[max(start_id, 0) :][:-end_id] if end_id < -1 else visible
 
 
-def _pool(kind: str) -> Callable[..., str]:
+def _pool_handler(kind: str) -> Callable[..., str]:
+    """Return the handler of ``one.KINDpool.info``."""
     root, _ = _POOLS[kind]
 
-    def pool(oned: Any, user: Any, whose: int = -2, first: int = -1, last: int = -1) -> str:
-        _sweep(oned)
-        shown = ""
-        for one in _selected(oned.world, kind, user, whose, first, last):
-            shown += _XML[kind](oned.world, _encrypted(kind, one), False)
+    def pool(
+        oned: Any, user: Any, owner_filter: int = -2, start_id: int = -1, end_id: int = -1
+    ) -> str:
+        _purge_deleted(oned)
+        xml = ""
+        for resource in _visible_objects(oned.world, kind, user, owner_filter, start_id, end_id):
+            xml += _XML_RENDERERS[kind](oned.world, _with_encrypted_secrets(kind, resource), False)
             if kind in ("user", "group"):
-                quotas = people.quotas_xml(oned.world, one)
-                shown += f"<QUOTAS><ID>{one['id']}</ID>{quotas}</QUOTAS>"
+                quotas = people.quotas_xml(oned.world, resource)
+                xml += f"<QUOTAS><ID>{resource['id']}</ID>{quotas}</QUOTAS>"
             if kind == "group":
-                shown += people.vlan_rules(oned.world, one)
+                xml += people.vlan_rules_xml(oned.world, resource)
         if kind in ("user", "group"):
-            shown += people.default_quotas(kind)
-        return f"<{root}>{shown}</{root}>"
+            xml += people.default_quotas_xml(kind)
+        return f"<{root}>{xml}</{root}>"
 
     return pool
 
 
-def _machine_pool(extended: bool) -> Callable[..., str]:
-    def pool(oned: Any, user: Any, whose: int, first: int, last: int, state: int,
+def _vm_pool_handler(extended: bool) -> Callable[..., str]:
+    """Return the handler of ``one.vmpool.info`` or ``one.vmpool.infoextended``."""
+
+    def pool(oned: Any, user: Any, owner_filter: int, start_id: int, end_id: int, state: int,
              query: str = "") -> str:  # fmt: skip
-        """Give the machines of a state; -1 is any but done, -2 any."""
+        """Return the XML of the VMs in a state; -1 is any but DONE, -2 is any."""
         if not -2 <= state <= 11:
             raise RefusalError(API, "Incorrect filter_flag, state")
         if query:
             raise RefusalError(INTERNAL, "JSON query search is not supported by the SQL backend")
-        found = _selected(oned.world, "vm", user, whose, first, last, state)
-        shown = "".join(
-            machines.vm_xml(oned.world, _encrypted("vm", one), extended, listed=True)
-            for one in found
+        matching_vms = _visible_objects(
+            oned.world, "vm", user, owner_filter, start_id, end_id, state
         )
-        return f"<VM_POOL>{shown}</VM_POOL>"
+        xml = "".join(
+            vms.vm_xml(oned.world, _with_encrypted_secrets("vm", vm), extended, in_pool=True)
+            for vm in matching_vms
+        )
+        return f"<VM_POOL>{xml}</VM_POOL>"
 
     return pool
 
 
-def _update(kind: str) -> Callable[..., int]:
-    def update(oned: Any, user: Any, oid: int, text: str, how: int = 0) -> int:
-        _sweep(oned)
+def _update_handler(kind: str) -> Callable[..., int]:
+    """Return the handler of ``one.KIND.update``; update type 0 replaces and 1 merges."""
+
+    def update(oned: Any, user: Any, oid: int, template_text: str, update_type: int = 0) -> int:
+        _purge_deleted(oned)
         oned.world.may(user, "MANAGE", kind, oid)
-        if how not in (0, 1):
+        if update_type not in (0, 1):
             raise RefusalError(API, "Wrong update type")
-        one = oned.world.get(kind, oid)
-        newer = oned.world.read_template(text, "Cannot update template. ")
-        before = list(one["template"])
-        if how == 0:
-            one["template"] = newer
+        resource = oned.world.get(kind, oid)
+        new_template = oned.world.read_template(template_text, "Cannot update template. ")
+        old_template = list(resource["template"])
+        if update_type == 0:
+            resource["template"] = new_template
         else:
-            at.merge(one["template"], newer)
-        if kind in ("backupjob", "image", "user"):  # their templates keep one value of a name
-            one["template"] = [list(pair) for pair in dict(one["template"]).items()]
+            attrs.merge(resource["template"], new_template)
+        if kind in ("backupjob", "image", "user"):  # their templates keep one value per name
+            resource["template"] = [list(pair) for pair in dict(resource["template"]).items()]
         try:
-            after = _AFTER_UPDATE.get(kind)
-            if after is not None:
-                after(oned.world, one, before)
+            after_update = _AFTER_UPDATE.get(kind)
+            if after_update is not None:
+                after_update(oned.world, resource, old_template)
         except RefusalError:
-            one["template"] = before
+            resource["template"] = old_template
             raise
         if kind == "host":
             for mad in ("IM_MAD", "VM_MAD"):
-                at.put(one["template"], mad, at.get(one["template"], mad) or at.get(before, mad))
+                attrs.put(
+                    resource["template"],
+                    mad,
+                    attrs.get(resource["template"], mad) or attrs.get(old_template, mad),
+                )
         return oid
 
     return update
 
 
-def _delete(kind: str, op: str) -> Callable[..., int]:
+def _delete_handler(kind: str, op: str) -> Callable[..., int]:
+    """Return the handler of ``one.KIND.delete``, which requires the permission ``op``."""
+
     def delete(oned: Any, user: Any, oid: int, recursive: bool = False) -> int:
         oned.world.may(user, op, kind, oid)
         oned.world.drop(kind, oid)
@@ -222,65 +259,77 @@ def _delete(kind: str, op: str) -> Callable[..., int]:
     return delete
 
 
-def _with_flag(function: Callable[..., int]) -> Callable[..., int]:
-    """Let a delete take the truth value that the real one takes."""
+def _with_ignored_flag(function: Callable[..., int]) -> Callable[..., int]:
+    """Wrap a delete handler to accept, and ignore, the boolean that the real method takes."""
 
     def delete(oned: Any, user: Any, oid: int, flag: bool = False) -> int:
-        _sweep(oned)
+        _purge_deleted(oned)
         return function(oned, user, oid)
 
     return delete
 
 
-def _chmod(kind: str) -> Callable[..., int]:
+def _chmod_handler(kind: str) -> Callable[..., int]:
+    """Return the handler of ``one.KIND.chmod``; a negative bit keeps its current value."""
+
     def chmod(oned: Any, user: Any, oid: int, *bits: Any) -> int:
         oned.world.may(user, "MANAGE", kind, oid)
-        one = oned.world.get(kind, oid)
-        kept = one["perms"]
-        one["perms"] = [
-            kept[place] if bits[place] < 0 else int(bits[place] == 1) for place in range(9)
+        resource = oned.world.get(kind, oid)
+        old_bits = resource["perms"]
+        resource["perms"] = [
+            old_bits[index] if bits[index] < 0 else int(bits[index] == 1) for index in range(9)
         ]
         return oid
 
     return chmod
 
 
-def _chown(kind: str) -> Callable[..., int]:
+def _chown_handler(kind: str) -> Callable[..., int]:
+    """Return the handler of ``one.KIND.chown``; a negative ID keeps the owner or group."""
+
     def chown(oned: Any, user: Any, oid: int, uid: int, gid: int) -> int:
-        one = oned.world.get(kind, oid)
+        resource = oned.world.get(kind, oid)
         if uid >= 0:
             oned.world.get("user", uid)
         if gid >= 0:
             oned.world.get("group", gid)
         oned.world.may(user, "ADMIN", kind, oid)
-        if kind in ("image", "template", "vn", "secgroup") and uid >= 0 and uid != one["uid"]:
-            oned.world.refuse_taken(kind, one["name"], uid)
-        one["uid"] = uid if uid >= 0 else one["uid"]
-        one["gid"] = gid if gid >= 0 else one["gid"]
+        if kind in ("image", "template", "vn", "secgroup") and uid >= 0 and uid != resource["uid"]:
+            oned.world.refuse_taken(kind, resource["name"], uid)
+        resource["uid"] = uid if uid >= 0 else resource["uid"]
+        resource["gid"] = gid if gid >= 0 else resource["gid"]
         return oid
 
     return chown
 
 
-def _document_pool(oned: Any, user: Any, whose: int, first: int, last: int, kind: int) -> str:
-    found = _selected(oned.world, "document", user, whose, first, last)
-    shown = "".join(texts.document_xml(oned.world, one) for one in found if one["type"] == kind)
-    return f"<DOCUMENT_POOL>{shown}</DOCUMENT_POOL>"
+def _document_pool(
+    oned: Any, user: Any, owner_filter: int, start_id: int, end_id: int, document_type: int
+) -> str:
+    documents = _visible_objects(oned.world, "document", user, owner_filter, start_id, end_id)
+    xml = "".join(
+        texts.document_xml(oned.world, document)
+        for document in documents
+        if document["type"] == document_type
+    )
+    return f"<DOCUMENT_POOL>{xml}</DOCUMENT_POOL>"
 
 
 def _zone_pool(oned: Any, user: Any) -> str:
+    """Return the XML of the only zone; its STATE is 1 while the zone is disabled."""
     state = int(oned.world.data.get("closed", False))
     template = oned.world.data.get("zone", [["ENDPOINT", f"http://localhost:{oned.port}/RPC2"]])
     return (
         f"<ZONE_POOL><ZONE><ID>0</ID><NAME>OpenNebula</NAME><STATE>{state}</STATE>"
-        f"{at.to_xml(template)}<SERVER_POOL></SERVER_POOL></ZONE></ZONE_POOL>"
+        f"{attrs.to_xml(template)}<SERVER_POOL></SERVER_POOL></ZONE></ZONE_POOL>"
     )
 
 
 def _zone_update(oned: Any, user: Any, oid: int, text: str, merge: int = 0) -> int:
     if not oned.world.is_admin(user):
         raise RefusalError(AUTHORIZATION, f"Not authorized to perform MANAGE ZONE [{oid}].")
-    oned.world.data["zone"] = oned.world.read_template(text)  # it has only its ENDPOINT
+    # the zone's template holds only ENDPOINT
+    oned.world.data["zone"] = oned.world.read_template(text)
     return oid
 
 
@@ -293,15 +342,15 @@ METHODS: dict[str, Method] = {
     "one.system.version": ("", lambda oned, user: oned.version),
     "one.system.config": ("", people.system_config),
     "one.cluster.allocate": ("s", things.cluster_allocate),
-    "one.cluster.delete": ("i?b", _with_flag(things.cluster_delete)),
+    "one.cluster.delete": ("i?b", _with_ignored_flag(things.cluster_delete)),
     "one.host.allocate": ("sssi", things.host_allocate),
     "one.hostpool.monitoring": ("?i", things.hostpool_monitoring),
     "one.host.status": ("ii", things.host_status),
-    "one.host.delete": ("i?b", _with_flag(things.host_delete)),
+    "one.host.delete": ("i?b", _with_ignored_flag(things.host_delete)),
     "one.datastore.allocate": ("si", datastores.datastore_allocate),
-    "one.datastore.delete": ("i?b", _with_flag(datastores.datastore_delete)),
+    "one.datastore.delete": ("i?b", _with_ignored_flag(datastores.datastore_delete)),
     "one.vn.allocate": ("si", networks.vn_allocate),
-    "one.vn.delete": ("i?b", _with_flag(networks.vn_delete)),
+    "one.vn.delete": ("i?b", _with_ignored_flag(networks.vn_delete)),
     "one.vn.add_ar": ("is", networks.vn_add_ar),
     "one.vn.update_ar": ("is", networks.vn_update_ar),
     "one.vn.rm_ar": ("ii?b", networks.vn_rm_ar),
@@ -312,22 +361,22 @@ METHODS: dict[str, Method] = {
     "one.image.chtype": ("is", images.image_chtype),
     "one.image.delete": ("i?b", images.image_delete),
     "one.template.allocate": ("s", texts.template_allocate),
-    "one.template.delete": ("i?b", _delete("template", "MANAGE")),
+    "one.template.delete": ("i?b", _delete_handler("template", "MANAGE")),
     "one.secgroup.allocate": ("s", texts.secgroup_allocate),
-    "one.secgroup.delete": ("i?b", _with_flag(texts.secgroup_delete)),
+    "one.secgroup.delete": ("i?b", _with_ignored_flag(texts.secgroup_delete)),
     "one.market.allocate": ("s", markets.allocate),
     "one.marketapp.allocate": ("si", markets.app_allocate),
     "one.hook.allocate": ("s", texts.hook_allocate),
-    "one.hook.delete": ("i?b", _delete("hook", "MANAGE")),
+    "one.hook.delete": ("i?b", _delete_handler("hook", "MANAGE")),
     "one.backupjob.allocate": ("s", backup_jobs.allocate),
-    "one.backupjob.delete": ("i", _delete("backupjob", "MANAGE")),
+    "one.backupjob.delete": ("i", _delete_handler("backupjob", "MANAGE")),
     "one.backupjob.priority": ("ii", backup_jobs.priority),
     "one.backupjob.schedadd": ("is", backup_jobs.schedadd),
     "one.backupjob.schedupdate": ("iis", backup_jobs.schedupdate),
     "one.document.allocate": ("si", texts.document_allocate),
-    "one.document.update": ("is?i", _update("document")),
-    "one.document.chmod": ("iiiiiiiiii", _chmod("document")),
-    "one.document.delete": ("i", _delete("document", "MANAGE")),
+    "one.document.update": ("is?i", _update_handler("document")),
+    "one.document.chmod": ("iiiiiiiiii", _chmod_handler("document")),
+    "one.document.delete": ("i", _delete_handler("document", "MANAGE")),
     "one.documentpool.info": ("iiii", _document_pool),
     "one.user.allocate": ("sss?A", people.user_allocate),
     "one.user.enable": ("ib", people.user_enable),
@@ -336,20 +385,20 @@ METHODS: dict[str, Method] = {
     "one.user.addgroup": ("ii", people.user_addgroup),
     "one.user.delgroup": ("ii", people.user_delgroup),
     "one.user.chgrp": ("ii", people.user_chgrp),
-    "one.user.quota": ("is", people.quota("user")),
+    "one.user.quota": ("is", people.quota_handler("user")),
     "one.userquota.info": ("", people.userquota_info),
     "one.userquota.update": ("s", people.userquota_update),
-    "one.user.delete": ("i?b", _with_flag(people.user_delete)),
+    "one.user.delete": ("i?b", _with_ignored_flag(people.user_delete)),
     "one.group.allocate": ("s", people.group_allocate),
     "one.group.addadmin": ("ii", people.group_addadmin),
     "one.group.deladmin": ("ii", people.group_deladmin),
-    "one.group.quota": ("is", people.quota("group")),
-    "one.group.delete": ("i?b", _with_flag(people.group_delete)),
+    "one.group.quota": ("is", people.quota_handler("group")),
+    "one.group.delete": ("i?b", _with_ignored_flag(people.group_delete)),
     "one.acl.info": ("", people.acl_info),
     "one.acl.addrule": ("sss?s", people.acl_addrule),
     "one.acl.delrule": ("i", people.acl_delrule),
-    "one.template.instantiate": ("is?bsb", machines.template_instantiate),
-    "one.vm.allocate": ("s?b", machines.vm_allocate),
+    "one.template.instantiate": ("is?bsb", vms.template_instantiate),
+    "one.vm.allocate": ("s?b", vms.vm_allocate),
     "one.vm.action": ("si", lifecycle.vm_action),
     "one.vm.migrate": ("iib?bii", migration.vm_migrate),
     "one.vmpool.accounting": ("iii", accounting.history),
@@ -359,24 +408,24 @@ METHODS: dict[str, Method] = {
     "one.vm.attachsg": ("iii", security_groups.vm_attachsg),
     "one.vm.detachsg": ("iii", security_groups.vm_detachsg),
     "one.vm.scheddelete": ("ii", schedules.vm_scheddelete),
-    "one.vm.lock": ("ii?b", machines.vm_lock),
-    "one.vm.resize": ("isb", machines.vm_resize),
-    "one.vm.updateconf": ("isi", machines.vm_updateconf),
-    "one.vm.rename": ("is", machines.vm_rename),
-    "one.vm.unlock": ("i", machines.vm_unlock),
+    "one.vm.lock": ("ii?b", vms.vm_lock),
+    "one.vm.resize": ("isb", vms.vm_resize),
+    "one.vm.updateconf": ("isi", vms.vm_updateconf),
+    "one.vm.rename": ("is", vms.vm_rename),
+    "one.vm.unlock": ("i", vms.vm_unlock),
     "one.zonepool.info": ("", _zone_pool),
     "one.zone.update": ("is?i", _zone_update),
     "one.zone.enable": ("ib", _zone_enable),
 }
-for _kind in _XML:
-    METHODS[f"one.{_kind}.info"] = ("i?bb", _info(_kind))
-    METHODS[f"one.{_kind}.update"] = ("is?i", _update(_kind))
-    METHODS[f"one.{_kind}pool.info"] = (_POOLS[_kind][1], _pool(_kind))
+for _kind in _XML_RENDERERS:
+    METHODS[f"one.{_kind}.info"] = ("i?bb", _info_handler(_kind))
+    METHODS[f"one.{_kind}.update"] = ("is?i", _update_handler(_kind))
+    METHODS[f"one.{_kind}pool.info"] = (_POOLS[_kind][1], _pool_handler(_kind))
 for _name, _extended in (("info", False), ("infoextended", True)):
-    METHODS[f"one.vmpool.{_name}"] = ("iiii?s", _machine_pool(_extended))
+    METHODS[f"one.vmpool.{_name}"] = ("iiii?s", _vm_pool_handler(_extended))
 for _kind in ("backupjob", "datastore", "image", "secgroup", "template", "vm", "vn"):
-    METHODS[f"one.{_kind}.chmod"] = ("iiiiiiiiii?b", _chmod(_kind))
-    METHODS[f"one.{_kind}.chown"] = ("iii", _chown(_kind))
-for _kind, _word in (("host", "host"), ("datastore", "datastore"), ("vn", "vnet")):
-    METHODS[f"one.cluster.add{_word}"] = ("ii", things.cluster_member(_kind, True))
-    METHODS[f"one.cluster.del{_word}"] = ("ii", things.cluster_member(_kind, False))
+    METHODS[f"one.{_kind}.chmod"] = ("iiiiiiiiii?b", _chmod_handler(_kind))
+    METHODS[f"one.{_kind}.chown"] = ("iii", _chown_handler(_kind))
+for _kind, _method_suffix in (("host", "host"), ("datastore", "datastore"), ("vn", "vnet")):
+    METHODS[f"one.cluster.add{_method_suffix}"] = ("ii", things.membership_handler(_kind, True))
+    METHODS[f"one.cluster.del{_method_suffix}"] = ("ii", things.membership_handler(_kind, False))

@@ -6,43 +6,44 @@ import ipaddress
 import secrets
 from typing import Any
 
-from . import attributes as at
+from . import attributes as attrs
 from .core import ACTION, INTERNAL, RefusalError, World, check_name, now, stamp
 
-_DRIVERS = {
+_BRIDGE_TYPE_BY_DRIVER = {
     **dict.fromkeys(
         ("dummy", "bridge", "fw", "ebtables", "802.1Q", "vxlan", "elastic", "nodeport"), "linux"
     ),
     **dict.fromkeys(("ovswitch", "ovswitch_vxlan"), "openvswitch"),
 }
-_TYPES = ("ETHER", "IP4", "IP6", "IP4_6", "IP6_STATIC", "IP4_6_STATIC")
-_DERIVED = ("MAC_END", "IP_END", "IP6_END", "IP6_ULA", "IP6_ULA_END", "IP6_GLOBAL",
+_RANGE_TYPES = ("ETHER", "IP4", "IP6", "IP4_6", "IP6_STATIC", "IP4_6_STATIC")
+_DERIVED_RANGE_KEYS = ("MAC_END", "IP_END", "IP6_END", "IP6_ULA", "IP6_ULA_END", "IP6_GLOBAL",
             "IP6_GLOBAL_END", "USED_LEASES", "LEASES", "ALLOCATED")  # fmt: skip
 
 
-def vn_allocate(oned: Any, user: Any, text: str, cluster: int) -> int:
+def vn_allocate(oned: Any, user: Any, template_text: str, cluster_id: int) -> int:
+    """Implement ``one.vn.allocate``. An invalid address range leaves the network in ERROR."""
     world: World = oned.world
-    template = oned.world.read_template(text)
-    if cluster >= 0:
-        world.get("cluster", cluster)
+    template = oned.world.read_template(template_text)
+    if cluster_id >= 0:
+        world.get("cluster", cluster_id)
     world.may(user, "CREATE", "vn")
-    name = at.get(template, "NAME")
+    name = attrs.get(template, "NAME")
     world.refuse_taken("vn", name, user["id"])
     oid = world.data["last"].get("vn", -1) + 1
     try:
-        fields = _checked(template, oid)
+        fields = _validate_and_complete(template, oid)
     except RefusalError:
-        # Of the first network of all, a failure costs the number 0; later ones cost nothing.
+        # A failure uses up ID 0 if this is the very first network; later failures use up no ID.
         world.set_last("vn", max(oid - 1, 0))
         raise
-    ranges = at.get_all(template, "AR")
-    at.take(template, "AR")
+    ranges = attrs.get_all(template, "AR")
+    attrs.take(template, "AR")
     world.insert(
         "vn",
         user,
-        at.take(template, "NAME"),
+        attrs.take(template, "NAME"),
         template=template,
-        clusters=[max(cluster, 0)],
+        clusters=[max(cluster_id, 0)],
         ranges=[],
         next_range=0,
         ready=now() + min(world.image_delay, 0.2),
@@ -50,273 +51,305 @@ def vn_allocate(oned: Any, user: Any, text: str, cluster: int) -> int:
         error="",
         **fields,
     )
-    one = world.get("vn", oid)
-    for wanted in ranges:
+    network = world.get("vn", oid)
+    for range_spec in ranges:
         try:
-            _add_range(one, dict(wanted))
+            _add_range(network, dict(range_spec))
         except RefusalError as refusal:
-            one["error"] = f"{stamp()} : {refusal.text}"
+            network["error"] = f"{stamp()} : {refusal.text}"
             break
     return oid
 
 
-def _checked(template: at.Template, oid: int) -> dict[str, Any]:
-    """Look at a new network's template as oned does, and add what oned adds."""
-    if not at.get(template, "NAME"):
+def _validate_and_complete(template: attrs.Template, oid: int) -> dict[str, Any]:
+    """Validate a new network's template and add oned's defaults; return the extra fields."""
+    if not attrs.get(template, "NAME"):
         raise RefusalError(INTERNAL, "No NAME in template for Virtual Network.")
-    check_name(at.get(template, "NAME"))
-    mad = at.take(template, "VN_MAD")
-    if not mad:
+    check_name(attrs.get(template, "NAME"))
+    driver = attrs.take(template, "VN_MAD")
+    if not driver:
         raise RefusalError(INTERNAL, "No VN_MAD in template for Virtual Network.")
-    phydev = at.take(template, "PHYDEV")
-    bridge = at.take(template, "BRIDGE")
-    automatic = at.take(template, "AUTOMATIC_VLAN_ID").upper() == "YES"
-    vlan = at.take(template, "VLAN_ID")
-    outer = at.take(template, "OUTER_VLAN_ID")
-    if mad in ("802.1Q", "vxlan"):
+    phydev = attrs.take(template, "PHYDEV")
+    bridge = attrs.take(template, "BRIDGE")
+    automatic = attrs.take(template, "AUTOMATIC_VLAN_ID").upper() == "YES"
+    vlan = attrs.take(template, "VLAN_ID")
+    outer_vlan = attrs.take(template, "OUTER_VLAN_ID")
+    if driver in ("802.1Q", "vxlan"):
         if not phydev:
-            raise RefusalError(INTERNAL, f"PHYDEV is mandatory for driver {mad}")
+            raise RefusalError(INTERNAL, f"PHYDEV is mandatory for driver {driver}")
         if not vlan and not automatic:
             raise RefusalError(
-                INTERNAL, f"VLAN_ID (or AUTOMATIC_VLAN_ID) is mandatory for driver {mad}"
+                INTERNAL, f"VLAN_ID (or AUTOMATIC_VLAN_ID) is mandatory for driver {driver}"
             )
-    if mad == "dummy" and not bridge:
+    if driver == "dummy" and not bridge:
         raise RefusalError(INTERNAL, "BRIDGE is mandatory for driver dummy")
-    if mad not in _DRIVERS:
-        raise RefusalError(INTERNAL, f'VN_MAD named "{mad}" is not defined in oned.conf')
-    at.take(template, "BRIDGE_TYPE")
+    if driver not in _BRIDGE_TYPE_BY_DRIVER:
+        raise RefusalError(INTERNAL, f'VN_MAD named "{driver}" is not defined in oned.conf')
+    attrs.take(template, "BRIDGE_TYPE")
     bridge = bridge or (f"onebr.{vlan}" if vlan else f"onebr{oid}")
-    groups = {int(n) for n in (at.take(template, "SECURITY_GROUPS") + ",0").split(",") if n.strip()}
+    security_groups = {
+        int(group_id)
+        for group_id in (attrs.take(template, "SECURITY_GROUPS") + ",0").split(",")
+        if group_id.strip()
+    }
     for key, value in (
-        ("VN_MAD", mad),
+        ("VN_MAD", driver),
         ("PHYDEV", phydev),
         ("BRIDGE", bridge),
-        ("BRIDGE_TYPE", _DRIVERS[mad]),
-        ("SECURITY_GROUPS", ",".join(str(n) for n in sorted(groups))),
+        ("BRIDGE_TYPE", _BRIDGE_TYPE_BY_DRIVER[driver]),
+        ("SECURITY_GROUPS", ",".join(str(group_id) for group_id in sorted(security_groups))),
     ):
-        at.put(template, key, value)
+        attrs.put(template, key, value)
     if not automatic:
-        at.put(template, "VLAN_ID", vlan)
-    at.put(template, "OUTER_VLAN_ID", outer)
-    return {"automatic": automatic, "bridge_type": _DRIVERS[mad], "auto_vlan": str(oid + 2)}
+        attrs.put(template, "VLAN_ID", vlan)
+    attrs.put(template, "OUTER_VLAN_ID", outer_vlan)
+    return {
+        "automatic": automatic,
+        "bridge_type": _BRIDGE_TYPE_BY_DRIVER[driver],
+        "auto_vlan": str(oid + 2),
+    }
 
 
-def vn_updated(world: World, one: Any, before: at.Template) -> None:
-    """Do what oned does after an update: what it keeps by itself comes back, the rest is lost."""
-    template = one["template"]
+def vn_updated(world: World, network: Any, old_template: attrs.Template) -> None:
+    """After an update, restore the attributes that oned manages itself; the others are lost."""
+    template = network["template"]
     for key in ("AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"):
-        at.take(template, key)
+        attrs.take(template, key)
     for key in ("VN_MAD", "PHYDEV", "OUTER_VLAN_ID"):
-        at.put(template, key, at.get(template, key))
-    if one["automatic"]:
-        at.take(template, "VLAN_ID")
+        attrs.put(template, key, attrs.get(template, key))
+    if network["automatic"]:
+        attrs.take(template, "VLAN_ID")
     else:
-        at.put(template, "VLAN_ID", at.get(template, "VLAN_ID"))
-    at.put(template, "BRIDGE", at.get(template, "BRIDGE") or at.get(before, "BRIDGE"))
-    at.put(template, "BRIDGE_TYPE", one["bridge_type"])
+        attrs.put(template, "VLAN_ID", attrs.get(template, "VLAN_ID"))
+    attrs.put(
+        template, "BRIDGE", attrs.get(template, "BRIDGE") or attrs.get(old_template, "BRIDGE")
+    )
+    attrs.put(template, "BRIDGE_TYPE", network["bridge_type"])
 
 
-def vn_state(one: Any) -> int:
-    if one["gone"] is not None:
+def vn_state(network: Any) -> int:
+    """Return a network's STATE: 3 (LOCK_DELETE), 2 (LOCK_CREATE), 5 (ERROR) or 1 (READY)."""
+    if network["gone"] is not None:
         return 3
-    if now() < one["ready"]:
+    if now() < network["ready"]:
         return 2
-    return 5 if one["error"] else 1
+    return 5 if network["error"] else 1
 
 
 def vn_sweep(world: World) -> None:
-    for ident, one in list(world.pool("vn").items()):
-        if one["gone"] is not None and now() >= one["gone"]:
-            world.pool("vn").pop(ident)
+    """Remove the deleted networks whose deletion delay has passed."""
+    for network_id, network in list(world.pool("vn").items()):
+        if network["gone"] is not None and now() >= network["gone"]:
+            world.pool("vn").pop(network_id)
 
 
-def _optional(tag: str, value: str) -> str:
-    return at.cdata(tag, value) if value else f"<{tag}/>"
+def _optional_xml(tag: str, value: str) -> str:
+    return attrs.cdata(tag, value) if value else f"<{tag}/>"
 
 
-def vn_xml(world: World, one: Any, extended: bool = True) -> str:
-    template = list(one["template"])
-    state = vn_state(one)
+def vn_xml(world: World, network: Any, extended: bool = True) -> str:
+    template = list(network["template"])
+    state = vn_state(network)
     if state == 5:
-        at.put(template, "ERROR", one["error"])
-    vlan = one["auto_vlan"] if one["automatic"] else at.get(template, "VLAN_ID")
-    taken = leases(world, one)
-    ranges = ""
-    for part in one["ranges"]:
-        used = sum(card["AR_ID"] == part["AR_ID"] for _, card in taken)
-        shown = part | ({"NEXT_INDEX": str(used)} if world.release >= (7, 4) else {})
-        ranges += _range_xml(shown, taken) if extended else at.vector_xml("AR", shown)
-    parent = _optional("PARENT_NETWORK_ID", str(one.get("parent", "")))
-    origin = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
+        attrs.put(template, "ERROR", network["error"])
+    vlan = network["auto_vlan"] if network["automatic"] else attrs.get(template, "VLAN_ID")
+    used_leases = leases(world, network)
+    ranges_xml = ""
+    for address_range in network["ranges"]:
+        used_count = sum(nic["AR_ID"] == address_range["AR_ID"] for _, nic in used_leases)
+        attributes = address_range | (
+            {"NEXT_INDEX": str(used_count)} if world.release >= (7, 4) else {}
+        )
+        ranges_xml += (
+            _range_xml(attributes, used_leases) if extended else attrs.vector_xml("AR", attributes)
+        )
+    parent_xml = _optional_xml("PARENT_NETWORK_ID", str(network.get("parent", "")))
+    template_id_xml = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
     return (
-        f"<VNET>{world.head(one)}{world.permissions(one)}{world.ids('CLUSTERS', one['clusters'])}"
-        f"{at.cdata('BRIDGE', at.get(template, 'BRIDGE'))}"
-        f"{at.cdata('BRIDGE_TYPE', one['bridge_type'])}{at.cdata('STATE', str(state))}"
-        f"{at.cdata('PREV_STATE', str(state))}{parent}{origin}"
-        f"{_optional('VN_MAD', at.get(template, 'VN_MAD'))}"
-        f"{_optional('PHYDEV', at.get(template, 'PHYDEV'))}{_optional('VLAN_ID', vlan)}"
-        f"{_optional('OUTER_VLAN_ID', at.get(template, 'OUTER_VLAN_ID'))}"
-        f"<VLAN_ID_AUTOMATIC>{int(one['automatic'])}</VLAN_ID_AUTOMATIC>"
+        f"<VNET>{world.head(network)}{world.permissions(network)}{world.ids('CLUSTERS', network['clusters'])}"
+        f"{attrs.cdata('BRIDGE', attrs.get(template, 'BRIDGE'))}"
+        f"{attrs.cdata('BRIDGE_TYPE', network['bridge_type'])}{attrs.cdata('STATE', str(state))}"
+        f"{attrs.cdata('PREV_STATE', str(state))}{parent_xml}{template_id_xml}"
+        f"{_optional_xml('VN_MAD', attrs.get(template, 'VN_MAD'))}"
+        f"{_optional_xml('PHYDEV', attrs.get(template, 'PHYDEV'))}{_optional_xml('VLAN_ID', vlan)}"
+        f"{_optional_xml('OUTER_VLAN_ID', attrs.get(template, 'OUTER_VLAN_ID'))}"
+        f"<VLAN_ID_AUTOMATIC>{int(network['automatic'])}</VLAN_ID_AUTOMATIC>"
         "<OUTER_VLAN_ID_AUTOMATIC>0</OUTER_VLAN_ID_AUTOMATIC>"
-        f"<USED_LEASES>{len(taken)}</USED_LEASES>"
+        f"<USED_LEASES>{len(used_leases)}</USED_LEASES>"
         "<VROUTERS></VROUTERS><UPDATED_VMS></UPDATED_VMS><OUTDATED_VMS></OUTDATED_VMS>"
         "<UPDATING_VMS></UPDATING_VMS><ERROR_VMS></ERROR_VMS>"
-        f"{at.to_xml(template)}<AR_POOL>{ranges}</AR_POOL></VNET>"
+        f"{attrs.to_xml(template)}<AR_POOL>{ranges_xml}</AR_POOL></VNET>"
     )
 
 
 def vn_delete(oned: Any, user: Any, oid: int) -> int:
     oned.world.may(user, "MANAGE", "vn", oid)
-    one = oned.world.get("vn", oid)
-    if leases(oned.world, one):
+    network = oned.world.get("vn", oid)
+    if leases(oned.world, network):
         raise RefusalError(
             ACTION,
             "Cannot delete virtual network. Can not remove a virtual network with leases in use",
         )
-    one["gone"] = now() + min(oned.world.image_delay, 0.2)
+    network["gone"] = now() + min(oned.world.image_delay, 0.2)
     return oid
 
 
 # -- address ranges --------------------------------------------------------------------------------
 
 
-def _address(version: type, value: str) -> Any:
+def _parse_address(address_class: type, value: str) -> Any:
     try:
-        return version(value)
+        return address_class(value)
     except ValueError:
         return None
 
 
-def _add_range(one: Any, wanted: dict[str, str]) -> None:
-    kind = wanted.get("TYPE", "").upper()
-    if kind not in _TYPES:
+def _add_range(network: Any, spec: dict[str, str]) -> None:
+    """Validate an address range, give it a MAC and an AR_ID, and add it to the network."""
+    range_type = spec.get("TYPE", "").upper()
+    if range_type not in _RANGE_TYPES:
         raise RefusalError(INTERNAL, "Unknown or missing address range TYPE.")
-    first = _address(ipaddress.IPv4Address, wanted.get("IP", ""))
-    if kind.startswith("IP4"):
-        if first is None:
+    first_ip = _parse_address(ipaddress.IPv4Address, spec.get("IP", ""))
+    if range_type.startswith("IP4"):
+        if first_ip is None:
             raise RefusalError(INTERNAL, "Wrong or empty IP attribute")
     else:
-        wanted.pop("IP", None)
-    if kind.endswith("STATIC"):
-        if _address(ipaddress.IPv6Address, wanted.get("IP6", "")) is None:
+        spec.pop("IP", None)
+    if range_type.endswith("STATIC"):
+        if _parse_address(ipaddress.IPv6Address, spec.get("IP6", "")) is None:
             raise RefusalError(INTERNAL, "Wrong or empty IP6 attribute")
-        if not wanted.get("PREFIX_LENGTH", "").isdigit():
+        if not spec.get("PREFIX_LENGTH", "").isdigit():
             raise RefusalError(INTERNAL, "Wrong or empty PREFIX_LENGTH")
     else:
-        wanted.pop("IP6", None)
-    if not wanted.get("MAC"):
-        low = int(first) if kind.startswith("IP4") else secrets.randbits(32)
-        wanted["MAC"] = "02:00:" + ":".join(f"{byte:02x}" for byte in low.to_bytes(4, "big"))
-    if not wanted.get("SIZE", "").isdigit():
+        spec.pop("IP6", None)
+    if not spec.get("MAC"):
+        mac_suffix = int(first_ip) if range_type.startswith("IP4") else secrets.randbits(32)
+        spec["MAC"] = "02:00:" + ":".join(f"{byte:02x}" for byte in mac_suffix.to_bytes(4, "big"))
+    if not spec.get("SIZE", "").isdigit():
         raise RefusalError(INTERNAL, "Wrong SIZE for address range")
-    for key in _DERIVED:
-        wanted.pop(key, None)
-    wanted["AR_ID"] = str(one["next_range"])
-    one["next_range"] += 1
-    one["ranges"].append(wanted)
+    for key in _DERIVED_RANGE_KEYS:
+        spec.pop(key, None)
+    spec["AR_ID"] = str(network["next_range"])
+    network["next_range"] += 1
+    network["ranges"].append(spec)
 
 
-def leases(world: World, one: Any) -> list[tuple[int, dict[str, str]]]:
-    """Give the cards of machines in a network, each with its machine's number."""
+def leases(world: World, network: Any) -> list[tuple[int, dict[str, str]]]:
+    """Return ``(VM ID, NIC)`` for every NIC and NIC alias in the network."""
     return [
-        (vm["id"], card)
+        (vm["id"], nic)
         for vm in world.live_vms()
-        for card in at.get_all(vm["machine"], "NIC") + at.get_all(vm["machine"], "NIC_ALIAS")
-        if card.get("NETWORK_ID") == str(one["id"])
+        for nic in attrs.get_all(vm["machine"], "NIC") + attrs.get_all(vm["machine"], "NIC_ALIAS")
+        if nic.get("NETWORK_ID") == str(network["id"])
     ]
 
 
-def lease(
-    world: World, one: Any, wanted: dict[str, str], others: list[dict[str, str]]
+def find_free_lease(
+    world: World, network: Any, requested_nic: dict[str, str], other_nics: list[dict[str, str]]
 ) -> dict[str, str] | None:
-    """Give the first free address of a network, or the one that a card names.
+    """Return the network's first free lease, or the lease that the NIC requests; else None.
 
-    :param others: cards of the machine that is being made.
+    ``other_nics`` are the NICs of the VM that is being created.
     """
-    taken = {card.get("MAC") for card in (*others, *(card for _, card in leases(world, one)))}
-    taken.update(one.get("held", ()))
-    for part in one["ranges"]:
-        low = int(part["MAC"].replace(":", ""), 16)
-        for number in range(int(part["SIZE"])):
-            found = {"MAC": (low + number).to_bytes(6, "big").hex(":"), "AR_ID": part["AR_ID"]}
-            if "IP" in part:
-                found["IP"] = str(ipaddress.IPv4Address(part["IP"]) + number)
-            asked = [key for key in ("IP", "MAC") if wanted.get(key)]
-            if found["MAC"] not in taken and all(wanted[key] == found.get(key) for key in asked):
-                return found
+    used_macs = {
+        nic.get("MAC") for nic in (*other_nics, *(nic for _, nic in leases(world, network)))
+    }
+    used_macs.update(network.get("held", ()))
+    for address_range in network["ranges"]:
+        first_mac = int(address_range["MAC"].replace(":", ""), 16)
+        for offset in range(int(address_range["SIZE"])):
+            candidate = {
+                "MAC": (first_mac + offset).to_bytes(6, "big").hex(":"),
+                "AR_ID": address_range["AR_ID"],
+            }
+            if "IP" in address_range:
+                candidate["IP"] = str(ipaddress.IPv4Address(address_range["IP"]) + offset)
+            requested_keys = [key for key in ("IP", "MAC") if requested_nic.get(key)]
+            if candidate["MAC"] not in used_macs and all(
+                requested_nic[key] == candidate.get(key) for key in requested_keys
+            ):
+                return candidate
     return None
 
 
-def _range_xml(part: dict[str, str], taken: list[tuple[int, dict[str, str]]]) -> str:
-    size = int(part["SIZE"])
-    text = "".join(at.cdata(key, part[key]) for key in sorted(part))
-    low = int(part["MAC"].replace(":", ""), 16) + size - 1
-    text += at.cdata("MAC_END", ":".join(f"{byte:02x}" for byte in low.to_bytes(6, "big")))
-    if "IP" in part:
-        text += at.cdata("IP_END", str(ipaddress.IPv4Address(part["IP"]) + size - 1))
-    if "IP6" in part:
-        text += at.cdata("IP6_END", str(ipaddress.IPv6Address(part["IP6"]) + size - 1))
-    here = [(vm, card) for vm, card in taken if card["AR_ID"] == part["AR_ID"]]
-    text += f"<USED_LEASES>{len(here)}</USED_LEASES>"
-    listed = "".join(
-        f"<LEASE><IP>{card.get('IP', '')}</IP><MAC>{card['MAC']}</MAC><VM>{vm}</VM></LEASE>"
-        for vm, card in here
+def _range_xml(address_range: dict[str, str], used_leases: list[tuple[int, dict[str, str]]]) -> str:
+    """Return the extended XML of an address range, with its end addresses and leases."""
+    size = int(address_range["SIZE"])
+    xml = "".join(attrs.cdata(key, address_range[key]) for key in sorted(address_range))
+    last_mac = int(address_range["MAC"].replace(":", ""), 16) + size - 1
+    xml += attrs.cdata("MAC_END", ":".join(f"{byte:02x}" for byte in last_mac.to_bytes(6, "big")))
+    if "IP" in address_range:
+        xml += attrs.cdata("IP_END", str(ipaddress.IPv4Address(address_range["IP"]) + size - 1))
+    if "IP6" in address_range:
+        xml += attrs.cdata("IP6_END", str(ipaddress.IPv6Address(address_range["IP6"]) + size - 1))
+    range_leases = [
+        (vm_id, nic) for vm_id, nic in used_leases if nic["AR_ID"] == address_range["AR_ID"]
+    ]
+    xml += f"<USED_LEASES>{len(range_leases)}</USED_LEASES>"
+    leases_xml = "".join(
+        f"<LEASE><IP>{nic.get('IP', '')}</IP><MAC>{nic['MAC']}</MAC><VM>{vm_id}</VM></LEASE>"
+        for vm_id, nic in range_leases
     )
-    return f"<AR>{text}" + (f"<LEASES>{listed}</LEASES></AR>" if listed else "<LEASES/></AR>")
+    return f"<AR>{xml}" + (
+        f"<LEASES>{leases_xml}</LEASES></AR>" if leases_xml else "<LEASES/></AR>"
+    )
 
 
-def _network(oned: Any, user: Any, oid: int) -> Any:
+def _network_to_manage(oned: Any, user: Any, oid: int) -> Any:
     oned.world.may(user, "MANAGE", "vn", oid)
     return oned.world.get("vn", oid)
 
 
-def _one_range(oned: Any, text: str) -> dict[str, str]:
-    ranges = at.get_all(oned.world.read_template(text), "AR")
+def _parse_range(oned: Any, template_text: str) -> dict[str, str]:
+    """Return the first AR attribute of a template text."""
+    ranges = attrs.get_all(oned.world.read_template(template_text), "AR")
     if not ranges or not isinstance(ranges[0], dict):
         raise RefusalError(INTERNAL, "Wrong AR definition. AR vector attribute is missing.")
     return dict(ranges[0])
 
 
-def vn_add_ar(oned: Any, user: Any, oid: int, text: str) -> int:
-    _add_range(_network(oned, user, oid), _one_range(oned, text))
+def vn_add_ar(oned: Any, user: Any, oid: int, template_text: str) -> int:
+    _add_range(_network_to_manage(oned, user, oid), _parse_range(oned, template_text))
     return oid
 
 
-def vn_update_ar(oned: Any, user: Any, oid: int, text: str) -> int:
-    """Replace a range's attributes; what makes it up (type, addresses) stays."""
-    one = _network(oned, user, oid)
-    wanted = _one_range(oned, text)
-    if not wanted.get("AR_ID", "").isdigit():
+def vn_update_ar(oned: Any, user: Any, oid: int, template_text: str) -> int:
+    """Replace an address range's attributes, but keep its type and start addresses."""
+    network = _network_to_manage(oned, user, oid)
+    new_range = _parse_range(oned, template_text)
+    if not new_range.get("AR_ID", "").isdigit():
         raise RefusalError(INTERNAL, "AR/AR_ID attribute is missing.")
-    ident = wanted["AR_ID"]
-    for place, part in enumerate(one["ranges"]):
-        if part["AR_ID"] != ident:
+    range_id = new_range["AR_ID"]
+    for index, old_range in enumerate(network["ranges"]):
+        if old_range["AR_ID"] != range_id:
             continue
-        for key in _DERIVED:
-            wanted.pop(key, None)
+        for key in _DERIVED_RANGE_KEYS:
+            new_range.pop(key, None)
         for key in ("TYPE", "MAC", "IP", "IP6"):
-            wanted.pop(key, None)
-            if key in part:
-                wanted[key] = part[key]
-        if part["TYPE"].endswith("STATIC"):
-            wanted.setdefault("PREFIX_LENGTH", part.get("PREFIX_LENGTH", ""))
-        wanted["SIZE"] = wanted.get("SIZE") or part["SIZE"]
-        if not wanted["SIZE"].isdigit():
+            new_range.pop(key, None)
+            if key in old_range:
+                new_range[key] = old_range[key]
+        if old_range["TYPE"].endswith("STATIC"):
+            new_range.setdefault("PREFIX_LENGTH", old_range.get("PREFIX_LENGTH", ""))
+        new_range["SIZE"] = new_range.get("SIZE") or old_range["SIZE"]
+        if not new_range["SIZE"].isdigit():
             raise RefusalError(
                 INTERNAL, "Unable to read the SIZE attribute, it must be number >= 0"
             )
-        one["ranges"][place] = wanted
+        network["ranges"][index] = new_range
         return oid
-    raise RefusalError(INTERNAL, f"Address Range with ID {ident} was not found.")
+    raise RefusalError(INTERNAL, f"Address Range with ID {range_id} was not found.")
 
 
-def vn_rm_ar(oned: Any, user: Any, oid: int, ident: int, force: bool = False) -> int:
-    one = _network(oned, user, oid)
-    for part in one["ranges"]:
-        if part["AR_ID"] == str(ident):
-            used = any(card["AR_ID"] == str(ident) for _, card in leases(oned.world, one))
-            if used and not force:
+def vn_rm_ar(oned: Any, user: Any, oid: int, range_id: int, force: bool = False) -> int:
+    network = _network_to_manage(oned, user, oid)
+    for address_range in network["ranges"]:
+        if address_range["AR_ID"] == str(range_id):
+            has_leases = any(
+                nic["AR_ID"] == str(range_id) for _, nic in leases(oned.world, network)
+            )
+            if has_leases and not force:
                 raise RefusalError(INTERNAL, "Address Range has leases in use")
-            one["ranges"].remove(part)
+            network["ranges"].remove(address_range)
             return oid
     raise RefusalError(INTERNAL, "Address Range does not exist")

@@ -1,4 +1,4 @@
-"""The daemon: XML-RPC over HTTP on one address, its state kept in a file."""
+"""The fake oned daemon: XML-RPC over HTTP on one address, with its state in a JSON file."""
 
 from __future__ import annotations
 
@@ -18,40 +18,49 @@ from xml.sax.saxutils import escape
 
 from .core import AUTHENTICATION, INTERNAL, RefusalError, World, sha256
 from .faults import Fault
-from .lifecycle import Fate, advance, run_hooks
+from .lifecycle import VmBehaviour, advance_vms, run_hooks
 from .methods import METHODS
-from .people import first_start
+from .people import create_built_in_objects
 from .vms import vm_xml
 
-_TYPES = {
+_SIGNATURE_TYPES = {
     "s": (str, "a string"),
     "i": (int, "integer"),
     "b": (bool, "boolean"),
     "A": (list, "array"),
 }
-_BOMB = (
+_XML_ENTITY_BOMB = (
     '<?xml version="1.0"?><!DOCTYPE b [<!ENTITY a "ha"><!ENTITY b "&a;&a;&a;&a;">]>'
     "<methodResponse><params><param><value><string>&b;</string></value></param></params>"
     "</methodResponse>"
 )
 
-#: What a disabled zone still does. It refuses the rest, also to oneadmin (RequestXRPC.cc).
-_WHILE_CLOSED = (".info", ".infoextended", ".monitoring", ".version", ".config", "zone.enable")
+#: The methods that a disabled zone still serves. It refuses all others, even for oneadmin
+#: (RequestXRPC.cc).
+_ALLOWED_WHILE_DISABLED = (
+    ".info",
+    ".infoextended",
+    ".monitoring",
+    ".version",
+    ".config",
+    "zone.enable",
+)
 
 
 class StartError(Exception):
-    """It cannot start."""
+    """The fake oned cannot start, because its auth file is unreadable or malformed."""
 
 
 class Oned:
-    """One oned.
+    """A fake OpenNebula daemon; use it in a ``with`` to serve XML-RPC in a thread.
 
-    :param auth_file: ``user:password``; counts only when there is no state yet.
-    :param state: where to keep everything; nothing is kept without it.
-    :param auth_folder: where to write the logins of Sunstone, OneFlow and OneGate at first start.
-    :param host_delay: seconds until a new host has been monitored.
-    :param image_delay: seconds until a new image is ready and a deleted one gone.
-    :param hooks: the folder of the hooks' commands.
+    ``auth_file`` holds ``user:password`` and is read only when there is no state yet. ``state`` is
+    the file that stores all objects; without it nothing is stored. The credentials of Sunstone,
+    OneFlow and OneGate are written to ``auth_folder`` at the first start. ``hooks`` is the folder
+    of the hook commands.
+
+    ``host_delay`` is the time in seconds until a new host is monitored, and ``image_delay`` the
+    time until a new image is ready or a deleted image is gone.
     """
 
     def __init__(
@@ -69,29 +78,30 @@ class Oned:
     ) -> None:
         self.version = version
         self.hooks = hooks
-        #: The hooks that ran: name, number of the machine, exit code and output.
+        #: The hooks that ran, as (hook name, VM ID, exit code, output).
         self.hook_runs: list[tuple[str, int, int, str]] = []
-        #: What happens to a new machine, which is given as the double keeps it.
-        self.fate: Callable[[Any], Fate] = lambda machine: Fate()
-        #: Called with a copy of a machine for each new state; must return soon.
-        self.entered: Callable[[Any], None] = lambda machine: None
+        #: Returns the scripted behaviour of a new VM, given the VM's record.
+        self.fate: Callable[[Any], VmBehaviour] = lambda vm: VmBehaviour()
+        #: Called with a copy of a VM whenever it enters a new state; must return quickly.
+        self.entered: Callable[[Any], None] = lambda vm: None
         self.events: list[Any] = []
         self.faults: list[Fault] = []
-        #: Every call as (method, arguments without the login, whether it was done).
+        #: Every call as (method, arguments without the session string, whether it succeeded).
         self.calls: list[tuple[str, tuple[Any, ...], bool]] = []
         self._state = Path(state) if state else None
         self._lock = threading.Lock()
         self._log = log
-        stored = None
+        saved_state = None
         if self._state is not None and self._state.exists():
-            stored = json.loads(self._state.read_text())
-        self.world = World(stored, version, host_delay, image_delay)
-        if stored is None:
+            saved_state = json.loads(self._state.read_text())
+        self.world = World(saved_state, version, host_delay, image_delay)
+        if saved_state is None:
             self._first_start(Path(auth_file), Path(auth_folder) if auth_folder else None)
         self._http = _Server((address, port), self)
         self._thread: threading.Thread | None = None
 
     def _first_start(self, auth_file: Path, auth_folder: Path | None) -> None:
+        """Create the built-in objects, and write the serveradmin auth files of the services."""
         try:
             user, colon, password = auth_file.read_text().split("\n")[0].partition(":")
         except OSError as error:
@@ -99,7 +109,7 @@ class Oned:
         if not (user and colon and password):
             raise StartError(f"Wrong format in {auth_file}: user:password expected")
         server_password = secrets.token_hex(32)
-        first_start(self.world, user, password, sha256(server_password))
+        create_built_in_objects(self.world, user, password, sha256(server_password))
         if auth_folder is not None:
             for service in ("sunstone", "oneflow", "onegate"):
                 file = auth_folder / f"{service}_auth"
@@ -118,7 +128,7 @@ class Oned:
         return f"http://{host}:{self.port}/RPC2"
 
     def serve(self) -> None:
-        """Answer until ``stop``."""
+        """Serve requests until ``stop`` is called."""
         self._http.serve_forever(poll_interval=0.05)
 
     def stop(self) -> None:
@@ -136,103 +146,110 @@ class Oned:
         self.stop()
 
     def changes(self) -> list[str]:
-        """Give the methods that changed something, in order."""
+        """Return the names of the successful calls that are not read-only, in order."""
         return [
-            m
-            for m, _, done in self.calls
-            if done
-            and not m.endswith((".info", ".infoextended", ".monitoring", ".version", ".config"))
+            method
+            for method, _, succeeded in self.calls
+            if succeeded
+            and not method.endswith(
+                (".info", ".infoextended", ".monitoring", ".version", ".config")
+            )
         ]
 
     def save(self) -> None:
+        """Write all objects atomically to the state file, if there is a state file."""
         if self._state is None:
             return
-        part = self._state.with_name(self._state.name + ".part")
-        with part.open("w") as file:
-            part.chmod(0o600)
+        temp_path = self._state.with_name(self._state.name + ".part")
+        with temp_path.open("w") as file:
+            temp_path.chmod(0o600)
             file.write(json.dumps(self.world.data))  # json.dump is five times slower
             file.flush()
             os.fsync(file.fileno())
-        part.replace(self._state)
+        temp_path.replace(self._state)
 
     def tick(self) -> None:
-        """Let the machines go on, and tell of their new states."""
+        """Advance the VMs, then run the ``entered`` callback and hooks for each new state."""
         with self._lock:
             if not self.events and not self.world.live_vms():
                 return
-            advance(self.world, self.events)
+            advance_vms(self.world, self.events)
             events = self.events
             self.events = []
-            told = [(one, vm_xml(self.world, one)) for one in events]
+            notifications = [(vm, vm_xml(self.world, vm)) for vm in events]
             if events:
                 self.save()
-        for one, xml in told:
-            self.entered(one)
-            run_hooks(self, one, xml)
+        for vm, xml in notifications:
+            self.entered(vm)
+            run_hooks(self, vm, xml)
 
-    def struck(self, method: str) -> Fault | None:
-        return next((fault for fault in self.faults if fault.strikes(method)), None)
+    def triggered_fault(self, method: str) -> Fault | None:
+        """Return the first injected fault that applies to this call, or None."""
+        return next((fault for fault in self.faults if fault.triggers(method)), None)
 
     def call(self, method: str, arguments: list[Any]) -> str:
-        """Do one call and give the body of the answer."""
+        """Authenticate and run an XML-RPC call; return the body of the response."""
         if method not in METHODS:
-            return _fault(-506, f"Method '{method}' not defined")
-        signature, function = METHODS[method]
+            return _fault_xml(-506, f"Method '{method}' not defined")
+        signature, handler = METHODS[method]
         if not arguments:
-            return _fault(-501, "Not enough parameters")
+            return _fault_xml(-501, "Not enough parameters")
         if not isinstance(arguments[0], str):
-            return _fault(-501, "Parameter that is supposed to be a string is not")
+            return _fault_xml(-501, "Parameter that is supposed to be a string is not")
         with self._lock:
             user = self.world.authenticate(arguments[0])
             if user is None:
-                return self._no(
+                return self._refusal_xml(
                     method,
                     RefusalError(AUTHENTICATION, "User couldn't be authenticated, aborting call."),
                 )
-            wrong = _mistyped(signature, arguments[1:])
-            if wrong:
-                return _fault(-501, wrong)
-            done = False
+            type_error = _signature_error(signature, arguments[1:])
+            if type_error:
+                return _fault_xml(-501, type_error)
+            succeeded = False
             try:
-                if self.world.data.get("closed") and not method.endswith(_WHILE_CLOSED):
+                if self.world.data.get("closed") and not method.endswith(_ALLOWED_WHILE_DISABLED):
                     raise RefusalError(INTERNAL, "Cannot process request, zone disabled")
-                answer = function(self, user, *arguments[1:])
-                done = True
-                return _answer([True, answer, 0])
+                result = handler(self, user, *arguments[1:])
+                succeeded = True
+                return _response_xml([True, result, 0])
             except RefusalError as refusal:
-                return self._no(method, refusal)
+                return self._refusal_xml(method, refusal)
             finally:
-                self.calls.append((method, tuple(arguments[1:]), done))
+                self.calls.append((method, tuple(arguments[1:]), succeeded))
                 if self._log is not None:
-                    self._log(f"{method} {'done' if done else 'refused'}")
+                    self._log(f"{method} {'done' if succeeded else 'refused'}")
                 if not method.endswith(".info"):
                     self.save()
 
-    def _no(self, method: str, refusal: RefusalError) -> str:
+    def _refusal_xml(self, method: str, refusal: RefusalError) -> str:
         text = f"[{method}] {refusal.text}"
-        return _answer([False, text, refusal.code, refusal.oid, _Long(-1)])
+        return _response_xml([False, text, refusal.code, refusal.oid, _Long(-1)])
 
 
 class _Long(int):
-    """An i8."""
+    """An integer that is sent as an XML-RPC ``i8``."""
 
 
-def _mistyped(signature: str, arguments: list[Any]) -> str | None:
-    needed, _, optional = signature.partition("?")
-    if len(arguments) < len(needed):
+def _signature_error(signature: str, arguments: list[Any]) -> str | None:
+    """Return oned's error for arguments that do not match a signature, or None."""
+    required, _, optional = signature.partition("?")
+    if len(arguments) < len(required):
         return "Not enough parameters"
-    # What follows the known parameters is ignored, as oned does.
-    for place, letter in enumerate(needed + optional):
-        if place >= len(arguments):
+    # Like oned, ignore any arguments beyond the signature.
+    for index, letter in enumerate(required + optional):
+        if index >= len(arguments):
             break
-        kind, words = _TYPES[letter]
-        value = arguments[place]
-        if not isinstance(value, kind) or (kind is int and isinstance(value, bool)):
-            return f"Parameter that is supposed to be {words} is not"
+        expected_type, type_name = _SIGNATURE_TYPES[letter]
+        value = arguments[index]
+        if not isinstance(value, expected_type) or (
+            expected_type is int and isinstance(value, bool)
+        ):
+            return f"Parameter that is supposed to be {type_name} is not"
     return None
 
 
-def _value(value: Any) -> str:
+def _value_xml(value: Any) -> str:
     if isinstance(value, bool):
         return f"<value><boolean>{int(value)}</boolean></value>"
     if isinstance(value, _Long):
@@ -242,16 +259,16 @@ def _value(value: Any) -> str:
     return f"<value><string>{escape(value)}</string></value>"
 
 
-def _answer(values: list[Any]) -> str:
-    data = "".join(_value(value) for value in values)
+def _response_xml(values: list[Any]) -> str:
+    data = "".join(_value_xml(value) for value in values)
     return (
         '<?xml version="1.0" encoding="UTF-8"?>\r\n<methodResponse>\r\n<params>\r\n<param><value>'
         f"<array><data>{data}</data></array></value></param>\r\n</params>\r\n</methodResponse>\r\n"
     )
 
 
-def _fault(code: int, words: str) -> str:
-    return xmlrpc.client.dumps(xmlrpc.client.Fault(code, words))
+def _fault_xml(code: int, message: str) -> str:
+    return xmlrpc.client.dumps(xmlrpc.client.Fault(code, message))
 
 
 class _Server(ThreadingHTTPServer):
@@ -263,11 +280,11 @@ class _Server(ThreadingHTTPServer):
         super().__init__(address, _Handler)
 
     def service_actions(self) -> None:
-        """Do what is due; called between requests, 20 times a second at least."""
+        """Advance the VMs; called between requests, at least 20 times a second."""
         self.oned.tick()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Stay silent about clients that went away."""
+        """Do not log errors from clients that disconnected."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -275,7 +292,7 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Write no line a request."""
+        """Do not log requests."""
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
@@ -285,26 +302,26 @@ class _Handler(BaseHTTPRequestHandler):
         try:
             arguments, method = xmlrpc.client.loads(body, use_builtin_types=True)
         except Exception:
-            self._reply(200, _fault(-503, "Call XML not a proper XML-RPC call."))
+            self._reply(200, _fault_xml(-503, "Call XML not a proper XML-RPC call."))
             return
         oned = self.server.oned
-        fault = oned.struck(str(method))
+        fault = oned.triggered_fault(str(method))
         if fault is None:
             self._reply(200, oned.call(str(method), list(arguments)))
             return
-        self._go_wrong(oned, fault, str(method), list(arguments))
+        self._apply_fault(oned, fault, str(method), list(arguments))
 
-    def _go_wrong(self, oned: Oned, fault: Fault, method: str, arguments: list[Any]) -> None:
+    def _apply_fault(self, oned: Oned, fault: Fault, method: str, arguments: list[Any]) -> None:
         if fault.kind == "refuse":
             self._reply(
-                200, _answer([False, f"[{method}] {fault.words}", fault.code, -1, _Long(-1)])
+                200, _response_xml([False, f"[{method}] {fault.words}", fault.code, -1, _Long(-1)])
             )
         elif fault.kind == "502":
             self._reply(502, "Bad Gateway")
         elif fault.kind == "garbage":
             self._reply(200, "<html><body>Welcome</body>")
         elif fault.kind == "bomb":
-            self._reply(200, _BOMB)
+            self._reply(200, _XML_ENTITY_BOMB)
         elif fault.kind == "silence":
             time.sleep(fault.seconds)
             self._hang_up()

@@ -1,81 +1,84 @@
-"""VM templates, security groups and hooks."""
+"""VM templates, security groups, hooks and documents in the fake oned."""
 
 from __future__ import annotations
 
 import re
 from typing import Any
 
-from . import attributes as at
+from . import attributes as attrs
 from .core import ACTION, INTERNAL, RefusalError, World, check_name
-from .security_groups import users_of
+from .security_groups import vms_using_group
 
 
-def template_allocate(oned: Any, user: Any, text: str) -> int:
-    template = oned.world.read_template(text)
+def template_allocate(oned: Any, user: Any, template_text: str) -> int:
+    template = oned.world.read_template(template_text)
     oned.world.may(user, "CREATE", "template")
-    name = at.get(template, "NAME")
+    name = attrs.get(template, "NAME")
     check_name(name)
     oned.world.refuse_taken("template", name, user["id"])
-    at.take(template, "NAME")
+    attrs.take(template, "NAME")
     return oned.world.insert("template", user, name, template=template)
 
 
-def template_xml(world: World, one: Any, extended: bool = True) -> str:
+def template_xml(world: World, vm_template: Any, extended: bool = True) -> str:
     return (
-        f"<VMTEMPLATE>{world.head(one)}{world.permissions(one)}<REGTIME>1</REGTIME>"
-        f"{at.to_xml(one['template'])}</VMTEMPLATE>"
+        f"<VMTEMPLATE>{world.head(vm_template)}{world.permissions(vm_template)}<REGTIME>1</REGTIME>"
+        f"{attrs.to_xml(vm_template['template'])}</VMTEMPLATE>"
     )
 
 
-def _check_rules(template: at.Template, prefix: str = "") -> None:
-    seen: list[dict[str, str]] = []
-    for rule in at.get_all(template, "RULE"):
+def _check_rules(template: attrs.Template, error_prefix: str = "") -> None:
+    """Validate a security group's rules as oned does, and remove duplicates in place."""
+    unique_rules: list[dict[str, str]] = []
+    for rule in attrs.get_all(template, "RULE"):
         protocol = rule.get("PROTOCOL", "").upper()
         if protocol not in ("TCP", "UDP", "ICMP", "ICMPV6", "IPSEC", "ALL"):
             raise RefusalError(
                 INTERNAL,
-                f"{prefix}Wrong PROTOCOL in rule. Valid options: TCP, UDP, ICMP, ICMPV6, IPSEC,"
-                " ALL.",
+                f"{error_prefix}Wrong PROTOCOL in rule. Valid options: TCP, UDP, ICMP, ICMPV6,"
+                " IPSEC, ALL.",
             )
         ports = rule.get("RANGE", "")
         if ports and protocol not in ("TCP", "UDP"):
             raise RefusalError(
-                INTERNAL, f"{prefix}RANGE is supported only for TCP and UDP protocols."
+                INTERNAL, f"{error_prefix}RANGE is supported only for TCP and UDP protocols."
             )
         if ports and not re.fullmatch(r"(\d+(:\d+)?,)*\d+(:\d+)?", ports):
-            raise RefusalError(INTERNAL, f"{prefix}Invalid RANGE specification.")
+            raise RefusalError(INTERNAL, f"{error_prefix}Invalid RANGE specification.")
         if rule.get("RULE_TYPE", "").upper() not in ("INBOUND", "OUTBOUND"):
             raise RefusalError(
                 INTERNAL,
-                f"{prefix}Wrong RULE_TYPE in rule. Valid options: INBOUND, OUTBOUND.",
+                f"{error_prefix}Wrong RULE_TYPE in rule. Valid options: INBOUND, OUTBOUND.",
             )
         if rule.get("IP") and not rule.get("SIZE", "").isdigit():
-            raise RefusalError(INTERNAL, f"{prefix}Wrong or empty SIZE.")
-        if rule not in seen:
-            seen.append(rule)
-    template[:] = [pair for pair in template if pair[0] != "RULE"] + [["RULE", r] for r in seen]
+            raise RefusalError(INTERNAL, f"{error_prefix}Wrong or empty SIZE.")
+        if rule not in unique_rules:
+            unique_rules.append(rule)
+    template[:] = [pair for pair in template if pair[0] != "RULE"] + [
+        ["RULE", rule] for rule in unique_rules
+    ]
 
 
-def secgroup_allocate(oned: Any, user: Any, text: str) -> int:
-    template = oned.world.read_template(text)
+def secgroup_allocate(oned: Any, user: Any, template_text: str) -> int:
+    template = oned.world.read_template(template_text)
     oned.world.may(user, "CREATE", "secgroup")
-    name = at.get(template, "NAME")
+    name = attrs.get(template, "NAME")
     check_name(name)
     oned.world.refuse_taken("secgroup", name, user["id"])
-    at.take(template, "NAME")
+    attrs.take(template, "NAME")
     _check_rules(template)
     return oned.world.insert("secgroup", user, name, template=template)
 
 
-def secgroup_updated(world: World, one: Any, before: at.Template) -> None:
-    _check_rules(one["template"], "Cannot update template. ")
+def secgroup_updated(world: World, group: Any, old_template: attrs.Template) -> None:
+    _check_rules(group["template"], "Cannot update template. ")
 
 
-def secgroup_xml(world: World, one: Any, extended: bool = True) -> str:
+def secgroup_xml(world: World, group: Any, extended: bool = True) -> str:
     return (
-        f"<SECURITY_GROUP>{world.head(one)}{world.permissions(one)}<UPDATED_VMS></UPDATED_VMS>"
+        f"<SECURITY_GROUP>{world.head(group)}{world.permissions(group)}<UPDATED_VMS></UPDATED_VMS>"
         "<OUTDATED_VMS></OUTDATED_VMS><UPDATING_VMS></UPDATING_VMS><ERROR_VMS></ERROR_VMS>"
-        f"{at.to_xml(one['template'])}</SECURITY_GROUP>"
+        f"{attrs.to_xml(group['template'])}</SECURITY_GROUP>"
     )
 
 
@@ -86,7 +89,7 @@ def secgroup_delete(oned: Any, user: Any, oid: int) -> int:
             ACTION,
             "Cannot delete security group. The default security group (ID 0) cannot be deleted.",
         )
-    if users_of(oned.world, oid):
+    if vms_using_group(oned.world, oid):
         raise RefusalError(
             ACTION, "Cannot delete security group. The security group has VMs using it"
         )
@@ -94,8 +97,8 @@ def secgroup_delete(oned: Any, user: Any, oid: int) -> int:
     return oid
 
 
-#: ON of a hook about virtual machines -> its STATE and LCM_STATE.
-_ON = {
+#: The STATE and LCM_STATE that each ON value of a VM hook stands for.
+_STATES_BY_ON = {
     "PROLOG": ("ACTIVE", "PROLOG"),
     "RUNNING": ("ACTIVE", "RUNNING"),
     "SHUTDOWN": ("ACTIVE", "EPILOG"),
@@ -103,7 +106,7 @@ _ON = {
     "DONE": ("DONE", "LCM_INIT"),
     "UNKNOWN": ("ACTIVE", "UNKNOWN"),
 }
-_STATES = {
+_HOOK_STATES = {
     "HOST": {"INIT", "MONITORED", "ERROR", "DISABLED", "OFFLINE"},
     "IMAGE": {"INIT", "READY", "USED", "DISABLED", "LOCKED", "ERROR", "CLONE", "DELETE"},
     "NET": {"INIT", "READY", "LOCK_CREATE", "LOCK_DELETE", "DONE", "ERROR", "UPDATE_FAILURE"},
@@ -112,96 +115,100 @@ _STATES = {
 }  # fmt: skip
 
 
-def hook_allocate(oned: Any, user: Any, text: str) -> int:
-    template = oned.world.read_template(text)
+def hook_allocate(oned: Any, user: Any, template_text: str) -> int:
+    """Implement ``one.hook.allocate``: validate an API or state hook and return its ID."""
+    template = oned.world.read_template(template_text)
     oned.world.may(user, "CREATE", "hook")
-    name = at.get(template, "NAME")
-    word = at.get(template, "TYPE")
+    name = attrs.get(template, "NAME")
+    hook_type = attrs.get(template, "TYPE")
     try:
         check_name(name)
     except RefusalError:
         raise RefusalError(INTERNAL, "Invalid name.") from None
     oned.world.refuse_taken("hook", name)
-    if not at.get(template, "COMMAND"):
+    if not attrs.get(template, "COMMAND"):
         raise RefusalError(INTERNAL, "No COMMAND in template for Hook.")
-    if word.lower() not in ("api", "state"):
-        raise RefusalError(INTERNAL, f"Invalid Hook type: {word}")
-    at.take(template, "NAME")
-    at.take(template, "TYPE")
-    remote = at.take(template, "REMOTE").upper() in ("YES", "TRUE", "1")
-    at.put(template, "REMOTE", "YES" if remote else "NO")
-    one = {"template": template, "kind": word.lower()}
-    if word.lower() == "state":
-        _state_hook(template)
+    if hook_type.lower() not in ("api", "state"):
+        raise RefusalError(INTERNAL, f"Invalid Hook type: {hook_type}")
+    attrs.take(template, "NAME")
+    attrs.take(template, "TYPE")
+    remote = attrs.take(template, "REMOTE").upper() in ("YES", "TRUE", "1")
+    attrs.put(template, "REMOTE", "YES" if remote else "NO")
+    fields = {"template": template, "kind": hook_type.lower()}
+    if hook_type.lower() == "state":
+        _validate_state_hook(template)
     elif not re.fullmatch(
         r"one\.(vm|host|image|vn|template|user|group|datastore|cluster|acl|secgroup|hook)\.\w+",
-        at.get(template, "CALL"),
+        attrs.get(template, "CALL"),
     ):
-        call = at.get(template, "CALL")
+        call = attrs.get(template, "CALL")
         raise RefusalError(INTERNAL, f"API call does not exist or is not supported: {call}")
-    return oned.world.insert("hook", None, name, **one)
+    return oned.world.insert("hook", None, name, **fields)
 
 
-def _state_hook(template: at.Template) -> None:
-    resource = at.get(template, "RESOURCE").upper()
+def _validate_state_hook(template: attrs.Template) -> None:
+    """Validate a state hook's template, and expand a VM hook's ON into STATE and LCM_STATE."""
+    resource = attrs.get(template, "RESOURCE").upper()
     if not resource:
         raise RefusalError(INTERNAL, "RESOURCE attribute is required for STATE hooks.")
-    if resource not in _STATES:
+    if resource not in _HOOK_STATES:
         raise RefusalError(INTERNAL, f"Invalid resource type: {resource}")
     if resource == "VM":
-        on = at.take(template, "ON").upper()
-        if on in _ON:
-            state, lcm = _ON[on]
-            at.put(template, "STATE", state)
-            at.put(template, "LCM_STATE", lcm)
+        on = attrs.take(template, "ON").upper()
+        if on in _STATES_BY_ON:
+            state, lcm = _STATES_BY_ON[on]
+            attrs.put(template, "STATE", state)
+            attrs.put(template, "LCM_STATE", lcm)
         elif on != "CUSTOM":
             raise RefusalError(INTERNAL, f"Unkown state condition: {on}")
-        elif not at.get(template, "LCM_STATE"):
+        elif not attrs.get(template, "LCM_STATE"):
             raise RefusalError(INTERNAL, "Wrong LCM_STATE: ")
-    state = at.get(template, "STATE")
-    if state not in _STATES[resource]:
+    state = attrs.get(template, "STATE")
+    if state not in _HOOK_STATES[resource]:
         raise RefusalError(INTERNAL, f"Invalid STATE: {state}")
 
 
-def hook_updated(world: World, one: Any, before: at.Template) -> None:
-    template = one["template"]
+def hook_updated(world: World, hook: Any, old_template: attrs.Template) -> None:
+    """Validate a hook's template after an update, and normalise REMOTE to YES or NO."""
+    template = hook["template"]
     prefix = "Cannot update template. "
-    if not at.get(template, "COMMAND"):
+    if not attrs.get(template, "COMMAND"):
         raise RefusalError(INTERNAL, f"{prefix}The COMMAND attribute is not defined.")
-    if one["kind"] == "state":
-        resource = at.get(template, "RESOURCE").upper()
-        if at.get(template, "STATE") not in _STATES.get(resource, set()):
+    if hook["kind"] == "state":
+        resource = attrs.get(template, "RESOURCE").upper()
+        if attrs.get(template, "STATE") not in _HOOK_STATES.get(resource, set()):
             raise RefusalError(
                 INTERNAL, f"{prefix}The STATE attribute is not defined or it's invalid."
             )
-    if at.get(template, "REMOTE"):
-        remote = at.get(template, "REMOTE").upper() in ("YES", "TRUE", "1")
-        at.put(template, "REMOTE", "YES" if remote else "NO")
+    if attrs.get(template, "REMOTE"):
+        remote = attrs.get(template, "REMOTE").upper() in ("YES", "TRUE", "1")
+        attrs.put(template, "REMOTE", "YES" if remote else "NO")
 
 
-def hook_xml(world: World, one: Any, extended: bool = True) -> str:
+def hook_xml(world: World, hook: Any, extended: bool = True) -> str:
     log = "<HOOKLOG></HOOKLOG>" if extended else ""
     return (
-        f"<HOOK><ID>{one['id']}</ID><NAME>{one['name']}</NAME><TYPE>{one['kind']}</TYPE>"
-        f"{at.to_xml(one['template'])}{log}</HOOK>"
+        f"<HOOK><ID>{hook['id']}</ID><NAME>{hook['name']}</NAME><TYPE>{hook['kind']}</TYPE>"
+        f"{attrs.to_xml(hook['template'])}{log}</HOOK>"
     )
 
 
 # -- documents -----------------------------------------------------------------------------------
 
 
-def document_allocate(oned: Any, user: Any, text: str, kind: int) -> int:
-    """Make a document. Its name need not be unique (Document.cc)."""
-    template = oned.world.read_template(text)
+def document_allocate(oned: Any, user: Any, template_text: str, document_type: int) -> int:
+    """Create a document. Its name need not be unique (Document.cc)."""
+    template = oned.world.read_template(template_text)
     oned.world.may(user, "CREATE", "document")
     name = (
-        at.take(template, "NAME") or f"document-{oned.world.data['last'].get('document', -1) + 1}"
+        attrs.take(template, "NAME")
+        or f"document-{oned.world.data['last'].get('document', -1) + 1}"
     )
-    return oned.world.insert("document", user, name, template=template, type=kind)
+    return oned.world.insert("document", user, name, template=template, type=document_type)
 
 
-def document_xml(world: World, one: Any) -> str:
+def document_xml(world: World, document: Any) -> str:
     return (
-        f"<DOCUMENT>{world.head(one)}<TYPE>{one['type']}</TYPE>{world.permissions(one)}"
-        f"{at.to_xml(one['template'])}</DOCUMENT>"
+        f"<DOCUMENT>{world.head(document)}<TYPE>{document['type']}</TYPE>{world.permissions(document)}"
+        f"{attrs.to_xml(document['template'])}</DOCUMENT>"
     )

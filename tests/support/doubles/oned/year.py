@@ -1,6 +1,6 @@
-"""A cloud whose past is written down in advance, for the programs of the role ``usage``.
+"""A cloud with a scripted history, for testing the programs of the ``usage`` role.
 
-It answers as oned would have at the time ``now``. The true usage is added up apart from that.
+It answers as oned would have at the time ``now``. The true usage is computed independently.
 """
 
 from __future__ import annotations
@@ -16,15 +16,18 @@ from xml.etree.ElementTree import fromstring
 FILES = Path(__file__).parents[4] / "roles/usage/files"
 HOUR = 3600
 DAY = 86400
-MONTHS = [int(datetime(2025 + n // 12, n % 12 + 1, 1, tzinfo=UTC).timestamp()) for n in range(13)]
-START = MONTHS[0]
-END = MONTHS[-1]
+MONTH_STARTS = [
+    int(datetime(2025 + month // 12, month % 12 + 1, 1, tzinfo=UTC).timestamp())
+    for month in range(13)
+]
+START = MONTH_STARTS[0]
+END = MONTH_STARTS[-1]
 OWNERS = [("belle", "dirac"), ("belle", "ada"), ("alice", "grace"), ("theory", "emmy")]
 
 
 @dataclass
-class Run:
-    """A QEMU process. If its host died at ``stop``, somebody acted at ``noticed``."""
+class QemuRun:
+    """A QEMU process's lifetime. If its host died at ``stop``, an admin acted at ``noticed``."""
 
     start: int
     stop: int
@@ -33,13 +36,16 @@ class Run:
 
     @property
     def closed(self) -> int:
+        """The time at which oned records the end of the run."""
         return self.noticed or self.stop
 
 
 @dataclass
-class Machine:
+class ScriptedVm:
+    """A VM with its QEMU runs, its owner as (group, user), and its number of cores."""
+
     id: int
-    runs: list[Run]
+    runs: list[QemuRun]
     owner: tuple[str, str] = OWNERS[0]
     cores: int = 2
 
@@ -53,111 +59,128 @@ class Machine:
 
 
 @dataclass
-class Past:
-    """Stands for the client of oned."""
+class ScriptedOned:
+    """A test double of the oned client that replays the VMs' history up to ``now``."""
 
-    machines: list[Machine]
+    vms: list[ScriptedVm]
     now: int = START
     interval: int = 30
-    #: Periods from which no sample arrives.
-    silence: list[range] = field(default_factory=list)
-    #: More XML in each record's machine.
+    #: Periods for which there are no monitoring samples.
+    monitoring_gaps: list[range] = field(default_factory=list)
+    #: Extra XML for the VM in each accounting record.
     padding: str = ""
 
-    def info(self, method, whose, *arguments):
+    def info(self, method, owner_filter, *arguments):
         return fromstring(self.text(method, *arguments))
 
     def text(self, method, *arguments) -> str:
-        answer = getattr(self, method.replace("one.vmpool.", "_"))
-        return f"<POOL>{''.join(answer(*arguments))}</POOL>"
+        """Return the XML response to a ``one.vmpool.*`` method."""
+        handler = getattr(self, method.replace("one.vmpool.", "_"))
+        return f"<POOL>{''.join(handler(*arguments))}</POOL>"
 
-    def _passed(self, time: int) -> int:
+    def _time_if_past(self, time: int) -> int:
         return time if time <= self.now else 0
 
-    def _vm(self, one: Machine, more: str) -> str:
-        running = [run for run in one.runs if run.start <= self.now < run.closed]
+    def _vm_xml(self, vm: ScriptedVm, extra_xml: str) -> str:
+        """Return a VM's XML at ``now``; it turns UNKNOWN (16) 187 s after its host died."""
+        running = [run for run in vm.runs if run.start <= self.now < run.closed]
         state = 0 if not running else 16 if self.now > running[0].stop + 187 else 3
-        group, user = one.owner
+        group, user = vm.owner
         return (
-            f"<VM><ID>{one.id}</ID><UID>{sum(user.encode())}</UID><GID>{sum(group.encode())}</GID>"
+            f"<VM><ID>{vm.id}</ID><UID>{sum(user.encode())}</UID><GID>{sum(group.encode())}</GID>"
             f"<UNAME>{user}</UNAME><GNAME>{group}</GNAME><LCM_STATE>{state}</LCM_STATE>"
-            f"<STIME>{one.created}</STIME><ETIME>{self._passed(one.ended)}</ETIME><TEMPLATE>"
-            f"<MEMORY>{one.cores * 2048}</MEMORY><VCPU>{one.cores}</VCPU></TEMPLATE>{more}</VM>"
+            f"<STIME>{vm.created}</STIME><ETIME>{self._time_if_past(vm.ended)}</ETIME><TEMPLATE>"
+            f"<MEMORY>{vm.cores * 2048}</MEMORY><VCPU>{vm.cores}</VCPU></TEMPLATE>{extra_xml}</VM>"
         )
 
-    def _info(self, first, last, state):
+    def _info(self, start_id, end_id, state):
+        """Yield the XML of each VM that ``one.vmpool.info`` lists; ``end_id`` < -1 paginates."""
         pool = [
-            one
-            for one in reversed(self.machines)
-            if one.created <= self.now
-            and state in (-2, 6 if one.ended <= self.now else -1)
-            and (last < 0 or first <= one.id <= last)
+            vm
+            for vm in reversed(self.vms)
+            if vm.created <= self.now
+            and state in (-2, 6 if vm.ended <= self.now else -1)
+            and (end_id < 0 or start_id <= vm.id <= end_id)
         ]
-        place = "<HISTORY><HOSTNAME>hyper1</HOSTNAME><VM_MAD>kvm</VM_MAD></HISTORY>"
-        for one in pool[first:][:-last] if last < -1 else pool:
-            yield self._vm(one, f"<HISTORY_RECORDS>{place}</HISTORY_RECORDS>")
+        history = "<HISTORY><HOSTNAME>hyper1</HOSTNAME><VM_MAD>kvm</VM_MAD></HISTORY>"
+        for vm in pool[start_id:][:-end_id] if end_id < -1 else pool:
+            yield self._vm_xml(vm, f"<HISTORY_RECORDS>{history}</HISTORY_RECORDS>")
 
     def _accounting(self, start, end):
-        for one in self.machines:
-            if one.created >= end or one.ended <= start:
+        """Yield the history records that overlap a period, like ``one.vmpool.accounting``."""
+        for vm in self.vms:
+            if vm.created >= end or vm.ended <= start:
                 continue
-            # A record begins before the machine runs, and lasts while it is suspended.
-            ends = [*(run.start for run in one.runs[1:]), one.ended]
-            for run, etime in zip(one.runs, ends, strict=True):
+            # A record starts before the VM runs, and stays open while the VM is suspended.
+            record_ends = [*(run.start for run in vm.runs[1:]), vm.ended]
+            for run, etime in zip(vm.runs, record_ends, strict=True):
                 if run.start - 10 < end and etime > start:
                     times = {"STIME": run.start - 10, "ETIME": etime}
                     times |= {"RSTIME": run.start, "RETIME": run.closed}
-                    tags = "".join(f"<{k}>{self._passed(v)}</{k}>" for k, v in times.items())
-                    machine = self._vm(one, self.padding)
-                    yield f"<HISTORY><OID>{one.id}</OID>{tags}{machine}</HISTORY>"
+                    tags = "".join(
+                        f"<{tag}>{self._time_if_past(time)}</{tag}>" for tag, time in times.items()
+                    )
+                    vm_xml = self._vm_xml(vm, self.padding)
+                    yield f"<HISTORY><OID>{vm.id}</OID>{tags}{vm_xml}</HISTORY>"
 
     def _monitoring(self, seconds):
+        """Yield the samples of the last ``seconds``, at most 12 hours; 0 gives the latest."""
         step = self.interval
-        first = (self.now - min(seconds or DAY, 12 * HOUR)) // step * step + step
-        for one in (one for one in self.machines if one.created < self.now):
-            times = range(first, min(self.now, one.ended) + 1, step)
+        first_sample = (self.now - min(seconds or DAY, 12 * HOUR)) // step * step + step
+        for vm in (vm for vm in self.vms if vm.created < self.now):
+            times = range(first_sample, min(self.now, vm.ended) + 1, step)
             for time in times if seconds else times[-1:]:
-                # While the machine is off, its last values are repeated.
-                polls = [(run, min(time, run.stop // step * step)) for run in one.runs]
-                polls = [(run, at - run.start) for run, at in polls if at > run.start]
-                if polls and not any(time in period for period in self.silence):
+                # While the VM is off, its last values are repeated.
+                polls = [(run, min(time, run.stop // step * step)) for run in vm.runs]
+                polls = [
+                    (run, polled_at - run.start)
+                    for run, polled_at in polls
+                    if polled_at > run.start
+                ]
+                if polls and not any(time in period for period in self.monitoring_gaps):
                     run, age = polls[-1]
                     yield (
-                        f"<MONITORING><ID>{one.id}</ID><TIMESTAMP>{time}</TIMESTAMP><B2CT_CPU>1"
-                        f" p{run.start} {age:.2f} {age * run.load * one.cores:.2f}</B2CT_CPU>"
+                        f"<MONITORING><ID>{vm.id}</ID><TIMESTAMP>{time}</TIMESTAMP><B2CT_CPU>1"
+                        f" p{run.start} {age:.2f} {age * run.load * vm.cores:.2f}</B2CT_CPU>"
                         f"<NETRX>{age * 7}</NETRX><NETTX>{age * 3}</NETTX></MONITORING>"
                     )
 
-    def truth(self) -> dict[tuple[str, str, str], Counter]:
-        """Return the true sums, and as ``slack`` the CPU time of one interval for each restart."""
+    def true_usage(self) -> dict[tuple[str, str, str], Counter]:
+        """Return the exact usage by (month, group, user).
+
+        ``slack`` is the CPU time of one monitoring interval for each run that stops.
+        """
         sums = defaultdict(Counter)
-        for one in self.machines:
-            for run in one.runs:
-                for month, (begin, end) in enumerate(pairwise(MONTHS), 1):
-                    if (wall := min(run.stop, end) - max(run.start, begin)) > 0:
-                        busy = run.load * one.cores
-                        sums[f"2025-{month:02}", *one.owner].update(
-                            wall=wall,
-                            core=wall * one.cores,
-                            memory=wall * one.cores * 2048,
-                            cpu=wall * busy,
-                            slack=self.interval * busy * (run.stop <= end),
+        for vm in self.vms:
+            for run in vm.runs:
+                for month, (begin, end) in enumerate(pairwise(MONTH_STARTS), 1):
+                    if (wall_seconds := min(run.stop, end) - max(run.start, begin)) > 0:
+                        busy_cores = run.load * vm.cores
+                        sums[f"2025-{month:02}", *vm.owner].update(
+                            wall=wall_seconds,
+                            core=wall_seconds * vm.cores,
+                            memory=wall_seconds * vm.cores * 2048,
+                            cpu=wall_seconds * busy_cores,
+                            slack=self.interval * busy_cores * (run.stop <= end),
                         )
         return sums
 
 
-def year(count: int, servers: int) -> list[Machine]:
-    """Return workers, and servers that live for months; some are migrated or suspended."""
-    dice = random.Random(38)
-    machines = []
-    for number, start in enumerate(sorted(dice.sample(range(START, END - DAY), count))):
-        server = number < servers
+def random_year_of_vms(count: int, servers: int) -> list[ScriptedVm]:
+    """Return a reproducible random year of ``count`` VMs; some migrate or are suspended.
+
+    The first ``servers`` VMs live for months; the others are short-lived workers.
+    """
+    rng = random.Random(38)
+    vms = []
+    for vm_id, start in enumerate(sorted(rng.sample(range(START, END - DAY), count))):
+        is_server = vm_id < servers
         runs = []
-        at = start
-        for _ in range(20 if server else dice.choice((1, 1, 1, 2, 3))):
-            stop = min(at + dice.randrange(60, (35 if server else 2) * DAY), END - 60)
-            if at < stop:
-                runs.append(Run(at, stop, dice.random()))
-            at = stop + dice.choice((0, dice.randrange(DAY)))
-        machines.append(Machine(number, runs, dice.choice(OWNERS), dice.choice((1, 2, 8))))
-    return machines
+        run_start = start
+        for _ in range(20 if is_server else rng.choice((1, 1, 1, 2, 3))):
+            stop = min(run_start + rng.randrange(60, (35 if is_server else 2) * DAY), END - 60)
+            if run_start < stop:
+                runs.append(QemuRun(run_start, stop, rng.random()))
+            run_start = stop + rng.choice((0, rng.randrange(DAY)))
+        vms.append(ScriptedVm(vm_id, runs, rng.choice(OWNERS), rng.choice((1, 2, 8))))
+    return vms

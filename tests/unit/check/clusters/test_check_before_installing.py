@@ -11,8 +11,8 @@ from b2ct.cli import main
 from b2ct.errors import Fault
 from b2ct.inventory.roles.fence import fence_passwords
 from b2ct.load import load_site, read_site
-from tests.support.sites.san_cluster import AGENT, GOOD
-from tests.support.sites.site_texts import altered
+from tests.support.sites.san_cluster import FENCE_AGENT, VALID_SAN_SITE
+from tests.support.sites.site_texts import alter_site_text
 
 STORAGE = "  storage: {purpose: private, ipv4: {subnet: 10.40.0.0/24}}\n"
 ON_STORAGE = (
@@ -32,7 +32,7 @@ def findings(folder: Path, text: str, about: str) -> list[tuple[str, str]]:
 
 
 def with_members(count: int) -> str:
-    return GOOD + "".join(
+    return VALID_SAN_SITE + "".join(
         f"  more{number}: {{roles: [hypervisor], hardware: box, serial: M{number},"
         f" nics: [eno1, ens1f0, ens1f1], addresses: {{service: 10.20.0.{100 + number}}}}}\n"
         for number in range(count - 2)
@@ -55,9 +55,9 @@ def test_lvm_has_no_such_limit(tmp_path):
 def iscsi(portals: str, storage: str = STORAGE) -> str:
     """Return a site in which node1 is on the network storage, and node2 is not."""
     section = f"iscsi\n  iscsi: {{portals: [{portals}], targets: ['iqn.2003-01.org.example:a']}}\n"
-    text, _ = altered("attached\n", section, GOOD)
-    text, _ = altered("install:\n", f"{storage}install:\n", text)
-    return altered("    addresses: {service: 10.20.0.21}\n", ON_STORAGE, text)[0]
+    text, _ = alter_site_text("attached\n", section, VALID_SAN_SITE)
+    text, _ = alter_site_text("install:\n", f"{storage}install:\n", text)
+    return alter_site_text("    addresses: {service: 10.20.0.21}\n", ON_STORAGE, text)[0]
 
 
 def test_a_member_without_an_address_on_the_network_of_a_portal(tmp_path):
@@ -101,7 +101,9 @@ def test_routed_portals_pass(tmp_path, text):
 
 
 def fenced(agent: str, options: str) -> str:
-    return altered(AGENT, f"agent: fence_{agent}, options: {{{options}}}", GOOD)[0]
+    return alter_site_text(
+        FENCE_AGENT, f"agent: fence_{agent}, options: {{{options}}}", VALID_SAN_SITE
+    )[0]
 
 
 IP = "ip: 'bmc-{node}'"

@@ -10,7 +10,7 @@ import pytest
 from b2ct.errors import Fault, Note
 from b2ct.load import read_site
 from tests.support.sites.ha import SITE
-from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
 #: The same with replicated datastores, as `b2ct new` writes it.
 REPLICATED = SITE.replace("hardware:\n", "    images: {mount: /var/lib/one}\nhardware:\n").replace(
@@ -19,91 +19,91 @@ REPLICATED = SITE.replace("hardware:\n", "    images: {mount: /var/lib/one}\nhar
 HERE = "  address: control\n"
 
 PROBLEMS = [
-    Apple(
+    InvalidCase(
         "one_node",
         HERE,
         "  address: control\n  nodes: [control1] #!\n",
         "ha.nodes: an HA pair is two nodes, not 1; name the two under nodes; for three or"
         " more use OpenNebula's own high availability",
     ),
-    Apple(
+    InvalidCase(
         "unknown_node",
         HERE,
         "  address: control\n  nodes:\n    - control1\n    - control3 #!\n",
         "ha.nodes[1]: unknown node 'control3'; did you mean 'control2'?",
     ),
-    Apple(
+    InvalidCase(
         "twice_the_same",
         HERE,
         "  address: control\n  nodes:\n    - control1\n    - control1 #!\n",
         "ha.nodes[1]: 'control1' is named twice; name the other node of the HA pair",
     ),
-    Apple(
+    InvalidCase(
         "hypervisor",
         HERE,
         "  address: control\n  nodes:\n    - control1\n    - node1 #!\n  units: []\n",
         "ha.nodes[1]: 'node1' is not a control node; name a node with roles: [control]",
     ),
-    Apple(
+    InvalidCase(
         "no_such_address",
         HERE,
         "  address: controls #!\n",
         "ha.address: the network 'service' has no virtual IP 'controls'; did you mean 'control'?",
     ),
-    Apple(
+    InvalidCase(
         "no_such_link",
         "  links: [replica, service]\n",
         "  links:\n    - replicas #!\n    - service\n",
         "ha.links[0]: unknown network 'replicas'; did you mean 'replica'?",
     ),
-    Apple(
+    InvalidCase(
         "link_without_address",
         "    addresses: {service: 10.20.0.12, replica: 10.40.0.12}\n",
         "    addresses: {service: 10.20.0.12}\n",
         "ha.links[0]: control2 has no fixed IPv4 address on 'replica';"
         " add addresses: {replica: …} to the node, or name another network",
     ),
-    Apple(
+    InvalidCase(
         "one_link_twice",
         "  links: [replica, service]\n",
         "  links:\n    - service\n    - service #!\n",
         "ha.links[1]: 'service' is named twice; name another network",
     ),
-    Apple(
+    InvalidCase(
         "too_short",
         HERE,
         "  address: control\n  keepalive: 2\n  deadtime: 8 #!\n",
         "ha.deadtime: a node would be fenced after 8 s, with a heartbeat every 2 s;"
         " write 10 or more; 20 is usual",
     ),
-    Apple(
+    InvalidCase(
         "too_short_for_heartbeat",
         HERE,
         "  address: control\n  deadtime: 12 #!\n",
         "ha.deadtime: with Heartbeat 12 s is too short: when all links break, both nodes would"
         " switch each other off at once; write 15 or more; 20 is usual",
     ),
-    Apple(
+    InvalidCase(
         "unknown_volume",
         "    database: {mount: /var/lib/mysql}\n",
         "    data: {mount: /var/lib/mysql} #!\n",
         "ha.volumes.data: control1 has no volume 'data'; did you mean 'database'?",
     ),
-    Apple(
+    InvalidCase(
         "volume_of_another_purpose",
         "      database: {purpose: drbd, size: 100GiB}\n",
         "      database: {purpose: data, size: 100GiB, mount: /srv}\n",
         "ha.volumes.database: on control1 this volume is of purpose data;"
         " write purpose: drbd there, and remove its mount",
     ),
-    Apple(
+    InvalidCase(
         "copies_differ",
         "    serial: SN2\n",
         "    serial: SN2\n    volumes: {database: {purpose: drbd, size: 90GiB}}\n",
         "ha.volumes.database: the volume differs in size: 100 GiB on control1 and 90 GiB on"
         " control2; give both the same size",
     ),
-    Apple(
+    InvalidCase(
         "mounted_already",
         "      root: {size: 40GiB, mount: /}\n",
         "      root: {size: 40GiB, mount: /}\n      sql: {purpose: data, size: 9GiB,"
@@ -111,49 +111,49 @@ PROBLEMS = [
         "ha.volumes.database.mount: on control1 the volume 'sql' is mounted at /var/lib/mysql;"
         " mount one of them elsewhere",
     ),
-    Apple(
+    InvalidCase(
         "data_stay_behind",
         "    database: {mount: /var/lib/mysql}\n",
         "    database: {mount: /srv/data}\n",
         "ha.volumes: /var/lib/mysql of mariadb is not on a replicated volume: its data would not"
         " move with the service; mount a volume at /var/lib/mysql",
     ),
-    Apple(
+    InvalidCase(
         "wrong_order",
         HERE,
         "  address: control\n  services: [opennebula, mariadb] #!\n",
         "ha.services: OpenNebula would start before its database;"
         " write services: [mariadb, opennebula]",
     ),
-    Apple(
+    InvalidCase(
         "database_left_behind",
         HERE,
         "  address: control\n  services: [opennebula] #!\n",
         "ha.services: OpenNebula would move away from its database;"
         " write services: [mariadb, opennebula]",
     ),
-    Apple(
+    InvalidCase(
         "no_mariadb",
         "install:\n",
         "opennebula: {database: sqlite}\ninstall:\n",
         "ha.services: OpenNebula uses sqlite, so MariaDB is not installed;"
         " remove mariadb, or write opennebula: {database: mariadb}",
     ),
-    Apple(
+    InvalidCase(
         "heartbeat_on_el",
         "  release: debian-12\nha:\n",
         "  release: almalinux-9\nha:\n  engine: heartbeat #!\n",
         "ha.engine: control1 runs AlmaLinux 9, for which Heartbeat is not packaged;"
         " use pacemaker, or remove this setting",
     ),
-    Apple(
+    InvalidCase(
         "two_families",
         "    serial: SN2\n",
         "    serial: SN2\n    release: almalinux-9\n",
         "ha: control1 runs Debian 12, control2 AlmaLinux 9: a service cannot move between them;"
         " give both the same release",
     ),
-    Apple(
+    InvalidCase(
         "without_fencing",
         "    fence: [{agent: fence_ipmilan, options: {ip: 10.20.0.112}}]\n",
         "",
@@ -161,7 +161,7 @@ PROBLEMS = [
         " add fence: to the node, such as [{agent: fence_ipmilan, options: {ip: …}}]",
     ),
     *(
-        Apple(
+        InvalidCase(
             f"{agent}_leaves_it_running",
             "    fence: [{agent: fence_ipmilan, options: {ip: 10.20.0.112}}]\n",
             "    fence:\n      - {agent: fence_ipmilan, options: {ip: 10.20.0.112}}\n"
@@ -178,7 +178,7 @@ PROBLEMS = [
             ("fence_kdump", "waits until it writes a crash dump"),
         )
     ),
-    Apple(
+    InvalidCase(
         "galera",
         "install:\n",
         "mariadb: {mode: galera, arbitrator: node1}\ninstall:\n",
@@ -189,38 +189,38 @@ PROBLEMS = [
 
 
 @pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new, SITE)
-    found = told(tmp_path, text)
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new, SITE)
+    found = problems_of(tmp_path, text)
     words = [problem.partition(": ")[2] for problem in found]
-    assert apple.told in words
+    assert apple.message in words
     if line:
-        assert f"{line}: {apple.told}" in found
+        assert f"{line}: {apple.message}" in found
 
 
 def test_a_good_pair_passes(tmp_path: Path) -> None:
-    assert [note for note in notes(tmp_path, SITE) if "ha" in note.partition(": ")[2][:3]] == []
+    assert [note for note in notes_of(tmp_path, SITE) if "ha" in note.partition(": ")[2][:3]] == []
 
 
 def test_the_agent_of_the_pair_s_hardware_is_told_once(tmp_path: Path) -> None:
     text = re.sub(r"    fence: .*\n", "", SITE)
     text = text.replace("    nics:", "    fence: [{agent: fence_scsi}]\n    nics:", 1)
-    (found,) = [problem for problem in told(tmp_path, text) if "fence_scsi" in problem]
+    (found,) = [problem for problem in problems_of(tmp_path, text) if "fence_scsi" in problem]
     assert "hardware.box.fence[0].agent: fence_scsi leaves control1 running" in found
 
 
 def test_a_hypervisor_may_be_kept_from_shared_disks_only(tmp_path: Path) -> None:
     text = SITE + "    fence: [{agent: fence_scsi}]\n"
-    notes(tmp_path, text)
+    notes_of(tmp_path, text)
 
 
 def test_one_link_is_worth_a_note(tmp_path: Path) -> None:
     text = SITE.replace("  links: [replica, service]\n", "")
-    assert any("watch each other over one network" in note for note in notes(tmp_path, text))
+    assert any("watch each other over one network" in note for note in notes_of(tmp_path, text))
 
 
 def test_a_site_without_a_pair_has_none(tmp_path: Path) -> None:
-    assert not any(": ha" in note for note in notes(tmp_path, BASE))
+    assert not any(": ha" in note for note in notes_of(tmp_path, BASE))
 
 
 @pytest.mark.parametrize(

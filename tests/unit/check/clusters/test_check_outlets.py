@@ -7,12 +7,12 @@ import yaml
 
 from b2ct.errors import Fault
 from b2ct.load import read_site
-from tests.support.sites.san_cluster import GOOD
+from tests.support.sites.san_cluster import VALID_SAN_SITE
 
 
 def faults(tmp_path, first, second, nodes=("node1", "node2")):
     """Return the faults of a site in which two nodes have these agents and options."""
-    site = yaml.safe_load(GOOD)
+    site = yaml.safe_load(VALID_SAN_SITE)
     for node, device in zip(nodes, (first, second), strict=True):
         agent, _, options = device.partition(" ")
         fence = {"agent": f"fence_{agent}", "options": yaml.safe_load(f"{{{options}}}")}
@@ -94,7 +94,7 @@ def test_a_plug_that_pacemaker_would_cut_short_is_a_fault(tmp_path, plug):
     ("second_pdu", "with_previous", "count"), [("a", True, 1), ("b", True, 0), ("a", False, 0)]
 )
 def test_two_power_supplies_need_two_outlets(tmp_path, second_pdu, with_previous, count):
-    site = yaml.safe_load(GOOD)
+    site = yaml.safe_load(VALID_SAN_SITE)
     first = {"agent": "fence_apc", "options": {"ip": "a", "plug": 1, "username": "b2ct"}}
     second = first | {
         "options": first["options"] | {"ip": second_pdu},

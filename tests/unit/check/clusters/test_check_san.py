@@ -8,12 +8,12 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.san_cluster import AGENT, FENCE, GOOD, SAN
-from tests.support.sites.site_texts import Apple, altered, notes, told
+from tests.support.sites.san_cluster import FENCE, FENCE_AGENT, SAN, VALID_SAN_SITE
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, notes_of, problems_of
 
 APPLES = [
     *(
-        Apple(
+        InvalidCase(
             f"install_disk_is_a_lun_{by_id[:3]}",
             "    serial: SN0003\n",
             f"    serial: SN0003\n    disk:\n      by_id: {by_id} #!\n",
@@ -25,41 +25,41 @@ APPLES = [
             "scsi-3600508b400105e210000900000490000",
         )
     ),
-    Apple(
+    InvalidCase(
         "agent_misspelt",
         "agent: fence_ipmilan,",
         "agent: fence_impilan, #!\n     ",
         "hardware.box.fence[0].agent: unknown fence agent 'fence_impilan';"
         " did you mean 'fence_ipmilan'?",
     ),
-    Apple(
+    InvalidCase(
         "agent_is_no_agent",
         "agent: fence_ipmilan,",
         "agent: ipmi, #!\n     ",
         "hardware.box.fence[0].agent: 'ipmi' is not valid; write the name of a fence agent's"
         " program, such as fence_ipmilan",
     ),
-    Apple(
+    InvalidCase(
         "secret_in_the_open",
         "{ip: 'bmc-{node}.example.org'}",
         "{ip: 'bmc-{node}',\n        password: hush} #!\n      ",
         "hardware.box.fence[0].options.password: a secret does not belong in site.yml; put it"
         " into vault.yml as vault_fence_passwords: {NODE: …} and remove it here",
     ),
-    Apple(
+    InvalidCase(
         "option_of_b2ct",
         "{ip: 'bmc-{node}.example.org'}",
         "{ip: 'bmc-{node}',\n        pcmk_host_list: node1} #!\n      ",
         "hardware.box.fence[0].options.pcmk_host_list: b2ct itself sets pcmk_host_list; remove it",
     ),
-    Apple(
+    InvalidCase(
         "board_without_address",
         "options: {ip: 'bmc-{node}.example.org'}",
         "\n       options: {username: b2ct} #!\n      ",
         "hardware.box.fence[0].options: fence_ipmilan needs the address of the BMC;"
         " add ip: ADDRESS",
     ),
-    Apple(
+    InvalidCase(
         "board_of_two",
         "    serial: SN0003\n",
         "    serial: SN0003\n"
@@ -67,101 +67,101 @@ APPLES = [
         "nodes.node2.fence[0].options: bmc-node1.example.org would switch off node1 as well as"
         " node2; write each node's own BMC, or {node} in its name",
     ),
-    Apple(
+    InvalidCase(
         "board_is_the_node",
         "    serial: SN0003\n",
         "    serial: SN0003\n    fence: [{agent: fence_redfish, options: {ip: 10.20.0.22}}] #!\n",
         "nodes.node2.fence[0].options: 10.20.0.22 is an address of node2 itself, which does not"
         " answer when it must be switched off; write the address of its BMC",
     ),
-    Apple(
+    InvalidCase(
         "nothing_before",
-        AGENT,
-        AGENT + ",\n       with_previous: true #!\n      ",
+        FENCE_AGENT,
+        FENCE_AGENT + ",\n       with_previous: true #!\n      ",
         "hardware.box.fence[0].with_previous: this is the first entry, with none before it;"
         " remove it",
     ),
-    Apple(
+    InvalidCase(
         "name_too_long",
         "  name: unit\nsan",
         "  name: the-whole-institute #!\nsan",
         "cluster.name: 'the-whole-institute' is not valid; write lowercase letters, digits and -,"
         " 15 characters at most, a letter first",
     ),
-    Apple(
+    InvalidCase(
         "member_unknown",
         "  name: unit\nsan",
         "  name: unit\n  nodes:\n    - node1\n    - node2\n    - nodde2 #!\nsan",
         "cluster.nodes[2]: unknown node 'nodde2'; did you mean 'node2'?",
     ),
-    Apple(
+    InvalidCase(
         "member_no_hypervisor",
         "  name: unit\nsan",
         "  name: unit\n  nodes:\n    - node1\n    - node2\n    - control1 #!\nsan",
         "cluster.nodes[2]: 'control1' is not a hypervisor; name hypervisors only, or add the role"
         " to the node",
     ),
-    Apple(
+    InvalidCase(
         "member_twice",
         "  name: unit\nsan",
         "  name: unit\n  nodes:\n    - node1\n    - node2\n    - node2 #!\nsan",
         "cluster.nodes[2]: 'node2' is named twice; remove one",
     ),
-    Apple(
+    InvalidCase(
         "cluster_of_one",
         "  name: unit\nsan",
         "  name: unit\n  nodes: [node1] #!\nsan",
         "cluster.nodes: a cluster needs at least two hypervisors, not 1; name at least two"
         " hypervisors, or remove the section",
     ),
-    Apple(
+    InvalidCase(
         "two_systems",
         "    serial: SN0003\n",
         "    serial: SN0003\n    release: debian-12\n",
         "cluster: the members must run one family of systems: node1 has el9, node2 has debian12;"
         " in cluster.nodes name members of one family only",
     ),
-    Apple(
+    InvalidCase(
         "link_unknown",
         "  name: unit\nsan",
         "  name: unit\n  links: [service, privat] #!\nsan",
         "cluster.links[1]: unknown network 'privat'; did you mean 'private'?",
     ),
-    Apple(
+    InvalidCase(
         "link_without_address",
         "  name: unit\nsan",
         "  name: unit\n  links: [service, private] #!\nsan",
         "cluster.links[1]: node1 and node2 have no fixed address on 'private'; write one under"
         " addresses.private of each member, or name another network",
     ),
-    Apple(
+    InvalidCase(
         "no_fencing",
         "    serial: SN0003\n",
         "    serial: SN0003\n    fence: []\n    #\n",
         "",
     ),
-    Apple(
+    InvalidCase(
         "same_disk",
         '"3600508b400105e2100009000004a0000"}',
         '"3600508b400105e210000900000490000"} #!',
         "san.luns.disk2.wwid: is the same disk as 'disk1'; write the WWID of another disk, or"
         " remove one",
     ),
-    Apple(
+    InvalidCase(
         "wwid_from_by_id",
         '"3600508b400105e2100009000004a0000"}',
         '"wwn-0x600508B400105E2100009000004A0000"} #!',
         "san.luns.disk2.wwid: 'wwn-0x600508B400105E2100009000004A0000' is not a WWID; write"
         " '3600508b400105e2100009000004a0000'",
     ),
-    Apple(
+    InvalidCase(
         "wwid_is_a_kernel_name",
         '"3600508b400105e2100009000004a0000"}',
         "sdb} #!",
         "san.luns.disk2.wwid: 'sdb' changes between boots; write the WWID, as 'multipath -ll' or"
         " /usr/lib/udev/scsi_id -g -u DEVICE prints it",
     ),
-    Apple(
+    InvalidCase(
         "consent_without_content",
         "  luns:\n",
         "  erase: [disk1] #!\n  luns:\n",
@@ -169,27 +169,27 @@ APPLES = [
         "Where a disk"
         " still holds something, b2ct deploy --stage storage refuses, and says what to write here",
     ),
-    Apple(
+    InvalidCase(
         "consent_for_nothing",
         "  luns:\n",
         "  erase: {disc1: ext4 a4e1} #!\n  luns:\n",
         "san.erase.disc1: unknown disk 'disc1'; did you mean 'disk1'?",
     ),
-    Apple(
+    InvalidCase(
         "iscsi_without_login",
         "  transport: attached",
         "  transport: iscsi #!",
         "san.transport: the address and name of the iSCSI target are missing; add iscsi: with"
         " portals and targets",
     ),
-    Apple(
+    InvalidCase(
         "login_without_iscsi",
         "  transport: attached\n",
         "  transport: fc\n"
         "  iscsi: {portals: [10.40.0.1], targets: ['iqn.2003-01.org.example:a']} #!\n",
         "san.iscsi: the transport is fc; remove it, or write transport: iscsi",
     ),
-    Apple(
+    InvalidCase(
         "one_initiator_for_all",
         "  transport: attached\n",
         "  transport: iscsi\n  iscsi:\n    portals: [10.40.0.1, 10.41.0.1]\n"
@@ -199,21 +199,21 @@ APPLES = [
         " session of one when another one logs in; write {node} in it, which stands for the"
         " node's name",
     ),
-    Apple(
+    InvalidCase(
         "el_10",
         "  transport: attached\n",
         "  transport: attached\n  driver: gfs2 #!\n",
         "san.driver: node1 has AlmaLinux 10, which ships no GFS2; use lvm: OpenNebula's LVM drivers"
         " on the same disks (docs/core/set-up-the-san.md)",
     ),
-    Apple(
+    InvalidCase(
         "group_of_the_system",
         "  transport: attached\n",
         "  transport: attached\n  volume_group: b2ct #!\n",
         "san.volume_group: 'b2ct' is the volume group of the installed systems; write another"
         " name, such as vg-san",
     ),
-    Apple(
+    InvalidCase(
         "group_of_no_datastore",
         "  transport: attached\n",
         "  transport: attached\n  driver: lvm\n  volume_group: vg-san #!\n",
@@ -221,7 +221,7 @@ APPLES = [
         " write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
         " (docs/core/set-up-the-san.md)",
     ),
-    Apple(
+    InvalidCase(
         "file_system_without_gfs2",
         "  transport: attached\n",
         "  transport: attached\n  driver: lvm\n  volume_group: vg-one-100\n"
@@ -229,21 +229,21 @@ APPLES = [
         "san.filesystem: the driver lvm has no shared file system; remove it, or write"
         " driver: gfs2",
     ),
-    Apple(
+    InvalidCase(
         "small_journals",
         "  luns:\n",
         "  filesystem: {journal_size: 16MiB} #!\n  luns:\n",
         "san.filesystem.journal_size: gfs2_jadd, which adds journals for new members, cannot create"
         " one of 16 MiB; write 32MiB to 1GiB; 128MiB is usual",
     ),
-    Apple(
+    InvalidCase(
         "too_few_journals",
         "  luns:\n",
         "  filesystem: {journals: 1} #!\n  luns:\n",
         "san.filesystem.journals: 1 journal for 2 members: a node without one cannot mount; write"
         " at least 2; 3 leave room for one more node",
     ),
-    Apple(
+    InvalidCase(
         "own_volume_in_the_place",
         "  luns:\n",
         "  filesystem: {mount: /var/lib/one} #!\n  luns:\n",
@@ -254,14 +254,14 @@ APPLES = [
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text = GOOD
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text = VALID_SAN_SITE
     if apple.name == "el_10":
         text = text.replace("release: almalinux-9", "release: almalinux-10")
     if apple.name == "no_fencing":
         text = text.replace(FENCE, "")
         lines = text.splitlines()
-        assert told(tmp_path, text) == [
+        assert problems_of(tmp_path, text) == [
             f"{lines.index(f'  {name}:') + 1}: nodes.{name}: no fencing: the members of the cluster"
             f" cannot switch {name} off, so its data would stay locked, or two nodes would write"
             " to it; add fence: with its BMC (docs/core/set-up-the-san.md), or"
@@ -269,27 +269,27 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
             for name in ("node1", "node2")
         ]
         return
-    text, line = altered(apple.old, apple.new, text)
+    text, line = alter_site_text(apple.old, apple.new, text)
     line = line or text.splitlines().index("cluster:") + 1
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
 
 
 def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
-    text = GOOD.replace("  name: unit\nsan", "  name: unit\n  links: [servise]\nsan")
+    text = VALID_SAN_SITE.replace("  name: unit\nsan", "  name: unit\n  links: [servise]\nsan")
     text = text.replace(
         "  luns:\n", "  erase: {disk3: ext4 a4e1}\n  filesystem: {journals: 1}\n  luns:\n"
     )
-    assert len(told(tmp_path, text)) == 3
+    assert len(problems_of(tmp_path, text)) == 3
 
 
 def test_logins_make_the_paths(tmp_path: Path) -> None:
-    text = GOOD.replace(
+    text = VALID_SAN_SITE.replace(
         "  transport: attached\n",
         "  transport: iscsi\n"
         "  iscsi: {portals: [10.40.0.1], targets: ['iqn.2003-01.org.example:a']}\n",
     )
     line = text.splitlines().index(next(row for row in text.splitlines() if "disk1:" in row)) + 1
-    assert told(tmp_path, text) == [
+    assert problems_of(tmp_path, text) == [
         f"{number}: san.luns.{name}.paths: 1 login cannot provide 2 paths; name another portal in"
         " san.iscsi, or write fewer paths"
         for number, name in ((line, "disk1"), (line + 1, "disk2"))
@@ -297,7 +297,7 @@ def test_logins_make_the_paths(tmp_path: Path) -> None:
 
 
 def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
-    assert notes(tmp_path, GOOD) == []
+    assert notes_of(tmp_path, VALID_SAN_SITE) == []
 
 
 @pytest.mark.parametrize(
@@ -331,18 +331,20 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
     ],
 )
 def test_advice(old: str, new: str, advice: str, tmp_path: Path) -> None:
-    text = altered(old, new, GOOD)[0].replace("transport: attached", "transport: fc")
+    text = alter_site_text(old, new, VALID_SAN_SITE)[0].replace(
+        "transport: attached", "transport: fc"
+    )
     if "almalinux-8" in new:
         text = text.replace("opennebula:\n", "opennebula:\n  version: '6.10'\n")
-    found = notes(tmp_path, text)
+    found = notes_of(tmp_path, text)
     assert advice in [note.partition(" note: ")[2] for note in found]
 
 
 def test_a_second_network_is_advised(tmp_path: Path) -> None:
-    text = GOOD.replace(
+    text = VALID_SAN_SITE.replace(
         "{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}"
     ).replace("{service: 10.20.0.22}", "{service: 10.20.0.22, private: 10.30.0.22}")
-    (found,) = notes(tmp_path, text)
+    (found,) = notes_of(tmp_path, text)
     assert found.partition(" note: ")[2] == (
         "cluster: the members are linked over one network only, and all of them also have an"
         " address on 'private'; write links: [service, private]"
@@ -350,7 +352,7 @@ def test_a_second_network_is_advised(tmp_path: Path) -> None:
 
 
 def test_defaults_follow_the_site(tmp_path: Path) -> None:
-    (tmp_path / "site.yml").write_text(GOOD)
+    (tmp_path / "site.yml").write_text(VALID_SAN_SITE)
     site = load_site(tmp_path)
     assert site.cluster_nodes == ("node1", "node2")
     assert site.cluster_links == ("service",)
@@ -358,7 +360,7 @@ def test_defaults_follow_the_site(tmp_path: Path) -> None:
 
 
 def test_levels_of_a_node(tmp_path: Path) -> None:
-    text = GOOD.replace(
+    text = VALID_SAN_SITE.replace(
         "    serial: SN0003\n",
         "    serial: SN0003\n"
         "    fence:\n"

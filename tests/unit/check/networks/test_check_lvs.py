@@ -7,106 +7,106 @@ from pathlib import Path
 import pytest
 
 from tests.support.sites.lvs import PORTAL, SITE
-from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
 DIRECTORS = "  directors: [control1, control2]\n"
 PROXY = "    proxy: {kind: squid, address: cache}\n"
 
 PROBLEMS = [
-    Apple(
+    InvalidCase(
         "one_director",
         DIRECTORS,
         "  directors: [control1] #!\n",
         "lvs.directors: there must be two directors, one active and one standby, not 1;"
         " name two nodes, the preferred one first",
     ),
-    Apple(
+    InvalidCase(
         "unknown_director",
         DIRECTORS,
         "  directors:\n    - control1\n    - control3 #!\n",
         "lvs.directors[1]: unknown node 'control3'; did you mean 'control2'?",
     ),
-    Apple(
+    InvalidCase(
         "twice_the_same",
         DIRECTORS,
         "  directors:\n    - control1\n    - control1 #!\n",
         "lvs.directors[1]: 'control1' is named twice; name another node",
     ),
-    Apple(
+    InvalidCase(
         "no_such_address",
         PROXY,
         "    proxy: {kind: squid, address: caches} #!\n",
         "lvs.services.proxy.address: no network has a virtual IP 'caches'; did you mean 'cache'?",
     ),
-    Apple(
+    InvalidCase(
         "address_of_ipv6",
         PROXY,
         "    proxy: {kind: squid, address: six} #!\n",
         "lvs.services.proxy.address: six of public is an IPv6 address, directors take IPv4 only;"
         " name an IPv4 address under service_addresses",
     ),
-    Apple(
+    InvalidCase(
         "address_of_the_pair",
         "lvs:\n",
         "ha: {address: cache, volumes: {database: {mount: /var/lib/mysql}}}\nlvs:\n",
         "lvs.services.proxy.address: 'cache' moves with the HA pair (line 26);"
         " give this service an address of its own under service_addresses",
     ),
-    Apple(
+    InvalidCase(
         "one_port_twice",
         PORTAL,
         "    portal: {kind: tcp, address: cache, port: 3128, servers: [node1, cache1]} #!\n",
         "lvs.services.portal.address: port 3128 of 'cache' is already used by 'proxy';"
         " give it another address, or another port",
     ),
-    Apple(
+    InvalidCase(
         "no_port",
         PORTAL,
         "    portal: {kind: tcp, address: cache, servers: [cache]} #!\n",
         "lvs.services.portal: b2ct does not know the port of a service of kind tcp;"
         " add port: with the one on which the servers listen",
     ),
-    Apple(
+    InvalidCase(
         "another_port",
         PROXY,
         "    proxy: {kind: squid, address: cache, port: 80} #!\n",
         "lvs.services.proxy.port: squid listens on 3128, and direct routing leaves the port as it"
         " is; remove this setting",
     ),
-    Apple(
+    InvalidCase(
         "unknown_server",
         PORTAL,
         "    portal:\n      {kind: tcp, address: cache, port: 80,\n       servers: [caches]} #!\n",
         "lvs.services.portal.servers[0]: 'caches' is neither a node nor a role;"
         " did you mean 'cache'?",
     ),
-    Apple(
+    InvalidCase(
         "one_server_twice",
         PORTAL,
         "    portal: {kind: tcp, address: cache, port: 80, servers: [node1, node1]} #!\n",
         "lvs.services.portal.servers[1]: 'node1' is named twice; remove one",
     ),
-    Apple(
+    InvalidCase(
         "no_squid_there",
         PROXY,
         "    proxy: {kind: squid, address: cache, servers: [cache1, node1]} #!\n",
         "lvs.services.proxy.servers: node1 runs no squid; name cache nodes",
     ),
-    Apple(
+    InvalidCase(
         "no_rocci",
         PROXY,
         "    proxy: {kind: rocci, address: cache} #!\n",
         "lvs.services.proxy: no node provides a service of kind rocci;"
         " switch it on: rocci: {enabled: true, …}",
     ),
-    Apple(
+    InvalidCase(
         "nobody_answers",
         PORTAL,
         "    portal: {kind: tcp, address: cache, port: 80} #!\n",
         "lvs.services.portal: no node provides a service of kind tcp;"
         " add servers: with the names of the nodes",
     ),
-    Apple(
+    InvalidCase(
         "not_on_that_network",
         PROXY,
         "    proxy: {kind: squid, address: front} #!\n",
@@ -114,7 +114,7 @@ PROBLEMS = [
         " direct routing works within one network only;"
         " add addresses: {public: …} to the node, or name another node",
     ),
-    Apple(
+    InvalidCase(
         "director_on_dhcp",
         "    addresses: {service: 10.20.0.12}\n",
         "    addresses: {service: dhcp}\n",
@@ -122,21 +122,21 @@ PROBLEMS = [
         " 'cache': direct routing works within one network only;"
         " add addresses: {service: …} to the node, or name another node",
     ),
-    Apple(
+    InvalidCase(
         "weight_of_a_stranger",
         PROXY,
         "    proxy: {kind: squid, address: cache, weights: {cache3: 2}} #!\n",
         "lvs.services.proxy.weights.cache3: 'cache3' is not a server of proxy; did you mean"
         " 'cache2'?",
     ),
-    Apple(
+    InvalidCase(
         "nobody_works",
         PROXY,
         "    proxy: {kind: squid, address: cache, weights: {cache1: 0, cache2: 0}} #!\n",
         "lvs.services.proxy.weights: every server has weight 0: no server would answer;"
         " give one of them 1 or more",
     ),
-    Apple(
+    InvalidCase(
         "question_for_tcp",
         PORTAL,
         "    portal: {kind: tcp, address: cache, port: 80, servers: [cache], check: {path: /x}}"
@@ -144,20 +144,20 @@ PROBLEMS = [
         "lvs.services.portal.check: the check of a service of kind tcp only opens a connection;"
         " write kind: http or kind: https, or remove this setting",
     ),
-    Apple(
+    InvalidCase(
         "clients_of_squid",
         PROXY,
         "    proxy: {kind: squid, address: cache, clients: [192.0.2.0/24]} #!\n",
         "lvs.services.proxy.clients: who may use squid is set in its own section;"
         " write them under squid: clients",
     ),
-    Apple(
+    InvalidCase(
         "another_scheduler",
         PROXY,
         "    proxy: {kind: squid, address: cache, scheduler: wlx} #!\n",
         "lvs.services.proxy.scheduler: 'wlx' is not a valid value; did you mean 'wlc'?",
     ),
-    Apple(
+    InvalidCase(
         "a_blank_in_a_path",
         PORTAL,
         "    portal: {kind: http, address: cache, port: 80, servers: [cache],"
@@ -170,30 +170,30 @@ PROBLEMS = [
 
 
 @pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new, SITE)
-    found = told(tmp_path, text)
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new, SITE)
+    found = problems_of(tmp_path, text)
     words = [problem.partition(": ")[2] for problem in found]
-    assert apple.told in words, "\n".join(words)
+    assert apple.message in words, "\n".join(words)
     if line:
-        assert f"{line}: {apple.told}" in found
+        assert f"{line}: {apple.message}" in found
 
 
 def test_good_services_pass(tmp_path: Path) -> None:
-    assert [note for note in notes(tmp_path, SITE) if "lvs" in note] == []
+    assert [note for note in notes_of(tmp_path, SITE) if "lvs" in note] == []
 
 
 def test_a_role_without_nodes_answers_for_nobody(tmp_path: Path) -> None:
     text = SITE.replace("roles: [hypervisor]", "roles: [cache]").replace(PROXY, "")
     text = text.replace("servers: [cache, node1]", "servers: [hypervisor]")
-    assert any("no node has the role 'hypervisor'" in one for one in told(tmp_path, text))
+    assert any("no node has the role 'hypervisor'" in one for one in problems_of(tmp_path, text))
 
 
 def test_one_server_is_worth_a_note(tmp_path: Path) -> None:
     text = SITE.replace("servers: [cache, node1]", "servers: [node1]")
-    (note,) = [note for note in notes(tmp_path, text) if "lvs" in note]
+    (note,) = [note for note in notes_of(tmp_path, text) if "lvs" in note]
     assert "node1 is the only server: when it fails, the service is gone" in note
 
 
 def test_a_site_without_the_section_has_none(tmp_path: Path) -> None:
-    assert not any("lvs" in note for note in notes(tmp_path, BASE))
+    assert not any("lvs" in note for note in notes_of(tmp_path, BASE))

@@ -13,8 +13,8 @@ import yaml
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
-from tests.support.sites.site_texts import BASE, altered, told
-from tests.support.sites.workers import HERE, workers
+from tests.support.sites.site_texts import BASE, alter_site_text, problems_of
+from tests.support.sites.workers import INSERTION_POINT, workers
 
 DEBIAN = BASE.replace("almalinux-9", "debian-12")
 #: Workers that need no gateway.
@@ -37,7 +37,9 @@ def queue(batch: str = RANGE, private: str = "", cloud: str = "", keys: str = QU
         f"\n  virtual_networks:\n    private: {{{private}}}"
         f"\n    batch: {{network: private, {batch}}}"
     )
-    return altered(HERE, workers(keys, cloud=networks + cloud), DEBIAN)[0]
+    return alter_site_text(
+        INSERTION_POINT, workers(keys, extra_opennebula=networks + cloud), DEBIAN
+    )[0]
 
 
 def merged(site: dict[str, Any], change: dict[str, Any]) -> dict[str, Any]:
@@ -93,7 +95,9 @@ def test_a_shared_network_is_refused_and_the_remedy_works(tmp_path: Path, networ
         "[192.0.2.53]", "[10.20.0.252]"
     )
     site = site.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
-    text, line = altered(HERE, workers(f"started_by: slurm\nnetwork: {network} #!\n{LOCAL}"), site)
+    text, line = alter_site_text(
+        INSERTION_POINT, workers(f"started_by: slurm\nnetwork: {network} #!\n{LOCAL}"), site
+    )
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
     assert f":{line}: note: workers.belle.network: every OpenNebula user can start" in message
@@ -134,7 +138,7 @@ def test_nobody_else_is_given_an_own_network(tmp_path: Path, cloud: str, who: st
         " size: {cpu: 1, memory: 1GiB, disk: 1GiB}}\n"
     )
     text = queue(RANGE.replace("4}", "9}"), cloud=cloud)
-    (message,) = told(tmp_path, text if cloud else text.replace("workers:\n", pilots))
+    (message,) = problems_of(tmp_path, text if cloud else text.replace("workers:\n", pilots))
     assert f"workers.belle.own_network: 'batch' is also for {who} on line" in message
 
 
@@ -150,7 +154,9 @@ def test_an_organisation_is_kept_off_the_service_network(tmp_path: Path, virtual
     site = BASE.replace("gateway: 10.20.0.1\n", ON_SERVICE)
     site = site.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
     cloud = f"\n  virtual_networks: {{{virtual}}}"
-    text, _ = altered(HERE, workers(f"network: lan\n{LOCAL}", cloud=cloud), site)
+    text, _ = alter_site_text(
+        INSERTION_POINT, workers(f"network: lan\n{LOCAL}", extra_opennebula=cloud), site
+    )
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
     assert "belle is root on its workers, and 'lan' puts them on the service network" in message
@@ -158,7 +164,7 @@ def test_an_organisation_is_kept_off_the_service_network(tmp_path: Path, virtual
 
 
 def test_an_organisation_beside_nodes_on_another_network_gets_a_note(tmp_path: Path) -> None:
-    text, _ = altered(HERE, workers(LOCAL))
+    text, _ = alter_site_text(INSERTION_POINT, workers(LOCAL))
     assert advice(tmp_path, text, "workers.") == []
     text = text.replace("{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}")
     ((refused, message),) = advice(tmp_path, text, "workers.")
@@ -190,12 +196,15 @@ def board(address: str, agent: str = "fence_apc") -> tuple[str, str]:
 def test_a_node_with_the_address_of_something_else(
     tmp_path: Path, change: tuple[str, str], refused: bool, message: str
 ) -> None:
-    ((is_fault, found),) = advice(tmp_path, altered(*change)[0], "addresses.")
+    ((is_fault, found),) = advice(tmp_path, alter_site_text(*change)[0], "addresses.")
     assert (is_fault, message in found) == (refused, True)
 
 
 def test_a_node_may_run_the_virtual_machine_that_is_another_node(tmp_path: Path) -> None:
-    assert advice(tmp_path, altered(*board("10.20.0.11", "fence_virsh"))[0], "addresses.") == []
+    assert (
+        advice(tmp_path, alter_site_text(*board("10.20.0.11", "fence_virsh"))[0], "addresses.")
+        == []
+    )
 
 
 @pytest.mark.parametrize(
@@ -205,5 +214,5 @@ def test_only_a_node_that_does_not_use_the_san_can_be_its_portal(
     tmp_path: Path, portal: str, refused: bool
 ) -> None:
     text = (Path(__file__).parents[3] / "lab/sites/iscsi2/site.yml").read_text()
-    text, _ = altered("[10.77.0.11, 10.78.0.11]", f"[{portal}, 10.78.0.9]", text)
+    text, _ = alter_site_text("[10.77.0.11, 10.78.0.11]", f"[{portal}, 10.78.0.9]", text)
     assert [one[0] for one in advice(tmp_path, text, "is an iSCSI portal")] == [refused]

@@ -16,15 +16,15 @@ from b2ct.load import read_site
 from b2ct.model import Site
 from tests.support.sites.network_sites import EXAMPLE
 from tests.support.sites.physical_networks import (
-    HALL,
     INFINIBAND,
-    ROUTES,
+    ROUTES_PATH,
+    SECOND_HALL_NETWORK,
     TWO_HALLS,
-    loaded,
+    load_with,
     route,
-    text_of,
+    site_text_with,
 )
-from tests.support.sites.site_texts import told
+from tests.support.sites.site_texts import problems_of
 
 NAT = {
     "purpose": "private",
@@ -43,15 +43,18 @@ CENTOS = {"install.allow_legacy": True, "nodes.node1.release": "centos-6"}
 
 
 REFUSED: list[tuple[dict[str, Any], str]] = [
-    ({ROUTES: [route("0.0.0.0/0")]}, "to: this is the default route; write its router as gateway"),
-    ({ROUTES: [route("10.20.0.128/25")]}, "is in this network, which needs no router"),
-    ({ROUTES: [route("10.0.0.0/8", "10.21.0.1")]}, "via: 10.21.0.1 is outside of the subnet"),
-    ({ROUTES: [route("2001:db8::/32")]}, "a route under ipv4 has IPv4 addresses only"),
-    ({ROUTES: [route("10.0.0.0/8")] * 2}, "10.0.0.0/8 has a route already"),
+    (
+        {ROUTES_PATH: [route("0.0.0.0/0")]},
+        "to: this is the default route; write its router as gateway",
+    ),
+    ({ROUTES_PATH: [route("10.20.0.128/25")]}, "is in this network, which needs no router"),
+    ({ROUTES_PATH: [route("10.0.0.0/8", "10.21.0.1")]}, "via: 10.21.0.1 is outside of the subnet"),
+    ({ROUTES_PATH: [route("2001:db8::/32")]}, "a route under ipv4 has IPv4 addresses only"),
+    ({ROUTES_PATH: [route("10.0.0.0/8")] * 2}, "10.0.0.0/8 has a route already"),
     ({"networks.private.ipv4.routes": [route("10.0.0.0/8", "10.30.1.1")]}, "is in the VM range"),
     (
         {
-            ROUTES: [route("10.0.0.0/8")],
+            ROUTES_PATH: [route("10.0.0.0/8")],
             "networks.private.ipv4.routes": [route("10.0.0.0/8", "10.30.0.1")],
             "nodes.node1.addresses.private": "10.30.0.21",
         },
@@ -61,7 +64,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         {"networks.vms": NAT, "networks.vms.ipv4.routes": [route("10.0.0.0/8", "10.213.0.2")]},
         "routes are for nodes, and a network with NAT has none",
     ),
-    ({ROUTES: [route("10.0.0.0/8")], **CENTOS}, "does not support the routes of 'service'"),
+    ({ROUTES_PATH: [route("10.0.0.0/8")], **CENTOS}, "does not support the routes of 'service'"),
     (
         {"nodes.node1.addresses.service": "10.21.0.21"},
         "docs/guides/configure-networks.md, Add a routed subnet",
@@ -141,7 +144,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
 
 @pytest.mark.parametrize(("changes", "words"), REFUSED, ids=[words for _, words in REFUSED])
 def test_refused(tmp_path: Path, changes: dict[str, Any], words: str) -> None:
-    assert words in "\n".join(told(tmp_path, text_of(changes)))
+    assert words in "\n".join(problems_of(tmp_path, site_text_with(changes)))
 
 
 def routes_of(site: Site, node: str) -> list[str]:
@@ -152,28 +155,28 @@ def routes_of(site: Site, node: str) -> list[str]:
 def test_a_node_gets_no_route_that_would_harm_it(tmp_path: Path) -> None:
     """node1 is on the private network itself, and it is the router to 192.0.2.0/24."""
     given = [route("10.30.0.0/16"), route("192.0.2.0/24", "10.20.0.21")]
-    site = loaded(tmp_path, {ROUTES: given, "nodes.node1.addresses.private": "10.30.0.21"})
+    site = load_with(tmp_path, {ROUTES_PATH: given, "nodes.node1.addresses.private": "10.30.0.21"})
     assert routes_of(site, "control1") == ["10.30.0.0/16 10.20.0.254", "192.0.2.0/24 10.20.0.21"]
     assert routes_of(site, "node1") == []
 
 
 def test_a_route_to_the_name_servers_does_for_a_gateway(tmp_path: Path) -> None:
     changes = {"networks.service.ipv4.gateway": None}
-    assert "cannot reach the name servers" in told(tmp_path, text_of(changes))[0]
-    loaded(tmp_path, changes | {ROUTES: [route("192.0.2.0/24")]})
+    assert "cannot reach the name servers" in problems_of(tmp_path, site_text_with(changes))[0]
+    load_with(tmp_path, changes | {ROUTES_PATH: [route("192.0.2.0/24")]})
 
 
 def test_service_networks_have_routes_to_each_other(tmp_path: Path) -> None:
-    site = loaded(tmp_path, TWO_HALLS)
+    site = load_with(tmp_path, TWO_HALLS)
     assert routes_of(site, "control1") == ["10.21.0.0/24 10.20.0.1"]
     assert routes_of(site, "node2") == ["10.20.0.0/24 10.21.0.1"]
-    site = loaded(tmp_path, TWO_HALLS | {ROUTES: [route("10.0.0.0/8")]})
+    site = load_with(tmp_path, TWO_HALLS | {ROUTES_PATH: [route("10.0.0.0/8")]})
     assert routes_of(site, "control1") == ["10.0.0.0/8 10.20.0.254"]
 
 
 def test_what_is_open_to_one_service_network_is_open_to_the_other(tmp_path: Path) -> None:
     changes = {"networks.vms": NAT, "networks.hall2.mtu": 1400, "monitoring.enabled": True}
-    site = loaded(tmp_path, TWO_HALLS | changes | {"nodes.control1.roles": ["control", "cache"]})
+    site = load_with(tmp_path, TWO_HALLS | changes | {"nodes.control1.roles": ["control", "cache"]})
     described = inventory(site)
 
     def lists(value: Any) -> list[list[Any]]:
@@ -198,11 +201,11 @@ def test_a_bridged_network_stays_in_its_hall(tmp_path: Path) -> None:
         "opennebula.clusters": {"hall2": {}},
         "opennebula.hosts": {"node2": {"cluster": "hall2"}},
     }
-    assert hypervisors_of(loaded(tmp_path, BRIDGED_HALLS | apart), "service") == ("node1",)
+    assert hypervisors_of(load_with(tmp_path, BRIDGED_HALLS | apart), "service") == ("node1",)
 
 
 def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Path) -> None:
-    first = {**HALL, "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"}}
+    first = {**SECOND_HALL_NETWORK, "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"}}
     if "ipv6" not in EXAMPLE["networks"]["service"]:
         del first["ipv6"]
     site = Site.model_validate({**EXAMPLE, "networks": {"hall2": first, **EXAMPLE["networks"]}})
@@ -214,10 +217,12 @@ def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Pat
 
 def test_an_infiniband_card_is_not_taken_for_ethernet(tmp_path: Path) -> None:
     """Such a file has always loaded, so only `b2ct check` refuses it."""
-    (tmp_path / "site.yml").write_text(text_of(INFINIBAND | {"networks.ib.infiniband": None}))
+    (tmp_path / "site.yml").write_text(
+        site_text_with(INFINIBAND | {"networks.ib.infiniband": None})
+    )
     (fault,) = [one for one in read_site(tmp_path / "site.yml").notes if isinstance(one, Fault)]
     assert "add infiniband: {mode: datagram} to networks.ib" in str(fault)
-    assert loaded(tmp_path, INFINIBAND).networks["ib"].mtu == 2044
+    assert load_with(tmp_path, INFINIBAND).networks["ib"].mtu == 2044
 
 
 @pytest.mark.parametrize(
@@ -228,8 +233,8 @@ def test_only_a_name_that_is_too_long_is_shortened(tmp_path: Path, card: str, de
         "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", card],
         "hardware.box.attach.private": {"device": card},
     }
-    assert loaded(tmp_path, changes).resolved["node1"].link_on("private").interface == device
+    assert load_with(tmp_path, changes).resolved["node1"].link_on("private").interface == device
 
 
 def test_a_bond_can_give_one_card_a_short_name(tmp_path: Path) -> None:
-    loaded(tmp_path, {"hardware.box.bonds.bond0.members": ["ens1f0"]})
+    load_with(tmp_path, {"hardware.box.bonds.bond0.members": ["ens1f0"]})

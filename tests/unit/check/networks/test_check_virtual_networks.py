@@ -12,15 +12,15 @@ from b2ct.derived.wiring import hypervisors_of
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.render.debian.network import network_files
-from tests.support.sites.site_texts import notes, told
+from tests.support.sites.site_texts import notes_of, problems_of
 from tests.support.sites.virtual_networks import (
     BRIDGED,
     NO_EDIT,
     OVERLAY,
     Edit,
-    loaded,
-    text,
-    variable,
+    load_without_notes,
+    network_variable,
+    site_text_with,
     vlan,
     vxlan,
 )
@@ -77,12 +77,14 @@ VALIDATE = "validate_vlan_id=true"
 def test_attributes_follow_from_the_site(
     network: str, edit: Edit, expected: dict[str, Any], tmp_path: Path
 ) -> None:
-    found = variable(loaded(tmp_path, network, edit), network.partition(":")[0])["attributes"]
+    found = network_variable(
+        load_without_notes(tmp_path, network, edit), network.partition(":")[0]
+    )["attributes"]
     assert {key: found.get(key) for key in expected} == expected
 
 
 def test_the_driver_filters_unless_another_is_named(tmp_path: Path) -> None:
-    found = variable(loaded(tmp_path, OVERLAY), "service")
+    found = network_variable(load_without_notes(tmp_path, OVERLAY), "service")
     assert (found["vn_mad"], found["bridge"]) == ("fw", "br0")
 
 
@@ -91,7 +93,7 @@ def test_the_driver_filters_unless_another_is_named(tmp_path: Path) -> None:
 )
 def test_a_trunk_is_set_up_on_hypervisors(device: str, added: set[str], tmp_path: Path) -> None:
     network = f"t: {{vn_mad: 802.1Q, attributes: {{PHYDEV: {device}, VLAN_ID: 9, MTU: 9000}}}}"
-    site = loaded(tmp_path, network)
+    site = load_without_notes(tmp_path, network)
     front, kvm1 = (
         {one["name"]: one for one in inventory(site).host_variables[name]["network_interfaces"]}
         for name in ("front", "kvm1")
@@ -108,7 +110,7 @@ def test_a_trunk_is_set_up_on_hypervisors(device: str, added: set[str], tmp_path
 
 @pytest.mark.parametrize(("more", "port"), [("", "8472"), ("IP_LINK_CONF: dstport=4790", "4790")])
 def test_vxlan_is_open_between_hypervisors(more: str, port: str, tmp_path: Path) -> None:
-    site = loaded(tmp_path, f"overlay: {{vn_mad: vxlan, attributes: {{{more}}}}}")
+    site = load_without_notes(tmp_path, f"overlay: {{vn_mad: vxlan, attributes: {{{more}}}}}")
     hosts = inventory(site).host_variables
 
     def opened(name: str) -> list[tuple[Any, ...]]:
@@ -121,7 +123,7 @@ def test_vxlan_is_open_between_hypervisors(more: str, port: str, tmp_path: Path)
 
 def test_a_bond_that_nothing_uses_gets_a_note(tmp_path: Path) -> None:
     def said(networks: str) -> int:
-        found = notes(tmp_path, text(networks))
+        found = notes_of(tmp_path, site_text_with(networks))
         return sum("hardware.server.bonds.bond1: nothing uses it" in one for one in found)
 
     assert (said(OVERLAY), said(vlan("PHYDEV: bond1, VLAN_ID: 9"))) == (1, 0)
@@ -133,7 +135,7 @@ def test_which_hypervisors_carry_a_network(tmp_path: Path) -> None:
         "    serial: S2\n    nics: [eno6]\n    attach: {service: {device: eno1}}\n",
     )
     networks = "t: {vn_mad: 802.1Q, attributes: {PHYDEV: eno6, VLAN_ID: 9}}\nexternal: {}\nown: {}"
-    said = "\n".join(notes(tmp_path, text(networks, edit)))
+    said = "\n".join(notes_of(tmp_path, site_text_with(networks, edit)))
     assert "'eno6' is missing on kvm1" in said
     assert "'br0' is missing on kvm2" in said
     site = load_site(tmp_path / "site.yml")
@@ -240,7 +242,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
 def test_a_network_that_cannot_work_is_refused(
     networks: str, edit: Edit, words: str, tmp_path: Path
 ) -> None:
-    (problem,) = told(tmp_path, text(networks, edit))
+    (problem,) = problems_of(tmp_path, site_text_with(networks, edit))
     assert words in problem
 
 
@@ -263,5 +265,9 @@ NOTES: list[tuple[str, Edit, str]] = [
 
 @pytest.mark.parametrize(("networks", "edit", "words"), NOTES, ids=[one[2] for one in NOTES])
 def test_what_may_work_gets_a_note(networks: str, edit: Edit, words: str, tmp_path: Path) -> None:
-    (note,) = (one for one in notes(tmp_path, text(networks, edit)) if "virtual_networks" in one)
+    (note,) = (
+        one
+        for one in notes_of(tmp_path, site_text_with(networks, edit))
+        if "virtual_networks" in one
+    )
     assert words in note

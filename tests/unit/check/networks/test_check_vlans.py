@@ -9,14 +9,14 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.model import Site
-from tests.support.sites.site_texts import notes, told
+from tests.support.sites.site_texts import notes_of, problems_of
 from tests.support.sites.virtual_networks import (
     BRIDGED,
     OVERLAY,
     Edit,
-    loaded,
-    text,
-    variable,
+    load_without_notes,
+    network_variable,
+    site_text_with,
     vlan,
     vxlan,
 )
@@ -49,9 +49,9 @@ def oned_settings(site: Site) -> dict[str, Any]:
 )
 def test_vlans_in_use_are_reserved(settings: str, expected: dict[str, Any], tmp_path: Path) -> None:
     networks = f"{AUTOMATIC}\n{vlan('PHYDEV: eno2, VLAN_ID: 9', 'fixed')}"
-    site = loaded(tmp_path, networks, added(f"settings: {{{settings}}}"))
+    site = load_without_notes(tmp_path, networks, added(f"settings: {{{settings}}}"))
     assert oned_settings(site)["VLAN_IDS"] == expected
-    assert variable(site, "t")["reserved_ids"] == [9, 74]
+    assert network_variable(site, "t")["reserved_ids"] == [9, 74]
 
 
 @pytest.mark.parametrize(
@@ -61,18 +61,20 @@ def test_vlans_in_use_are_reserved(settings: str, expected: dict[str, Any], tmp_
 def test_vxlan_ids_start_above_those_in_use(
     bond: str, other: str, start: int, tmp_path: Path
 ) -> None:
-    site = loaded(tmp_path, f"{OVERLAY}\n{other}", on_one_bond(bond))
+    site = load_without_notes(tmp_path, f"{OVERLAY}\n{other}", on_one_bond(bond))
     assert oned_settings(site)["VXLAN_IDS"] == {"START": start}
-    assert 74 in variable(site, "overlay")["reserved_ids"]
+    assert 74 in network_variable(site, "overlay")["reserved_ids"]
 
 
 def test_a_start_of_the_admin_is_checked(tmp_path: Path) -> None:
     def starting_at(start: int) -> str:
-        site = text(OVERLAY, on_one_bond("bond-service"))
+        site = site_text_with(OVERLAY, on_one_bond("bond-service"))
         return site.replace(*added(f"settings: {{VXLAN_IDS: {{START: {start}}}}}"))
 
-    assert "an ID that the site uses (74)" in "".join(notes(tmp_path, starting_at(70)))
-    assert "'bond-service.100' has 16 characters" in "".join(told(tmp_path, starting_at(100)))
+    assert "an ID that the site uses (74)" in "".join(notes_of(tmp_path, starting_at(70)))
+    assert "'bond-service.100' has 16 characters" in "".join(
+        problems_of(tmp_path, starting_at(100))
+    )
 
 
 @pytest.mark.parametrize(
@@ -83,19 +85,21 @@ def test_sriov_nics_get_the_vlan(
     attachment: str, attributes: str, expected: int | None, tmp_path: Path
 ) -> None:
     hardware = f"{{device: eno2, bridge: br-ext{attachment}}}\n    passthrough: ['15b3:1018']"
-    site = loaded(tmp_path, f"external: {{attributes: {{{attributes}}}}}", (BRIDGED[0], hardware))
-    assert variable(site, "external")["attributes"].get("VLAN_ID") == expected
+    site = load_without_notes(
+        tmp_path, f"external: {{attributes: {{{attributes}}}}}", (BRIDGED[0], hardware)
+    )
+    assert network_variable(site, "external")["attributes"].get("VLAN_ID") == expected
 
 
 def test_other_sites_get_no_vlan_id_for_a_bridge(tmp_path: Path) -> None:
-    site = loaded(tmp_path, "external: {}", BRIDGED)
-    assert "VLAN_ID" not in variable(site, "external")["attributes"]
+    site = load_without_notes(tmp_path, "external: {}", BRIDGED)
+    assert "VLAN_ID" not in network_variable(site, "external")["attributes"]
 
 
 def test_what_an_sriov_nic_cannot_do_is_reported(tmp_path: Path) -> None:
     def with_nic(network: str) -> str:
         attributes = f"CPU: 1, MEMORY: 64, PCI: {{TYPE: NIC, NETWORK: {network}, VENDOR: 15b3}}"
-        return text(OVERLAY, added(f"templates: {{t: {{attributes: {{{attributes}}}}}}}"))
+        return site_text_with(OVERLAY, added(f"templates: {{t: {{attributes: {{{attributes}}}}}}}"))
 
-    assert "do not apply to a PCI NIC" in "".join(notes(tmp_path, with_nic("service")))
-    assert "cannot join the overlay" in "".join(told(tmp_path, with_nic("overlay")))
+    assert "do not apply to a PCI NIC" in "".join(notes_of(tmp_path, with_nic("service")))
+    assert "cannot join the overlay" in "".join(problems_of(tmp_path, with_nic("overlay")))

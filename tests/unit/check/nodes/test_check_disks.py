@@ -7,7 +7,7 @@ import pytest
 from b2ct import show
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, altered, notes, told
+from tests.support.sites.site_texts import BASE, alter_site_text, notes_of, problems_of
 
 MIRROR = "{raid: 1, members: [{by_path: a}, {by_path: b}], size: 480GB}"
 DATA = "{raid: 6, rule: {type: hdd, min_size: 4TB}, count: 6}"
@@ -55,7 +55,7 @@ REFUSED = [
 
 @pytest.mark.parametrize(("old", "new", "said"), REFUSED, ids=[row[2][:40] for row in REFUSED])
 def test_refused(tmp_path, old, new, said):
-    problems = told(tmp_path, altered(old, new, SITE)[0])
+    problems = problems_of(tmp_path, alter_site_text(old, new, SITE)[0])
     assert problems and all(said in problem for problem in problems), problems
 
 
@@ -63,7 +63,7 @@ def test_a_node_changes_the_disks_of_its_hardware(tmp_path):
     own = "    disk: {members: [{serial: X}, {serial: Y}]}\n    disks: {data: {erase: b2ct}}\n"
     single = "    serial: SN0001\n    disk: {raid: none, serial: Z}\n"
     text = SITE.replace(NODE, NODE + own).replace("    serial: SN0001\n", single)
-    assert not [note for note in notes(tmp_path, text) if "disk" in note]
+    assert not [note for note in notes_of(tmp_path, text) if "disk" in note]
     nodes = load_site(tmp_path).resolved
     found = [
         (one.name, one.raid, len(one.disk.drives), one.disk.erase) for one in nodes["node1"].groups
@@ -87,6 +87,6 @@ def test_the_roles_and_the_picture_know_each_group(tmp_path):
 
 def test_a_medium_of_enterprise_linux_keeps_a_further_disk(tmp_path):
     text = SITE.replace("disk: data}", "disk: data, keep: true}")
-    assert not [note for note in notes(tmp_path, text) if "keep" in note]
+    assert not [note for note in notes_of(tmp_path, text) if "keep" in note]
     node = load_site(tmp_path).resolved["node1"]
     assert (node.kept, node.kept_by_image) == (("images",), ())

@@ -8,14 +8,14 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, notes
+from tests.support.sites.site_texts import BASE, notes_of
 
 VOLUME = "mount: /var/lib/one}"
 BACKUP = "{type: backup, ds_mad: rsync, attributes: {RSYNC_HOST: 192.0.2.40, RSYNC_USER: one}}"
 
 
 def about(word: str, folder: Path, text: str) -> list[str]:
-    return [note for note in notes(folder, text) if word in note]
+    return [note for note in notes_of(folder, text) if word in note]
 
 
 def variable(name: str, folder: Path) -> object:
@@ -64,7 +64,7 @@ def test_the_datastores_can_be_moved_to_the_volume(tmp_path: Path) -> None:
 def test_nfs_that_opennebula_mounts_reaches_the_role(tmp_path: Path, value: str, nfs: bool) -> None:
     attributes = f"{{NFS_AUTO_ENABLE: {value}, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /export}}"
     store = f"{{type: system, tm_mad: shared, attributes: {attributes}}}"
-    notes(tmp_path, f"{BASE}opennebula: {{datastores: {{nas: {store}}}}}\n")
+    notes_of(tmp_path, f"{BASE}opennebula: {{datastores: {{nas: {store}}}}}\n")
     assert variable("nfs", tmp_path) is nfs
 
 

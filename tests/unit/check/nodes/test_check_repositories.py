@@ -9,7 +9,7 @@ import pytest
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import read_site
-from tests.support.sites.package_sources import load, media, text
+from tests.support.sites.package_sources import installer_texts, site_text_with, write_and_load
 
 SERVER = "https://m.example.org"
 EL = "centos-stream-9"
@@ -24,7 +24,7 @@ def repository(path: str = "/own", more: str = "", name: str = "own") -> str:
 
 def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
     """Return whether `check` refuses it, and the text, of each remark about ``install``."""
-    (folder / "site.yml").write_text(text(release, "version: '7.4'", install))
+    (folder / "site.yml").write_text(site_text_with(release, "version: '7.4'", install))
     notes = [one for one in read_site(folder).notes if ": install.release:" not in str(one)]
     return [(isinstance(one, Fault), str(one)) for one in notes if ": install." in str(one)]
 
@@ -45,7 +45,9 @@ def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
 def test_media_role_and_precheck_agree_on_an_address(tmp_path, path, more, option, index) -> None:
     assert found(tmp_path, EL, repository(path, more)) == []
     site = read_site(tmp_path).site
-    assert all(f"{option}={SERVER}{path}" in kickstart for kickstart in media(site, "node1"))
+    assert all(
+        f"{option}={SERVER}{path}" in kickstart for kickstart in installer_texts(site, "node1")
+    )
     variables = inventory(site).host_variables["node1"]
     assert variables["base_repositories"][0]["url_type"] == option
     assert variables["precheck_repositories"][-1] == SERVER + (index or path)
@@ -53,7 +55,9 @@ def test_media_role_and_precheck_agree_on_an_address(tmp_path, path, more, optio
 
 @pytest.mark.parametrize(("suite", "folder"), [("x86_64/", "x86_64/"), ("./", ""), ("/", "")])
 def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str) -> None:
-    site = load(tmp_path, text(DEBIAN, "", repository(more=f"suite: {suite}, components: []")))
+    site = write_and_load(
+        tmp_path, site_text_with(DEBIAN, "", repository(more=f"suite: {suite}, components: []"))
+    )
     indexes = inventory(site).host_variables["node1"]["precheck_repositories"]
     assert indexes[-1] == f"{SERVER}/own/{folder}Release"
 

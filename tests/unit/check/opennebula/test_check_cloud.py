@@ -11,14 +11,14 @@ from b2ct.inventory import Secret
 from b2ct.inventory.roles import opennebula_objects
 from b2ct.load import load_site
 from b2ct.model import Site
-from tests.support.sites.site_texts import Apple, altered, told
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, problems_of
 
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
-def apple(name: str, section: str, said: str) -> Apple:
+def apple(name: str, section: str, said: str) -> InvalidCase:
     body = "".join(f"  {line}\n" for line in section.splitlines())
-    return Apple(name, "install:\n", f"opennebula:\n{body}install:\n", f"opennebula.{said}")
+    return InvalidCase(name, "install:\n", f"opennebula:\n{body}install:\n", f"opennebula.{said}")
 
 
 APPLES = [
@@ -139,11 +139,11 @@ APPLES = [
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    found = told(tmp_path, text)
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    found = problems_of(tmp_path, text)
     assert len(found) == 1
-    assert found[0].startswith(f"{line}: {apple.told}")
+    assert found[0].startswith(f"{line}: {apple.message}")
 
 
 def test_what_is_said_elsewhere_is_not_said_again() -> None:

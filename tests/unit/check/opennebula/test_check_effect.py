@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.check.opennebula.readers import attribute_specs
 from b2ct.load import load_site
-from tests.support.sites.cloud_sites import WORKERS, checked, write_site
+from tests.support.sites.cloud_sites import WORKERS, check_site, write_site
 
 pytestmark = pytest.mark.integration
 
@@ -128,14 +128,14 @@ NOTES = {
 
 @pytest.mark.parametrize("parts", [*FAULTS, *PROBLEMS])
 def test_refused(parts: str, tmp_path: Path) -> None:
-    (problem,), _ = checked(file := site(tmp_path, parts))
+    (problem,), _ = check_site(file := site(tmp_path, parts))
     assert (FAULTS | PROBLEMS)[parts] in problem
     assert parts in PROBLEMS or load_site(file)
 
 
 @pytest.mark.parametrize("parts", NOTES)
 def test_note(parts: str, tmp_path: Path) -> None:
-    problems, (note,) = checked(site(tmp_path, parts))
+    problems, (note,) = check_site(site(tmp_path, parts))
     assert problems == []
     assert NOTES[parts] in note
 
@@ -159,12 +159,14 @@ def test_note(parts: str, tmp_path: Path) -> None:
     ],
 )
 def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
-    assert checked(site(tmp_path, parts)) == ([], [])
+    assert check_site(site(tmp_path, parts)) == ([], [])
 
 
 def test_oned_derives_the_targets_for_other_system_datastores(tmp_path: Path) -> None:
     store = "datastores: {a: {ds_mad: fs, tm_mad: shared, attributes: {CLONE_TARGET_SSH: SELF}}}"
-    assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(checked(site(tmp_path, store)))
+    assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(
+        check_site(site(tmp_path, store))
+    )
 
 
 @pytest.mark.parametrize("context", ["{TOKEN: false}", "{NETWORK: false}", "{NETWORK: 'NO'}"])
@@ -172,7 +174,7 @@ def test_workers_need_the_network_in_their_context(context: str, tmp_path: Path)
     image = "images: {os: {path: /var/tmp/os}}"
     workers = WORKERS.replace("number:", f"attributes: {{CONTEXT: {context}}}, number:")
     assert "the workers get no address" in str(
-        checked(write_site(tmp_path, image, workers=workers))
+        check_site(write_site(tmp_path, image, workers=workers))
     )
 
 
@@ -187,5 +189,5 @@ def test_vm_disks_need_the_erasure_coded_pool_of_their_images(pool, notes, tmp_p
         f" disks: {{type: system, tm_mad: ceph, attributes: {{{pool}}}}}}}"
     )
     ceph = "{monitors: [mon1.example.org], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
-    _, found = checked(write_site(tmp_path, stores, ceph=ceph))
+    _, found = check_site(write_site(tmp_path, stores, ceph=ceph))
     assert str(found).count("datastores.disks: its EC_POOL_NAME differs") == notes

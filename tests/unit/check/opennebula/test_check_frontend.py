@@ -10,7 +10,7 @@ from b2ct.check.opennebula.frontend import oned_attributes
 from b2ct.model.opennebula.lines import LINES
 from plugins.module_utils.oned_conf import merge_settings
 from tests.support.sites.ha import SITE as PAIR
-from tests.support.sites.site_texts import BASE, notes, told
+from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
 LINE = BASE.count("\n") + 3
 
@@ -22,7 +22,9 @@ def site(line: str) -> str:
 def advice(folder: Path, line: str) -> list[str]:
     """Return the notes about this line of the section opennebula."""
     start = f"{LINE}: note: opennebula."
-    return [one.removeprefix(start) for one in notes(folder, site(line)) if one.startswith(start)]
+    return [
+        one.removeprefix(start) for one in notes_of(folder, site(line)) if one.startswith(start)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +42,7 @@ def advice(folder: Path, line: str) -> list[str]:
     ],
 )
 def test_a_setting_that_cannot_be_written(tmp_path: Path, setting: str, problem: str) -> None:
-    (one,) = told(tmp_path, site(f"settings: {{{setting}}}"))
+    (one,) = problems_of(tmp_path, site(f"settings: {{{setting}}}"))
     assert one.startswith(f"{LINE}: opennebula.settings.{problem}")
 
 
@@ -127,7 +129,7 @@ def test_guests_without_a_way_to_onegate(tmp_path: Path) -> None:
 
 def test_front_ends_that_never_take_over(tmp_path: Path) -> None:
     def idle(text: str) -> list[str]:
-        return [one.partition("note: ")[2] for one in notes(tmp_path, text) if "stopped" in one]
+        return [one.partition("note: ")[2] for one in notes_of(tmp_path, text) if "stopped" in one]
 
     third = "  control3: {roles: [control], hardware: box, serial: SN9, addresses:"
     third += " {service: 10.20.0.13, replica: 10.40.0.13}}\n"

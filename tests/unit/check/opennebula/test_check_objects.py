@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.sites.cloud_sites import WORKERS, checked, write_site
+from tests.support.sites.cloud_sites import WORKERS, check_site, write_site
 
 NFS = "{NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /one}"
 HOOK = "command: a, resource: HOST, state: ERROR"
@@ -59,7 +59,7 @@ PROBLEMS = {
 
 @pytest.mark.parametrize("part", NOTES)
 def test_note(part: str, tmp_path: Path) -> None:
-    problems, notes = checked(write_site(tmp_path, part))
+    problems, notes = check_site(write_site(tmp_path, part))
     assert problems == []
     assert len(notes) == 1, notes
     assert notes[0].startswith(f"opennebula.{NOTES[part]}")
@@ -67,7 +67,7 @@ def test_note(part: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("part", PROBLEMS)
 def test_problem(part: str, tmp_path: Path) -> None:
-    (problem,), _ = checked(write_site(tmp_path, part))
+    (problem,), _ = check_site(write_site(tmp_path, part))
     assert problem.startswith(f"opennebula.{PROBLEMS[part]}")
 
 
@@ -81,12 +81,12 @@ def test_problem(part: str, tmp_path: Path) -> None:
     ],
 )
 def test_nothing_to_say(part: str, tmp_path: Path) -> None:
-    assert checked(write_site(tmp_path, part)) == ([], [])
+    assert check_site(write_site(tmp_path, part)) == ([], [])
 
 
 def test_required_attributes_and_groups_of_a_directory(tmp_path: Path) -> None:
     parts = ("datastores: {a: {ds_mad: ceph}}", "users: {a: {auth_driver: ldap, groups: [users]}}")
-    notes = "\n".join(checked(write_site(tmp_path, *parts))[1])
+    notes = "\n".join(check_site(write_site(tmp_path, *parts))[1])
     assert "oned refuses 'a' without DISK_TYPE, BRIDGE_LIST" in notes
     assert "users.a.groups: counts only until the first login" in notes
 
@@ -100,7 +100,7 @@ def test_what_replaces_the_objects_of_workers(tmp_path: Path) -> None:
         "acls: [{users: '#jobs', resources: [TEMPLATE], rights: [USE]}]",
         workers=WORKERS.removesuffix("}") + own,
     )
-    problems, notes = checked(file)
+    problems, notes = check_site(file)
     assert problems == []
     assert sorted(note.partition(":")[0] for note in notes) == [
         "opennebula.acls[0]",
@@ -116,5 +116,5 @@ def test_what_replaces_the_objects_of_workers(tmp_path: Path) -> None:
 def test_only_a_foreign_backup_login_needs_the_admin(user, host, is_manual, tmp_path):
     attributes = f"{{RSYNC_HOST: {host}, RSYNC_USER: {user}}}"
     part = f"datastores: {{a: {{ds_mad: rsync, attributes: {attributes}}}}}"
-    _, notes = checked(write_site(tmp_path, part))
+    _, notes = check_site(write_site(tmp_path, part))
     assert any("ssh logins" in note for note in notes) is is_manual

@@ -8,7 +8,7 @@ from b2ct.derived import starts
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
-from tests.support.sites.site_texts import altered, notes, told
+from tests.support.sites.site_texts import alter_site_text, notes_of, problems_of
 
 HERE = "hardware:\n  box:"
 WORKERS = """  images:
@@ -20,7 +20,7 @@ workers:
 
 
 def text(cloud: str) -> str:
-    return altered(HERE, f"opennebula:\n{cloud}{HERE}")[0]
+    return alter_site_text(HERE, f"opennebula:\n{cloud}{HERE}")[0]
 
 
 def site_with(tmp_path, cloud: str) -> Site:
@@ -56,7 +56,7 @@ def test_the_limits_are_set_together(tmp_path, cloud) -> None:
         found["settings"][starts.PER_HOST_SETTING],
         found["settings"][starts.PER_CLUSTER_SETTING],
     ) == (3, 48)
-    assert notes(tmp_path, text(f"  {cloud}\n")) == []
+    assert notes_of(tmp_path, text(f"  {cloud}\n")) == []
 
 
 def test_oned_reads_the_scheduler_in_threads_whatever_else_the_site_sets(tmp_path) -> None:
@@ -72,10 +72,10 @@ def test_the_scheduler_of_6_10_has_both_limits_itself(tmp_path) -> None:
 
 def test_a_limit_that_contradicts_the_others(tmp_path) -> None:
     own = "  settings: {MAX_ACTIONS_PER_CLUSTER: 2}\n"
-    (note,) = notes(tmp_path, text(own))
+    (note,) = notes_of(tmp_path, text(own))
     assert "MAX_ACTIONS_PER_CLUSTER: is 2, but the scheduler plans" in note
     both = "  starts_per_host: 4\n  settings: {MAX_ACTIONS_PER_HOST: 1}\n"
-    (problem,) = told(tmp_path, text(both))
+    (problem,) = problems_of(tmp_path, text(both))
     assert "is 1, but the scheduler plans 4 starts" in problem
 
 
@@ -104,9 +104,11 @@ def test_the_cache_is_on_in_all_its_places_or_in_none(tmp_path, cloud, percent) 
 
 
 def test_a_cache_that_cannot_work_and_one_that_fails_starts(tmp_path) -> None:
-    (problem,) = told(tmp_path, text("  version: '6.10'\n  image_cache_percent: 20\n"))
+    (problem,) = problems_of(tmp_path, text("  version: '6.10'\n  image_cache_percent: 20\n"))
     assert "only the transfer driver local of OpenNebula 7 has a cache" in problem
-    (note,) = notes(tmp_path, text("  datastores: {default: {attributes: {CACHE_ENABLE: true}}}\n"))
+    (note,) = notes_of(
+        tmp_path, text("  datastores: {default: {attributes: {CACHE_ENABLE: true}}}\n")
+    )
     assert "is full" in note
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.sites.site_texts import Apple, altered, notes, told
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, notes_of, problems_of
 
 HERE = "hardware:\n  box:"
 IMAGES = "opennebula:\n  images:\n    debian: {cloud_image: debian-13-cloud}\n"
@@ -19,19 +19,19 @@ def template(attributes: str) -> str:
 
 
 NO_NUMBERS = [
-    Apple(
+    InvalidCase(
         "memory_with_a_unit",
         HERE,
         template("MEMORY: 1GiB #!"),
         f"{AT}.MEMORY: '1GiB' is not a number; write it in MB, without a unit",
     ),
-    Apple(
+    InvalidCase(
         "processors_in_words",
         HERE,
         template("VCPU: two #!"),
         f"{AT}.VCPU: 'two' is not a number; write digits only",
     ),
-    Apple(
+    InvalidCase(
         "disk_with_a_unit",
         HERE,
         template("DISK: [{IMAGE: debian, SIZE: 10GiB}] #!"),
@@ -41,9 +41,9 @@ NO_NUMBERS = [
 
 
 @pytest.mark.parametrize("apple", NO_NUMBERS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
 
 
 @pytest.mark.parametrize(
@@ -72,8 +72,8 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
 )
 def test_unknown_names_are_noted(attributes: str, advice: str, tmp_path: Path) -> None:
     """OpenNebula may have them from before b2ct, so they are no problem."""
-    text, line = altered(HERE, template(attributes))
-    assert [one for one in notes(tmp_path, text) if "templates" in one] == [
+    text, line = alter_site_text(HERE, template(attributes))
+    assert [one for one in notes_of(tmp_path, text) if "templates" in one] == [
         f"{line}: note: {advice}"
     ]
 
@@ -83,4 +83,6 @@ def test_good_template(tmp_path: Path) -> None:
         "{CPU: 0.5, VCPU: 2, MEMORY: '1024', DISK: [{IMAGE: debian, SIZE: 10240}, {SIZE: 5}],"
         " NIC: {NETWORK: private}}"
     )
-    assert not [one for one in notes(tmp_path, altered(HERE, good)[0]) if "templates" in one]
+    assert not [
+        one for one in notes_of(tmp_path, alter_site_text(HERE, good)[0]) if "templates" in one
+    ]

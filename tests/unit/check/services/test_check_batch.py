@@ -9,8 +9,15 @@ import pytest
 from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, SSH_KEY, Apple, altered, notes, told
-from tests.support.sites.workers import HERE, workers
+from tests.support.sites.site_texts import (
+    BASE,
+    SSH_KEY,
+    InvalidCase,
+    alter_site_text,
+    notes_of,
+    problems_of,
+)
+from tests.support.sites.workers import INSERTION_POINT, workers
 
 #: The small site, with Debian.
 DEBIAN = BASE.replace("almalinux-9", "debian-12")
@@ -23,60 +30,64 @@ def users(*names: str) -> str:
 
 
 PROBLEMS = [
-    Apple(
+    InvalidCase(
         "node_that_is_no_control_node",
-        HERE,
+        INSERTION_POINT,
         f"batch:\n  node: node1 #!\n{workers(SLURM)}",
         "batch.node: 'node1' is not a control node; choose from: control1",
     ),
-    Apple(
+    InvalidCase(
         "user_who_is_an_admin",
-        HERE,
+        INSERTION_POINT,
         f"{users('ada').rstrip()} #!\n{workers(SLURM)}",
         "batch.users[0].name: 'ada' is an admin, whose home directory the workers do not have; "
         "choose another"
         " login name for submitting jobs",
     ),
-    Apple(
+    InvalidCase(
         "user_with_two_accounts",
-        HERE,
+        INSERTION_POINT,
         f"{users('phys', 'phys').rstrip()} #!\n{workers(SLURM)}",
         "batch.users[1].name: 'phys' is listed twice; remove one of the two",
     ),
-    Apple(
+    InvalidCase(
         "user_without_a_group",
-        HERE,
+        INSERTION_POINT,
         f"{users('phys').rstrip()} #!\n  shares: {{belle: 3}}\n{workers(SLURM)}",
         "batch.users[0]: 'phys' is in no group, and would get no share of the workers; add group:"
         " with one of belle",
     ),
-    Apple(
+    InvalidCase(
         "group_without_a_share",
-        HERE,
+        INSERTION_POINT,
         f"{users('phys, group: belle').rstrip()} #!\n{workers(SLURM)}",
         "batch.users[0].group: the group 'belle' has no share; add shares: {belle: 1}",
     ),
-    Apple(
+    InvalidCase(
         "group_named_root",
-        HERE,
+        INSERTION_POINT,
         f"batch:\n  shares: {{root: 3}} #!\n{workers(SLURM)}",
         "batch.shares.root: Slurm has an account 'root'; choose another name",
     ),
-    Apple(
+    InvalidCase(
         "image_without_slurm",
-        HERE,
-        workers(f"{SLURM}\nimage: vendor #!", cloud="\n    vendor: {cloud_image: debian-13-cloud}"),
+        INSERTION_POINT,
+        workers(
+            f"{SLURM}\nimage: vendor #!",
+            extra_opennebula="\n    vendor: {cloud_image: debian-13-cloud}",
+        ),
         "workers.belle.image: 'vendor' is a distribution's cloud image, without Slurm's "
         "daemon; name an"
         " image with cloud_image: worker",
     ),
-    Apple(
+    InvalidCase(
         "security_group_that_keeps_the_controller_out",
-        HERE,
+        INSERTION_POINT,
         workers(
             f"{SLURM}\nnetwork: private #!",
-            cloud="\n  virtual_networks: {private: {security_groups: [ssh]}}\n  security_groups:"
-            "\n    ssh: {rules: [{protocol: tcp, direction: inbound, ports: '22,80:90'}]}",
+            extra_opennebula="\n  virtual_networks: {private: {security_groups: [ssh]}}\n "
+            " security_groups:\n    ssh: {rules: [{protocol: tcp, direction: inbound, ports:"
+            " '22,80:90'}]}",
         ),
         "workers.belle.network: the security groups of 'private' do not let the Slurm controller"
         " connect to TCP port 6818 of its workers; allow it in a rule: {protocol: tcp, direction:"
@@ -86,14 +97,14 @@ PROBLEMS = [
 
 
 @pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_problem_is_told_with_its_line(tmp_path: Path, apple: Apple) -> None:
-    text, line = altered(apple.old, apple.new, DEBIAN)
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+def test_problem_is_told_with_its_line(tmp_path: Path, apple: InvalidCase) -> None:
+    text, line = alter_site_text(apple.old, apple.new, DEBIAN)
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
 
 
 def test_controller_needs_debian(tmp_path: Path) -> None:
-    text, line = altered(HERE, workers(f"{SLURM} #!"))
-    assert told(tmp_path, text) == [
+    text, line = alter_site_text(INSERTION_POINT, workers(f"{SLURM} #!"))
+    assert problems_of(tmp_path, text) == [
         f"{line}: workers.belle.started_by: the Slurm controller needs Debian; control1 has"
         " AlmaLinux 9; name a control node with Debian: batch: {node: …}"
     ]
@@ -117,12 +128,12 @@ def test_controller_needs_debian(tmp_path: Path) -> None:
     ids=["no_way", "nat"],
 )
 def test_workers_must_reach_the_controller(tmp_path: Path, settings: str, message: str) -> None:
-    text, _ = altered(HERE, workers(f"{SLURM}\nnetwork: alone #!"), DEBIAN)
+    text, _ = alter_site_text(INSERTION_POINT, workers(f"{SLURM}\nnetwork: alone #!"), DEBIAN)
     vms = "subnet: 10.31.0.0/24, vm_ranges: [{first: 10.31.0.10, last: 10.31.0.20}]}"
     alone = f"  alone: {{purpose: private, {settings}{vms}}}"
     text = text.replace("install:\n", f"{alone}\ninstall:\n", 1)
     line = next(number for number, found in enumerate(text.splitlines(), 1) if "#!" in found)
-    assert told(tmp_path, text) == [f"{line}: workers.belle.network: {message}"]
+    assert problems_of(tmp_path, text) == [f"{line}: workers.belle.network: {message}"]
 
 
 def test_a_published_image_may_have_slurm(tmp_path: Path) -> None:
@@ -131,21 +142,27 @@ def test_a_published_image_may_have_slurm(tmp_path: Path) -> None:
         "\n  publishers: {kek: {address: https://example.org/images,"
         " key: RWQUT9ZqEINDkf7EfIBSnY86j11hIdu5KCyrOhHSIHuFpC0DdjqhsVU0}}"
     )
-    text, _ = altered(HERE, workers(f"{SLURM}\nimage: shared", cloud=published), DEBIAN)
-    notes(tmp_path, text)
+    text, _ = alter_site_text(
+        INSERTION_POINT, workers(f"{SLURM}\nimage: shared", extra_opennebula=published), DEBIAN
+    )
+    notes_of(tmp_path, text)
 
 
 def test_advice(tmp_path: Path) -> None:
-    text, _ = altered(HERE, users("phys") + workers(f"{SLURM}\nown_network: true"), DEBIAN)
-    (note,) = (one for one in notes(tmp_path, text) if "batch" in one)
+    text, _ = alter_site_text(
+        INSERTION_POINT, users("phys") + workers(f"{SLURM}\nown_network: true"), DEBIAN
+    )
+    (note,) = (one for one in notes_of(tmp_path, text) if "batch" in one)
     assert "which has no volume for them: they could fill the system disk" in note
-    text, _ = altered(HERE, f"{users('phys')}{workers()}", DEBIAN)
-    (note,) = (one for one in notes(tmp_path, text) if "batch" in one)
+    text, _ = alter_site_text(INSERTION_POINT, f"{users('phys')}{workers()}", DEBIAN)
+    (note,) = (one for one in notes_of(tmp_path, text) if "batch" in one)
     assert "Slurm starts no workers, so this section is not used" in note
 
 
 def test_the_controller_gets_the_workers_and_opens_its_ports_to_them(tmp_path: Path) -> None:
-    text, _ = altered(HERE, users("phys") + workers(SLURM, name="belle_jobs"), DEBIAN)
+    text, _ = alter_site_text(
+        INSERTION_POINT, users("phys") + workers(SLURM, name="belle_jobs"), DEBIAN
+    )
     (tmp_path / "site.yml").write_text(text)
     found = inventory(load_site(tmp_path))
     (group,) = (one for one in found.groups if one.name == "batch")
@@ -172,12 +189,12 @@ def test_the_controller_gets_the_workers_and_opens_its_ports_to_them(tmp_path: P
 
 
 def test_workers_of_the_queue_have_slurm_of_the_controllers_release(tmp_path: Path) -> None:
-    text, _ = altered(HERE, workers(SLURM), DEBIAN)
+    text, _ = alter_site_text(INSERTION_POINT, workers(SLURM), DEBIAN)
     (tmp_path / "site.yml").write_text(text)
     recipe = worker_recipe(load_site(tmp_path))
     assert recipe.release.id == "debian-12"
     assert {"munge", "nfs-common", "slurmd"} <= set(recipe.packages)
-    text, _ = altered(HERE, workers(), DEBIAN)
+    text, _ = alter_site_text(INSERTION_POINT, workers(), DEBIAN)
     (tmp_path / "site.yml").write_text(text)
     recipe = worker_recipe(load_site(tmp_path))
     assert recipe.release.id == "debian-13"

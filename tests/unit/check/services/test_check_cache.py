@@ -8,145 +8,147 @@ import pytest
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.support.sites.cache import HERE, SITE, section
-from tests.support.sites.site_texts import BASE, Apple, altered, notes, told
+from tests.support.sites.cache import INSERTION_POINT, SITE, with_insertion_point
+from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
 PROBLEMS = [
-    Apple(
+    InvalidCase(
         "cache_larger_than_its_volume",
-        HERE,
-        section("squid:\n  size: 90GiB #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  size: 90GiB #!"),
         "squid.size: 90 GiB does not fit: /var/spool/squid of cache1 has 100 GiB, of which the"
         " cache may fill 80 %, that is 80 GiB; write less, or give the node a larger volume at"
         " /var/spool/squid",
     ),
-    Apple(
+    InvalidCase(
         "cache_of_no_use",
-        HERE,
-        section("squid:\n  size: 512MiB #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  size: 512MiB #!"),
         "squid.size: 512 MiB is too little for a disk cache; give 1GiB or more, or remove "
         "this setting",
     ),
-    Apple(
+    InvalidCase(
         "open_proxy",
-        HERE,
-        section("squid:\n  clients:\n    - 0.0.0.0/0 #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  clients:\n    - 0.0.0.0/0 #!"),
         "squid.clients[0]: 0.0.0.0/0 is larger than any site: an open proxy is abused within hours;"
         " name the networks of the nodes and VMs that use the cache",
     ),
-    Apple(
+    InvalidCase(
         "open_proxy_of_version_6",
-        HERE,
-        section("squid:\n  clients:\n    - '2000::/3' #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  clients:\n    - '2000::/3' #!"),
         "squid.clients[0]: 2000::/3 is larger than any site: an open proxy is abused within hours;"
         " name the networks of the nodes and VMs that use the cache",
     ),
-    Apple(
+    InvalidCase(
         "statistics_for_all",
-        HERE,
-        section("squid:\n  monitors: [0.0.0.0/1] #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  monitors: [0.0.0.0/1] #!"),
         "squid.monitors[0]: 0.0.0.0/1 is larger than any site: an open proxy is abused within"
         " hours; name the networks of the nodes and VMs that use the cache",
     ),
-    Apple(
+    InvalidCase(
         "no_subnet",
-        HERE,
-        section("squid:\n  clients: [all] #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  clients: [all] #!"),
         "squid.clients[0]: 'all' is not an IP address; write it like 10.20.0.11",
     ),
-    Apple(
+    InvalidCase(
         "host_bits",
-        HERE,
-        section("squid:\n  clients: [192.0.2.7/24] #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  clients: [192.0.2.7/24] #!"),
         "squid.clients[0]: 192.0.2.7/24 has host bits set; the subnet is 192.0.2.0/24",
     ),
-    Apple(
+    InvalidCase(
         "every_host_of_the_world",
-        HERE,
-        section("squid:\n  packages: [.org] #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  packages: [.org] #!"),
         "squid.packages[0]: '.org' is not valid; write a host such as mirror.example.org,"
         " or .example.org for every host below it",
     ),
-    Apple(
+    InvalidCase(
         "host_covered",
-        HERE,
-        section("squid:\n  packages:\n    - .example.org\n    - a.example.org #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  packages:\n    - .example.org\n    - a.example.org #!"),
         "squid.packages[1]: 'a.example.org' is covered by '.example.org' on line 32 already;"
         " remove one of the two",
     ),
-    Apple(
+    InvalidCase(
         "tunnels_to_nowhere",
-        HERE,
-        section("squid:\n  tunnels: true #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  tunnels: true #!"),
         "squid.tunnels: no host is named that clients could tunnel to; name hosts in images,"
         " packages or destinations, or remove this setting",
     ),
-    Apple(
+    InvalidCase(
         "frontier_on_debian",
-        HERE,
-        section("squid:\n  flavour: frontier #!"),
+        INSERTION_POINT,
+        with_insertion_point("squid:\n  flavour: frontier #!"),
         "squid.flavour: frontier-squid is packaged for EL only, cache1 runs another release;"
         " choose distribution, or an EL release for the node",
     ),
-    Apple(
+    InvalidCase(
         "repository_twice",
-        HERE,
-        section("cvmfs:\n  repositories:\n    - belle.cern.ch\n    - belle.cern.ch #!"),
+        INSERTION_POINT,
+        with_insertion_point(
+            "cvmfs:\n  repositories:\n    - belle.cern.ch\n    - belle.cern.ch #!"
+        ),
         "cvmfs.repositories[1]: 'belle.cern.ch' is named twice; remove one",
     ),
-    Apple(
+    InvalidCase(
         "database_on_no_node",
-        HERE,
-        section("mariadb:\n  nodes: [contorl1] #!"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  nodes: [contorl1] #!"),
         "mariadb.nodes[0]: unknown node 'contorl1'; did you mean 'control1'?",
     ),
-    Apple(
+    InvalidCase(
         "database_twice_on_a_node",
-        HERE,
-        section(
+        INSERTION_POINT,
+        with_insertion_point(
             "mariadb:\n  mode: galera\n  nodes:\n    - control1\n    - cache1\n    - control1 #!"
         ),
         "mariadb.nodes[2]: 'control1' is named twice; remove one",
     ),
-    Apple(
+    InvalidCase(
         "database_away_from_opennebula",
-        HERE,
-        section("mariadb:\n  nodes: [node1] #!"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  nodes: [node1] #!"),
         "mariadb.nodes: control1 runs OpenNebula, which reaches the database on its own node"
         " only; add control1, or remove this setting",
     ),
-    Apple(
+    InvalidCase(
         "several_single_servers",
-        HERE,
-        section("mariadb:\n  nodes: [control1, node1] #!"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  nodes: [control1, node1] #!"),
         "mariadb.nodes: 2 servers are named, but mode single uses one; name one, or write mode:"
         " galera",
     ),
-    Apple(
+    InvalidCase(
         "galera_of_one",
-        HERE,
-        section("mariadb:\n  mode: galera #!"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  mode: galera #!"),
         "mariadb.mode: a Galera cluster of 1 server replicates nothing;"
         " name two servers and an arbitrator, or three servers, in nodes",
     ),
-    Apple(
+    InvalidCase(
         "galera_without_majority",
-        HERE,
-        section("mariadb:\n  mode: galera #!\n  nodes: [control1, node1]"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  mode: galera #!\n  nodes: [control1, node1]"),
         "mariadb.mode: 2 votes give no majority when the network splits the servers in halves;"
         " add an arbitrator, or make the number of servers odd",
     ),
-    Apple(
+    InvalidCase(
         "arbitrator_of_one",
-        HERE,
-        section("mariadb:\n  arbitrator: node1 #!"),
+        INSERTION_POINT,
+        with_insertion_point("mariadb:\n  arbitrator: node1 #!"),
         "mariadb.arbitrator: an arbitrator votes in a Galera cluster only, and this is a single"
         " server; remove it, or write mode: galera",
     ),
-    Apple(
+    InvalidCase(
         "arbitrator_with_data",
-        HERE,
-        section(
+        INSERTION_POINT,
+        with_insertion_point(
             "mariadb:\n  mode: galera\n  nodes: [control1, node1, cache1]\n  arbitrator: node1 #!"
         ),
         "mariadb.arbitrator: 'node1' is already a database server, and has a vote;"
@@ -158,45 +160,53 @@ MORE = {"arbitrator_with_data": 2, "database_on_no_node": 2}
 
 
 @pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new, SITE)
-    found = told(tmp_path, text)
-    assert f"{line}: {apple.told}" in found
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new, SITE)
+    found = problems_of(tmp_path, text)
+    assert f"{line}: {apple.message}" in found
     assert len(found) == MORE.get(apple.name, 1), found
 
 
 def test_frontier_needs_a_repository(tmp_path: Path) -> None:
-    text, _ = altered("release: debian-12", "release: rocky-9", SITE)
-    text, line = altered(HERE, section("squid:\n  flavour: frontier #!"), text)
-    assert told(tmp_path, text) == [
+    text, _ = alter_site_text("release: debian-12", "release: rocky-9", SITE)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("squid:\n  flavour: frontier #!"), text
+    )
+    assert problems_of(tmp_path, text) == [
         f"{line}: squid.flavour: install.repositories is empty, and no distribution has"
         " frontier-squid; add the repository that has it, with its gpg_key"
     ]
 
 
 def test_a_cache_beside_the_system_has_half_of_the_volume(tmp_path: Path) -> None:
-    text, _ = altered(
+    text, _ = alter_site_text(
         "      cache: {purpose: data, size: 100GiB, mount: /var/spool/squid}\n", "", SITE
     )
-    found = notes(tmp_path, text)
+    found = notes_of(tmp_path, text)
     assert any("its cache shares / with the system" in entry for entry in found), found
-    text, line = altered(HERE, section("squid:\n  size: 11GiB #!"), text)
-    (problem,) = told(tmp_path, text)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("squid:\n  size: 11GiB #!"), text
+    )
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: squid.size: 11 GiB does not fit: / of cache1 has 20 GiB")
     assert "may fill 50 %, that is 10 GiB" in problem
 
 
 def test_sections_without_a_cache_draw_advice(tmp_path: Path) -> None:
-    text, line = altered(HERE, section("squid: #!\n  memory: 256MiB"), BASE)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("squid: #!\n  memory: 256MiB"), BASE
+    )
     assert (
         f"{line}: note: squid: no node has the role cache, so this section is not used;"
         " give a node roles: [cache], or remove the section"
-    ) in notes(tmp_path, text)
-    text, line = altered(HERE, section("cvmfs:\n  clients: [hypervisor] #!"), BASE)
+    ) in notes_of(tmp_path, text)
+    text, line = alter_site_text(
+        INSERTION_POINT, with_insertion_point("cvmfs:\n  clients: [hypervisor] #!"), BASE
+    )
     assert (
         f"{line}: note: cvmfs.clients: no node has the role cache, so the clients will ask the"
         " stratum-1 servers directly; give a node roles: [cache]"
-    ) in notes(tmp_path, text)
+    ) in notes_of(tmp_path, text)
 
 
 @pytest.mark.parametrize(
@@ -209,14 +219,16 @@ def test_sections_without_a_cache_draw_advice(tmp_path: Path) -> None:
     ],
 )  # fmt: skip
 def test_the_servers_of_the_database(said: str, expected: tuple[str, ...], tmp_path: Path) -> None:
-    text, _ = altered(HERE, section(said), SITE)
+    text, _ = alter_site_text(INSERTION_POINT, with_insertion_point(said), SITE)
     (tmp_path / "site.yml").write_text(text)
     assert load_site(tmp_path).database_nodes == expected
 
 
 def test_the_members_of_a_cluster_have_certificates(tmp_path: Path) -> None:
     said = "mariadb: {mode: galera, nodes: [node1, control1], arbitrator: cache1}"
-    (tmp_path / "site.yml").write_text(altered(HERE, section(said), SITE)[0])
+    (tmp_path / "site.yml").write_text(
+        alter_site_text(INSERTION_POINT, with_insertion_point(said), SITE)[0]
+    )
     found = inventory(load_site(tmp_path))
     for name in ("node1", "control1", "cache1"):
         certificate = found.host_variables[name]["tls_certificates"][-1]

@@ -14,7 +14,7 @@ from b2ct.model.service import Secret
 from b2ct.node import rounds
 from b2ct.node.programs.metrics import system
 from tests.support.doubles.remote_clouds import SITE
-from tests.support.sites.site_texts import BASE, notes, told
+from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
 CLOUD = """\
 opennebula:
@@ -51,7 +51,7 @@ TWIN += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
     ],
 )
 def test_a_problem_is_told(tmp_path, section, words):
-    (problem,) = told(tmp_path, f"{BASE}{CLOUD}{section}\n")
+    (problem,) = problems_of(tmp_path, f"{BASE}{CLOUD}{section}\n")
     assert words in problem
 
 
@@ -75,12 +75,12 @@ LAN = "  virtual_networks:\n    lan: {bridge: br-lan, ranges: [{type: IP4, ip: 1
     ],
 )
 def test_a_note_is_told(tmp_path, section, words, count):
-    assert sum(words in note for note in notes(tmp_path, f"{BASE}{CLOUD}{section}\n")) == count
+    assert sum(words in note for note in notes_of(tmp_path, f"{BASE}{CLOUD}{section}\n")) == count
 
 
 @pytest.mark.parametrize(("network", "count"), [("service", 1), ("machines", 0)])
 def test_workers_on_a_quarantined_network_get_a_warning(tmp_path, network, count):
-    found = notes(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
+    found = notes_of(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
     assert sum("workers.jobs.network: it is quarantined" in note for note in found) == count
     assert not any("no front-end reaches" in note for note in found)
 

@@ -11,15 +11,17 @@ from b2ct.load import load_site
 from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.handover import Handover
 from tests.support.ansible.templates import evaluate, load
-from tests.support.sites.site_texts import BASE, altered, told
-from tests.support.sites.workers import HERE, workers
+from tests.support.sites.site_texts import BASE, alter_site_text, problems_of
+from tests.support.sites.workers import INSERTION_POINT, workers
 
 ACCOUNT = "{name: vo, issuer: 'https://iam.example.org/', group: /vo, partition: belle}"
 
 
 def site_text(grid: str, release: str = "debian-13") -> tuple[str, int]:
     queue = workers("started_by: slurm\nown_network: true")
-    return altered(HERE, f"{grid} #!\n{queue}", BASE.replace("almalinux-9", release))
+    return alter_site_text(
+        INSERTION_POINT, f"{grid} #!\n{queue}", BASE.replace("almalinux-9", release)
+    )
 
 
 @pytest.mark.parametrize(
@@ -39,14 +41,14 @@ def site_text(grid: str, release: str = "debian-13") -> tuple[str, int]:
 )
 def test_a_problem_has_its_line_and_remedy(tmp_path, old, new, message):
     text, line = site_text(f"grid: {{accounts: [{ACCOUNT}]}}".replace(old, new))
-    (problem,) = told(tmp_path, text)
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: grid")
     assert message in problem
 
 
 def test_the_controller_needs_debian_13(tmp_path):
     text, line = site_text(f"grid: {{accounts: [{ACCOUNT}]}}", "debian-12")
-    (problem,) = told(tmp_path, text)
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: grid: ARC 7 needs Debian 13")
 
 

@@ -14,9 +14,9 @@ from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
-from tests.support.doubles.remote_clouds import KEYS, SITE
-from tests.support.network.tunnel_site import PADOVA
-from tests.support.sites.site_texts import altered, told
+from tests.support.doubles.remote_clouds import SITE, WIREGUARD_KEYS
+from tests.support.network.tunnel_site import PADOVA_SITE
+from tests.support.sites.site_texts import alter_site_text, problems_of
 
 THEIRS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
 OURS = "  endpoint: 10.20.0.11\n"
@@ -45,7 +45,7 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
             "10.0.0.0/8}] #!",
             "BMC networks are never routed over the VPN",
         ),
-        (KEYS["padova"][1], "abc #!", "a WireGuard public key"),
+        (WIREGUARD_KEYS["padova"][1], "abc #!", "a WireGuard public key"),
         (CONSENT, CONSENT.replace("true", "no #!"), "run jobs as each user of the queue"),
         (CONSENT, "", "if you accept that, write operator_can_read_all_jobs_and_homes: true"),
         ("https://cloud.example.org/RPC2", "http://cloud.example.org/RPC2 #!", "in the clear"),
@@ -62,8 +62,8 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
     ids=lambda text: text[:20],
 )
 def test_a_problem_is_told(tmp_path, old, new, words):
-    text, line = altered(old, new, SITE)
-    (problem,) = told(tmp_path, text)
+    text, line = alter_site_text(old, new, SITE)
+    (problem,) = problems_of(tmp_path, text)
     assert words in problem and problem.startswith(f"{line}:" if line else "")
 
 
@@ -89,11 +89,11 @@ def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
     (tmp_path / "site.yml").write_text(SITE)
     (tmp_path / "password").write_text("password")
     monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", str(tmp_path / "password"))
-    done = handover(KEYS["torino"][0])
-    assert done.exit_code == 0 and KEYS["torino"][0] not in done.output
+    done = handover(WIREGUARD_KEYS["torino"][0])
+    assert done.exit_code == 0 and WIREGUARD_KEYS["torino"][0] not in done.output
     given = yaml.safe_load(done.stdout)
-    other = yaml.safe_load(PADOVA)
-    assert given == json.loads(handover(KEYS["torino"][0], "--json").stdout)
+    other = yaml.safe_load(PADOVA_SITE)
+    assert given == json.loads(handover(WIREGUARD_KEYS["torino"][0], "--json").stdout)
     assert given["vpn"]["sites"] == {"unit": other["vpn"]["sites"]["padova"] | {"port": 51820}}
     wrong = handover("open-sesame")
     assert wrong.exit_code == 2 and "openssl rand -base64 32" in wrong.stderr

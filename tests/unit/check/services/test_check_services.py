@@ -6,46 +6,46 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.sites.site_texts import Apple, altered, told
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, problems_of
 
 PEM = "-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"
 APPLES = [
-    Apple(
+    InvalidCase(
         "certificate_of_nothing",
         "install:\n",
         f'tls:\n  certificates:\n    opennebule: {{certificate: "{PEM}"}} #!\ninstall:\n',
         "tls.certificates.opennebule: 'opennebule' is not a service that has a certificate; did"
         " you mean 'opennebula'?",
     ),
-    Apple(
+    InvalidCase(
         "certificate_is_a_path",
         "install:\n",
         "tls:\n  certificates:\n    opennebula: {certificate: /etc/cert.pem} #!\ninstall:\n",
         "tls.certificates.opennebula.certificate: '/etc/cert.pem' is not valid; write certificates"
         " as PEM text, from -----BEGIN CERTIFICATE----- on (a YAML block: |)",
     ),
-    Apple(
+    InvalidCase(
         "renewal_before_the_beginning",
         "install:\n",
         "tls:\n  days: 60\n  renew_days: 60 #!\ninstall:\n",
         "tls.renew_days: a certificate of 60 days would be renewed every day;"
         " write a smaller number, such as 30",
     ),
-    Apple(
+    InvalidCase(
         "setting_without_a_form",
         "install:\n",
         "opennebula:\n  settings:\n    LOG: {SYSTEM: 'C:\\'} #!\ninstall:\n",
         "opennebula.settings.LOG.SYSTEM: ends in a backslash, which oned.conf does not support;"
         " leave the backslash out",
     ),
-    Apple(
+    InvalidCase(
         "setting_that_is_decided",
         "install:\n",
         "opennebula:\n  settings:\n    LISTEN_ADDRESS: 0.0.0.0 #!\ninstall:\n",
         "opennebula.settings.LISTEN_ADDRESS: b2ct itself sets LISTEN_ADDRESS; remove it;"
         " see docs/reference/opennebula.md for what decides it",
     ),
-    Apple(
+    InvalidCase(
         "fingerprint",
         "install:\n",
         'opennebula:\n  gpg_fingerprint: "906DC27C" #!\ninstall:\n',
@@ -55,6 +55,6 @@ APPLES = [
 
 
 @pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]

@@ -10,111 +10,114 @@ import pytest
 from b2ct.inventory import Secret, inventory
 from b2ct.inventory.roles import opennebula_objects
 from b2ct.load import load_site
-from tests.support.sites.site_texts import Apple, altered, notes, told
-from tests.support.sites.workers import HERE, workers
+from tests.support.sites.site_texts import InvalidCase, alter_site_text, notes_of, problems_of
+from tests.support.sites.workers import INSERTION_POINT, workers
 
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
 PROBLEMS = [
-    Apple(
+    InvalidCase(
         "misspelt_organisation",
-        HERE,
+        INSERTION_POINT,
         workers("organisation: bele #!"),
         "workers.belle.organisation: unknown organisation 'bele'; did you mean 'belle'?",
     ),
-    Apple(
+    InvalidCase(
         "organisation_that_b2ct_does_not_know",
-        HERE,
+        INSERTION_POINT,
         workers("organisation: juno #!"),
         "workers.belle.organisation: unknown organisation 'juno'; list the CVMFS repositories that"
         " its jobs need: repositories: [...]",
     ),
-    Apple(
+    InvalidCase(
         "workers_for_htcondor",
-        HERE,
+        INSERTION_POINT,
         workers("started_by: htcondor #!"),
         "workers.belle.started_by: 'htcondor' is not a valid value; HTCondor starts workers"
         " through EC2: write ec2 (see docs/optional/offer-an-ec2-api.md)",
     ),
-    Apple(
+    InvalidCase(
         "group_of_the_administrators",
-        HERE,
+        INSERTION_POINT,
         workers("organisation: oneadmin #!"),
         "workers.belle.organisation: 'oneadmin' is a group of OpenNebula's own, with more rights"
         " than workers need; write the organisation's name, such as belle",
     ),
-    Apple(
+    InvalidCase(
         "image_that_nothing_defines",
-        HERE,
+        INSERTION_POINT,
         workers("image: wrker #!"),
         "workers.belle.image: unknown image 'wrker'; did you mean 'worker'?",
     ),
-    Apple(
+    InvalidCase(
         "image_for_one_machine_only",
-        HERE,
+        INSERTION_POINT,
         workers(
-            "image: login #!", cloud="\n    login: {path: /var/tmp/login.qcow2, persistent: true}"
+            "image: login #!",
+            extra_opennebula="\n    login: {path: /var/tmp/login.qcow2, persistent: true}",
         ),
         "workers.belle.image: 'login' is persistent, so only one VM can use it; name another image",
     ),
-    Apple(
+    InvalidCase(
         "empty_image",
-        HERE,
-        workers("image: blank #!", cloud="\n    blank: {size: 20GiB}"),
+        INSERTION_POINT,
+        workers("image: blank #!", extra_opennebula="\n    blank: {size: 20GiB}"),
         "workers.belle.image: 'blank' is an empty disk; name another image",
     ),
-    Apple(
+    InvalidCase(
         "unknown_network",
-        HERE,
+        INSERTION_POINT,
         workers("network: privat #!"),
         "workers.belle.network: unknown virtual network 'privat'; did you mean 'private'?",
     ),
-    Apple(
+    InvalidCase(
         "shorter_than_a_pilot",
-        HERE,
+        INSERTION_POINT,
         workers("lifetime_hours: 12 #!"),
         "workers.belle.lifetime_hours: 12 hours are too short: DIRAC's pilots take jobs of 24"
         " hours; write 25 or more",
     ),
-    Apple(
+    InvalidCase(
         "more_than_addresses",
-        HERE,
+        INSERTION_POINT,
         workers("number: 64001 #!", size="{cpu: 1, memory: 1GiB, disk: 1MiB}"),
         "workers.belle.number: belle need 64001 addresses, 'private' has 64000; write a smaller"
         " number, or give the network larger vm_ranges",
     ),
-    Apple(
+    InvalidCase(
         "more_than_disks",
-        HERE,
+        INSERTION_POINT,
         workers("size: {cpu: 4, memory: 8GiB, disk: 400GiB} #!"),
         "workers.belle.size.disk: all workers need 1.6 TiB, the hypervisors have 846.1 GiB for"
         " /var/lib/one/datastores; write a smaller number or disk",
     ),
-    Apple(
+    InvalidCase(
         "user_written_twice",
-        HERE,
-        workers(cloud="\n  users:\n    belle: {groups: [users]} #!"),
+        INSERTION_POINT,
+        workers(extra_opennebula="\n  users:\n    belle: {groups: [users]} #!"),
         "opennebula.users.belle: line 36 already describes it, in workers; remove it here, or"
         " choose another name",
     ),
-    Apple(
+    InvalidCase(
         "name_of_an_administrator",
-        HERE,
+        INSERTION_POINT,
         workers(name="oneadmin").replace("  oneadmin:\n", "  oneadmin: #!\n"),
         "workers.oneadmin: 'oneadmin' is a user of OpenNebula's own; choose another name",
     ),
-    Apple(
+    InvalidCase(
         "template_that_stops_dirac",
-        HERE,
-        workers(cloud='\n  templates:\n    tiny: {mode: "644", attributes: {CPU: 0.5}} #!'),
+        INSERTION_POINT,
+        workers(
+            extra_opennebula='\n  templates:\n    tiny: {mode: "644", attributes: {CPU: 0.5}} #!'
+        ),
         "opennebula.templates.tiny.attributes.CPU: DIRAC cannot read 0.5, and would start no"
         " workers at all; write a whole number, or hide the template from other groups:"
         " mode: '640'",
     ),
-    Apple(
+    InvalidCase(
         "attribute_that_stops_dirac",
-        HERE,
+        INSERTION_POINT,
         workers("attributes: {CPU: 0.5} #!"),
         "workers.belle.attributes.CPU: DIRAC cannot read 0.5, and would start no workers at all;"
         " write a whole number",
@@ -123,9 +126,9 @@ PROBLEMS = [
 
 
 @pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
-    text, line = altered(apple.old, apple.new)
-    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(apple.old, apple.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
 
 
 @pytest.mark.parametrize(
@@ -134,13 +137,15 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
         workers(),
         workers("organisation: juno\nrepositories: [juno.ihep.ac.cn]"),
         workers("lifetime_hours: 48"),
-        workers(cloud='\n  templates:\n    tiny: {mode: "640", attributes: {CPU: 0.5}}'),
-        workers(cloud='\n  acls:\n    - {users: "@belle", resources: [VM], rights: [USE]}'),
-        workers(cloud="\n  test_template: belle"),
+        workers(extra_opennebula='\n  templates:\n    tiny: {mode: "640", attributes: {CPU: 0.5}}'),
+        workers(
+            extra_opennebula='\n  acls:\n    - {users: "@belle", resources: [VM], rights: [USE]}'
+        ),
+        workers(extra_opennebula="\n  test_template: belle"),
     ],
 )
 def test_good_workers(good: str, tmp_path: Path) -> None:
-    notes(tmp_path, altered(HERE, good)[0])
+    notes_of(tmp_path, alter_site_text(INSERTION_POINT, good)[0])
 
 
 def objects(folder: Path) -> dict[str, Any]:
@@ -182,7 +187,7 @@ def test_what_the_network_needs_is_granted(tmp_path: Path) -> None:
         "\n  virtual_networks: {private: {security_groups: [ssh]}}"
         "\n  hosts: {node1: {drivers: qemu}}"
     )
-    text, _ = altered(HERE, workers(cloud=cloud))
+    text, _ = alter_site_text(INSERTION_POINT, workers(extra_opennebula=cloud))
     (tmp_path / "site.yml").write_text(text)
     found = objects(tmp_path)
     rules = {
@@ -197,9 +202,11 @@ def test_what_the_network_needs_is_granted(tmp_path: Path) -> None:
 
 
 def test_workers_boot_from_an_image_made_by_hand(tmp_path: Path) -> None:
-    text = altered(HERE, workers())[0].replace("path: /var/tmp/worker.qcow2", "existing: true")
-    assert [note for note in notes(tmp_path, text) if "image" in note] == []
+    text = alter_site_text(INSERTION_POINT, workers())[0].replace(
+        "path: /var/tmp/worker.qcow2", "existing: true"
+    )
+    assert [note for note in notes_of(tmp_path, text) if "image" in note] == []
     images = inventory(load_site(tmp_path)).site_variables["opennebula_objects_images"]
     assert images == [{"name": "worker", "existing": True}]
-    (problem,) = told(tmp_path, text.replace("existing: true", "existing: true, mode: 644"))
+    (problem,) = problems_of(tmp_path, text.replace("existing: true", "existing: true, mode: 644"))
     assert "images.worker.mode: b2ct neither creates nor changes an image with existing" in problem

@@ -1,5 +1,5 @@
 """The shared fixtures that the tests of this folder use."""
 
-from tests.support.node.idle import defaults, site
+from tests.support.node.idle import idle_defaults, site
 
-__all__ = ["defaults", "site"]
+__all__ = ["idle_defaults", "site"]

@@ -13,8 +13,8 @@ from b2ct.node.mail import Mailer
 from b2ct.opennebula.idle import IdleReport
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as at
-from tests.support.doubles.oned.lifecycle import Fate
-from tests.support.node.odd_values import ODD, ON_ONE_SITE, is_harmless
+from tests.support.doubles.oned.lifecycle import VmBehaviour
+from tests.support.node.odd_values import ODD_TEXTS, ON_ONE_SITE, is_harmless
 
 pytestmark = pytest.mark.integration
 
@@ -45,23 +45,23 @@ def as_unsigned(site):
 @pytest.mark.parametrize("signature", ["", " 1", " 1 " + "0" * 32])
 def test_a_false_note_takes_no_turn(site, signature):
     site.settings |= {"wake": ALWAYS, "action": "report"}
-    site.machine(action="poweroff")
-    site.do("resume")
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
+    site.vm_action("resume")
+    site.add_vm(action="poweroff")
     site.wait(48.5)
     write(site, f"1 0 woken {site.now - 60} -1 0 8 0{signature}")
     assert site.run() == ON + ON
 
 
 def test_a_false_note_sends_no_mail(site):
-    site.machine(action="undeploy")
+    site.add_vm(action="undeploy")
     write(site, f"1 0 undeploying {site.now} -1 0 -1 -1")
     site.run()
     assert not site.smtp.mails
 
 
 def test_an_earlier_note_sends_no_second_mail(site):
-    site.machine()
+    site.add_vm()
     site.run(25.1)
     assert site.run(25) == AWAY
     earlier = note(site)
@@ -73,7 +73,7 @@ def test_an_earlier_note_sends_no_second_mail(site):
 
 @pytest.mark.parametrize("how", ["removes the note", "exempts it now and then"])
 def test_a_machine_causes_one_warning_a_day(site, how):
-    site.machine()
+    site.add_vm()
     site.run(25.1)
     for value in ("YES", "NO") * 3:
         if how == "removes the note":
@@ -87,11 +87,11 @@ def test_a_machine_causes_one_warning_a_day(site, how):
 def test_an_earlier_note_takes_no_second_turn(site):
     site.settings["wake"] = ALWAYS
     for _ in range(2):
-        site.machine(action="poweroff")
+        site.add_vm(action="poweroff")
     assert site.run(49) == ON + OFF
     earlier = note(site)
-    site.do("poweroff")
-    site.do("resume")
+    site.vm_action("poweroff")
+    site.vm_action("resume")
     site.settings["wake"] = {}
     site.run()
     site.settings["wake"] = ALWAYS
@@ -103,7 +103,7 @@ def test_an_earlier_note_takes_no_second_turn(site):
 def test_a_machine_that_cannot_be_put_back_loses_its_turn(site):
     site.settings["wake"] = ALWAYS
     for _ in range(2):
-        site.machine(action="poweroff")
+        site.add_vm(action="poweroff")
     site.run(49)
     site.call("one.vm.lock", 0, 1)
     assert site.run(2) == ON + OFF
@@ -111,14 +111,14 @@ def test_a_machine_that_cannot_be_put_back_loses_its_turn(site):
 
 
 def test_the_signed_note_is_enough_on_another_front_end(site):
-    site.machine()
+    site.add_vm()
     site.run(25.1)
     lose_the_copies(site)
     assert site.run(25) == AWAY
 
 
 def test_after_an_unsigned_warning_the_owner_is_told_again(site):
-    site.machine()
+    site.add_vm()
     site.run(25.1)
     as_unsigned(site)
     assert site.run(25) == site.run(23) == ON
@@ -129,7 +129,7 @@ def test_after_an_unsigned_warning_the_owner_is_told_again(site):
 @pytest.mark.parametrize(("action", "state"), [("poweroff", OFF), ("undeploy", AWAY)])
 def test_a_machine_that_was_woken_without_a_signature_is_put_back(site, action, state):
     site.settings["wake"] = ALWAYS
-    site.machine(action=action)
+    site.add_vm(action=action)
     site.run(49)
     as_unsigned(site)
     assert site.run(1) == ON
@@ -138,9 +138,9 @@ def test_a_machine_that_was_woken_without_a_signature_is_put_back(site, action, 
 
 
 def test_an_impossible_size_takes_no_room_from_others(site):
-    site.oned.fate = lambda one: Fate(shutdown=None) if one["id"] == 0 else Fate()
-    site.machine(action="undeploy")
-    site.machine()
+    site.oned.fate = lambda one: VmBehaviour(shutdown=None) if one["id"] == 0 else VmBehaviour()
+    site.add_vm(action="undeploy")
+    site.add_vm()
     at.get(site.oned.world.get("vm", 0)["machine"], "DISK")["SIZE"] = "9" * 15
     site.run(25.1)
     assert site.run(25) == ["SHUTDOWN_UNDEPLOY", *AWAY]
@@ -148,8 +148,8 @@ def test_an_impossible_size_takes_no_room_from_others(site):
 
 @pytest.mark.parametrize("kind", ["vm", "user"])
 def test_too_large_an_object_is_named_and_left_out(site, monkeypatch, capsys, kind):
-    site.machine()
-    site.call("one.vm.chown", site.machine(), site.user("theo"), -1)
+    site.add_vm()
+    site.call("one.vm.chown", site.add_vm(), site.user("theo"), -1)
     monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
     site.call(f"one.{kind}.update", 0 if kind == "vm" else site.phys, f"A={'x' * 50000}", 1)
     site.run(25.1)
@@ -162,7 +162,7 @@ def test_too_large_an_object_is_named_and_left_out(site, monkeypatch, capsys, ki
 def test_a_woken_machine_that_vanishes_stops_no_other(site):
     site.settings["wake"] = ALWAYS | {"at_once": 2}
     for _ in range(2):
-        site.machine(action="poweroff")
+        site.add_vm(action="poweroff")
     site.run(49)
     site.oned.faults += [Fault("one.vm.info", "refuse", code=0x400)]
     assert site.report()["running"] == 2
@@ -172,7 +172,7 @@ def test_a_woken_machine_that_vanishes_stops_no_other(site):
 
 def test_a_note_that_oned_refuses_repeats_no_mail(site):
     for _ in range(2):
-        site.machine()
+        site.add_vm()
     site.oned.faults += [Fault("one.vm.update", "refuse")]
     site.run(25.1, code=1)
     site.run()
@@ -184,7 +184,7 @@ FIELDS = ("NAME", "EMAIL", "SIZE", "CPU", "MEMORY", "B2CT_IDLE", "B2CT_EXEMPT", 
 
 @pytest.mark.slow
 @settings(ON_ONE_SITE, max_examples=15)
-@given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD)), exempt=st.booleans())
+@given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD_TEXTS)), exempt=st.booleans())
 @example(values=dict.fromkeys(FIELDS, "10G"), exempt=False)
 def test_odd_values_end_no_run(site, monkeypatch, values, exempt):
     if not site.states:
@@ -193,7 +193,7 @@ def test_odd_values_end_no_run(site, monkeypatch, values, exempt):
         )  # it adds up sizes
         site.settings["wake"] = ALWAYS | {"at_once": 3}
         for action in ("", "undeploy", "poweroff"):
-            site.machine(action=action)
+            site.add_vm(action=action)
         site.wait(24)
     for one in site.oned.world.live_vms():
         one["name"] = values["NAME"][:128]

@@ -7,7 +7,7 @@ from b2ct.commands.idle import command
 from b2ct.inventory import inventory
 from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
-from tests.support.sites.site_texts import BASE, told
+from tests.support.sites.site_texts import BASE, problems_of
 
 LOGIN = "server: 'smtp.example.org:587', user: b2ct"
 
@@ -28,13 +28,13 @@ LOGIN = "server: 'smtp.example.org:587', user: b2ct"
     ],
 )
 def test_problem_is_told_with_its_line(tmp_path, section, message):
-    (problem,) = told(tmp_path, f"{BASE}idle: {section}\nusage: {{}}\n")
+    (problem,) = problems_of(tmp_path, f"{BASE}idle: {section}\nusage: {{}}\n")
     assert problem.startswith(f"{len(BASE.splitlines()) + 1}: idle")
     assert message in problem
 
 
 def test_it_needs_measurements(tmp_path):
-    (problem,) = told(tmp_path, BASE + "idle: {}\n")
+    (problem,) = problems_of(tmp_path, BASE + "idle: {}\n")
     assert "add the section usage" in problem
 
 

@@ -9,8 +9,8 @@ import trustme
 from b2ct.node.mail import TLS_PORT
 from b2ct.opennebula.idle import IdleReport
 from tests.support.doubles.oned import Fault
-from tests.support.doubles.oned.lifecycle import Fate
-from tests.support.node.idle import GIB, HOLDS
+from tests.support.doubles.oned.lifecycle import VmBehaviour
+from tests.support.node.idle import GIB, PROTECTING_CALLS
 
 pytestmark = pytest.mark.integration
 
@@ -20,15 +20,15 @@ AWAY = ["UNDEPLOYED"]
 
 @pytest.fixture
 def told(site):
-    site.machine()
+    site.add_vm()
     assert site.run(25.1) == ON
     assert len(site.smtp.mails) == 1
     return site
 
 
 def test_the_idle_one_goes_and_comes_back_and_the_busy_one_stays(site):
-    site.machine('NAME="Müller"')
-    site.machine()
+    site.add_vm('NAME="Müller"')
+    site.add_vm()
     site.run(23.5, busy=[1])
     assert not site.smtp.mails
     site.run(1, busy=[1])
@@ -40,15 +40,15 @@ def test_the_idle_one_goes_and_comes_back_and_the_busy_one_stays(site):
     assert site.run(0.2, busy=[1]) == AWAY + ON
     site.run(busy=[1])
     assert "were undeployed" in site.smtp.mails[1]["Subject"]
-    site.do("resume")
+    site.vm_action("resume")
     assert site.run(busy=[1]) == site.run(23, busy=[1]) == ON + ON
     assert len(site.smtp.mails) == 2
 
 
-def test_by_default_it_only_reports(site, defaults):
-    site.settings["action"] = defaults["action"]
-    site.machine()
-    site.machine(action="poweroff")
+def test_by_default_it_only_reports(site, idle_defaults):
+    site.settings["action"] = idle_defaults["action"]
+    site.add_vm()
+    site.add_vm(action="poweroff")
     site.oned.calls.clear()
     site.run(1000)
     text = IdleReport(site.report()).as_text()
@@ -67,7 +67,7 @@ def test_one_busy_or_missing_hour_begins_everything_anew(told, use):
 
 @pytest.mark.parametrize(("hours", "measured"), [(500, 0), (500, 0.5), (29, 0.8)])
 def test_missing_measurements_do_not_count(site, hours, measured):
-    site.machine()
+    site.add_vm()
     site.wait(hours, measured=measured)
     assert site.report()["machines"] == []
     assert site.report()["unmeasured"] == ([] if measured else [0])
@@ -81,7 +81,7 @@ def test_a_damaged_store_stops_nothing(told):
 
 
 def test_no_mail_while_work_has_just_begun(site):
-    site.machine()
+    site.add_vm()
     site.wait(25)
     site.run(0.03, cpu=1)
     assert not site.smtp.mails
@@ -93,16 +93,18 @@ def test_work_that_has_just_begun_defers_it(told):
     assert told.run(0.9) == AWAY
 
 
-@pytest.mark.parametrize("hold", HOLDS)
+@pytest.mark.parametrize("hold", PROTECTING_CALLS)
 def test_what_is_held_keeps_running(told, hold):
-    told.call(*HOLDS[hold])
+    told.call(*PROTECTING_CALLS[hold])
     assert told.run(30) == told.run(30) == ON
 
 
 def test_an_exemption_counts_until_the_last_moment(told, monkeypatch):
     act = told.program.apply_verdicts
     monkeypatch.setattr(
-        told.program, "apply_verdicts", lambda it: told.call(*HOLDS["exempt"]) and act(it)
+        told.program,
+        "apply_verdicts",
+        lambda it: told.call(*PROTECTING_CALLS["exempt"]) and act(it),
     )
     assert told.run(30) == ON
 
@@ -120,7 +122,7 @@ def test_a_new_owner_is_told_too(told):
 
 
 def test_only_the_date_in_a_mail_counts(site):
-    site.machine()
+    site.add_vm()
     site.settings["action"] = "tell"
     assert site.run(25.1) == site.run(100) == ON
     site.settings |= {"action": "undeploy", "grace_days": 7}
@@ -132,7 +134,7 @@ def test_only_the_date_in_a_mail_counts(site):
 
 @pytest.mark.parametrize("verb", ["MAIL", "RCPT", "DATA"])
 def test_the_grace_period_begins_when_the_mail_is_accepted(site, verb):
-    site.machine()
+    site.add_vm()
     site.smtp.answers[verb] = "550 no"
     assert site.run(25.1, code=1) == site.run(50, code=1) == ON
     site.smtp.answers.clear()
@@ -142,7 +144,7 @@ def test_the_grace_period_begins_when_the_mail_is_accepted(site, verb):
 
 @pytest.mark.parametrize("address", ["", "a@example.org\nBcc: b@example.org", "a@."])
 def test_an_owner_without_an_address_keeps_the_machine(site, address):
-    site.machine()
+    site.add_vm()
     site.call("one.user.update", site.phys, f'EMAIL="{address}"', 1)
     assert site.run(25.1) == site.run(50) == ON
     assert "no valid EMAIL" in IdleReport(site.report()).problems[0]
@@ -180,15 +182,15 @@ def test_on_port_465_tls_begins_at_once(site, tmp_path, monkeypatch, tls):
     assert site.main("--check-mail") == 1 and not site.smtp.commands
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
-    site.machine()
+    site.add_vm()
     site.run(25.1)
     assert len(site.smtp.mails) == 1 and "AUTH" in str(site.smtp.commands)
 
 
 def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
-    site.oned.fate = lambda _: Fate(shutdown=None)
+    site.oned.fate = lambda _: VmBehaviour(shutdown=None)
     for _ in range(4):
-        site.machine()
+        site.add_vm()
     site.disk.free = 35 * GIB
     site.run(25.1)
     assert len(site.smtp.mails) == 1
@@ -201,7 +203,7 @@ def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
 
 
 def test_a_file_disk_beside_ceph_needs_space_on_the_front_end(site):
-    vm = site.oned.world.get("vm", site.machine())
+    vm = site.oned.world.get("vm", site.add_vm())
     dict(vm["machine"])["DISK"].update(
         TYPE="FILE", TM_MAD="local", CLONE="YES", CLONE_TARGET="SYSTEM"
     )
@@ -230,7 +232,7 @@ def test_later_runs_finish_an_interrupted_one(told, method, kind):
 
 
 def test_two_runs_at_once_send_one_mail(site):
-    site.machine()
+    site.add_vm()
     site.wait(25)
     site.report()
     with ThreadPoolExecutor() as pool:
@@ -239,6 +241,6 @@ def test_two_runs_at_once_send_one_mail(site):
 
 
 def test_a_copied_or_garbled_note_is_no_warning(site):
-    site.machine(f'B2CT_IDLE="1 7 told {site.now + 9} 2 1 -1 -1"')
-    site.machine('B2CT_IDLE="1 1 told yesterday"')
+    site.add_vm(f'B2CT_IDLE="1 7 told {site.now + 9} 2 1 -1 -1"')
+    site.add_vm('B2CT_IDLE="1 1 told yesterday"')
     assert site.run(50.1) == ON + ON

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned.things import HOST_CPU
-from tests.support.node.idle import GIB, HOLDS
+from tests.support.node.idle import GIB, PROTECTING_CALLS
 
 ON = ["RUNNING"]
 OFF = ["POWEROFF"]
@@ -18,7 +18,7 @@ def from_ten_to_two(site):
 
 def test_they_take_turns_within_the_window(site):
     for action in ("poweroff", "undeploy", "poweroff"):
-        site.machine(action=action)
+        site.add_vm(action=action)
     asleep = OFF + AWAY + OFF
     assert site.run(47) == site.run(22.9) == asleep
     assert site.run(0.2) == site.run(1.4) == ON + AWAY + OFF
@@ -29,35 +29,35 @@ def test_they_take_turns_within_the_window(site):
 
 
 @pytest.mark.parametrize("action", ["poweroff", "undeploy"])
-@pytest.mark.parametrize("hold", HOLDS)
+@pytest.mark.parametrize("hold", PROTECTING_CALLS)
 def test_what_is_held_stays_off(site, hold, action):
-    site.machine(action=action)
-    site.call(*HOLDS[hold])
+    site.add_vm(action=action)
+    site.call(*PROTECTING_CALLS[hold])
     assert site.states == site.run(71)
 
 
 def test_a_suspended_one_stays(site):
-    site.machine(action="suspend")
+    site.add_vm(action="suspend")
     assert site.run(71) == ["SUSPENDED"]
 
 
 def test_a_backup_does_not_count_as_running(site):
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
     site.run(47)
     site.oned.world.get("vm", 0)["history"][-1]["RETIME"] = site.now
     assert site.run(24) == ON
 
 
 def test_it_is_not_woken_into_a_full_cloud(site):
-    site.machine(action="undeploy")
-    site.oned.world.get("vm", site.machine())["cpu"] = HOST_CPU / 100
+    site.add_vm(action="undeploy")
+    site.oned.world.get("vm", site.add_vm())["cpu"] = HOST_CPU / 100
     assert site.run(71) == AWAY + ON
     assert "no host has room" in site.report()["machines"][0]["detail"]
 
 
 def test_the_room_of_opportunistic_workers_counts_as_free(site):
-    site.machine(action="undeploy")
-    worker = site.oned.world.get("vm", site.machine('B2CT_EPHEMERAL="YES"'))
+    site.add_vm(action="undeploy")
+    worker = site.oned.world.get("vm", site.add_vm('B2CT_EPHEMERAL="YES"'))
     worker |= {"cpu": HOST_CPU / 100, "uid": site.call("one.user.allocate", "fill", "pw", "core")}
     site.settings["opportunistic_workers"] = ["fill"]
     site.run(71)
@@ -66,29 +66,29 @@ def test_the_room_of_opportunistic_workers_counts_as_free(site):
 
 @pytest.mark.parametrize("how", ["exempts", "restarts"])
 def test_the_owner_can_take_over(site, how):
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
     site.run(71)
     if how == "exempts":
-        site.call(*HOLDS["exempt"])
+        site.call(*PROTECTING_CALLS["exempt"])
     else:
-        site.do("poweroff")
-        site.do("resume")
+        site.vm_action("poweroff")
+        site.vm_action("resume")
     assert site.run(2) == site.run(2) == ON
 
 
 @pytest.mark.parametrize("why", ["banned", "switched_off"])
 def test_it_is_put_back_early(site, why):
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
     assert site.run(71) == ON
     if why == "banned":
-        site.call(*HOLDS[why])
+        site.call(*PROTECTING_CALLS[why])
     else:
         site.settings["wake"] = {}
     assert site.run() == OFF
 
 
 def test_without_room_it_is_off_until_there_is_some(site):
-    site.machine(action="undeploy")
+    site.add_vm(action="undeploy")
     site.run(71)
     site.disk.free = 25 * GIB
     assert site.run(2) == site.run() == OFF
@@ -97,16 +97,16 @@ def test_without_room_it_is_off_until_there_is_some(site):
 
 
 def test_a_run_that_ends_after_the_start_still_puts_it_back(site):
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
     site.oned.faults.append(Fault("one.vm.action", "drop-after"))
     assert site.run(71, code=1) == ON
     assert site.run(12) == OFF
 
 
 def test_a_run_that_ends_before_the_start_does_not_stop_the_owners_work(site):
-    site.machine(action="poweroff")
+    site.add_vm(action="poweroff")
     site.oned.faults.append(Fault("one.vm.action", "drop-before"))
     assert site.run(71, code=1) == OFF
     site.wait(1)
-    site.do("resume")
+    site.vm_action("resume")
     assert site.run(2) == site.run(2) == ON

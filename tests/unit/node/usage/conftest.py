@@ -1,5 +1,5 @@
 """The shared fixtures that the tests of this folder use."""
 
-from tests.support.node.usage import stand_in, store, usage
+from tests.support.node.usage import install_fake_program, run_usage, store
 
-__all__ = ["stand_in", "store", "usage"]
+__all__ = ["install_fake_program", "run_usage", "store"]

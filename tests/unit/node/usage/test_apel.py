@@ -7,7 +7,16 @@ import pytest
 
 from b2ct.node.programs import apel
 from tests.support.ansible import role_settings
-from tests.support.doubles.oned.year import DAY, END, MONTHS, START, Machine, Past, Run, year
+from tests.support.doubles.oned.year import (
+    DAY,
+    END,
+    MONTH_STARTS,
+    START,
+    QemuRun,
+    ScriptedOned,
+    ScriptedVm,
+    random_year_of_vms,
+)
 from tests.support.node.apel import SETTINGS
 
 SSMSEND = """
@@ -26,8 +35,8 @@ for number, file in enumerate(pathlib.Path(config["messaging"]["path"]).iterdir(
 
 
 @pytest.fixture
-def send(store, stand_in, monkeypatch):
-    stand_in("ssmsend", SSMSEND)
+def send(store, install_fake_program, monkeypatch):
+    install_fake_program("ssmsend", SSMSEND)
     monkeypatch.setattr(apel, "BATCH_SIZE", 3)
 
     def run(fault="", **settings):
@@ -56,7 +65,7 @@ def summary(folder, key="WallDuration"):
 
 
 def test_failures_lose_nothing_and_count_nothing_twice(store, send, tmp_path):
-    past = Past(year(80, 4), interval=DAY)
+    past = ScriptedOned(random_year_of_vms(80, 4), interval=DAY)
     true = Counter()
     for number, fault in enumerate(["", "down", "no answer"] * 3, 1):
         store.count(past, START + number * 40 * DAY)
@@ -64,7 +73,7 @@ def test_failures_lose_nothing_and_count_nothing_twice(store, send, tmp_path):
     store.count(past, END)
     assert send() == 0
     assert send("down", hepscore=12.5) == 0, "nothing is due"
-    for (month, group, _), sums in past.truth().items():
+    for (month, group, _), sums in past.true_usage().items():
         true[month, group] += sums["wall"] * (group != "theory")
     assert summary(tmp_path) == true
     store("DELETE FROM sent")  # as after a restore
@@ -73,10 +82,12 @@ def test_failures_lose_nothing_and_count_nothing_twice(store, send, tmp_path):
 
 
 def test_months_and_organisations_get_their_own(store, send, tmp_path):
-    past = Past([Machine(7, [Run(START, MONTHS[2], 0.25)], ("belle", "%%"))], interval=3600)
-    store.count(past, MONTHS[1] + DAY)
-    past.machines[0].owner = ("alice", "grace")
-    store.count(past, MONTHS[2] + 60)
+    past = ScriptedOned(
+        [ScriptedVm(7, [QemuRun(START, MONTH_STARTS[2], 0.25)], ("belle", "%%"))], interval=3600
+    )
+    store.count(past, MONTH_STARTS[1] + DAY)
+    past.vms[0].owner = ("alice", "grace")
+    store.count(past, MONTH_STARTS[2] + 60)
     send(since="2025-02")
     cpu = {("2025-02", "belle"): DAY / 2, ("2025-02", "alice"): 27 * DAY / 2}
     assert summary(tmp_path, "CpuDuration") == cpu
@@ -87,8 +98,8 @@ def test_months_and_organisations_get_their_own(store, send, tmp_path):
 
 @pytest.mark.parametrize(("delay", "status"), [(7200, "completed"), (3 * DAY, "started")])
 def test_the_status_in_a_closed_month_stays(store, send, tmp_path, delay, status):
-    past = Past([Machine(7, [Run(START, START + 2 * DAY)])])
-    for now in (START + DAY, MONTHS[1] + delay):
+    past = ScriptedOned([ScriptedVm(7, [QemuRun(START, START + 2 * DAY)])])
+    for now in (START + DAY, MONTH_STARTS[1] + delay):
         store.count(past, now)
         send()
     assert [one["Status"] for one in received(tmp_path)] == ["started", status]

@@ -11,7 +11,7 @@ from b2ct.errors import B2ctError
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
 from tests.support.doubles import remote_clouds as abroad
-from tests.support.sites.site_texts import BASE, told
+from tests.support.sites.site_texts import BASE, problems_of
 
 ROOT = Path(__file__).parents[4]
 APEL = """usage:
@@ -19,8 +19,8 @@ APEL = """usage:
 """
 
 
-def test_time_without_samples_does_not_lower_the_efficiency(usage):
-    result = usage("--by", "month")
+def test_time_without_samples_does_not_lower_the_efficiency(run_usage):
+    result = run_usage("--by", "month")
     assert [" ".join(line.split()) for line in result.stdout.splitlines()[3:]] == [
         "2025-01 1.0 2.0 – 4.0 – 0%",
         "2025-02 1.0 2.0 1.0 4.0 50% 100%",
@@ -30,27 +30,27 @@ def test_time_without_samples_does_not_lower_the_efficiency(usage):
     assert "the counting has stopped" in result.stderr
 
 
-def test_json_of_a_period(usage):
-    result = usage("--json", "--by", "user", "--from", "2025-03", "--to", "2025")
+def test_json_of_a_period(run_usage):
+    result = run_usage("--json", "--by", "user", "--from", "2025-03", "--to", "2025")
     hours = {"wall_hours": 2, "core_hours": 4, "cpu_hours": 2, "memory_gib_hours": 8}
     row = {"user": "dirac", **hours, "efficiency": 0.5, "measured": 1}
     assert json.loads(result.stdout)["rows"] == [row]
 
 
 @pytest.mark.parametrize("cell", ["'=1+1", "'@a", "'007", "'1e5", "'MARCH1", "marco1", 'Zoë,"<b>'])
-def test_names_stay_text(usage, store, cell):
+def test_names_stay_text(run_usage, store, cell):
     store.db.execute("UPDATE span SET user = :it, organisation = :it", {"it": cell.lstrip("'")})
-    assert usage("--csv", "u.csv", "--html", "u.html").exit_code == 0
+    assert run_usage("--csv", "u.csv", "--html", "u.html").exit_code == 0
     row = next(csv.DictReader(Path("u.csv").read_text("utf-8-sig").splitlines()))
     assert (row["month"], row["user"], row["cpu_hours"]) == ("2025-01", cell, "")
     assert "<b>" not in Path("u.html").read_text()
 
 
-def test_charts_are_to_scale(usage):
-    usage("--html", "u.html")
+def test_charts_are_to_scale(run_usage):
+    run_usage("--html", "u.html")
     heights = re.findall(r'<rect .*?height="(\d+)', Path("u.html").read_text())
     assert heights[:3] == ["100", "100", "200"]
-    usage("--html", "u.html", "--from", "2030")
+    run_usage("--html", "u.html", "--from", "2030")
     assert "No VM ran" in Path("u.html").read_text()
 
 
@@ -64,10 +64,10 @@ def test_charts_are_to_scale(usage):
         ("", "has no section usage"),
     ],
 )
-def test_bad_input(usage, words, error):
+def test_bad_input(run_usage, words, error):
     if not words:
         Path("site.yml").write_text(BASE)
-    result = usage(*words.split())
+    result = run_usage(*words.split())
     assert (result.exit_code, error in result.stderr) == (2, True)
 
 
@@ -81,16 +81,16 @@ def test_bad_input(usage, words, error):
     ],
 )
 def test_bad_sections(tmp_path, text, error):
-    (problem,) = told(tmp_path, BASE + text)
+    (problem,) = problems_of(tmp_path, BASE + text)
     assert error in str(problem)
 
 
 def test_a_pair_needs_a_replicated_store(tmp_path):
     text = (ROOT / "inventories/example/site.yml").read_text() + "usage: {}\n"
     text = text.replace("    images: {mount: /var/lib/one}\n", "")
-    assert "a failover would lose the sums" in str(told(tmp_path, text))
+    assert "a failover would lose the sums" in str(problems_of(tmp_path, text))
     text = text.replace("{mount: /var/lib/mysql}", "{mount: /var/lib/one/b2ct}")
-    assert "a failover would lose the sums" not in str(told(tmp_path, text))
+    assert "a failover would lose the sums" not in str(problems_of(tmp_path, text))
 
 
 def test_a_lab_reports_to_no_real_server(tmp_path):
@@ -99,22 +99,22 @@ def test_a_lab_reports_to_no_real_server(tmp_path):
     assert "ams.example" not in lab_site(read_site(tmp_path), ("control1",), rehearsal=False).text
 
 
-def test_hours_in_other_clouds_belong_to_the_period_and_to_no_organisation(usage, monkeypatch):
+def test_hours_in_other_clouds_belong_to_the_period_and_to_no_organisation(run_usage, monkeypatch):
     hours = {("2025-02", "padova"): (7, 1234.56), ("2024-12", "padova"): (2, 1.0)}
     monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", lambda _: hours)
     Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
-    assert usage("--from", "2025").stdout.split()[-4:] == ["2025-02", "padova", "7", "1,234.6"]
-    found = json.loads(usage("--json", "--to", "2024").stdout)["abroad"]
+    assert run_usage("--from", "2025").stdout.split()[-4:] == ["2025-02", "padova", "7", "1,234.6"]
+    found = json.loads(run_usage("--json", "--to", "2024").stdout)["abroad"]
     assert found == [{"month": "2024-12", "cloud": "padova", "started": 2, "wall_hours": 1}]
-    assert "padova" not in usage("--organisation", "belle").stdout
+    assert "padova" not in run_usage("--organisation", "belle").stdout
 
 
-def test_a_silent_controller_of_the_queue_leaves_the_sites_own_usage(usage, monkeypatch):
+def test_a_silent_controller_of_the_queue_leaves_the_sites_own_usage(run_usage, monkeypatch):
     def silent(_hosts):
         raise B2ctError("control1 does not answer", "")
 
     monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", silent)
     Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
-    done = usage()
+    done = run_usage()
     assert done.exit_code == 0 and "belle" in done.stdout
     assert "other clouds are left out: control1 does not answer" in done.stderr

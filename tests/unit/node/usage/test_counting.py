@@ -17,12 +17,12 @@ from tests.support.doubles.oned.year import (
     END,
     FILES,
     HOUR,
-    MONTHS,
+    MONTH_STARTS,
     START,
-    Machine,
-    Past,
-    Run,
-    year,
+    QemuRun,
+    ScriptedOned,
+    ScriptedVm,
+    random_year_of_vms,
 )
 from tests.support.opennebula.client import LOGIN, Client
 
@@ -30,7 +30,7 @@ T = START + DAY
 
 
 def one(*runs, **options):
-    return Past([Machine(7, list(runs))], **options)
+    return ScriptedOned([ScriptedVm(7, list(runs))], **options)
 
 
 def every(start, end):
@@ -39,11 +39,11 @@ def every(start, end):
 
 @pytest.mark.slow
 def test_a_year_equals_the_truth(store):
-    past = Past(year(60, 6), interval=1800)
-    death = MONTHS[6] - HOUR
+    past = ScriptedOned(random_year_of_vms(60, 6), interval=1800)
+    death = MONTH_STARTS[6] - HOUR
     hit = [
         run
-        for machine in past.machines
+        for machine in past.vms
         for run in machine.runs
         if run.start < death - DAY and run.stop > death + DAY
     ]
@@ -52,23 +52,23 @@ def test_a_year_equals_the_truth(store):
         run.stop, run.noticed = death, run.stop
     store.count(past, *range(START, END + DAY, 11 * HOUR))
     counted = {row[:3]: row[3:] for row in store.program.monthly_totals(store.db)["rows"]}
-    assert counted.keys() == past.truth().keys()
-    for key, true in past.truth().items():
+    assert counted.keys() == past.true_usage().keys()
+    for key, true in past.true_usage().items():
         wall, core, _, cpu, memory = counted[key]
         assert (wall, core, memory) == (true["wall"], true["core"], true["memory"]), key
         assert -0.1 <= true["cpu"] - cpu <= true["slack"] + 0.1, key
 
 
 def test_the_history_before_the_first_count_has_no_cpu_time(store):
-    past = Past(year(200, 3)[1:])
+    past = ScriptedOned(random_year_of_vms(200, 3)[1:])
     store.count(past, END + DAY)
     rows = store.program.monthly_totals(store.db)["rows"]
-    assert {row[:3]: row[3] for row in rows} == {k: v["wall"] for k, v in past.truth().items()}
+    assert {row[:3]: row[3] for row in rows} == {k: v["wall"] for k, v in past.true_usage().items()}
     assert {row[5:7] for row in rows} == {(0, 0)}
 
 
 def test_a_run_may_end_at_any_statement(store):
-    past = one(Run(T, T + 90), Run(T + 90, T + 180))
+    past = one(QemuRun(T, T + 90), QemuRun(T + 90, T + 180))
     store.count(past, T + 40)
     for allowed in range(1000):
         left = iter(range(allowed))
@@ -92,13 +92,13 @@ def test_a_run_may_end_at_any_statement(store):
 
 
 def test_a_restart_is_seen_although_the_counter_has_not_dropped(store):
-    store.count(one(Run(T, T + 60, 0.1), Run(T + 60, T + 120, 1)), T + 130)
+    store.count(one(QemuRun(T, T + 60, 0.1), QemuRun(T + 60, T + 120, 1)), T + 130)
     assert store.totals == (120, 12 + 120)
 
 
 def test_activity_leaves_out_gaps_and_stale_repeats(store):
     gap = range(T + 601, T + 1200)
-    past = one(Run(T, T + HOUR + 300), Run(T + DAY, END), silence=[gap])
+    past = one(QemuRun(T, T + HOUR + 300), QemuRun(T + DAY, END), monitoring_gaps=[gap])
     store.count(past, *every(T, T + 3 * HOUR))
     hour = T // HOUR
     seconds = HOUR - 600 - 30
@@ -111,15 +111,15 @@ def test_activity_leaves_out_gaps_and_stale_repeats(store):
 
 
 def test_a_host_that_was_only_cut_off_loses_nothing(store):
-    past = one(Run(T, T + 600, noticed=END))
+    past = one(QemuRun(T, T + 600, noticed=END))
     store.count(past, *every(T, T + HOUR))
     assert store.totals == (600, 600)
-    store.count(one(Run(T, END), silence=[range(T + 601, T + HOUR)]), T + HOUR + 120)
+    store.count(one(QemuRun(T, END), monitoring_gaps=[range(T + 601, T + HOUR)]), T + HOUR + 120)
     assert store.totals == (3720, 3720)
 
 
 def test_a_silent_probe_is_named_and_is_no_dead_host(store):
-    past = one(Run(T, T + HOUR, noticed=END), silence=[range(T + 601, END)])
+    past = one(QemuRun(T, T + HOUR, noticed=END), monitoring_gaps=[range(T + 601, END)])
     for now, silent in ((T + 600, []), (T + HOUR, ["hyper1"])):
         store.count(past, now)
         assert store.program.status(store.db, past, now)["silent"] == silent
@@ -128,25 +128,25 @@ def test_a_silent_probe_is_named_and_is_no_dead_host(store):
 
 
 def test_a_new_owner_gets_only_what_follows(store):
-    past = one(Run(T, END))
+    past = one(QemuRun(T, END))
     store.count(past, T + 600)
-    past.machines[0].owner = ("alice", "grace")
+    past.vms[0].owner = ("alice", "grace")
     store.count(past, T + 900)
     rows = store("SELECT user, stop - start, cpu_s FROM span")
     assert rows == [("dirac", 600, 600), ("grace", 300, 300)]
 
 
 def test_an_id_that_is_used_again_is_another_machine(store):
-    store.count(one(Run(T, END)), T + 600)
-    store.count(one(Run(T + 900, END)), T + 1200)
+    store.count(one(QemuRun(T, END)), T + 600)
+    store.count(one(QemuRun(T + 900, END)), T + 1200)
     assert store("SELECT vm, stop - start FROM span") == [(-1, 600), (7, 300)]
     assert store("SELECT measured_s FROM activity WHERE vm = 7") == [(270,)]
 
 
 def test_a_wrong_clock_and_a_newer_store_are_refused(store):
-    store.count(one(Run(T, END)), T + 600)
+    store.count(one(QemuRun(T, END)), T + 600)
     with pytest.raises(store.program.OneError, match="check the clock"):
-        store.count(one(Run(T, END)), T + 60)
+        store.count(one(QemuRun(T, END)), T + 60)
     store.db.executescript("UPDATE meta SET value = 2 WHERE key = 'format'")
     with pytest.raises(store.program.OneError, match="newer b2ct"):
         store.program.open_store(str(store.path))
@@ -158,7 +158,7 @@ def test_both_processes_of_a_live_migration_count_once(store, tmp_path):
         call = Client(oned)
         now = int(time.time())
         call("one.host.allocate", "hyper1", "kvm", "kvm", -1)
-        call.until(call("one.vm.allocate", "CPU=1\nMEMORY=64"), 3, 3)
+        call.wait_for_state(call("one.vm.allocate", "CPU=1\nMEMORY=64"), 3, 3)
         machine = oned.world.get("vm", 0)
         machine["created"] = now - 100
         machine["history"][0] |= {"STIME": now - 100, "RSTIME": now - 100}
@@ -185,11 +185,11 @@ def test_the_probe_agrees_with_a_process(store, tmp_path):
     assert float(store.program.count.PROBE.fullmatch(value)[3]) == pytest.approx(own, abs=0.05)
 
 
-def test_a_backup_has_no_half_transaction_and_comes_back(store, stand_in, tmp_path):
-    stand_in("runuser", "os.execvp(sys.argv[4], sys.argv[4:])")
-    stand_in("chown", "")
+def test_a_backup_has_no_half_transaction_and_comes_back(store, install_fake_program, tmp_path):
+    install_fake_program("runuser", "os.execvp(sys.argv[4], sys.argv[4:])")
+    install_fake_program("chown", "")
     script = re.sub("/var/(lib/one|backups)/b2ct", str(tmp_path), (FILES / "store.sh").read_text())
-    store.count(one(Run(T, END)), T + 600)
+    store.count(one(QemuRun(T, END)), T + 600)
     store("DELETE FROM span")
     copy = subprocess.check_output(["sh", "-c", script, "", "dump"], text=True).strip()
     store.db.commit()
@@ -203,25 +203,27 @@ def test_a_backup_has_no_half_transaction_and_comes_back(store, stand_in, tmp_pa
 
 
 @pytest.fixture
-def purged(stand_in, store, tmp_path):
+def purged(install_fake_program, store, tmp_path):
     """A file with onedb's arguments, and the wall time that was on disk when it ran."""
     wall = f"sqlite3.connect('{store.path}').execute('SELECT sum(stop - start) FROM span')"
     file = tmp_path / "purged"
-    stand_in("onedb", f"import sqlite3\nprint(*sys.argv[1:], *{wall}, file=open('{file}', 'w'))")
+    install_fake_program(
+        "onedb", f"import sqlite3\nprint(*sys.argv[1:], *{wall}, file=open('{file}', 'w'))"
+    )
     return file
 
 
 def test_what_the_store_has_missed_is_counted_before_it_is_purged(store, purged, monkeypatch):
     monkeypatch.setattr(store.program.answers, "PAGE_SIZE", 2)
-    machines = [Machine(n, [Run(T + n * DAY, T + n * DAY + 600)]) for n in range(5)]
-    store.count(Past(machines[1:]), END - DAY)
-    store.program.purge(store.db, Past(machines, END), END, 30)
+    machines = [ScriptedVm(n, [QemuRun(T + n * DAY, T + n * DAY + 600)]) for n in range(5)]
+    store.count(ScriptedOned(machines[1:]), END - DAY)
+    store.program.purge(store.db, ScriptedOned(machines, END), END, 30)
     assert purged.read_text() == "purge-done --end 2025-12-02 00:00:00 UTC (3000,)\n"
 
 
 @pytest.mark.parametrize("fault", ["no history", "readonly", "at least one day"])
 def test_nothing_is_purged_without_counting(store, purged, fault):
-    past = one(Run(T, T + 600), now=END)
+    past = one(QemuRun(T, T + 600), now=END)
     if fault == "no history":
         past._accounting = lambda *_: ()
     store(f"PRAGMA query_only = {fault == 'readonly'}")

@@ -13,7 +13,7 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.load import check_text
 from b2ct.schema import schema_text
-from tests.support.sites.site_texts import BASE, told
+from tests.support.sites.site_texts import BASE, problems_of
 
 JANUARY = "2025-01: {core_hour: 0.1, memory_gib_hour: 0.005}"
 MARCH = "2025-03: {core_hour: 1000, memory_gib_hour: 0}"
@@ -42,12 +42,12 @@ def set_hours(store, *owners):
         store.db.execute(span, (vm, *reversed(owner)))
 
 
-def test_every_format_has_the_costs(usage):
+def test_every_format_has_the_costs(run_usage):
     set_prices(JANUARY, MARCH)
-    table = usage("--by", "month").stdout.splitlines()[2:]
+    table = run_usage("--by", "month").stdout.splitlines()[2:]
     assert table[0].endswith("COST EUR")
     assert [line.split()[-1] for line in table[1:]] == ["0.22", "0.22", "4,000.00", "4,000.44"]
-    result = usage("--by", "user", "--json", "--csv", "u.csv", "--html", "u.html")
+    result = run_usage("--by", "user", "--json", "--csv", "u.csv", "--html", "u.html")
     (row,) = json.loads(result.stdout)["rows"]
     assert (row["user"], row["cost"], row["currency"]) == ("dirac", "4000.44", "EUR")
     head, line = Path("u.csv").read_text().splitlines()
@@ -58,32 +58,32 @@ def test_every_format_has_the_costs(usage):
     assert "no price" not in page + result.stderr
 
 
-def test_without_prices_no_format_mentions_costs(usage):
-    answer = usage("--json", "--csv", "u.csv", "--html", "u.html").stdout
-    outputs = (usage().stdout, answer, Path("u.csv").read_text(), Path("u.html").read_text())
+def test_without_prices_no_format_mentions_costs(run_usage):
+    answer = run_usage("--json", "--csv", "u.csv", "--html", "u.html").stdout
+    outputs = (run_usage().stdout, answer, Path("u.csv").read_text(), Path("u.html").read_text())
     assert re.findall("(?i)cost|currency|price", "".join(outputs)) == []
 
 
-def test_a_new_price_changes_no_earlier_month(usage):
+def test_a_new_price_changes_no_earlier_month(run_usage):
     """The second VM runs from February into March. The order of the entries has no meaning."""
     set_prices(JANUARY)
-    assert costs(usage) == ["0.22", "0.22", "0.44", "0.88"]
+    assert costs(run_usage) == ["0.22", "0.22", "0.44", "0.88"]
     set_prices(MARCH, "2025-04: {core_hour: 7, memory_gib_hour: 7}", JANUARY)
-    assert costs(usage) == ["0.22", "0.22", "4000.00", "4000.44"]
-    assert costs(usage, "--from", "2025-02", "--to", "2025-02") == ["0.22", "0.22"]
+    assert costs(run_usage) == ["0.22", "0.22", "4000.00", "4000.44"]
+    assert costs(run_usage, "--from", "2025-02", "--to", "2025-02") == ["0.22", "0.22"]
 
 
-def test_a_month_before_the_first_price_is_not_free(usage):
+def test_a_month_before_the_first_price_is_not_free(run_usage):
     set_prices("2025-02: {core_hour: 0, memory_gib_hour: 0}", MARCH)
-    assert costs(usage) == [None, "0.00", "4000.00", "4000.00"]
-    assert costs(usage, "--from", "2030") == ["0.00"]
-    result = usage("--csv", "u.csv", "--html", "u.html")
+    assert costs(run_usage) == [None, "0.00", "4000.00", "4000.00"]
+    assert costs(run_usage, "--from", "2030") == ["0.00"]
+    result = run_usage("--csv", "u.csv", "--html", "u.html")
     assert next(csv.DictReader(Path("u.csv").read_text().splitlines()))["cost"] == ""
     warning = "Usage before 2025-02 has no price"
     assert warning in result.stderr and warning in Path("u.html").read_text()
-    result = usage("--to", "2025-01")
+    result = run_usage("--to", "2025-01")
     assert result.stdout.endswith(" –\n")
-    assert warning not in usage("--from", "2025-02").stderr
+    assert warning not in run_usage("--from", "2025-02").stderr
 
 
 @pytest.mark.parametrize(
@@ -97,18 +97,18 @@ def test_a_month_before_the_first_price_is_not_free(usage):
         ("'.5'", "0.50"),
     ],
 )
-def test_costs_come_from_the_digits_as_written(usage, store, price, cost):
+def test_costs_come_from_the_digits_as_written(run_usage, store, price, cost):
     set_hours(store, ("belle", "ada"))
     set_prices(f"2025-01: {{core_hour: {price}, memory_gib_hour: 0}}")
-    assert costs(usage) == [cost, cost]
+    assert costs(run_usage) == [cost, cost]
 
 
-def test_rows_add_up_to_the_same_total_in_each_grouping(usage, store):
+def test_rows_add_up_to_the_same_total_in_each_grouping(run_usage, store):
     set_hours(store, ("alice", "ada"), ("belle", "ada"), ("belle", "emmy"))
     set_prices("2025-01: {core_hour: 0.1, memory_gib_hour: 0.004}")
-    assert costs(usage, "--by", "organisation") == ["0.10", "0.20", "0.30"]
-    assert costs(usage, "--by", "user") == ["0.20", "0.10", "0.30"]
-    assert costs(usage, "--by", "user", "--organisation", "alice") == ["0.10", "0.10"]
+    assert costs(run_usage, "--by", "organisation") == ["0.10", "0.20", "0.30"]
+    assert costs(run_usage, "--by", "user") == ["0.20", "0.10", "0.30"]
+    assert costs(run_usage, "--by", "user", "--organisation", "alice") == ["0.10", "0.10"]
 
 
 @pytest.mark.parametrize(
@@ -128,7 +128,7 @@ def test_rows_add_up_to_the_same_total_in_each_grouping(usage, store):
 )
 def test_a_bad_entry_is_reported_with_line_and_remedy(tmp_path, entry, error):
     text = site_with(JANUARY, entry)
-    (problem,) = told(tmp_path, text)
+    (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{len(text.splitlines())}:") and error in problem
 
 
@@ -143,7 +143,7 @@ def test_a_bad_entry_is_reported_with_line_and_remedy(tmp_path, entry, error):
     ids=["currency", "no month", "from", "empty"],
 )
 def test_bad_sections(tmp_path, text, error):
-    (problem,) = told(tmp_path, text)
+    (problem,) = problems_of(tmp_path, text)
     assert error in problem
 
 

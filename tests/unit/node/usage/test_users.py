@@ -11,10 +11,10 @@ from b2ct.node.programs import apel, usage
 from tests.support.doubles.oned import Fault, Oned
 from tests.support.doubles.oned import attributes as at
 from tests.support.doubles.oned.accounting import monitor
-from tests.support.doubles.oned.direct import Direct
+from tests.support.doubles.oned.direct import DirectOned
 from tests.support.doubles.oned.year import DAY
 from tests.support.node.apel import SETTINGS
-from tests.support.node.odd_values import ODD, ON_ONE_SITE
+from tests.support.node.odd_values import ODD_TEXTS, ON_ONE_SITE
 from tests.support.waiting import until
 
 LIMIT = 50000
@@ -28,7 +28,7 @@ class Cloud:
         self.store = store
         self.now = int(time.time())
         self.client = Client(oned.endpoint, login="oneadmin:correct-horse")
-        self.call = Direct("control1", oned).call
+        self.call = DirectOned("control1", oned).call
         self.call("one.host.allocate", "hyper1", "kvm", "kvm", -1)
         ada, bob = (int(self.call("one.user.allocate", it, "pw", "core")) for it in ("ada", "bob"))
         for owner in (ada, bob, bob):
@@ -97,8 +97,10 @@ def test_too_many_samples_cost_only_their_owner_s_cpu_time(cloud, capsys):
 
 
 @pytest.mark.parametrize("attribute", ["ANY", "LABELS"], ids=["in history", "in each pool"])
-def test_too_large_a_machine_does_not_prevent_purging(cloud, stand_in, capsys, attribute):
-    stand_in("onedb", "")
+def test_too_large_a_machine_does_not_prevent_purging(
+    cloud, install_fake_program, capsys, attribute
+):
+    install_fake_program("onedb", "")
     at.put(cloud.machines[2]["template"], attribute, "x" * LIMIT)
     cloud.call("one.vm.action", "terminate-hard", 2)
     until("it has ended", lambda: cloud.oned.tick() or cloud.machines[2]["state"] == 6)
@@ -112,7 +114,7 @@ FIELDS = ("VCPU", "MEMORY", "NETRX", "NETTX", "process", "age", "cpu")
 
 
 @settings(ON_ONE_SITE, max_examples=25)
-@given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD)))
+@given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD_TEXTS)))
 @example(values=dict.fromkeys(FIELDS, "9" * 400 + ".0"))
 @example(values=dict.fromkeys(FIELDS, "9" * 18) | {"age": "9" * 9 + ".0", "cpu": "9" * 30 + ".0"})
 @example(values=dict.fromkeys(FIELDS, str((1 << 63) - 1)) | {"age": "1.0", "cpu": "1.0"})
