@@ -30,7 +30,7 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 # `make test` must take at most 25 minutes on a slow host: it has one short scenario and one boot.
 GATE_SCENARIO := mariadb
 QUICK_SCENARIOS := base
-QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
+QUICK_BOOT := tests/boot/test_site_boot.py::test_example_site_usb_key_finds_kickstart_under_bios
 CHOSEN_REFUSALS := test_an_edit_is_refused_while_the_cluster_runs test_plan_shows_line_values_users_procedure_and_risk \
 	test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms test_the_module_registers_no_server_twice
 # The slow tests of CI. Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
@@ -56,7 +56,7 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 
 # The HA pair's tests that are in `make lab-quick-test`.
-QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
+QUICK_PAIR := ha_stage_creates_a_healthy_pair_that_serves_the_vip power_loss_of_active_node_fails_over_without_data_loss the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud

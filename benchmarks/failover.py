@@ -27,7 +27,7 @@ from b2ct.clusters import drill as drills  # noqa: E402
 from b2ct.clusters.drill import Disruption, DrillReport  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
-from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair, pair_lab  # noqa: E402
+from tests.lab.pairs import MOUNT, TIMEOUT_S, LabPair, install_answer_unit, open_lab_pair, pair_lab  # noqa: E402
 
 _STEPS = (
     *("detected", "fenced", "promoting", "mounting", "address", "starting", "complete"),
@@ -38,7 +38,7 @@ _KILL = "kill"
 
 def disruption_of(pair: LabPair, kind: str) -> Disruption:
     """Return the function that takes down the active node."""
-    return pair.killed if kind == _KILL else drills.disruption_of(drills.DrillKind(kind))
+    return pair.kill_active if kind == _KILL else drills.disruption_of(drills.DrillKind(kind))
 
 
 def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[DrillReport]]:
@@ -46,10 +46,10 @@ def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[D
     reports_by_kind: dict[str, list[DrillReport]] = {}
     for kind in kinds:
         for drill_number in range(1, count + 1):
-            pair.wait_whole()
+            pair.wait_healthy()
             load = os.getloadavg()[0]
             report = drills.run_drill(
-                pair.nodes, kind, disruption_of(pair, kind), lambda *_: None, limit_s=PATIENCE_S
+                pair.nodes, kind, disruption_of(pair, kind), lambda *_: None, limit_s=TIMEOUT_S
             )
             reports_by_kind.setdefault(kind, []).append(report)
             vip_outage_s = report.phases.get("address answers", report.outage)
@@ -114,7 +114,7 @@ def main() -> None:
         tempfile.TemporaryDirectory(prefix="b2ct-failover-") as temporary,
         pair_lab(options.site, Path(temporary)) as lab,
     ):
-        install_unit(lab)
+        install_answer_unit(lab)
         with open_lab_pair(lab) as pair:
             print("running the stage ha", file=sys.stderr, flush=True)
             pair.play()
@@ -124,7 +124,7 @@ def main() -> None:
 def report(lab: Lab, kinds: Sequence[str], count: int) -> None:
     """Run the drills in a lab with a deployed pair, and print the table."""
     with open_lab_pair(lab) as pair:
-        pair.wait_whole()
+        pair.wait_healthy()
         assert pair.nodes.run(pair.active(), f"echo one > {MOUNT}/name").code == 0
         reports_by_kind = measure(pair, kinds, count)
         section = pair.nodes.pair.section

@@ -27,7 +27,7 @@ sys.path.insert(0, str(ROOT))
 from b2ct.lab.inventory import write_inventory  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
-from tests.lab.runs import lab_of, played  # noqa: E402
+from tests.lab.runs import play_checked, running_lab  # noqa: E402
 
 GFS2_FOLDER = "/var/lib/one/datastores"
 EXT4_FOLDER = "/var/tmp"
@@ -145,10 +145,10 @@ def main(arguments: Sequence[str] | None = None) -> None:
         return
     with (
         tempfile.TemporaryDirectory(prefix="b2ct-gfs2-") as temporary,
-        lab_of(options.site, Path(temporary)) as lab,
+        running_lab(options.site, Path(temporary)) as lab,
     ):
         print("running the stage storage", file=sys.stderr, flush=True)
-        played(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
+        play_checked(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
         print(table(measure(lab, options.rounds, options.mib, options.files)))
 
 

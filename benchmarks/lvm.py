@@ -31,7 +31,7 @@ sys.path.insert(0, str(ROOT))
 from b2ct.lab.inventory import write_inventory  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from tests.lab import packages  # noqa: E402
-from tests.lab.runs import lab_of, played, until  # noqa: E402
+from tests.lab.runs import play_checked, running_lab, until  # noqa: E402
 from tests.support.media.boot_sector import GREETING, SECTOR, domain_xml  # noqa: E402
 
 NODES = ("control1", "node1")
@@ -211,10 +211,10 @@ def main(arguments: Sequence[str] | None = None) -> None:
     options = parser.parse_args(arguments)
     with (
         tempfile.TemporaryDirectory(prefix="b2ct-lvm-") as temporary,
-        lab_of(ROOT / "tests/lab/sites/lvm2", Path(temporary)) as lab,
+        running_lab(ROOT / "tests/lab/sites/lvm2", Path(temporary)) as lab,
     ):
         print("running the stage storage, installing the drivers", file=sys.stderr, flush=True)
-        played(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
+        play_checked(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
         install(lab, options.checkout, options.release)
         print("| driver | making the disks | starting the machines |\n|---|---|---|", flush=True)
         for index, driver in enumerate(options.drivers):

@@ -27,7 +27,7 @@ from tests.support.markers import QUICK, SLOW
 
 ROOT = Path(__file__).resolve().parents[1]
 RESULTS = ROOT / "build/coverage"
-PRODUCT = ("b2ct", "iso_builder", "plugins")
+PRODUCT_DIRS = ("b2ct", "iso_builder", "plugins")
 CONFIGURATION = """\
 [run]
 data_file = {folder}/data
@@ -52,7 +52,7 @@ class Job:
 
 @dataclass(frozen=True)
 class Result:
-    """What a job cost, and the lines that it ran, each as FILE:NUMBER."""
+    """A job's CPU time and outcome, and the lines that it covered, each as FILE:NUMBER."""
 
     cpu_s: float
     passed: bool
@@ -60,28 +60,30 @@ class Result:
     fingerprint: str = ""
 
 
-def jobs() -> list[Job]:
+def list_jobs() -> list[Job]:
+    """Return a job for each slow test file, and a job for the quick tests of each folder."""
     files = sorted(path.relative_to(ROOT) for path in ROOT.glob("tests/**/test_*.py"))
     # These need the sources of rOCCI-server.
     files = [file for file in files if file.parent.name != "occi"]
     slow_files = [str(file) for file in files if "mark.slow" in (ROOT / file).read_text()]
-    found = [Job(file, SLOW, (file,)) for file in slow_files]
+    all_jobs = [Job(file, SLOW, (file,)) for file in slow_files]
     for folder in sorted({file.parent for file in files}):
         members = tuple(str(file) for file in files if file.parent == folder)
-        found.append(Job(str(folder), QUICK, members))
-    return found
+        all_jobs.append(Job(str(folder), QUICK, members))
+    return all_jobs
 
 
 def fingerprint(job: Job) -> str:
-    """Hash the product and the job's tests: after a change, stored line numbers are wrong."""
-    sources = sorted(file for folder in PRODUCT for file in (ROOT / folder).rglob("*.py"))
+    """Hash the product and the job's tests, as any change invalidates stored line numbers."""
+    sources = sorted(file for folder in PRODUCT_DIRS for file in (ROOT / folder).rglob("*.py"))
     digest = hashlib.sha256()
     for file in (*sources, *job.files):
         digest.update((ROOT / file).read_bytes())
     return digest.hexdigest()
 
 
-def stored(job: Job) -> Result | None:
+def load_result(job: Job) -> Result | None:
+    """Return a job's saved result, or None if there is none for the current code."""
     if not job.result_file.exists():
         return None
     result = Result(**json.loads(job.result_file.read_text()))
@@ -94,6 +96,7 @@ def children_cpu_s() -> float:
 
 
 def covered_lines(folder: Path) -> list[str]:
+    """Return the covered lines, as FILE:NUMBER, from the coverage data files in a folder."""
     from coverage import CoverageData
     from coverage.exceptions import DataError
 
@@ -103,7 +106,7 @@ def covered_lines(folder: Path) -> list[str]:
         try:
             data.read()
         except DataError:
-            continue  # a test has killed the process while it wrote the file
+            continue  # a test killed the process while it was writing this file
         for source in data.measured_files():
             name = Path(source).resolve().relative_to(ROOT)
             lines.update(f"{name}:{number}" for number in data.lines(source) or ())
@@ -111,22 +114,23 @@ def covered_lines(folder: Path) -> list[str]:
 
 
 def measure(job: Job) -> Result:
-    measured_code = fingerprint(job)
-    patterns = ", ".join(f"{ROOT / name}/**/*.py" for name in PRODUCT)
+    """Run a job under coverage and return its result."""
+    code_fingerprint = fingerprint(job)
+    patterns = ", ".join(f"{ROOT / name}/**/*.py" for name in PRODUCT_DIRS)
     with tempfile.TemporaryDirectory() as folder:
         configuration = Path(folder, "coveragerc")
         configuration.write_text(CONFIGURATION.format(folder=folder, patterns=patterns))
         argv = [sys.executable, "-m", "coverage", "run", f"--rcfile={configuration}"]
         argv += ["-m", "pytest", "-q", "-m", job.markers, *job.files]
-        before = children_cpu_s()
+        cpu_s_before = children_cpu_s()
         with job.result_file.with_suffix(".log").open("w") as log:
-            done = subprocess.run(argv, cwd=ROOT, stdout=log, stderr=log, check=False)
-        cpu_s = children_cpu_s() - before
-        passed = done.returncode in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
-        return Result(cpu_s, passed, covered_lines(Path(folder)), measured_code)
+            process = subprocess.run(argv, cwd=ROOT, stdout=log, stderr=log, check=False)
+        cpu_s = children_cpu_s() - cpu_s_before
+        passed = process.returncode in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
+        return Result(cpu_s, passed, covered_lines(Path(folder)), code_fingerprint)
 
 
-def own_lines(results: dict[str, Result]) -> dict[str, list[str]]:
+def exclusive_lines(results: dict[str, Result]) -> dict[str, list[str]]:
     """Return, for each job, the lines that no other job ran."""
     counts = Counter(line for result in results.values() for line in result.lines)
     return {
@@ -136,19 +140,22 @@ def own_lines(results: dict[str, Result]) -> dict[str, list[str]]:
 
 
 def report(all_jobs: list[Job], results: dict[str, Result]) -> str:
-    """Return a table of the slow files, those with the most own lines per second first."""
-    own = own_lines(results)
+    """Return a table of the slow test files, sorted by exclusive lines per CPU second."""
+    exclusive = exclusive_lines(results)
     slow = [job.name for job in all_jobs if job.markers == SLOW and job.name in results]
-    slow.sort(key=lambda name: len(own[name]) / results[name].cpu_s, reverse=True)
+    slow.sort(key=lambda name: len(exclusive[name]) / results[name].cpu_s, reverse=True)
     rows = ["CPU s  own lines  test file"]
     for name in slow:
         warning = "" if results[name].passed else "  (FAILED: see its log in build/coverage)"
-        rows.append(f"{results[name].cpu_s:5.0f}  {len(own[name]):9}  {name}{warning}")
-        numbers: dict[str, list[int]] = {}
-        for line in own[name]:
+        rows.append(f"{results[name].cpu_s:5.0f}  {len(exclusive[name]):9}  {name}{warning}")
+        lines_by_source: dict[str, list[int]] = {}
+        for line in exclusive[name]:
             source, _, number = line.rpartition(":")
-            numbers.setdefault(source, []).append(int(number))
-        rows += [f"{'':20}{source}: {ranges(found)}" for source, found in numbers.items()]
+            lines_by_source.setdefault(source, []).append(int(number))
+        rows += [
+            f"{'':20}{source}: {format_ranges(line_numbers)}"
+            for source, line_numbers in lines_by_source.items()
+        ]
     if failed := [name for name in results if name not in slow and not results[name].passed]:
         rows.append(f"Quick tests failed in: {', '.join(failed)}")
     if missing := [job.name for job in all_jobs if job.name not in results]:
@@ -156,7 +163,7 @@ def report(all_jobs: list[Job], results: dict[str, Result]) -> str:
     return "\n".join(rows)
 
 
-def ranges(numbers: list[int]) -> str:
+def format_ranges(numbers: list[int]) -> str:
     """Return line numbers in the form ``3-5, 9``."""
     members = set(numbers)
     starts = sorted(number for number in members if number - 1 not in members)
@@ -170,11 +177,11 @@ def main() -> None:
     parser.add_argument("--no-run", action="store_true", help="only report the stored results")
     parser.add_argument("names", nargs="*", metavar="FILE", help="a slow test file, or a folder")
     options = parser.parse_args()
-    by_name = {job.name: job for job in jobs()}
+    by_name = {job.name: job for job in list_jobs()}
     if unknown := [name for name in options.names if name not in by_name]:
         parser.error(f"neither a slow test file nor a folder of tests: {', '.join(unknown)}")
     RESULTS.mkdir(parents=True, exist_ok=True)
-    results = {name: result for name, job in by_name.items() if (result := stored(job))}
+    results = {name: result for name, job in by_name.items() if (result := load_result(job))}
     for name in () if options.no_run else options.names or by_name:
         if name in results and results[name].passed:
             continue

@@ -24,7 +24,7 @@ from tests.boot.qemu import QemuVm, VmError, VmSpec
 from tests.el import __main__ as el_test
 from tests.el import vms as el_vms
 from tests.el.site import NODES, write_site
-from tests.el.vms import Server, Status, follow_installer
+from tests.el.vms import ServerVm, StatusLine, follow_installer
 from tests.support.doubles.web_server import serve
 
 pytestmark = pytest.mark.boot
@@ -88,27 +88,27 @@ def running_processes() -> Iterator[tuple[str, str]]:
 
 
 @pytest.fixture
-def servers(tmp_path: Path) -> tuple[Server, ...]:
+def servers(tmp_path: Path) -> tuple[ServerVm, ...]:
     """Return both nodes, with their disks."""
     ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
     site = write_site(
         tmp_path / "site", ReleaseId.ALMALINUX_9, ports, time_server="192.0.2.1", mirror=""
     )
     nodes = load_site(site).resolved
-    test_servers = tuple(Server(nodes[name], tmp_path, port) for name, port in ports.items())
+    test_servers = tuple(ServerVm(nodes[name], tmp_path, port) for name, port in ports.items())
     for server in test_servers:
         server.make_disk()
     return test_servers
 
 
 @pytest.fixture
-def server(servers: tuple[Server, ...]) -> Server:
+def server(servers: tuple[ServerVm, ...]) -> ServerVm:
     """Return the first node, with an empty Anaconda log."""
     servers[0].installer_log.touch()
     return servers[0]
 
 
-def test_qemu_accepts_hardware_of_each_test_server(servers: tuple[Server, ...]) -> None:
+def test_qemu_accepts_hardware_of_each_test_server(servers: tuple[ServerVm, ...]) -> None:
     """QEMU starts, paused, with each server's configuration for installation and first boot."""
     usb_key = servers[0].folder / "key.img"
     usb_key.write_bytes(bytes(1 << 20))
@@ -125,7 +125,7 @@ PAUSED_VM = VmSpec("stopped", memory_mib=64, extra=("-S",))
 
 
 def test_follow_installer_raises_on_failure_shown_on_console(
-    server: Server, monkeypatch: pytest.MonkeyPatch
+    server: ServerVm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(el_vms, "_LAST_WORDS_S", 0)
     status_output = io.StringIO()
@@ -134,7 +134,7 @@ def test_follow_installer_raises_on_failure_shown_on_console(
             console.write("Starting installer, one moment...\r\n\x1b[5;1H*** b2ct has stopped the")
             console.write(" installation. No disk has been changed. ***\x1b[6;5HNo disk fits.\r\n")
         with pytest.raises(VmError, match=r"stopped the installation.*\n  No disk fits\."):
-            follow_installer(vm, server, Status(status_output))
+            follow_installer(vm, server, StatusLine(status_output))
     assert "No disk fits." in status_output.getvalue()
 
 
@@ -157,12 +157,12 @@ def test_installer_crash_ends_wait_for_prompt(
 
 
 def test_follow_installer_gives_up_when_installer_is_inactive(
-    server: Server, monkeypatch: pytest.MonkeyPatch
+    server: ServerVm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(el_vms, "SILENCE_S", 0)
-    monkeypatch.setattr(el_vms, "_LOOK_EVERY_S", 0.1)
+    monkeypatch.setattr(el_vms, "IDLE_TIMEOUT_S", 0)
+    monkeypatch.setattr(el_vms, "_POLL_INTERVAL_S", 0.1)
     with (
         QemuVm(PAUSED_VM, server.folder) as vm,
         pytest.raises(VmError, match="the installer did nothing for 0 s"),
     ):
-        follow_installer(vm, server, Status(io.StringIO()))
+        follow_installer(vm, server, StatusLine(io.StringIO()))

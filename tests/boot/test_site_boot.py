@@ -1,4 +1,4 @@
-"""From a site file through the commands to a booted guest: what an admin does, in one piece."""
+"""End-to-end tests: build installer media from site.yml with the CLI, and boot a VM from them."""
 
 from __future__ import annotations
 
@@ -20,59 +20,90 @@ SITE = Path(__file__).resolve().parents[2] / "inventories/example"
 LABEL = "B2CT-EXAMPL"
 
 
-def _b2ct(*arguments: str | Path) -> None:
+def _run_b2ct(*arguments: str | Path) -> None:
     environment = {"B2CT_VAULT_PASSWORD_FILE": str(SITE / "vault-password.example")}
     result = CliRunner().invoke(main, [str(a) for a in arguments], env=environment)
     assert result.exit_code == 0, result.output
 
 
 @pytest.fixture
-def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Return a signed EL 9 base that the admin vouched for."""
+def trusted_base_iso(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return a signed EL 9 base ISO, added to the store with its SHA-256 checksum."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     iso = bootable_base("el9", signed=True)
-    _b2ct("base", "add", iso, "--sha256", hashlib.sha256(iso.read_bytes()).hexdigest())
+    _run_b2ct("base", "add", iso, "--sha256", hashlib.sha256(iso.read_bytes()).hexdigest())
     return iso
 
 
-def _kickstart_of(out: Path) -> tuple[str, str]:
-    """Return path and SHA-256 of the one kickstart that the manifest names."""
-    manifest = json.loads(out.with_name(f"{out.name}.manifest.json").read_text())
+def _manifest_kickstart(media_file: Path) -> tuple[str, str]:
+    """Return the path and SHA-256 of the only kickstart in the media's manifest."""
+    manifest = json.loads(media_file.with_name(f"{media_file.name}.manifest.json").read_text())
     ((path, digest),) = manifest["kickstarts"].items()
     return path, digest
 
 
-def _check(found: ProbeReport, label: str, path: str, digest: str) -> None:
-    assert not found.errors
-    assert not found.missing
-    assert found.stage2
-    assert {(where, seen) for where, _, seen in found.kickstarts} == {(f"{label}:{path}", digest)}
+def _assert_kickstart_found(boot_report: ProbeReport, label: str, path: str, digest: str) -> None:
+    """Assert that the VM found stage 2 and exactly this kickstart, without errors."""
+    assert not boot_report.errors
+    assert not boot_report.missing
+    assert boot_report.stage2
+    assert {(location, actual_digest) for location, _, actual_digest in boot_report.kickstarts} == {
+        (f"{label}:{path}", digest)
+    }
 
 
-def test_iso_of_the_example_site(base: Path, tmp_path: Path) -> None:
-    out = tmp_path / "site.iso"
-    _b2ct("iso", "build", SITE, "--all", "--release", "almalinux-9", "--base", base, "-o", out)
-    found = boot_and_probe(out, tmp_path, firmware="uefi-secure", bus="usb", press_enter=True)
-    assert found.secure_boot
-    _check(found, LABEL, *_kickstart_of(out))
-
-
-def test_key_of_the_example_site(base: Path, tmp_path: Path) -> None:
-    out = tmp_path / "site.img"
-    _b2ct("usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base, "-o", out)
-    found = boot_and_probe(out, tmp_path, firmware="bios", bus="usb")
-    assert found.firmware == "bios"
-    _check(found, LABEL, *_kickstart_of(out))
-
-
-def test_oemdrv_of_the_example_site(tmp_path: Path) -> None:
-    """The vendor's ISO is untouched: Secure Boot stays whole."""
-    base = bootable_base("el9", console="ttyS0", timeout_s=1, signed=True)
-    out = tmp_path / "oemdrv.img"
-    _b2ct("oemdrv", SITE, "--all", "--release", "almalinux-9", "-o", out)
-    stick = (Drive(out, "usb"),)
-    found = boot_and_probe(
-        base, tmp_path, firmware="uefi-secure", bus="ahci-cd", other_drives=stick
+def test_example_site_iso_finds_kickstart_under_secure_boot(
+    trusted_base_iso: Path, tmp_path: Path
+) -> None:
+    media_file = tmp_path / "site.iso"
+    _run_b2ct(
+        "iso",
+        "build",
+        SITE,
+        "--all",
+        "--release",
+        "almalinux-9",
+        "--base",
+        trusted_base_iso,
+        "-o",
+        media_file,
     )
-    assert found.secure_boot
-    _check(found, "OEMDRV", *_kickstart_of(out))
+    boot_report = boot_and_probe(
+        media_file, tmp_path, firmware="uefi-secure", bus="usb", press_enter=True
+    )
+    assert boot_report.secure_boot
+    _assert_kickstart_found(boot_report, LABEL, *_manifest_kickstart(media_file))
+
+
+def test_example_site_usb_key_finds_kickstart_under_bios(
+    trusted_base_iso: Path, tmp_path: Path
+) -> None:
+    media_file = tmp_path / "site.img"
+    _run_b2ct(
+        "usb",
+        "image",
+        SITE,
+        "--all",
+        "--release",
+        "almalinux-9",
+        "--base",
+        trusted_base_iso,
+        "-o",
+        media_file,
+    )
+    boot_report = boot_and_probe(media_file, tmp_path, firmware="bios", bus="usb")
+    assert boot_report.firmware == "bios"
+    _assert_kickstart_found(boot_report, LABEL, *_manifest_kickstart(media_file))
+
+
+def test_example_site_oemdrv_key_gives_kickstart_to_stock_iso(tmp_path: Path) -> None:
+    """The distribution's ISO is not modified, so Secure Boot keeps working."""
+    stock_iso = bootable_base("el9", console="ttyS0", timeout_s=1, signed=True)
+    media_file = tmp_path / "oemdrv.img"
+    _run_b2ct("oemdrv", SITE, "--all", "--release", "almalinux-9", "-o", media_file)
+    extra_drives = (Drive(media_file, "usb"),)
+    boot_report = boot_and_probe(
+        stock_iso, tmp_path, firmware="uefi-secure", bus="ahci-cd", other_drives=extra_drives
+    )
+    assert boot_report.secure_boot
+    _assert_kickstart_found(boot_report, "OEMDRV", *_manifest_kickstart(media_file))

@@ -1,6 +1,7 @@
-"""A virtual worker starts from its image with OpenNebula's context, up to a login over ssh.
+"""Boot a worker VM from its image with an OpenNebula context, and log in over SSH.
 
-The CVMFS client in it is the tests' own package (``tests/cvmfs``): the vendor's cannot be reached.
+The image's CVMFS client is a test package (``tests/cvmfs``), as the upstream repository is
+unreachable.
 """
 
 from __future__ import annotations
@@ -36,31 +37,31 @@ EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
 
 
 @pytest.fixture(scope="module")
-def image():
-    """Build the image of the example site's workers by the command."""
-    folder = packages.build() / "repo"
+def built_image():
+    """Build the example site's worker image with the CLI, using a local CVMFS repository."""
+    repo_dir = packages.build() / "repo"
     signer = packages.VENDOR
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietFileHandler, directory=folder))
+    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietFileHandler, directory=repo_dir))
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    address = f"http://127.0.0.1:{server.server_address[1]}/apt"
-    signing = (signer.folder / signer.key_file).read_bytes()
-    keyring = extract_key(signing, signer.fingerprint, "the tests' key")
+    repo_url = f"http://127.0.0.1:{server.server_address[1]}/apt"
+    public_key = (signer.folder / signer.key_file).read_bytes()
+    keyring = extract_key(public_key, signer.fingerprint, "the tests' key")
 
     def read_vendor(site: Site, release: Release) -> tuple[ThirdPartyRepo, bytes]:
         suite = f"{release.suite}-prod"
-        state = (folder / f"apt/dists/{suite}/InRelease").read_bytes()
-        return ThirdPartyRepo("cernvm", address, suite, keyring), state
+        in_release = (repo_dir / f"apt/dists/{suite}/InRelease").read_bytes()
+        return ThirdPartyRepo("cernvm", repo_url, suite, keyring), in_release
 
     with server, pytest.MonkeyPatch.context() as patch:
         patch.setenv("B2CT_BASE_DIR", str(IMAGE_STORE))
         patch.setenv("no_proxy", "127.0.0.1")
         patch.setattr(cvmfs, "read_apt_repository", read_vendor)
-        begin = time.monotonic()
-        done = CliRunner().invoke(main, ["image", "build", str(EXAMPLE), "--worker", "--json"])
+        started_at = time.monotonic()
+        result = CliRunner().invoke(main, ["image", "build", str(EXAMPLE), "--worker", "--json"])
         server.shutdown()
-        assert done.exit_code == 0, done.output
-        (built,) = json.loads(done.stdout)
-        print(f"\nimage: {built['size'] / 1e6:.0f} MB, {time.monotonic() - begin:.0f} s")
+        assert result.exit_code == 0, result.output
+        (image_info,) = json.loads(result.stdout)
+        print(f"\nimage: {image_info['size'] / 1e6:.0f} MB, {time.monotonic() - started_at:.0f} s")
         return worker_image(load_site(EXAMPLE))
 
 
@@ -71,10 +72,10 @@ def ssh_key(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return key
 
 
-def machine(folder: Path, image, ssh_key: Path, firmware: Firmware, port: int) -> QemuVm:
-    """Return a machine with a disk of 6 GiB above the image."""
+def worker_vm(folder: Path, image, ssh_key: Path, firmware: Firmware, ssh_port: int) -> QemuVm:
+    """Return a worker VM whose disk is a 6 GiB overlay on the image."""
     disk = folder / "disk.qcow2"
-    made = [
+    create_overlay = [
         "qemu-img",
         "create",
         "-q",
@@ -87,27 +88,29 @@ def machine(folder: Path, image, ssh_key: Path, firmware: Firmware, port: int) -
         disk,
         "6G",
     ]
-    subprocess.run(made, check=True)
+    subprocess.run(create_overlay, check=True)
     drives = (
         Drive(disk, "virtio", boot=True, format="qcow2", keep_writes=True),
         Drive(make_context_iso(folder, ssh_key), "ahci-cd"),
     )
-    card = Network(restrict=True, forwards=((port, 22),), mac=MAC, address=ADDRESS)
+    nic = Network(restrict=True, forwards=((ssh_port, 22),), mac=MAC, address=ADDRESS)
     return QemuVm(
         VmSpec(
-            "worker", firmware=firmware, drives=drives, networks=(card,), memory_mib=1024, cpus=2
+            "worker", firmware=firmware, drives=drives, networks=(nic,), memory_mib=1024, cpus=2
         ),
         folder,
     )
 
 
-def test_a_worker_with_opennebulas_context(tmp_path: Path, image, ssh_key: Path) -> None:
+def test_worker_applies_opennebula_context_and_configures_cvmfs(
+    tmp_path: Path, built_image, ssh_key: Path
+) -> None:
     port = free_port()
     ssh = Ssh(ssh_key, port, "debian")
-    begin = time.monotonic()
-    with machine(tmp_path, image, ssh_key, "bios", port) as worker:
+    started_at = time.monotonic()
+    with worker_vm(tmp_path, built_image, ssh_key, "bios", port) as worker:
         worker.wait_for(r"worker-7 login:", limit_s=900)
-        login_s = time.monotonic() - begin
+        login_s = time.monotonic() - started_at
         ssh.wait(worker, 300)
         ssh.run("cloud-init status --wait", check=False)
         print(f"\nlogin after {login_s:.0f} s; {ssh.run('systemd-analyze time')}")
@@ -115,17 +118,17 @@ def test_a_worker_with_opennebulas_context(tmp_path: Path, image, ssh_key: Path)
         assert ssh.run("hostname") == "worker-7"
         assert ssh.run("cat /var/lib/pilot; sudo cat /var/lib/ran-as") == "from the user dataroot"
         # The root file system has grown, and the cache leaves half of it to the jobs.
-        size = int(ssh.run("df -m --output=size / | tail -n 1"))
-        assert size > 5500
+        root_size_mib = int(ssh.run("df -m --output=size / | tail -n 1"))
+        assert root_size_mib > 5500
         settings = dict(
             line.split("=", 1)
             for line in ssh.run("cvmfs_config showconfig belle.cern.ch").splitlines()
         )
         assert settings["CVMFS_HTTP_PROXY"] == "http://10.20.0.31:3128;DIRECT"
         assert "belle.cern.ch" in settings["CVMFS_REPOSITORIES"].split(",")
-        assert int(settings["CVMFS_QUOTA_LIMIT"]) == size // 2
+        assert int(settings["CVMFS_QUOTA_LIMIT"]) == root_size_mib // 2
         assert ssh.run("findmnt -n -o FSTYPE /cvmfs") == "autofs"
-        # Apptainer comes from CVMFS, and needs what an ordinary user may do here.
+        # Apptainer comes from CVMFS and needs unprivileged user namespaces.
         assert ssh.run("unshare --user --map-root-user id -u") == "0"
         assert (
             ssh.run("command -v cc gcc cpp; resolvectl dns | grep -c 10.0.2.3", check=False)[2:]
@@ -135,7 +138,9 @@ def test_a_worker_with_opennebulas_context(tmp_path: Path, image, ssh_key: Path)
         worker.wait_exit(limit_s=120)
 
 
-def test_a_worker_with_secure_boot(tmp_path: Path, image, ssh_key: Path) -> None:
-    with machine(tmp_path, image, ssh_key, "uefi-secure", free_port()) as worker:
+def test_worker_reaches_login_prompt_under_secure_boot(
+    tmp_path: Path, built_image, ssh_key: Path
+) -> None:
+    with worker_vm(tmp_path, built_image, ssh_key, "uefi-secure", free_port()) as worker:
         worker.wait_for(r"secureboot: Secure boot enabled", limit_s=600)
         worker.wait_for(r"worker-7 login:", limit_s=900)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.changed.graph import Graph
+from tests.changed.graph import DependencyGraph
 from tests.changed.selection import Selection, Selector
 from tests.support.markers import QUICK, SLOW
 
@@ -21,26 +21,27 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def git(root: Path, *arguments: str) -> list[str]:
-    """Return the lines of the output, or with ``-z`` the file names."""
-    done = subprocess.run(["git", *arguments], cwd=root, capture_output=True, check=True)
-    text = done.stdout.decode(errors="replace")
+    """Run git and return its output lines, or with ``-z`` the file names."""
+    result = subprocess.run(["git", *arguments], cwd=root, capture_output=True, check=True)
+    text = result.stdout.decode(errors="replace")
     return [name for name in text.split("\0" if "-z" in arguments else "\n") if name]
 
 
 def changed_files(root: Path, since: str) -> list[str]:
-    """Return what differs from the last commit that HEAD shares with ``since``."""
+    """Return the files that differ from the merge base of HEAD and ``since``."""
     (base,) = git(root, "merge-base", "--", since, "HEAD")
     tracked = git(root, "diff", "-z", "--name-only", "--no-renames", base, "--")
     return sorted({*tracked, *git(root, "ls-files", "-z", "--others", "--exclude-standard")})
 
 
-def selector_of(root: Path, changed: Sequence[str] = ()) -> Selector:
-    """Return a selector that also knows the deleted files, which others may still name."""
+def build_selector(root: Path, changed: Sequence[str] = ()) -> Selector:
+    """Return a selector that includes deleted files, as other files may still refer to them."""
     files = git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-    return Selector(Graph(root, {*files, *changed}))
+    return Selector(DependencyGraph(root, {*files, *changed}))
 
 
-def report(selection: Selection) -> Iterator[str]:
+def report_lines(selection: Selection) -> Iterator[str]:
+    """Yield the lines that describe the selection to the user, section by section."""
     due = [
         f"make {target}, for {' '.join(files)}" if files else f"make {target}"
         for target, files in selection.due.items()
@@ -57,7 +58,8 @@ def report(selection: Selection) -> Iterator[str]:
             yield from (f"  {row}" for row in rows)
 
 
-def commands(selection: Selection, workers: int) -> Iterator[list[str]]:
+def runner_commands(selection: Selection, workers: int) -> Iterator[list[str]]:
+    """Yield the commands that run the selection: quick tests, slow tests, then scenarios."""
     tests = sorted(selection.tests)
     for markers, files in ((QUICK, ["tests"] if selection.unplaced else tests), (SLOW, tests)):
         if files:
@@ -66,9 +68,9 @@ def commands(selection: Selection, workers: int) -> Iterator[list[str]]:
         yield ["tools/molecule", "test", *sorted(selection.scenarios)]
 
 
-def run(selection: Selection, workers: int) -> int:
-    """Run the quickest tests first, and stop after the first kind that fails."""
-    for argv in commands(selection, workers):
+def run_selection(selection: Selection, workers: int) -> int:
+    """Run the quickest tests first, stop at the first failing command; return the exit code."""
+    for argv in runner_commands(selection, workers):
         if subprocess.call(argv, cwd=ROOT) not in (0, pytest.ExitCode.NO_TESTS_COLLECTED):
             return 1
     return 0
@@ -90,9 +92,9 @@ def main(arguments: Sequence[str]) -> int:
     print(f"Changed files since {options.since}: {len(changed)}")
     if not changed:
         return 0
-    selection = selector_of(ROOT, changed).select(changed, thorough=options.thorough)
-    print(*report(selection), sep="\n", flush=True)
-    return 0 if options.list else run(selection, options.workers)
+    selection = build_selector(ROOT, changed).select(changed, thorough=options.thorough)
+    print(*report_lines(selection), sep="\n", flush=True)
+    return 0 if options.list else run_selection(selection, options.workers)
 
 
 if __name__ == "__main__":

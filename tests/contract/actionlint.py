@@ -1,4 +1,4 @@
-"""actionlint on the workflows. Debian lacks it, so only `make workflow-test` runs this file."""
+"""Lint the workflows with actionlint. Debian lacks it, so only `make workflow-test` runs this."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from tests.support.project.workflows import TEXTS
 
 
-def actionlint(text: str) -> subprocess.CompletedProcess[str]:
+def run_actionlint(text: str) -> subprocess.CompletedProcess[str]:
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     program = shutil.which("actionlint", path=path)
     assert program, "install actionlint; with micromamba or conda, make workflow-test does so"
@@ -21,10 +21,10 @@ def actionlint(text: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("name", TEXTS)
-def test_actionlint_finds_nothing(name: str) -> None:
-    done = actionlint(TEXTS[name])
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_workflow_passes_actionlint(name: str) -> None:
+    result = run_actionlint(TEXTS[name])
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-def test_actionlint_finds_a_mistake() -> None:
-    assert actionlint(TEXTS["test.yml"].replace("matrix.scenario", "matrix.x")).returncode == 1
+def test_actionlint_rejects_undefined_matrix_key() -> None:
+    assert run_actionlint(TEXTS["test.yml"].replace("matrix.scenario", "matrix.x")).returncode == 1

@@ -1,4 +1,4 @@
-"""What a role really reads, includes and asks of other hosts, from Jinja's syntax trees."""
+"""Parse a role's Jinja to find the variables it reads, roles it includes and hosts it uses."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from jinja2 import Environment, nodes
 
 _JINJA = Environment(extensions=["jinja2.ext.do", "jinja2.ext.loopcontrols"])
 #: Keywords whose values are expressions without braces.
-_BARE = frozenset({"when", "changed_when", "failed_when", "until", "that"})
+_BARE_EXPRESSION_KEYS = frozenset({"when", "changed_when", "failed_when", "until", "that"})
 _INCLUDES = frozenset({"include_role", "import_role"})
 _COLLECTION = "b2ct.cloud."
 
 
 @dataclass
-class RoleText:
-    """What the files of one role say."""
+class RoleUsage:
+    """The variables, roles and other hosts that a role's files refer to."""
 
-    #: All names in its expressions.
-    read: set[str] = field(default_factory=set)
+    #: All variable names in the role's expressions.
+    names_read: set[str] = field(default_factory=set)
     includes: set[str] = field(default_factory=set)
-    #: It runs tasks on other hosts, or reads their groups.
-    knows_others: bool = False
-    #: It looks at the variables of other hosts, or at who else is in the play.
-    looks_at_others: bool = False
+    #: The role delegates tasks to other hosts, or reads ``groups``.
+    uses_other_hosts: bool = False
+    #: The role reads the ``hostvars`` of other hosts, or the list of hosts in the play.
+    reads_other_hosts: bool = False
 
     def add_data(self, value: Any, key: str = "") -> None:
-        """Add a part of a YAML file; ``key`` is the one above it."""
-        short = key.rpartition(".")[2]
+        """Scan a part of a parsed YAML file recursively; ``key`` is its parent key."""
+        short_key = key.rpartition(".")[2]
         if isinstance(value, Mapping):
-            if short in _INCLUDES:
+            if short_key in _INCLUDES:
                 self.includes.add(value["name"].removeprefix(_COLLECTION))
             for name, part in value.items():
                 self.add_data(name)
@@ -42,46 +42,57 @@ class RoleText:
             for part in value:
                 self.add_data(part, key)
         elif isinstance(value, str):
-            self.knows_others |= key == "delegate_to"
-            self.add_template(f"{{{{ {value} }}}}" if key in _BARE and "{{" not in value else value)
+            self.uses_other_hosts |= key == "delegate_to"
+            self.add_template(
+                f"{{{{ {value} }}}}"
+                if key in _BARE_EXPRESSION_KEYS and "{{" not in value
+                else value
+            )
 
     def add_template(self, text: str) -> None:
-        """Add the names of a template."""
+        """Record the variables that a Jinja template reads, and its uses of other hosts."""
         if "{" not in text:
             return
         tree = _JINJA.parse(text)
-        itself = {id(one.node) for one in tree.find_all(nodes.Getitem) if _is_own_hostvars(one)}
+        own_hostvars_ids = {
+            id(subscript.node)
+            for subscript in tree.find_all(nodes.Getitem)
+            if _is_own_hostvars(subscript)
+        }
         for name in tree.find_all(nodes.Name):
-            self.read.add(name.name)
-            others = name.name == "hostvars" and id(name) not in itself
-            self.looks_at_others |= others or name.name.startswith("ansible_play_hosts")
-            self.knows_others |= name.name == "groups"
+            self.names_read.add(name.name)
+            is_other_hostvars = name.name == "hostvars" and id(name) not in own_hostvars_ids
+            self.reads_other_hosts |= is_other_hostvars or name.name.startswith(
+                "ansible_play_hosts"
+            )
+            self.uses_other_hosts |= name.name == "groups"
         if "hostvars" in text or ".vars'" in text or "'vars'" in text:
-            self.read.update(_keys(tree))
+            self.names_read.update(_possible_variable_names(tree))
 
 
 def _is_own_hostvars(item: nodes.Getitem) -> bool:
+    """Return whether the expression is ``hostvars[inventory_hostname]``."""
     return (item.node, item.arg) == (
         nodes.Name("hostvars", "load"),
         nodes.Name("inventory_hostname", "load"),
     )
 
 
-def _keys(tree: nodes.Template) -> Iterator[str]:
-    """Iterate over what may name a variable in ``hostvars`` or in the lookup ``vars``."""
-    yield from (one.attr for one in tree.find_all(nodes.Getattr))
+def _possible_variable_names(tree: nodes.Template) -> Iterator[str]:
+    """Yield the attributes and strings that may name a variable in ``hostvars`` or ``vars``."""
+    yield from (attribute.attr for attribute in tree.find_all(nodes.Getattr))
     for constant in tree.find_all(nodes.Const):
         if isinstance(constant.value, str):
             yield from constant.value.split(".")
 
 
-def role_text(folder: Path) -> RoleText:
+def scan_role(folder: Path) -> RoleUsage:
     """Read the tasks, handlers, variables and templates of a role."""
-    text = RoleText()
-    for part in ("tasks", "handlers", "vars", "defaults"):
-        for file in (folder / part).rglob("*.yml"):
-            text.add_data(yaml.load(file.read_text(), yaml.CSafeLoader))
+    usage = RoleUsage()
+    for subfolder in ("tasks", "handlers", "vars", "defaults"):
+        for file in (folder / subfolder).rglob("*.yml"):
+            usage.add_data(yaml.load(file.read_text(), yaml.CSafeLoader))
     for file in (folder / "templates").rglob("*"):
         if file.is_file():
-            text.add_template(file.read_text())
-    return text
+            usage.add_template(file.read_text())
+    return usage

@@ -1,4 +1,4 @@
-"""The page "Add a service" works as it stands, and no file that it does not name has to change."""
+"""Following the guide "Add a service" exactly gives a working service, with no other edits."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from tests.support.sites.site_texts import BASE
 pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs" / "developers" / "add-a-service.md"
+GUIDE = ROOT / "docs" / "developers" / "add-a-service.md"
 #: A file's name at the beginning of a paragraph, and the code block after it.
 STEP = re.compile(r"^`([\w/.-]+\.\w+)`[^\n]*:\n\n```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 @dataclass(frozen=True)
-class Copy:
-    """A copy of the source in which the page was followed, and a site that uses the service."""
+class SourceCopy:
+    """A copy of the source with the guide's steps applied, and a site that uses the service."""
 
     folder: Path
 
     def run(self, program: str, *arguments: str) -> tuple[int, str]:
-        """Run a program of this Python on the copy; return its exit code and what it printed."""
-        done = subprocess.run(
+        """Run a program of this virtualenv in the copy; return its exit code and output."""
+        result = subprocess.run(
             [Path(sys.executable).parent / program, *arguments],
             cwd=self.folder,
             env=os.environ
@@ -46,14 +46,14 @@ class Copy:
             text=True,
             check=False,
         )
-        return done.returncode, done.stdout + done.stderr
+        return result.returncode, result.stdout + result.stderr
 
 
-def follow(folder: Path) -> None:
-    """Do what each step of the page says: write a file, or change one as a diff shows."""
-    for name, kind, block in STEP.findall(PAGE.read_text()):
+def apply_guide_steps(folder: Path) -> None:
+    """Apply each step of the guide: write a new file, or patch an existing file with a diff."""
+    for name, language, block in STEP.findall(GUIDE.read_text()):
         file = folder / name
-        if kind != "diff":
+        if language != "diff":
             assert not file.exists(), f"{name} is there already"
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(block)
@@ -66,7 +66,8 @@ def follow(folder: Path) -> None:
 
 
 @pytest.fixture(scope="module")
-def copy(tmp_path_factory: pytest.TempPathFactory) -> Copy:
+def source_copy(tmp_path_factory: pytest.TempPathFactory) -> SourceCopy:
+    """Return a copy of the source tree with the guide's syslog service added and enabled."""
     folder = tmp_path_factory.mktemp("source")
     for name in ("b2ct", "playbooks", "roles", "tests/contract"):
         shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -82,21 +83,25 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Copy:
     collection = folder / "collections/ansible_collections/b2ct/cloud"
     collection.parent.mkdir(parents=True)
     collection.symlink_to(folder)
-    follow(folder)
+    apply_guide_steps(folder)
     (folder / "site.yml").write_text(f"{BASE}syslog: {{keep_days: 90}}\n")
-    return Copy(folder)
+    return SourceCopy(folder)
 
 
-def test_group_variables_and_ports_reach_ansible(copy: Copy) -> None:
-    code, printed = copy.run("ansible-inventory", "-i", "site.yml", "--list")
-    assert code == 0, printed
-    listed = json.loads(printed)
-    assert listed["syslog"] == {"hosts": ["control1", "node1"]}
-    hosts = listed["_meta"]["hostvars"]
-    specs = yaml.safe_load((copy.folder / "roles/syslog/meta/argument_specs.yml").read_text())
+def test_inventory_has_new_group_variables_and_firewall_rule(source_copy: SourceCopy) -> None:
+    exit_code, output = source_copy.run("ansible-inventory", "-i", "site.yml", "--list")
+    assert exit_code == 0, output
+    inventory = json.loads(output)
+    assert inventory["syslog"] == {"hosts": ["control1", "node1"]}
+    hostvars = inventory["_meta"]["hostvars"]
+    specs = yaml.safe_load(
+        (source_copy.folder / "roles/syslog/meta/argument_specs.yml").read_text()
+    )
     declared = specs["argument_specs"]["main"]["options"]
     for name, receives in (("control1", True), ("node1", False)):
-        variables = {key: value for key, value in hosts[name].items() if key.startswith("syslog_")}
+        variables = {
+            key: value for key, value in hostvars[name].items() if key.startswith("syslog_")
+        }
         assert variables == {
             "syslog_keep_days": 90,
             "syslog_receivers": ["10.20.0.11"],
@@ -109,30 +114,34 @@ def test_group_variables_and_ports_reach_ansible(copy: Copy) -> None:
             "ports": ["601"],
             "sources": ["10.20.0.0/24"],
         }
-        assert (rule in hosts[name]["base_firewall_rules"]) == receives
+        assert (rule in hostvars[name]["base_firewall_rules"]) == receives
 
 
-def test_the_rule_is_applied(copy: Copy) -> None:
-    assert copy.run("b2ct", "check", "site.yml")[0] == 0
-    text = (copy.folder / "site.yml").read_text().replace("roles: [control]", "roles: [hypervisor]")
-    (copy.folder / "wrong.yml").write_text(text)
-    code, printed = copy.run("b2ct", "check", "wrong.yml")
-    assert code == 2
-    assert "syslog: no control node is there to keep the logs" in printed
+def test_check_rejects_new_service_without_control_node(source_copy: SourceCopy) -> None:
+    assert source_copy.run("b2ct", "check", "site.yml")[0] == 0
+    text = (
+        (source_copy.folder / "site.yml")
+        .read_text()
+        .replace("roles: [control]", "roles: [hypervisor]")
+    )
+    (source_copy.folder / "wrong.yml").write_text(text)
+    exit_code, output = source_copy.run("b2ct", "check", "wrong.yml")
+    assert exit_code == 2
+    assert "syslog: no control node is there to keep the logs" in output
 
 
-def test_the_play_is_a_stage_that_ansible_accepts(copy: Copy) -> None:
-    printed = copy.run("b2ct", "deploy", "--help")[1]
+def test_new_playbook_is_a_deploy_stage_and_passes_syntax_check(source_copy: SourceCopy) -> None:
+    output = source_copy.run("b2ct", "deploy", "--help")[1]
     assert re.search(
-        r"^ +syslog +Collect the logs of all nodes on the control nodes$", printed, re.M
+        r"^ +syslog +Collect the logs of all nodes on the control nodes$", output, re.M
     )
     playbook = ("playbooks/syslog.yml", "--syntax-check")
-    code, printed = copy.run("ansible-playbook", "-i", "site.yml", *playbook)
-    assert code == 0, printed
+    exit_code, output = source_copy.run("ansible-playbook", "-i", "site.yml", *playbook)
+    assert exit_code == 0, output
 
 
-def test_the_files_keep_the_conventions(copy: Copy) -> None:
+def test_new_role_and_playbook_pass_the_contract_tests(source_copy: SourceCopy) -> None:
     files = ("tests/contract/test_roles.py", "tests/contract/test_playbooks.py")
-    pytest_words = ("-m", "pytest", "-q", "-p", "no:cacheprovider", "-k", "syslog")
-    code, printed = copy.run("python", *pytest_words, *files)
-    assert code == 0, printed
+    pytest_args = ("-m", "pytest", "-q", "-p", "no:cacheprovider", "-k", "syslog")
+    exit_code, output = source_copy.run("python", *pytest_args, *files)
+    assert exit_code == 0, output

@@ -1,4 +1,4 @@
-"""The site of the scenario all_features is valid, and has each optional feature of the model."""
+"""The site of the all_features scenario is valid and enables every optional feature."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ from tests.containers.places import SCENARIOS
 from tests.containers.session import admin_public_key
 from tests.opennebula.all_features.settings import extend
 
-#: By reason: the sections and switches of site.yml, and the services that `b2ct prune` knows.
+#: The site.yml sections and switches, and the services of `b2ct prune`, that the scenario leaves
+#: out, by reason.
 LEFT_OUT = {
     "DRBD needs a kernel of its own": "ha heartbeat failover-pair",
     "GFS2, LVM locks and watchdogs need a kernel of their own": "san hold-volumes cluster.sbd",
@@ -43,25 +44,26 @@ LEFT_OUT = {
 
 
 def is_section_or_switch(annotation: object) -> bool:
-    if inner := get_args(annotation):
-        return any(map(is_section_or_switch, inner))
+    """Return whether a type annotation is or contains a model section or a bool."""
+    if type_args := get_args(annotation):
+        return any(map(is_section_or_switch, type_args))
     return isinstance(annotation, type) and issubclass(annotation, Model | bool)
 
 
-def switched_off(section: Model, prefix: str = "") -> Iterator[str]:
+def disabled_settings(section: Model, prefix: str = "") -> Iterator[str]:
     """Yield the sections and switches that are off, and the choices left at their default."""
     for name, field in type(section).model_fields.items():
         value = getattr(section, name)
         is_off = is_section_or_switch(field.annotation) and not value
         is_default_choice = isinstance(value, Enum) and value == field.default
         if isinstance(value, Model):
-            yield from switched_off(value, f"{prefix}{name}.")
+            yield from disabled_settings(value, f"{prefix}{name}.")
         elif (is_off and field.default is not True) or is_default_choice:
             yield f"{prefix}{name}"
 
 
-def services_of(site: Site) -> Iterator[str]:
-    """Yield the services of the nodes. A name or a number can switch one on, too."""
+def enabled_services(site: Site) -> Iterator[str]:
+    """Yield each node's enabled services; a string or number setting can enable one, too."""
     generated = inventory(site)
     for node, own_variables in generated.host_variables.items():
         variables = dict.fromkeys(SENT_VARIABLES) | generated.site_variables | own_variables
@@ -72,21 +74,22 @@ def services_of(site: Site) -> Iterator[str]:
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def site_dir(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create the all_features site with `b2ct new` and the scenario's settings."""
     workstation = tmp_path_factory.mktemp("all_features")
     (workstation / "password").write_text("not-a-real-vault-password")
-    new = (
+    new_command = (
         "new torino --yes --release debian-13 --controls 1 --hypervisors 2 --vm-range none"
         " --domain scenario.example.org --subnet 10.89.0.0/24 --disk only --card eth0 --admin ada"
         " --dns 10.89.0.1 --ntp 10.89.0.5 --vault-password-file password --ssh-key"
     )
     with contextlib.chdir(workstation):
-        result = CliRunner().invoke(main, [*new.split(), admin_public_key()])
+        result = CliRunner().invoke(main, [*new_command.split(), admin_public_key()])
     assert result.exit_code == 0, result.output
     other_site = load_site(SCENARIOS / "opennebula_cloud/inventory")
     certificate = other_site.identity.x509["lab"].certificate
-    file = workstation / "inventories/torino/site.yml"
-    site = yaml.safe_load(file.read_text())
+    site_file = workstation / "inventories/torino/site.yml"
+    site = yaml.safe_load(site_file.read_text())
     extend(site, "cloud.yml")
     extend(
         site,
@@ -96,26 +99,26 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         minisign_key="RW" + "Q" * 54,
         backups="/srv/backups",
     )
-    file.write_text(yaml.safe_dump(site, sort_keys=False))
-    return file.parent
+    site_file.write_text(yaml.safe_dump(site, sort_keys=False))
+    return site_file.parent
 
 
-def test_check_accepts_the_site(folder: Path) -> None:
-    result = CliRunner().invoke(main, ["check", str(folder)])
+def test_check_accepts_all_features_site(site_dir: Path) -> None:
+    result = CliRunner().invoke(main, ["check", str(site_dir)])
     assert result.exit_code == 0, result.output
 
 
-def test_each_feature_is_enabled_or_has_a_reason(folder: Path) -> None:
-    site = load_site(folder)
-    missing = {*switched_off(site), *(SERVICES.keys() - services_of(site))}
+def test_each_feature_is_enabled_or_listed_as_left_out(site_dir: Path) -> None:
+    site = load_site(site_dir)
+    missing = {*disabled_settings(site), *(SERVICES.keys() - enabled_services(site))}
     left_out = set(" ".join(LEFT_OUT.values()).split())
     assert not missing - left_out, f"add to features.yml: {sorted(missing - left_out)}"
     assert not left_out - missing, f"remove from LEFT_OUT: {sorted(left_out - missing)}"
 
 
-def test_the_cache_has_no_public_destination(folder: Path) -> None:
-    """`b2ct verify` would send requests there."""
-    site = load_site(folder)
+def test_squid_cache_has_no_public_destination(site_dir: Path) -> None:
+    """`b2ct verify` would send requests to any public destination."""
+    site = load_site(site_dir)
     generated = inventory(site)
     variables = generated.site_variables | generated.host_variables["control1"]
     kinds = ("stratum_ones", "conditions_servers", "package_hosts", "image_hosts", "further_hosts")

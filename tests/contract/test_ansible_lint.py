@@ -1,4 +1,4 @@
-"""ansible-lint's production profile holds for all roles, playbooks and scenarios."""
+"""All roles, playbooks and scenarios pass ansible-lint's production profile."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @pytest.mark.slow
 @pytest.mark.longest
-def test_ansible_lint_is_content(tmp_path: Path) -> None:
-    """It takes minutes, so `make integration-test` runs it."""
-    tools = Path(sys.executable).parent
-    done = subprocess.run(
-        [str(tools / "ansible-lint"), "-q", "--nocolor", "roles", "playbooks", "extensions"],
+def test_roles_playbooks_and_scenarios_pass_ansible_lint(tmp_path: Path) -> None:
+    """This takes minutes, so it is part of `make integration-test`."""
+    bin_dir = Path(sys.executable).parent
+    result = subprocess.run(
+        [str(bin_dir / "ansible-lint"), "-q", "--nocolor", "roles", "playbooks", "extensions"],
         cwd=ROOT,
-        # A cache of its own: runs side by side would wait for each other.
+        # Use a private cache, or parallel runs would wait for each other.
         env=os.environ
-        | {"PATH": f"{tools}{os.pathsep}{os.environ['PATH']}", "ANSIBLE_HOME": str(tmp_path)},
+        | {"PATH": f"{bin_dir}{os.pathsep}{os.environ['PATH']}", "ANSIBLE_HOME": str(tmp_path)},
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-def test_nothing_is_skipped() -> None:
+def test_ansible_lint_uses_production_profile_and_skips_no_rule() -> None:
     text = (ROOT / ".ansible-lint").read_text()
     assert "profile: production" in text
     assert "skip_list" not in text

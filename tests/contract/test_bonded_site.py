@@ -1,4 +1,4 @@
-"""The lab's site for the network drivers is valid, and fits the lab's one switch."""
+"""The lab site that tests the network drivers is valid and needs only the lab's single switch."""
 
 import yaml
 
@@ -13,15 +13,15 @@ from tests.lab.cloud.network import SERVICE_BRIDGE
 from tests.lab.cloud.variants import VARIANTS
 
 
-def test_the_lab_can_run_it(tmp_path):
+def test_bonded_site_fits_one_lab_switch_and_keeps_its_drivers(tmp_path):
     variant = VARIANTS["networks"]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
     (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
     loaded = read_site(tmp_path)
     assert [str(note) for note in loaded.notes if "networks" in note.message] == []
-    planned = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
-    assert [names[0] for names in planned.segments] == [SERVICE_BRIDGE]
-    assert [len(guest.nics) for guest in planned.guests] == [1, 2, 2]
+    lab_plan = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
+    assert [names[0] for names in lab_plan.segments] == [SERVICE_BRIDGE]
+    assert [len(guest.nics) for guest in lab_plan.guests] == [1, 2, 2]
     site = check_text(lab_site(loaded, loaded.site.nodes, rehearsal=False).text, loaded.path)
     drivers = [wirings(site)[name].driver for name in bonded_site.NETWORKS]
     assert drivers == ["fw", "fw", "802.1Q", "802.1Q", "vxlan"]

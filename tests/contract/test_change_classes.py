@@ -1,4 +1,4 @@
-"""Each setting declares once what changing it on a deployed site means."""
+"""Each setting has exactly one change class: what changing it on a deployed site involves."""
 
 import re
 import runpy
@@ -14,11 +14,11 @@ from b2ct.schema import model_schema
 
 ROOT = Path(__file__).parents[2]
 PATTERNS = [pattern for patterns in CHANGE_POLICIES.values() for pattern in patterns]
-NAMES_A_PLACE = re.compile(
+LOCATION_LIKE_KEY = re.compile(
     r"(^|_)(DIRS?|PATH|LOCATION|SOURCE|MAD|DRIVER|TYPE|PHYDEV|IDS?|HOST|SERVER|NAME|LIST|CONF"
     r"|BRIDGE|TARGET|PREFIX|IQN|SECRET|KEY|PASSWORD)$"
 )
-SAFE_BECAUSE = {
+SAFE_KEYS_BY_REASON = {
     "existing disks and NICs keep their own copy, and the old value can be set again": """
         CEPH_CONF CEPH_HOST CEPH_KEY CEPH_SECRET GLUSTER_HOST ISCSI_HOST ISCSI_IQN LUKS_SECRET
         DISK_TYPE DRIVER DEV_PREFIX TARGET PERSISTENT_TYPE BRIDGE_TYPE
@@ -39,54 +39,59 @@ SAFE_BECAUSE = {
 
 
 @pytest.fixture(scope="module")
-def settings():
-    """The dotted paths of all settings that are not sections."""
+def setting_paths():
+    """Return the dotted paths of all settings that are not sections."""
     schema = model_schema()
     references = runpy.run_path(str(ROOT / "tools/site-reference"))["references"]
 
-    def below(section, prefix):
+    def leaf_paths(section, prefix):
         for key, value in section["properties"].items():
             targets = [(schema["$defs"][name], suffix) for name, suffix in references(value)]
             sections = [target for target in targets if "properties" in target[0]]
             if not sections:
                 yield prefix + key
             for inner, suffix in sections:
-                yield from below(inner, f"{prefix}{key}{suffix}.")
+                yield from leaf_paths(inner, f"{prefix}{key}{suffix}.")
 
-    return list(below(schema, ""))
+    return list(leaf_paths(schema, ""))
 
 
-def test_every_setting_has_a_class(settings):
-    assert [path for path in settings if not on_change(path.split("."))] == [], "model/changes.py"
+def test_every_setting_has_a_change_class(setting_paths):
+    assert [path for path in setting_paths if not on_change(path.split("."))] == [], (
+        "model/changes.py"
+    )
     assert on_change(["ha", "new_setting"]) is None
     assert on_change(["new_section", "size"]) is None
 
 
-def test_each_entry_names_a_setting_once(settings):
+def test_declared_patterns_are_unique_and_match_a_setting(setting_paths):
     assert len(PATTERNS) == len(set(PATTERNS))
     for pattern in PATTERNS:
         section, _, key = pattern.rpartition(".")
         path = section if key == "*" or key.isupper() else pattern
-        assert any(f"{setting}.".startswith(f"{path}.") for setting in settings), pattern
+        assert any(f"{setting}.".startswith(f"{path}.") for setting in setting_paths), pattern
 
 
-def test_each_class_but_safe_has_a_procedure():
+def test_each_unsafe_change_has_a_documented_procedure():
     page = (ROOT / PROCEDURES).read_text()
     for declared in CHANGE_POLICIES:
         assert declared.change_class is ChangeClass.SAFE or f"\n## {declared.procedure}\n" in page
 
 
-def test_the_attributes_that_the_datastore_module_guards_are_fixed():
+def test_datastore_location_attributes_have_change_class_fixed():
     for key in datastore_changes.LOCATION_DEFAULTS:
         declared = on_change(["opennebula", "datastores", "a.b", "attributes", key])
         assert declared.change_class is ChangeClass.FIXED, key
 
 
-def test_a_free_form_key_that_names_a_path_device_driver_or_id_is_safe_only_with_a_reason():
+def test_location_like_attribute_is_safe_only_with_listed_reason():
+    """This covers free-form OpenNebula attributes that name a path, device, driver or ID."""
     sections = {"datastore": "datastores", "network": "virtual_networks", "image": "images"}
     paths = [("opennebula", "settings", key) for key in frontend.oned_attributes()]
     for place, keys in readers.attribute_specs().items():
         if section := sections.get(place.partition(":")[0]):
             paths += [("opennebula", section, "name", "attributes", key) for key in keys]
-    safe = {path[-1] for path in paths if on_change(path).change_class is ChangeClass.SAFE}
-    assert set(filter(NAMES_A_PLACE.search, safe)) == set(" ".join(SAFE_BECAUSE.values()).split())
+    safe_keys = {path[-1] for path in paths if on_change(path).change_class is ChangeClass.SAFE}
+    assert set(filter(LOCATION_LIKE_KEY.search, safe_keys)) == set(
+        " ".join(SAFE_KEYS_BY_REASON.values()).split()
+    )

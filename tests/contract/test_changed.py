@@ -1,4 +1,4 @@
-"""`make test-changed`: which files have changed, what they select, and how it runs."""
+"""`make test-changed`: detecting changed files, selecting their tests and running them."""
 
 from __future__ import annotations
 
@@ -8,29 +8,29 @@ from pathlib import Path
 import pytest
 
 from tests.changed import __main__ as changed
-from tests.changed.mentions import strings
+from tests.changed.mentions import source_strings
 from tests.changed.selection import Selection, Selector
 from tests.support.markers import QUICK, SLOW
 
 pytestmark = pytest.mark.integration
 
-RULE = "b2ct/check/clusters/sbd.py"
-TEMPLATE = "roles/wpad/templates/srv/b2ct/www/wpad.dat.j2"
-PROGRAM = "plugins/module_utils/node/programs/ban_list.py"
-SCRIPT = "kickstart_templates/partials/pre/consoles.sh"
+RULE_FILE = "b2ct/check/clusters/sbd.py"
+TEMPLATE_FILE = "roles/wpad/templates/srv/b2ct/www/wpad.dat.j2"
+PROGRAM_FILE = "plugins/module_utils/node/programs/ban_list.py"
+SCRIPT_FILE = "kickstart_templates/partials/pre/consoles.sh"
 
 
 @pytest.fixture(scope="module")
 def selector() -> Selector:
-    return changed.selector_of(changed.ROOT)
+    return changed.build_selector(changed.ROOT)
 
 
-def test_a_file_selects_the_test_that_finds_a_fault_in_it_and_few_others(selector) -> None:
+def test_changed_file_selects_its_test_and_under_a_third_of_all(selector) -> None:
     for file, test in {
-        RULE: "tests/unit/check/clusters/test_check_sbd.py",
-        TEMPLATE: "tests/unit/roles/test_wpad.py",
-        PROGRAM: "tests/unit/node/test_ban_list.py",
-        SCRIPT: "tests/unit/kickstart_templates/test_pre_consoles.py",
+        RULE_FILE: "tests/unit/check/clusters/test_check_sbd.py",
+        TEMPLATE_FILE: "tests/unit/roles/test_wpad.py",
+        PROGRAM_FILE: "tests/unit/node/test_ban_list.py",
+        SCRIPT_FILE: "tests/unit/kickstart_templates/test_pre_consoles.py",
         "b2ct/commands/kickstart.py": "tests/unit/commands/test_kickstart_command.py",
         "plugins/callback/events.py": "tests/unit/deploy/test_deploy.py",
         "plugins/modules/opennebula_datastore.py": "tests/unit/plugins/test_derived_driver.py",
@@ -44,57 +44,67 @@ def test_a_file_selects_the_test_that_finds_a_fault_in_it_and_few_others(selecto
         assert selection.unplaced == []
 
 
-def test_the_selection_of_scenarios_long_runs_and_distant_tests(selector) -> None:
-    template = selector.select([TEMPLATE])
-    assert {"squid", "site"} <= template.scenarios
-    assert "mariadb" not in template.scenarios
-    assert "companions" in selector.select([PROGRAM]).scenarios
-    # The role mariadb includes it.
+def test_changed_file_selects_scenarios_targets_and_distant_tests(selector) -> None:
+    for_template = selector.select([TEMPLATE_FILE])
+    assert {"squid", "site"} <= for_template.scenarios
+    assert "mariadb" not in for_template.scenarios
+    assert "companions" in selector.select([PROGRAM_FILE]).scenarios
+    # The mariadb role includes package_hold.
     assert "mariadb" in selector.select(["roles/package_hold/tasks/main.yml"]).scenarios
 
-    drbd = selector.select(["roles/drbd/tasks/main.yml"])
-    assert "site" not in drbd.scenarios, "it runs every playbook, but has no HA pair"
-    assert "tests/lab/test_ha.py" in drbd.due["lab-test"]
-    assert "real-pair-test" in drbd.due
+    for_drbd = selector.select(["roles/drbd/tasks/main.yml"])
+    assert "site" not in for_drbd.scenarios, "it runs every playbook, but has no HA pair"
+    assert "tests/lab/test_ha.py" in for_drbd.due["lab-test"]
+    assert "real-pair-test" in for_drbd.due
 
-    real = selector.select(["extensions/molecule/first_cloud/tests/test_ordinary_user.py"])
-    assert real.scenarios == set()
-    assert "real-test" in real.due
+    for_real_scenario = selector.select(
+        ["extensions/molecule/first_cloud/tests/test_ordinary_user.py"]
+    )
+    assert for_real_scenario.scenarios == set()
+    assert "real-test" in for_real_scenario.due
     assert {"mariadb", "vpn"} <= selector.select(["tests/containers/runner.py"]).scenarios
 
-    near = selector.select([RULE])
-    thorough = selector.select([RULE], thorough=True)
-    assert (near.central, thorough.central) == ([RULE], [])
-    assert "tests/unit/model/test_proxy.py" in thorough.tests - near.tests
+    default = selector.select([RULE_FILE])
+    thorough = selector.select([RULE_FILE], thorough=True)
+    assert (default.central, thorough.central) == ([RULE_FILE], [])
+    assert "tests/unit/model/test_proxy.py" in thorough.tests - default.tests
     unplaced = [".editorconfig", "b2ct/deleted.py", "pyproject.toml"]
-    assert selector.select([*unplaced, RULE, "tests/unit/test_deleted.py"]).unplaced == unplaced
+    assert (
+        selector.select([*unplaced, RULE_FILE, "tests/unit/test_deleted.py"]).unplaced == unplaced
+    )
 
 
-def test_a_file_that_cannot_be_placed_is_reported_and_runs_all_quick_tests() -> None:
+def test_file_without_known_tests_is_reported_and_runs_all_quick_tests() -> None:
     selection = Selection({"tests/unit/plugins/test_cib.py"}, {"squid"}, unplaced=["notes.dat"])
-    assert list(changed.report(selection))[-2:] == [
+    assert list(changed.report_lines(selection))[-2:] == [
         "Cannot place these files, so all quick tests run (1):",
         "  notes.dat",
     ]
-    assert [argv[-2:] for argv in changed.commands(selection, 0)] == [
+    assert [argv[-2:] for argv in changed.runner_commands(selection, 0)] == [
         [QUICK, "tests"],
         [SLOW, "tests/unit/plugins/test_cib.py"],
         ["test", "squid"],
     ]
 
 
-@pytest.mark.parametrize(("exit_code", "result"), [(0, 0), (5, 0), (1, 1), (2, 1)])
-def test_a_failure_fails_the_run_but_a_file_without_slow_tests_does_not(
-    monkeypatch, exit_code, result
+@pytest.mark.parametrize(
+    ("pytest_exit_code", "expected_exit_code"), [(0, 0), (5, 0), (1, 1), (2, 1)]
+)
+def test_run_fails_on_pytest_failure_but_not_on_empty_collection(
+    monkeypatch, pytest_exit_code, expected_exit_code
 ) -> None:
-    monkeypatch.setattr(subprocess, "call", lambda *_, **__: exit_code)
-    assert changed.run(Selection({"tests/unit/plugins/test_cib.py"}), 0) == result
+    """pytest exits with 5 if it collects nothing, as for a file without slow tests."""
+    monkeypatch.setattr(subprocess, "call", lambda *_, **__: pytest_exit_code)
+    assert (
+        changed.run_selection(Selection({"tests/unit/plugins/test_cib.py"}), 0)
+        == expected_exit_code
+    )
 
 
-def test_committed_renamed_edited_and_untracked_files_count(tmp_path: Path) -> None:
+def test_changes_include_committed_renamed_edited_and_untracked_files(tmp_path: Path) -> None:
     def git(*arguments: str) -> None:
         settings = ("user.name=Ada", "user.email=ada@example.org", "commit.gpgsign=false")
-        changed.git(tmp_path, *(word for pair in settings for word in ("-c", pair)), *arguments)
+        changed.git(tmp_path, *(arg for setting in settings for arg in ("-c", setting)), *arguments)
 
     def commit(*names: str) -> None:
         for name in names:
@@ -117,11 +127,11 @@ def test_committed_renamed_edited_and_untracked_files_count(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("since", ["no-such-commit", "--all", ""])
-def test_an_unknown_commit_is_refused(capsys, since: str) -> None:
+def test_since_option_rejects_unknown_commit(capsys, since: str) -> None:
     with pytest.raises(SystemExit, match="2"):
         changed.main([f"--since={since}", "--list"])
     assert capsys.readouterr().err.startswith(f"error: cannot compare with '{since}': ")
 
 
 def test_a_module_with_a_syntax_error_is_read_as_text() -> None:
-    assert strings("open('site.yml'", is_python=True) == {"open('site.yml'"}
+    assert source_strings("open('site.yml'", is_python=True) == {"open('site.yml'"}

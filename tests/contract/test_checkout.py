@@ -1,4 +1,4 @@
-"""Tests leave nothing in the checkout, and find it wherever it lies."""
+"""Tests leave no files in the checkout, and work wherever the checkout is located."""
 
 from __future__ import annotations
 
@@ -20,19 +20,27 @@ def pytest_configure(config):
 """
 
 
-def test_this_session_is_guarded(request: pytest.FixtureRequest) -> None:
-    guards = [one for one in request.config.pluginmanager.get_plugins() if isinstance(one, Guard)]
+def test_checkout_guard_is_registered_only_in_main_pytest_process(
+    request: pytest.FixtureRequest,
+) -> None:
+    guards = [
+        plugin for plugin in request.config.pluginmanager.get_plugins() if isinstance(plugin, Guard)
+    ]
     assert len(guards) == (0 if "PYTEST_XDIST_WORKER" in os.environ else 1)
 
 
-@pytest.mark.parametrize(("name", "code"), [("ignored.raw", 1), ("new.txt", 1), ("build/a", 0)])
-def test_a_file_that_is_left_fails_the_session(tmp_path: Path, name: str, code: int) -> None:
+@pytest.mark.parametrize(
+    ("name", "exit_code"), [("ignored.raw", 1), ("new.txt", 1), ("build/a", 0)]
+)
+def test_file_left_in_checkout_outside_build_fails_the_session(
+    tmp_path: Path, name: str, exit_code: int
+) -> None:
     subprocess.run(["git", "init", "-q", tmp_path], check=True)
     (tmp_path / "build").mkdir()
     (tmp_path / ".gitignore").write_text("*.raw\n")
     (tmp_path / "conftest.py").write_text(CONFTEST)
     (tmp_path / "test_it.py").write_text(f"def test_it():\n    open({name!r}, 'w').close()\n")
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "pytest"],
         cwd=tmp_path,
         env=os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
@@ -40,17 +48,19 @@ def test_a_file_that_is_left_fails_the_session(tmp_path: Path, name: str, code: 
         text=True,
         check=False,
     )
-    assert done.returncode == code, done.stdout
-    assert "1 passed" in done.stdout
-    assert (f"left in the checkout: {name}" in done.stdout) == bool(code)
+    assert result.returncode == exit_code, result.stdout
+    assert "1 passed" in result.stdout
+    assert (f"left in the checkout: {name}" in result.stdout) == bool(exit_code)
 
 
-def test_a_covered_checkout_is_shown_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    job = tmp_path / "jenkins/my job"
-    job.mkdir(parents=True)
-    (job / "README.md").touch()
+def test_checkout_stays_visible_when_tmpfs_covers_its_parent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    checkout_dir = tmp_path / "jenkins/my job"
+    checkout_dir.mkdir(parents=True)
+    (checkout_dir / "README.md").touch()
     (tmp_path / "hidden").touch()
-    monkeypatch.setattr(checkout, "ROOT", job)
-    mounts = checkout.keeping_checkout('mount -t tmpfs none "$0"')
-    argv = ["unshare", "-rm", "sh", "-ec", f'{mounts}; find "$0" -type f', tmp_path]
-    assert subprocess.check_output(argv, text=True) == f"{job}/README.md\n"
+    monkeypatch.setattr(checkout, "ROOT", checkout_dir)
+    mount_script = checkout.keeping_checkout('mount -t tmpfs none "$0"')
+    argv = ["unshare", "-rm", "sh", "-ec", f'{mount_script}; find "$0" -type f', tmp_path]
+    assert subprocess.check_output(argv, text=True) == f"{checkout_dir}/README.md\n"

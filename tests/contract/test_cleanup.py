@@ -10,18 +10,27 @@ import yaml
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import Session
 
-#: A command in a shell line, a Python call or a YAML list; it ends with its line or bracket.
-COMMAND = re.compile(r"""\b(?:podman|docker)\b(?:\([^)]*|["']?,[^\])]*|(?:\n +- .*)+|.*)""")
-LABEL = re.compile(r"label=(b2ct\.session=|\{\w+\.label\})")
+#: A podman or docker command in a shell line, Python call or YAML list, up to the end of its line
+#: or bracket.
+CONTAINER_COMMAND = re.compile(
+    r"""\b(?:podman|docker)\b(?:\([^)]*|["']?,[^\])]*|(?:\n +- .*)+|.*)"""
+)
+SESSION_LABEL = re.compile(r"label=(b2ct\.session=|\{\w+\.label\})")
 
 
 def unsafe_commands(text):
-    for command in COMMAND.findall(text):
-        words = set(re.findall(r"[\w-]+", command))
-        sweeps = words & {"rm", "rmi", "stop", "kill"} and words & {"--all", "-a", "-af", "-fa"}
-        selects = "prune" in words or {"system", "reset"} <= words
-        creates = {"run", "--pull"} <= words or {"network", "create"} <= words
-        if sweeps or ((selects or creates) and not LABEL.search(command)):
+    """Yield commands that hit all containers, or prune or create without a session label."""
+    for command in CONTAINER_COMMAND.findall(text):
+        tokens = set(re.findall(r"[\w-]+", command))
+        affects_all = tokens & {"rm", "rmi", "stop", "kill"} and tokens & {
+            "--all",
+            "-a",
+            "-af",
+            "-fa",
+        }
+        prunes = "prune" in tokens or {"system", "reset"} <= tokens
+        creates = {"run", "--pull"} <= tokens or {"network", "create"} <= tokens
+        if affects_all or ((prunes or creates) and not SESSION_LABEL.search(command)):
             yield command
 
 
@@ -37,7 +46,7 @@ def unsafe_commands(text):
         'podman(\n"run", "--pull=never", IMAGE)',
     ],
 )
-def test_an_unsafe_command_is_recognised(command):
+def test_bulk_removal_or_unlabelled_creation_is_flagged_as_unsafe(command):
     assert list(unsafe_commands(command))
 
 
@@ -45,13 +54,13 @@ def test_containers_are_labelled_and_removed_only_by_label_or_name():
     argv = ["git", "grep", "--untracked", "-lIE", "podman|docker"]
     files = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
     assert "tests/containers/engine.py" in files
-    # Both tests of this name spell out such commands on purpose.
+    # Both files named test_cleanup.py contain such commands on purpose.
     files = [file for file in files if Path(file).name != "test_cleanup.py"]
-    found = {file: list(unsafe_commands((ROOT / file).read_text())) for file in files}
-    assert {file: commands for file, commands in found.items() if commands} == {}
+    unsafe_by_file = {file: list(unsafe_commands((ROOT / file).read_text())) for file in files}
+    assert {file: commands for file, commands in unsafe_by_file.items() if commands} == {}
 
 
-def test_a_playbook_that_names_containers_first_requires_a_session():
+def test_playbook_using_podman_imports_session_playbook_first():
     """Molecule can run each step alone, as in `molecule prepare`."""
     exempt = {SCENARIOS / "shared/session.yml"}
     playbooks = {file for file in SCENARIOS.glob("*/*.yml") if "podman" in file.read_text()}
@@ -61,13 +70,13 @@ def test_a_playbook_that_names_containers_first_requires_a_session():
         assert first_play.get("ansible.builtin.import_playbook", "").endswith("session.yml"), file
 
 
-def test_tools_and_workflows_end_no_process_by_name():
+def test_tools_and_workflows_never_use_pkill_or_killall():
     argv = ["git", "grep", "-nwE", "pkill|killall", "Makefile", ".ci", ".github", "tools"]
-    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout) == (1, "")
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stdout) == (1, "")
 
 
 @pytest.mark.parametrize("variable", ["CONTAINER_HOST", "CONTAINER_CONNECTION"])
-def test_a_session_ignores_the_remote_podman_of_the_user(variable, monkeypatch):
+def test_session_drops_users_remote_podman_variables(variable, monkeypatch):
     monkeypatch.setenv(variable, "mine")
     assert variable not in Session("unused").environment()

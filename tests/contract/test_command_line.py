@@ -1,4 +1,4 @@
-"""All commands use one word for one thing, and name only options that they have."""
+"""The CLI uses consistent option names, and its help and hints mention only existing options."""
 
 from __future__ import annotations
 
@@ -28,40 +28,50 @@ OPTION = r"(?<![\w-])--[a-z][a-z0-9-]*"
 
 @cache
 def options_of(name: str) -> set[str]:
-    """Return the options that the help of a command shows, or that of those in a group."""
-    own = (one for other, one in VISIBLE_PARAMETERS if f"{other} ".startswith(f"{name} "))
-    return {"--help"}.union(*(one.opts + one.secondary_opts for one in own))
+    """Return the options shown in the help of a command, or of all commands in a group."""
+    params = (
+        param
+        for command_name, param in VISIBLE_PARAMETERS
+        if f"{command_name} ".startswith(f"{name} ")
+    )
+    return {"--help"}.union(*(param.opts + param.secondary_opts for param in params))
 
 
-def parsed(name: str, *words: str) -> dict[str, object]:
+def parse_params(name: str, *argv: str) -> dict[str, object]:
+    """Parse a command's arguments without running it, and return its parameters."""
     with click.Context(main) as root:
-        return COMMANDS[name].make_context(name, list(words), root).params
+        return COMMANDS[name].make_context(name, list(argv), root).params
 
 
-def b2ct(*words: str) -> str:
-    return CliRunner().invoke(main, words, terminal_width=78).output
+def b2ct_output(*argv: str) -> str:
+    """Run b2ct with these arguments and return its output."""
+    return CliRunner().invoke(main, argv, terminal_width=78).output
 
 
-def test_the_help_has_the_groups() -> None:
-    parts = b2ct("--help").split("\n\n")[-len(GROUPS) :]
-    shown = {one.split(":")[0].lower(): tuple(re.findall(r"(?m)^  (\S+)", one)) for one in parts}
-    assert shown == GROUPS
+def test_main_help_lists_commands_in_their_groups() -> None:
+    sections = b2ct_output("--help").split("\n\n")[-len(GROUPS) :]
+    commands_by_group = {
+        section.split(":")[0].lower(): tuple(re.findall(r"(?m)^  (\S+)", section))
+        for section in sections
+    }
+    assert commands_by_group == GROUPS
 
 
-def test_no_description_is_cut_off() -> None:
+def test_command_list_shows_first_help_sentence_untruncated() -> None:
     for name, command in COMMANDS.items():
         sentence = re.split(r"(?<=\.) ", " ".join(command.help.split()))[0]
-        listed = help_of(name.rpartition(" ")[0])
-        assert sentence.replace(" ", "") in "".join(listed.split()), name
+        parent_help = help_of(name.rpartition(" ")[0])
+        assert sentence.replace(" ", "") in "".join(parent_help.split()), name
 
 
 @cache
 def help_of(name: str) -> str:
-    return b2ct(*name.split(), "--help")
+    return b2ct_output(*name.split(), "--help")
 
 
-#: Other words for the same things, and the commands in which one means something else.
-OTHER_WORDS = {
+#: Patterns for synonyms of the standard options, each with the commands that use such an option in
+#: another sense.
+SYNONYM_OPTIONS = {
     r"--(limit|nodes?|hosts?)": {"discover"},
     r"--(lost|without|dead|down|off|.*-are-off)": {"evacuate"},
     r"--(yes|confirm|replace|reinstall|overwrite|really)": {"new", "discover"},
@@ -70,32 +80,40 @@ OTHER_WORDS = {
 }
 
 
-@pytest.mark.parametrize("words", OTHER_WORDS)
-def test_one_word_for_one_thing(words: str) -> None:
-    users = {
-        name for name, one in VISIBLE_PARAMETERS if any(re.fullmatch(words, it) for it in one.opts)
+@pytest.mark.parametrize("pattern", SYNONYM_OPTIONS)
+def test_no_command_uses_a_synonym_of_a_standard_option(pattern: str) -> None:
+    command_names = {
+        name
+        for name, param in VISIBLE_PARAMETERS
+        if any(re.fullmatch(pattern, option) for option in param.opts)
     }
-    assert users == OTHER_WORDS[words]
+    assert command_names == SYNONYM_OPTIONS[pattern]
 
 
-def test_nodes_are_arguments_and_a_list_is_called_list() -> None:
-    options = {
-        one.opts[-1]
-        for _, one in VISIBLE_PARAMETERS
-        if one.metavar == "NODE" and "-" in one.opts[-1]
+def test_nodes_are_positional_and_listing_commands_are_named_list() -> None:
+    node_options = {
+        param.opts[-1]
+        for _, param in VISIBLE_PARAMETERS
+        if param.metavar == "NODE" and "-" in param.opts[-1]
     }
-    assert options == {"--is-off", "--to", "--like"}
-    lists = {name for name, one in COMMANDS.items() if re.match(r"List [^.]*\.", one.help)}
-    assert {name for name in lists if not name.endswith(" list")} == {"idle", "user", "database"}
+    assert node_options == {"--is-off", "--to", "--like"}
+    listing_commands = {
+        name for name, command in COMMANDS.items() if re.match(r"List [^.]*\.", command.help)
+    }
+    assert {name for name in listing_commands if not name.endswith(" list")} == {
+        "idle",
+        "user",
+        "database",
+    }
 
 
 def test_shared_options_are_declared_once() -> None:
     declared = Counter(
-        word
+        option
         for file in (ROOT / "b2ct/commands").glob("*.py")
-        # These ask questions of their own, and read --json in their own ways.
+        # These commands have their own prompts and their own handling of --json.
         if file.stem not in {"new", "discover", "schema", "verify"}
-        for word in set(
+        for option in set(
             re.findall(r'click\.(?:option|argument)\([^)]*?"(--[\w-]+|nodes?)"', file.read_text())
         )
     )
@@ -109,35 +127,47 @@ def test_shared_options_are_declared_once() -> None:
         "nodes",
         "node",
     )
-    assert {word: declared[word] for word in shared} == dict.fromkeys(shared, 1)
+    assert {option: declared[option] for option in shared} == dict.fromkeys(shared, 1)
 
 
-def test_each_time_takes_a_unit() -> None:
-    is_time = r"How long|Give up if|SECONDS|MINUTES|--timeout"
-    times = {
-        (name, one.opts[0]): one
-        for name, one in VISIBLE_PARAMETERS
-        if re.search(is_time, f"{one.opts} {one.metavar} {getattr(one, 'help', '')}")
+def test_every_duration_option_accepts_units() -> None:
+    duration_pattern = r"How long|Give up if|SECONDS|MINUTES|--timeout"
+    duration_options = {
+        (name, param.opts[0]): param
+        for name, param in VISIBLE_PARAMETERS
+        if re.search(duration_pattern, f"{param.opts} {param.metavar} {getattr(param, 'help', '')}")
     }
-    assert [key for key, one in times.items() if not isinstance(one.type, Duration)] == []
-    in_seconds = {name for (name, _), one in times.items() if one.type("30") == 30}
-    assert in_seconds == {"vm try", "vm import", "vm export", "workers check"}
-    given = parsed("shutdown", EXAMPLE, "--grace", "10m")
-    assert (given["grace_s"], given["limit_s"]) == (600, 30 * 60)
+    assert [
+        key for key, param in duration_options.items() if not isinstance(param.type, Duration)
+    ] == []
+    default_to_seconds = {
+        name for (name, _), param in duration_options.items() if param.type("30") == 30
+    }
+    assert default_to_seconds == {"vm try", "vm import", "vm export", "workers check"}
+    params = parse_params("shutdown", EXAMPLE, "--grace", "10m")
+    assert (params["grace_s"], params["limit_s"]) == (600, 30 * 60)
 
 
-def test_how_a_time_is_written() -> None:
-    minutes = Duration("minutes", (10, 90000))
-    good = {"90s": 90, "10 min": 600, "2H": 7200, "1h30m": 5400, "1.5 hours": 5400, "1d": 86400}
-    assert {text: minutes(text) for text in good} == good
-    assert [minutes(text) for text in ("2", "0.5", "1e1")] == [120, 30, 600]
+def test_duration_parses_units_and_rejects_invalid_or_out_of_range() -> None:
+    """The default unit is minutes, and the allowed range is 10 to 90000 seconds."""
+    parse_duration = Duration("minutes", (10, 90000))
+    seconds_by_text = {
+        "90s": 90,
+        "10 min": 600,
+        "2H": 7200,
+        "1h30m": 5400,
+        "1.5 hours": 5400,
+        "1d": 86400,
+    }
+    assert {text: parse_duration(text) for text in seconds_by_text} == seconds_by_text
+    assert [parse_duration(text) for text in ("2", "0.5", "1e1")] == [120, 30, 600]
     for text in ("", "0", "-5", "0m", "nan", "m", "1:30", "1h30", "10ms", "2 months", "9s", "2d"):
         with pytest.raises(click.BadParameter, match="is not"):
-            minutes(text)
+            parse_duration(text)
 
 
-#: What a command needs after SITE, if anything.
-NEEDS = {
+#: The arguments that a command requires after SITE, if any.
+REQUIRED_ARGS = {
     "rotate": ["host-keys"],
     "node remove": ["node1"],
     "install": ["node1"],
@@ -150,72 +180,83 @@ NEEDS = {
 @pytest.mark.parametrize(
     "row", [row for row in old_names(Kind.OPTION) if row.new], ids=lambda row: row.within + row.old
 )
-def test_an_old_spelling_works_but_is_not_offered(row: OldName) -> None:
-    line = [row.within, EXAMPLE, *NEEDS.get(row.within, ())]
-    (option,) = (one for one in COMMANDS[row.within].params if row.old in one.opts)
+def test_old_option_name_still_works_but_is_hidden_from_help(row: OldName) -> None:
+    argv = [row.within, EXAMPLE, *REQUIRED_ARGS.get(row.within, ())]
+    (option,) = (param for param in COMMANDS[row.within].params if row.old in param.opts)
     values = [[]] if option.is_flag else [["77"], ["88"]][: 1 + option.multiple]
-    old, new = (
-        parsed(*line, *(word for value in values for word in (name, *value) if word != "NODE"))
+    old_params, new_params = (
+        parse_params(*argv, *(arg for value in values for arg in (name, *value) if arg != "NODE"))
         for name in (row.old, row.new)
     )
-    assert old == new != parsed(*line)
+    assert old_params == new_params != parse_params(*argv)
     assert row.old not in re.findall(OPTION, help_of(row.within))
 
 
-def test_nodes_in_the_old_and_the_new_way_are_not_mixed() -> None:
-    assert parsed("deploy", EXAMPLE, "--limit", "a", "--limit", "b")["nodes"] == ("b",)
-    assert parsed("deploy", EXAMPLE, "--limit", "")["nodes"] == ()
-    assert parsed("rotate", EXAMPLE, "host-keys", "--node", "")["nodes"] == ("",)
+def test_old_node_options_work_but_not_with_positional_nodes() -> None:
+    assert parse_params("deploy", EXAMPLE, "--limit", "a", "--limit", "b")["nodes"] == ("b",)
+    assert parse_params("deploy", EXAMPLE, "--limit", "")["nodes"] == ()
+    assert parse_params("rotate", EXAMPLE, "host-keys", "--node", "")["nodes"] == ("",)
     with pytest.raises(click.UsageError, match="either NODE or --limit"):
-        parsed("deploy", EXAMPLE, "a", "--limit", "b")
+        parse_params("deploy", EXAMPLE, "a", "--limit", "b")
 
 
-def test_no_mistyped_node_is_passed_over() -> None:
+def test_host_pattern_joins_nodes_and_rejects_unknown_names() -> None:
     site = load_site(Path(EXAMPLE))
     assert host_pattern(site, ()) is None
     assert host_pattern(site, ["all:!node2"]) == "all:!node2"
-    words = ["cache1", "control", "hypervisor[0:1]:!node2"]
-    assert host_pattern(site, words) == "cache1,control,hypervisor[0:1],!node2"
-    for wrong in (["node1", "nod2"], [""]):
+    patterns = ["cache1", "control", "hypervisor[0:1]:!node2"]
+    assert host_pattern(site, patterns) == "cache1,control,hypervisor[0:1],!node2"
+    for bad_patterns in (["node1", "nod2"], [""]):
         with pytest.raises(B2ctError, match="unknown node or group"):
-            host_pattern(site, wrong)
+            host_pattern(site, bad_patterns)
 
 
-def test_a_stage_without_its_option_gets_a_note(capsys: pytest.CaptureFixture) -> None:
+def test_group_named_like_a_stage_prints_hint_about_stage_option(
+    capsys: pytest.CaptureFixture,
+) -> None:
     site = load_site(Path(EXAMPLE))
     assert (host_pattern(site, ["cache"]), capsys.readouterr().err) == ("cache", "")
     assert host_pattern(site, ["cache"], ["network"]) == "cache"
     assert "write --stage cache" in capsys.readouterr().err
 
 
-def test_a_site_may_be_called_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def meant(*words: str) -> tuple[str, str]:
+def test_backup_tells_site_named_list_from_list_subcommand(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def resolve(*argv: str) -> tuple[str, str]:
+        """Return the command and the site name that `b2ct backup ARGV` resolves to."""
         with click.Context(main) as root:
-            context = COMMANDS["backup"].make_context("backup", list(words), root)
+            context = COMMANDS["backup"].make_context("backup", list(argv), root)
         return context.info_name, context.params["site"].name
 
     monkeypatch.chdir(tmp_path)
-    assert "backup list [OPTIONS] SITE" in b2ct("backup", "list")
+    assert "backup list [OPTIONS] SITE" in b2ct_output("backup", "list")
     (tmp_path / "inventories/list").mkdir(parents=True)
-    assert meant("list") == meant("list", "-u", "ada", "--init") == ("backup", "list")
-    assert meant("list", "--json", "list") == ("backup list", "list")
-    assert meant("torino", "--prune") == ("backup", "torino")
+    assert resolve("list") == resolve("list", "-u", "ada", "--init") == ("backup", "list")
+    assert resolve("list", "--json", "list") == ("backup list", "list")
+    assert resolve("torino", "--prune") == ("backup", "torino")
 
 
-def test_json_of_verify_leaves_the_site_alone() -> None:
-    def taken(*words: str) -> tuple[str, ...]:
-        given = parsed("verify", *words)
-        return str(given["site"]), str(given["json_file"]), *given["nodes"]
+def test_verify_json_option_does_not_consume_site_argument() -> None:
+    def parse_verify(*argv: str) -> tuple[str, ...]:
+        """Return the site, the JSON file and the nodes that `b2ct verify` parses."""
+        params = parse_params("verify", *argv)
+        return str(params["site"]), str(params["json_file"]), *params["nodes"]
 
-    assert taken("--json", EXAMPLE) == taken(EXAMPLE, "--json") == (EXAMPLE, "-")
-    assert taken("--json", EXAMPLE, "node1") == (EXAMPLE, "-", "node1")
-    assert taken("--json", "a", EXAMPLE) == taken(EXAMPLE, "--json", "a") == (EXAMPLE, "a")
-    assert "inventories/nowhere does not exist" in b2ct("verify", "--json", "nowhere")
+    assert parse_verify("--json", EXAMPLE) == parse_verify(EXAMPLE, "--json") == (EXAMPLE, "-")
+    assert parse_verify("--json", EXAMPLE, "node1") == (EXAMPLE, "-", "node1")
+    assert (
+        parse_verify("--json", "a", EXAMPLE)
+        == parse_verify(EXAMPLE, "--json", "a")
+        == (EXAMPLE, "a")
+    )
+    assert "inventories/nowhere does not exist" in b2ct_output("verify", "--json", "nowhere")
 
 
-MOVING = "node drain, node resume, node remove, evacuate, update"
-MEDIA = "usb image, iso build"
-#: Modules whose hints name options without a command, and all commands that can show these hints.
+MIGRATING_COMMANDS = "node drain, node resume, node remove, evacuate, update"
+MEDIA_COMMANDS = "usb image, iso build"
+#: Modules whose hints mention options without a command, each with all commands that can show those
+#: hints.
 SHOWN_BY = {
     "b2ct/board/": "install",
     "b2ct/opennebula/workers/access.py": "workers handover, workers probe",
@@ -224,7 +265,7 @@ SHOWN_BY = {
     "b2ct/opennebula/desktop/importing.py": "vm import",
     "b2ct/opennebula/desktop/transfer.py": "vm import, vm export",
     "b2ct/opennebula/images.py": "deploy",
-    "b2ct/opennebula/machines/placement.py": MOVING,
+    "b2ct/opennebula/machines/placement.py": MIGRATING_COMMANDS,
     "b2ct/commands/_image.py": "image build",
     "b2ct/deploy/receipts.py": "plan, deploy",
     "b2ct/verify/formats.py": "verify",
@@ -245,7 +286,7 @@ SHOWN_BY = {
     "b2ct/maintain/switching/startup.py": "startup",
     "b2ct/maintain/updates/update.py": "update",
     "b2ct/media/debian.py": "usb image",
-    "b2ct/media/": MEDIA,
+    "b2ct/media/": MEDIA_COMMANDS,
     "b2ct/new/": "new",
     "b2ct/maintain/backups/dumps.py": "restore, database restore",
     "b2ct/support/": "support-bundle",
@@ -255,76 +296,110 @@ SHOWN_BY = {
     "b2ct/vendor/resolve.py": "base add",
     "b2ct/vendor/signature.py": "base fetch, base add",
     "iso_builder/fat/geometry.py": "usb image",
-    "iso_builder/layouts.py": MEDIA,
+    "iso_builder/layouts.py": MEDIA_COMMANDS,
 }
-#: Their hints are about the lines of a kickstart.
-OF_KICKSTARTS = "b2ct/render/"
-_CUES = "add|with|without|give|use|or|and|out|leave|name an?|as|but|[;:]"
+#: Hints in these modules mention kickstart options, not options of b2ct.
+KICKSTART_MODULES = "b2ct/render/"
+_OPTION_CUES = "add|with|without|give|use|or|and|out|leave|name an?|as|but|[;:]"
 
 
-def named(text: str) -> Iterator[tuple[str, str]]:
-    """Iterate over the options of b2ct in a text, each with its command if that is named."""
-    call = r"b2ct ([a-z-]+)( [a-z-]+)?((?: (?!and |or |with |to |is )[^\s,;:`)]+)*)"
-    for first, second, rest in re.findall(call, text):
-        if name := next((one for one in (first + second, first) if one in COMMANDS), ""):
-            yield from ((name, one) for one in re.findall(OPTION, f"{second} {rest}"))
-    bare = rf"(?:^(?=\S+ (?:is|says|names) )|(?i:(?<![a-z-])(?:{_CUES})|[;:]) )({OPTION})"
-    yield from (("", one) for one in re.findall(bare, re.sub(call, "", text)))
-
-
-def texts_of(file: Path) -> Iterator[str]:
-    """Iterate over the texts of a module but for its docstrings, with X for each inserted value."""
-    nodes = list(ast.walk(ast.parse(file.read_text())))
-    skipped = {id(one.value) for one in nodes if isinstance(one, ast.Expr)}
-    skipped |= {id(part) for one in nodes if isinstance(one, ast.JoinedStr) for part in one.values}
-    for one in nodes:
-        if isinstance(one, ast.JoinedStr):
-            yield "".join(it.value if isinstance(it, ast.Constant) else "X" for it in one.values)
-        elif (
-            isinstance(one, ast.Constant) and isinstance(one.value, str) and id(one) not in skipped
+def mentioned_options(text: str) -> Iterator[tuple[str, str]]:
+    """Yield (command, option) for each b2ct option in a text; the command may be empty."""
+    call_pattern = r"b2ct ([a-z-]+)( [a-z-]+)?((?: (?!and |or |with |to |is )[^\s,;:`)]+)*)"
+    for first, second, arguments in re.findall(call_pattern, text):
+        if command_name := next(
+            (candidate for candidate in (first + second, first) if candidate in COMMANDS), ""
         ):
-            yield one.value
+            yield from (
+                (command_name, option) for option in re.findall(OPTION, f"{second} {arguments}")
+            )
+    bare_option_pattern = (
+        rf"(?:^(?=\S+ (?:is|says|names) )|(?i:(?<![a-z-])(?:{_OPTION_CUES})|[;:]) )({OPTION})"
+    )
+    yield from (
+        ("", option) for option in re.findall(bare_option_pattern, re.sub(call_pattern, "", text))
+    )
 
 
-def test_a_help_names_only_options_that_its_command_has() -> None:
-    wrong = [
-        f"{name}: {other} {option}"
+def string_literals(file: Path) -> Iterator[str]:
+    """Yield a module's strings except docstrings, with X for each f-string placeholder."""
+    nodes = list(ast.walk(ast.parse(file.read_text())))
+    skipped = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    skipped |= {
+        id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values
+    }
+    for node in nodes:
+        if isinstance(node, ast.JoinedStr):
+            yield "".join(
+                part.value if isinstance(part, ast.Constant) else "X" for part in node.values
+            )
+        elif (
+            isinstance(node, ast.Constant)
+            and isinstance(node.value, str)
+            and id(node) not in skipped
+        ):
+            yield node.value
+
+
+def test_help_mentions_only_options_that_the_command_has() -> None:
+    problems = [
+        f"{name}: {named_command} {option}"
         for name, command in COMMANDS.items()
-        for text in (command.help, *(getattr(one, "help", "") or "" for one in command.params))
-        for part in re.split(r"\n\n|\n(?=\s+b2ct )", text)
-        for other, option in named(" ".join(part.split()))
-        if option not in options_of(other or name)
+        for text in (command.help, *(getattr(param, "help", "") or "" for param in command.params))
+        for paragraph in re.split(r"\n\n|\n(?=\s+b2ct )", text)
+        for named_command, option in mentioned_options(" ".join(paragraph.split()))
+        if option not in options_of(named_command or name)
     ]
-    assert wrong == []
+    assert problems == []
 
 
-def test_a_hint_names_only_options_that_its_command_has() -> None:
-    wrong = []
+def test_error_hints_mention_only_options_that_the_command_has() -> None:
+    problems = []
     count = 0
     for file in (*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("iso_builder/**/*.py")):
         path = str(file.relative_to(ROOT))
-        if not re.search(OPTION, file.read_text()) or path.startswith(OF_KICKSTARTS):
+        if not re.search(OPTION, file.read_text()) or path.startswith(KICKSTART_MODULES):
             continue
-        users = next((names for top, names in SHOWN_BY.items() if path.startswith(top)), "")
-        if file.parent.name == "commands" and not users:
-            users = {"_work": MOVING, "_media": MEDIA}.get(file.stem, file.stem.replace("_", "-"))
-        for name, option in (one for text in texts_of(file) for one in named(text)):
+        showing_commands = next(
+            (names for prefix, names in SHOWN_BY.items() if path.startswith(prefix)), ""
+        )
+        if file.parent.name == "commands" and not showing_commands:
+            showing_commands = {"_work": MIGRATING_COMMANDS, "_media": MEDIA_COMMANDS}.get(
+                file.stem, file.stem.replace("_", "-")
+            )
+        for name, option in (
+            mention for text in string_literals(file) for mention in mentioned_options(text)
+        ):
             count += 1
-            lacking = [one for one in (name or users).split(", ") if option not in options_of(one)]
-            wrong += [f"{path}: {one or 'see SHOWN_BY'}: {option}" for one in lacking]
-    assert wrong == []
+            lacking = [
+                command
+                for command in (name or showing_commands).split(", ")
+                if option not in options_of(command)
+            ]
+            problems += [f"{path}: {command or 'see SHOWN_BY'}: {option}" for command in lacking]
+    assert problems == []
     assert count > 100
 
 
 def test_roles_and_installers_name_only_options_that_exist() -> None:
     files = (*ROOT.glob("roles/**/*.yml"), *ROOT.glob("kickstart_templates/**/*.sh"))
     lines = (line for file in files for line in file.read_text().splitlines() if "b2ct " in line)
-    found = [(name, option) for line in lines for name, option in named(line.replace('"', ";"))]
-    assert found
-    assert [(name, one) for name, one in found if name and one not in options_of(name)] == []
+    mentions = [
+        (name, option)
+        for line in lines
+        for name, option in mentioned_options(line.replace('"', ";"))
+    ]
+    assert mentions
+    assert [
+        (name, option) for name, option in mentions if name and option not in options_of(name)
+    ] == []
 
 
-def test_options_are_found_in_texts() -> None:
+def test_mentioned_options_finds_b2ct_options_and_ignores_others() -> None:
     text = "name another mirror with --mirror URL, or: b2ct usb image X --all --mirror; ls --all"
-    assert {*named(text)} == {("", "--mirror"), ("usb image", "--all"), ("usb image", "--mirror")}
+    assert {*mentioned_options(text)} == {
+        ("", "--mirror"),
+        ("usb image", "--all"),
+        ("usb image", "--mirror"),
+    }
     assert "--mirror" in options_of("image") - options_of("usb image")

@@ -30,6 +30,6 @@ def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path)
     assert all(hasattr(datastore_stages, f"test_{stage}") for stage in variant.stages)
 
 
-def test_the_how_to_has_the_commands_that_the_stages_follow():
-    starts = re.findall(r'documented\("(.+?)"\)', inspect.getsource(datastore_stages))
-    assert starts and all(map(datastore_stages.documented, starts))
+def test_guide_contains_every_command_that_datastore_stages_run():
+    command_prefixes = re.findall(r'documented\("(.+?)"\)', inspect.getsource(datastore_stages))
+    assert command_prefixes and all(map(datastore_stages.documented_command, command_prefixes))

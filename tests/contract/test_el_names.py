@@ -1,4 +1,4 @@
-"""Every name of Enterprise Linux that the project uses is in b2ct/check/data/el.txt."""
+"""Every EL package, unit and SELinux name that b2ct uses is in b2ct/check/data/el.txt."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.support.ansible.templates import evaluate
 from tests.support.installers.cases import rendered_kickstart
 
 ROOT = Path(__file__).parents[2]
-#: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
+#: Roles that never run on EL nodes: `b2ct check` rejects Heartbeat and the Slurm controller there.
 DEBIAN_ROLES = {"batch", "grid", "heartbeat", "pair_heartbeat", "workers_vpn"}
 #: Units that only Debian has, or that only Debian's roles use.
 DEBIAN_UNITS = {
@@ -30,12 +30,12 @@ DEBIAN_UNITS = {
     "arc-arex", "arc-arex-ws", "ssh",
     "systemd-networkd",
 }  # fmt: skip
-#: What the site of the golden kickstarts asks for itself.
+#: Extra packages requested by the site from which the golden kickstarts are rendered.
 SITE_PACKAGES = {"tcpdump"}
-#: Variables that hold names of packages.
-HOLDS_PACKAGES = re.compile(r"(packages|tools|ping)$")
-#: Repositories besides the distribution's own: the role writes the repository's file, or the site
-#: names it in install.repositories.
+#: Matches the names of variables that hold package names.
+PACKAGE_VARIABLE = re.compile(r"(packages|tools|ping)$")
+#: Third-party repositories by role. Either the role writes the repository file, or the site lists
+#: the repository in install.repositories.
 OWN_REPOSITORIES = {
     "ceph_client": {"Ceph"},
     "cvmfs_client": {"CernVM"},
@@ -46,10 +46,10 @@ OWN_REPOSITORIES = {
     "opennebula_node": {"OpenNebula"},
     "squid": {"Frontier"},
 }
-#: How EL's repositories are called, in small letters and without the hyphen of some rebuilds.
-IDS = {"highavailability": "HighAvailability", "resilientstorage": "ResilientStorage"}
-#: What a release lacks, and the rule of `b2ct check` that tells of it.
-TOLD = {
+#: EL repository names by ID. The ID is in lower case, without the hyphen that some rebuilds use.
+REPOSITORY_NAMES = {"highavailability": "HighAvailability", "resilientstorage": "ResilientStorage"}
+#: Packages that some release lacks, each with the `b2ct check` rule that reports this.
+RULE_BY_MISSING_PACKAGE = {
     "dlm": san.check_driver,
     "gfs2-utils": san.check_driver,
     "wireguard-tools": vpn.check_vpn_nodes,
@@ -61,154 +61,167 @@ TOLD = {
 }
 
 
-def variables(role: str, major: int) -> dict[str, Any]:
-    """Return what a role's vars say on a release, as its tasks load them."""
+def role_variables(role: str, major: int) -> dict[str, Any]:
+    """Return a role's vars on an EL release, merged in the order that its tasks load them."""
     folder = ROOT / "roles" / role / "vars"
-    own = folder / f"RedHat_{major}.yml"
-    found: dict[str, Any] = {}
-    for file in (folder / "main.yml", own if own.exists() else folder / "RedHat.yml"):
+    release_file = folder / f"RedHat_{major}.yml"
+    merged: dict[str, Any] = {}
+    for file in (
+        folder / "main.yml",
+        release_file if release_file.exists() else folder / "RedHat.yml",
+    ):
         if file.exists():
-            found |= yaml.safe_load(file.read_text()) or {}
-    return found
+            merged |= yaml.safe_load(file.read_text()) or {}
+    return merged
 
 
-def named(value: Any, major: int, *, packages: bool = False) -> Iterator[str]:
+def package_names(value: Any, major: int, *, in_package_list: bool = False) -> Iterator[str]:
     """Yield the names of packages in a role's variables."""
     if isinstance(value, Mapping):
-        for key, inner in value.items():
-            other = re.fullmatch(r"(RedHat|Debian) (\d+)", str(key))
-            if not other or other.groups() == ("RedHat", str(major)):
-                holds = packages or bool(HOLDS_PACKAGES.search(str(key)))
-                yield from named(inner, major, packages=holds)
+        for key, child in value.items():
+            release_key = re.fullmatch(r"(RedHat|Debian) (\d+)", str(key))
+            if not release_key or release_key.groups() == ("RedHat", str(major)):
+                holds_packages = in_package_list or bool(PACKAGE_VARIABLE.search(str(key)))
+                yield from package_names(child, major, in_package_list=holds_packages)
     elif isinstance(value, list):
-        for inner in value:
-            yield from named(inner, major, packages=packages)
-    elif packages and "{{" in str(value):
+        for child in value:
+            yield from package_names(child, major, in_package_list=in_package_list)
+    elif in_package_list and "{{" in str(value):
         yield from re.findall(r"'([a-z][\w.+-]+)'", value)
-    elif packages:
+    elif in_package_list:
         yield str(value)
 
 
-def tasks(role: str) -> Iterator[dict[str, Any]]:
+def role_tasks(role: str) -> Iterator[dict[str, Any]]:
     """Yield every task of a role, those in blocks too."""
 
-    def inside(items: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    def flatten(items: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
         for task in items:
             yield task
-            yield from inside(task.get("block", []))
+            yield from flatten(task.get("block", []))
 
     for file in sorted((ROOT / "roles" / role / "tasks").rglob("*.yml")):
-        yield from inside(yaml.safe_load(file.read_text()) or [])
+        yield from flatten(yaml.safe_load(file.read_text()) or [])
 
 
-def installed(role: str, major: int) -> set[str]:
+def installed_packages(role: str, major: int) -> set[str]:
     """Return the packages that a role may install on a release."""
     if role == "fence":
         return fence_packages(major)
-    found = set(named(variables(role, major), major))
-    for task in tasks(role):
+    packages = set(package_names(role_variables(role, major), major))
+    for task in role_tasks(role):
         name = (task.get("b2ct.cloud.package") or task.get("ansible.builtin.dnf") or {}).get("name")
         if isinstance(name, list):
-            found.update(name)
+            packages.update(name)
         elif "{{" not in (name or "{{"):
-            found.add(name)
-        elif name not in (None, "{{ base_packages }}", "{{ jail_packages }}"):  # the site's own
+            packages.add(name)
+        elif name not in (None, "{{ base_packages }}", "{{ jail_packages }}"):  # chosen by the site
             assert re.search(
                 r"\b__\w*(packages|tools|ping|packages_to_install)\b|__squid_chosen.packages", name
             ), f"{role} installs {name}, and nobody collects that"
-    return found
+    return packages
 
 
 def fence_packages(major: int) -> set[str]:
-    """Return the packages that the role ``fence`` installs for all agents that switch machines."""
-    given = variables("fence", major) | {
+    """Return the packages that the ``fence`` role installs for all power fencing agents."""
+    fence_vars = role_variables("fence", major) | {
         "__fence_missing": sorted(FENCE_AGENTS - AGENTS_WITHOUT_POWER_OFF.keys())
     }
-    return set(evaluate("{{ __fence_packages }}", given))
+    return set(evaluate("{{ __fence_packages }}", fence_vars))
 
 
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.name not in DEBIAN_ROLES)
 
 
 @pytest.mark.parametrize("major", EL_MAJORS)
-def test_packages_of_the_roles_are_known(major: int) -> None:
-    wrong = []
+def test_role_packages_exist_in_an_enabled_el_repository(major: int) -> None:
+    problems = []
     for role in ROLES:
-        given = variables(role, major).get(f"__{role}_repositories", [])
-        enabled = {IDS.get(name.replace("-", "")) for name in given}
-        # The disks of a SAN are those of a cluster, whose role has enabled its repositories.
+        repository_ids = role_variables(role, major).get(f"__{role}_repositories", [])
+        enabled = {REPOSITORY_NAMES.get(name.replace("-", "")) for name in repository_ids}
+        # The san role runs only on cluster nodes, where the cluster role has enabled this
+        # repository.
         enabled |= {"ResilientStorage"} if role == "san" else set()
         enabled |= OWN_REPOSITORIES.get(role, set()) | {"BaseOS", "AppStream", "extras"}
-        for package in sorted(installed(role, major)):
+        for package in sorted(installed_packages(role, major)):
             if package not in el_facts("package"):
-                wrong.append(f"{role}: nobody knows whether EL {major} has {package}")
+                problems.append(f"{role}: nobody knows whether EL {major} has {package}")
                 continue
-            found = package_repository(package, major)
-            if found is None and package not in TOLD:
-                wrong.append(f"{role}: EL {major} lacks {package}, and `b2ct check` says nothing")
-            elif found is not None and found not in enabled:
-                wrong.append(f"{role}: {package} is in {found}, which is not enabled on EL {major}")
-    assert wrong == []
+            repo = package_repository(package, major)
+            if repo is None and package not in RULE_BY_MISSING_PACKAGE:
+                problems.append(
+                    f"{role}: EL {major} lacks {package}, and `b2ct check` says nothing"
+                )
+            elif repo is not None and repo not in enabled:
+                problems.append(
+                    f"{role}: {package} is in {repo}, which is not enabled on EL {major}"
+                )
+    assert problems == []
 
 
-def test_what_a_release_lacks_is_told_by_a_rule_that_runs() -> None:
-    assert set(TOLD.values()) <= set(RULES)
+def test_rules_that_report_missing_packages_are_registered() -> None:
+    assert set(RULE_BY_MISSING_PACKAGE.values()) <= set(RULES)
 
 
 @pytest.mark.parametrize("major", EL_MAJORS)
-def test_names_of_the_kickstarts_are_known(major: int) -> None:
+def test_kickstart_packages_units_and_firewall_services_exist_on_el(major: int) -> None:
     texts = {kind: rendered_kickstart(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
     for file in ROOT.glob(f"tests/golden/kickstart-worker/*-{major}-*.ks"):
         texts["worker"] = file.read_text()
     for kind, text in texts.items():
         section = re.search(r"^%packages.*?\n(.*?)^%end", text, re.M | re.S)[1]
-        # The kickstart of a whole site includes what %pre chooses from the others' names.
+        # A site-wide kickstart only includes packages that %pre picks from those of the other
+        # kickstarts.
         names = {name.replace("@^", "@") for name in re.findall(r"^[@\w]\S*", section, re.M)}
-        wrong = [
+        unavailable = [
             name
             for name in names - SITE_PACKAGES
             if name not in el_facts("package")
             or package_repository(name, major) not in {"BaseOS", "AppStream"}
         ]
-        assert wrong == [], kind
+        assert unavailable == [], kind
         (units,) = re.findall(r"^services --enabled=(\S+)", text, re.M)
         assert set(units.split(",")) <= set(el_facts("unit"))
         services = re.findall(r"service=(\S+)", re.search(r"^firewall .*", text, re.M)[0])
         assert set(services) <= set(el_facts("firewall"))
 
 
-def test_units_of_the_checks_and_roles_are_known() -> None:
-    found: set[str] = set()
+def test_systemd_units_in_checks_and_roles_exist_on_el() -> None:
+    used_units: set[str] = set()
     for file in (ROOT / "b2ct/verify/checks").glob("test_*.py"):
         text = file.read_text()
         units = re.search(r"^UNITS = (\(.*?\))$", text, re.M | re.S)
-        found |= set(ast.literal_eval(units[1])) if units else set()
-        found |= set(re.findall(r'\.service\("([^"{]+)"\)', text))
+        used_units |= set(ast.literal_eval(units[1])) if units else set()
+        used_units |= set(re.findall(r'\.service\("([^"{]+)"\)', text))
     for role in ROLES:
         for major in EL_MAJORS:
-            text = str(variables(role, major))
-            found |= set(re.findall(r"[\w@-]+\.(?:service|socket|timer)\b", text))
-        for task in tasks(role):
+            text = str(role_variables(role, major))
+            used_units |= set(re.findall(r"[\w@-]+\.(?:service|socket|timer)\b", text))
+        for task in role_tasks(role):
             name = (task.get("ansible.builtin.systemd_service") or {}).get("name") or "{{"
-            found |= set() if "{{" in name else {name}
-    own = {
+            used_units |= set() if "{{" in name else {name}
+    b2ct_units = {
         file.name.partition(".")[0]
         for file in (ROOT / "roles").glob("*/templates/etc/systemd/system/*.j2")
     }
-    plain = {re.sub(r"\.(service|socket|timer)$", "", name) for name in found} - own - DEBIAN_UNITS
+    distro_units = (
+        {re.sub(r"\.(service|socket|timer)$", "", name) for name in used_units}
+        - b2ct_units
+        - DEBIAN_UNITS
+    )
     units = el_facts("unit")
-    assert {name for name in plain if not name.startswith("b2ct-")} - set(units) == set()
+    assert {name for name in distro_units if not name.startswith("b2ct-")} - set(units) == set()
     assert {package for (package,) in units.values()} <= set(el_facts("package"))
 
 
-def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
-    asked = {
+def test_roles_use_expected_selinux_options_booleans_and_types() -> None:
+    selinux_tasks = {
         f"{role} {' '.join(task['b2ct.cloud.selinux'])}": task["b2ct.cloud.selinux"]
         for role in ROLES
-        for task in tasks(role)
+        for task in role_tasks(role)
         if "b2ct.cloud.selinux" in task
     }
-    assert set(asked) == {
+    assert set(selinux_tasks) == {
         "cluster policies",
         "drbd policies",
         "lvs booleans",
@@ -222,17 +235,26 @@ def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
         "rocci ports policies",
         "san folders",
     }
-    booleans = set(re.findall(r"'(\w+)'", " ".join(str(o.get("booleans")) for o in asked.values())))
-    texts = [str(one.get(kind, "")) for one in asked.values() for kind in ("ports", "folders")]
+    booleans = set(
+        re.findall(
+            r"'(\w+)'", " ".join(str(options.get("booleans")) for options in selinux_tasks.values())
+        )
+    )
+    texts = [
+        str(options.get(kind, ""))
+        for options in selinux_tasks.values()
+        for kind in ("ports", "folders")
+    ]
     texts += [
-        re.sub(r"(?m)^;.*", "", f.read_text()) for f in (ROOT / "roles").glob("*/files/*.cil")
+        re.sub(r"(?m)^;.*", "", file.read_text()) for file in (ROOT / "roles").glob("*/files/*.cil")
     ]
     types = {name for text in texts for name in re.findall(r"\b(?!b2ct_)\w+_t\b", text)}
     assert (booleans, types) == (set(el_facts("boolean")), set(el_facts("type")))
 
 
-def test_each_fact_has_its_source() -> None:
+def test_each_package_fact_cites_a_listed_source() -> None:
+    """A package's row has one repository per EL release, then one source per release."""
     rows = el_facts("package").values()
     assert {len(row) for row in rows} == {2 * len(EL_MAJORS)}
-    used = {source for row in rows for source in row[len(EL_MAJORS) :]}
-    assert used | {"policy"} == set(el_facts("source"))
+    cited_sources = {source for row in rows for source in row[len(EL_MAJORS) :]}
+    assert cited_sources | {"policy"} == set(el_facts("source"))

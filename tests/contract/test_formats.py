@@ -30,6 +30,7 @@ pytestmark = pytest.mark.integration
 
 
 def assert_pinned(name: str, outputs: dict[str, list[Any]]) -> None:
+    """Assert that the outputs have exactly the keys pinned in tests/releases/NAME.txt."""
     pinned = set((HERE / f"{name}.txt").read_text().splitlines())
     current = set(pin_text(outputs).splitlines())
     assert sorted(pinned - current) == [], "programs and stored files use these keys: keep them"
@@ -71,6 +72,7 @@ def assert_values_kept(original: Any, rewritten: Any) -> None:
 
 
 def assert_round_trip(record_type: Any, original: Any) -> None:
+    """Assert that loading JSON as ``record_type`` and dumping it again loses no value."""
     adapter = TypeAdapter(record_type)
     assert_values_kept(original, json.loads(adapter.dump_json(adapter.validate_python(original))))
 

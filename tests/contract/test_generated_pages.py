@@ -15,35 +15,36 @@ ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = ROOT / "docs" / "reference"
 
 
-def tool(name: str) -> dict[str, Any]:
+def load_tool(name: str) -> dict[str, Any]:
+    """Load a script from tools/ and return its globals."""
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(ROOT / "tools")
         return runpy.run_path(str(ROOT / "tools" / name))
 
 
-def test_the_reference_of_the_site_file_is_up_to_date() -> None:
-    text = tool("site-reference")["Reference"]().text()
+def test_site_yml_reference_is_up_to_date() -> None:
+    text = load_tool("site-reference")["Reference"]().text()
     assert (REFERENCE / "site.md").read_text() == text, "run: make docs"
 
 
-def test_a_setting_links_to_its_own_section_or_says_that_it_is_like_another() -> None:
-    """The disks of SBD have the settings of the SAN's LUNs, but have nothing to do with them."""
+def test_link_to_another_settings_section_is_marked_with_like() -> None:
+    """For example, SBD disks take the same settings as SAN LUNs, but are unrelated to them."""
     text = (REFERENCE / "site.md").read_text()
     assert "| `luns` | by name: [san.luns.NAME](#sanlunsname) |" in text
     assert "| `disk` | like [hardware.NAME.disk](#hardwarenamedisk) |" in text
     for section in re.split(r"(?m)^##+ ", text)[1:]:
         heading = section.partition("\n")[0]
-        link = r"(?m)^\| `(\w+)` \|[^|]*(?<!like) \[([\w.]+)\]\(#(?!releases)"
-        for key, target in re.findall(link, section):
+        unmarked_link = r"(?m)^\| `(\w+)` \|[^|]*(?<!like) \[([\w.]+)\]\(#(?!releases)"
+        for key, target in re.findall(unmarked_link, section):
             assert target.removesuffix(".NAME") == f"{heading}.{key}"
 
 
-def test_the_reference_of_the_commands_is_up_to_date() -> None:
-    text = tool("command-reference")["page"]()
+def test_command_reference_is_up_to_date() -> None:
+    text = load_tool("command-reference")["page"]()
     assert (REFERENCE / "commands.md").read_text() == text, "run: make docs"
 
 
-def test_every_command_is_there_and_every_option_has_help() -> None:
+def test_reference_lists_every_command_and_help_for_every_option() -> None:
     text = (REFERENCE / "commands.md").read_text()
     assert re.findall(r"(?m)^### b2ct (.*)", text) == list(COMMANDS)
     assert "\n#### b2ct usb write\n" in text
@@ -51,23 +52,23 @@ def test_every_command_is_there_and_every_option_has_help() -> None:
     assert re.findall(r"(?m)^\| `-[^`]*` \| (?:\[.*\])? \|$", text) == []
 
 
-def test_help_is_not_read_as_markdown() -> None:
-    table = tool("command-reference")["table"]
+def test_markdown_characters_in_option_help_are_escaped() -> None:
+    table = load_tool("command-reference")["table"]
     row = table([("--to [a|b]", "Such as *.iso,\n <name>, _x, a_b or `c*`.")]).splitlines()[-1]
     assert row == r"| `--to [a\|b]` | Such as \*.iso, \<name>, \_x, a_b or `c*`. |"
 
 
-def test_the_readmes_of_the_roles_are_up_to_date() -> None:
+def test_role_readmes_are_up_to_date() -> None:
     stale = [
         str(file.relative_to(ROOT))
-        for file, text in tool("role-reference")["files"]().items()
+        for file, text in load_tool("role-reference")["files"]().items()
         if not file.exists() or file.read_text() != text
     ]
     assert stale == [], "run: make docs"
 
 
-def test_a_readme_has_defaults_and_nested_keys(tmp_path: Path) -> None:
-    generator = tool("role-reference")
+def test_generated_role_readme_shows_defaults_and_nested_options(tmp_path: Path) -> None:
+    generator = load_tool("role-reference")
     files = {
         "meta/argument_specs.yml": """
 argument_specs:

@@ -1,4 +1,4 @@
-"""Who may import whom: the contracts of import-linter in pyproject.toml."""
+"""Import layering, as defined by the import-linter contracts in pyproject.toml."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
-#: A file, what is added to it, and what import-linter must say of it.
-FAULTS = [
+#: A file, the text to append to it, and the message that import-linter must then print.
+VIOLATIONS = [
     ("b2ct/inventory/groups.py", "import b2ct.image.local", "inventory.groups -> b2ct.image.local"),
     (
         "b2ct/opennebula/workers/access.py",
@@ -33,42 +33,46 @@ FAULTS = [
 
 
 def lint_imports(folder: Path) -> tuple[int, str]:
-    done = subprocess.run(
+    """Run import-linter in a folder; return its exit code and output."""
+    result = subprocess.run(
         [Path(sys.executable).with_name("lint-imports"), "--no-cache"],
         cwd=folder,
         capture_output=True,
         text=True,
         check=False,
     )
-    return done.returncode, done.stdout + done.stderr
+    return result.returncode, result.stdout + result.stderr
 
 
-def test_no_import_runs_up() -> None:
-    code, output = lint_imports(ROOT)
-    assert code == 0, output
+def test_no_module_imports_from_a_higher_layer() -> None:
+    exit_code, output = lint_imports(ROOT)
+    assert exit_code == 0, output
 
 
 @pytest.fixture(scope="module")
-def with_faults(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, str]:
+def violations_report(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, str]:
+    """Return import-linter's exit code and output for a source copy with all VIOLATIONS."""
     folder = tmp_path_factory.mktemp("faults")
     shutil.copy(ROOT / "pyproject.toml", folder)
     for package in ("b2ct", "iso_builder"):
         shutil.copytree(ROOT / package, folder / package, ignore=shutil.ignore_patterns("*.pyc"))
-    for name, text, _ in FAULTS:
+    for name, text, _ in VIOLATIONS:
         with (folder / name).open("a") as file:
             file.write(f"{text}\n")
     return lint_imports(folder)
 
 
-@pytest.mark.parametrize("words", [words for _, _, words in FAULTS])
-def test_an_import_against_the_order_fails(with_faults: tuple[int, str], words: str) -> None:
-    code, output = with_faults
-    assert code == 1
-    assert words in " ".join(output.split())
+@pytest.mark.parametrize("message", [message for _, _, message in VIOLATIONS])
+def test_import_linter_reports_injected_violation(
+    violations_report: tuple[int, str], message: str
+) -> None:
+    exit_code, output = violations_report
+    assert exit_code == 1
+    assert message in " ".join(output.split())
 
 
-def test_only_the_command_line_exits() -> None:
-    found = []
+def test_only_cli_module_calls_exit() -> None:
+    offenders = []
     for path in sorted((ROOT / "b2ct").rglob("*.py")) + sorted(
         (ROOT / "iso_builder").rglob("*.py")
     ):
@@ -82,21 +86,22 @@ def test_only_the_command_line_exits() -> None:
                 and isinstance(node.func.value, ast.Name)
                 and node.func.value.id in {"sys", "os"}
             ):
-                found.append(f"{path.relative_to(ROOT)}:{node.lineno}")
-    assert found == []
+                offenders.append(f"{path.relative_to(ROOT)}:{node.lineno}")
+    assert offenders == []
 
 
-def test_the_collection_is_imported_late() -> None:
-    """Who imports it before Ansible's loader is there hides it from Ansible: no site can be read.
+def test_ansible_collections_is_never_imported_at_module_level() -> None:
+    """Importing it before Ansible's loader hides it from Ansible, so no site can be read.
 
-    Checks of ``b2ct verify`` are imported by pytest when the hosts have been read.
+    The checks of ``b2ct verify`` are exempt: pytest imports them after the inventory is loaded.
     """
-    late = re.compile(r"ansible_collections")
-    found = [
+    collection_import = re.compile(r"ansible_collections")
+    offenders = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
         for path in sorted((ROOT / "b2ct").rglob("*.py"))
         if path.parent != ROOT / "b2ct/verify/checks"
         for node in ast.parse(path.read_text()).body
-        if isinstance(node, ast.Import | ast.ImportFrom) and late.search(ast.unparse(node))
+        if isinstance(node, ast.Import | ast.ImportFrom)
+        and collection_import.search(ast.unparse(node))
     ]
-    assert found == []
+    assert offenders == []

@@ -1,4 +1,4 @@
-"""Programs are files, where ruff, mypy, shellcheck and the test for Python 3.6 see them."""
+"""Programs live in files, not strings, so that ruff, mypy, shellcheck and vermin check them."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
 MIN_LINES = 5
-#: The strings that may stay, by file, each by its first line.
-ALLOWED = {
-    # They load the files on a node.
+#: The permitted program-like strings by file, each identified by its first line.
+ALLOWED_STRINGS = {
+    # These bootstrap the packed modules on a node.
     "plugins/module_utils/node/packing.py": ["#!{interpreter} -I", "def _load(modules):"],
     # Instructions that a person reads.
     "b2ct/opennebula/workers/handover.py": [
@@ -32,7 +32,7 @@ ALLOWED = {
     "iso_builder/bootconfig/grub2.py": ["menuentry 'value' --id valuelocal {"],
 }
 PYTHON_STATEMENTS = (ast.Import, ast.ImportFrom, ast.FunctionDef, ast.For, ast.While, ast.With)
-#: For Python that does not parse, because it is a template or a fragment.
+#: Detects Python that does not parse because it is a template or a fragment.
 PYTHON_LINE = re.compile(r"^\s*(import \w+[\w, .]*$|from [\w.]+ import |def \w+\(|print\()", re.M)
 SHELL_LINE = re.compile(
     r"^#!|; (then|do)$|^\s*(fi|done|esac)\b|\"\$[\w{(@]|\$\(|>/dev/null| && | \|\| "
@@ -41,7 +41,7 @@ SHELL_LINE = re.compile(
 )
 
 
-def strings(node: ast.AST) -> Iterator[str]:
+def string_literals(node: ast.AST) -> Iterator[str]:
     """Yield the strings below a node, without docstrings; "value" stands for a placeholder."""
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
         return
@@ -55,7 +55,7 @@ def strings(node: ast.AST) -> Iterator[str]:
         yield node.value.decode(errors="replace")
     elif not is_ansible_documentation(node):
         for child in ast.iter_child_nodes(node):
-            yield from strings(child)
+            yield from string_literals(child)
 
 
 def is_ansible_documentation(node: ast.AST) -> bool:
@@ -65,6 +65,7 @@ def is_ansible_documentation(node: ast.AST) -> bool:
 
 
 def is_python(text: str) -> bool:
+    """Return whether a text looks like a Python program, even an incomplete one."""
     try:
         tree = ast.parse(textwrap.dedent(text))
     except (SyntaxError, ValueError):
@@ -75,7 +76,7 @@ def is_python(text: str) -> bool:
 def programs_in(source: str) -> list[str]:
     """Return the first line of each program in the strings of a Python file."""
     first_lines = []
-    for text in strings(ast.parse(source)):
+    for text in string_literals(ast.parse(source)):
         lines = text.strip().splitlines()
         if len(lines) >= MIN_LINES and (is_python(text) or SHELL_LINE.search(text)):
             first_lines.append(lines[0])
@@ -84,12 +85,14 @@ def programs_in(source: str) -> list[str]:
 
 @pytest.mark.filterwarnings("ignore::SyntaxWarning", "ignore::DeprecationWarning")
 def test_the_product_has_no_program_in_a_string() -> None:
-    found = {}
+    programs_by_file = {}
     for folder in ("b2ct", "iso_builder", "plugins"):
         for file in (ROOT / folder).rglob("*.py"):
             if first_lines := programs_in(file.read_text()):
-                found[str(file.relative_to(ROOT))] = first_lines
-    assert found == ALLOWED, "move it to plugins/module_utils/node/programs/, or to a .sh file"
+                programs_by_file[str(file.relative_to(ROOT))] = first_lines
+    assert programs_by_file == ALLOWED_STRINGS, (
+        "move it to plugins/module_utils/node/programs/, or to a .sh file"
+    )
 
 
 @pytest.mark.parametrize(
@@ -102,7 +105,7 @@ def test_the_product_has_no_program_in_a_string() -> None:
         r'A = b"set -e\na\nb\nc\nd"',
     ],
 )
-def test_a_program_is_detected(source: str) -> None:
+def test_python_or_shell_program_in_a_string_is_detected(source: str) -> None:
     assert programs_in(source)
 
 
@@ -118,7 +121,7 @@ def test_docstrings_short_commands_and_configuration_are_allowed(source: str) ->
     assert not programs_in(source)
 
 
-def test_ssh_accepts_the_relay_of_a_drill_as_an_option() -> None:
+def test_ssh_accepts_drill_relay_script_as_proxy_command() -> None:
     """An escaped apostrophe in the program's text is an unbalanced quote for ssh."""
     relay = shlex.join([sys.executable, "-c", packing.script("drill_relay")])
     argv = ["ssh", "-F", "none", "-G", "-o", f"ProxyCommand={relay}", "node.invalid"]

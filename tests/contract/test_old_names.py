@@ -1,4 +1,4 @@
-"""Old names stand in one table, and each of them works."""
+"""Deprecated names are listed in a single table, and each of them still works."""
 
 from __future__ import annotations
 
@@ -25,106 +25,124 @@ from iso_builder.devices import BlockDevice
 from tests.releases.interface import check_names
 
 ROOT = Path(__file__).resolve().parents[2]
-TOOL = runpy.run_path(str(ROOT / "tools/old-names"))
-PRODUCT = ("b2ct", "iso_builder", "kickstart_templates", "playbooks", "plugins", "roles")
+OLD_NAMES_TOOL = runpy.run_path(str(ROOT / "tools/old-names"))
+PRODUCT_DIRS = ("b2ct", "iso_builder", "kickstart_templates", "playbooks", "plugins", "roles")
 
 
-def test_the_written_files_are_those_of_the_table() -> None:
-    stale = [name for name, text in TOOL["files"]().items() if (ROOT / name).read_text() != text]
+def test_files_generated_from_old_names_table_are_up_to_date() -> None:
+    stale = [
+        name
+        for name, text in OLD_NAMES_TOOL["files"]().items()
+        if (ROOT / name).read_text() != text
+    ]
     assert stale == [], "run tools/old-names"
-    assert set(TOOL["SECTIONS"]) == set(Kind)
+    assert set(OLD_NAMES_TOOL["SECTIONS"]) == set(Kind)
     for role in {row.within for row in old_names(Kind.VARIABLE)}:
-        first = yaml.safe_load((ROOT / f"roles/{role}/tasks/main.yml").read_text())[0]
-        assert first["ansible.builtin.import_tasks"] == "old_names.yml"
+        first_task = yaml.safe_load((ROOT / f"roles/{role}/tasks/main.yml").read_text())[0]
+        assert first_task["ansible.builtin.import_tasks"] == "old_names.yml"
 
 
-def test_the_product_knows_only_today_s_names() -> None:
-    """Names that are ordinary words, such as ``words``, cannot be searched for."""
-    names = {row.old for row in OLD_NAMES if re.search(r"_|^Boot", row.old)}
-    names -= {row.new for row in OLD_NAMES}
-    pattern = re.compile(rf"(?<![\w-])({'|'.join(names)})\b")
-    found = [
+def test_product_code_uses_no_old_name() -> None:
+    """Old names that are ordinary English words cannot be searched for, and are skipped."""
+    deprecated = {row.old for row in OLD_NAMES if re.search(r"_|^Boot", row.old)}
+    deprecated -= {row.new for row in OLD_NAMES}
+    pattern = re.compile(rf"(?<![\w-])({'|'.join(deprecated)})\b")
+    offenders = [
         f"{file.relative_to(ROOT)}: {name}"
-        for folder in PRODUCT
+        for folder in PRODUCT_DIRS
         for file in (ROOT / folder).rglob("*")
         if file.is_file() and file.suffix != ".pyc" and file != ROOT / "b2ct/compat/old_names.py"
-        for own in [file.read_text(errors="replace").partition(TOOL["MARK"])[0]]
-        for name in pattern.findall(re.sub(r"(?m)^ *tags: .*", "", own))
+        for handwritten in [file.read_text(errors="replace").partition(OLD_NAMES_TOOL["MARK"])[0]]
+        for name in pattern.findall(re.sub(r"(?m)^ *tags: .*", "", handwritten))
     ]
-    assert found == []
+    assert offenders == []
 
 
-def test_each_old_tag_stands_beside_today_s() -> None:
+def test_each_old_tag_appears_wherever_its_new_tag_does() -> None:
     text = "".join(file.read_text() for file in ROOT.glob("playbooks/*.yml"))
-    lists = [tags.split(", ") for tags in re.findall(r"tags: \[(.*)\]", text)]
+    tag_lists = [tags.split(", ") for tags in re.findall(r"tags: \[(.*)\]", text)]
     for old, new in plain_aliases(Kind.TAG).items():
-        assert [old in tags for tags in lists] == [new in tags for tags in lists]
+        assert [old in tags for tags in tag_lists] == [new in tags for tags in tag_lists]
 
 
-def test_old_keys_have_their_old_meaning() -> None:
+def test_old_json_status_keys_keep_their_meaning() -> None:
     nodes = (pair.NodeStatus("a", engine="activating"), pair.NodeStatus("b", error="no route"))
-    shown = pair.PairStatus("x", "heartbeat", "x", nodes).as_json()["nodes"]
-    assert [(one["answers"], one["waits"]) for one in shown.values()] == [
+    nodes_json = pair.PairStatus("x", "heartbeat", "x", nodes).as_json()["nodes"]
+    assert [(node["answers"], node["waits"]) for node in nodes_json.values()] == [
         (True, True),
         (False, False),
     ]
     members = (san.MemberStatus("a"), san.MemberStatus("b", "no route"))
-    devices = tuple(fencing.DeviceStatus("x", "x", "x", 1, "", one.error) for one in members)
-    watched = tuple(sbd.SbdStatus(one.name, one.error) for one in members)
-    fenced = fencing.FenceStatus("x", True, devices, watched).as_json()
+    devices = tuple(fencing.DeviceStatus("x", "x", "x", 1, "", member.error) for member in members)
+    sbd_statuses = tuple(sbd.SbdStatus(member.name, member.error) for member in members)
+    fence_json = fencing.FenceStatus("x", True, devices, sbd_statuses).as_json()
     for rows in (
         san.SanStatus("x", members, ()).as_json()["members"],
-        fenced["devices"],
-        fenced["sbd"],
+        fence_json["devices"],
+        fence_json["sbd"],
     ):
-        assert [(one["answers"], one["said"]) for one in rows] == [(True, ""), (False, "no route")]
+        assert [(row["answers"], row["said"]) for row in rows] == [(True, ""), (False, "no route")]
 
 
 def test_old_checks_and_their_successors_exist() -> None:
-    named = {(row.within, name) for row in old_names(Kind.CHECK) for name in (row.old, row.new)}
-    assert named <= set(check_names())
+    listed_checks = {
+        (row.within, name) for row in old_names(Kind.CHECK) for name in (row.old, row.new)
+    }
+    assert listed_checks <= set(check_names())
 
 
-def test_the_inventory_sets_what_playbooks_could_read() -> None:
-    known = inventory(load_site(ROOT / "inventories/example"))
-    hosts = known.host_variables
-    passwords = "opennebula_objects_user_passwords"
-    assert hosts["control1"]["opennebula_frontend_host_failure"] is True
-    assert "opennebula_frontend_host_failure" not in hosts["node1"]
-    assert passwords in known.site_variables
-    needing = [
+def test_inventory_still_sets_old_variables_for_user_playbooks() -> None:
+    generated = inventory(load_site(ROOT / "inventories/example"))
+    hostvars = generated.host_variables
+    passwords_var = "opennebula_objects_user_passwords"
+    assert hostvars["control1"]["opennebula_frontend_host_failure"] is True
+    assert "opennebula_frontend_host_failure" not in hostvars["node1"]
+    assert passwords_var in generated.site_variables
+    hosts_with_secret = [
         host
-        for host, variables in hosts.items()
-        if any(passwords in need["variables"] for need in variables["precheck_secrets"])
+        for host, variables in hostvars.items()
+        if any(passwords_var in secret["variables"] for secret in variables["precheck_secrets"])
     ]
-    assert needing == ["control1", "control2"]
+    assert hosts_with_secret == ["control1", "control2"]
 
 
-def test_python_is_called_as_it_was() -> None:
+def test_python_api_accepts_old_names_and_argument_order() -> None:
     from b2ct.inventory.ports import Ports
 
     assert Ports("squid", (3128,), ()).as_rule()["ports"] == ["3128"]
-    fields = {one.name: None for one in dataclasses.fields(inspection.IsoReport)}
+    fields = {field.name: None for field in dataclasses.fields(inspection.IsoReport)}
     del fields["boot_methods"]
     report = inspection.IsoReport(**fields, ways=(inspection.BootWay("BIOS", True, ""),))
     assert report.ways[0].name == report.boot_methods[0].name == "BIOS"
     change = verification.Change("own place noted anew")
     assert verification.FileChange("/isolinux.bin", False, change, 1).is_meant is True
-    then = BlockDevice(*range(16))
-    assert (then.logical_block, then.slot, then.by_id, then.by_path, then.swaps) == (
+    old_style = BlockDevice(*range(16))
+    assert (
+        old_style.logical_block,
+        old_style.slot,
+        old_style.by_id,
+        old_style.by_path,
+        old_style.swaps,
+    ) == (
         10,
         "",
         11,
         (),
         15,
     )
-    now = BlockDevice(*range(18))
-    assert (now.slot, now.by_id, now.by_path, now.swaps, now.twins) == (11, 12, 13, 17, ())
+    new_style = BlockDevice(*range(18))
+    assert (
+        new_style.slot,
+        new_style.by_id,
+        new_style.by_path,
+        new_style.swaps,
+        new_style.twins,
+    ) == (11, 12, 13, 17, ())
     with pytest.raises(TypeError, match="missing"):
         BlockDevice("sda")
 
 
-def test_a_lab_takes_the_input_by_its_old_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lab_run_accepts_old_keyword_for_stdin(monkeypatch: pytest.MonkeyPatch) -> None:
     from unittest.mock import MagicMock
 
     from b2ct.lab.lab import Lab
@@ -135,31 +153,41 @@ def test_a_lab_takes_the_input_by_its_old_name(monkeypatch: pytest.MonkeyPatch) 
     assert run.call_args.kwargs["input"] == "text"
 
 
-def _play(
-    folder: Path, plays: list[dict[str, Any]], *words: str
+def _run_plays(
+    folder: Path, plays: list[dict[str, Any]], *extra_args: str
 ) -> subprocess.CompletedProcess[str]:
-    """Run plays with a copy of the roles that ends after the old variables, and prints today's."""
+    """Run plays against role copies that only map the old variables and print a new one."""
     roles = folder / "ansible_collections/b2ct/cloud/roles"
     for role in {*plain_aliases(Kind.ROLE), *(row.within for row in old_names(Kind.VARIABLE))}:
         shutil.copytree(ROOT / "roles" / role, roles / role)
         if role not in plain_aliases(Kind.ROLE):
-            main = roles / role / "tasks/main.yml"
-            show = {"debug": {"msg": "SEEN {{ lookup('vars', shown) | to_json }} END"}}
-            main.write_text(yaml.safe_dump([yaml.safe_load(main.read_text())[0], show]))
-    hosts = {f"host{number}": play.pop("inventory", None) for number, play in enumerate(plays)}
-    given = {
+            tasks_file = roles / role / "tasks/main.yml"
+            print_task = {"debug": {"msg": "SEEN {{ lookup('vars', shown) | to_json }} END"}}
+            tasks_file.write_text(
+                yaml.safe_dump([yaml.safe_load(tasks_file.read_text())[0], print_task])
+            )
+    hosts = {f"host{index}": play.pop("inventory", None) for index, play in enumerate(plays)}
+    common_vars = {
         "pair_heartbeat_deadtime": 20,
         "opennebula_frontend_password": "x",
         "ansible_connection": "local",
     }
-    (folder / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": hosts, "vars": given}}))
-    whole = [
+    (folder / "hosts.yml").write_text(
+        yaml.safe_dump({"all": {"hosts": hosts, "vars": common_vars}})
+    )
+    playbook = [
         {"hosts": host, "gather_facts": False, **play}
         for host, play in zip(hosts, plays, strict=True)
     ]
-    (folder / "play.yml").write_text(yaml.safe_dump(whole))
+    (folder / "play.yml").write_text(yaml.safe_dump(playbook))
     return subprocess.run(
-        [Path(sys.executable).with_name("ansible-playbook"), "-i", "hosts.yml", "play.yml", *words],
+        [
+            Path(sys.executable).with_name("ansible-playbook"),
+            "-i",
+            "hosts.yml",
+            "play.yml",
+            *extra_args,
+        ],
         cwd=folder,
         env={**os.environ, "ANSIBLE_COLLECTIONS_PATH": str(folder), "ANSIBLE_HOME": str(folder)},
         stdin=subprocess.DEVNULL,
@@ -170,38 +198,57 @@ def _play(
 
 
 @pytest.mark.slow
-def test_old_roles_and_variables_in_somebody_s_own_playbook(tmp_path: Path) -> None:
-    def play(role: str, shown: str, parameters: dict | None = None, **variables: object) -> dict:
-        named = {"role": f"b2ct.cloud.{role}", **(parameters or {})}
-        return {"vars": {"shown": shown, **variables}, "roles": [named]}
+def test_old_role_and_variable_names_work_in_a_user_playbook(tmp_path: Path) -> None:
+    """Each case is a play and the value that the role must see under the new variable name."""
 
-    dead = "pair_heartbeat_deadtime"
-    fenced = "opennebula_frontend_fenced_hosts"
-    front = "opennebula_frontend"
-    switch = "opennebula_frontend_host_failure"
-    pair_of = {"fence_nodes": {"peer": [], "node1": []}, f"{front}_failover_hosts": ["peer"]}
-    both = {switch: True, fenced: ["node2"]}
+    def play(role: str, shown: str, parameters: dict | None = None, **variables: object) -> dict:
+        role_entry = {"role": f"b2ct.cloud.{role}", **(parameters or {})}
+        return {"vars": {"shown": shown, **variables}, "roles": [role_entry]}
+
+    deadtime = "pair_heartbeat_deadtime"
+    fenced_hosts = "opennebula_frontend_fenced_hosts"
+    frontend = "opennebula_frontend"
+    host_failure = "opennebula_frontend_host_failure"
+    ha_pair_vars = {
+        "fence_nodes": {"peer": [], "node1": []},
+        f"{frontend}_failover_hosts": ["peer"],
+    }
+    old_and_new = {host_failure: True, fenced_hosts: ["node2"]}
     cases = [
-        (play("heartbeat", dead), 20),
-        (play("heartbeat", dead, heartbeat_deadtime=45), 45),
-        (play("heartbeat", dead, {"heartbeat_deadtime": 46}), 46),
-        (play("pair_heartbeat", dead, heartbeat_deadtime=47), 47),
+        (play("heartbeat", deadtime), 20),
+        (play("heartbeat", deadtime, heartbeat_deadtime=45), 45),
+        (play("heartbeat", deadtime, {"heartbeat_deadtime": 46}), 46),
+        (play("pair_heartbeat", deadtime, heartbeat_deadtime=47), 47),
         (play("control_ha", "pair_pacemaker_timeout"), 1800),
         (play("control_ha", "pair_pacemaker_units", control_ha_units=["a.service"]), ["a.service"]),
-        (play(front, fenced, **{switch: False, fenced: ["node1"]}), []),
-        (play(front, fenced, {switch: True}, **{fenced: ["node2"]}), ["node2"]),
-        (play(front, fenced, **{switch: True}, **pair_of), ["node1"]),
-        # The site's inventory sets both names, and the list decides.
-        (play(front, fenced, **pair_of) | {"inventory": {switch: True, fenced: []}}, []),
-        (play(front, fenced, **{fenced: []}, **pair_of) | {"inventory": both}, []),
-        (play(front, fenced, **pair_of) | {"inventory": both}, ["node2"]),
+        (play(frontend, fenced_hosts, **{host_failure: False, fenced_hosts: ["node1"]}), []),
+        (
+            play(frontend, fenced_hosts, {host_failure: True}, **{fenced_hosts: ["node2"]}),
+            ["node2"],
+        ),
+        (play(frontend, fenced_hosts, **{host_failure: True}, **ha_pair_vars), ["node1"]),
+        # The site's inventory sets both variables, and the list of fenced hosts takes precedence.
+        (
+            play(frontend, fenced_hosts, **ha_pair_vars)
+            | {"inventory": {host_failure: True, fenced_hosts: []}},
+            [],
+        ),
+        (
+            play(frontend, fenced_hosts, **{fenced_hosts: []}, **ha_pair_vars)
+            | {"inventory": old_and_new},
+            [],
+        ),
+        (play(frontend, fenced_hosts, **ha_pair_vars) | {"inventory": old_and_new}, ["node2"]),
     ]
-    wrong = play("pair_heartbeat", dead, heartbeat_deadtime="soon")
-    done = _play(
-        tmp_path, [*(one for one, _ in cases), wrong], "-e", '{"control_ha_timeout": 1800}'
+    invalid_play = play("pair_heartbeat", deadtime, heartbeat_deadtime="soon")
+    result = _run_plays(
+        tmp_path,
+        [*(case_play for case_play, _ in cases), invalid_play],
+        "-e",
+        '{"control_ha_timeout": 1800}',
     )
-    seen = [
-        json.loads(text.replace('\\"', '"')) for text in re.findall("SEEN (.*) END", done.stdout)
+    printed_values = [
+        json.loads(text.replace('\\"', '"')) for text in re.findall("SEEN (.*) END", result.stdout)
     ]
-    assert seen == [value for _, value in cases], done.stdout[-2000:] + done.stderr
-    assert "unable to convert to int" in done.stdout
+    assert printed_values == [value for _, value in cases], result.stdout[-2000:] + result.stderr
+    assert "unable to convert to int" in result.stdout

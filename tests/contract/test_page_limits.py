@@ -10,26 +10,26 @@ import pytest
 from tests.support.project.page_layout import PAGES, ROOT
 
 
-def words(pages: Iterable[Path]) -> int:
-    """Count as `wc -w` does."""
+def word_count(pages: Iterable[Path]) -> int:
+    """Return the total number of words in the pages, counted like `wc -w`."""
     return sum(len(page.read_text().split()) for page in pages)
 
 
-def test_the_handbook_s_hand_written_pages_have_at_most_80_000_words() -> None:
-    assert words(ROOT / page for page in PAGES if page.startswith("docs/")) <= 80_000
+def test_hand_written_docs_have_at_most_80_000_words() -> None:
+    assert word_count(ROOT / page for page in PAGES if page.startswith("docs/")) <= 80_000
 
 
-def test_the_core_reads_in_an_hour() -> None:
-    assert 0 < words(ROOT.glob("docs/core/*.md")) <= 10_000
+def test_core_docs_have_at_most_10_000_words() -> None:
+    assert 0 < word_count(ROOT.glob("docs/core/*.md")) <= 10_000
 
 
 def test_the_readme_has_at_most_900_words() -> None:
-    assert words([ROOT / "README.md"]) <= 900
+    assert word_count([ROOT / "README.md"]) <= 900
 
 
 @pytest.mark.parametrize(
-    ("page", "most"), [("docs/test-evidence.md", 15_000), ("CHANGELOG.md", 10_000)]
+    ("page", "max_bytes"), [("docs/test-evidence.md", 15_000), ("CHANGELOG.md", 10_000)]
 )
-def test_a_page_that_tends_to_grow_fits_in_its_bytes(page: str, most: int) -> None:
-    """Replace an old result instead of adding to it, and shorten old releases."""
-    assert (ROOT / page).stat().st_size <= most
+def test_fast_growing_page_stays_within_its_size_limit(page: str, max_bytes: int) -> None:
+    """If this fails, replace old results instead of adding more, and shorten old releases."""
+    assert (ROOT / page).stat().st_size <= max_bytes

@@ -15,7 +15,8 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 FLAG = r"--[a-z][a-z-]+"
-#: For each program: what marks a file that calls it, and how its options begin a string there.
+#: For each program: a regex that identifies the files that call it, and a regex for its options at
+#: the start of a string.
 CALLERS = {
     "ansible": (r"ANSIBLE_[A-Z]|--extra-vars|\.play\(", rf"{FLAG}|-i$|(ANSIBLE|MITOGEN)_[A-Z_]+$"),
     "ssh": (
@@ -25,8 +26,8 @@ CALLERS = {
     "restic": (r'restic\.(run|snapshots)\(|\["restic", ', FLAG),
     "installer": (r'_ARGUMENTS = |b2ct\.node=|"inst\.ks"$', r"[\w./]+(?==)|inst\.ks$|ks$"),
 }
-#: For each program: the tests, by the start of their names, and the options that it gets there.
-RECEIVED = {
+#: For each program: the tests (by name prefix) that run it, and the options that each test passes.
+TESTED_OPTIONS = {
     "ansible": {
         "unit/remote/test_options.py::test_ansible_playbook_gets_its_options": """
             -i --limit --check --diff --user --vault-id --extra-vars --tags --skip-tags
@@ -75,7 +76,7 @@ RECEIVED = {
     },
 }
 #: The options that no test gives to the real program, and why.
-LACKING = {
+UNTESTED_OPTIONS = {
     "installer": {
         "ks": "only EL 6's Anaconda reads it, which has never run",
         "rescue/enable": "no test starts the rescue mode of Debian's installer",
@@ -84,46 +85,53 @@ LACKING = {
         "b2ct.ask": "likewise",
     },
 }
-#: What the same files give to other programs, such as sudo and Python, or name in messages.
-OF_OTHERS = {
+#: Options that the same files pass to other programs, such as sudo and Python, or mention in
+#: messages.
+UNRELATED_OPTIONS = {
     "ansible": {"--backup", "--ignore-check", "--is-off", "--only"},
     "ssh": {"-I", "-S", "-c", "-m", "-n", "-q", "-t", "-x"},
 }
 
 
-def strings(node: ast.AST) -> Iterator[str]:
+def string_literals(node: ast.AST) -> Iterator[str]:
     """Iterate over the strings of a module, without those that declare b2ct's own options."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         yield node.value
     elif not (isinstance(node, ast.Call) and ast.unparse(node.func).endswith("option")):
         for child in ast.iter_child_nodes(node):
-            yield from strings(child)
+            yield from string_literals(child)
 
 
 @cache
-def sources() -> list[str]:
+def product_sources() -> list[str]:
     files = [*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("iso_builder/**/*.py")]
     return [file.read_text() for file in files if "verify/checks" not in str(file)]
 
 
 def passed_options(program: str) -> set[str]:
-    caller, option = CALLERS[program]
-    callers = [source for source in sources() if re.search(caller, source, re.MULTILINE)]
-    texts = [text for source in callers for text in strings(ast.parse(source))]
+    """Return the options that b2ct's source passes to a program."""
+    caller_pattern, option_pattern = CALLERS[program]
+    callers = [
+        source for source in product_sources() if re.search(caller_pattern, source, re.MULTILINE)
+    ]
+    texts = [text for source in callers for text in string_literals(ast.parse(source))]
     if program == "installer":
-        texts = [word for text in texts if "\n" not in text for word in text.split()]
-    return {match[0] for text in texts if (match := re.match(option, text))}
+        texts = [token for text in texts if "\n" not in text for token in text.split()]
+    return {match[0] for text in texts if (match := re.match(option_pattern, text))}
 
 
 @pytest.mark.parametrize("program", CALLERS)
-def test_each_option_has_a_test_or_a_reason(program: str) -> None:
-    listed = {*" ".join(RECEIVED[program].values()).split(), *LACKING.get(program, ())}
-    passed = passed_options(program) - OF_OTHERS.get(program, set())
+def test_each_passed_option_is_listed_as_tested_or_untested(program: str) -> None:
+    listed = {
+        *" ".join(TESTED_OPTIONS[program].values()).split(),
+        *UNTESTED_OPTIONS.get(program, ()),
+    }
+    passed = passed_options(program) - UNRELATED_OPTIONS.get(program, set())
     assert not passed - listed, f"no test gives these options to the real {program}"
     assert not listed - passed, "b2ct no longer passes these options on"
 
 
-@pytest.mark.parametrize("test", [test for tests in RECEIVED.values() for test in tests])
-def test_the_listed_test_exists(test: str) -> None:
+@pytest.mark.parametrize("test", [test for tests in TESTED_OPTIONS.values() for test in tests])
+def test_each_test_named_in_tested_options_exists(test: str) -> None:
     file, name = test.split("::")
     assert f"\ndef {name}" in (ROOT / "tests" / file).read_text()

@@ -15,10 +15,11 @@ from b2ct.remote.fleet import Login, plain_fleet
 from tests.support.ansible.plain import ROLES, ROOT, example, specification
 from tests.support.project.role_tasks import tasks_of_role
 
-DECLARED = frozenset().union(*arguments_by_role().values())
+DECLARED_VARIABLES = frozenset().union(*arguments_by_role().values())
 
 
 def plain_variables(folder: Path, host: str) -> dict:
+    """Return a host's variables from the hosts.ini inventory in a folder."""
     (target,) = plain_fleet(folder / "hosts.ini", [host], VaultOptions(), Login()).targets
     return dict(target.variables)
 
@@ -35,20 +36,24 @@ def test_each_role_has_a_valid_example_playbook(role: str) -> None:
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_a_message_about_site_yml_also_names_a_variable_or_role(role: str) -> None:
-    for place, task in tasks_of_role(role):
+def test_role_message_citing_site_yml_also_names_a_variable_or_role(role: str) -> None:
+    """Users of a plain inventory have no site.yml, so they need the variable's name."""
+    for location, task in tasks_of_role(role):
         for module in ("assert", "fail", "debug"):
-            given = task.get(f"ansible.builtin.{module}", {})
-            message = str(given.get("fail_msg") or given.get("msg"))
-            printed = re.sub(r"\{\{ [\w.]+ \}\}", "", message)
-            if re.search(r"(site|vault)\.yml", printed):
-                assert DECLARED & set(re.findall(r"\w+", printed)) or "the role " in printed, place
+            module_args = task.get(f"ansible.builtin.{module}", {})
+            message = str(module_args.get("fail_msg") or module_args.get("msg"))
+            literal_text = re.sub(r"\{\{ [\w.]+ \}\}", "", message)
+            if re.search(r"(site|vault)\.yml", literal_text):
+                assert (
+                    DECLARED_VARIABLES & set(re.findall(r"\w+", literal_text))
+                    or "the role " in literal_text
+                ), location
 
 
 def test_the_shipped_inventory_sets_only_declared_variables() -> None:
     files = ROOT.glob("inventories/plain/group_vars/**/*.yml")
     names = {name for file in files for name in re.findall(r"(?m)^(\w+):", file.read_text())}
-    assert {name.partition("_")[0] for name in names - DECLARED} == {"cloud"}
+    assert {name.partition("_")[0] for name in names - DECLARED_VARIABLES} == {"cloud"}
 
 
 def test_the_shipped_inventory_restricts_the_same_attributes_as_a_site() -> None:
@@ -72,7 +77,7 @@ def test_the_plain_inventories_of_the_lab_match_their_sites(name: str, host: str
     assert {key: variables[key] for key in expected} == expected
 
 
-def test_each_exception_from_the_sanity_tests_has_a_reason() -> None:
+def test_each_ansible_sanity_ignore_entry_has_a_reason() -> None:
     lock = (ROOT / "tools/pip-sanity.txt").read_text()
     (version,) = re.findall(r"(?m)^ansible-core==(\d+\.\d+)", lock)
     for line in (ROOT / f"tests/sanity/ignore-{version}.txt").read_text().splitlines():

@@ -1,4 +1,4 @@
-"""The playbooks: thin, each with its tag, and their roles named in full."""
+"""Each stage's playbook carries the stage's tag and uses fully qualified role names."""
 
 from __future__ import annotations
 
@@ -14,18 +14,19 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.mark.parametrize("stage", STAGES)
-def test_a_stage_is_thin_and_finds_its_roles_everywhere(stage: str) -> None:
+def test_stage_plays_have_stage_tag_and_fully_qualified_roles(stage: str) -> None:
     plays = yaml.safe_load((ROOT / "playbooks" / f"{stage}.yml").read_text())
     for play in plays:
         assert stage in play["tags"], play["name"]
         for role in play.get("roles", ()):
             name = role if isinstance(role, str) else role["role"]
-            # A short name is found neither from a wheel nor from another folder.
+            # Ansible cannot resolve a short role name when run from a wheel or from another folder.
             assert name.startswith("b2ct.cloud."), f"{stage}: write b2ct.cloud.{name}"
             assert (ROOT / "roles" / name.rpartition(".")[2]).is_dir(), name
 
 
 def tasks_in_order(file: Path) -> Iterator[dict]:
+    """Yield a file's tasks in execution order, following imports and includes."""
     for task in yaml.safe_load(file.read_text()):
         yield task
         for verb in ("import", "include"):
@@ -48,7 +49,7 @@ def test_a_role_with_its_own_tag_gathers_its_facts(stage: str) -> None:
     assert without_facts == []
 
 
-def test_the_tags_of_opennebulas_roles_do_not_skip_the_guard() -> None:
+def test_guard_play_also_runs_under_opennebula_role_tags() -> None:
     guard = yaml.safe_load((ROOT / "playbooks/opennebula.yml").read_text())[0]
     assert guard["vars"]["b2ct_guard"]
     assert {"opennebula_frontend", "opennebula_node"} <= set(guard["tags"])

@@ -1,4 +1,4 @@
-"""Every program is checked, whatever its name: the first line tells its language."""
+"""Every script is linted, whatever its file name: the shebang line determines its language."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from tests.support.ansible.templates import evaluate, load
 pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON = r"#!.*\bpython"
-SHELL = r"#!.*\b(ba|da)?sh\b"
-#: For each role with templates of shell scripts: a site that uses it, and the group of its hosts.
-SITES = {
+PYTHON_SHEBANG = r"#!.*\bpython"
+SHELL_SHEBANG = r"#!.*\b(ba|da)?sh\b"
+#: For each role with shell script templates: a site that uses the role, and the group of its hosts.
+SITE_BY_ROLE = {
     "cvmfs_client": ("extensions/molecule/cvmfs_client/inventory", "cvmfs"),
     "drbd": ("tests/lab/sites/ha2p", "pair_pacemaker"),
     "lvs": ("tests/lab/sites/lvs4", "lvs"),
@@ -34,7 +34,7 @@ SITES = {
 
 @functools.cache
 def first_lines() -> dict[str, str]:
-    """Return the first line of each file that git has, or would add."""
+    """Return the first line of each file that git tracks or does not ignore."""
     argv = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.check_output(argv, cwd=ROOT, text=True).split("\0")
     return {
@@ -44,53 +44,63 @@ def first_lines() -> dict[str, str]:
     }
 
 
-def programs(first_line: str, *suffixes: str) -> set[str]:
+def find_programs(shebang: str, *suffixes: str) -> set[str]:
+    """Return the files whose first line matches ``shebang``, or that have any of the suffixes."""
     return {
         name
         for name, line in first_lines().items()
-        if re.match(first_line, line) or name.endswith(suffixes)
+        if re.match(shebang, line) or name.endswith(suffixes)
     }
 
 
 def test_ruff_sees_every_python_program() -> None:
     argv = [sys.executable, "-m", "ruff", "check", "--show-files"]
-    seen = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
-    assert "roles/usage/files/b2ct-cpu-probe" in programs(PYTHON)
-    hidden = {name for name in programs(PYTHON, ".py") if str(ROOT / name) not in seen}
-    assert not hidden, "add them to extend-include in pyproject.toml"
+    checked_files = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
+    assert "roles/usage/files/b2ct-cpu-probe" in find_programs(PYTHON_SHEBANG)
+    unchecked = {
+        name
+        for name in find_programs(PYTHON_SHEBANG, ".py")
+        if str(ROOT / name) not in checked_files
+    }
+    assert not unchecked, "add them to extend-include in pyproject.toml"
 
 
-def test_mypy_sees_every_python_program_but_those_of_tests() -> None:
-    seen = set()
+def test_mypy_covers_every_python_program_outside_tests() -> None:
+    checked_files = set()
     for pattern in tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["files"]:
         for path in ROOT.glob(pattern):
-            seen |= {path, *path.resolve().rglob("*.py")}
-    hidden = {
+            checked_files |= {path, *path.resolve().rglob("*.py")}
+    unchecked = {
         name
-        for name in programs(PYTHON, ".py")
-        if ROOT / name not in seen and not name.startswith(("tests/", "extensions/", "benchmarks/"))
+        for name in find_programs(PYTHON_SHEBANG, ".py")
+        if ROOT / name not in checked_files
+        and not name.startswith(("tests/", "extensions/", "benchmarks/"))
     }
-    assert not hidden, "add them to the files of mypy in pyproject.toml"
+    assert not unchecked, "add them to the files of mypy in pyproject.toml"
 
 
-def shellcheck(*files: Path | str) -> None:
+def assert_shellcheck_passes(*files: Path | str) -> None:
     argv = ["shellcheck", "--format=gcc", *files]
-    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def test_shellcheck_finds_nothing_in_scripts() -> None:
-    """The parts of the installers' scripts are checked when put together, in tests/unit/render."""
-    parts = {name for name in programs("(?!)", ".sh") if name.startswith("kickstart_templates/")}
-    scripts = {name for name in programs(SHELL, ".sh") - parts if not name.endswith(".j2")}
+    """Installer script fragments are skipped: tests/unit/render checks the assembled scripts."""
+    fragments = {
+        name for name in find_programs("(?!)", ".sh") if name.startswith("kickstart_templates/")
+    }
+    scripts = {
+        name for name in find_programs(SHELL_SHEBANG, ".sh") - fragments if not name.endswith(".j2")
+    }
     assert "roles/network/files/network-transaction" in scripts
-    shellcheck(*sorted(scripts))
+    assert_shellcheck_passes(*sorted(scripts))
 
 
 def shell_templates(role: str) -> list[str]:
     return sorted(
         name
-        for name in programs(SHELL, ".sh.j2")
+        for name in find_programs(SHELL_SHEBANG, ".sh.j2")
         if name.startswith(f"roles/{role}/") and name.endswith(".j2")
     )
 
@@ -99,22 +109,22 @@ def shell_templates(role: str) -> list[str]:
     "role", sorted(path.name for path in (ROOT / "roles").iterdir() if shell_templates(path.name))
 )
 def test_shellcheck_finds_nothing_in_rendered_templates(role: str, tmp_path: Path) -> None:
-    site, group = SITES[role]
-    given = inventory(load_site(ROOT / site))
-    (hosts,) = (one.hosts for one in given.groups if one.name == group)
-    folder = ROOT / "roles" / role
-    variables = {"ansible_managed": "Managed by b2ct", **load(folder / "defaults/main.yml")}
-    variables |= given.site_variables
-    texts = set()
+    site, group = SITE_BY_ROLE[role]
+    generated = inventory(load_site(ROOT / site))
+    (hosts,) = (candidate.hosts for candidate in generated.groups if candidate.name == group)
+    role_dir = ROOT / "roles" / role
+    variables = {"ansible_managed": "Managed by b2ct", **load(role_dir / "defaults/main.yml")}
+    variables |= generated.site_variables
+    rendered = set()
     for host in hosts:
-        own = {**variables, **given.host_variables[host], "inventory_hostname": host}
-        for file in (*folder.glob("vars/main.yml"), *folder.glob("vars/RedHat.yml")):
-            own |= load(file)
+        host_vars = {**variables, **generated.host_variables[host], "inventory_hostname": host}
+        for file in (*role_dir.glob("vars/main.yml"), *role_dir.glob("vars/RedHat.yml")):
+            host_vars |= load(file)
         for name in shell_templates(role):
-            texts.add((Path(name).stem, evaluate((ROOT / name).read_text(), own)))
-    for number, (name, text) in enumerate(sorted(texts)):
+            rendered.add((Path(name).stem, evaluate((ROOT / name).read_text(), host_vars)))
+    for index, (name, text) in enumerate(sorted(rendered)):
         assert "{%" not in text
-        first_line = "" if text.startswith("#!") else "#!/bin/sh\n"
-        (tmp_path / f"{number}-{name}").write_text(first_line + text)
-    # A loop over one word is right if the site has only one.
-    shellcheck("--exclude=SC2043", *tmp_path.iterdir())
+        shebang = "" if text.startswith("#!") else "#!/bin/sh\n"
+        (tmp_path / f"{index}-{name}").write_text(shebang + text)
+    # SC2043 warns of a loop over a single item, which is correct if the site has only one.
+    assert_shellcheck_passes("--exclude=SC2043", *tmp_path.iterdir())

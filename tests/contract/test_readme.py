@@ -1,4 +1,4 @@
-"""The commands in the README's table "Try it" are commands that tests run."""
+"""The tests run the commands in the README's "Try it" table."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.project.readme import readme_commands
 from tests.support.sites.site_texts import SSH_KEY
 
 
-def test_the_first_screen_says_what_b2ct_is_and_sets_up() -> None:
+def test_readme_introduction_names_the_key_features() -> None:
     introduction, _, _ = (plain.ROOT / "README.md").read_text().partition("\n## ")
     terms = (
         *("command-line tool", "Ansible collection", "kickstart", "ISO", "USB", "testinfra"),
@@ -26,25 +26,29 @@ def test_the_first_screen_says_what_b2ct_is_and_sets_up() -> None:
     assert [term for term in terms if term not in introduction] == []
 
 
-def test_a_new_site_gives_a_usb_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_readme_commands_build_usb_image_for_a_new_site(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
-    new, usb_image = (line.split()[1:] for line in readme_commands("build USB installers"))
-    # What a user answers in a terminal.
+    new_argv, usb_image_argv = (
+        line.split()[1:] for line in readme_commands("build USB installers")
+    )
+    # These options replace the answers that a user would give at the prompts.
     answers = ["--domain=example.org", "--admin=ada", "--dns=192.0.2.53"]
-    result = CliRunner().invoke(main, [*new, *answers, "--ssh-key", SSH_KEY])
+    result = CliRunner().invoke(main, [*new_argv, *answers, "--ssh-key", SSH_KEY])
     assert result.exit_code == 0, result.output
     store_fake_image(ReleaseId.DEBIAN_13, tmp_path / "inventories/torino")
-    result = CliRunner().invoke(main, usb_image)
+    result = CliRunner().invoke(main, usb_image_argv)
     assert result.exit_code == 0, result.output
     assert "/b2ct/debian-13/system.squashfs" in read_key_folder(tmp_path / "torino.img", "/b2ct")
 
 
-def test_the_scenario_plain_runs_the_playbook_command() -> None:
+def test_readme_playbook_commands_match_the_plain_scenario() -> None:
     assert readme_commands("start a plain") == plain.COPY.splitlines()
     assert readme_commands("run playbooks") == plain.DEPLOY.splitlines()
 
 
-def test_the_molecule_commands_are_those_of_the_tests() -> None:
+def test_readme_molecule_commands_match_those_that_ci_runs() -> None:
     setup, scenario = readme_commands("check roles")
     assert f" {setup}\n" in (plain.ROOT / ".github/workflows/test.yml").read_text()
     assert scenario == plain_molecule.SQUID_TEST_COMMAND

@@ -40,21 +40,23 @@ NEEDS_SERVER = ("sudo ", "b2ct deploy ", "b2ct verify ", "molecule test ")
 
 
 class Terminal:
-    """A newcomer's shell, which keeps the variables that a command exports."""
+    """A new user's shell, which keeps exported variables from one command to the next."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._monkeypatch = monkeypatch
 
     def run(self, *lines: str) -> None:
+        """Run command lines from the docs, skipping those that need a server."""
         for line in lines:
             if line.startswith(NEEDS_SERVER):
                 continue
             if line.startswith("b2ct "):
-                self._b2ct(shlex.split(line, comments=True)[1:])
+                self._run_b2ct(shlex.split(line, comments=True)[1:])
             else:
-                self._shell(without_servers(line))
+                self._run_shell(as_dry_run(line))
 
-    def _b2ct(self, arguments: list[str]) -> None:
+    def _run_b2ct(self, arguments: list[str]) -> None:
+        """Run b2ct in this process, with test media in place of downloads."""
         if arguments[:2] == ["base", "fetch"]:
             iso = cached_base("el9")
             arguments = ["base", "add", str(iso), "--sha256", sha256_of(iso), "--id", arguments[2]]
@@ -63,17 +65,19 @@ class Terminal:
         result = CliRunner().invoke(main, arguments)
         assert result.exit_code == 0, result.output
 
-    def _shell(self, script: str) -> None:
-        done = subprocess.run(
+    def _run_shell(self, script: str) -> None:
+        """Run a line in bash, and copy its resulting environment into this process."""
+        result = subprocess.run(
             ["bash", "-ec", f"{{ {script}\n}} >&2 || exit; env --null"],
             stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
         )  # fmt: skip
-        assert done.returncode == 0, f"{script}\n{done.stderr}"
-        for variable in done.stdout.split("\0")[:-1]:
+        assert result.returncode == 0, f"{script}\n{result.stderr}"
+        for variable in result.stdout.split("\0")[:-1]:
             self._monkeypatch.setenv(*variable.split("=", 1))
 
 
-def without_servers(script: str) -> str:
+def as_dry_run(script: str) -> str:
+    """Rewrite a make or ansible-playbook command so that it only lists what it would do."""
     script = re.sub(r"^make ", "make --dry-run ", script)
     return re.sub(r"^ansible-playbook ", "ansible-playbook --list-hosts ", script)
 
@@ -101,31 +105,33 @@ def terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Terminal:
     return terminal
 
 
-def test_the_make_targets_exist(terminal: Terminal) -> None:
+def test_readme_make_targets_exist(terminal: Terminal) -> None:
     terminal.run(*DEMO.splitlines(), *readme_commands("check roles"))
 
 
 @pytest.mark.parametrize(
-    ("lines", "medium"),
+    ("lines", "image_name"),
     [
         pytest.param(readme_commands("build USB installers"), "torino.img", id="USB"),
         pytest.param(readme_commands("build kickstarts"), "torino.iso", id="ISO"),
         pytest.param(DEBIAN_CLOUD.splitlines(), "torino.img", id="first cloud"),
     ],
 )
-def test_commands_leave_an_installer(terminal: Terminal, lines: list[str], medium: str) -> None:
+def test_readme_commands_produce_an_installer_image(
+    terminal: Terminal, lines: list[str], image_name: str
+) -> None:
     terminal.run(*lines)
-    assert Path(medium).stat().st_size
+    assert Path(image_name).stat().st_size
 
 
-def test_the_first_cloud_on_el(terminal: Terminal) -> None:
+def test_readme_first_cloud_on_el_produces_iso_and_kickstarts(terminal: Terminal) -> None:
     before_media = DEBIAN_CLOUD.partition("b2ct usb image")[0].replace("debian-13", "almalinux-9")
     terminal.run(*before_media.splitlines(), *EL_MEDIA.splitlines())
     assert Path("torino.iso").stat().st_size
     assert list(Path("kickstarts").glob("*.ks"))
 
 
-def test_the_plain_inventory_with_b2ct_installed(terminal: Terminal) -> None:
+def test_plain_inventory_commands_work_with_b2ct_installed(terminal: Terminal) -> None:
     terminal.run(*readme_commands("start a plain"), plain.PASSWORD)
     terminal.run(*readme_commands("run playbooks"), plain.ROLE_DOC)
     inventory = ["-i", "mycloud/hosts.ini", "--vault-password-file", "vault-password"]
@@ -135,11 +141,13 @@ def test_the_plain_inventory_with_b2ct_installed(terminal: Terminal) -> None:
     assert json.loads(output)["vault_oneadmin_password"]
 
 
-def test_the_plain_inventory_without_b2ct(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plain_inventory_commands_work_without_b2ct_installed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("ANSIBLE_REMOTE_USER", "ada")
     monkeypatch.setenv("ANSIBLE_PRIVATE_KEY_FILE", os.devnull)
     workstation = plain.Workstation(tmp_path / "my home")
     assert "No module named 'b2ct'" in workstation.attempt("python -c 'import b2ct'").stdout
     workstation.run(plain.PASSWORD)
-    hosts = workstation.run(without_servers(plain.DEPLOY)).split()
+    hosts = workstation.run(as_dry_run(plain.DEPLOY)).split()
     assert {"control1", "node1", "node2", "cache1"} <= set(hosts)

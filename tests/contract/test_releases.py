@@ -1,4 +1,4 @@
-"""What each release offered, and what users stored with it, still works.
+"""The interface of each earlier release, and the files that users created with it, still work.
 
 To add a release, see docs/developers/working-on-b2ct.md, Releases and old names. The passwords
 and keys in tests/releases protect nothing.
@@ -26,67 +26,74 @@ from tests.support.node.node_programs import install_program
 
 pytestmark = pytest.mark.integration
 
-CORRECTED = stored(HERE / "corrections.txt")
+INTENDED_REMOVALS = stored(HERE / "corrections.txt")
 SITES = sorted(HERE.glob("*/sites/*"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 
 
 @pytest.fixture(scope="module")
-def today() -> set[str]:
+def current_interface() -> set[str]:
     return interface()
 
 
-def b2ct(release: Path, *words: object) -> Result:
-    variables = {"B2CT_VAULT_PASSWORD_FILE": str(release / "vault-password.example")}
-    return CliRunner().invoke(main, [str(word) for word in words], env=variables)
+def run_b2ct(release: Path, *arguments: object) -> Result:
+    """Run b2ct with the vault password of a release's example sites."""
+    env = {"B2CT_VAULT_PASSWORD_FILE": str(release / "vault-password.example")}
+    return CliRunner().invoke(main, [str(arg) for arg in arguments], env=env)
 
 
 @each_release
-def test_today_s_version_is_later(release: Path) -> None:
-    printed = b2ct(release, "--version").stdout.split()[-1]
-    assert Version(printed) > Version(release.name), "raise it: b2ct/__init__.py, galaxy.yml"
+def test_current_version_is_higher_than_each_release(release: Path) -> None:
+    current_version = run_b2ct(release, "--version").stdout.split()[-1]
+    assert Version(current_version) > Version(release.name), (
+        "raise it: b2ct/__init__.py, galaxy.yml"
+    )
 
 
 @each_release
-def test_its_interface_is_kept(release: Path, today: set[str]) -> None:
-    offered = stored(release / "interface.txt")
-    assert offered
-    assert sorted(offered - today - CORRECTED) == [], "keep it: see b2ct/compat/old_names.py"
+def test_released_interface_is_still_offered(release: Path, current_interface: set[str]) -> None:
+    released = stored(release / "interface.txt")
+    assert released
+    assert sorted(released - current_interface - INTENDED_REMOVALS) == [], (
+        "keep it: see b2ct/compat/old_names.py"
+    )
 
 
-def test_only_what_is_lost_is_listed_as_corrected(today: set[str]) -> None:
-    offered = {line for release in RELEASES for line in stored(release / "interface.txt")}
-    assert CORRECTED - (offered - today) == set()
+def test_corrections_list_only_released_items_that_are_gone(current_interface: set[str]) -> None:
+    released = {line for release in RELEASES for line in stored(release / "interface.txt")}
+    assert INTENDED_REMOVALS - (released - current_interface) == set()
 
 
 @pytest.mark.parametrize("site", SITES, ids=lambda path: f"{path.parts[-3]}-{path.name}")
-def test_its_sites_are_accepted(site: Path, tmp_path: Path) -> None:
-    done = b2ct(site.parents[1], "check", site)
-    assert done.exit_code == 0, done.output
+def test_released_site_passes_check_and_renders_kickstart(site: Path, tmp_path: Path) -> None:
+    result = run_b2ct(site.parents[1], "check", site)
+    assert result.exit_code == 0, result.output
     if (site / "vault.yml").exists():
-        done = b2ct(site.parents[1], "kickstart", site, "control1", "-o", tmp_path)
-        assert done.exit_code == 0, done.output
+        result = run_b2ct(site.parents[1], "kickstart", site, "control1", "-o", tmp_path)
+        assert result.exit_code == 0, result.output
         assert "$6$" in "".join(file.read_text() for file in tmp_path.glob("control1*"))
 
 
 @each_release
 @pytest.mark.parametrize(("command", "name"), [("usb", "oemdrv.img"), ("iso", "oemdrv.iso")])
-def test_its_media_are_read(release: Path, command: str, name: str, tmp_path: Path) -> None:
+def test_released_oemdrv_media_can_be_inspected(
+    release: Path, command: str, name: str, tmp_path: Path
+) -> None:
     (tmp_path / name).write_bytes(lzma.decompress((release / f"media/{name}.xz").read_bytes()))
-    done = b2ct(release, command, "inspect", tmp_path / name, "--json")
-    assert done.exit_code == 0, done.output
-    assert "OEMDRV" in done.stdout
+    result = run_b2ct(release, command, "inspect", tmp_path / name, "--json")
+    assert result.exit_code == 0, result.output
+    assert "OEMDRV" in result.stdout
 
 
 @each_release
-def test_its_group_vars_and_host_vars_count(release: Path) -> None:
+def test_group_vars_and_host_vars_of_released_site_still_apply(release: Path) -> None:
     (target,) = fleet(release / "sites/ha2/site.yml", ("control1",), VaultOptions()).targets
     assert target.variables["pair_heartbeat_deadtime"] == 45
     assert target.variables["base_updates"] is False
     assert target.variables["heartbeat_address"] == "10.77.0.5/24", "own playbooks read it"
 
 
-def test_group_vars_win_over_the_vault_s_passwords_of_users(tmp_path: Path) -> None:
+def test_group_vars_override_user_passwords_from_the_vault(tmp_path: Path) -> None:
     shutil.copy(HERE.parents[1] / "inventories/example/site.yml", tmp_path)
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars/all.yml").write_text("opennebula_objects_user_passwords: {belle: x}\n")
@@ -94,8 +101,8 @@ def test_group_vars_win_over_the_vault_s_passwords_of_users(tmp_path: Path) -> N
     assert target.variables["opennebula_objects_user_passwords"] == {"belle": "x"}
 
 
-def test_an_old_variable_does_not_undo_today_s(tmp_path: Path) -> None:
-    """The role takes the old one over, so that must have the value that wins."""
+def test_old_variable_in_group_vars_does_not_override_host_value(tmp_path: Path) -> None:
+    """The role copies the old variable to the new one, so it must carry the winning value."""
     site = Path(shutil.copytree(HERE / "0.2.0/sites/ha2", tmp_path / "ha2"))
     (site / "group_vars/ha.yml").write_text("heartbeat_deadtime: 30\n")
     (target,) = fleet(site / "site.yml", ("control1",), VaultOptions()).targets
@@ -103,23 +110,24 @@ def test_an_old_variable_does_not_undo_today_s(tmp_path: Path) -> None:
 
 
 @each_release
-def test_its_own_checks_run(release: Path, tmp_path: Path) -> None:
+def test_custom_checks_of_released_site_still_pass(release: Path, tmp_path: Path) -> None:
     site = Path(shutil.copytree(release / "sites/ha2", tmp_path / "ha2"))
-    for file in site.glob("checks/*.txt"):  # so named that pytest does not collect them here
+    for file in site.glob("checks/*.txt"):  # stored as .txt, so that pytest does not collect them
         file.rename(file.with_suffix(""))
-    with (site / "group_vars/all.yml").open("a") as variables:
-        variables.write("ansible_connection: local\nansible_become: false\n")
+    with (site / "group_vars/all.yml").open("a") as vars_file:
+        vars_file.write("ansible_connection: local\nansible_become: false\n")
     report = tmp_path / "report.json"
-    done = b2ct(
+    result = run_b2ct(
         release, "verify", site, "control1", "--only", "mine", "--only", "pair", "--json", report
     )
-    assert done.exit_code == 0, done.output
+    assert result.exit_code == 0, result.output
     checks = json.loads(report.read_text())["hosts"][0]["checks"]
-    assert {"mine", "pair"} <= {one["area"] for one in checks if one["outcome"] == "passed"}
+    assert {"mine", "pair"} <= {check["area"] for check in checks if check["outcome"] == "passed"}
 
 
-#: The programs that 0.3.0 has installed as single files: today's module, and verbs with options.
-PROGRAMS = {
+#: The programs that 0.3.0 installed as single files, by path: the current module name, then each
+#: subcommand followed by its options.
+RELEASED_PROGRAMS = {
     "/usr/libexec/b2ct/b2ct-passthrough": "passthrough --bind --card --offered",
     "/usr/local/sbin/b2ct-apel": "apel",
     "/usr/local/sbin/b2ct-batch": "batch",
@@ -141,33 +149,35 @@ PROGRAMS = {
 
 
 @pytest.fixture(scope="module")
-def at_path() -> dict[str, str]:
-    """Return the program of the nodes' package that a role installs at each path."""
-    found = {}
+def programs_by_path() -> dict[str, str]:
+    """Return the node program that the roles install at each path."""
+    programs = {}
     for file in HERE.parents[1].glob("roles/*/tasks/*.yml"):
         if "b2ct.cloud.node_program:" not in (text := file.read_text()):
             continue
-        own = file.parents[1] / "vars/main.yml"
-        variables = yaml.safe_load(own.read_text()) if own.exists() else {}
+        vars_file = file.parents[1] / "vars/main.yml"
+        variables = yaml.safe_load(vars_file.read_text()) if vars_file.exists() else {}
         for task in yaml.safe_load(text):
-            if given := task.get("b2ct.cloud.node_program"):
+            if module_args := task.get("b2ct.cloud.node_program"):
                 for item in task.get("loop", [None]):
                     path, name = (
-                        Template(given[key]).render(variables, item=item)
+                        Template(module_args[key]).render(variables, item=item)
                         for key in ("dest", "name")
                     )
-                    found[path] = name
-    return found
+                    programs[path] = name
+    return programs
 
 
-@pytest.mark.parametrize("path", PROGRAMS)
-def test_a_program_on_the_nodes_keeps_its_path_and_options(path, at_path, tmp_path) -> None:
-    name, *words = PROGRAMS[path].split()
-    assert at_path.get(path) == name
+@pytest.mark.parametrize("path", RELEASED_PROGRAMS)
+def test_released_node_program_keeps_its_path_and_options(path, programs_by_path, tmp_path) -> None:
+    name, *tokens = RELEASED_PROGRAMS[path].split()
+    assert programs_by_path.get(path) == name
     script = install_program(name, tmp_path / "program")
-    verb = []
-    for word in words:
-        if word.startswith("--"):
-            assert word in subprocess.check_output([script, *verb, "--help"], text=True).split()
+    subcommand = []
+    for token in tokens:
+        if token.startswith("--"):
+            assert (
+                token in subprocess.check_output([script, *subcommand, "--help"], text=True).split()
+            )
         else:
-            verb = [word]
+            subcommand = [token]

@@ -1,4 +1,4 @@
-"""The receipts trust meta/b2ct.yml: it must say what the role really does."""
+"""Each role's meta/b2ct.yml matches what the role does, as the deploy receipts rely on it."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from b2ct.compat.old_names import Kind, old_names, plain_aliases
 from b2ct.errors import B2ctError
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from tests.contract.role_text import RoleText, role_text
+from tests.contract.role_text import RoleUsage, scan_role
 
-# Ansible, unlike Jinja, takes a backslash in a quoted text as it is.
+# Unlike Jinja, Ansible keeps a backslash in a quoted string literally.
 pytestmark = pytest.mark.filterwarnings("ignore:invalid escape sequence")
 
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE)))
-#: Roles that need less of other hosts than their text shows; their declarations say why.
-APART = {
+#: Roles that depend less on other hosts than a scan suggests. Their meta/b2ct.yml gives the reason.
+HOSTS_OVERRIDES = {
     "base": "alone",
     "lvs": "alone",
     "network": "alone",
@@ -34,18 +34,18 @@ APART = {
     "opennebula_node": "control",
     "tls": "control",
 }
-#: These read the groups only in place of variables that a site always sets.
+#: These roles read ``groups`` only as a fallback for variables that a site always sets.
 GROUPS_AS_FALLBACK = ("opennebula_frontend", "opennebula_node")
-#: Ansible sets these while it runs. The receipts cover the facts that roles use by themselves.
-OF_THE_RUN = (
+#: Variables that Ansible sets at run time. The receipts already cover the facts that roles use.
+RUNTIME_VAR_PREFIXES = (
     *("ansible_check_mode", "ansible_diff_mode", "ansible_facts", "ansible_failed_"),
     *("ansible_loop", "ansible_managed", "ansible_play_", "ansible_version"),
 )
 
 
 @pytest.fixture(scope="module")
-def settings() -> frozenset[str]:
-    """Return the names that the inventory or an admin gives a value."""
+def settable_variables() -> frozenset[str]:
+    """Return the names of all variables that the inventory or an admin can set."""
     example = inventory(load_site(ROOT / "inventories" / "example"))
     return roles.INVENTORY_VARIABLES.union(
         {"group_names"},
@@ -56,77 +56,90 @@ def settings() -> frozenset[str]:
     )
 
 
-def with_its_plays(folder: Path) -> RoleText:
-    """Read a role, and what the stages pass to it."""
-    text = role_text(folder)
+def scan_role_and_plays(folder: Path) -> RoleUsage:
+    """Scan a role, along with the parameters and variables that the stages pass to it."""
+    usage = scan_role(folder)
     for stage in STAGES:
         for play in yaml.load(playbook(stage).read_text(), yaml.CSafeLoader):
             for entry in play.get("roles", ()):
                 if isinstance(entry, dict) and entry["role"] == f"b2ct.cloud.{folder.name}":
-                    text.add_data([entry, play.get("vars")])
-    return text
+                    usage.add_data([entry, play.get("vars")])
+    return usage
 
 
-def differences(folder: Path, settings: frozenset[str]) -> list[str]:
-    """Return what must change in a role's declaration."""
+def declaration_fixes(folder: Path, settable: frozenset[str]) -> list[str]:
+    """Return the edits that a role's meta/b2ct.yml needs in order to match the role."""
     role = folder.name
-    text = with_its_plays(folder)
+    usage = scan_role_and_plays(folder)
     declared = roles.role_declaration(role)
     if declared is None:
         return ["write meta/b2ct.yml"]
-    read = {
+    inputs_read = {
         name
-        for name in text.read
-        if name in settings
-        or (name.startswith(("ansible_", "b2ct_", "vault_")) and not name.startswith(OF_THE_RUN))
+        for name in usage.names_read
+        if name in settable
+        or (
+            name.startswith(("ansible_", "b2ct_", "vault_"))
+            and not name.startswith(RUNTIME_VAR_PREFIXES)
+        )
     }
     if role in GROUPS_AS_FALLBACK:
-        read.discard("groups")
-    hosts = "together" if text.looks_at_others else "others" if text.knows_others else "alone"
-    hosts = APART.get(role, hosts)
-    too_few = ["alone", "control", "others", "together"].index
+        inputs_read.discard("groups")
+    needed_hosts = (
+        "together" if usage.reads_other_hosts else "others" if usage.uses_other_hosts else "alone"
+    )
+    needed_hosts = HOSTS_OVERRIDES.get(role, needed_hosts)
+    rank = ["alone", "control", "others", "together"].index
     return [
-        *(f"add {name} to reads" for name in sorted(read - roles.role_inputs(role))),
-        *(f"remove {name} from reads" for name in declared.reads if name not in read),
-        *(f"add {name} to includes" for name in sorted(text.includes - {role, *declared.includes})),
-        *(f"remove {name} from includes" for name in set(declared.includes) - text.includes),
-        *([f"write hosts: {hosts}"] if too_few(declared.hosts) < too_few(hosts) else []),
+        *(f"add {name} to reads" for name in sorted(inputs_read - roles.role_inputs(role))),
+        *(f"remove {name} from reads" for name in declared.reads if name not in inputs_read),
+        *(
+            f"add {name} to includes"
+            for name in sorted(usage.includes - {role, *declared.includes})
+        ),
+        *(f"remove {name} from includes" for name in set(declared.includes) - usage.includes),
+        *([f"write hosts: {needed_hosts}"] if rank(declared.hosts) < rank(needed_hosts) else []),
     ]
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_a_role_declares_what_it_does(role: str, settings: frozenset[str]) -> None:
-    assert differences(ROOT / "roles" / role, settings) == [], f"roles/{role}/meta/b2ct.yml"
+def test_role_declaration_matches_its_reads_includes_and_hosts(
+    role: str, settable_variables: frozenset[str]
+) -> None:
+    assert declaration_fixes(ROOT / "roles" / role, settable_variables) == [], (
+        f"roles/{role}/meta/b2ct.yml"
+    )
 
 
-#: All files that read a variable of a step. The step must run each of them.
-OF_STEPS = {
+#: For each variable that belongs to a step, all files that read it. The step must run each of these
+#: files.
+STEP_VARIABLE_READERS = {
     "base_hosts": {"hosts.yml", "hosts.j2"},
     "base_firewall_rules": {"nftables.conf.j2", "b2ct.xml.j2"},
     "base_updates_groups": {"updates.yml", "update_turn.yml"},
-    "opennebula_frontend_peers": {"peers.yml", "empty_cloud.yml"},  # that guard changes nothing
+    "opennebula_frontend_peers": {"peers.yml", "empty_cloud.yml"},  # the latter only checks
     "opennebula_node_peers": {"peers.yml"},
     "vm_network_peers": {"vm-network.j2"},
 }
 
 
-def test_only_its_step_reads_a_variable() -> None:
-    found = {}
+def test_step_variable_is_read_only_by_the_files_of_its_step() -> None:
+    readers = {}
     for role in ROLES:
-        own = roles.role_variables(role, "vars/main")
-        files = [it for it in (ROOT / "roles" / role).glob("[ht]*/**/*") if it.is_file()]
+        role_vars = roles.role_variables(role, "vars/main")
+        files = [path for path in (ROOT / "roles" / role).glob("[ht]*/**/*") if path.is_file()]
         for name in (
             name for names in roles.role_declaration(role).steps.values() for name in names
         ):
-            names = [name, *(key for key, value in own.items() if name in str(value))]
+            names = [name, *(key for key, value in role_vars.items() if name in str(value))]
             pattern = re.compile(rf"\b({'|'.join(names)})\b")
-            found[name] = {file.name for file in files if pattern.search(file.read_text())}
-    assert found == OF_STEPS
+            readers[name] = {file.name for file in files if pattern.search(file.read_text())}
+    assert readers == STEP_VARIABLE_READERS
 
 
 @pytest.fixture
-def wpad(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Return a copy of a role, which b2ct reads in its place."""
+def wpad_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Return a writable copy of the wpad role, which b2ct reads instead of the original."""
     roles.arguments_by_role()
     monkeypatch.setattr(roles, "collection_folder", lambda _: tmp_path)
     roles.role_declaration.cache_clear()
@@ -149,12 +162,12 @@ def wpad(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         ("tasks/x.yml", "# {{ squid_port }} delegate_to\n- name: Not hostvars or tls_days", None),
     ],
 )
-def test_a_wrong_declaration_is_found(
-    file: str, text: str, expected: str | None, wpad: Path, settings: frozenset[str]
+def test_mismatch_between_role_and_declaration_is_reported(
+    file: str, text: str, expected: str | None, wpad_copy: Path, settable_variables: frozenset[str]
 ) -> None:
-    (wpad / file).parent.mkdir(exist_ok=True)
-    (wpad / file).write_text(text)
-    assert differences(wpad, settings) == ([expected] if expected else [])
+    (wpad_copy / file).parent.mkdir(exist_ok=True)
+    (wpad_copy / file).write_text(text)
+    assert declaration_fixes(wpad_copy, settable_variables) == ([expected] if expected else [])
 
 
 @pytest.mark.parametrize(
@@ -171,10 +184,12 @@ def test_a_wrong_declaration_is_found(
         ("hosts: [", "is not valid YAML", "line"),
     ],
 )
-def test_a_misspelt_declaration_is_refused(text: str, message: str, hint: str, wpad: Path) -> None:
-    (wpad / "meta" / "b2ct.yml").write_text(text)
+def test_malformed_declaration_is_rejected_with_a_hint(
+    text: str, message: str, hint: str, wpad_copy: Path
+) -> None:
+    (wpad_copy / "meta" / "b2ct.yml").write_text(text)
     with pytest.raises(B2ctError) as caught:
         roles.role_declaration("wpad")
-    assert caught.value.message.startswith(str(wpad / "meta" / "b2ct.yml"))
+    assert caught.value.message.startswith(str(wpad_copy / "meta" / "b2ct.yml"))
     assert message in caught.value.message
     assert hint in caught.value.hint

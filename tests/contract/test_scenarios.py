@@ -1,4 +1,4 @@
-"""The molecule scenarios, most of which `make test` does not run, and which roles they run."""
+"""Static checks of the Molecule scenarios and their role coverage; `make test` runs few of them."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import admin_public_key
 from tests.support.project.scenarios import ENABLING_VARIABLES, active_roles, inventory_of
 
-#: The roles that need a kernel of their own: the lab's test of each, with its site and playbook.
-IN_THE_LAB = {
+#: Roles that cannot run in a container, as they need their own kernel. Each has its lab test, site
+#: and playbook.
+LAB_ONLY_ROLES = {
     "drbd": ("test_ha", "ha2", "ha"),
     "pair_heartbeat": ("test_ha", "ha2", "ha"),
     "pair_pacemaker": ("test_ha", "ha2p", "ha"),
@@ -25,26 +26,27 @@ IN_THE_LAB = {
 }
 
 
-def with_included(roles: set[str]) -> set[str]:
+def with_included_roles(roles: set[str]) -> set[str]:
+    """Return these roles plus all roles that they include, recursively."""
     tasks = [file.read_text() for role in roles for file in ROOT.glob(f"roles/{role}/tasks/*.yml")]
-    more = set(re.findall(r"\bname: b2ct\.cloud\.(\w+)$", "\n".join(tasks), re.M)) - roles
-    return with_included(roles | more) if more else roles
+    new_roles = set(re.findall(r"\bname: b2ct\.cloud\.(\w+)$", "\n".join(tasks), re.M)) - roles
+    return with_included_roles(roles | new_roles) if new_roles else roles
 
 
-def test_every_role_runs_in_a_scenario_but_for_those_of_the_lab() -> None:
+def test_every_role_runs_in_a_scenario_except_lab_only_roles() -> None:
     folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
     at_work = [active_roles(folder / "converge.yml", folder / "inventory") for folder in folders]
     roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
-    assert roles - with_included(set().union(*at_work)) == set(IN_THE_LAB)
+    assert roles - with_included_roles(set().union(*at_work)) == set(LAB_ONLY_ROLES)
 
 
-def test_a_role_without_hosts_or_switched_off_does_not_count() -> None:
+def test_disabled_or_hostless_role_does_not_count_as_run() -> None:
     roles = active_roles(SCENARIOS / "site/converge.yml", SCENARIOS / "site/inventory")
     assert "opennebula_frontend" in roles
     assert not roles & {"drbd", "rocci"}
 
 
-def test_every_switch_of_a_role_is_known() -> None:
+def test_switch_table_matches_the_enabled_variables_of_roles() -> None:
     for file in ROOT.glob("roles/*/defaults/main.yml"):
         role = file.parents[1].name
         defaults = yaml.safe_load(file.read_text()) or {}
@@ -53,9 +55,9 @@ def test_every_switch_of_a_role_is_known() -> None:
         assert role not in ENABLING_VARIABLES or ENABLING_VARIABLES[role] in defaults
 
 
-@pytest.mark.parametrize("role", IN_THE_LAB)
-def test_the_lab_runs_the_other_roles(role: str) -> None:
-    test, site, playbook = IN_THE_LAB[role]
+@pytest.mark.parametrize("role", LAB_ONLY_ROLES)
+def test_lab_only_role_is_deployed_by_its_lab_test(role: str) -> None:
+    test, site, playbook = LAB_ONLY_ROLES[role]
     lab = ROOT / "tests/lab"
     assert role in active_roles(ROOT / f"playbooks/{playbook}.yml", lab / "sites" / site)
     text = (lab / f"{test}.py").read_text()
@@ -65,14 +67,14 @@ def test_the_lab_runs_the_other_roles(role: str) -> None:
     assert f'"playbooks" / "{playbook}.yml"' in text
 
 
-def test_the_docs_name_the_roles_of_the_lab() -> None:
+def test_developer_guide_lists_the_lab_only_roles() -> None:
     page = ROOT / "docs/developers/working-on-b2ct.md"
     (names,) = re.findall(r"The roles (.*?) run only", page.read_text())
-    assert set(re.findall(r"`(\w+)`", names)) == set(IN_THE_LAB)
+    assert set(re.findall(r"`(\w+)`", names)) == set(LAB_ONLY_ROLES)
 
 
 @pytest.mark.parametrize("scenario", runner.scenarios())
-def test_a_scenario_can_start_and_checks_something(scenario: str) -> None:
+def test_scenario_has_inventory_images_admin_key_and_checks(scenario: str) -> None:
     folder = SCENARIOS / scenario
     inventory_of(folder / "inventory")
     assert runner.images_of(scenario)
@@ -81,10 +83,12 @@ def test_a_scenario_can_start_and_checks_something(scenario: str) -> None:
     assert any(file.exists() for file in (*checks, *folder.glob("tests/test_*.py")))
 
 
-def test_the_packages_of_the_el_like_image_can_be_built() -> None:
+def test_el_like_image_recipes_have_no_duplicate_or_missing_package() -> None:
     packages = el.recipes()
-    carried = [debian for package in packages.values() for debian in package.from_]
-    assert sorted(carried) == sorted(set(carried)), "a Debian package is carried twice"
+    debian_packages = [debian for package in packages.values() for debian in package.from_]
+    assert sorted(debian_packages) == sorted(set(debian_packages)), (
+        "a Debian package is carried twice"
+    )
     for package in packages.values():
         assert set(package.requires) <= set(packages), f"{package.name} requires what is not there"
 

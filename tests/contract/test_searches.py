@@ -1,4 +1,4 @@
-"""What an admin types into the handbook's search is in a title or heading of the right page."""
+"""Typical search terms of admins match a title or heading on the right handbook page."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-SEARCHES = {
+PAGE_BY_SEARCH_TERM = {
     "IPMI": "core/set-up-the-san.md",
     "split brain": "guides/repair-the-ha-pair.md",
     "air-gapped": "optional/customise-the-installation.md",
@@ -38,7 +38,7 @@ SEARCHES = {
 
 
 def matching_headings(search: str, text: str) -> list[str]:
-    """Return the headings in which each word of the search begins a word."""
+    """Return the headings in which every search term matches the start of a word."""
     without_code = re.sub(r"```.*?```", "", text, flags=re.S)
     return [
         heading
@@ -47,11 +47,11 @@ def matching_headings(search: str, text: str) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize(("search", "page"), SEARCHES.items())
-def test_a_search_matches_a_heading(search, page):
+@pytest.mark.parametrize(("search", "page"), PAGE_BY_SEARCH_TERM.items())
+def test_search_term_matches_a_heading_of_the_expected_page(search, page):
     assert matching_headings(search, (DOCS / page).read_text())
 
 
-def test_prose_comments_and_parts_of_words_do_not_match():
+def test_search_ignores_prose_code_comments_and_parts_of_words():
     text = "# Pilots\n\niLO\n\n```sh\n# iLO\n```\n\n## Redfish and ILO\n"
     assert matching_headings("iLO", text) == ["Redfish and ILO"]

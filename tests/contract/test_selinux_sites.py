@@ -10,7 +10,7 @@ from b2ct.inventory import inventory
 from b2ct.load import read_site
 from tests.selinux.sites import FOLDER, SITES
 
-ROLES = Path(__file__).parents[2] / "roles"
+ROLES_DIR = Path(__file__).parents[2] / "roles"
 LEFT_OUT = {
     "batch": "b2ct check refuses a controller with Enterprise Linux",
     "grid": "it runs on the controller of batch",
@@ -27,24 +27,28 @@ LEFT_OUT = {
 }
 
 
-def _with_included(role: str) -> set[str]:
-    text = "".join(file.read_text() for file in (ROLES / role / "tasks").rglob("*.yml"))
+def _with_included_roles(role: str) -> set[str]:
+    """Return a role plus all roles that it includes, recursively."""
+    text = "".join(file.read_text() for file in (ROLES_DIR / role / "tasks").rglob("*.yml"))
     included = re.findall(r"_role:\n +name: b2ct\.cloud\.(\w+)", text)
-    return {role}.union(*map(_with_included, included))
+    return {role}.union(*map(_with_included_roles, included))
 
 
-def _deployed(name: str) -> set[str]:
-    found = inventory(read_site(FOLDER / name).site)
-    members = found.members()
+def _deployed_roles(site_name: str) -> set[str]:
+    """Return the roles that run on at least one host of the named SELinux test site."""
+    generated = inventory(read_site(FOLDER / site_name).site)
+    members = generated.members()
     roles = set()
-    for role in (role for stage in SITES[name].stages for role in stage_roles(stage)):
-        for host in set.intersection(*(set(members.get(g, ())) for g in role.pattern.split(":&"))):
-            variables = {**found.site_variables, **found.host_variables[host]}
+    for role in (role for stage in SITES[site_name].stages for role in stage_roles(stage)):
+        for host in set.intersection(
+            *(set(members.get(group, ())) for group in role.pattern.split(":&"))
+        ):
+            variables = {**generated.site_variables, **generated.host_variables[host]}
             if variables.get(f"{role.name}_enabled", True):
-                roles |= _with_included(role.name)
+                roles |= _with_included_roles(role.name)
     return roles
 
 
-def test_each_role_is_in_a_site_or_left_out_for_a_reason() -> None:
-    deployed = set().union(*map(_deployed, SITES))
-    assert {folder.name for folder in ROLES.iterdir()} - deployed == set(LEFT_OUT)
+def test_each_role_is_in_a_selinux_site_or_listed_as_left_out() -> None:
+    deployed = set().union(*map(_deployed_roles, SITES))
+    assert {folder.name for folder in ROLES_DIR.iterdir()} - deployed == set(LEFT_OUT)

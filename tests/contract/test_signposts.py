@@ -38,6 +38,7 @@ def section(page: Path, heading: str) -> str:
 
 
 def feature_column(title: str) -> list[str]:
+    """Return the cells of one column of the feature table in the developer guide."""
     lines = section(GUIDE, "Features").splitlines()
     header, _separator, *rows = [line.split("|") for line in lines if line.startswith("|")]
     column = [cell.strip() for cell in header].index(title)
@@ -81,20 +82,20 @@ def ends_with_path(file: str, partial_path: str) -> bool:
     return f"/{file}".endswith(f"/{partial_path}")
 
 
-def test_add_a_service_names_each_file_that_lists_services() -> None:
+def test_add_a_service_guide_names_each_file_that_lists_services() -> None:
     command = ["git", "grep", "--files-with-matches", "--all-match", "--word-regexp"]
     for pattern in SAMPLE_SERVICES:
         command += ["-e", pattern]
-    lists = set(output_lines(*command))
-    assert "b2ct/model/sections.py" in lists
+    listing_files = set(output_lines(*command))
+    assert "b2ct/model/sections.py" in listing_files
     # A bare site.yml would match the file of every test site.
     named_paths = code_spans(ADD_A_SERVICE.read_text()) - {"site.yml"}
     for path in named_paths:
-        lists = {file for file in lists if not ends_with_path(file, path)}
-    assert lists - EXEMPT_LISTS == set()
+        listing_files = {file for file in listing_files if not ends_with_path(file, path)}
+    assert listing_files - EXEMPT_LISTS == set()
 
 
-def test_the_lists_that_add_a_service_names_exist() -> None:
+def test_files_named_in_add_a_service_guide_exist() -> None:
     files = output_lines("git", "ls-files")
     names = code_spans(section(ADD_A_SERVICE, "4. Other lists")) - {"test_syslog.py"}
     for name in names:

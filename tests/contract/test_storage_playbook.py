@@ -1,4 +1,4 @@
-"""The stage storage on sites that have only some of its parts."""
+"""The storage stage works on sites that use only some of its roles."""
 
 from pathlib import Path
 
@@ -10,9 +10,15 @@ PLAYS = yaml.safe_load((Path(__file__).parents[2] / "playbooks/storage.yml").rea
 
 
 @pytest.mark.parametrize("groups", [[], ["san"], ["nfs_client"]])
-def test_no_condition_needs_a_fact_of_the_cluster(groups):
-    """A SAN with the driver lvm has no cluster, whose role would set the facts."""
+def test_storage_conditions_evaluate_without_cluster_facts(groups):
+    """A SAN with the lvm driver has no cluster, so the cluster role never sets its facts."""
     steps = [step for play in PLAYS for step in play.get("tasks", []) + play.get("roles", [])]
     conditions = [step["when"] for step in steps if "when" in step]
     compiled = map(Environment(undefined=StrictUndefined).compile_expression, conditions)
-    assert [one(group_names=groups) for one in compiled] == [False, False, True, True, True]
+    assert [condition(group_names=groups) for condition in compiled] == [
+        False,
+        False,
+        True,
+        True,
+        True,
+    ]

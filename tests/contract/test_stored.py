@@ -1,4 +1,4 @@
-"""Today's code reads the files that each release has written.
+"""The current code reads the files that each earlier release wrote.
 
 tests/unit/maintain/test_released_state.py has the backups and the unfinished operations, and
 tests/unit/node/test_released_objects.py has bans, quarantine and EC2.
@@ -37,45 +37,45 @@ pytestmark = pytest.mark.integration
 
 
 @since("0.1.0")
-def test_base_media(stored, monkeypatch):
+def test_released_base_media_store_is_readable(stored, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
     assert [record.path for record in Store().records()] == ["/srv/iso/el9.iso"]
 
 
 @since("0.2.0")
-def test_system_images_and_revocations(stored, monkeypatch):
+def test_released_system_images_and_revocations_are_readable(stored, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
     assert [image.manifest.release for image in stored_images()] == ["debian-13"]
     assert revocations() == {"1" * 64: "a hole"}
 
 
 @since("0.1.0")
-def test_lab(stored):
+def test_released_lab_state_is_readable(stored):
     assert running.read_description(stored / "lab").guest("node1").ssh_port == 2222
 
 
 @since("0.1.0")
-def test_the_ca_keeps_its_key(stored):
+def test_released_ca_keeps_its_key_and_certificate(stored):
     key = (stored / "ca/key.pem").read_bytes()
-    folders = {"B2CT_TLS_AUTHORITY": stored / "ca", "B2CT_TLS_PUBLISHED": stored / "published"}
-    words = "authority", "--subject", "torino", "--permit", "example.org"
-    argv = [sys.executable, "-ISc", script("tls"), *words]
-    answer = json.loads(subprocess.check_output(argv, env=os.environ | folders))
-    assert answer["certificate"] == (stored / "ca/ca.pem").read_text()
+    tls_env = {"B2CT_TLS_AUTHORITY": stored / "ca", "B2CT_TLS_PUBLISHED": stored / "published"}
+    arguments = "authority", "--subject", "torino", "--permit", "example.org"
+    argv = [sys.executable, "-ISc", script("tls"), *arguments]
+    result = json.loads(subprocess.check_output(argv, env=os.environ | tls_env))
+    assert result["certificate"] == (stored / "ca/ca.pem").read_text()
     assert (stored / "ca/key.pem").read_bytes() == key
 
 
 @since("0.2.0")
-def test_receipts(stored):
-    answer = on_host.handle_request(
+def test_released_deploy_receipts_are_readable(stored):
+    response = on_host.handle_request(
         {"file": str(stored / "receipts.json"), "do": "read", "run": "2"}
     )
-    receipt = answer["receipts"]["base/0/base"]
+    receipt = response["receipts"]["base/0/base"]
     assert (receipt["hash"], receipt["paths"]) == ("abc", ["/etc/b2ct/absent"])
 
 
 @since("0.3.0")
-def test_the_record_of_objects(stored):
+def test_released_record_of_opennebula_objects_is_readable(stored):
     text = (stored / "objects.txt").read_text().partition("RECORD=")[2].strip('"')
     document = f"<DOCUMENT><ID>3</ID><TEMPLATE><RECORD>{text}</RECORD></TEMPLATE></DOCUMENT>"
     pools = SimpleNamespace(root=read_xml(f"<POOLS>{document}</POOLS>"))
@@ -85,7 +85,7 @@ def test_the_record_of_objects(stored):
 
 
 @since("0.3.0")
-def test_usage_with_and_without_its_format(stored):
+def test_released_usage_db_is_readable_with_and_without_format_key(stored):
     path = str(stored / "usage.db")
     for _ in range(2):
         with contextlib.closing(usage.open_store(path, create=False)) as store, store:
@@ -95,8 +95,8 @@ def test_usage_with_and_without_its_format(stored):
 
 
 @since("0.3.0")
-def test_the_note_of_an_idle_vm(stored):
-    if stored.name == "0.3.0":  # it signed no notes, and kept no copies
+def test_released_idle_vm_note_is_readable(stored):
+    if stored.name == "0.3.0":  # 0.3.0 neither signed notes nor kept copies of them
         attribute = (stored / "idle-attribute.txt").read_text().split('"')[1]
         (stored / "idle").mkdir()
         (stored / "idle/b2ct_notes_key").write_text("today's key")
@@ -113,7 +113,7 @@ def test_the_note_of_an_idle_vm(stored):
 
 
 @since("0.4.0")
-def test_remote_workers_and_their_hours(stored, monkeypatch):
+def test_released_bursting_ledger_keeps_peers_and_hours(stored, monkeypatch):
     monkeypatch.setattr(ledger, "LEDGER_FILE", str(stored / "ledger.json"))
     assert ledger.Ledger().peers() == {"key": "10.99.0.2"}
     assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
@@ -124,9 +124,9 @@ def test_remote_workers_and_their_hours(stored, monkeypatch):
 
 @since("0.5.0")
 def test_grid_bans_are_lifted_only_by_a_newer_list(stored):
-    copy = stored / "grid-bans/listed"
-    others = b"mallory\ntrudy\n"
-    (problem,) = grid_bans.apply_ban_list(copy, parse(others, grid_bans.MONTH_AGO))
-    assert "is not newer" in problem and "eve" in copy.read_text().splitlines()
-    assert grid_bans.apply_ban_list(copy, parse(others, grid_bans.NOW)) == []
-    assert copy.read_text().splitlines()[1:] == ["mallory", "trudy"]
+    stored_list = stored / "grid-bans/listed"
+    list_without_eve = b"mallory\ntrudy\n"
+    (problem,) = grid_bans.apply_ban_list(stored_list, parse(list_without_eve, grid_bans.MONTH_AGO))
+    assert "is not newer" in problem and "eve" in stored_list.read_text().splitlines()
+    assert grid_bans.apply_ban_list(stored_list, parse(list_without_eve, grid_bans.NOW)) == []
+    assert stored_list.read_text().splitlines()[1:] == ["mallory", "trudy"]

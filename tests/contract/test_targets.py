@@ -1,4 +1,4 @@
-"""What the test targets of the Makefile run."""
+"""The Makefile's test targets run the intended tests."""
 
 import re
 import shlex
@@ -15,21 +15,23 @@ from tests.containers.places import ROOT
 MAKEFILE = (ROOT / "Makefile").read_text()
 
 
-def commands(*targets):
+def dry_run_make(*targets):
+    """Return the shell commands that make would run for these targets."""
     argv = ["make", "--dry-run", "--old-file=setup-test", *targets]
-    # A surrounding make would pass on its variables, such as SCENARIO.
+    # An outer make would pass on its variables, such as SCENARIO.
     argv = ["env", "--unset=MAKEFLAGS", "--unset=SCENARIO", *argv]
     return subprocess.check_output(argv, cwd=ROOT, text=True).replace("\\\n", " ")
 
 
 def marker_expressions(script):
-    """Return the expressions of the pytest commands that name no files."""
+    """Return the ``-m`` expression of each pytest command that names no files."""
     lines = [line.partition("-m pytest")[2] for line in script.splitlines()]
     calls = [shlex.split(line) for line in lines if line and "tests/" not in line]
-    return [words[words.index("-m") + 1] for words in calls]
+    return [argv[argv.index("-m") + 1] for argv in calls]
 
 
 def collected_files(script):
+    """Return the test files that the script's marker expressions select."""
     expression = " or ".join(f"({part})" for part in marker_expressions(script))
     argv = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", expression]
     output = subprocess.check_output(argv, cwd=ROOT, text=True)
@@ -37,20 +39,22 @@ def collected_files(script):
 
 
 def named_files(script):
+    """Return the test files that the script names by path or runs with ``python -m``."""
     modules = re.findall(r"-m (tests\.[\w.]+)", script)
     files = re.findall(r"\btests/\S+?\.py", script)
     paths = [module.replace(".", "/") for module in modules]
-    # A package runs the files in it.
+    # Running a package counts for all files in it.
     files += [str(file.relative_to(ROOT)) for path in paths for file in ROOT.glob(f"{path}/*.py")]
     return {*files, *(f"{path}.py" for path in paths)}
 
 
 def scenario_files(script):
-    default = [name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
+    """Return the test files of the Molecule scenarios that the script runs."""
+    default_scenarios = [name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
     return {
         str(file.relative_to(ROOT))
         for names in re.findall(r"tools/molecule test(.*)", script)
-        for name in names.split() or default
+        for name in names.split() or default_scenarios
         for file in ROOT.glob(f"extensions/molecule/{name}/tests/test_*.py")
     }
 
@@ -69,17 +73,17 @@ def inherited_files(files):
 def test_every_test_file_is_in_test_all_or_a_real_target():
     real_targets = re.findall(r"^(real-[\w-]+):", MAKEFILE, re.M)
     # The check of the workflows has its own target, because Debian lacks actionlint.
-    script = commands("test-all", "workflow-test", *real_targets)
-    reached = collected_files(script) | named_files(script) | scenario_files(script)
-    reached |= inherited_files(scenario_files(script))
+    script = dry_run_make("test-all", "workflow-test", *real_targets)
+    covered_files = collected_files(script) | named_files(script) | scenario_files(script)
+    covered_files |= inherited_files(scenario_files(script))
     search = ["git", "grep", "--untracked", "-lE", "^ *def test_", "tests/*.py", "extensions/*.py"]
     files = subprocess.check_output(search, cwd=ROOT, text=True).splitlines()
     assert str(Path(__file__).relative_to(ROOT)) in files
-    assert sorted(set(files) - reached) == []
+    assert sorted(set(files) - covered_files) == []
 
 
-def test_the_quick_gate_has_the_linters_one_boot_and_one_scenario():
-    script = commands("test")
+def test_make_test_runs_linters_one_boot_test_and_one_scenario():
+    script = dry_run_make("test")
     for linter in ("ruff check", "mypy"):
         assert linter in script
     assert len(re.findall(r"tests/(?:boot|lab)/", script)) == 1
@@ -88,28 +92,30 @@ def test_the_quick_gate_has_the_linters_one_boot_and_one_scenario():
 
 def test_ci_runs_all_of_make_check_once_and_ansible_lint():
     quick = coverage_report.QUICK
-    assert marker_expressions(commands("check")) == [quick]
-    assert marker_expressions(commands("test")) == [f"{quick} and (main_path or not integration)"]
-    script = commands("integration-test")
+    assert marker_expressions(dry_run_make("check")) == [quick]
+    assert marker_expressions(dry_run_make("test")) == [
+        f"{quick} and (main_path or not integration)"
+    ]
+    script = dry_run_make("integration-test")
     assert marker_expressions(script) == [f"{quick} and integration and not main_path"]
     assert "test_ansible_lint.py" in script
 
 
-def test_the_second_target_has_the_rehearsal_and_the_failover():
-    files = named_files(commands("integration-test"))
+def test_make_integration_test_runs_rehearsal_and_ha_failover():
+    files = named_files(dry_run_make("integration-test"))
     in_qemu = {file for file in files if file.startswith(("tests/boot/", "tests/lab/"))}
     assert in_qemu == {"tests/boot/test_rehearse.py", "tests/lab/test_ha.py"}
 
 
-def test_the_tests_that_ci_names_exist():
-    script = commands("test", "integration-test")
+def test_tests_named_in_ci_make_targets_exist():
+    script = dry_run_make("test", "integration-test")
     assert [file for file in named_files(script) if not (ROOT / file).exists()] == []
     for file, name in re.findall(r"(tests/\S+\.py)::(\w+)", script):
         assert f"def {name}(" in (ROOT / file).read_text()
 
 
-def test_the_coverage_report_measures_the_tests_of_slow_test():
-    assert marker_expressions(commands("slow-test")) == [coverage_report.SLOW]
+def test_coverage_report_uses_same_markers_as_make_slow_test():
+    assert marker_expressions(dry_run_make("slow-test")) == [coverage_report.SLOW]
 
 
 def test_the_coverage_report_lists_only_lines_that_no_other_test_runs():
@@ -130,14 +136,15 @@ def test_the_coverage_report_lists_only_lines_that_no_other_test_runs():
 
 
 @pytest.mark.parametrize(
-    ("end", "scenarios"), [("oldest", "site companions"), ("newest", "site companions kills")]
+    ("ansible_age", "scenarios"),
+    [("oldest", "site companions"), ("newest", "site companions kills")],
 )
-def test_both_ends_of_ansible_core_run_in_locked_environments_of_their_own(end, scenarios):
-    venv = f"build/venv-{end}"
-    options = ["--always-make", f"{end.upper()}_VENV={venv}"]
-    script = commands(*options, f"check-{end}", f"molecule-{end}")
+def test_oldest_and_newest_ansible_core_use_their_own_locked_venvs(ansible_age, scenarios):
+    venv = f"build/venv-{ansible_age}"
+    options = ["--always-make", f"{ansible_age.upper()}_VENV={venv}"]
+    script = dry_run_make(*options, f"check-{ansible_age}", f"molecule-{ansible_age}")
     assert re.search(
-        rf"^{venv}/bin/python .* --require-hashes -r tools/pip-{end}.txt", script, re.M
+        rf"^{venv}/bin/python .* --require-hashes -r tools/pip-{ansible_age}.txt", script, re.M
     )
     assert f" {venv}/bin/python -m pytest " in script
     assert re.search(rf"B2CT_TEST_VENV={ROOT / venv} .*molecule test {scenarios}$", script, re.M)

@@ -33,7 +33,7 @@ def imported_names(file: Path) -> Iterator[str]:
 
 
 def test_no_file_imports_a_test_file():
-    """The checks of `b2ct verify` are named like tests, but are product code."""
+    """Imports from b2ct are exempt: the `b2ct verify` checks are named like tests."""
     files = python_files("tests", "extensions", "benchmarks")
     test_modules = {file.stem for file in files if file.name.startswith("test_")}
     imports = [
@@ -45,15 +45,15 @@ def test_no_file_imports_a_test_file():
     assert not imports, "move what is shared to tests/support/"
 
 
-def test_the_folders_of_the_unit_tests_match_the_source():
+def test_unit_test_folders_mirror_the_source_tree():
     for file in python_files("tests/unit"):
-        first = file.parts[2]
-        if first == file.name:
-            assert (ROOT / "b2ct" / first.removeprefix("test_")).is_file(), file
+        top_entry = file.parts[2]
+        if top_entry == file.name:
+            assert (ROOT / "b2ct" / top_entry.removeprefix("test_")).is_file(), file
         else:
-            assert (ROOT / OTHER_SOURCES.get(first, f"b2ct/{first}")).is_dir(), file
+            assert (ROOT / OTHER_SOURCES.get(top_entry, f"b2ct/{top_entry}")).is_dir(), file
 
 
-def test_the_folders_of_the_unit_tests_hold_no_helper_modules():
+def test_unit_test_folders_contain_no_helper_modules():
     for file in python_files("tests/unit"):
         assert file.name.startswith("test_") or file.name == "conftest.py", file

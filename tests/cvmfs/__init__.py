@@ -1,1 +1,1 @@
-"""CernVM-FS packages of the tests' own."""
+"""Mock CernVM-FS packages for the tests, and tests with the real CVMFS client."""

@@ -1,4 +1,4 @@
-"""Builds the packages for dpkg and rpm, their signed repository, and two CVMFS repositories.
+"""Build mock CVMFS deb and rpm packages, their signed repository, and test CVMFS repositories.
 
 Usage: python -m tests.cvmfs.build      (it prints the folder)
 
@@ -22,24 +22,24 @@ from tests.containers.places import CACHE
 from tests.containers.vendor import File, Package
 
 FOLDER = CACHE / "cvmfs"
-DEBIAN = ("bookworm", "trixie")
-EL = ("9",)
-#: Under this name containers know the server.
+DEBIAN_SUITES = ("bookworm", "trixie")
+EL_MAJORS = ("9",)
+#: The host name under which containers reach the package server.
 SERVER = "packages.scenario.example.org"
 VENDOR = vendor.Vendor("b2ct tests (not CernVM)", FOLDER, SERVER)
-STRANGER = vendor.Vendor("b2ct tests (a stranger)", FOLDER / "stranger", SERVER)
-#: Repositories and whose key signs them.
+UNTRUSTED_VENDOR = vendor.Vendor("b2ct tests (a stranger)", FOLDER / "stranger", SERVER)
+#: The CVMFS repositories, each with the name of the key that signs it.
 REPOSITORIES = {
     "known.vendor.example.org": "vendor",
     "belle.own.example.org": "own",
-    # Its domain's key is the site's own, and it is signed by another.
+    # Its domain trusts the site's own key, but it is signed with a different key.
     "forged.own.example.org": "vendor",
 }
 _FILES = Path(__file__).parent / "files"
 
 
 def packages() -> tuple[Package, ...]:
-    """Give what a client installs."""
+    """Return the mock packages that a CVMFS client installs."""
     programs = {
         path: File((_FILES / Path(path).name).read_text(), 0o755)
         for path in ("/usr/bin/cvmfs2", "/usr/bin/cvmfs_config", "/usr/bin/cvmfs_talk",
@@ -69,10 +69,11 @@ def packages() -> tuple[Package, ...]:
     )
 
 
-def _keys() -> None:
+def _create_keys() -> None:
+    """Create the package signing keys and the CVMFS key pairs, unless they exist."""
     VENDOR.keys()
-    STRANGER.folder.mkdir(exist_ok=True)
-    STRANGER.keys()
+    UNTRUSTED_VENDOR.folder.mkdir(exist_ok=True)
+    UNTRUSTED_VENDOR.keys()
     for name in ("vendor", "own"):
         key = FOLDER / f"{name}.key"
         if not key.exists():
@@ -82,7 +83,8 @@ def _keys() -> None:
             )
 
 
-def _repositories(root: Path) -> None:
+def _write_cvmfs_repositories(root: Path) -> None:
+    """Write each mock CVMFS repository below ``root``, with a signed whitelist."""
     for name, signer in REPOSITORIES.items():
         folder = root / name
         folder.mkdir(parents=True)
@@ -95,43 +97,44 @@ def _repositories(root: Path) -> None:
         )  # fmt: skip
 
 
-def _mark() -> str:
-    said = [repr(packages()), VENDOR.fingerprint, STRANGER.fingerprint]
-    said += [Path(file).read_text() for file in (__file__, vendor.__file__)]
-    return hashlib.sha256("".join(said).encode()).hexdigest()
+def _input_digest() -> str:
+    """Return a hash of everything that the build depends on."""
+    inputs = [repr(packages()), VENDOR.fingerprint, UNTRUSTED_VENDOR.fingerprint]
+    inputs += [Path(file).read_text() for file in (__file__, vendor.__file__)]
+    return hashlib.sha256("".join(inputs).encode()).hexdigest()
 
 
 def build() -> Path:
-    """Make what is not there yet, and give the folder."""
+    """Build the repositories unless the cached build is current, and return their folder."""
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (FOLDER / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        _keys()
-        mark = _mark()
-        made_of = FOLDER / "made-of"
-        if made_of.exists() and made_of.read_text() == mark:
+        _create_keys()
+        digest = _input_digest()
+        digest_file = FOLDER / "made-of"
+        if digest_file.exists() and digest_file.read_text() == digest:
             return FOLDER
         repo = FOLDER / "repo"
         shutil.rmtree(repo, ignore_errors=True)
-        for release in DEBIAN:
+        for release in DEBIAN_SUITES:
             VENDOR.apt_repository(packages(), "2.11.5", repo / "apt", suite=f"{release}-prod")
-        for major in EL:
+        for major in EL_MAJORS:
             VENDOR.dnf_repository(packages(), "2.11.5", repo / "yum/cvmfs/EL" / major / "x86_64")
-        # The same packages, signed by somebody else.
-        STRANGER.apt_repository(
-            packages(), "2.11.5", repo / "stranger/apt", suite=f"{DEBIAN[0]}-prod"
+        # The same packages, signed with an untrusted key.
+        UNTRUSTED_VENDOR.apt_repository(
+            packages(), "2.11.5", repo / "stranger/apt", suite=f"{DEBIAN_SUITES[0]}-prod"
         )
-        STRANGER.dnf_repository(
-            packages(), "2.11.5", repo / "stranger/yum/cvmfs/EL" / EL[0] / "x86_64"
+        UNTRUSTED_VENDOR.dnf_repository(
+            packages(), "2.11.5", repo / "stranger/yum/cvmfs/EL" / EL_MAJORS[0] / "x86_64"
         )
         shutil.copy(FOLDER / "signing.key", repo / "signing.key")
-        shutil.copy(STRANGER.folder / "signing.key", repo / "stranger.key")
-        _repositories(repo / "cvmfs")
+        shutil.copy(UNTRUSTED_VENDOR.folder / "signing.key", repo / "stranger.key")
+        _write_cvmfs_repositories(repo / "cvmfs")
         vendor.run(
             "tar", "--create", "--file", "repo.tar", "--sort=name", "--mtime=@0", "repo",
             "server.pem", cwd=FOLDER,
         )  # fmt: skip
-        made_of.write_text(mark)
+        digest_file.write_text(digest)
     return FOLDER
 
 

@@ -1,1 +1,1 @@
-"""Servers of the example site from a vendor's ISO of Enterprise Linux: ``make el-test``."""
+"""Install the example site's servers from a distribution's EL ISO: ``make el-test``."""

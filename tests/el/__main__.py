@@ -1,7 +1,7 @@
-"""``make el-test ISO=FILE``: from a vendor's boot ISO to checked servers, in QEMU.
+"""``make el-test ISO=FILE``: install and verify servers in QEMU from a distribution's boot ISO.
 
-It installs servers of the example site from the ISO in one of the ways of ``cases.py``, deploys the
-stage ``base`` to them and runs ``b2ct verify --only base``. See README.md.
+It installs servers of the example site by one of the methods in ``cases.py``, deploys the ``base``
+stage to them and runs ``b2ct verify --only base``. See README.md.
 """
 
 from __future__ import annotations
@@ -32,26 +32,26 @@ from iso_builder.errors import MediaError
 from tests.boot.qemu import QemuVm, VmError
 from tests.boot.ssh import Ssh
 from tests.el import medium
-from tests.el.cases import CASES, Case, Run
+from tests.el.cases import CASES, InstallCase, InstallContext
 from tests.el.installed import check_installed
 from tests.el.medium import Product
 from tests.el.site import MEMORY_MIB, NODES, password_file, write_site
-from tests.el.vms import Server, Status
+from tests.el.vms import ServerVm, StatusLine
 
 RUNS = Path(__file__).parents[2] / "build/el-test"
-#: What the installed disks take, besides the key.
-ROOM = 20 << 30
-#: For the installed machines, which run together; the installer's run one after the other.
+#: Space for the installed disks, in addition to the USB key image.
+REQUIRED_DISK_BYTES = 20 << 30
+#: Memory for the installed VMs, which run together. The installer VMs run one at a time.
 FREE_MIB = len(NODES) * (MEMORY_MIB + 256)
 _SSH_LIMIT_S = 1800
 _EXIT_FAILED = 1
 
 
 @dataclass(frozen=True)
-class Options:
-    """What a run does. ``authority`` is PEM text; unless it ``deploys``, it ends at the login."""
+class RunOptions:
+    """The options of a run. ``authority`` is a PEM CA; without ``deploys`` it ends at the login."""
 
-    case: Case
+    case: InstallCase
     deploys: bool
     mirror: str
     authority: str
@@ -87,52 +87,57 @@ def command(
             hint = "make el-test ISO=~/Downloads/AlmaLinux-9-latest-x86_64-boot.iso"
             raise B2ctError("no ISO is named", hint)
         file, mirror = Path(iso).expanduser(), mirror.rstrip("/")
-        authority = medium.read_authority(mirror_ca)
+        authority = medium.read_mirror_ca(mirror_ca)
         product = medium.read_product(file)
         with ProgressPrinter() as progress:
             base = medium.verify_iso(file, product, sha256, progress)
-        medium.demand_packages(product, mirror, mirror_ca)
+        medium.check_mirror(product, mirror, mirror_ca)
         deploys = until == "verify" and CASES[case].deployable
         cvmfs_settings = {name: value for name, value in cvmfs.items() if value}
-        options = Options(CASES[case], deploys, mirror, authority, time_server, cvmfs_settings)
-        demand_host(product, file, deploys=deploys)
+        options = RunOptions(CASES[case], deploys, mirror, authority, time_server, cvmfs_settings)
+        check_host_requirements(product, file, deploys=deploys)
         with contained(), run_folder(product) as folder:
-            good = run(product, base, folder, options)
+            passed = install_and_check(product, base, folder, options)
     except (B2ctError, MediaError, KeyboardInterrupt) as error:
         exit_with_error(error)
-    sys.exit(0 if good else _EXIT_FAILED)
+    sys.exit(0 if passed else _EXIT_FAILED)
 
 
-def demand_host(product: Product, iso: Path, *, deploys: bool = True) -> None:
-    """Refuse to begin what this machine cannot end."""
-    before = product.release.ansible_before
-    if deploys and before and _numbers(version("ansible-core")) >= _numbers(before):
-        major, minor = _numbers(before)
+def check_host_requirements(product: Product, iso: Path, *, deploys: bool = True) -> None:
+    """Raise B2ctError if this host lacks the ansible-core, memory or disk space for a run."""
+    ansible_limit = product.release.ansible_before
+    if (
+        deploys
+        and ansible_limit
+        and _major_minor(version("ansible-core")) >= _major_minor(ansible_limit)
+    ):
+        major, minor = _major_minor(ansible_limit)
         raise B2ctError(
             f"ansible-core {version('ansible-core')} cannot manage the packages of {product.title}",
             f"{sys.executable} -m pip install 'ansible-core~={major}.{minor - 1}.0'; for other "
             "releases remove .venv afterwards",
         )
-    free = free_memory_mib()
-    if free < FREE_MIB:
+    free_mib = free_memory_mib()
+    if free_mib < FREE_MIB:
         raise B2ctError(
-            f"two servers need {FREE_MIB} MiB of memory, and {free} MiB are free",
+            f"two servers need {FREE_MIB} MiB of memory, and {free_mib} MiB are free",
             "end other programs",
         )
     RUNS.mkdir(parents=True, exist_ok=True)
-    status = os.statvfs(RUNS)
-    room = status.f_bavail * status.f_frsize
-    needed = ROOM + iso.stat().st_size
-    if room < needed:
+    fs_stats = os.statvfs(RUNS)
+    free_space = fs_stats.f_bavail * fs_stats.f_frsize
+    needed = REQUIRED_DISK_BYTES + iso.stat().st_size
+    if free_space < needed:
         raise B2ctError(
-            f"two servers need {human_size(needed)} below {RUNS}, and {human_size(room)} are free",
+            f"two servers need {human_size(needed)} below {RUNS}, and"
+            f" {human_size(free_space)} are free",
             "free some space, or make that folder a link to a disk with room",
         )
 
 
 @contextmanager
 def run_folder(product: Product) -> Iterator[Path]:
-    """Make a folder for a run; what is large in it goes when the run ends, logs stay."""
+    """Create a folder for a run; on exit, delete its disk images and keep its logs."""
     folder = Path(tempfile.mkdtemp(prefix=f"{product.release.id}-", dir=RUNS))
     try:
         yield folder
@@ -142,8 +147,10 @@ def run_folder(product: Product) -> Iterator[Path]:
                 file.unlink()
 
 
-def run(product: Product, base: VerifiedBase, folder: Path, options: Options) -> bool:
-    """Install the servers and check them; return whether all is well."""
+def install_and_check(
+    product: Product, base: VerifiedBase, folder: Path, options: RunOptions
+) -> bool:
+    """Install the servers and check them; return whether all checks passed."""
     case = options.case
     click.echo(f"{product.title} on {' and '.join(case.firmware)}; logs: {folder}")
     ports = dict(zip(case.firmware, free_ports(len(case.firmware)), strict=True))
@@ -160,35 +167,37 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
     site = load_site(site_file)
     vault = VaultOptions(password_files=(str(password_file(site_file.parent)),))
     secrets = load_secrets(site_file, site, vault)
-    kernel = medium.write_kernel(base.path, folder / "kernel.img")
-    # Every Machine of tests/boot/qemu.py heeds it.
+    kernel = medium.extract_boot_file(base.path, folder / "kernel.img")
+    # Every VM started by tests/boot/qemu.py reads this variable.
     os.environ["B2CT_TEST_ACCEL"] = choose_accelerator(kernel, click.echo)
     servers = [
-        Server(site.resolved[name], folder, port, case.firmware[name])
+        ServerVm(site.resolved[name], folder, port, case.firmware[name])
         for name, port in ports.items()
     ]
     for server in servers:
         server.make_disk()
     try:
-        installed = case.install(Run(site, secrets, base, folder), servers)
+        installed = case.install(InstallContext(site, secrets, base, folder), servers)
         rhel_mirror = options.mirror if product.is_rhel else ""
-        return check(installed, site_file, rhel_mirror, options)
+        return boot_and_check(installed, site_file, rhel_mirror, options)
     except VmError as error:
         click.echo(f"error: {error}\n  consoles and Anaconda's logs: {folder}", err=True)
         return False
 
 
-def check(servers: list[Server], site_file: Path, rhel_mirror: str, options: Options) -> bool:
-    """Start the installed servers, log in, then deploy and verify; return whether all is well."""
+def boot_and_check(
+    servers: list[ServerVm], site_file: Path, rhel_mirror: str, options: RunOptions
+) -> bool:
+    """Boot the installed servers, log in, deploy and verify; return whether all passed."""
     with ExitStack() as stack:
-        machines = [stack.enter_context(QemuVm(one.spec(), one.folder)) for one in servers]
-        for server, machine in zip(servers, machines, strict=True):
+        vms = [stack.enter_context(QemuVm(server.spec(), server.folder)) for server in servers]
+        for server, vm in zip(servers, vms, strict=True):
             for cable in server.idle_cables:
-                machine.qmp("set_link", name=cable, up=False)
-        for server, machine in zip(servers, machines, strict=True):
-            status = Status()
+                vm.qmp("set_link", name=cable, up=False)
+        for server, vm in zip(servers, vms, strict=True):
+            status = StatusLine()
             ssh = Ssh(site_file.parent / "id", server.port, server.user)
-            ssh.wait(machine, _SSH_LIMIT_S)
+            ssh.wait(vm, _SSH_LIMIT_S)
             status.end(f"{server.node.name} lets {server.user} in over ssh")
             if options.case.deployable:
                 check_installed(ssh, server.node)
@@ -200,14 +209,14 @@ def check(servers: list[Server], site_file: Path, rhel_mirror: str, options: Opt
 
 
 def deploy_and_verify(site_file: Path, nodes: Sequence[str] = NODES) -> bool:
-    """Deploy the base of the running servers, then verify it; return whether all is well."""
+    """Deploy the base stage to the running servers and verify it; return whether both passed."""
     stages = ("--stage", "precheck", "--stage", "base")
-    deployed = b2ct(site_file, "deploy", *stages, "--limit", ",".join(nodes))
-    return deployed and b2ct(site_file, "verify", *nodes, "--only", "base")
+    deployed = run_b2ct(site_file, "deploy", *stages, "--limit", ",".join(nodes))
+    return deployed and run_b2ct(site_file, "verify", *nodes, "--only", "base")
 
 
 def add_repositories(ssh: Ssh, major: int, mirror: str) -> None:
-    """Give a machine of Red Hat's without a subscription the repositories that it came from."""
+    """Configure the install mirror's repositories on a RHEL server that has no subscription."""
     lines = []
     for name, tree in FACTS[major].trees:
         lines += [f"[el-test-{name}]", f"name={name}", f"baseurl={mirror}/{tree}", "gpgcheck=1"]
@@ -215,24 +224,24 @@ def add_repositories(ssh: Ssh, major: int, mirror: str) -> None:
     ssh.run("sudo tee /etc/yum.repos.d/el-test.repo", stdin="\n".join([*lines, ""]))
 
 
-def b2ct(site_file: Path, command: str, *arguments: str) -> bool:
-    """Run a command of b2ct on the site; return whether it went well."""
-    words = [command, str(site_file.parent), *arguments]
-    click.echo(f"$ b2ct {shlex.join(words)}")
+def run_b2ct(site_file: Path, command: str, *arguments: str) -> bool:
+    """Run a b2ct command on the site; return whether it succeeded."""
+    argv = [command, str(site_file.parent), *arguments]
+    click.echo(f"$ b2ct {shlex.join(argv)}")
     password = str(password_file(site_file.parent))
-    # b2ct reads the first, Ansible the second; logs go below the third.
+    # b2ct and Ansible each read their own vault password variable. Logs go below XDG_STATE_HOME.
     environment = {
         "B2CT_VAULT_PASSWORD_FILE": password,
         "ANSIBLE_VAULT_PASSWORD_FILE": password,
         "XDG_STATE_HOME": str(site_file.parent.parent),
     }
     program = str(Path(sys.executable).with_name("b2ct"))
-    done = subprocess.run([program, *words], env=os.environ | environment, check=False)
-    return done.returncode == 0
+    result = subprocess.run([program, *argv], env=os.environ | environment, check=False)
+    return result.returncode == 0
 
 
-def _numbers(text: str) -> tuple[int, ...]:
-    """Return major and minor number of a version."""
+def _major_minor(text: str) -> tuple[int, ...]:
+    """Return the major and minor numbers of a version string."""
     return tuple(int(number) for number in text.split(".")[:2])
 
 

@@ -1,4 +1,4 @@
-"""The ways in which ``make el-test CASE=…`` installs its servers."""
+"""The installation methods that ``make el-test CASE=…`` can test."""
 
 from __future__ import annotations
 
@@ -23,35 +23,35 @@ from tests.el import medium
 from tests.el.site import NAME_SERVER
 from tests.el.vms import (
     FIRMWARE,
-    Server,
-    Status,
+    ServerVm,
+    StatusLine,
     follow_installer,
     wait_for_failure_report,
     wait_for_installer,
 )
 
-#: The address that is typed on the server that site.yml does not know.
-STRANGER = "10.20.0.99"
-#: Each prompt of the installer, as a pattern, and what is typed there.
-ANSWERS = (
+#: The address entered at the prompt on the server that is not in site.yml.
+UNKNOWN_SERVER_IP = "10.20.0.99"
+#: A pattern for each prompt of the installer, and the answer to it.
+INSTALLER_ANSWERS = (
     ("Press Enter on the console", ""),
     ("Which role should", "2"),
     (r"Host name \(without", "stranger"),
     ("NIC on network", "1"),
     ("Address on network", "2"),
-    (r"Address \[", STRANGER),
+    (r"Address \[", UNKNOWN_SERVER_IP),
     (r"Gateway \(none", ""),
     (r"Name servers \(commas", ""),
     ("Disk to install on", ""),
     (r"Install\? \(yes", "yes"),
 )
-#: The account that cloud-init gives the key, by vendor.
+#: The account that receives the SSH key from cloud-init, by distribution.
 _CLOUD_USERS = {"almalinux": "almalinux", "rocky": "rocky", "centos": "cloud-user"}
 
 
 @dataclass(frozen=True)
-class Run:
-    """What a case installs from."""
+class InstallContext:
+    """The site, secrets, base ISO and working folder that an installation case uses."""
 
     site: Site
     secrets: Hashes
@@ -63,127 +63,133 @@ class Run:
         """The admin's public key."""
         return self.site.site.admins[0].ssh_keys[0]
 
-    def key(self, request: MediumRequest) -> Path:
+    def build_usb_key(self, request: MediumRequest) -> Path:
         """Build a USB key, as ``b2ct usb image`` does."""
-        key = self.folder / "key.img"
+        usb_key = self.folder / "key.img"
         with ProgressPrinter() as progress:
-            make_usb_image(self.site, self.secrets, request, self.base, key, progress=progress)
-        return key
+            make_usb_image(self.site, self.secrets, request, self.base, usb_key, progress=progress)
+        return usb_key
 
 
-def install(server: Server, spec: VmSpec, answers: tuple[tuple[str, str], ...] = ()) -> None:
-    """Run the installer, and tell how far it is."""
+def run_installer(
+    server: ServerVm, spec: VmSpec, answers: tuple[tuple[str, str], ...] = ()
+) -> None:
+    """Run the installer in a VM, answer its prompts and show its progress."""
     click.echo(f"{server.node.name}: installing; its console: {server.folder / spec.name}")
-    status = Status()
-    with QemuVm(spec, server.folder) as machine:
+    status = StatusLine()
+    with QemuVm(spec, server.folder) as vm:
         try:
             for prompt, answer in answers:
-                wait_for_installer(machine, prompt)
-                machine.send(f"{answer}\r")
-            follow_installer(machine, server, status)
+                wait_for_installer(vm, prompt)
+                vm.send(f"{answer}\r")
+            follow_installer(vm, server, status)
         except VmError:
             status.end("failed")
             raise
     status.end("installed")
 
 
-def demand_result(key: Path, node: str, state: str) -> None:
-    """Fail unless ``b2ct usb inspect`` would show this state."""
-    states = {result.node: result.state for result in inspect_key(key).results}
+def assert_recorded_state(usb_key: Path, node: str, state: str) -> None:
+    """Raise VmError unless the USB key records this install state for the node."""
+    states = {result.node: result.state for result in inspect_key(usb_key).results}
     if states.get(node) != state:
         raise VmError(f"the USB key should record {node} as {state}, but has: {states}")
 
 
-def from_key(run: Run, servers: list[Server]) -> list[Server]:
-    """Install each server from one USB key."""
-    key = run.key(MediumRequest(nodes=tuple(server.node.name for server in servers)))
+def install_from_usb_key(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Install all servers from the same USB key."""
+    usb_key = context.build_usb_key(
+        MediumRequest(nodes=tuple(server.node.name for server in servers))
+    )
     for server in servers:
-        install(server, server.spec(key))
-        demand_result(key, server.node.name, "installed")
+        run_installer(server, server.spec(usb_key))
+        assert_recorded_state(usb_key, server.node.name, "installed")
     return servers
 
 
-def from_iso(run: Run, servers: list[Server]) -> list[Server]:
+def install_from_iso(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
     """Install a server from the ISO of ``b2ct iso build``."""
     (server,) = servers
-    iso = run.folder / "installer.iso"
+    iso = context.folder / "installer.iso"
     request = MediumRequest(nodes=(server.node.name,))
     with ProgressPrinter() as progress:
-        make_iso(run.site, run.secrets, request, run.base, iso, progress=progress)
-    install(server, server.spec(iso))
+        make_iso(context.site, context.secrets, request, context.base, iso, progress=progress)
+    run_installer(server, server.spec(iso))
     return servers
 
 
-def unknown(run: Run, servers: list[Server]) -> list[Server]:
-    """Install a server with other MAC addresses, and type its role and network."""
+def install_unknown_server(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Install a server with unlisted MAC addresses, entering its role and network by hand."""
     (server,) = servers
-    macs = {card: f"52:54:00:99:00:{number:02}" for number, card in enumerate(server.node.nics)}
-    stranger = replace(server, node=replace(server.node, macs=macs), address=STRANGER)
-    key = run.key(MediumRequest(everything=True, release=server.node.release.id))
-    install(stranger, stranger.spec(key), ANSWERS)
-    demand_result(key, "stranger", "installed")
-    return [stranger]
+    macs = {nic: f"52:54:00:99:00:{index:02}" for index, nic in enumerate(server.node.nics)}
+    unknown_server = replace(
+        server, node=replace(server.node, macs=macs), address=UNKNOWN_SERVER_IP
+    )
+    usb_key = context.build_usb_key(MediumRequest(everything=True, release=server.node.release.id))
+    run_installer(unknown_server, unknown_server.spec(usb_key), INSTALLER_ANSWERS)
+    assert_recorded_state(usb_key, "stranger", "installed")
+    return [unknown_server]
 
 
-def retry(run: Run, servers: list[Server]) -> list[Server]:
-    """Pull the cables during the download, then boot the same USB key again."""
+def install_after_failure(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Cut the network during the package download, then reinstall from the same USB key."""
     (server,) = servers
     name = server.node.name
-    key = run.key(MediumRequest(nodes=(name,)))
-    spec = replace(server.spec(key), name=f"{name}-broken")
+    usb_key = context.build_usb_key(MediumRequest(nodes=(name,)))
+    spec = replace(server.spec(usb_key), name=f"{name}-broken")
     click.echo(f"{name}: breaking the download; its console: {server.folder / spec.name}")
-    with QemuVm(spec, server.folder) as machine:
+    with QemuVm(spec, server.folder) as vm:
         # Not "Downloading package metadata", which comes before the disk is erased.
-        wait_for_installer(machine, "Downloading packages")
-        for number in range(len(spec.networks)):
-            machine.qmp("set_link", name=f"net{number}", up=False)
-        wait_for_failure_report(machine)
+        wait_for_installer(vm, "Downloading packages")
+        for index in range(len(spec.networks)):
+            vm.qmp("set_link", name=f"net{index}", up=False)
+        wait_for_failure_report(vm)
     server.installer_log.rename(server.folder / f"{spec.name}-anaconda.log")
-    demand_result(key, name, "failed")
-    install(server, server.spec(key))
-    demand_result(key, name, "installed")
+    assert_recorded_state(usb_key, name, "failed")
+    run_installer(server, server.spec(usb_key))
+    assert_recorded_state(usb_key, name, "installed")
     return servers
 
 
-def static(run: Run, servers: list[Server]) -> list[Server]:
+def install_static_kickstart(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
     """Install a server with the kickstart of ``b2ct kickstart --static``."""
     (server,) = servers
-    (kickstart,) = render_static(run.site, run.secrets, [server.node])
-    volume = run.folder / "oemdrv.iso"
+    (kickstart,) = render_static(context.site, context.secrets, [server.node])
+    volume = context.folder / "oemdrv.iso"
     build_oemdrv(volume, {"/ks.cfg": kickstart.text.encode()}, kind="iso")
-    install(server, beside_vendors_iso(run, server, volume))
+    run_installer(server, stock_iso_vm_spec(context, server, volume))
     return servers
 
 
-def worker(run: Run, servers: list[Server]) -> list[Server]:
-    """Install the image of workers in a VM that has a context CD, as OpenNebula would give it."""
+def install_worker(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Install the worker image in a VM with a context CD like the one OpenNebula provides."""
     (server,) = servers
     release = server.node.release
-    volume = run.folder / "oemdrv.iso"
-    make_worker_oemdrv(run.site, release, volume)
+    volume = context.folder / "oemdrv.iso"
+    make_worker_oemdrv(context.site, release, volume)
     user = _CLOUD_USERS[release.id.partition("-")[0]]
-    guest = replace(server, cds=(write_context(run, server),), user=user)
-    install(guest, beside_vendors_iso(run, guest, volume))
+    guest = replace(server, cds=(write_context_cd(context, server),), user=user)
+    run_installer(guest, stock_iso_vm_spec(context, guest, volume))
     return [guest]
 
 
-def beside_vendors_iso(run: Run, server: Server, oemdrv: Path) -> VmSpec:
-    """Return a machine that starts the vendor's kernel as PXE would, with a kickstart on a CD."""
-    iso = run.base.path
+def stock_iso_vm_spec(context: InstallContext, server: ServerVm, oemdrv: Path) -> VmSpec:
+    """Return a VM spec that boots the stock ISO's kernel like PXE, with a kickstart CD."""
+    iso = context.base.path
     spec = server.spec(iso)
     label = medium.read_label(iso).replace(" ", r"\x20")
-    drives = [replace(drive, boot=False) for drive in spec.drives]  # the kernel comes first
+    drives = [replace(drive, boot=False) for drive in spec.drives]  # boot the kernel, not a drive
     return replace(
         spec,
         drives=(*drives, Drive(oemdrv, "ahci-cd")),
-        kernel=medium.write_kernel(iso, run.folder / "kernel.img"),
-        initrd=medium.write_kernel(iso, run.folder / "initrd.img", "initrd.img"),
+        kernel=medium.extract_boot_file(iso, context.folder / "kernel.img"),
+        initrd=medium.extract_boot_file(iso, context.folder / "initrd.img", "initrd.img"),
         append=f"inst.stage2=hd:LABEL={label} inst.ks=hd:LABEL=OEMDRV:/ks.cfg console=ttyS0,115200",
     )
 
 
-def write_context(run: Run, server: Server) -> Path:
-    """Write the CD with the address of the server's first NIC, and the admin's key."""
+def write_context_cd(context: InstallContext, server: ServerVm) -> Path:
+    """Write a context CD with the server's service address and the admin's SSH key."""
     link = server.node.service_link
     assert link and link.network.ipv4 and link.ipv4 and link.ipv4 != "dhcp"
     variables = {
@@ -192,10 +198,10 @@ def write_context(run: Run, server: Server) -> Path:
         "ETH0_MASK": link.ipv4.netmask,
         "ETH0_GATEWAY": link.network.ipv4.gateway,
         "ETH0_DNS": NAME_SERVER,
-        "SSH_PUBLIC_KEY": run.ssh_key,
+        "SSH_PUBLIC_KEY": context.ssh_key,
     }
-    script = run.folder / "context.sh"
-    iso = run.folder / "context.iso"
+    script = context.folder / "context.sh"
+    iso = context.folder / "context.iso"
     script.write_text("".join(f"{name}='{value}'\n" for name, value in variables.items()))
     options = ("-as", "mkisofs", "-quiet", "-r", "-V", "CONTEXT")
     run_program(["xorriso", *options, "-o", str(iso), str(script)], {})
@@ -203,13 +209,15 @@ def write_context(run: Run, server: Server) -> Path:
 
 
 @dataclass(frozen=True)
-class Case:
-    """``install`` returns the servers as they boot afterwards. ``firmware`` names its nodes.
+class InstallCase:
+    """An installation method and the nodes that it installs.
 
-    ``deployable``: site.yml describes the installed servers. ``disks`` replace those of nodes.
+    ``install`` returns the servers as they boot afterwards. ``firmware`` maps each node to its
+    firmware. ``deployable`` is true if site.yml describes the installed servers. ``disks``
+    overrides the ``disk`` setting of nodes.
     """
 
-    install: Callable[[Run, list[Server]], list[Server]]
+    install: Callable[[InstallContext, list[ServerVm]], list[ServerVm]]
     firmware: Mapping[str, Firmware]
     deployable: bool = True
     disks: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -218,11 +226,13 @@ class Case:
 #: udev names QEMU's NVMe disk after its model and serial number.
 _NAMED_DISK = {"by_id": "nvme-QEMU_NVMe_Ctrl_B2CT-node1", "size": "960GB", "erase": "anything"}
 CASES = {
-    "example": Case(from_key, FIRMWARE),
-    "usb": Case(from_key, {"node1": "bios"}),
-    "iso": Case(from_iso, {"control1": "uefi"}),
-    "unknown": Case(unknown, {"node1": "bios"}, deployable=False),
-    "retry": Case(retry, {"node1": "bios"}),
-    "static": Case(static, {"node1": "bios"}, disks={"node1": _NAMED_DISK}),
-    "worker": Case(worker, {"node1": "bios"}, deployable=False),
+    "example": InstallCase(install_from_usb_key, FIRMWARE),
+    "usb": InstallCase(install_from_usb_key, {"node1": "bios"}),
+    "iso": InstallCase(install_from_iso, {"control1": "uefi"}),
+    "unknown": InstallCase(install_unknown_server, {"node1": "bios"}, deployable=False),
+    "retry": InstallCase(install_after_failure, {"node1": "bios"}),
+    "static": InstallCase(
+        install_static_kickstart, {"node1": "bios"}, disks={"node1": _NAMED_DISK}
+    ),
+    "worker": InstallCase(install_worker, {"node1": "bios"}, deployable=False),
 }

@@ -1,4 +1,4 @@
-"""What an installed server must show at its first SSH login, before any deployment."""
+"""Checks of a freshly installed server at its first SSH login, before any deployment."""
 
 import json
 
@@ -9,27 +9,27 @@ from tests.boot.ssh import Ssh
 
 
 def check_installed(ssh: Ssh, node: ResolvedNode) -> None:
-    """Compare the server with site.yml."""
-    expect("host name", ssh.run("cat /etc/hostname"), node.fqdn)
+    """Check the host name, volume group, kernel arguments and interfaces against site.yml."""
+    expect_equal("host name", ssh.run("cat /etc/hostname"), node.fqdn)
     record = json.loads(ssh.run("cat /etc/b2ct/installed.json"))
-    expect("kickstart removed", record["scrubbed"], True)
+    expect_equal("kickstart removed", record["scrubbed"], True)
 
     tags = ssh.run("sudo lvm vgs --noheadings -o vg_tags").split(",")
-    marks = [tag for tag in tags if not tag.startswith("b2ct-kickstart-")]
-    expect("tags of the volume group", marks, ["b2ct-site-example"])
+    site_tags = [tag for tag in tags if not tag.startswith("b2ct-kickstart-")]
+    expect_equal("tags of the volume group", site_tags, ["b2ct-site-example"])
 
-    names = set(map(argument_name, node.kernel.arguments))
-    running = ssh.run("cat /proc/cmdline").split()
-    arguments = tuple(argument for argument in running if argument_name(argument) in names)
-    expect("kernel arguments", arguments, node.kernel.arguments)
+    argument_names = set(map(argument_name, node.kernel.arguments))
+    cmdline = ssh.run("cat /proc/cmdline").split()
+    arguments = tuple(argument for argument in cmdline if argument_name(argument) in argument_names)
+    expect_equal("kernel arguments", arguments, node.kernel.arguments)
 
     devices = set(ssh.run("ls /sys/class/net").split())
     # QEMU's NICs have other names than those in site.yml.
-    virtual = {link.interface for link in node.links} - set(node.nics)
-    expect("missing bonds, VLANs and bridges", virtual - devices, set())
+    virtual_interfaces = {link.interface for link in node.links} - set(node.nics)
+    expect_equal("missing bonds, VLANs and bridges", virtual_interfaces - devices, set())
 
 
-def expect(subject: str, found: object, expected: object) -> None:
+def expect_equal(subject: str, actual: object, expected: object) -> None:
     """Fail with both values if they differ."""
-    if found != expected:
-        raise VmError(f"{subject}: expected {expected}, found {found}")
+    if actual != expected:
+        raise VmError(f"{subject}: expected {expected}, found {actual}")

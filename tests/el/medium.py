@@ -1,4 +1,4 @@
-"""The vendor's ISO and its packages: which release it is, whose it is, and whether they answer."""
+"""Identify and verify a distribution's boot ISO, and check that its package mirror responds."""
 
 from __future__ import annotations
 
@@ -24,20 +24,20 @@ from iso_builder.layouts import read_medium
 from iso_builder.progress import Progress
 
 _RHEL = ("RHEL", "Red Hat Enterprise")
-#: As labels and menus call it -> as b2ct does. Red Hat's own has no release there: Rocky Linux has
-#: the same packages, and takes the same ones of other vendors.
-_VENDORS = {
+#: Maps the name in ISO labels and boot menus to b2ct's name. b2ct has no RHEL release; Rocky Linux
+#: has the same packages and uses the same third-party ones.
+_DISTRO_IDS = {
     "AlmaLinux": "almalinux",
     "Rocky": "rocky",
     "CentOS Stream": "centos-stream",
     **dict.fromkeys(_RHEL, "rocky"),
 }
-_NAME = re.compile(rf"({'|'.join(_VENDORS)})(?: Linux)? (\d+)")
+_PRODUCT_NAME = re.compile(rf"({'|'.join(_DISTRO_IDS)})(?: Linux)? (\d+)")
 
 
 @dataclass(frozen=True)
 class Product:
-    """What an ISO installs. ``is_rhel``: its packages are for subscribers only."""
+    """The distribution on an ISO. With ``is_rhel``, its packages need a subscription."""
 
     release: Release
     title: str
@@ -45,7 +45,7 @@ class Product:
 
 
 def read_product(iso: Path) -> Product:
-    """Return what the label and the boot menu of an ISO say that it installs.
+    """Return the distribution that an ISO installs, according to its label or boot menu.
 
     :raises B2ctError: it is not here, or of a release that this test does not know.
     :raises MediaError: it is not an install medium.
@@ -56,11 +56,13 @@ def read_product(iso: Path) -> Product:
         medium = read_medium(image)
     texts = (medium.volume.label, *(config.text for config in medium.configs))
     for text in texts:
-        match = _NAME.search(text.replace("-", " "))
+        match = _PRODUCT_NAME.search(text.replace("-", " "))
         if match is None:
             continue
-        ident = f"{_VENDORS[match[1]]}-{match[2]}"
-        release = next((one for one in RELEASES.values() if one.id == ident), None)
+        release_id = f"{_DISTRO_IDS[match[1]]}-{match[2]}"
+        release = next(
+            (candidate for candidate in RELEASES.values() if candidate.id == release_id), None
+        )
         if release is not None and not release.legacy:
             return Product(release, match[0], match[1] in _RHEL)
     raise B2ctError(
@@ -70,7 +72,7 @@ def read_product(iso: Path) -> Product:
 
 
 def verify_iso(iso: Path, product: Product, sha256: str, progress: Progress) -> VerifiedBase:
-    """Return the ISO as a base medium that was verified, now or by ``b2ct base`` before.
+    """Return the ISO as a verified base, verifying it unless ``b2ct base`` already has.
 
     :param sha256: what the admin vouches for; the vendor's signed list counts if empty.
     """
@@ -82,15 +84,15 @@ def verify_iso(iso: Path, product: Product, sha256: str, progress: Progress) -> 
                 "give the SHA256 that Red Hat's download page shows: SHA256=…",
             )
         try:
-            given = Overrides(sha256=normalise_sha256(sha256) if sha256 else None)
+            overrides = Overrides(sha256=normalise_sha256(sha256) if sha256 else None)
         except ValueError as error:
             raise B2ctError(f"SHA256={sha256}: {error}", "copy it from the vendor's list") from None
         entry = None if product.is_rhel else load_catalogue().get_file(product.release.id)
-        add_file(iso, entry, given, store, Client(), progress=progress)
+        add_file(iso, entry, overrides, store, Client(), progress=progress)
     return resolve_base(str(iso), progress)
 
 
-def read_authority(file: str) -> str:
+def read_mirror_ca(file: str) -> str:
     """Return the PEM text of the mirror's CA; empty if no file is named."""
     if not file:
         return ""
@@ -105,8 +107,8 @@ def read_authority(file: str) -> str:
     return text
 
 
-def demand_packages(product: Product, mirror: str, authority: str = "") -> None:
-    """Refuse to begin where the packages do not answer, asked as the guests will ask.
+def check_mirror(product: Product, mirror: str, authority: str = "") -> None:
+    """Raise B2ctError unless the mirror responds to a request like those of the guests.
 
     :param mirror: their base address; the vendor's own if empty.
     :param authority: the file of the mirror's CA; the public ones if empty.
@@ -123,16 +125,16 @@ def demand_packages(product: Product, mirror: str, authority: str = "") -> None:
             "name one whose address begins with https://",
         )
     (_, tree), *_ = FACTS[product.release.major].trees
-    address = f"{mirror or product.release.url}/{tree}.treeinfo"
+    treeinfo_url = f"{mirror or product.release.url}/{tree}.treeinfo"
     with requests.Session() as session:
-        # A guest knows neither this machine's proxy nor its own certificate authorities.
+        # A guest has neither this host's proxy settings nor its additional CAs.
         session.trust_env = False
         try:
-            trusted = str(Path(authority).expanduser()) if authority else certifi.where()
-            session.get(address, timeout=30, verify=trusted).raise_for_status()
+            ca_bundle = str(Path(authority).expanduser()) if authority else certifi.where()
+            session.get(treeinfo_url, timeout=30, verify=ca_bundle).raise_for_status()
         except requests.RequestException as error:
             raise B2ctError(
-                f"the packages of {product.title} do not answer at {address}: "
+                f"the packages of {product.title} do not answer at {treeinfo_url}: "
                 f"{innermost_reason(error)}",
                 "name a mirror that this machine reaches without a proxy: MIRROR=https://…, with "
                 "BaseOS/x86_64/os below it; for a private CA, add MIRROR_CA=FILE",
@@ -145,7 +147,7 @@ def read_label(iso: Path) -> str:
         return read_medium(image).volume.label
 
 
-def write_kernel(iso: Path, target: Path, name: str = "vmlinuz") -> Path:
+def extract_boot_file(iso: Path, target: Path, name: str = "vmlinuz") -> Path:
     """Copy the installer's kernel, or its initrd, out of an ISO."""
     with Image(iso) as image:
         file = read_medium(image).volume.files[f"/images/pxeboot/{name}"]

@@ -1,4 +1,4 @@
-"""The example site as QEMU can carry it.
+"""The example site, adapted to run in QEMU.
 
 tests/el/README.md lists what is changed, and why.
 """
@@ -20,27 +20,29 @@ from b2ct.new import vault_text
 from b2ct.system.ssh_keys import new_key, write_private
 
 EXAMPLE = Path(__file__).parents[2] / "inventories/example" / SITE_FILE
-#: What is installed: each kind of server, on each kind of disk and firmware.
+#: The nodes to install. Together they cover each kind of server, disk and firmware.
 NODES = ("control1", "node1")
-#: Of QEMU's user-mode network, which takes the place of the example's service network.
+#: The DNS server of QEMU's user-mode network, which replaces the example's service network.
 NAME_SERVER = "10.20.0.3"
-#: Cards that the example knows by their names only, which QEMU's cards do not have.
-_MACS = {"ens1f0": "52:54:00:20:01:12", "ens1f1": "52:54:00:20:01:13"}
+#: The example identifies these NICs only by name. QEMU's NICs have other names, so they need MAC
+#: addresses.
+_EXTRA_MACS = {"ens1f0": "52:54:00:20:01:12", "ens1f1": "52:54:00:20:01:13"}
 #: Anaconda would merge the repeated argument, replace crashkernel, and add the installer's console.
-_KERNEL = {
+_KERNEL_SETTINGS = {
     "kernel_arguments": "hugepagesz=2M hugepages=0 hugepagesz=1G hugepages=0 crashkernel=128M",
     "serial_console": "ttyS0,57600n8",
 }
-#: Memory of an installed machine: enough for its base, less than the precheck asks for all roles.
+#: Memory of an installed VM: enough for the base stage, but less than the precheck requires for all
+#: roles.
 MEMORY_MIB = 2560
-_HARDWARE = {
+_PRECHECK_VARS = {
     "precheck_memory_mb": MEMORY_MIB * 3 // 4,
-    # KVM inside of KVM is a setting of this machine, and no virtual machine is started.
+    # Nested KVM depends on the test host, and the test starts no nested VM.
     "precheck_virtualization": False,
 }
 
 
-def derive(
+def adapt_example_site(
     example: Mapping[str, Any], release: ReleaseId, ssh_key: str, time_server: str, mirror: str
 ) -> dict[str, Any]:
     """Return the example's site.yml with the changes that QEMU needs.
@@ -54,16 +56,16 @@ def derive(
     site["install"] |= {"release": release.value, "menu_timeout": 1}
     if mirror:
         site["install"]["mirrors"] = {release.value: {"url": mirror}}
-    # The default route would be that of the public network, a VLAN, which ends at QEMU.
-    for side in ("ipv4", "ipv6"):
-        del site["networks"]["public"][side]["gateway"]
-    site["nodes"]["node1"]["macs"] |= _MACS
-    site["nodes"]["node1"] |= _KERNEL
+    # Otherwise the default route would use the public network, a VLAN that QEMU does not forward.
+    for ip_version in ("ipv4", "ipv6"):
+        del site["networks"]["public"][ip_version]["gateway"]
+    site["nodes"]["node1"]["macs"] |= _EXTRA_MACS
+    site["nodes"]["node1"] |= _KERNEL_SETTINGS
     if RELEASES[release].major == 8:
-        site["opennebula"]["version"] = "6.10"  # the last that its vendor publishes there
+        site["opennebula"]["version"] = "6.10"  # the last version published for EL 8
         site["nodes"]["node3"]["release"] = "debian-12"
     if RELEASES[release].major == 10:
-        del site["san"]  # its GFS2 is not in EL 10
+        del site["san"]  # EL 10 has no GFS2
     return site
 
 
@@ -78,7 +80,7 @@ def write_site(
     disks: Mapping[str, Mapping[str, str]] | None = None,
     cvmfs: Mapping[str, str] | None = None,
 ) -> Path:
-    """Write the site with keys and passwords of its own, and the way to its nodes; return its file.
+    """Write the site with new keys, passwords and SSH settings; return its site.yml.
 
     :param ports: on the loopback, each leading to the ssh of a node.
     :param authority: the mirror's CA in PEM form, if it is not a public one.
@@ -90,7 +92,7 @@ def write_site(
     write_private(folder / "id", key.private)
     example = yaml.safe_load(EXAMPLE.read_text())
     site_file = folder / SITE_FILE
-    site = derive(example, release, key.public.strip(), time_server, mirror)
+    site = adapt_example_site(example, release, key.public.strip(), time_server, mirror)
     if authority:
         site["site"]["trust"] = [authority]
     if cvmfs:
@@ -103,22 +105,24 @@ def write_site(
     vault = Vault(VaultOptions(password_files=(str(password_file(folder)),)), vault_file)
     vault_file.write_bytes(vault.encrypt(vault_text(load_site(site_file))))
     (folder / "group_vars").mkdir()
-    # For all, because the installer of an unknown server reads them, too.
-    (folder / "group_vars/all.yml").write_text(json.dumps(_HARDWARE))
+    # Set for all hosts, because the installer of an unknown server reads these, too.
+    (folder / "group_vars/all.yml").write_text(json.dumps(_PRECHECK_VARS))
     (folder / "host_vars").mkdir()
     for name, port in ports.items():
         # JSON is YAML.
-        (folder / "host_vars" / f"{name}.yml").write_text(json.dumps(_way(folder, name, port)))
+        (folder / "host_vars" / f"{name}.yml").write_text(
+            json.dumps(_ssh_host_vars(folder, name, port))
+        )
     return site_file
 
 
 def password_file(folder: Path) -> Path:
-    """Return where the password of the site's vault is."""
+    """Return the path of the site's vault password file."""
     return folder / "vault-password"
 
 
-def _way(folder: Path, name: str, port: int) -> dict[str, Any]:
-    """Lead ssh to a port of the loopback; the node's address stays that of the site."""
+def _ssh_host_vars(folder: Path, name: str, port: int) -> dict[str, Any]:
+    """Return host variables that send SSH to a loopback port, keeping the node's address."""
     options = (
         *("HostName=127.0.0.1", f"Port={port}", f"HostKeyAlias={name}", "IdentitiesOnly=yes"),
         *("StrictHostKeyChecking=accept-new", f'UserKnownHostsFile="{folder}/known_hosts"'),
@@ -126,5 +130,5 @@ def _way(folder: Path, name: str, port: int) -> dict[str, Any]:
     return {
         "ansible_user": "ada",
         "ansible_ssh_private_key_file": str(folder / "id"),
-        "ansible_ssh_common_args": shlex.join(word for one in options for word in ("-o", one)),
+        "ansible_ssh_common_args": shlex.join(arg for option in options for arg in ("-o", option)),
     }

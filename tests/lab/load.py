@@ -1,9 +1,8 @@
-"""Requests at a steady rate, from a machine of the lab: python3 load.py ADDRESS PORT RATE SECONDS
+"""Send HTTP requests at a steady rate from a lab node: python3 load.py ADDRESS PORT RATE SECONDS
 
-Each request is a connection of its own. Prints the clock at its start, then a line each request:
-when it began, how long it took, and who answered, or what went wrong. A request fails when it is
-not answered within PATIENCE_S. Needs nothing but Python's standard library, and little of an
-emulated processor.
+Each request uses a new connection. The output is the start time, then one line per request: its
+start offset, its duration, and the server that answered or the error. A request fails if it is not
+answered within TIMEOUT_S. The script needs only the standard library and little CPU time.
 """
 
 from __future__ import annotations
@@ -15,35 +14,35 @@ import socket
 import sys
 import time
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 
 
 class Request:
-    """One request that is under way."""
+    """A non-blocking HTTP request in progress."""
 
-    def __init__(self, begun: float, address: tuple[str, int]) -> None:
-        self.begun = begun
+    def __init__(self, started_at: float, address: tuple[str, int]) -> None:
+        self.started_at = started_at
         self.socket = socket.socket()
         self.socket.setblocking(False)
         self.sent = False
         self.text = b""
         self.socket.connect_ex(address)
 
-    def go_on(self, question: bytes) -> str | None:
-        """Do what can be done now; give who answered, or a fault that begins with ``!``."""
+    def go_on(self, http_request: bytes) -> str | None:
+        """Send or receive; return the body, an error starting with ``!``, or None if unfinished."""
         try:
             if not self.sent:
-                fault = self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-                if fault:
-                    return f"!{errno.errorcode[fault]}"
-                self.socket.send(question)
+                error_code = self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+                if error_code:
+                    return f"!{errno.errorcode[error_code]}"
+                self.socket.send(http_request)
                 self.sent = True
                 return None
-            part = self.socket.recv(4096)
+            chunk = self.socket.recv(4096)
         except OSError as error:
             return f"!{errno.errorcode[error.errno or errno.EIO]}"
-        self.text += part
-        if part:
+        self.text += chunk
+        if chunk:
             return None
         head, _, body = self.text.partition(b"\r\n\r\n")
         if not head.startswith(b"HTTP/1.1 200 "):
@@ -52,40 +51,44 @@ class Request:
 
 
 def main() -> None:
-    """Keep the rate: what is late is made up for at once."""
+    """Send requests at the given rate, catching up at once after any delay."""
     address, port, rate, seconds = sys.argv[1], *map(int, sys.argv[2:5])
-    question = f"GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n".encode()
+    http_request = f"GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n".encode()
     selector = selectors.DefaultSelector()
-    under_way: dict[int, Request] = {}
+    pending: dict[int, Request] = {}
     lines: list[str] = []
     start = time.time()
-    begun = 0
+    started_count = 0
 
-    def end(request: Request, told: str) -> None:
+    def finish(request: Request, outcome: str) -> None:
         selector.unregister(request.socket)
-        del under_way[request.socket.fileno()]
+        del pending[request.socket.fileno()]
         request.socket.close()
-        lines.append(f"{request.begun - start:.3f} {time.time() - request.begun:.3f} {told}")
+        lines.append(
+            f"{request.started_at - start:.3f} {time.time() - request.started_at:.3f} {outcome}"
+        )
 
-    # While a server is away its connections pile up for PATIENCE_S.
-    most = int(2 * rate * PATIENCE_S) + 100
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, max(most, 4096)))
-    while begun < rate * seconds or under_way:
+    # While a server is down, its connections pile up for TIMEOUT_S.
+    max_open_files = int(2 * rate * TIMEOUT_S) + 100
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_open_files, max(max_open_files, 4096)))
+    while started_count < rate * seconds or pending:
         now = time.time()
-        while begun < rate * seconds and start + begun / rate <= now:
+        while started_count < rate * seconds and start + started_count / rate <= now:
             request = Request(time.time(), (address, port))
-            under_way[request.socket.fileno()] = request
+            pending[request.socket.fileno()] = request
             selector.register(request.socket, selectors.EVENT_WRITE, request)
-            begun += 1
-        next_one = start + begun / rate if begun < rate * seconds else now + 0.5
-        for key, _ in selector.select(max(0.0, min(0.5, next_one - time.time()))):
-            told = key.data.go_on(question)
-            if told is not None:
-                end(key.data, told)
+            started_count += 1
+        next_start = start + started_count / rate if started_count < rate * seconds else now + 0.5
+        for key, _ in selector.select(max(0.0, min(0.5, next_start - time.time()))):
+            outcome = key.data.go_on(http_request)
+            if outcome is not None:
+                finish(key.data, outcome)
             elif key.events == selectors.EVENT_WRITE:
                 selector.modify(key.data.socket, selectors.EVENT_READ, key.data)
-        for request in [r for r in under_way.values() if now - r.begun > PATIENCE_S]:
-            end(request, "!silence")
+        for request in [
+            candidate for candidate in pending.values() if now - candidate.started_at > TIMEOUT_S
+        ]:
+            finish(request, "!silence")
     print(f"{start:.3f}")
     print("\n".join(lines))
 

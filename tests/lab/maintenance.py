@@ -1,4 +1,4 @@
-"""`b2ct update`, `shutdown` and `startup` in a lab that has only one stage, and no OpenNebula."""
+"""Run `b2ct update`, `shutdown` and `startup` in a lab with a single stage and no OpenNebula."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from b2ct.cli import main
 from b2ct.lab.inventory import INVENTORY_FOLDER
 from b2ct.lab.lab import Lab
 from b2ct.maintain.site import RunningSite
-from tests.lab.runs import BOOT_ID, told, until
+from tests.lab.runs import READ_BOOT_ID, log_progress, until
 from tests.support.doubles.oned import Oned
 from tests.support.doubles.oned.direct import DirectOned
 from tests.support.doubles.oned.stage import OnedStage
 
-#: Installs a package, and offers a newer one.
-_OFFER = r"""
+#: Installs version 1 of a dummy package, and offers version 2 from a local repository.
+_OFFER_UPDATE_SCRIPT = r"""
 set -eu
 mkdir -p /srv/offer/tree/DEBIAN && cd /srv/offer
 build() {
@@ -39,15 +39,15 @@ echo 'deb [trusted=yes] file:/srv/offer ./' >/etc/apt/sources.list.d/offer.list
 
 
 def offer_update(lab: Lab, name: str, *, alone: bool = True) -> None:
-    """Give a node an update; ``alone`` takes away the mirror, which is slow in emulation."""
-    away = "rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/*" if alone else ""
-    done = lab.run(name, away + _OFFER)
-    assert done.returncode == 0, done.stderr
+    """Offer a node a package update; ``alone`` removes the mirror, which is slow here."""
+    remove_mirror = "rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/*" if alone else ""
+    result = lab.run(name, remove_mirror + _OFFER_UPDATE_SCRIPT)
+    assert result.returncode == 0, result.stderr
 
 
 @dataclass(frozen=True)
-class Life:
-    """Runs the commands in this process."""
+class MaintenanceRunner:
+    """Run b2ct's maintenance commands against a lab, in the test process."""
 
     lab: Lab
 
@@ -55,68 +55,70 @@ class Life:
     def names(self) -> list[str]:
         return [guest.name for guest in self.lab.running.guests]
 
-    def b2ct(self, command: str, *words: str, code: int = 0) -> str:
-        begun = time.monotonic()
-        argv = [command, str(self.lab.folder / INVENTORY_FOLDER), *words]
-        done = CliRunner().invoke(main, argv, catch_exceptions=False)
-        told(f"{command}: {time.monotonic() - begun:.0f} s\n{done.output}")
-        assert done.exit_code == code, done.output
-        return done.output
+    def b2ct(self, command: str, *arguments: str, code: int = 0) -> str:
+        """Run a b2ct command on the lab's site, assert its exit code and return its output."""
+        started_at = time.monotonic()
+        argv = [command, str(self.lab.folder / INVENTORY_FOLDER), *arguments]
+        result = CliRunner().invoke(main, argv, catch_exceptions=False)
+        log_progress(f"{command}: {time.monotonic() - started_at:.0f} s\n{result.output}")
+        assert result.exit_code == code, result.output
+        return result.output
 
-    def said(self, command: str, names: Sequence[str] = ()) -> list[str]:
+    def outputs(self, command: str, names: Sequence[str] = ()) -> list[str]:
+        """Run a shell command on the named nodes (default: all) and return each one's stdout."""
         return [self.lab.run(name, command).stdout.strip() for name in names or self.names]
 
-    def switched(self) -> list[str]:
-        """Return what the lab's switch was asked to do; it is the only fencing device."""
+    def power_events(self) -> list[str]:
+        """Return the log of the lab's power switch, which is the only fencing device."""
         log = (self.lab.folder / "keeper.log").read_text(encoding="utf-8")
         return re.findall(r"\w+: (?:on(?= \(process)|off|already off)", log)
 
     def update(self, *names: str) -> None:
-        """Update and restart some nodes; nobody may be fenced."""
+        """Update and reboot some nodes, and assert that no node was fenced."""
         for name in names:
             offer_update(self.lab, name)
-        before = self.switched()
-        boots = self.said(BOOT_ID, names)
+        events_before = self.power_events()
+        boot_ids = self.outputs(READ_BOOT_ID, names)
         self.b2ct("update", *names, "--timeout", "15")
-        assert set(self.said("dpkg-query -W -f '${Version}' offer", names)) == {"2"}
-        assert set(boots).isdisjoint(self.said(BOOT_ID, names))
-        assert self.switched() == before
+        assert set(self.outputs("dpkg-query -W -f '${Version}' offer", names)) == {"2"}
+        assert set(boot_ids).isdisjoint(self.outputs(READ_BOOT_ID, names))
+        assert self.power_events() == events_before
 
     def shutdown(self) -> None:
-        """Shut the site down; nobody may be fenced."""
-        before = self.switched()
+        """Shut down the site, and assert that no node was fenced."""
+        events_before = self.power_events()
         self.b2ct("shutdown", "--consent", "--timeout", "15")
         until("all are off", lambda: not any(map(self.lab.process, self.names)), 900)
-        assert self.switched() == before
+        assert self.power_events() == events_before
 
     def startup(self, late: str, engine: str) -> None:
-        """Start the site, one node long after the others; nobody may be fenced."""
-        before = self.switched()
+        """Start the site with the node ``late`` delayed, and assert that no node was fenced."""
+        events_before = self.power_events()
         early = [name for name in self.names if name != late]
         for name in early:
             self.lab.power(name, "on")
         for name in early:
             self.lab.await_ssh(self.lab.running.guest(name))
-        self.said("systemctl is-system-running --wait", early)
+        self.outputs("systemctl is-system-running --wait", early)
         assert f"no answer from {late}" in self.b2ct("startup", "--timeout", "0.1", code=1)
-        assert set(self.said(f"systemctl is-active {engine}", early)) == {"inactive"}
+        assert set(self.outputs(f"systemctl is-active {engine}", early)) == {"inactive"}
         self.lab.power(late, "on")
         self.b2ct("startup", "--timeout", "15")
-        assert self.switched() == [*before, *(f"{name}: on" for name in (*early, late))]
+        assert self.power_events() == [*events_before, *(f"{name}: on" for name in (*early, late))]
 
 
 @contextmanager
-def life_of(lab: Lab, folder: Path, *areas: str) -> Iterator[Life]:
-    """Let the site have only the lab's nodes, some areas of checks, and the double of oned."""
-    life = Life(lab)
-    find = verify.find_areas
-    login = folder / "one_auth"
-    login.touch(mode=0o600)
-    login.write_text("oneadmin:correct-horse\n")
-    with pytest.MonkeyPatch.context() as patch, Oned(login) as oned:
-        site = property(lambda running: running.loaded.site.narrowed(life.names))
+def maintenance_runner(lab: Lab, folder: Path, *areas: str) -> Iterator[MaintenanceRunner]:
+    """Yield a runner whose site has only the lab's nodes, these check areas and a mock oned."""
+    runner = MaintenanceRunner(lab)
+    find_areas = verify.find_areas
+    auth_file = folder / "one_auth"
+    auth_file.touch(mode=0o600)
+    auth_file.write_text("oneadmin:correct-horse\n")
+    with pytest.MonkeyPatch.context() as patch, Oned(auth_file) as oned:
+        site = property(lambda running: running.loaded.site.narrowed(runner.names))
         patch.setattr(RunningSite, "site", site)
         patch.setattr(RunningSite, "oned", lambda _: nullcontext(DirectOned("double", oned)))
-        patch.setattr(verify, "find_areas", lambda place, _: find(place, areas))
-        OnedStage(oned, *life.names)
-        yield life
+        patch.setattr(verify, "find_areas", lambda place, _: find_areas(place, areas))
+        OnedStage(oned, *runner.names)
+        yield runner

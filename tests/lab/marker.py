@@ -1,4 +1,4 @@
-"""The old data that LUNs and volumes start with. A blank disk would hide a missing erasure."""
+"""Stale data to prefill LUNs and volumes with, since a blank disk would hide a missing erasure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import LUNS_FOLDER
 
-#: With its newline it has 16 bytes, so that each sector begins with it.
+#: With its newline the marker is 16 bytes long, so every sector starts with it.
 MARKER = "b2ct-stale-data"
 _MEBIBYTE = f"{MARKER}\n".encode() * (1 << 16)
 
@@ -23,7 +23,7 @@ def fill(file: Path, start: int, end: int) -> None:
 
 
 def fill_free_blocks(image: Path) -> None:
-    """Fill an ext4 image as if it had been created on a used disk."""
+    """Fill an ext4 image's free blocks with the marker, as if its disk had been used."""
     layout = subprocess.check_output(["/sbin/dumpe2fs", image], text=True, env={"LC_ALL": "C"})
     (block_size,) = map(int, re.findall(r"^Block size: +(\d+)", layout, re.M))
     ranges = " ".join(re.findall(r"^  Free blocks: (.*)", layout, re.M))
@@ -32,6 +32,7 @@ def fill_free_blocks(image: Path) -> None:
 
 
 def luns(lab: Lab) -> list[Path]:
+    """Return the image files of the lab's LUNs."""
     return sorted((lab.folder / LUNS_FOLDER).iterdir())
 
 

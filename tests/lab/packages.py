@@ -1,4 +1,4 @@
-"""Further packages for a machine of the lab. The host fetches them: apt is slow in emulation."""
+"""Install extra packages on a lab node. The host downloads them, as apt is slow under emulation."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from pathlib import Path
 from b2ct.lab.lab import Lab
 from tests.containers import apt
 
-#: dpkg does not order them: it refuses one whose pre-dependency comes with it, until a second call.
-_INSTALL = """
+#: dpkg does not sort packages. It rejects a package whose pre-dependency is in the same batch, so
+#: it is run twice.
+_INSTALL_SCRIPT = """
 cd "$(mktemp -d)" && base64 -d | tar -x &&
 export DEBIAN_FRONTEND=noninteractive &&
 { dpkg --force-unsafe-io -i *.deb || dpkg --force-unsafe-io --skip-same-version -i *.deb; }
@@ -19,7 +20,7 @@ export DEBIAN_FRONTEND=noninteractive &&
 
 
 def install(lab: Lab, node: str, *names: str) -> None:
-    """Install packages and what they depend on."""
+    """Install packages and their dependencies on a node."""
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary)
         folder.chmod(0o755)  # for the user _apt
@@ -35,9 +36,9 @@ def install(lab: Lab, node: str, *names: str) -> None:
             "Dir::Etc::SourceList": folder / "sources.list",
             "Dir::Etc::SourceParts": "-",
         }
-        get = ["apt-get", "-qq", *(f"-o{key}={value}" for key, value in settings.items())]
-        for words in (["update"], ["install", "-d", "--no-install-recommends", *names]):
-            subprocess.run([*get, *words], check=True)
-        packed = subprocess.check_output("tar -c *.deb", shell=True, cwd=folder / "archives")
-    done = lab.run(node, _INSTALL, stdin=base64.b64encode(packed).decode(), limit_s=1800)
-    assert done.returncode == 0, done.stdout + done.stderr
+        apt_get = ["apt-get", "-qq", *(f"-o{key}={value}" for key, value in settings.items())]
+        for arguments in (["update"], ["install", "-d", "--no-install-recommends", *names]):
+            subprocess.run([*apt_get, *arguments], check=True)
+        tarball = subprocess.check_output("tar -c *.deb", shell=True, cwd=folder / "archives")
+    result = lab.run(node, _INSTALL_SCRIPT, stdin=base64.b64encode(tarball).decode(), limit_s=1800)
+    assert result.returncode == 0, result.stdout + result.stderr

@@ -1,4 +1,4 @@
-"""A failover pair in its lab, and what its tests ask of it."""
+"""Start an HA pair in the lab, and query and disrupt it from tests."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 from iso_builder.progress import silent
 from tests.lab import real
-from tests.lab.runs import ROOT, lab_of, played, until
+from tests.lab.runs import ROOT, play_checked, running_lab, until
 
-#: What moves besides address and volume: something small that answers, and has a state of its own.
-UNIT = """\
+#: A minimal service that fails over with the VIP and the volume. It answers with a file from the
+#: volume.
+ANSWER_UNIT = """\
 [Unit]
 Description=Answers on the service address
 StartLimitIntervalSec=0
@@ -36,88 +37,92 @@ ExecStart=/usr/bin/socat TCP-LISTEN:7000,fork,reuseaddr SYSTEM:'cat /srv/pair/na
 Restart=on-failure
 RestartSec=1
 """
-#: Emulated on a busy host, scripts take several times as long as on hardware.
-PATIENCE_S = 900.0
+#: Under emulation on a busy host, scripts take several times longer than on hardware.
+TIMEOUT_S = 900.0
 MOUNT = "/srv/pair"
 
 
 @dataclass(frozen=True)
 class LabPair:
-    """The pair in its lab."""
+    """An HA pair that runs in the lab."""
 
     lab: Lab
     nodes: PairNodes
     inventory: Path
-    #: Further arguments of each play.
+    #: Extra arguments for every ansible-playbook run.
     options: tuple[str, ...] = ()
 
     def play(self, *arguments: str) -> str:
-        """Run the stage ha; give Ansible's words."""
-        return played(self.inventory, ROOT / "playbooks" / "ha.yml", *self.options, *arguments)
+        """Run the ha stage and return Ansible's output."""
+        return play_checked(
+            self.inventory, ROOT / "playbooks" / "ha.yml", *self.options, *arguments
+        )
 
     def active(self) -> str:
-        """Give the name of the active node."""
-        found = query_pair_status(self.nodes)
-        assert found.active is not None, found.as_text()
-        return found.active.name
+        """Return the name of the active node."""
+        pair_status = query_pair_status(self.nodes)
+        assert pair_status.active is not None, pair_status.as_text()
+        return pair_status.active.name
 
-    def wait(self, what: str, met: Callable[[], bool], limit_s: float = PATIENCE_S) -> float:
-        """Wait until something is so; give the seconds that took."""
-        return until(what, met, limit_s)
+    def wait(
+        self, description: str, condition: Callable[[], bool], limit_s: float = TIMEOUT_S
+    ) -> float:
+        """Wait until a condition holds; return the seconds that it took."""
+        return until(description, condition, limit_s)
 
-    def wait_whole(self, limit_s: float = PATIENCE_S) -> float:
-        """Wait until the pair is well; give the seconds that took."""
-        last: list[PairStatus] = []
+    def wait_healthy(self, limit_s: float = TIMEOUT_S) -> float:
+        """Wait until the pair is healthy; return the seconds that it took."""
+        last_status: list[PairStatus] = []
 
-        def whole() -> bool:
-            last[:] = [query_pair_status(self.nodes)]
-            return last[0].good
+        def is_healthy() -> bool:
+            last_status[:] = [query_pair_status(self.nodes)]
+            return last_status[0].good
 
         try:
-            return self.wait("the pair is whole", whole, limit_s)
+            return self.wait("the pair is whole", is_healthy, limit_s)
         except AssertionError as error:
-            raise AssertionError(f"{error}\n{last[0].as_text()}") from None
+            raise AssertionError(f"{error}\n{last_status[0].as_text()}") from None
 
-    def wait_volume(self, name: str, wanted: str, limit_s: float = PATIENCE_S) -> float:
-        """Wait until a node's volume is so (a regular expression); give the seconds that took."""
-        asked = "drbdadm cstate database; drbdadm dstate database"
+    def wait_volume(self, name: str, state_pattern: str, limit_s: float = TIMEOUT_S) -> float:
+        """Wait until a node's DRBD state matches a regex; return the seconds that it took."""
+        command = "drbdadm cstate database; drbdadm dstate database"
         return self.wait(
-            f"{name}: {wanted}",
-            lambda: re.search(wanted, self.nodes.run(name, asked).text) is not None,
+            f"{name}: {state_pattern}",
+            lambda: re.search(state_pattern, self.nodes.run(name, command).text) is not None,
             limit_s,
         )
 
-    def starts(self, name: str) -> int:
-        """Give how often the lab's switch has switched a node on."""
+    def power_on_count(self, name: str) -> int:
+        """Return how often the lab's power switch has powered a node on."""
         log = (self.lab.folder / "keeper.log").read_text(encoding="utf-8")
         return log.count(f" {name}: on (process ")
 
     def kill(self, name: str) -> None:
         """Kill a node's QEMU."""
-        found = self.lab.process(name)
-        assert found is not None
-        os.kill(found.pid, 9)
+        process = self.lab.process(name)
+        assert process is not None
+        os.kill(process.pid, 9)
 
-    def killed(self, _nodes: PairNodes, active: str, _standby: str) -> None:
-        """What strikes in a drill: the active node's QEMU is killed."""
+    def kill_active(self, _nodes: PairNodes, active: str, _standby: str) -> None:
+        """Kill the active node's QEMU; this is the disruption callback for a drill."""
         self.kill(active)
 
     def answer(self) -> str:
-        """Ask the unit through the service address, from the node that stands by."""
-        asked = f"timeout 20 bash -c 'cat < /dev/tcp/{self.nodes.pair.address.ip}/7000'"
-        return self.nodes.run(self.nodes.other(self.active()), asked).text
+        """Return the reply of the test service at the VIP, queried from the standby node."""
+        command = f"timeout 20 bash -c 'cat < /dev/tcp/{self.nodes.pair.address.ip}/7000'"
+        return self.nodes.run(self.nodes.other(self.active()), command).text
 
-    def kept(self, name: str) -> set[int]:
-        """Give the numbers of a recorder's records that the active node has."""
-        told = self.nodes.run(self.active(), f"cat {MOUNT}/{FOLDER}/{name}").text
-        return {int(word) for word in told.split() if word.isdigit()}
+    def stored_records(self, recorder_name: str) -> set[int]:
+        """Return the numbers of the named recorder's records that are on the active node."""
+        content = self.nodes.run(self.active(), f"cat {MOUNT}/{FOLDER}/{recorder_name}").text
+        return {int(token) for token in content.split() if token.isdigit()}
 
 
 @contextmanager
 def pair_lab(site: Path, folder: Path) -> Iterator[Lab]:
     """Start the lab of a pair: with Debian 12, or with Debian 13 if B2CT_LAB_DEBIAN is 13."""
     if os.environ.get("B2CT_LAB_DEBIAN") != "13":
-        with lab_of(site, folder) as lab:
+        with running_lab(site, folder) as lab:
             yield lab
         return
     copy = shutil.copytree(site, folder / site.name)
@@ -136,37 +141,39 @@ def pair_lab(site: Path, folder: Path) -> Iterator[Lab]:
 
 @contextmanager
 def open_lab_pair(lab: Lab, *options: str) -> Iterator[LabPair]:
-    """Give the pair of a lab that is up; its roles may not have run."""
+    """Connect to the pair of a running lab; its roles need not have been deployed yet."""
     inventory = write_inventory(lab.folder, lab.running)
     with open_pair(read_site(inventory / "site.yml"), VaultOptions(), Login()) as nodes:
         yield LabPair(lab, nodes, inventory, options)
 
 
-def install_unit(lab: Lab) -> None:
-    """Install the unit that moves."""
+def install_answer_unit(lab: Lab) -> None:
+    """Install answer.service, the test service that fails over, on both nodes."""
     for guest in lab.running.guests:
-        done = lab.run(
+        result = lab.run(
             guest.name,
             "cat > /etc/systemd/system/answer.service && systemctl daemon-reload",
-            stdin=UNIT,
+            stdin=ANSWER_UNIT,
         )
-        assert done.returncode == 0, done.stderr
+        assert result.returncode == 0, result.stderr
 
 
 def install_drbd9(lab: Lab, modules: Path) -> tuple[str, ...]:
-    """Put ready-built modules in front of the kernel's DRBD 8.4.
+    """Load prebuilt DRBD 9 modules instead of the kernel's DRBD 8.4.
 
-    Return the arguments with which the role configures DRBD as on Enterprise Linux.
+    Return the Ansible arguments that make the role configure DRBD as on Enterprise Linux.
     """
     for guest in lab.running.guests:
         for module in modules.glob("*.ko"):
             target = f"/lib/modules/$(uname -r)/updates/{module.name}"
             content = base64.b64encode(module.read_bytes()).decode()
-            done = lab.run(guest.name, f"base64 -d | install -D /dev/stdin {target}", stdin=content)
-            assert done.returncode == 0, done.stderr
+            result = lab.run(
+                guest.name, f"base64 -d | install -D /dev/stdin {target}", stdin=content
+            )
+            assert result.returncode == 0, result.stderr
         reload = "modprobe --remove drbd && depmod && modprobe drbd && sync"
-        done = lab.run(guest.name, reload, limit_s=PATIENCE_S)
-        assert done.returncode == 0, done.stderr
+        result = lab.run(guest.name, reload, limit_s=TIMEOUT_S)
+        assert result.returncode == 0, result.stderr
     variables = yaml.safe_load((ROOT / "roles/drbd/vars/RedHat.yml").read_text())
     del variables["__drbd_packages"]
     return ("--extra-vars", json.dumps(variables))

@@ -1,4 +1,4 @@
-"""A site in its lab: brought up from a copy, and worked on with Ansible and b2ct."""
+"""Start the lab of a site from a copy of its folder, and run Ansible and b2ct against it."""
 
 from __future__ import annotations
 
@@ -29,27 +29,27 @@ from tests.support.ansible.fast_ansible import FAST
 
 ROOT = Path(__file__).resolve().parents[2]
 SITES = Path(__file__).with_name("sites")
-FIREWALL = Path(__file__).with_name("firewall.yml")
+FIREWALL_PLAYBOOK = Path(__file__).with_name("firewall.yml")
 _B2CT = Path(sys.executable).with_name("b2ct")
-ANSIBLE = {
+ANSIBLE_ENV = {
     "ANSIBLE_NOCOLOR": "1",
     "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
-    # A task costs an emulated guest several seconds as it is.
+    # Even with these settings, a task takes several seconds on an emulated guest.
     "ANSIBLE_PIPELINING": "1",
     "ANSIBLE_SSH_ARGS": "-o ControlMaster=auto -o ControlPersist=600",
     "ANSIBLE_TIMEOUT": "90",
 }
-#: Says what is another at each start of a machine.
-BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+#: Prints an ID that changes at every boot.
+READ_BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 
 
 @contextmanager
-def lab_of(site: Path, folder: Path) -> Iterator[Lab]:
-    """Give the lab of a site's copy below ``folder``, up; it goes down at the end."""
-    place = folder / site.name
-    shutil.copytree(site, place)
-    loaded = read_site(place)
-    lab = create(loaded, lab_folder(loaded.path, loaded.site.site.name), told)
+def running_lab(site: Path, folder: Path) -> Iterator[Lab]:
+    """Copy a site into ``folder`` and yield its running lab; stop the lab afterwards."""
+    site_copy = folder / site.name
+    shutil.copytree(site, site_copy)
+    loaded = read_site(site_copy)
+    lab = create(loaded, lab_folder(loaded.path, loaded.site.site.name), log_progress)
     try:
         fill_disks(lab)
         lab.start_supervisor()
@@ -63,26 +63,26 @@ def play(inventory: Path, playbook: Path, *arguments: str) -> subprocess.Complet
     """Run a playbook on the folder of a site, or on an inventory file."""
     file = inventory / "site.yml" if inventory.is_dir() else inventory
     argv = [sys.executable, "-m", "ansible", "playbook", "-i", str(file)]
-    settings = ANSIBLE if os.environ.get("B2CT_LAB_PLAIN") == "1" else ANSIBLE | FAST
+    settings = ANSIBLE_ENV if os.environ.get("B2CT_LAB_PLAIN") == "1" else ANSIBLE_ENV | FAST
     return subprocess.run(
         [*argv, str(playbook), *arguments],
         cwd=ROOT, env=os.environ | settings, capture_output=True, text=True, check=False,
     )  # fmt: skip
 
 
-def played(inventory: Path, playbook: Path, *arguments: str) -> str:
-    """Run a playbook that must succeed; give Ansible's words."""
-    done = play(inventory, playbook, *arguments)
-    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
-    return done.stdout
+def play_checked(inventory: Path, playbook: Path, *arguments: str) -> str:
+    """Run a playbook, assert that it succeeds, and return Ansible's output."""
+    result = play(inventory, playbook, *arguments)
+    assert result.returncode == 0, result.stdout[-6000:] + result.stderr[-2000:]
+    return result.stdout
 
 
 def b2ct(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run a command of b2ct, with more time for an emulated guest to answer than for a server."""
+    """Run a b2ct command, with a longer connection timeout for the emulated guests."""
     return subprocess.run(
         [_B2CT, *arguments],
         cwd=ROOT,
-        env=os.environ | {"ANSIBLE_TIMEOUT": ANSIBLE["ANSIBLE_TIMEOUT"]},
+        env=os.environ | {"ANSIBLE_TIMEOUT": ANSIBLE_ENV["ANSIBLE_TIMEOUT"]},
         capture_output=True,
         text=True,
         check=False,
@@ -91,7 +91,7 @@ def b2ct(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 @contextmanager
 def with_vault(site: Path, folder: Path, content: str) -> Iterator[None]:
-    """Let a site's folder have an encrypted vault.yml, as on a site.
+    """Give a site an encrypted vault.yml, and set its password file for the block.
 
     :param folder: holds the password of the vault.
     """
@@ -107,38 +107,38 @@ def with_vault(site: Path, folder: Path, content: str) -> Iterator[None]:
         yield
 
 
-def told(words: str) -> None:
-    """Tell what is measured, whatever pytest keeps to itself."""
-    sys.stderr.write(f"\nlab: {words}")
+def log_progress(message: str) -> None:
+    """Print a progress or timing message to stderr."""
+    sys.stderr.write(f"\nlab: {message}")
 
 
-#: Asking an emulated machine costs it a second of its own.
+#: Poll slowly: each query costs an emulated node about a second.
 until = partial(waiting.until, pause_s=1.0)
 
 
 @contextmanager
-def unplugged(lab: Lab, node: str, *cards: str) -> Iterator[None]:
-    """Pull cables of a node; whatever is found meanwhile, they are put back."""
+def unplugged(lab: Lab, node: str, *nics: str) -> Iterator[None]:
+    """Pull a node's network cables for the block, and plug them in again even on failure."""
     try:
-        for card in cards:
-            lab.pull(node, card)
+        for nic in nics:
+            lab.pull(node, nic)
         yield
     finally:
-        for card in cards:
-            lab.plug(node, card)
+        for nic in nics:
+            lab.plug(node, nic)
 
 
-def changed(words: str) -> dict[str, int]:
-    """Give how many changes each host had on which a task ran, from Ansible's words."""
+def changes_by_host(ansible_output: str) -> dict[str, int]:
+    """Return the change count of each host that ran a task, from Ansible's play recap."""
     return {
         name: int(count)
-        for name, count in re.findall(r"^(\S+)\s+: ok=[1-9].*?changed=(\d+)", words, re.M)
+        for name, count in re.findall(r"^(\S+)\s+: ok=[1-9].*?changed=(\d+)", ansible_output, re.M)
     }
 
 
 @dataclass(frozen=True)
 class StorageLab:
-    """A site whose nodes share disks, in its lab."""
+    """A lab site whose nodes share disks."""
 
     lab: Lab
 
@@ -148,45 +148,45 @@ class StorageLab:
 
     @property
     def log(self) -> Path:
-        """What Ansible said when the stage ran last."""
+        """The file with Ansible's output from the last run of the storage stage."""
         return self.lab.folder / "storage.log"
 
     def play(self, *arguments: str) -> tuple[int, str]:
-        """Run the stage storage; give Ansible's code and words."""
-        begun = time.monotonic()
-        done = play(self.site, ROOT / "playbooks" / "storage.yml", *arguments)
-        told(f"storage {' '.join(arguments)}: {time.monotonic() - begun:.0f} s")
-        self.log.write_text(done.stdout + done.stderr)
-        return done.returncode, done.stdout + done.stderr
+        """Run the storage stage; return Ansible's exit code and output."""
+        started_at = time.monotonic()
+        result = play(self.site, ROOT / "playbooks" / "storage.yml", *arguments)
+        log_progress(f"storage {' '.join(arguments)}: {time.monotonic() - started_at:.0f} s")
+        self.log.write_text(result.stdout + result.stderr)
+        return result.returncode, result.stdout + result.stderr
 
-    def consent(self, before: str) -> None:
-        """Write the line that the refusal tells an admin to write before another one."""
-        found = re.search(r"in site\.yml: (erase: \{[^}]*\})", self.log.read_text())
-        assert found is not None, self.log.read_text()
-        blanks = " " * (len(before) - len(before.lstrip()))
-        self.change(before, f"{blanks}{found[1]}\n{before}")
+    def consent_to_erase(self, anchor_line: str) -> None:
+        """Insert the ``erase:`` line that the last failed run suggested, above ``anchor_line``."""
+        match = re.search(r"in site\.yml: (erase: \{[^}]*\})", self.log.read_text())
+        assert match is not None, self.log.read_text()
+        indent = " " * (len(anchor_line) - len(anchor_line.lstrip()))
+        self.edit_site(anchor_line, f"{indent}{match[1]}\n{anchor_line}")
 
-    def change(self, old: str, new: str) -> None:
-        """Change the lab's copy of the site file."""
+    def edit_site(self, old: str, new: str) -> None:
+        """Replace a text that occurs exactly once in the lab's copy of site.yml."""
         file = self.site / "site.yml"
         text = file.read_text()
         assert text.count(old) == 1
         file.write_text(text.replace(old, new))
 
-    def said(self, node: str, command: str) -> str:
-        """Give what a command says that must succeed."""
-        done = self.lab.run(node, command, limit_s=300)
-        assert done.returncode == 0, f"{node}: {command}: {done.stderr}"
-        return done.stdout.strip()
+    def output_of(self, node: str, command: str) -> str:
+        """Run a command on a node, assert that it succeeds, and return its output."""
+        result = self.lab.run(node, command, limit_s=300)
+        assert result.returncode == 0, f"{node}: {command}: {result.stderr}"
+        return result.stdout.strip()
 
     def answer(self, node: str, command: str, limit_s: float = 60) -> str | None:
-        """Give what a command says; nothing where it fails, or the node does not answer (yet)."""
+        """Return a command's output, or None if it fails or the node is unreachable."""
         try:
-            done = self.lab.run(node, command, limit_s=limit_s)
-        except B2ctError:  # the connection is one to the machine as it was before
+            result = self.lab.run(node, command, limit_s=limit_s)
+        except B2ctError:  # a stale connection from before a reboot
             return None
-        return done.stdout.strip() if done.returncode == 0 else None
+        return result.stdout.strip() if result.returncode == 0 else None
 
-    def boot(self, node: str) -> str:
-        """Give what is another at each start of a node."""
-        return self.said(node, BOOT_ID)
+    def boot_id(self, node: str) -> str:
+        """Return the node's boot ID, which changes at every boot."""
+        return self.output_of(node, READ_BOOT_ID)

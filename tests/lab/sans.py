@@ -1,4 +1,4 @@
-"""Members of a cluster that share a file system, in their lab, and writers on it."""
+"""Lab helpers for cluster members that share GFS2, and for processes that write records to it."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from tests.lab import runs
 from tests.lab.runs import StorageLab
 
 MOUNT = "/var/lib/one/datastores"
-#: Emulated on a busy host, everything takes several times as long as on hardware.
+#: Under emulation on a busy host, everything takes several times longer than on hardware.
 until = partial(runs.until, limit_s=900.0)
-#: Appends a record to a file that all share, syncs it, and only then tells that it is there. GFS2
-#: looks for the end of the file before it locks: members that append at once overwrite each
-#: other's records, unless they take a lock as here (fcntl's, which hold for the whole cluster).
-WRITER = f"""\
+#: Appends a record to a shared file, syncs it, and only then prints its number. GFS2 finds the end
+#: of the file before it locks, so members that append at the same time overwrite each other's
+#: records. The script therefore takes an fcntl lock, which is cluster-wide.
+WRITER_SCRIPT = f"""\
 import fcntl, os, sys, time
 name, first = sys.argv[1], int(sys.argv[2])
 own = os.open("{MOUNT}/all", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
@@ -33,65 +33,70 @@ for number in range(first, first + 100000):
 """
 
 
-class San(StorageLab):
-    """The site in its lab."""
+class SanLab(StorageLab):
+    """A lab site with a GFS2 file system on its SAN."""
 
     def await_mounted(self, node: str) -> float:
-        """Wait until a member has the file system; give how long it took."""
-        shown = f"findmnt -n -t gfs2 {MOUNT}"
-        return until(f"{node} has mounted", lambda: self.answer(node, shown) is not None, pause_s=5)
+        """Wait until a member has mounted GFS2; return the seconds that it took."""
+        findmnt = f"findmnt -n -t gfs2 {MOUNT}"
+        return until(
+            f"{node} has mounted", lambda: self.answer(node, findmnt) is not None, pause_s=5
+        )
 
     def lines(self) -> list[str]:
-        """Give what the writers have written."""
-        return self.said("node1", f"cat {MOUNT}/all").split("\n")
+        """Return the lines of the shared file that the writers append to."""
+        return self.output_of("node1", f"cat {MOUNT}/all").split("\n")
 
 
 @dataclass
 class Writer:
-    """A writer on a node; ``acknowledged`` is what it told, with the time of each."""
+    """A writer process on a node; ``file`` collects the record numbers that it acknowledges."""
 
     name: str
     process: subprocess.Popen[bytes]
     file: Path
 
     def numbers(self) -> list[int]:
+        """Return the numbers of the records that the writer has acknowledged so far."""
         lines = self.file.read_text().split("\n")[:-1]
         return [int(line) for line in lines if line.isdigit()]
 
 
-def lost(lines: Iterable[str], found: Mapping[str, Writer]) -> list[tuple[str, int]]:
-    """Give what writers were told to be there and is not."""
+def lost_records(
+    lines: Iterable[str], writers_by_node: Mapping[str, Writer]
+) -> list[tuple[str, int]]:
+    """Return (node, number) for each acknowledged record that is missing from ``lines``."""
     # A lost member's last, unacknowledged record can end at a block boundary, without its newline.
-    written = set(re.findall(rf"(?m)({'|'.join(found)}) (\d+)$", "\n".join(lines)))
+    written = set(re.findall(rf"(?m)({'|'.join(writers_by_node)}) (\d+)$", "\n".join(lines)))
     return [
         (name, number)
-        for name, one in found.items()
-        for number in one.numbers()
+        for name, writer in writers_by_node.items()
+        for number in writer.numbers()
         if (name, str(number)) not in written
     ]
 
 
 @contextmanager
-def writers(
-    san: San, nodes: Sequence[str], folder: Path, first: int = 0
+def running_writers(
+    san: SanLab, nodes: Sequence[str], folder: Path, first: int = 0
 ) -> Iterator[dict[str, Writer]]:
-    """Let nodes write, until it ends.
+    """Run a writer on each node for the duration of the block; yield them by node name.
 
-    :param first: where they count from; the same number twice would hide that one was lost.
+    :param first: the first record number. Reusing a number would hide the loss of a record.
     """
-    found: dict[str, Writer] = {}
+    by_node: dict[str, Writer] = {}
     try:
         for name in nodes:
-            san.said(name, f"cat >/root/writer.py <<'END'\n{WRITER}END")
+            san.output_of(name, f"cat >/root/writer.py <<'END'\n{WRITER_SCRIPT}END")
             file = folder / name
             argv = [*san.lab.ssh_argv(name), f"sudo -n python3 /root/writer.py {name} {first}"]
             with file.open("w") as stream:
                 process = subprocess.Popen(
                     argv, stdin=subprocess.DEVNULL, stdout=stream, stderr=subprocess.DEVNULL
                 )
-            found[name] = Writer(name, process, file)
-        yield found
+            by_node[name] = Writer(name, process, file)
+        yield by_node
     finally:
-        for writer in found.values():
+        for writer in by_node.values():
             writer.process.kill()
             writer.process.wait()

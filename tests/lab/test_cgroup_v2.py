@@ -21,7 +21,8 @@ GUEST_FILES = Path(__file__).with_name("cgroup_v2")
 MODULES = ("virtio_pci", "9pnet_virtio", "9p", "overlay")
 
 
-def initrd() -> bytes:
+def build_initrd() -> bytes:
+    """Return an initrd with BusyBox, the guest's scripts and the kernel modules for 9p."""
     release = kernel_image().name.removeprefix("vmlinuz-")
     modprobe = ["/sbin/modprobe", "--all", "--show-depends", f"--set-version={release}", *MODULES]
     lines = subprocess.check_output(modprobe, text=True).splitlines()
@@ -34,15 +35,16 @@ def initrd() -> bytes:
         "paths": f"{ROOT}\n{sys.executable}\n".encode(),
         "modules": None,
     }
-    for number, module in enumerate(modules):
-        files[f"modules/{number:02}-{module.name}"] = module.read_bytes()
+    for index, module in enumerate(modules):
+        files[f"modules/{index:02}-{module.name}"] = module.read_bytes()
     return cpio_newc(files)
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> str:
-    file = tmp_path_factory.mktemp("cgroup-v2") / "initrd"
-    file.write_bytes(initrd())
+def console_output(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Boot the VM, which runs cgroup_v2/job.sh, and return its console output."""
+    initrd_file = tmp_path_factory.mktemp("cgroup-v2") / "initrd"
+    initrd_file.write_bytes(build_initrd())
     kernel_line = [
         "console=ttyS0",
         "quiet",
@@ -52,18 +54,18 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> str:
     ]
     argv = [
         QEMU_PROGRAM, "-nodefaults", "-display", "none", "-no-reboot", "-m", "1024",
-        "-serial", f"file:{file.with_name('console')}", "-device", "virtio-rng-pci",
-        "-kernel", kernel_image(), "-initrd", file, "-append", " ".join(kernel_line),
+        "-serial", f"file:{initrd_file.with_name('console')}", "-device", "virtio-rng-pci",
+        "-kernel", kernel_image(), "-initrd", initrd_file, "-append", " ".join(kernel_line),
         "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",
     ]  # fmt: skip
     subprocess.run(argv, stdin=subprocess.DEVNULL, check=True, timeout=3600)
-    return file.with_name("console").read_text(errors="replace")
+    return initrd_file.with_name("console").read_text(errors="replace")
 
 
-def test_systemd_runs_a_service_in_a_container(console: str) -> None:
-    assert "service: 0::/system.slice/probe.service\n" in console, console
-    assert "root cgroup: domain\n" in console, console
+def test_systemd_runs_a_service_in_a_container(console_output: str) -> None:
+    assert "service: 0::/system.slice/probe.service\n" in console_output, console_output
+    assert "root cgroup: domain\n" in console_output, console_output
 
 
-def test_the_bridge_filter_is_loaded_on_demand(console: str) -> None:
-    assert "br_netfilter: False True\n" in console, console
+def test_br_netfilter_module_is_loaded_on_demand(console_output: str) -> None:
+    assert "br_netfilter: False True\n" in console_output, console_output

@@ -1,10 +1,10 @@
-"""The failover pair on real kernels: DRBD, Heartbeat or Pacemaker, fencing, pulled plugs, cables.
+"""The HA pair on real kernels: DRBD, Heartbeat or Pacemaker, fencing, power cuts, pulled cables.
 
-The tests build on each other and run in their order: each leaves a whole pair to the next one.
-``-k heartbeat`` and ``-k pacemaker`` choose an engine; ``B2CT_LAB_DRILLS`` says how many drills
-are done in a row. ``B2CT_LAB_DRBD9`` names a folder with modules of DRBD 9 that were built for the
-guests' kernel; the Pacemaker pair then uses them, as on Enterprise Linux. With
-``B2CT_LAB_DEBIAN=13``, the nodes have Debian 13.
+The tests depend on each other and run in order: each leaves a healthy pair for the next. ``-k
+heartbeat`` and ``-k pacemaker`` select an engine; ``B2CT_LAB_DRILLS`` sets the number of
+consecutive drills. ``B2CT_LAB_DRBD9`` names a folder with DRBD 9 modules built for the guests'
+kernel; the Pacemaker pair then uses them, as on Enterprise Linux. With ``B2CT_LAB_DEBIAN=13``, the
+nodes run Debian 13.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
 from tests.lab import nightly
-from tests.lab.maintenance import life_of
+from tests.lab.maintenance import maintenance_runner
 from tests.lab.pairs import (
     MOUNT,
-    PATIENCE_S,
+    TIMEOUT_S,
     LabPair,
+    install_answer_unit,
     install_drbd9,
-    install_unit,
     open_lab_pair,
     pair_lab,
 )
@@ -42,11 +42,11 @@ from tests.lab.runs import SITES, b2ct, unplugged
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-ha")]
 
 DEADTIME_S = 20.0
-DRILLS = int(os.environ.get("B2CT_LAB_DRILLS", "3"))
-DRBD9 = os.environ.get("B2CT_LAB_DRBD9")
+DRILL_COUNT = int(os.environ.get("B2CT_LAB_DRILLS", "3"))
+DRBD9_MODULES = os.environ.get("B2CT_LAB_DRBD9")
 
 
-def _progress(*_: object) -> None:
+def _ignore_progress(*_: object) -> None:
     pass
 
 
@@ -57,23 +57,28 @@ def _progress(*_: object) -> None:
 def pair(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[LabPair]:
+    """Return a pair in a fresh lab, once for each cluster engine."""
     with pair_lab(SITES / request.param, tmp_path_factory.mktemp("pair")) as lab:
-        install_unit(lab)
-        options = install_drbd9(lab, Path(DRBD9)) if DRBD9 and request.param == "ha2p" else ()
-        with open_lab_pair(lab, *options) as found:
-            yield found
+        install_answer_unit(lab)
+        options = (
+            install_drbd9(lab, Path(DRBD9_MODULES))
+            if DRBD9_MODULES and request.param == "ha2p"
+            else ()
+        )
+        with open_lab_pair(lab, *options) as lab_pair:
+            yield lab_pair
 
 
-def test_the_roles_make_a_pair(pair: LabPair) -> None:
+def test_ha_stage_creates_a_healthy_pair_that_serves_the_vip(pair: LabPair) -> None:
     pair.play()
-    pair.wait_whole()
+    pair.wait_healthy()
     assert pair.active() == "control1"
     assert pair.nodes.run("control1", f"echo one > {MOUNT}/name").code == 0
     assert pair.answer() == "one"
 
 
 def has_drbd9(pair: LabPair) -> bool:
-    return bool(DRBD9) and pair.nodes.pair.engine is HaEngine.PACEMAKER
+    return bool(DRBD9_MODULES) and pair.nodes.pair.engine is HaEngine.PACEMAKER
 
 
 def test_the_expected_drbd_version_is_loaded(pair: LabPair) -> None:
@@ -82,17 +87,17 @@ def test_the_expected_drbd_version_is_loaded(pair: LabPair) -> None:
         assert version.startswith("9." if has_drbd9(pair) else "8.4."), version
 
 
-def test_a_second_run_changes_nothing_in_check_mode_or_for_real(pair: LabPair) -> None:
+def test_second_run_changes_nothing_with_or_without_check_mode(pair: LabPair) -> None:
     for arguments in (("--check", "--diff"), ()):
-        said = pair.play(*arguments)
-        changed = re.findall(r"changed=(\d+)", said)
-        assert changed == ["0", "0"], said[-6000:]
+        output = pair.play(*arguments)
+        changed = re.findall(r"changed=(\d+)", output)
+        assert changed == ["0", "0"], output[-6000:]
 
 
-def test_a_planned_switch_and_back_loses_nothing(pair: LabPair) -> None:
+def test_planned_switchover_and_switch_back_lose_no_write(pair: LabPair) -> None:
     for target in ("control2", "control1"):
         report = drills.run_drill(
-            pair.nodes, "switch", drills.disruption_of(drills.DrillKind.SWITCH), _progress
+            pair.nodes, "switch", drills.disruption_of(drills.DrillKind.SWITCH), _ignore_progress
         )
         print(report.as_text())
         assert report.good, report
@@ -100,123 +105,134 @@ def test_a_planned_switch_and_back_loses_nothing(pair: LabPair) -> None:
         assert pair.answer() == "one"
 
 
-def test_the_active_node_s_plug_is_pulled_under_load(pair: LabPair) -> None:
-    """The other node fences, takes over, and nothing acknowledged is lost; the node returns."""
+def test_power_loss_of_active_node_fails_over_without_data_loss(pair: LabPair) -> None:
+    """The standby fences the failed node and takes over; the failed node then rejoins."""
     source = pair.active()
-    starts = pair.starts(source)
-    report = drills.run_drill(pair.nodes, "kill -9", pair.killed, _progress, limit_s=PATIENCE_S)
+    power_ons = pair.power_on_count(source)
+    report = drills.run_drill(
+        pair.nodes, "kill -9", pair.kill_active, _ignore_progress, limit_s=TIMEOUT_S
+    )
     print(report.as_text())
     assert report.good, report
     assert report.target == pair.nodes.other(source)
-    # Fenced before anything of it was taken over, though it was off already.
+    # The node is fenced before any resource is taken over, even though it is already off.
     assert report.phases["detected"] < report.phases["fenced"]
     assert report.phases["fenced"] < report.phases["promoting"] < report.phases["mounting"]
     if pair.nodes.pair.engine is HaEngine.HEARTBEAT:
         assert report.phases["detected"] > DEADTIME_S - 5
     assert report.returned is not None
-    assert pair.starts(source) == starts + 1, "the fencing has switched it on again, once"
+    assert pair.power_on_count(source) == power_ons + 1, (
+        "the fencing has switched it on again, once"
+    )
     assert pair.active() == report.target, "nothing moves back by itself"
     assert pair.answer() == "one"
 
 
-def test_nightly_updates_move_nothing(pair: LabPair) -> None:
+def test_nightly_updates_cause_no_failover_or_service_restart(pair: LabPair) -> None:
     active = pair.active()
     nightly.set_up_firewall(pair.inventory, active)
-    pair.wait_whole()
-    process = "systemctl show --property=MainPID answer.service"
-    before = pair.nodes.run(active, process).text
+    pair.wait_healthy()
+    show_main_pid = "systemctl show --property=MainPID answer.service"
+    pid_before = pair.nodes.run(active, show_main_pid).text
     with Recorder(pair.nodes, pair.nodes.other(active), "nightly", 2) as recorder:
-        assert recorder.wait(2, PATIENCE_S), recorder.error
+        assert recorder.wait(2, TIMEOUT_S), recorder.error
         nightly.reinstall(pair.lab, active, held=pair.nodes.pair.engine.value)
-        assert recorder.wait(2, PATIENCE_S), recorder.error
-    assert pair.nodes.run(active, process).text == before
+        assert recorder.wait(2, TIMEOUT_S), recorder.error
+    assert pair.nodes.run(active, show_main_pid).text == pid_before
     assert pair.active() == active
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("nightly")
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("nightly")
 
 
-def test_a_lost_vip_is_restored(pair: LabPair) -> None:
+def test_deleted_vip_is_restored_on_the_active_node(pair: LabPair) -> None:
     active = pair.active()
     vip = pair.nodes.pair.address
     assert pair.nodes.run(active, f"ip address delete {vip} dev lan0").code == 0
-    pair.wait_whole(300)
+    pair.wait_healthy(300)
     assert pair.active() == active
     assert pair.answer() == "one"
 
 
-def test_a_vip_that_cannot_be_restored_moves(pair: LabPair) -> None:
+def test_pair_fails_over_when_the_vip_cannot_be_restored(pair: LabPair) -> None:
     active = pair.active()
-    vip = vip_query_command(pair.nodes.pair.address.ip)
+    query_vip_command = vip_query_command(pair.nodes.pair.address.ip)
     standby = pair.nodes.other(active)
     assert pair.nodes.run(active, "ip address flush dev lan0; ip link set lan0 down").code == 0
-    pair.wait("the standby has the VIP", lambda: bool(pair.nodes.run(standby, vip).text), 300)
+    pair.wait(
+        "the standby has the VIP",
+        lambda: bool(pair.nodes.run(standby, query_vip_command).text),
+        300,
+    )
     pair.nodes.run(
         active, "ip link set lan0 up; networkctl reconfigure lan0; crm_resource --cleanup"
     )
-    pair.wait_whole()
+    pair.wait_healthy()
     assert pair.active() == standby
-    assert not pair.nodes.run(active, vip).text
+    assert not pair.nodes.run(active, query_vip_command).text
 
 
-def test_a_broken_replication_moves_nothing(pair: LabPair) -> None:
-    """The other copy is outdated over the second link, and the active node goes on."""
+def test_broken_replication_link_causes_no_failover_or_fencing(pair: LabPair) -> None:
+    """The standby's copy is marked outdated over the second link, and writes continue."""
     active = pair.active()
     standby = pair.nodes.other(active)
-    starts = pair.starts(standby)
-    heartbeat = pair.nodes.pair.engine is HaEngine.HEARTBEAT
+    power_ons = pair.power_on_count(standby)
+    is_heartbeat = pair.nodes.pair.engine is HaEngine.HEARTBEAT
     with Recorder(pair.nodes, active, "replication") as recorder:
         assert recorder.wait(10, 60), recorder.error
         with unplugged(pair.lab, standby, "lan1"):
             pair.wait_volume(active, r"UpToDate/Outdated")
-            assert recorder.wait(10, PATIENCE_S), "writes go on"
+            assert recorder.wait(10, TIMEOUT_S), "writes go on"
             assert pair.active() == active
-            found = query_pair_status(pair.nodes)
-            # Heartbeat's copy is told so itself; Pacemaker is told who may be active.
-            why = "Outdated" if heartbeat else f"{standby} cannot take over"
-            assert any(why in problem for problem in found.problems), found.as_text()
+            pair_status = query_pair_status(pair.nodes)
+            # With Heartbeat the standby's copy is marked outdated; Pacemaker is told which node may
+            # be active.
+            expected_problem = "Outdated" if is_heartbeat else f"{standby} cannot take over"
+            assert any(expected_problem in problem for problem in pair_status.problems), (
+                pair_status.as_text()
+            )
             with pytest.raises(B2ctError, match="not ready for a switch"):
-                switch_over(pair.nodes, None, _progress)
-        pair.wait_whole()
-    assert pair.starts(standby) == starts, "nobody was fenced"
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("replication")
+                switch_over(pair.nodes, None, _ignore_progress)
+        pair.wait_healthy()
+    assert pair.power_on_count(standby) == power_ons, "nobody was fenced"
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("replication")
 
 
-def test_with_both_links_pulled_one_node_is_fenced(pair: LabPair) -> None:
-    """The active one wins, the other one is switched off: there is no split brain."""
+def test_losing_both_links_fences_standby_without_split_brain(pair: LabPair) -> None:
+    """The active node wins, and the standby does not start alone after it reboots."""
     active = pair.active()
     standby = pair.nodes.other(active)
-    starts = {name: pair.starts(name) for name in pair.nodes.names}
+    power_ons = {name: pair.power_on_count(name) for name in pair.nodes.names}
     with unplugged(pair.lab, standby, "lan0", "lan1"):
-        # The cables of a machine that is switched on anew are still pulled: it waits.
-        pair.wait(f"{standby} is fenced", lambda: pair.starts(standby) > starts[standby])
+        # The standby's cables are still pulled when it is powered on again, so it must wait.
+        pair.wait(f"{standby} is fenced", lambda: pair.power_on_count(standby) > power_ons[standby])
         assert pair.nodes.run(active, f"echo two > {MOUNT}/name && sync -f {MOUNT}").code == 0
         assert pair.active() == active
-        pair.lab.await_ssh(pair.lab.running.guest(standby), PATIENCE_S)
+        pair.lab.await_ssh(pair.lab.running.guest(standby), TIMEOUT_S)
         if pair.nodes.pair.engine is HaEngine.HEARTBEAT:
-            asked = "systemctl is-active heartbeat"
+            command = "systemctl is-active heartbeat"
             pair.wait(
                 f"{standby} waits for the other node",
-                lambda: pair.nodes.run(standby, asked).text == "activating",
+                lambda: pair.nodes.run(standby, command).text == "activating",
             )
-        # Longer than it takes a lone node to give the other one up.
+        # Longer than a lone node needs to declare its peer dead.
         time.sleep(2 * DEADTIME_S)
         assert pair.nodes.run(standby, f"mountpoint -q {MOUNT}").code != 0, (
             "it does not start alone"
         )
-        assert pair.starts(active) == starts[active], "the active node is left alone"
-        assert pair.starts(standby) == starts[standby] + 1, "it was switched off once"
-    pair.wait_whole()
+        assert pair.power_on_count(active) == power_ons[active], "the active node is left alone"
+        assert pair.power_on_count(standby) == power_ons[standby] + 1, "it was switched off once"
+    pair.wait_healthy()
     assert pair.active() == active
     assert pair.answer() == "two"
     for name in pair.nodes.names:
-        said = pair.nodes.run(name, "journalctl --no-pager -t b2ct-drbd | grep -c split.brain")
-        assert said.text == "0", f"{name} has seen a split brain"
+        output = pair.nodes.run(name, "journalctl --no-pager -t b2ct-drbd | grep -c split.brain")
+        assert output.text == "0", f"{name} has seen a split brain"
 
 
-def test_links_that_break_one_after_the_other_leave_the_active_node_alone(pair: LabPair) -> None:
-    """The other copy is outdated when the second link breaks: it could not take over, and waits."""
+def test_links_failing_in_sequence_do_not_fence_the_active_node(pair: LabPair) -> None:
+    """The standby is already outdated when the second link fails, so it must not take over."""
     active = pair.active()
     standby = pair.nodes.other(active)
-    starts = pair.starts(active)
+    power_ons = pair.power_on_count(active)
     with Recorder(pair.nodes, active, "one-by-one") as recorder:
         assert recorder.wait(10, 60), recorder.error
         with unplugged(pair.lab, standby, "lan1"):
@@ -224,76 +240,80 @@ def test_links_that_break_one_after_the_other_leave_the_active_node_alone(pair: 
             if pair.nodes.pair.engine is HaEngine.HEARTBEAT:
                 pair.wait_volume(standby, r"Outdated/DUnknown")
             with unplugged(pair.lab, standby, "lan0"):
-                # Longer than it takes a node to give the other one up.
+                # Longer than a node needs to declare its peer dead.
                 time.sleep(3 * DEADTIME_S)
                 assert pair.active() == active
-                assert recorder.wait(10, PATIENCE_S), "writes go on"
-        pair.wait_whole()
+                assert recorder.wait(10, TIMEOUT_S), "writes go on"
+        pair.wait_healthy()
     assert pair.active() == active
-    assert pair.starts(active) == starts, "the active node is left alone"
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("one-by-one")
+    assert pair.power_on_count(active) == power_ons, "the active node is left alone"
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("one-by-one")
 
 
-def test_a_disk_that_fails_is_left_and_the_active_node_goes_on(pair: LabPair) -> None:
-    """The active node reads and writes the other one's copy until its disk is mended."""
+def test_active_node_keeps_writing_diskless_after_its_disk_fails(pair: LabPair) -> None:
+    """The active node reads and writes its peer's copy until its own disk is repaired."""
     active = pair.active()
     with Recorder(pair.nodes, pair.nodes.other(active), "disk") as recorder:
         assert recorder.wait(10, 60), recorder.error
         pair.lab.break_disk(active, "own")
         pair.wait_volume(active, r"Diskless/UpToDate")
-        assert recorder.wait(20, PATIENCE_S), "writes go on"
+        assert recorder.wait(20, TIMEOUT_S), "writes go on"
     assert pair.active() == active
-    found = query_pair_status(pair.nodes)
-    assert f"{active}: its copy of database is Diskless" in found.problems
-    told = pair.nodes.run(active, "journalctl --no-pager -t b2ct-drbd -o cat").text
-    assert "this machine's disk failed" in told
+    pair_status = query_pair_status(pair.nodes)
+    assert f"{active}: its copy of database is Diskless" in pair_status.problems
+    journal = pair.nodes.run(active, "journalctl --no-pager -t b2ct-drbd -o cat").text
+    assert "this machine's disk failed" in journal
     pair.lab.mend_disk(active, "own")
     assert pair.nodes.run(active, "drbdadm attach database").code == 0
-    pair.wait_whole()
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("disk")
+    pair.wait_healthy()
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("disk")
 
 
-def test_a_full_volume_refuses_writes_and_moves_nothing(pair: LabPair) -> None:
+def test_full_volume_rejects_writes_but_causes_no_failover(pair: LabPair) -> None:
     active = pair.active()
-    starts = {name: pair.starts(name) for name in pair.nodes.names}
-    # Most of it at once, without writing it.
+    power_ons = {name: pair.power_on_count(name) for name in pair.nodes.names}
+    # Allocate most of the space at once, without writing to it.
     pair.nodes.run(active, f"fallocate -l $(df -B1 --output=avail {MOUNT} | tail -1) {MOUNT}/full")
     pair.nodes.run(active, f"dd if=/dev/zero of={MOUNT}/full-rest bs=64k; sync -f {MOUNT}")
-    # Down to the last block: a record needs one.
-    small = f"dd if=/dev/zero of={MOUNT}/full-$n bs=1k count=1 conv=fsync"
-    asked = f"n=0; while {small} && [ $n -lt 2000 ]; do n=$((n+1)); done; {small}"
-    told = pair.nodes.run(active, asked, timeout_s=PATIENCE_S)
-    assert "No space left" in told.text
+    # Use up the last block, too, since one block is enough for a record.
+    write_one_block = f"dd if=/dev/zero of={MOUNT}/full-$n bs=1k count=1 conv=fsync"
+    command = (
+        f"n=0; while {write_one_block} && [ $n -lt 2000 ]; do n=$((n+1)); done; {write_one_block}"
+    )
+    fill_result = pair.nodes.run(active, command, timeout_s=TIMEOUT_S)
+    assert "No space left" in fill_result.text
     with Recorder(pair.nodes, pair.nodes.other(active), "full") as recorder:
         assert not recorder.wait(1, 30), "nothing is acknowledged that has no room"
         assert query_pair_status(pair.nodes).good
         assert pair.nodes.run(active, f"rm {MOUNT}/full*").code == 0
-        assert recorder.wait(10, PATIENCE_S), recorder.error
+        assert recorder.wait(10, TIMEOUT_S), recorder.error
     assert pair.active() == active
-    assert {name: pair.starts(name) for name in pair.nodes.names} == starts
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("full")
+    assert {name: pair.power_on_count(name) for name in pair.nodes.names} == power_ons
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("full")
 
 
-def test_the_weekly_verification_waits_and_differing_blocks_are_repaired(pair: LabPair) -> None:
-    """The repair is the one that docs/guides/repair-the-ha-pair.md gives for this version."""
+def test_drbd_verify_reports_differing_block_and_repair_fixes_it(pair: LabPair) -> None:
+    """The weekly script waits for the result; the repair follows repair-the-ha-pair.md."""
     active = pair.active()
     standby = pair.nodes.other(active)
 
     def run(name: str, command: str) -> str:
-        done = pair.nodes.run(name, command, timeout_s=PATIENCE_S)
-        assert done.code == 0, done.reason
-        return done.text
+        result = pair.nodes.run(name, command, timeout_s=TIMEOUT_S)
+        assert result.code == 0, result.reason
+        return result.text
 
     # A block near the end, which the verification reaches last.
     block = int(run(active, "blockdev --getsize64 /dev/drbd0")) // 4096 - 2
     disk = "$(drbdadm sh-ll-dev database)"
-    checksum = f"dd if={disk} bs=4k skip={block} count=1 iflag=direct status=none | sha256sum"
+    checksum_command = (
+        f"dd if={disk} bs=4k skip={block} count=1 iflag=direct status=none | sha256sum"
+    )
     run(standby, f"dd if=/dev/urandom of={disk} bs=4k seek={block} count=1 oflag=direct")
-    assert run(standby, checksum) != run(active, checksum)
-    # So that it lasts longer than the script's first pause.
+    assert run(standby, checksum_command) != run(active, checksum_command)
+    # Slow the verification down, so that it outlasts the script's first pause.
     command = "peer-device-options" if has_drbd9(pair) else "disk-options"
-    rate = block * 4 // 40
-    run(active, f"drbdadm {command} --c-plan-ahead=0 --resync-rate={rate}k database")
+    rate_kib_s = block * 4 // 40
+    run(active, f"drbdadm {command} --c-plan-ahead=0 --resync-rate={rate_kib_s}k database")
     state = run(active, "b2ct-drbd-verify && drbdadm status database")
     run(active, "drbdadm adjust database")
     assert "database: compared" in state and "Verify" not in state
@@ -305,138 +325,151 @@ def test_the_weekly_verification_waits_and_differing_blocks_are_repaired(pair: L
         run(standby, "drbdadm invalidate --reset-bitmap=no database")
     else:
         run(standby, "drbdadm disconnect database && drbdadm connect database")
-    pair.wait("the block is copied", lambda: run(standby, checksum) == run(active, checksum))
-    pair.wait_whole()
+    pair.wait(
+        "the block is copied",
+        lambda: run(standby, checksum_command) == run(active, checksum_command),
+    )
+    pair.wait_healthy()
     assert pair.active() == active
 
 
-def test_a_service_that_dies_is_started_again_where_it_was(pair: LabPair) -> None:
+def test_dead_service_is_restarted_on_the_same_node(pair: LabPair) -> None:
     active = pair.active()
-    before = pair.nodes.run(active, "systemctl show -P MainPID answer.service").text
-    # Heartbeat leaves it to systemd; Pacemaker starts also what was stopped behind its back.
-    heartbeat = pair.nodes.pair.engine is HaEngine.HEARTBEAT
-    strike = "kill --signal KILL" if heartbeat else "stop"
-    assert pair.nodes.run(active, f"systemctl {strike} answer.service").code == 0
-    took = pair.wait(
+    pid_before = pair.nodes.run(active, "systemctl show -P MainPID answer.service").text
+    # Heartbeat relies on systemd to restart a killed service; Pacemaker also restarts one that was
+    # stopped.
+    is_heartbeat = pair.nodes.pair.engine is HaEngine.HEARTBEAT
+    systemctl_verb = "kill --signal KILL" if is_heartbeat else "stop"
+    assert pair.nodes.run(active, f"systemctl {systemctl_verb} answer.service").code == 0
+    elapsed_s = pair.wait(
         "it answers again",
         lambda: pair.nodes.run(active, "systemctl is-active answer.service").text == "active",
         120,
     )
-    print(f"answer.service ran again after {took:.0f} s")
-    assert pair.nodes.run(active, "systemctl show -P MainPID answer.service").text != before
+    print(f"answer.service ran again after {elapsed_s:.0f} s")
+    assert pair.nodes.run(active, "systemctl show -P MainPID answer.service").text != pid_before
     assert pair.answer() == "two"
     assert pair.active() == active
-    pair.wait_whole()
+    pair.wait_healthy()
 
 
 @pytest.mark.parametrize("kind", ["power", "crash"])
 def test_drills_in_a_row_lose_nothing(pair: LabPair, kind: str) -> None:
-    """As an admin does them: with the command."""
-    count = str(DRILLS)
+    """Run consecutive failover drills with `b2ct ha drill`, as an admin would."""
+    count = str(DRILL_COUNT)
     site = str(pair.inventory)
-    done = b2ct("ha", "drill", site, "--kind", kind, "--consent", "--count", count, "--json")
-    assert done.returncode == 0, done.stdout + done.stderr
-    found = json.loads(done.stdout)["drills"]
-    assert len(found) == DRILLS
-    print(f"{kind}:", ", ".join(f"{one['outage_s']} s" for one in found))
-    for before, after in itertools.pairwise(found):
+    result = b2ct("ha", "drill", site, "--kind", kind, "--consent", "--count", count, "--json")
+    assert result.returncode == 0, result.stdout + result.stderr
+    reports = json.loads(result.stdout)["drills"]
+    assert len(reports) == DRILL_COUNT
+    print(f"{kind}:", ", ".join(f"{report['outage_s']} s" for report in reports))
+    for before, after in itertools.pairwise(reports):
         assert before["to"] == after["from"], "nothing moves back by itself"
-    assert all(one["acknowledged"] >= 40 and not one["lost"] for one in found)
+    assert all(report["acknowledged"] >= 40 and not report["lost"] for report in reports)
 
 
-def test_the_checks_of_verify_hold(pair: LabPair) -> None:
-    done = b2ct("verify", str(pair.inventory), "--only", "ha")
-    assert done.returncode == 0, done.stdout + done.stderr
-    print(done.stdout)
+def test_verify_passes_the_ha_checks(pair: LabPair) -> None:
+    result = b2ct("verify", str(pair.inventory), "--only", "ha")
+    assert result.returncode == 0, result.stdout + result.stderr
+    print(result.stdout)
 
 
-def test_both_nodes_are_updated_under_load(pair: LabPair, tmp_path: Path) -> None:
+def test_updating_both_nodes_under_load_loses_no_write(pair: LabPair, tmp_path: Path) -> None:
     active = pair.active()
-    # The writer reaches the address through a node, which must not be the one that restarts.
+    # The recorder reaches the VIP through a node, which must not be the node that reboots.
     for name in (pair.nodes.other(active), active):
         with (
-            life_of(pair.lab, tmp_path, "ha") as life,
+            maintenance_runner(pair.lab, tmp_path, "ha") as maintenance,
             Recorder(pair.nodes, pair.nodes.other(name), f"update-{name}", 0.5) as recorder,
         ):
-            assert recorder.wait(5, PATIENCE_S), recorder.error
-            life.update(name)
-            assert recorder.wait(5, PATIENCE_S), recorder.error
+            assert recorder.wait(5, TIMEOUT_S), recorder.error
+            maintenance.update(name)
+            assert recorder.wait(5, TIMEOUT_S), recorder.error
         assert pair.active() == pair.nodes.other(name)
-        assert {number for number, _ in recorder.acknowledged} <= pair.kept(f"update-{name}")
+        assert {number for number, _ in recorder.acknowledged} <= pair.stored_records(
+            f"update-{name}"
+        )
 
 
-def test_the_pair_is_shut_down_under_load_and_started(pair: LabPair, tmp_path: Path) -> None:
-    """The node that was active boots late, and the other one has never taken over."""
+def test_shutdown_under_load_and_startup_lose_no_write(pair: LabPair, tmp_path: Path) -> None:
+    """The formerly active node boots late; the standby never took over during the shutdown."""
     active = pair.active()
     standby = pair.nodes.other(active)
     since = pair.nodes.run(standby, "date +%s").text
-    with life_of(pair.lab, tmp_path, "ha") as life:
+    with maintenance_runner(pair.lab, tmp_path, "ha") as maintenance:
         with Recorder(pair.nodes, standby, "shutdown", 0.5) as recorder:
-            assert recorder.wait(5, PATIENCE_S), recorder.error
-            life.shutdown()
-        life.startup(active, pair.nodes.pair.engine.value)
-        before = f"journalctl --boot=-1 --since=@{since} --dmesg | grep -o 'role([^)]*)'"
-        of_active, of_standby = life.said(before, [active, standby])
-    assert "Primary -> Secondary" in of_active and "Primary" not in of_standby
+            assert recorder.wait(5, TIMEOUT_S), recorder.error
+            maintenance.shutdown()
+        maintenance.startup(active, pair.nodes.pair.engine.value)
+        show_role_changes = f"journalctl --boot=-1 --since=@{since} --dmesg | grep -o 'role([^)]*)'"
+        active_roles, standby_roles = maintenance.outputs(show_role_changes, [active, standby])
+    assert "Primary -> Secondary" in active_roles and "Primary" not in standby_roles
     assert query_pair_status(pair.nodes).good
-    assert {number for number, _ in recorder.acknowledged} <= pair.kept("shutdown")
+    assert {number for number, _ in recorder.acknowledged} <= pair.stored_records("shutdown")
 
 
-def cut_the_power(pair: LabPair, survivor: str) -> None:
-    """Both nodes lose their power, and one boots again."""
+def power_cut_and_boot_one(pair: LabPair, survivor: str) -> None:
+    """Cut the power of both nodes, then boot only ``survivor``."""
     for name in filter(pair.lab.process, pair.nodes.names):
         pair.nodes.run(name, "sync")
     for name in pair.nodes.names:
         pair.lab.power(name, "off")
     pair.lab.power(survivor, "on")
-    pair.lab.await_ssh(pair.lab.running.guest(survivor), PATIENCE_S)
+    pair.lab.await_ssh(pair.lab.running.guest(survivor), TIMEOUT_S)
     pair.wait(
         "its network is up", lambda: "inet" in pair.nodes.run(survivor, "ip -4 a show lan1").text
     )
 
 
 def discard_copy(pair: LabPair, name: str) -> None:
-    """As in docs/guides/repair-the-ha-pair.md, Split brain."""
+    """Discard a node's DRBD data, as in docs/guides/repair-the-ha-pair.md, Split brain."""
     discard = "drbdadm disconnect database; drbdadm connect --discard-my-data database"
     assert pair.nodes.run(name, discard).code == 0
     pair.nodes.run(pair.nodes.other(name), "drbdadm connect database")
 
 
-def test_an_outdated_copy_never_starts_alone(pair: LabPair, tmp_path: Path) -> None:
+def test_startup_refuses_to_start_outdated_node_alone(pair: LabPair, tmp_path: Path) -> None:
     active = pair.active()
     standby = pair.nodes.other(active)
     with unplugged(pair.lab, standby, "lan1"):
         pair.wait_volume(active, r"UpToDate/Outdated")
-        cut_the_power(pair, standby)
-    with life_of(pair.lab, tmp_path, "ha") as life:
-        before = life.switched()
-        assert "has newer data" in life.b2ct("startup", "--is-off", active, "--consent", code=1)
-        assert life.switched() == before
+        power_cut_and_boot_one(pair, standby)
+    with maintenance_runner(pair.lab, tmp_path, "ha") as maintenance:
+        events_before = maintenance.power_events()
+        assert "has newer data" in maintenance.b2ct(
+            "startup", "--is-off", active, "--consent", code=1
+        )
+        assert maintenance.power_events() == events_before
         assert pair.nodes.run(standby, f"mountpoint -q {MOUNT}").code != 0
         pair.lab.power(active, "on")
-        life.b2ct("startup", "--timeout", "15")
-    pair.wait_whole()
+        maintenance.b2ct("startup", "--timeout", "15")
+    pair.wait_healthy()
 
 
-def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) -> None:
+def test_up_to_date_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) -> None:
     dead = pair.active()
     survivor = pair.nodes.other(dead)
     assert pair.nodes.run(dead, f"echo last >{MOUNT}/name").code == 0
-    cut_the_power(pair, survivor)
-    starts = pair.starts(dead)
-    # Fencing switches it on again, so it must not reach the survivor.
-    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, survivor, "lan0", "lan1"):
-        life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
-        assert pair.starts(dead) > starts, "it was fenced"
+    power_cut_and_boot_one(pair, survivor)
+    power_ons = pair.power_on_count(dead)
+    # Fencing powers the dead node on again, so unplug the survivor to keep the two apart.
+    with (
+        maintenance_runner(pair.lab, tmp_path, "ha") as maintenance,
+        unplugged(pair.lab, survivor, "lan0", "lan1"),
+    ):
+        maintenance.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
+        assert pair.power_on_count(dead) > power_ons, "it was fenced"
         assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "last"
         assert pair.nodes.run(survivor, f"echo alone >{MOUNT}/name && sync").code == 0
-    pair.wait_whole()
+    pair.wait_healthy()
     assert pair.active() == survivor
     assert pair.answer() == "alone"
 
 
-def test_an_abandoned_newer_copy_does_not_take_over(pair: LabPair, tmp_path: Path) -> None:
-    """The survivor has lost its power first, and does not know that its peer went on."""
+def test_returning_node_with_abandoned_newer_data_does_not_take_over(
+    pair: LabPair, tmp_path: Path
+) -> None:
+    """The survivor lost power first, so it does not know that its peer kept writing."""
     dead = pair.active()
     survivor = pair.nodes.other(dead)
     pair.lab.power(survivor, "off")
@@ -444,13 +477,16 @@ def test_an_abandoned_newer_copy_does_not_take_over(pair: LabPair, tmp_path: Pat
         pair.wait_volume(dead, r"UpToDate/Outdated")
         assert pair.nodes.run(dead, f"echo abandoned >{MOUNT}/name && sync").code == 0
         pair.lab.power(survivor, "off")
-    cut_the_power(pair, survivor)
-    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, survivor, "lan0", "lan1"):
-        life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
+    power_cut_and_boot_one(pair, survivor)
+    with (
+        maintenance_runner(pair.lab, tmp_path, "ha") as maintenance,
+        unplugged(pair.lab, survivor, "lan0", "lan1"),
+    ):
+        maintenance.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
         assert pair.nodes.run(survivor, f"echo kept >{MOUNT}/name && sync").code == 0
     pair.wait_volume(dead, "StandAlone")
     time.sleep(2 * DEADTIME_S)
     assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "kept"
     discard_copy(pair, dead)
-    pair.wait_whole()
+    pair.wait_healthy()
     assert pair.answer() == "kept"

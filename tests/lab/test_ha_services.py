@@ -1,9 +1,9 @@
-"""A power cut of the active front-end moves the VPN, EC2, secrets, quarantine and marketplace.
+"""VPN, EC2, secrets, quarantine and marketplace fail over when the active front-end loses power.
 
-Grid jobs run through a second one.
+Grid jobs keep running through a second failover.
 
 The steps are in services/steps.py, and run in private namespaces. With B2CT_TEST_KEEP set, the
-machines stay, and the next run resumes at the failed step. A run without it removes them.
+nodes keep running, and the next run resumes at the failed step. A run without it removes them.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ pytestmark = [
 
 
 def test_the_services_survive_a_failover() -> None:
+    """Run the steps in services/steps.py with pytest, inside a namespace session."""
     keep = "B2CT_TEST_KEEP" in os.environ
     images.ensure(["debian13"])
     session = Session("ha-services")
@@ -31,10 +32,10 @@ def test_the_services_survive_a_failover() -> None:
         session.start(keep=keep)
     options = ("-v", "-s", "--tb=short", "--durations=0")
     try:
-        done = session.run(
+        result = session.run(
             [sys.executable, "-m", "pytest", *options, "tests/lab/services/steps.py"]
         )
-        assert done.returncode == 0
+        assert result.returncode == 0
     finally:
         if not keep:
             session.run(["podman", "rm", "--force", "--ignore", "--time=0", "node1"])

@@ -1,6 +1,6 @@
-"""A cluster of two members and its third one: what two do alone, and how another one joins them.
+"""A two-node GFS2 cluster: how it survives failures, and how a third node joins it.
 
-The tests build on each other and run in their order.
+The tests depend on each other and run in order.
 """
 
 from __future__ import annotations
@@ -13,105 +13,120 @@ import pytest
 
 from tests.lab import runs
 from tests.lab.conftest import MakeLab
-from tests.lab.runs import b2ct, changed
-from tests.lab.sans import MOUNT, San, lost, until, writers
+from tests.lab.runs import b2ct, changes_by_host
+from tests.lab.sans import MOUNT, SanLab, lost_records, running_writers, until
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-san-joins")]
 
-TWO = ("node1", "node2")
-THREE = (*TWO, "node3")
-MEMBERS = "  nodes: [node1, node2]\n"
+TWO_NODES = ("node1", "node2")
+THREE_NODES = (*TWO_NODES, "node3")
+MEMBERS_LINE = "  nodes: [node1, node2]\n"
 
 
 @pytest.fixture(scope="module")
-def san(make_lab: MakeLab) -> San:
-    found = San(make_lab("san3"))
-    found.change("  name: san3\n  links", f"  name: san3\n{MEMBERS}  links")
-    found.change("journals: 3, ", "journals: 2, ")
-    return found
+def san(make_lab: MakeLab) -> SanLab:
+    """Return the three-node lab, with site.yml limited to two members and two journals."""
+    san_lab = SanLab(make_lab("san3"))
+    san_lab.edit_site("  name: san3\n  links", f"  name: san3\n{MEMBERS_LINE}  links")
+    san_lab.edit_site("journals: 3, ", "journals: 2, ")
+    return san_lab
 
 
-def test_two_members_share_it(san: San) -> None:
-    code, words = san.play()
-    assert code == 0, words
-    for name in TWO:
-        assert san.said(name, f"findmnt -n -o FSTYPE {MOUNT}") == "gfs2"
-    assert "2Node" in san.said("node1", "corosync-quorumtool -s")
-    assert san.said("node3", "systemctl is-active corosync || true") == "inactive"
+def test_two_members_share_gfs2_in_two_node_mode(san: SanLab) -> None:
+    exit_code, output = san.play()
+    assert exit_code == 0, output
+    for name in TWO_NODES:
+        assert san.output_of(name, f"findmnt -n -o FSTYPE {MOUNT}") == "gfs2"
+    assert "2Node" in san.output_of("node1", "corosync-quorumtool -s")
+    assert san.output_of("node3", "systemctl is-active corosync || true") == "inactive"
 
 
-def test_one_of_two_goes_on_alone(san: San, tmp_path: Path) -> None:
-    """Without a majority: the one that is left has fenced the other one."""
-    boot = san.boot("node2")
-    with writers(san, TWO, tmp_path) as found:
-        until("both write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
-        begun = time.monotonic()
+def test_survivor_of_two_nodes_keeps_writing_after_power_loss(san: SanLab, tmp_path: Path) -> None:
+    """The survivor has no majority, but continues once it has fenced its peer."""
+    old_boot_id = san.boot_id("node2")
+    with running_writers(san, TWO_NODES, tmp_path) as writer_of:
+        until(
+            "both write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values())
+        )
+        started_at = time.monotonic()
         san.lab.power("node2", "off")
-        at = len(found["node1"].numbers())
-        until("node1 writes on", lambda: len(found["node1"].numbers()) > at + 20)
-        runs.told(f"node1 wrote on {time.monotonic() - begun:.0f} s after the plug was pulled")
-    assert lost(san.lines(), found) == []
+        count_before = len(writer_of["node1"].numbers())
+        until("node1 writes on", lambda: len(writer_of["node1"].numbers()) > count_before + 20)
+        runs.log_progress(
+            f"node1 wrote on {time.monotonic() - started_at:.0f} s after the plug was pulled"
+        )
+    assert lost_records(san.lines(), writer_of) == []
     san.await_mounted("node2")
-    assert san.boot("node2") != boot
+    assert san.boot_id("node2") != old_boot_id
 
 
-def test_of_two_that_cannot_hear_each_other_one_is_fenced(san: San, tmp_path: Path) -> None:
-    """Both live and could write: the second one waits before it shoots: the first one is left."""
-    boots = {name: san.boot(name) for name in TWO}
-    with writers(san, TWO, tmp_path, first=100_000) as found:
-        until("both write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
+def test_split_brain_fences_one_of_two_nodes(san: SanLab, tmp_path: Path) -> None:
+    """Both nodes are alive and could write. node2 delays its fencing, so node1 survives."""
+    old_boot_ids = {name: san.boot_id(name) for name in TWO_NODES}
+    with running_writers(san, TWO_NODES, tmp_path, first=100_000) as writer_of:
+        until(
+            "both write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values())
+        )
         with runs.unplugged(san.lab, "node2", "lan0", "lan1"):
-            at = len(found["node1"].numbers())
-            until("node1 writes on", lambda: len(found["node1"].numbers()) > at + 20)
-    assert lost(san.lines(), found) == []
+            count_before = len(writer_of["node1"].numbers())
+            until("node1 writes on", lambda: len(writer_of["node1"].numbers()) > count_before + 20)
+    assert lost_records(san.lines(), writer_of) == []
     san.await_mounted("node2")
-    assert san.boot("node2") != boots["node2"]
-    assert san.boot("node1") == boots["node1"]
+    assert san.boot_id("node2") != old_boot_ids["node2"]
+    assert san.boot_id("node1") == old_boot_ids["node1"]
 
 
-def test_a_third_member_joins_while_the_others_write(san: San, tmp_path: Path) -> None:
-    boots = {name: san.boot(name) for name in TWO}
-    san.change(MEMBERS, "")
-    san.change("journals: 2, ", "journals: 3, ")
-    with writers(san, TWO, tmp_path, first=200_000) as found:
-        until("both write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
-        code, words = san.play()
-        assert code == 0, words
-        at = {name: len(found[name].numbers()) for name in TWO}
-        until("they write on", lambda: all(len(found[name].numbers()) > at[name] for name in TWO))
-    assert lost(san.lines(), found) == []
-    assert {name: san.boot(name) for name in TWO} == boots, "nobody was fenced"
-    for name in THREE:
-        assert san.said(name, f"findmnt -n -o FSTYPE {MOUNT}") == "gfs2"
-    quorum = san.said("node1", "corosync-quorumtool -s")
+def test_a_third_member_joins_while_the_others_write(san: SanLab, tmp_path: Path) -> None:
+    old_boot_ids = {name: san.boot_id(name) for name in TWO_NODES}
+    san.edit_site(MEMBERS_LINE, "")
+    san.edit_site("journals: 2, ", "journals: 3, ")
+    with running_writers(san, TWO_NODES, tmp_path, first=200_000) as writer_of:
+        until(
+            "both write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values())
+        )
+        exit_code, output = san.play()
+        assert exit_code == 0, output
+        counts_before = {name: len(writer_of[name].numbers()) for name in TWO_NODES}
+        until(
+            "they write on",
+            lambda: all(len(writer_of[name].numbers()) > counts_before[name] for name in TWO_NODES),
+        )
+    assert lost_records(san.lines(), writer_of) == []
+    assert {name: san.boot_id(name) for name in TWO_NODES} == old_boot_ids, "nobody was fenced"
+    for name in THREE_NODES:
+        assert san.output_of(name, f"findmnt -n -o FSTYPE {MOUNT}") == "gfs2"
+    quorum = san.output_of("node1", "corosync-quorumtool -s")
     assert "2Node" not in quorum
     assert re.search(r"^Total votes:\s+3$", quorum, re.M), quorum
-    journals = san.said("node1", "gfs2_edit -p jindex /dev/vg-san/one")
+    journals = san.output_of("node1", "gfs2_edit -p jindex /dev/vg-san/one")
     assert len(set(re.findall(r"\bjournal(\d+)\b", journals))) == 3
 
 
-def test_a_second_run_changes_nothing(san: San) -> None:
-    code, words = san.play()
-    assert code == 0, words
-    assert changed(words) == dict.fromkeys(THREE, 0)
+def test_a_second_run_changes_nothing(san: SanLab) -> None:
+    exit_code, output = san.play()
+    assert exit_code == 0, output
+    assert changes_by_host(output) == dict.fromkeys(THREE_NODES, 0)
 
 
-def test_two_of_three_go_on(san: San, tmp_path: Path) -> None:
-    """The new one counts: it has the majority with either of the others."""
-    boot = san.boot("node1")
-    with writers(san, THREE, tmp_path, first=300_000) as found:
-        until("all write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
+def test_two_of_three_members_keep_writing_after_power_loss(san: SanLab, tmp_path: Path) -> None:
+    """The new member's vote counts: it forms a majority with either of the others."""
+    old_boot_id = san.boot_id("node1")
+    with running_writers(san, THREE_NODES, tmp_path, first=300_000) as writer_of:
+        until("all write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values()))
         san.lab.power("node1", "off")
-        at = {name: len(found[name].numbers()) for name in THREE}
+        counts_before = {name: len(writer_of[name].numbers()) for name in THREE_NODES}
         until(
             "the others write on",
-            lambda: all(len(found[name].numbers()) > at[name] + 20 for name in THREE[1:]),
+            lambda: all(
+                len(writer_of[name].numbers()) > counts_before[name] + 20
+                for name in THREE_NODES[1:]
+            ),
         )
     san.await_mounted("node1")
-    assert san.boot("node1") != boot
-    assert lost(san.lines(), found) == []
+    assert san.boot_id("node1") != old_boot_id
+    assert lost_records(san.lines(), writer_of) == []
 
 
-def test_checks_of_verify_accept_it(san: San) -> None:
-    done = b2ct("verify", str(san.site), *THREE, "--only", "cluster", "--only", "san")
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_verify_passes_the_cluster_and_san_checks(san: SanLab) -> None:
+    result = b2ct("verify", str(san.site), *THREE_NODES, "--only", "cluster", "--only", "san")
+    assert result.returncode == 0, result.stdout + result.stderr

@@ -1,7 +1,7 @@
-"""SBD on real kernels: two nodes, a shared disk for poison pills, watchdogs that bite.
+"""SBD on real kernels: two nodes, a shared disk for poison pills, and watchdog resets.
 
-One node has a watchdog card (QEMU's i6300esb), the other one softdog. Nothing but the disk fences:
-the lab's power switch is asked by nobody. The tests build on each other and run in their order.
+node1 has a hardware watchdog (QEMU's i6300esb), and node2 has softdog. SBD is the only fencing
+method; the lab's power switch is never used. The tests depend on each other and run in order.
 """
 
 from __future__ import annotations
@@ -15,111 +15,119 @@ import pytest
 from plugins.module_utils import cluster_state
 from tests.lab import runs
 from tests.lab.conftest import MakeLab
-from tests.lab.runs import BOOT_ID, StorageLab, b2ct, changed, told
+from tests.lab.runs import READ_BOOT_ID, StorageLab, b2ct, changes_by_host, log_progress
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-sbd")]
 
 NODES = ("node1", "node2")
-DISK = "/dev/disk/by-id/scsi-350000b2c70000001"
-#: Seconds of the site file.
+SBD_DISK = "/dev/disk/by-id/scsi-350000b2c70000001"
+#: The SBD timeouts set in site.yml.
 WATCHDOG_S = 40
 MSGWAIT_S = 80
-#: Emulated on a busy host, everything takes several times as long as on hardware.
+#: Under emulation on a busy host, everything takes several times longer than on hardware.
 until = partial(runs.until, limit_s=1200.0)
 
 
-class Sbd(StorageLab):
-    """The site in its lab."""
+class SbdLab(StorageLab):
+    """A lab site whose cluster fences with SBD."""
 
-    def header(self, node: str) -> str:
-        """Give the sums of what SBD writes once: a header that is written anew has another UUID."""
-        return self.said(node, f"dd if={DISK} iflag=direct bs=512 count=1 status=none | sha256sum")
+    def header_checksum(self, node: str) -> str:
+        """Return the SBD header's checksum; rewriting the header changes its UUID."""
+        return self.output_of(
+            node, f"dd if={SBD_DISK} iflag=direct bs=512 count=1 status=none | sha256sum"
+        )
 
-    def has_started_anew(self, node: str, boot: str) -> bool:
-        """Tell whether a node answers, and not from the start that is known."""
-        return self.answer(node, BOOT_ID, limit_s=30) not in {None, "", boot}
+    def has_rebooted(self, node: str, old_boot_id: str) -> bool:
+        """Return whether a node is reachable and has a boot ID other than ``old_boot_id``."""
+        return self.answer(node, READ_BOOT_ID, limit_s=30) not in {None, "", old_boot_id}
 
-    def await_back(self, node: str, boot: str) -> float:
-        """Wait until a node has started anew and is in the cluster; give how long it took."""
-        other = NODES[1 - NODES.index(node)]
+    def await_rejoin(self, node: str, old_boot_id: str) -> float:
+        """Wait until a node has rebooted and rejoined the cluster; return the seconds taken."""
+        peer = NODES[1 - NODES.index(node)]
 
         def is_back() -> bool:
-            if not self.has_started_anew(node, boot):
+            if not self.has_rebooted(node, old_boot_id):
                 return False
-            asked = self.lab.run(other, "crm_mon --one-shot --output-as=xml", limit_s=60)
+            result = self.lab.run(peer, "crm_mon --one-shot --output-as=xml", limit_s=60)
             return (
-                asked.returncode == 0 and node in cluster_state.parse_crm_mon(asked.stdout).online
+                result.returncode == 0 and node in cluster_state.parse_crm_mon(result.stdout).online
             )
 
         return until(f"{node} is back", is_back)
 
-    def fencings(self, node: str, asked_of: str) -> list[str]:
-        """Give what Pacemaker remembers of a node's fencing, where it succeeded."""
-        found = self.said(asked_of, f"stonith_admin --history {node} --verbose 2>/dev/null; true")
+    def successful_fencings(self, node: str, via_node: str) -> list[str]:
+        """Return a node's successful fencings from Pacemaker's history, queried on ``via_node``."""
+        history = self.output_of(
+            via_node, f"stonith_admin --history {node} --verbose 2>/dev/null; true"
+        )
         return [
-            line for line in found.splitlines() if "successful" in line or " was able to " in line
+            line for line in history.splitlines() if "successful" in line or " was able to " in line
         ]
 
 
 @pytest.fixture(scope="module")
-def sbd(make_lab: MakeLab) -> Sbd:
-    return Sbd(make_lab("sbd2"))
+def sbd(make_lab: MakeLab) -> SbdLab:
+    return SbdLab(make_lab("sbd2"))
 
 
-def test_a_disk_that_holds_something_is_refused(sbd: Sbd) -> None:
-    sbd.said("node2", f"mke2fs -q -F -L home {DISK} 4M && sync {DISK}")
-    before = sbd.said("node2", f"dd if={DISK} iflag=direct bs=1M status=none | sha256sum")
-    code, words = sbd.play()
-    assert code == 2, words
-    assert f"sbd1 ({DISK}) holds a signature of ext" in words
-    assert "labelled home" in words
-    assert "If that may be lost, write under cluster, sbd in site.yml: erase: {sbd1: 'ext" in words
-    # Nothing was written on it, and no cluster runs that believes in it.
-    after = sbd.said("node2", f"dd if={DISK} iflag=direct bs=1M status=none | sha256sum")
-    assert after == before
+def test_stage_refuses_to_erase_sbd_disk_with_a_file_system(sbd: SbdLab) -> None:
+    sbd.output_of("node2", f"mke2fs -q -F -L home {SBD_DISK} 4M && sync {SBD_DISK}")
+    checksum_before = sbd.output_of(
+        "node2", f"dd if={SBD_DISK} iflag=direct bs=1M status=none | sha256sum"
+    )
+    exit_code, output = sbd.play()
+    assert exit_code == 2, output
+    assert f"sbd1 ({SBD_DISK}) holds a signature of ext" in output
+    assert "labelled home" in output
+    assert "If that may be lost, write under cluster, sbd in site.yml: erase: {sbd1: 'ext" in output
+    # Nothing was written to the disk, and no cluster was started that would rely on it.
+    checksum_after = sbd.output_of(
+        "node2", f"dd if={SBD_DISK} iflag=direct bs=1M status=none | sha256sum"
+    )
+    assert checksum_after == checksum_before
     for node in NODES:
-        assert sbd.said(node, "systemctl is-active corosync; true") == "inactive"
+        assert sbd.output_of(node, "systemctl is-active corosync; true") == "inactive"
 
 
-def test_with_consent_the_members_fence_with_it(sbd: Sbd) -> None:
-    sbd.consent("    disks:\n")
-    code, words = sbd.play()
-    assert code == 0, words
-    # The node without a card is warned of, the other one is not.
-    assert "node2 has no hardware watchdog" in words
-    assert "node1 has no hardware watchdog" not in words
-    times = sbd.said("node2", f"sbd -d {DISK} dump")
-    assert f"Timeout (watchdog) : {WATCHDOG_S}" in times
-    assert f"Timeout (msgwait)  : {MSGWAIT_S}" in times
+def test_with_erase_consent_sbd_disk_gets_the_site_timeouts(sbd: SbdLab) -> None:
+    sbd.consent_to_erase("    disks:\n")
+    exit_code, output = sbd.play()
+    assert exit_code == 0, output
+    # Only the node without a hardware watchdog gets a warning.
+    assert "node2 has no hardware watchdog" in output
+    assert "node1 has no hardware watchdog" not in output
+    header_dump = sbd.output_of("node2", f"sbd -d {SBD_DISK} dump")
+    assert f"Timeout (watchdog) : {WATCHDOG_S}" in header_dump
+    assert f"Timeout (msgwait)  : {MSGWAIT_S}" in header_dump
 
 
-def test_a_second_run_changes_nothing(sbd: Sbd) -> None:
-    """The consent still stands in the site file, and the header is not written again."""
-    before = sbd.header("node1")
+def test_a_second_run_changes_nothing(sbd: SbdLab) -> None:
+    """The erase consent is still in site.yml, but the SBD header is not rewritten."""
+    header_before = sbd.header_checksum("node1")
     for arguments in (("--check", "--diff"), ()):
-        code, words = sbd.play(*arguments)
-        assert code == 0, words
-        assert changed(words) == dict.fromkeys(NODES, 0), words
-    assert sbd.header("node1") == before
+        exit_code, output = sbd.play(*arguments)
+        assert exit_code == 0, output
+        assert changes_by_host(output) == dict.fromkeys(NODES, 0), output
+    assert sbd.header_checksum("node1") == header_before
 
 
-def test_disks_and_watchdogs_are_reported(sbd: Sbd) -> None:
-    asked = b2ct("fence", "status", str(sbd.site), "--json")
-    assert asked.returncode == 0, asked.stdout + asked.stderr
-    found = json.loads(asked.stdout)
-    assert found["good"]
-    assert [(one["node"], one["agent"]) for one in found["devices"]] == [
+def test_fence_status_reports_sbd_disks_and_watchdogs(sbd: SbdLab) -> None:
+    result = b2ct("fence", "status", str(sbd.site), "--json")
+    assert result.returncode == 0, result.stdout + result.stderr
+    fence_status = json.loads(result.stdout)
+    assert fence_status["good"]
+    assert [(device["node"], device["agent"]) for device in fence_status["devices"]] == [
         (name, "fence_sbd") for name in NODES
     ]
-    first, second = found["sbd"]
-    assert first["watchdog"] == "i6300ESB timer"
-    assert second["watchdog"] == "Software Watchdog"
-    assert (first["software"], second["software"]) == (False, True)
-    for one in found["sbd"]:
-        assert (one["running"], one["armed"], one["timeout"]) == (True, True, WATCHDOG_S)
-        assert one["disks"] == [
+    node1_sbd, node2_sbd = fence_status["sbd"]
+    assert node1_sbd["watchdog"] == "i6300ESB timer"
+    assert node2_sbd["watchdog"] == "Software Watchdog"
+    assert (node1_sbd["software"], node2_sbd["software"]) == (False, True)
+    for member in fence_status["sbd"]:
+        assert (member["running"], member["armed"], member["timeout"]) == (True, True, WATCHDOG_S)
+        assert member["disks"] == [
             {
-                "device": DISK,
+                "device": SBD_DISK,
                 "watchdog": WATCHDOG_S,
                 "msgwait": MSGWAIT_S,
                 "slots": dict.fromkeys(NODES, "clear"),
@@ -127,59 +135,68 @@ def test_disks_and_watchdogs_are_reported(sbd: Sbd) -> None:
         ]
 
 
-def test_checks_of_verify_accept_it(sbd: Sbd) -> None:
-    done = b2ct("verify", str(sbd.site), *NODES, "--only", "cluster", "--only", "sbd")
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_verify_passes_the_cluster_and_sbd_checks(sbd: SbdLab) -> None:
+    result = b2ct("verify", str(sbd.site), *NODES, "--only", "cluster", "--only", "sbd")
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-def test_a_pill_kills_and_the_member_comes_back(sbd: Sbd) -> None:
-    boot = sbd.boot("node2")
-    begun = time.monotonic()
-    done = b2ct("fence", "test", str(sbd.site), "node2", "--consent", "--json")
-    assert done.returncode == 0, done.stdout + done.stderr
-    (fenced,) = json.loads(done.stdout)["fenced"]
-    told(f"fence test: {fenced}, {time.monotonic() - begun:.0f} s in all")
-    # It counts as off only when the pill has had its time.
+def test_poison_pill_resets_the_member_and_it_rejoins(sbd: SbdLab) -> None:
+    old_boot_id = sbd.boot_id("node2")
+    started_at = time.monotonic()
+    result = b2ct("fence", "test", str(sbd.site), "node2", "--consent", "--json")
+    assert result.returncode == 0, result.stdout + result.stderr
+    (fenced,) = json.loads(result.stdout)["fenced"]
+    log_progress(f"fence test: {fenced}, {time.monotonic() - started_at:.0f} s in all")
+    # The node counts as fenced only after the msgwait timeout.
     assert fenced["off_and_on_s"] >= MSGWAIT_S
-    assert sbd.boot("node2") != boot
-    # What switched it off was the disk: the power switch of the lab heard nothing.
+    assert sbd.boot_id("node2") != old_boot_id
+    # SBD did the fencing: the lab's power switch received no request.
     log = (sbd.lab.folder / "keeper.log").read_text()
     assert "by a fence agent" not in log
     assert "ended by itself" not in log
 
 
-def test_a_member_that_is_cut_off_takes_its_pill(sbd: Sbd) -> None:
-    """It lives, hears nobody, and reads the disk: one member is left, and it is known which one."""
-    boots = {name: sbd.boot(name) for name in NODES}
-    before = len(sbd.fencings("node2", "node1"))
-    begun = time.monotonic()
+def test_isolated_member_is_fenced_through_the_sbd_disk(sbd: SbdLab) -> None:
+    """node2 loses its network but still reads the disk. The survivor is always node1."""
+    old_boot_ids = {name: sbd.boot_id(name) for name in NODES}
+    fencings_before = len(sbd.successful_fencings("node2", "node1"))
+    started_at = time.monotonic()
     with runs.unplugged(sbd.lab, "node2", "lan0", "lan1"):
-        until("node2 has started anew", lambda: sbd.has_started_anew("node2", boots["node2"]))
-        told(f"node2 was shot and had started {time.monotonic() - begun:.0f} s after the pull")
+        until("node2 has started anew", lambda: sbd.has_rebooted("node2", old_boot_ids["node2"]))
+        log_progress(
+            f"node2 was shot and had started {time.monotonic() - started_at:.0f} s after the pull"
+        )
         until(
             "node1 knows that node2 is off",
-            lambda: len(sbd.fencings("node2", "node1")) > before,
+            lambda: len(sbd.successful_fencings("node2", "node1")) > fencings_before,
         )
-        told(f"node1 knew it {time.monotonic() - begun:.0f} s after the pull")
-        assert sbd.boot("node1") == boots["node1"], "the first member shoots first, and is left"
-    told(f"node2 is back {sbd.await_back('node2', boots['node2']):.0f} s after the cables were in")
-    assert sbd.boot("node1") == boots["node1"]
+        log_progress(f"node1 knew it {time.monotonic() - started_at:.0f} s after the pull")
+        assert sbd.boot_id("node1") == old_boot_ids["node1"], (
+            "the first member shoots first, and is left"
+        )
+    log_progress(
+        f"node2 is back {sbd.await_rejoin('node2', old_boot_ids['node2']):.0f} s after the"
+        " cables were in"
+    )
+    assert sbd.boot_id("node1") == old_boot_ids["node1"]
 
 
 @pytest.mark.parametrize("node", NODES)
-def test_the_watchdog_bites_where_sbd_hangs(sbd: Sbd, node: str) -> None:
-    """The card of the first member, softdog of the second: SBD hangs, and its member is reset."""
-    boot = sbd.boot(node)
-    begun = time.monotonic()
-    sbd.said(node, "pkill -STOP -x sbd")
-    until(f"{node} was reset", lambda: sbd.has_started_anew(node, boot))
-    told(f"{node} was reset and had started {time.monotonic() - begun:.0f} s after SBD stopped")
-    told(f"{node} is back {sbd.await_back(node, boot):.0f} s later")
+def test_watchdog_resets_the_node_when_sbd_hangs(sbd: SbdLab, node: str) -> None:
+    """This covers the hardware watchdog of node1 and the softdog of node2."""
+    old_boot_id = sbd.boot_id(node)
+    started_at = time.monotonic()
+    sbd.output_of(node, "pkill -STOP -x sbd")
+    until(f"{node} was reset", lambda: sbd.has_rebooted(node, old_boot_id))
+    log_progress(
+        f"{node} was reset and had started {time.monotonic() - started_at:.0f} s after SBD stopped"
+    )
+    log_progress(f"{node} is back {sbd.await_rejoin(node, old_boot_id):.0f} s later")
 
 
-def test_the_disk_is_as_it_was(sbd: Sbd) -> None:
-    """All is well again, and no pill is left on the disk."""
-    # A member that has just started takes its devices up after a while.
+def test_verify_still_passes_after_all_fencing_tests(sbd: SbdLab) -> None:
+    """The cluster is healthy again, and no poison pill is left on the disk."""
+    # A member that has just booted needs some time to start its fence devices.
     until("every device answers", lambda: b2ct("fence", "status", str(sbd.site)).returncode == 0)
-    done = b2ct("verify", str(sbd.site), *NODES, "--only", "cluster", "--only", "sbd")
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = b2ct("verify", str(sbd.site), *NODES, "--only", "cluster", "--only", "sbd")
+    assert result.returncode == 0, result.stdout + result.stderr

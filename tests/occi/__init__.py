@@ -1,1 +1,1 @@
-"""The real rOCCI-server, from its public sources, against an OpenNebula (README.md)."""
+"""Test the real rOCCI-server, built from its public sources, against OpenNebula (README.md)."""

@@ -1,4 +1,4 @@
-"""Collect the test only where somebody has named the sources: a skipped test proves nothing."""
+"""Collect the test only if the rOCCI sources are configured: a skipped test proves nothing."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""rOCCI-server's system for the long runs that deploy it."""
+"""Provide rOCCI-server's root file system for the long test runs that deploy it."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from b2ct.vendor.store import Store
 
 
 def add_rocci() -> None:
-    """Copy the system that B2CT_TEST_ROCCI names; without that variable, build one."""
-    if built := os.environ.get("B2CT_TEST_ROCCI"):
+    """Copy the root file system in B2CT_TEST_ROCCI to the store; build one if that is unset."""
+    if prebuilt := os.environ.get("B2CT_TEST_ROCCI"):
         store = Store().root / "rocci"
         store.mkdir(exist_ok=True)
-        shutil.copy2(built, store)
+        shutil.copy2(prebuilt, store)
     elif rocci_system() is None:
         build_rocci()

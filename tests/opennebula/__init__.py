@@ -1,1 +1,1 @@
-"""The tests' own OpenNebula packages, where no real repository is reached (README.md)."""
+"""Mock OpenNebula packages, for when no real repository is reachable (README.md)."""

@@ -21,8 +21,8 @@ from b2ct.errors import B2ctError
 from b2ct.lab.inventory import INVENTORY_FOLDER, write_inventory
 from b2ct.lab.lab import Lab
 from b2ct.verify.denials import SUMMARISE_PIPELINE, read_denials
-from tests.lab.real import served
-from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
+from tests.lab.real import serve_packages
+from tests.lab.runs import ANSIBLE_ENV, READ_BOOT_ID, ROOT, b2ct, log_progress
 from tests.selinux import guests, outside
 from tests.selinux.noise import is_noise
 from tests.selinux.sites import FOLDER as SITES_FOLDER
@@ -64,7 +64,7 @@ class Run:
         log = self.lab.folder.with_name("ansible.log")
         with log.open("w") as stream:
             done = subprocess.run(
-                argv, cwd=ROOT, env=os.environ | ANSIBLE | FAST, check=False,
+                argv, cwd=ROOT, env=os.environ | ANSIBLE_ENV | FAST, check=False,
                 stdin=subprocess.DEVNULL, stdout=stream, stderr=stream,
             )  # fmt: skip
         assert done.returncode == 0, f"{log} ends with:\n{log.read_text()[-3000:]}"
@@ -92,11 +92,11 @@ class Run:
 
     def restart(self) -> None:
         for node in self.site.restarted or self.nodes:
-            before = output(self.lab, node, BOOT_ID)
+            before = output(self.lab, node, READ_BOOT_ID)
             self.lab.run(node, "systemctl reboot")
             guest = self.lab.running.guest(node)
             deadline = self.lab.deadline(guest, 1800)
-            while self.lab.run(node, BOOT_ID).stdout.strip() in ("", before):
+            while self.lab.run(node, READ_BOOT_ID).stdout.strip() in ("", before):
                 assert not deadline.over, f"{node} does not restart"
                 time.sleep(5)
             self.lab.await_boot(guest)
@@ -120,7 +120,7 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
         shutil.rmtree(folder, ignore_errors=True)
         guests.make_packages(folder / "packages")
         outside.make(folder / "packages")
-    with served(folder / "packages", folder) as (address, authorities):
+    with serve_packages(folder / "packages", folder) as (address, authorities):
         guests.write_site(name, folder / "site", address, authorities)
         lab = lab or guests.new_lab(folder / "site", policy, folder / "lab")
         try:
@@ -147,9 +147,9 @@ def _passes(what: str, step: Callable[[], object]) -> bool:
     try:
         step()
     except (AssertionError, B2ctError) as error:
-        told(f"{what}: FAILED after {time.monotonic() - begun:.0f} s: {error}")
+        log_progress(f"{what}: FAILED after {time.monotonic() - begun:.0f} s: {error}")
         return False
-    told(f"{what}: passed in {time.monotonic() - begun:.0f} s")
+    log_progress(f"{what}: passed in {time.monotonic() - begun:.0f} s")
     return True
 
 
@@ -177,9 +177,9 @@ def main() -> int:
             if not _run(name, site, policy, options.step or list(_STEPS), keep=options.keep):
                 failed.append(name)
         except B2ctError as error:
-            told(f"{name} has failed: {error}")
+            log_progress(f"{name} has failed: {error}")
             failed.append(name)
-    told(f"failed: {', '.join(failed)}\n" if failed else "all steps have passed\n")
+    log_progress(f"failed: {', '.join(failed)}\n" if failed else "all steps have passed\n")
     return 1 if failed else 0
 
 

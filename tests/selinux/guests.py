@@ -20,7 +20,7 @@ from b2ct.model import ReleaseId, Site
 from b2ct.render.debian.network import network_files
 from b2ct.render.el.network_files import keyfiles
 from tests.lab.marker import fill_disks
-from tests.lab.runs import told
+from tests.lab.runs import log_progress
 from tests.opennebula.build import VENDOR
 from tests.opennebula.content import packages
 from tests.selinux import image
@@ -63,7 +63,7 @@ def new_lab(site: Path, policy: Path, folder: Path) -> Lab:
     make.require_programs()
     make.require_memory(planned)
     disk = image.ensure(policy)
-    accel = choose_accelerator(disk.kernel, told)
+    accel = choose_accelerator(disk.kernel, log_progress)
     made = make.create_lab(
         loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
     )

@@ -1,1 +1,1 @@
-"""The guest's side of tests/lab/test_cgroup_v2.py."""
+"""The part of tests/lab/test_cgroup_v2.py that runs inside the guest."""

@@ -12,7 +12,7 @@ from tests.containers.kernel import CGROUPS, load_bridge_filter
 from tests.containers.places import CACHE
 from tests.containers.session import Session
 
-SYSTEM = CACHE / "system"
+ROOTFS = CACHE / "system"
 _UNITS = {
     "default.target": "[Unit]\nWants=probe.service\n",
     "probe.service": "[Unit]\nDefaultDependencies=no\n"
@@ -20,23 +20,24 @@ _UNITS = {
 }
 
 
-def write_system() -> None:
-    """Write a system with a single service. It gets the host's /usr, so it needs no image."""
+def write_rootfs() -> None:
+    """Write a root file system with a single service; /usr is mounted from the host."""
     for folder in ("usr", "sbin", "etc/systemd/system"):
-        (SYSTEM / folder).mkdir(parents=True)
+        (ROOTFS / folder).mkdir(parents=True)
     for folder in ("bin", "lib", "lib64"):
-        (SYSTEM / folder).symlink_to(f"usr/{folder}")
-    (SYSTEM / "sbin/init").symlink_to("/lib/systemd/systemd")
+        (ROOTFS / folder).symlink_to(f"usr/{folder}")
+    (ROOTFS / "sbin/init").symlink_to("/lib/systemd/systemd")
     for name, text in _UNITS.items():
-        (SYSTEM / "etc/systemd/system" / name).write_text(text)
+        (ROOTFS / "etc/systemd/system" / name).write_text(text)
 
 
 def start_container() -> None:
+    """Boot systemd in a container, and print the cgroup that its service runs in."""
     engine = chosen_engine()
     engine.create_network("10.89.0.0/24", "10.89.0.1")
     container = Container("node1", "node1", "10.89.0.21", "", options=["--tty", "--rootfs"])
-    engine.start(container, str(SYSTEM), ["/usr:/usr:ro"])
-    probe = SYSTEM / "probe"
+    engine.start(container, str(ROOTFS), ["/usr:/usr:ro"])
+    probe = ROOTFS / "probe"
     while not (probe.exists() and probe.read_text()):
         if engine.run("inspect", "--format={{.State.Running}}", "node1") != "true":
             sys.exit(f"systemd has ended: {engine.run('logs', 'node1')}")
@@ -45,7 +46,7 @@ def start_container() -> None:
 
 
 def main() -> None:
-    write_system()
+    write_rootfs()
     session = Session("cgroup-v2")
     session.start()
     session.run([sys.executable, "-m", __spec__.name, "inside"], stdin=subprocess.DEVNULL)
@@ -53,6 +54,7 @@ def main() -> None:
 
 
 def probe_bridge_filter() -> None:
+    """Load br_netfilter, and print whether it was loaded before and after."""
     module = Path("/sys/module/br_netfilter")
     was_loaded = module.exists()
     load_bridge_filter()

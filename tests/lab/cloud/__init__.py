@@ -1,1 +1,1 @@
-"""Whole clouds in the lab, with the real OpenNebula; see tests/opennebula/README.md."""
+"""Complete clouds in the lab, with the real OpenNebula; see tests/opennebula/README.md."""

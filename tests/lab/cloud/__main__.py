@@ -11,14 +11,14 @@ from pathlib import Path
 from tests.containers.places import ROOT
 from tests.containers.session import Session
 from tests.lab.cloud import datastore_variants, variants
-from tests.lab.cloud import nodes as machines
+from tests.lab.cloud import nodes as lab_nodes
 from tests.opennebula import which
 
 VARIANTS = variants.VARIANTS | datastore_variants.VARIANTS
 _STAGE_FILES = dict.fromkeys(datastore_variants.VARIANTS, "datastore_stages.py")
 
 
-def _options() -> argparse.Namespace:
+def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.lab.cloud", description=__doc__)
     parser.add_argument("variant", choices=VARIANTS)
     parser.add_argument("stages", nargs="*", help="run these stages, also if they have passed")
@@ -30,61 +30,65 @@ def _options() -> argparse.Namespace:
 
 
 class Run:
-    """A variant with its folder and its session."""
+    """A run of a lab variant, with its state folder and its namespace session."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        kept = Path(os.environ.get("B2CT_TEST_KEEP") or ROOT / "build/clouds")
-        self.folder = kept.absolute() / name
-        self.session = Session(f"cloud-{name}-{kept.absolute().parent.name}")
+        state_root = Path(os.environ.get("B2CT_TEST_KEEP") or ROOT / "build/clouds")
+        self.folder = state_root.absolute() / name
+        self.session = Session(f"cloud-{name}-{state_root.absolute().parent.name}")
 
-    def command(self, *argv: str) -> int:
-        variables = machines.environment(self.folder) | {"B2CT_TEST_CLOUD": str(self.folder)}
+    def run_in_session(self, *argv: str) -> int:
+        """Run a command in the session with the cloud's environment; return its exit code."""
+        variables = lab_nodes.environment(self.folder) | {"B2CT_TEST_CLOUD": str(self.folder)}
         return self.session.run(argv, extra=variables).returncode
 
     def start(self) -> int:
+        """Start the session and the nodes, unless already running; return the exit code."""
         if self.session.init is not None:
             return 0
         self.folder.mkdir(parents=True, exist_ok=True)
         self.session.start(keep=True)
-        return self.command(sys.executable, "-m", __package__, self.name, "--inside=start")
+        return self.run_in_session(sys.executable, "-m", __package__, self.name, "--inside=start")
 
     def stop(self) -> None:
+        """Shut down the nodes and end the session."""
         if self.session.init is not None:
-            self.command(sys.executable, "-m", __package__, self.name, "--inside=stop")
+            self.run_in_session(sys.executable, "-m", __package__, self.name, "--inside=stop")
         self.session.stop()
 
     def stages(self, names: list[str]) -> int:
-        tests = Path(__file__).with_name(_STAGE_FILES.get(self.name, "stages.py"))
+        """Run and record each stage with pytest; return the exit code of the first failure."""
+        stage_file = Path(__file__).with_name(_STAGE_FILES.get(self.name, "stages.py"))
         for name in names:
-            # A killed ssh of the last stage leaves it non-blocking, which Ansible refuses.
+            # An ssh killed in the previous stage leaves stderr non-blocking, which Ansible rejects.
             os.set_blocking(sys.stderr.fileno(), True)
-            begun = time.monotonic()
+            started_at = time.monotonic()
             pytest = (sys.executable, "-m", "pytest", "-q", "-s", "--tb=short")
-            if code := self.command(*pytest, f"{tests}::test_{name}"):
+            if exit_code := self.run_in_session(*pytest, f"{stage_file}::test_{name}"):
                 print(f"{self.name}: the stage {name} failed; the next run starts with it")
-                return code
+                return exit_code
             with (self.folder / "passed").open("a") as file:
-                file.write(f"{name} {time.monotonic() - begun:.0f} s\n")
-        print(f"{self.name}: passed {', '.join(dict.fromkeys(machines.passed(self.folder)))}")
+                file.write(f"{name} {time.monotonic() - started_at:.0f} s\n")
+        print(f"{self.name}: passed {', '.join(dict.fromkeys(lab_nodes.passed(self.folder)))}")
         return 0
 
 
 def main() -> int:
-    options = _options()
+    options = _parse_options()
     variant = VARIANTS[options.variant]
     run = Run(options.variant)
     if options.inside:
-        getattr(machines, options.inside)(variant, run.folder)
+        getattr(lab_nodes, options.inside)(variant, run.folder)
         return 0
     if options.run:
-        return run.command(*options.run)
+        return run.run_in_session(*options.run)
     if options.stop:
         run.stop()
         return 0
     if os.geteuid() != 0 or not which.is_real():
         sys.exit(f"this needs root, and {which.VARIABLE}: see tests/opennebula/README.md")
-    passed = machines.passed(run.folder)
+    passed = lab_nodes.passed(run.folder)
     stages = options.stages or [name for name in variant.stages if name not in passed]
     if not stages:
         print(f"all stages have passed; to run them again, remove {run.folder}")

@@ -1,4 +1,4 @@
-"""A node of the lab as a container, with the same disk image and identity as a guest."""
+"""Run a lab node as a container, with the same disk image and identity as a QEMU guest."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SCRIPTS = (
 
 
 def _mount_root(folder: Path, image: GuestImage) -> Path:
-    """Mount the image, and above it a folder that keeps the node's changes."""
+    """Mount the image under an overlay that keeps the node's changes; return the root."""
     for name in ("image", "changes", "work", "root"):
         (folder / name).mkdir(exist_ok=True)
     subprocess.run(["mount", "-o", "loop,ro,noload", image.root, folder / "image"], check=True)
@@ -31,6 +31,7 @@ def _mount_root(folder: Path, image: GuestImage) -> Path:
 
 
 def _apply_identity(root: Path, file: Path) -> None:
+    """Write the node's identity files and authorized SSH keys into its root file system."""
     identity = json.loads(file.read_text())
     for entry in identity["files"]:
         path = root / entry["path"].lstrip("/")
@@ -43,16 +44,16 @@ def _apply_identity(root: Path, file: Path) -> None:
 def start(
     planned: Guest, guest: RunningGuest, image: GuestImage, admin: str, *options: str
 ) -> None:
-    """Start the container of a node that has one NIC, with further options of podman."""
-    (card,) = planned.nics
+    """Start the container of a single-NIC node; ``options`` are passed to podman."""
+    (nic,) = planned.nics
     is_new = not (guest.folder / "changes").exists()
     root = _mount_root(guest.folder, image)
     if is_new:
-        shape = (RECIPES / "debian-shape.sh").read_bytes()
-        subprocess.run(["chroot", root, "sh"], input=shape, check=True)
+        shape_script = (RECIPES / "debian-shape.sh").read_bytes()
+        subprocess.run(["chroot", root, "sh"], input=shape_script, check=True)
         _apply_identity(root, guest.folder / IDENTITY_FILE)
     ip(f"netns add {guest.name}")
-    peer = f"{card.name} address {card.mac} netns {guest.name}"
+    peer = f"{nic.name} address {nic.mac} netns {guest.name}"
     ip(f"link add {guest.name} up master {SERVICE_BRIDGE} type veth peer name {peer}")
     route_like_qemu(str(planned.node.links[0].ipv4.ip), guest.ssh_port)
     argv = ["podman", "run", "--detach", f"--name={guest.name}", f"--hostname={guest.name}"]

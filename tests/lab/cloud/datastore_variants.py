@@ -8,17 +8,19 @@ from functools import partial
 from b2ct.model.paths import DATASTORES
 from tests.lab.cloud.variants import GATEWAY, TEMPLATE, SiteData, Variant
 
-#: Only guests are sure to have NFS in their kernel. This one is shut down last.
+#: The NFS server is a QEMU guest, as only guests are sure to have NFS in their kernel. This node is
+#: shut down last.
 NFS_NODE = "node2"
 NFS_ADDRESS = "10.20.0.22"
 EXPORT = "/export/one"
 FSID = "3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001"
 #: The name of the image in Ceph, and of its template.
-ON_CEPH = "on-ceph"
-_FOLDERS = {"system": 0, "default": 1, "data": 100}
+CEPH_IMAGE_NAME = "on-ceph"
+_DATASTORE_IDS = {"system": 0, "default": 1, "data": 100}
 
 
-def _change(site: SiteData, *, nfs: bool = False, ceph: bool = False) -> None:
+def _use_storage(site: SiteData, *, nfs: bool = False, ceph: bool = False) -> None:
+    """Replace the site's SAN by local datastores, and add NFS or Ceph as requested."""
     for section in ("san", "cluster", "rocci", "squid"):
         del site[section]
     del site["hardware"]["server"]["fence"]
@@ -31,31 +33,33 @@ def _change(site: SiteData, *, nfs: bool = False, ceph: bool = False) -> None:
 
 
 def _add_ceph(site: SiteData) -> None:
+    """Add Ceph datastores, with a copy of the test image and of its template."""
     site["ceph"] = {"monitors": [GATEWAY], "fsid": FSID}
-    cloud = site["opennebula"]
-    cloud["datastores"]["ceph_images"] = {"ds_mad": "ceph"}
-    cloud["datastores"]["ceph_system"] = {"type": "system", "tm_mad": "ceph"}
+    opennebula = site["opennebula"]
+    opennebula["datastores"]["ceph_images"] = {"ds_mad": "ceph"}
+    opennebula["datastores"]["ceph_system"] = {"type": "system", "tm_mad": "ceph"}
     for kind in ("images", "templates"):
-        cloud[kind][ON_CEPH] = copy.deepcopy(cloud[kind][TEMPLATE])
-    cloud["images"][ON_CEPH]["datastore"] = "ceph_images"
-    attributes = cloud["templates"][ON_CEPH]["attributes"]
-    attributes["DISK"][0]["IMAGE"] = ON_CEPH
+        opennebula[kind][CEPH_IMAGE_NAME] = copy.deepcopy(opennebula[kind][TEMPLATE])
+    opennebula["images"][CEPH_IMAGE_NAME]["datastore"] = "ceph_images"
+    attributes = opennebula["templates"][CEPH_IMAGE_NAME]["attributes"]
+    attributes["DISK"][0]["IMAGE"] = CEPH_IMAGE_NAME
     attributes["TM_MAD_SYSTEM"] = "ceph"
 
 
 def _add_nfs(site: SiteData) -> None:
+    """Put the datastores on NFS: one mount for all, or one each if the site has Ceph."""
     source = f"{NFS_ADDRESS}:{EXPORT}"
-    separate = {
-        name: {"source": f"{source}/{number}", "mount": f"{DATASTORES}/{number}"}
-        for name, number in _FOLDERS.items()
+    mount_per_datastore = {
+        name: {"source": f"{source}/{datastore_id}", "mount": f"{DATASTORES}/{datastore_id}"}
+        for name, datastore_id in _DATASTORE_IDS.items()
     }
-    site["nfs"] = separate if "ceph" in site else {"datastores": {"source": source}}
+    site["nfs"] = mount_per_datastore if "ceph" in site else {"datastores": {"source": source}}
     for name in ("system", "default"):
         site["opennebula"]["datastores"][name] = {"tm_mad": "qcow2"}
 
 
 def _use_fs_lvm(site: SiteData) -> None:
-    """The built-in datastores have their files on NFS, and the VMs' disks on the SAN."""
+    """Put the built-in datastores' files on NFS, and the VMs' disks on the SAN."""
     for section in ("cluster", "rocci", "squid"):
         del site[section]
     del site["san"]["filesystem"]
@@ -68,18 +72,21 @@ def _use_fs_lvm(site: SiteData) -> None:
 
 
 def _variant(*stages: str, **storage: bool) -> Variant:
-    return Variant(partial(_change, **storage), ("deploy", *stages, "verify"))
+    """Return a variant with this storage, whose stages run between deploy and verify."""
+    return Variant(partial(_use_storage, **storage), ("deploy", *stages, "verify"))
 
 
-_MOVE = ("save_vm", "copy_to_nfs", "deploy_nfs", "recreate_vm")
-#: Without a power cut, which could hit the NFS server.
-_ON_SAN = ("boot", "live_migration", "persistent_disk", "no_old_data", "restore_volumes")
+_MOVE_TO_NFS_STAGES = ("save_vm", "copy_to_nfs", "deploy_nfs", "recreate_vm")
+#: No power-cut stage, because it could hit the NFS server.
+_SAN_STAGES = ("boot", "live_migration", "persistent_disk", "no_old_data", "restore_volumes")
 VARIANTS = {
-    "fs_lvm": Variant(_use_fs_lvm, ("deploy", *_ON_SAN, "terminate_undeployed", "no_leftovers")),
-    "local": _variant("local", *_MOVE, "nfs"),
+    "fs_lvm": Variant(
+        _use_fs_lvm, ("deploy", *_SAN_STAGES, "terminate_undeployed", "no_leftovers")
+    ),
+    "local": _variant("local", *_MOVE_TO_NFS_STAGES, "nfs"),
     "nfs": _variant("nfs", nfs=True),
-    "ceph": _variant("local", "ceph", *_MOVE, "nfs", "ceph_beside_nfs", ceph=True),
+    "ceph": _variant("local", "ceph", *_MOVE_TO_NFS_STAGES, "nfs", "ceph_beside_nfs", ceph=True),
     "nfs_ceph": _variant("nfs", "ceph_beside_nfs", nfs=True, ceph=True),
 }
-#: The variant whose site each one has after the stage copy_to_nfs.
-MOVED = {"local": "nfs", "ceph": "nfs_ceph"}
+#: For each variant, the variant whose site it uses after the stage copy_to_nfs.
+VARIANT_AFTER_MOVE = {"local": "nfs", "ceph": "nfs_ceph"}

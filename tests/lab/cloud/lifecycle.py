@@ -1,4 +1,4 @@
-"""The life of a VM on one kind of datastore: no write is lost, and nothing is left behind."""
+"""A VM's lifecycle on one kind of datastore: no write is lost, and no file is left behind."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ from b2ct.derived.datastores import BUILT_IN_DATASTORES
 from b2ct.model.paths import DATASTORES
 from b2ct.node.storage_drivers import LIVE_MIGRATION_REFUSED
 from tests.lab.cloud.ceph_server import CephServer
-from tests.lab.cloud.cloud import Cloud, until
-from tests.lab.cloud.stages import migrate
+from tests.lab.cloud.cloud import LabCloud, until
+from tests.lab.cloud.stages import migrate_while_writing
 from tests.lab.cloud.vm import DONE, RUNNING, UNDEPLOYED, Vm
 
 _STOPPED = ("4", "0")
 _RECOVER_DELETE = 3
-_IMPORTED = "imported"
-_FILE = "/var/tmp/lifecycle.raw"
-_LIST = (
+_IMPORTED_TEXT = "imported"
+_IMPORT_FILE = "/var/tmp/lifecycle.raw"
+_LIST_DATASTORES = (
     f"cd / && runuser -u oneadmin -- find {DATASTORES}/ -maxdepth 2"
     f" -path '{DATASTORES}/[0-9]*/[!.]*' -o -name '.b2ct-import*'"
 )
 
 
 @dataclass(frozen=True)
-class Disk:
+class AttachedDisk:
     """An attached disk, and the line that its first sector holds."""
 
     id: int
@@ -43,16 +43,16 @@ def read_sector(vm: Vm, device: str, sector: int = 0) -> str:
     return vm.shell(f"dd if={device} bs=512 skip={sector} count=1 iflag=direct | tr -d '\\0'")
 
 
-def instantiate(cloud: Cloud, command: str, driver: str) -> Vm:
-    """Create a VM with a command, and wait until it runs on a system datastore with a driver."""
+def instantiate(cloud: LabCloud, command: str, driver: str) -> Vm:
+    """Create a VM by a CLI command, wait for its login, and assert its datastore's driver."""
     vm = Vm(cloud, int(cloud.cli(command).split()[-1]))
     vm.await_login()
-    assert vm.shown("HISTORY_RECORDS/HISTORY[last()]/TM_MAD") == driver
+    assert vm.info_text("HISTORY_RECORDS/HISTORY[last()]/TM_MAD") == driver
     return vm
 
 
-def clear(cloud: Cloud) -> None:
-    """Delete all VMs, and the images, templates and datastores that the site does not have."""
+def reset_cloud(cloud: LabCloud) -> None:
+    """Delete all VMs, and the images, templates and datastores that are not in site.yml."""
     cloud.await_hosts()
     for vm in Vm.all(cloud):
         cloud.call("vm.recover", vm.id, _RECOVER_DELETE)
@@ -69,35 +69,37 @@ def clear(cloud: Cloud) -> None:
             cloud.call("datastore.delete", int(store.findtext("ID", "")))
 
 
-def run(cloud: Cloud, template: str, driver: str, unsafe: Collection[str] = ()) -> None:
-    """Lead a VM through its life.
+def check_lifecycle(
+    cloud: LabCloud, template: str, driver: str, unsafe: Collection[str] = ()
+) -> None:
+    """Attach disks to a VM, then migrate, save, stop, undeploy and terminate it.
 
     :param driver: that of the system datastore which the scheduler must choose.
     :param unsafe: the drivers of the disks with which a live migration must be refused.
     """
-    before = _stored(cloud)
-    images = _import_everywhere(cloud)
+    contents_before = _datastore_contents(cloud)
+    image_ids = _import_everywhere(cloud)
     vm = instantiate(cloud, f"onetemplate instantiate {template}", driver)
-    disks = [_attach(vm, image, _IMPORTED) for image in images]
-    assert _stored(cloud) > before
+    disks = [_attach(vm, image_id, _IMPORTED_TEXT) for image_id in image_ids]
+    assert _datastore_contents(cloud) > contents_before
     source = vm.host()
     if unsafe:
-        migrate(cloud, vm, "--live")
+        migrate_while_writing(cloud, vm, "--live")
         assert vm.host() == source
-        assert LIVE_MIGRATION_REFUSED in vm.shown("USER_TEMPLATE/ERROR")
+        assert LIVE_MIGRATION_REFUSED in vm.info_text("USER_TEMPLATE/ERROR")
         _assert_intact(vm, disks)
         for disk in [disk for disk in disks if disk.driver in unsafe]:
             cloud.call("vm.detach", vm.id, disk.id)
             vm.await_state(RUNNING)
             disks.remove(disk)
-    migrate(cloud, vm, "--live")
-    assert vm.host() != source, vm.shown("USER_TEMPLATE/ERROR")
+    migrate_while_writing(cloud, vm, "--live")
+    assert vm.host() != source, vm.info_text("USER_TEMPLATE/ERROR")
 
     original = next(disk for disk in disks if disk.driver == driver)
-    saved = cloud.call("vm.disksaveas", vm.id, original.id, "saved", "", -1)
-    cloud.await_image(saved)
+    saved_image_id = cloud.call("vm.disksaveas", vm.id, original.id, "saved", "", -1)
+    cloud.await_image(saved_image_id)
     vm.await_state(RUNNING)
-    disks.append(_attach(vm, saved, original.text))
+    disks.append(_attach(vm, saved_image_id, original.text))
 
     for action, state in (("stop", _STOPPED), ("undeploy-hard", UNDEPLOYED)):
         vm.act(action, state)
@@ -107,53 +109,64 @@ def run(cloud: Cloud, template: str, driver: str, unsafe: Collection[str] = ()) 
     # A stopped VM also has a checkpoint, and oned deletes it from the front-end.
     vm.act("stop", _STOPPED)
     vm.act("terminate-hard", DONE)
-    clear(cloud)
-    assert _stored(cloud) - before == set()
+    reset_cloud(cloud)
+    assert _datastore_contents(cloud) - contents_before == set()
 
 
-def _stored(cloud: Cloud) -> set[tuple[str, str]]:
-    """Return the images and the VMs' folders or volumes, each with its place."""
-    stored = {
-        (node, name) for node in cloud.model.nodes for name in cloud.said(node, _LIST).split()
+def _datastore_contents(cloud: LabCloud) -> set[tuple[str, str]]:
+    """Return (node or "ceph", name) for each stored image, VM folder and volume."""
+    contents = {
+        (node, name)
+        for node in cloud.model.nodes
+        for name in cloud.output_of(node, _LIST_DATASTORES).split()
     }
     if cloud.model.ceph:
-        stored |= {("ceph", name) for name in CephServer(cloud.folder / "ceph").images()}
-    return stored
+        contents |= {("ceph", name) for name in CephServer(cloud.folder / "ceph").images()}
+    return contents
 
 
-def _import_everywhere(cloud: Cloud) -> list[int]:
-    cloud.said(
-        cloud.front_end(), f"echo {_IMPORTED} >{_FILE}; truncate -s 4M {_FILE}; chmod 644 {_FILE}"
+def _import_everywhere(cloud: LabCloud) -> list[int]:
+    """Import a small data image into every image datastore, and return the image IDs."""
+    cloud.output_of(
+        cloud.front_end(),
+        f"echo {_IMPORTED_TEXT} >{_IMPORT_FILE}; truncate -s 4M {_IMPORT_FILE}; chmod 644"
+        f" {_IMPORT_FILE}",
     )
-    images = []
-    for store in cloud.read("datastorepool.info").findall("*[TYPE='0']"):
-        number = int(store.findtext("ID", ""))
-        template = f"NAME=in-{number}\nTYPE=DATABLOCK\nDEV_PREFIX=vd\nPATH={_FILE}"
-        images.append(cloud.call("image.allocate", template, number))
-    for image in images:
-        cloud.await_image(image)
-    return images
+    image_ids = []
+    for datastore in cloud.read("datastorepool.info").findall("*[TYPE='0']"):
+        datastore_id = int(datastore.findtext("ID", ""))
+        template = f"NAME=in-{datastore_id}\nTYPE=DATABLOCK\nDEV_PREFIX=vd\nPATH={_IMPORT_FILE}"
+        image_ids.append(cloud.call("image.allocate", template, datastore_id))
+    for image_id in image_ids:
+        cloud.await_image(image_id)
+    return image_ids
 
 
-def _devices(vm: Vm) -> set[str]:
+def _data_devices(vm: Vm) -> set[str]:
+    """Return the guest's virtio disks other than its system disk."""
     return set(vm.shell("ls /dev/vd?").split()) - {"/dev/vda"}
 
 
-def _attach(vm: Vm, image: int, expected: str) -> Disk:
-    """Attach an image, check its first sector, and overwrite that."""
-    known = _devices(vm)
-    vm.cloud.call("vm.attach", vm.id, f"DISK=[IMAGE_ID={image},DEV_PREFIX=vd]")
+def _attach(vm: Vm, image_id: int, expected: str) -> AttachedDisk:
+    """Attach an image, check its first sector, and overwrite the sector with random text."""
+    devices_before = _data_devices(vm)
+    vm.cloud.call("vm.attach", vm.id, f"DISK=[IMAGE_ID={image_id},DEV_PREFIX=vd]")
     vm.await_state(RUNNING)
-    entry = vm.info().find(f"TEMPLATE/DISK[IMAGE_ID='{image}']")
-    assert entry is not None, vm.shown("USER_TEMPLATE/ERROR")
-    until("the guest sees the disk", lambda: _devices(vm) > known)
-    (device,) = _devices(vm) - known
+    disk_xml = vm.info().find(f"TEMPLATE/DISK[IMAGE_ID='{image_id}']")
+    assert disk_xml is not None, vm.info_text("USER_TEMPLATE/ERROR")
+    until("the guest sees the disk", lambda: _data_devices(vm) > devices_before)
+    (device,) = _data_devices(vm) - devices_before
     assert read_sector(vm, device) == expected
     text = secrets.token_hex(16)
     write_sector(vm, device, text)
-    return Disk(int(entry.findtext("DISK_ID", "")), entry.findtext("TM_MAD", ""), text)
+    return AttachedDisk(
+        int(disk_xml.findtext("DISK_ID", "")), disk_xml.findtext("TM_MAD", ""), text
+    )
 
 
-def _assert_intact(vm: Vm, disks: Sequence[Disk]) -> None:
-    assert {read_sector(vm, device) for device in _devices(vm)} == {disk.text for disk in disks}
+def _assert_intact(vm: Vm, disks: Sequence[AttachedDisk]) -> None:
+    """Assert that each attached disk still has its text, and that no write was lost."""
+    assert {read_sector(vm, device) for device in _data_devices(vm)} == {
+        disk.text for disk in disks
+    }
     assert vm.lost_records() == []

@@ -1,4 +1,4 @@
-"""Create, start and stop the machines of a variant. All that they store is in one folder."""
+"""Create, start and stop the nodes of a lab variant. All their state is in a single folder."""
 
 from __future__ import annotations
 
@@ -23,8 +23,7 @@ from tests.lab import real
 from tests.lab.cloud import container, network
 from tests.lab.cloud.variants import HOSTS, REFERENCE, USER, Variant
 from tests.lab.runs import b2ct, until
-from tests.opennebula import driver_timeout as patience
-from tests.opennebula import small_guest, which
+from tests.opennebula import driver_timeout, small_guest, which
 
 PASSWORDS = {"oneadmin": "of-the-admin-123", USER: "of-the-user-1234"}
 _VAULT = {
@@ -37,7 +36,7 @@ _FRONT_END = "control1"
 FEWER_PROCESSES = (
     # Each login would start a service manager for its user.
     "sed -i /pam_systemd/d /etc/pam.d/common-session",
-    # systemd starts each generator at every reload, and a deployment has dozens of reloads.
+    # systemd runs every generator on each reload, and a deployment reloads dozens of times.
     "find /usr/lib/systemd/system-generators -type f ! -name '*fstab*' ! -name '*sysv*' -delete",
 )
 #: With the public CAs, update-ca-certificates takes minutes.
@@ -45,7 +44,7 @@ NO_PUBLIC_CAS = (": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -d
 
 
 def environment(folder: Path) -> dict[str, str]:
-    """Return the variables that keep b2ct's own files in the folder."""
+    """Return the environment variables that keep b2ct's state in the folder."""
     return {
         "ANSIBLE_VAULT_PASSWORD_FILE": str(folder / "vault-password"),
         "B2CT_BASE_DIR": str(folder / "base"),
@@ -59,7 +58,7 @@ def write_site(variant: Variant, folder: Path) -> Path:
     site.mkdir(exist_ok=True)
     data = variant.site()
     if (folder / "changes.yml").exists():
-        data = _merged(data, yaml.safe_load((folder / "changes.yml").read_text()))
+        data = _deep_merge(data, yaml.safe_load((folder / "changes.yml").read_text()))
     (site / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
     (site / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
     real.allow_slow_starts(site)
@@ -70,30 +69,31 @@ def write_site(variant: Variant, folder: Path) -> Path:
     return site
 
 
-def _merged(old: object, new: object) -> object:
+def _deep_merge(old: object, new: object) -> object:
     if isinstance(old, dict) and isinstance(new, dict):
-        return old | {key: _merged(old.get(key), value) for key, value in new.items()}
+        return old | {key: _deep_merge(old.get(key), value) for key, value in new.items()}
     return new
 
 
 def write_lab_site(lab: Lab, packages: str, authorities: list[str]) -> Path:
-    """Write the lab's inventory, with the repositories of packages and backups; return it."""
+    """Write the lab's inventory, with package and backup repositories; return its path."""
     inventory = write_inventory(lab.folder, lab.running)
     real.add_repositories(inventory, lab.folder.parent / "backups", packages, authorities)
     return inventory
 
 
 def _add_media(folder: Path) -> None:
-    """Put a small guest in the place of Debian's cloud image."""
+    """Register a minimal guest image in place of Debian's cloud image."""
     guest = folder / "guest.qcow2"
     small_guest.build(guest)
     subprocess.run(["qemu-img", "resize", "-q", guest, "256M"], check=True)
     sha256 = hashlib.sha256(guest.read_bytes()).hexdigest()
-    done = b2ct("base", "add", str(guest), "--id", "debian-13-cloud", "--sha256", sha256)
-    assert done.returncode == 0, done.stderr
+    result = b2ct("base", "add", str(guest), "--id", "debian-13-cloud", "--sha256", sha256)
+    assert result.returncode == 0, result.stderr
 
 
-def _create(site: Path, folder: Path) -> Lab:
+def _create_lab(site: Path, folder: Path) -> Lab:
+    """Create the lab of a variant, with tap devices for its networks."""
     _add_media(folder)
     # All variants have the same image.
     image = real.site_image(read_site(REFERENCE).site)
@@ -105,8 +105,8 @@ def _create(site: Path, folder: Path) -> Lab:
     return lab
 
 
-def _guests_of(variant: Variant, lab: Lab) -> Lab:
-    """Return the lab without its container."""
+def _qemu_guests_only(variant: Variant, lab: Lab) -> Lab:
+    """Return the lab with only its QEMU guests, without a containerized front-end."""
     guests = lab.running.guests
     if variant.native_front_end:
         guests = tuple(guest for guest in guests if guest.name != _FRONT_END)
@@ -114,7 +114,7 @@ def _guests_of(variant: Variant, lab: Lab) -> Lab:
 
 
 def boot(lab: Lab) -> None:
-    """On a busy host, udev in a new guest can miss its time limit. Another attempt continues."""
+    """Boot the guests in up to four attempts, as udev can time out on a busy host."""
     for _ in range(3):
         with suppress(B2ctError):
             lab.start_guests(silent)
@@ -123,32 +123,32 @@ def boot(lab: Lab) -> None:
 
 
 def prepare(lab: Lab, name: str) -> None:
-    """Adapt a new guest to emulation."""
+    """Tune a new guest so that it is fast enough under emulation."""
     commands = [*FEWER_PROCESSES]
     if which.folder():
         commands += NO_PUBLIC_CAS
     if name not in HOSTS:
-        commands.append(patience.script())
-    done = lab.run(name, "sh -e", stdin="\n".join(commands))
-    assert done.returncode == 0, done.stderr
+        commands.append(driver_timeout.script())
+    result = lab.run(name, "sh -e", stdin="\n".join(commands))
+    assert result.returncode == 0, result.stderr
     install = "install -D -m 0644 /dev/stdin /usr/local/lib/site_ruby/rubygems.rb"
-    done = lab.run(name, install, stdin=Path(__file__).with_name("ruby_cache.rb").read_text())
-    assert done.returncode == 0, done.stderr
+    result = lab.run(name, install, stdin=Path(__file__).with_name("ruby_cache.rb").read_text())
+    assert result.returncode == 0, result.stderr
 
 
 def passed(folder: Path) -> list[str]:
-    """Return the stages that have passed. Their file also has the time that each took."""
+    """Return the names of the stages that have passed, from the file ``passed``."""
     file = folder / "passed"
     return [line.split()[0] for line in file.read_text().splitlines()] if file.exists() else []
 
 
 def start(variant: Variant, folder: Path) -> None:
-    """Start the machines in a new session; create them if the folder has none."""
+    """Start the nodes in a new session; create them first if the folder has none."""
     site = write_site(variant, folder)
-    lab = Lab.at(folder / "lab") or _create(site, folder)
+    lab = Lab.at(folder / "lab") or _create_lab(site, folder)
     loaded = read_site(site)
-    planned = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
-    network.create(planned)
+    lab_plan = plan_lab(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
+    network.create_bridges(lab_plan)
     lab.running.sockets.mkdir(mode=0o700, exist_ok=True)
     for guest in lab.running.guests:
         guest.sockets.mkdir(exist_ok=True)
@@ -156,9 +156,9 @@ def start(variant: Variant, folder: Path) -> None:
     front_end = lab.running.guest(_FRONT_END)
     if variant.native_front_end:
         container.start(
-            planned.guests[0], front_end, GuestImage(folder / "image"), lab.running.user
+            lab_plan.guests[0], front_end, GuestImage(folder / "image"), lab.running.user
         )
-    guests = _guests_of(variant, lab)
+    guests = _qemu_guests_only(variant, lab)
     boot(guests)
     if "deploy" not in passed(folder):
         for guest in guests.running.guests:
@@ -168,13 +168,13 @@ def start(variant: Variant, folder: Path) -> None:
 
 
 def stop(variant: Variant, folder: Path) -> None:
-    """Shut the machines down, the front-ends first: they would fence the hosts."""
+    """Shut down the nodes, front-ends first, as they would otherwise fence the hosts."""
     lab = Lab.at(folder / "lab")
     if lab is None or lab.supervisor is None:
         return
     if variant.native_front_end:
         container.stop(_FRONT_END)
-    for guest in _guests_of(variant, lab).running.guests:
+    for guest in _qemu_guests_only(variant, lab).running.guests:
         if lab.process(guest.name) is not None:
             lab.run(guest.name, "systemctl poweroff")
             until(f"{guest.name} is off", lambda name=guest.name: lab.process(name) is None, 900)

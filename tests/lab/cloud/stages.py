@@ -1,4 +1,4 @@
-"""The stages of a cloud in the lab. `python -m tests.lab.cloud` runs them, each by itself."""
+"""The test stages of a lab cloud. `python -m tests.lab.cloud` runs each in its own process."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ import pytest
 from b2ct.lab.lab import Lab
 from tests.lab import real
 from tests.lab.cloud import interruptions, lost_volumes, occi, old_data, vm_networks
-from tests.lab.cloud import nodes as machines
-from tests.lab.cloud.cloud import Cloud, until
+from tests.lab.cloud import nodes as lab_nodes
+from tests.lab.cloud.cloud import LabCloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
-from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm
+from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, BeaconListener, Vm
 from tests.lab.runs import b2ct
 from tests.occi.system import add_rocci
 
-WRITER = "writer"
-SQUID = "http://10.20.0.11:3128"
-GUARD = "/usr/libexec/b2ct/storage_step"
+WRITER_VM_NAME = "writer"
+SQUID_URL = "http://10.20.0.11:3128"
+STORAGE_GUARD = "/usr/libexec/b2ct/storage_step"
 
 test_isolation = vm_networks.isolation
 test_nic_migration = vm_networks.nic_migration
@@ -37,24 +37,25 @@ test_retried_local_migration = interruptions.retried_local_migration
 
 
 @pytest.fixture
-def cloud() -> Iterator[Cloud]:
+def cloud() -> Iterator[LabCloud]:
+    """Return the running cloud in the folder B2CT_TEST_CLOUD, with its site rewritten."""
     folder = Path(os.environ["B2CT_TEST_CLOUD"])
     variant = VARIANTS[folder.name]
     lab = Lab.at(folder / "lab")
     assert lab is not None
-    machines.write_site(variant, folder)
+    lab_nodes.write_site(variant, folder)
     with real.repository(folder) as packages:
-        machines.write_lab_site(lab, *packages)
-        yield Cloud(lab, variant)
+        lab_nodes.write_lab_site(lab, *packages)
+        yield LabCloud(lab, variant)
 
 
 @pytest.fixture
-def vm(cloud: Cloud) -> Vm:
-    """Return the VM that writes records, and start it if necessary."""
+def vm(cloud: LabCloud) -> Vm:
+    """Return the long-lived VM that writes test records, starting it if necessary."""
     cloud.await_hosts()
-    writers = [vm for vm in Vm.all(cloud) if vm.shown("NAME") == WRITER]
+    writers = [vm for vm in Vm.all(cloud) if vm.info_text("NAME") == WRITER_VM_NAME]
     if not writers:
-        return Vm.start(cloud, WRITER, "B2CT_RELAUNCH=YES")
+        return Vm.start(cloud, WRITER_VM_NAME, "B2CT_RELAUNCH=YES")
     (writer,) = writers
     if not writer.hosts_with_a_process():
         # The lab was shut down between two stages.
@@ -64,7 +65,8 @@ def vm(cloud: Cloud) -> Vm:
     return writer
 
 
-def test_deploy(cloud: Cloud) -> None:
+def test_deploy(cloud: LabCloud) -> None:
+    """The site deploys; the SAN's disks are then saved as the baseline for later stages."""
     if cloud.model.rocci.enabled:
         add_rocci()
     cloud.b2ct("deploy")
@@ -78,15 +80,17 @@ def test_deploy(cloud: Cloud) -> None:
         baseline.write_text("\n".join(cloud.disks_on_san()))
 
 
-def test_verify(cloud: Cloud) -> None:
+def test_verify(cloud: LabCloud) -> None:
+    """`b2ct verify` passes after a backup, including its check with a test VM."""
     cloud.await_hosts()
     cloud.backup()
     report = cloud.b2ct("verify")
-    # A skipped check would be accepted, too.
+    # `b2ct verify` would also pass if it skipped the VM check.
     assert any(line.split()[:2] == ["ok", "vm:"] for line in report.splitlines())
 
 
-def test_boot(cloud: Cloud, vm: Vm) -> None:
+def test_boot(cloud: LabCloud, vm: Vm) -> None:
+    """A VM runs on exactly one host, has its disk on the SAN and loses no writes."""
     with vm.writing():
         assert vm.hosts_with_a_process() == [vm.host()]
     assert vm.lost_records() == []
@@ -94,12 +98,12 @@ def test_boot(cloud: Cloud, vm: Vm) -> None:
     assert set(cloud.disks_on_san()) > set(baseline), "the VM's disk is on the SAN"
 
 
-def test_occi(cloud: Cloud) -> None:
+def test_occi(cloud: LabCloud) -> None:
     """A user creates a VM through OCCI, logs in to it, and fetches a file through squid."""
     content = secrets.token_hex(16)
     clients = []
 
-    class File(BaseHTTPRequestHandler):
+    class ContentHandler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             clients.append(self.client_address[0])
             self.send_response(200)
@@ -108,91 +112,105 @@ def test_occi(cloud: Cloud) -> None:
 
     cloud.await_hosts()
     vm = Vm(cloud, occi.create_vm(cloud))
-    assert vm.shown("UNAME") == USER
+    assert vm.info_text("UNAME") == USER
     vm.await_login()
-    with HTTPServer((GATEWAY, 80), File) as server:
+    with HTTPServer((GATEWAY, 80), ContentHandler) as server:
         threading.Thread(target=server.handle_request, daemon=True).start()
-        assert vm.shell(f"http_proxy={SQUID} wget -qO- http://{GATEWAY}/{content}") == content
+        assert vm.shell(f"http_proxy={SQUID_URL} wget -qO- http://{GATEWAY}/{content}") == content
     assert vm.address not in clients
     occi.request(cloud, "DELETE", f"/compute/{vm.id}")
     vm.await_state(DONE)
 
 
-def migrate(cloud: Cloud, vm: Vm, *options: str) -> None:
-    """Ask for a migration while the guest writes; it must go on, and lose nothing."""
-    with Beacons(vm) as beacons, vm.writing():
-        cloud.cli(f"onevm migrate {' '.join(options)} {vm.id} {vm.other_host()}")
+def migrate_while_writing(cloud: LabCloud, vm: Vm, *options: str) -> None:
+    """Request a migration while the guest writes; assert no reboot and no lost write."""
+    with BeaconListener(vm) as beacons, vm.writing():
+        cloud.cli(f"onevm migrate {' '.join(options)} {vm.id} {vm.other_host_id()}")
         vm.await_state(RUNNING)
         vm.await_records()
-        assert beacons.runs() == 1
+        assert beacons.boot_count() == 1
     assert vm.hosts_with_a_process() == [vm.host()]
     assert vm.lost_records() == []
 
 
-def test_live_migration(cloud: Cloud, vm: Vm) -> None:
+def test_live_migration(cloud: LabCloud, vm: Vm) -> None:
+    """A live migration moves the VM to the other host without losing writes."""
     source = vm.host()
-    migrate(cloud, vm, "--live")
-    assert vm.host() != source, vm.shown("USER_TEMPLATE/ERROR")
+    migrate_while_writing(cloud, vm, "--live")
+    assert vm.host() != source, vm.info_text("USER_TEMPLATE/ERROR")
 
 
-def test_live_migration_is_refused(cloud: Cloud, vm: Vm) -> None:
+def test_live_migration_is_refused(cloud: LabCloud, vm: Vm) -> None:
+    """A VM on thin volumes is not live-migrated, and keeps running on its host."""
     source = vm.host()
-    migrate(cloud, vm, "--live")
+    migrate_while_writing(cloud, vm, "--live")
     assert vm.host() == source
-    assert "thin" in vm.shown("USER_TEMPLATE/ERROR")
+    assert "thin" in vm.info_text("USER_TEMPLATE/ERROR")
 
 
-def test_thin_volumes_need_the_guard(cloud: Cloud) -> None:
-    """Without it, the driver loses writes. This also shows that the records detect a loss."""
+def test_thin_volumes_need_the_guard(cloud: LabCloud) -> None:
+    """Without the storage guard, a live migration on thin volumes loses writes.
+
+    This also proves that the records can detect a loss.
+    """
     vm = Vm.start(cloud, "unguarded")
     source = vm.host()
-    cloud.said(cloud.front_end(), f"mv {GUARD} {GUARD}.saved && ln -s /usr/bin/env {GUARD}")
+    cloud.output_of(
+        cloud.front_end(),
+        f"mv {STORAGE_GUARD} {STORAGE_GUARD}.saved && ln -s /usr/bin/env {STORAGE_GUARD}",
+    )
     try:
         with vm.writing():
-            cloud.cli(f"onevm migrate --live {vm.id} {vm.other_host()}")
+            cloud.cli(f"onevm migrate --live {vm.id} {vm.other_host_id()}")
             vm.await_state(RUNNING)
     finally:
-        cloud.said(cloud.front_end(), f"mv {GUARD}.saved {GUARD}")
-    assert vm.host() != source, vm.shown("USER_TEMPLATE/ERROR")
+        cloud.output_of(cloud.front_end(), f"mv {STORAGE_GUARD}.saved {STORAGE_GUARD}")
+    assert vm.host() != source, vm.info_text("USER_TEMPLATE/ERROR")
     assert vm.lost_records() != []
     vm.act("terminate-hard", DONE)
 
 
-def test_cold_migration(cloud: Cloud, vm: Vm) -> None:
+def test_cold_migration(cloud: LabCloud, vm: Vm) -> None:
+    """A cold migration moves the VM to the other host without losing writes."""
     source = vm.host()
-    migrate(cloud, vm)
-    assert vm.host() != source, vm.shown("USER_TEMPLATE/ERROR")
+    migrate_while_writing(cloud, vm)
+    assert vm.host() != source, vm.info_text("USER_TEMPLATE/ERROR")
 
 
-def test_front_end_power_cut(cloud: Cloud, vm: Vm) -> None:
+def test_front_end_power_cut(cloud: LabCloud, vm: Vm) -> None:
+    """When the active front-end loses power, its peer takes over and the VM keeps running."""
+
     def is_healthy() -> bool:
         return b2ct("ha", "status", str(cloud.site)).returncode == 0
 
     until("the pair is healthy", is_healthy, pause_s=30)
     active = cloud.front_end()
     host = vm.host()
-    with Beacons(vm) as beacons, vm.writing():
+    with BeaconListener(vm) as beacons, vm.writing():
         cloud.lab.power(active, "off")
-        until("OCCI answers on the virtual IP", lambda: occi.answers(cloud), pause_s=15)
+        until("OCCI answers on the virtual IP", lambda: occi.is_responding(cloud), pause_s=15)
         assert cloud.front_end() != active
         cloud.await_hosts()
         vm.await_state(RUNNING)
         vm.await_records()
-        assert beacons.runs() == 1
+        assert beacons.boot_count() == 1
     assert vm.hosts_with_a_process() == [host]
     assert vm.lost_records() == []
     cloud.lab.power(active, "on")
     until("the pair is healthy", is_healthy, pause_s=30)
 
 
-def test_host_power_cut(cloud: Cloud, vm: Vm) -> None:
+def test_host_power_cut(cloud: LabCloud, vm: Vm) -> None:
+    """When its host loses power, the VM restarts exactly once and loses no synced write."""
     host = vm.host()
-    placement = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
-    before = vm.shown(placement)
-    with Beacons(vm) as beacons:
+    history_seq_path = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
+    seq_before = vm.info_text(history_seq_path)
+    with BeaconListener(vm) as beacons:
         with vm.writing():
             cloud.lab.power(host, "off")
-        until("OpenNebula starts the VM again", lambda: vm.shown(placement) != before)
+        until(
+            "OpenNebula starts the VM again", lambda: vm.info_text(history_seq_path) != seq_before
+        )
         vm.await_login()
         assert vm.lost_records() == []
         # The host must not start or damage the VM when it returns.
@@ -201,15 +219,18 @@ def test_host_power_cut(cloud: Cloud, vm: Vm) -> None:
             cloud.lab.await_ssh(cloud.lab.running.guest(host))
             cloud.await_hosts()
             vm.await_records()
-        assert beacons.runs() == 2
+        assert beacons.boot_count() == 2
     assert vm.hosts_with_a_process() == [vm.host()]
     assert vm.lost_records() == []
 
 
-def test_host_stays_dead(cloud: Cloud, vm: Vm) -> None:
-    """Pacemaker switches the host on again, but without its cable it does not return."""
+def test_host_stays_dead(cloud: LabCloud, vm: Vm) -> None:
+    """The VM restarts on the other host even if its own host never comes back.
+
+    Pacemaker powers the host on again, but with its cable pulled it cannot rejoin.
+    """
     host = vm.host()
-    with Beacons(vm) as beacons:
+    with BeaconListener(vm) as beacons:
         with vm.writing():
             cloud.lab.pull(host, "eno1")
             cloud.lab.power(host, "off")
@@ -219,48 +240,53 @@ def test_host_stays_dead(cloud: Cloud, vm: Vm) -> None:
         finally:
             cloud.lab.plug(host, "eno1")
         cloud.await_hosts()
-        assert beacons.runs() == 2
+        assert beacons.boot_count() == 2
     assert vm.hosts_with_a_process() == [vm.host()]
     assert vm.lost_records() == []
 
 
-def test_persistent_disk(cloud: Cloud, vm: Vm) -> None:
+def test_persistent_disk(cloud: LabCloud, vm: Vm) -> None:
+    """Data written to a persistent disk on one host is readable by a VM on the other."""
     content = secrets.token_hex(16)
-    image = cloud.create_image("persistent", "SIZE=16\nFORMAT=raw\nPERSISTENT=YES")
-    with vm.attached(image) as device:
+    image_id = cloud.create_image("persistent", "SIZE=16\nFORMAT=raw\nPERSISTENT=YES")
+    with vm.attached(image_id) as device:
         vm.shell(f"dd of={device} bs=1M seek=8 conv=fsync", content)
-    reader = Vm.start(cloud, "reader", f'SCHED_REQUIREMENTS="ID = {vm.other_host()}"')
+    reader = Vm.start(cloud, "reader", f'SCHED_REQUIREMENTS="ID = {vm.other_host_id()}"')
     assert {vm.host(), reader.host()} == set(HOSTS)
-    with reader.attached(image) as device:
+    with reader.attached(image_id) as device:
         assert reader.shell(f"dd if={device} bs=1M skip=8 count=1 | head -c 32") == content
     reader.act("terminate-hard", DONE)
-    cloud.delete_image(image)
+    cloud.delete_image(image_id)
 
 
-def test_terminate_undeployed(cloud: Cloud, vm: Vm) -> None:
-    """oned runs this on the front-end. The VM has a volatile disk, too, which must not stop it."""
+def test_terminate_undeployed(cloud: LabCloud, vm: Vm) -> None:
+    """A persistent disk keeps its data when its VM is terminated while undeployed.
+
+    oned then runs the driver on the front-end. The VM's volatile disk must not make it fail.
+    """
     content = secrets.token_hex(16)
-    image = cloud.create_image("outliving", "SIZE=16\nFORMAT=raw\nPERSISTENT=YES")
-    disks = (f"IMAGE={TEMPLATE}", f"IMAGE_ID={image},TARGET=vdb", "TYPE=swap,SIZE=16,TARGET=vdc")
+    image_id = cloud.create_image("outliving", "SIZE=16\nFORMAT=raw\nPERSISTENT=YES")
+    disks = (f"IMAGE={TEMPLATE}", f"IMAGE_ID={image_id},TARGET=vdb", "TYPE=swap,SIZE=16,TARGET=vdc")
     owner = Vm.start(cloud, "owner", "\n".join(f"DISK=[{disk}]" for disk in disks))
     owner.shell("test -b /dev/vdc && dd of=/dev/vdb bs=1M seek=8 conv=fsync", content)
     owner.act("undeploy-hard", UNDEPLOYED)
     owner.act("terminate-hard", DONE)
-    cloud.await_image(image)
-    with vm.attached(image) as device:
+    cloud.await_image(image_id)
+    with vm.attached(image_id) as device:
         assert vm.shell(f"dd if={device} bs=1M skip=8 count=1 | head -c 32") == content
-    cloud.delete_image(image)
+    cloud.delete_image(image_id)
 
 
-def test_no_leftovers(cloud: Cloud, vm: Vm) -> None:
+def test_no_leftovers(cloud: LabCloud, vm: Vm) -> None:
+    """After all VMs and images are deleted, the SAN holds the same disks as after deploy."""
     vm.act("undeploy-hard", UNDEPLOYED)
     omitted = [line for line in cloud.backup().splitlines() if "not saved" in line]
     assert omitted == []
-    # Stages that have failed leave further VMs and images.
+    # Failed stages may have left other VMs and images behind.
     for remaining in Vm.all(cloud):
         remaining.act("terminate-hard", DONE)
-    for image in cloud.read("imagepool.info", -2, -1, -1):
-        if image.findtext("NAME") != TEMPLATE:
-            cloud.delete_image(int(image.findtext("ID", "")))
+    for image_id in cloud.read("imagepool.info", -2, -1, -1):
+        if image_id.findtext("NAME") != TEMPLATE:
+            cloud.delete_image(int(image_id.findtext("ID", "")))
     assert cloud.disks_on_san() == (cloud.folder / "disks-without-vms").read_text().split()
     cloud.b2ct("verify")

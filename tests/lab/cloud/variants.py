@@ -17,7 +17,7 @@ from tests.containers.session import admin_public_key
 from tests.lab.cloud import bonded_site
 
 REFERENCE = ROOT / "inventories/reference"
-#: The tests' own address on the service network.
+#: The test host's address on the service network.
 GATEWAY = "10.20.0.1"
 HOSTS = ("node1", "node2")
 USER = "grace"
@@ -33,12 +33,14 @@ class Variant:
 
     change: Callable[[SiteData], None]
     stages: tuple[str, ...]
-    #: Whether there is a single front-end, in a container. It is much faster than a guest.
+    #: Whether the site has a single front-end in a container, which is much faster than a QEMU
+    #: guest.
     native_front_end: bool = True
     #: The datastore for images on the SAN.
     images: str = "default"
 
     def site(self) -> SiteData:
+        """Return the variant's site.yml as a dictionary."""
         site: SiteData = yaml.safe_load((REFERENCE / "site.yml").read_text())
         _fit_into_lab(site, self.images)
         if self.native_front_end:
@@ -47,13 +49,14 @@ class Variant:
         return site
 
     def lab_settings(self) -> dict[str, Any]:
+        """Return the variant's lab.yml as a dictionary."""
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
         luns = {"disk1": {"size": "4GiB", "nodes": list(HOSTS)}} if "san" in self.site() else {}
         memory = 2560 if "rocci" in self.site() else 1536
         return {"memory": memory, "cpus": 1, "self_test": 15, "luns": luns}
 
 
-def _fit_into_lab(site: SiteData, images: str) -> None:
+def _fit_into_lab(site: SiteData, image_datastore: str) -> None:
     """Use QEMU's disks and name server, small volumes, long timeouts and a small guest."""
     site["site"] |= {"dns": {"servers": ["10.0.2.3"]}, "time_servers": [HOST]}
     site["san"]["luns"]["disk1"]["wwid"] = WWID
@@ -68,18 +71,21 @@ def _fit_into_lab(site: SiteData, images: str) -> None:
             "database": {"purpose": "drbd", "size": "768MiB"},
             "images": {"purpose": "drbd", "size": "512MiB"},
         }
-    cloud = site["opennebula"]
-    # rOCCI's smallest size has a whole CPU and 2 GiB, of which the guest uses little.
+    opennebula = site["opennebula"]
+    # rOCCI's smallest size reserves a full CPU and 2 GiB, but the guest uses little of that.
     overcommitted = {"attributes": {"RESERVED_CPU": -200, "RESERVED_MEM": -(2 << 20)}}
-    cloud["hosts"] = {name: copy.deepcopy(overcommitted) for name in HOSTS}
-    key = {"SSH_PUBLIC_KEY": admin_public_key()}
-    cloud["users"]["oneadmin"]["attributes"] = key
-    cloud["users"][USER] = {"attributes": key}
-    shared = {"group": "users", "mode": "640"}
-    cloud["images"][TEMPLATE] |= shared | {"datastore": images, "attributes": {"DEV_PREFIX": "vd"}}
-    cloud["templates"][TEMPLATE] |= shared
+    opennebula["hosts"] = {name: copy.deepcopy(overcommitted) for name in HOSTS}
+    ssh_key_attribute = {"SSH_PUBLIC_KEY": admin_public_key()}
+    opennebula["users"]["oneadmin"]["attributes"] = ssh_key_attribute
+    opennebula["users"][USER] = {"attributes": ssh_key_attribute}
+    shared_with_users = {"group": "users", "mode": "640"}
+    opennebula["images"][TEMPLATE] |= shared_with_users | {
+        "datastore": image_datastore,
+        "attributes": {"DEV_PREFIX": "vd"},
+    }
+    opennebula["templates"][TEMPLATE] |= shared_with_users
     beacon = Path(__file__).with_name("beacon.sh").read_bytes()
-    cloud["templates"][TEMPLATE]["attributes"] = {
+    opennebula["templates"][TEMPLATE]["attributes"] = {
         "CPU": 0.2,
         "MEMORY": 192,
         # The 16 PCIe ports of the default q35 take long to emulate.
@@ -95,6 +101,7 @@ def _fit_into_lab(site: SiteData, images: str) -> None:
 
 
 def _use_one_front_end(site: SiteData) -> None:
+    """Replace the HA pair with a single front-end, which is also the cache."""
     del site["ha"]
     del site["nodes"]["control2"]
     del site["networks"]["replica"]
@@ -116,7 +123,10 @@ def _use_pacemaker(site: SiteData) -> None:
 
 
 def _use_volume_group(site: SiteData, datastores: dict[str, Any]) -> None:
-    """The first datastore gets the ID 100, which is in the name of the volume group."""
+    """Replace GFS2 with a plain LVM volume group and these datastores.
+
+    The first datastore gets the ID 100, which is part of the volume group's name.
+    """
     del site["cluster"]
     del site["rocci"]
     del site["san"]["filesystem"]
@@ -141,36 +151,40 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
     _use_volume_group(site, datastores)
 
 
-_START = ("deploy", "verify", "boot")
-_DISKS = ("host_power_cut", "persistent_disk", "no_old_data")
-_INTERRUPTIONS = ("retried_migration", "retried_local_migration")
-_END = (*_DISKS, "no_leftovers")
-_LVM_END = (*_DISKS, "restore_volumes", "terminate_undeployed", "no_leftovers")
+_FIRST_STAGES = ("deploy", "verify", "boot")
+_DISK_STAGES = ("host_power_cut", "persistent_disk", "no_old_data")
+_INTERRUPTION_STAGES = ("retried_migration", "retried_local_migration")
+_LAST_STAGES = (*_DISK_STAGES, "no_leftovers")
+_LVM_LAST_STAGES = (*_DISK_STAGES, "restore_volumes", "terminate_undeployed", "no_leftovers")
 VARIANTS = {
     "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),
-    "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", "host_stays_dead", *_END)),
+    "gfs2": Variant(
+        _unchanged, (*_FIRST_STAGES, "occi", "live_migration", "host_stays_dead", *_LAST_STAGES)
+    ),
     "lvm": Variant(
         _use_lvm,
         (
-            *_START,
+            *_FIRST_STAGES,
             "live_migration_is_refused",
             "cold_migration",
-            *_LVM_END,
+            *_LVM_LAST_STAGES,
             "thin_volumes_need_the_guard",
         ),
         images="san_images",
     ),
     "fs_lvm_ssh": Variant(
         _use_fs_lvm_ssh,
-        (*_START, "live_migration", *_INTERRUPTIONS, *_LVM_END),
+        (*_FIRST_STAGES, "live_migration", *_INTERRUPTION_STAGES, *_LVM_LAST_STAGES),
         images="san_images",
     ),
     "heartbeat": Variant(
         _unchanged,
-        (*_START, "occi", "live_migration", "front_end_power_cut", *_END),
+        (*_FIRST_STAGES, "occi", "live_migration", "front_end_power_cut", *_LAST_STAGES),
         native_front_end=False,
     ),
     "pacemaker": Variant(
-        _use_pacemaker, (*_START, "front_end_power_cut", "host_stays_dead"), native_front_end=False
+        _use_pacemaker,
+        (*_FIRST_STAGES, "front_end_power_cut", "host_stays_dead"),
+        native_front_end=False,
     ),
 }

@@ -1,6 +1,6 @@
 """Steps that add the real ARC and Slurm to the site, and run grid jobs through a failover.
 
-Their controller, the workers and the submitter are containers on the lab's service network.
+The Slurm controller, the workers and the submitter are containers on the lab's service network.
 """
 
 from __future__ import annotations
@@ -22,29 +22,30 @@ from tests.containers.runner import environment_of
 from tests.containers.session import Session
 from tests.lab.cloud import network
 from tests.lab.cloud.variants import GATEWAY
-from tests.lab.runs import ROOT, played, until
+from tests.lab.runs import ROOT, play_checked, until
 from tests.lab.services import clients
-from tests.lab.services import nodes as machines
-from tests.lab.services.nodes import FIRST, INVENTORY, SECOND
+from tests.lab.services import nodes as lab_nodes
+from tests.lab.services.nodes import CONTROL1, CONTROL2, INVENTORY
 from tests.opennebula.first_site import FOLDER
 
 CONTROLLER = "control3"
 _HERE = Path(__file__).parent
 _SESSION = Session(os.environ["B2CT_SESSION"])
 #: The URLs of the submitted jobs.
-_JOBS = FOLDER / "jobs"
+_JOBS_FILE = FOLDER / "jobs"
 _ALL_USERS = -2
 _ACTIVE = 3
 
 
 def _play(playbook: Path, hosts: str, *options: str) -> None:
-    with mock.patch.dict(os.environ, environment_of(["debian13"], _SESSION)), machines.online():
+    """Run a playbook on some hosts, with the grid containers and internet access enabled."""
+    with mock.patch.dict(os.environ, environment_of(["debian13"], _SESSION)), lab_nodes.online():
         inventory = f"--inventory={_HERE / 'grid_hosts.yml'}"
-        played(INVENTORY, playbook, inventory, f"--limit={hosts}", *options)
+        play_checked(INVENTORY, playbook, inventory, f"--limit={hosts}", *options)
 
 
 def _share_bridge_with_podman() -> None:
-    """Write the network's file, because Podman's command refuses a subnet that is in use."""
+    """Write Podman's network file directly, as its CLI rejects a subnet that is in use."""
     description = {
         "name": "service",
         "id": secrets.token_hex(32),
@@ -57,17 +58,18 @@ def _share_bridge_with_podman() -> None:
     (_SESSION.folder / "networks/service.json").write_text(json.dumps(description))
 
 
-def _workers() -> list[ElementTree.Element]:
+def _worker_vms() -> list[ElementTree.Element]:
+    """Return the XML of the active VMs that the batch queue owns."""
     pool = clients.call("vmpool.infoextended", _ALL_USERS, -1, -1, _ACTIVE, user="oneadmin")
     return ElementTree.fromstring(pool).findall("VM[UNAME='jobs']")
 
 
 def _boot_worker(name: str) -> None:
-    """Wait until Slurm has asked for this VM, and start it in place of the test double."""
+    """Wait until Slurm has requested this VM, then start it as a container."""
 
     def contexts() -> list[ElementTree.Element]:
         path = f"TEMPLATE/CONTEXT[SET_HOSTNAME='{name}']"
-        return [context for worker in _workers() for context in worker.findall(path)]
+        return [context for worker in _worker_vms() for context in worker.findall(path)]
 
     until(f"Slurm starts {name}", lambda: bool(contexts()), pause_s=5)
     (context,) = contexts()
@@ -77,12 +79,14 @@ def _boot_worker(name: str) -> None:
 
 
 def _submit(script: str) -> None:
+    """Submit a grid job and append its URL to the jobs file."""
     (job,) = Submitter().submit(script)
-    with _JOBS.open("a") as file:
+    with _JOBS_FILE.open("a") as file:
         print(job, file=file)
 
 
 def create_containers() -> None:
+    """Add the grid settings to the site, and create the containers that they need."""
     file = INVENTORY / "site.yml"
     additions = yaml.safe_load((_HERE / "grid.yml").read_text())
     site = merge_hash(yaml.safe_load(file.read_text()), additions)
@@ -98,33 +102,35 @@ def build_worker_image() -> None:
 
 
 def deploy_worker_template() -> None:
-    _play(ROOT / "playbooks/opennebula.yml", f"{FIRST},{SECOND}", "--tags=opennebula_objects")
+    _play(ROOT / "playbooks/opennebula.yml", f"{CONTROL1},{CONTROL2}", "--tags=opennebula_objects")
 
 
 def deploy_compute_element() -> None:
-    _play(ROOT / "playbooks/base.yml", f"{FIRST},{CONTROLLER}", "--tags=tls")
+    _play(ROOT / "playbooks/base.yml", f"{CONTROL1},{CONTROLLER}", "--tags=tls")
     _play(ROOT / "playbooks/batch.yml", CONTROLLER)
-    trust(machines.on(FIRST, "cat /etc/b2ct/tls/ca.pem"))
+    trust(lab_nodes.run_on(CONTROL1, "cat /etc/b2ct/tls/ca.pem"))
 
 
 def start_long_job() -> None:
-    """It prints a line for each of its starts."""
+    """Start a job that logs each of its starts and runs until /srv/batch/end exists."""
     _submit("hostname >>starts; until test -e /srv/batch/end; do sleep 2; done; cat starts")
     _boot_worker("jobs-1")
-    has_started = "find /srv/batch/.grid -name starts"
-    until("it runs", lambda: bool(on(CONTROLLER, has_started)), pause_s=5)
+    find_start_log = "find /srv/batch/.grid -name starts"
+    until("it runs", lambda: bool(on(CONTROLLER, find_start_log)), pause_s=5)
 
 
 def submit_job_without_front_end() -> None:
-    machines.lab().power(FIRST, "off")
+    """Power off the active front-end, and submit a job before its peer takes over."""
+    lab_nodes.current_lab().power(CONTROL1, "off")
     _submit("hostname")
-    assert machines.on(SECOND, "systemctl is-active opennebula || true") == "inactive"
+    assert lab_nodes.run_on(CONTROL2, "systemctl is-active opennebula || true") == "inactive"
 
 
 def both_jobs_finish_once() -> None:
-    long_job, late_job = _JOBS.read_text().split()
+    """The jobs from before and during the outage each run exactly once, on separate workers."""
+    long_job, late_job = _JOBS_FILE.read_text().split()
     _boot_worker("jobs-2")
     assert Submitter().outputs([late_job]) == ["jobs-2"]
-    assert len(_workers()) == 2
+    assert len(_worker_vms()) == 2
     on(CONTROLLER, "touch /srv/batch/end")
     assert Submitter().outputs([long_job]) == ["jobs-1"]

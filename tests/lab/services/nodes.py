@@ -23,30 +23,31 @@ from tests.containers import apt
 from tests.containers.vendor import Vendor
 from tests.lab import real
 from tests.lab.cloud import container, network
-from tests.lab.cloud import nodes as machines
-from tests.lab.runs import ROOT, SITES, StorageLab, told
+from tests.lab.cloud import nodes as cloud_nodes
+from tests.lab.runs import ROOT, SITES, StorageLab, log_progress
 from tests.opennebula import content
 from tests.opennebula.first_site import FOLDER
 from tests.support.doubles.remote_clouds import WIREGUARD_KEYS
 
 SITE = SITES / "ha2all"
 INVENTORY = FOLDER / "lab" / inventory.INVENTORY_FOLDER
-FIRST = "control1"
-SECOND = "control2"
+CONTROL1 = "control1"
+CONTROL2 = "control2"
 HYPERVISOR = "node1"
-#: The roles of OpenNebula do not declare these.
-_WITH_OPENNEBULA = frozenset({"gpg", "ipset", "iptables"})
+#: Debian packages that OpenNebula needs, and that its roles do not declare.
+_OPENNEBULA_PACKAGES = frozenset({"gpg", "ipset", "iptables"})
 _HERE = Path(__file__).parent
 
 
-def lab() -> Lab:
-    found = Lab.at(FOLDER / "lab")
-    assert found is not None
-    return found
+def current_lab() -> Lab:
+    existing = Lab.at(FOLDER / "lab")
+    assert existing is not None
+    return existing
 
 
-def on(node: str, command: str) -> str:
-    return StorageLab(lab()).said(node, command)
+def run_on(node: str, command: str) -> str:
+    """Run a command on a node, assert that it succeeds, and return its output."""
+    return StorageLab(current_lab()).output_of(node, command)
 
 
 def _plan() -> LabPlan:
@@ -54,11 +55,11 @@ def _plan() -> LabPlan:
     return plan_lab(loaded.site, read_settings(loaded.path))
 
 
-def disk() -> image.GuestImage:
-    """Return the lab's image with Debian's packages for the site."""
-    base = image.ensure_guest_image(image.cache_folder(), told)
+def disk_image() -> image.GuestImage:
+    """Return the lab's image extended with the site's Debian packages; build it if missing."""
+    base = image.ensure_guest_image(image.cache_folder(), log_progress)
     by_role = service_packages(read_site(SITE).site, image.RELEASE)
-    packages = sorted(_WITH_OPENNEBULA.union(*by_role.values()) - {"unattended-upgrades"})
+    packages = sorted(_OPENNEBULA_PACKAGES.union(*by_role.values()) - {"unattended-upgrades"})
     script = _HERE / "image.sh"
     digest = hashlib.sha256(f"{packages}{script.read_text()}".encode()).hexdigest()
     folder = Path(f"{base.folder}-{digest[:8]}")
@@ -73,7 +74,7 @@ def disk() -> image.GuestImage:
 
 
 def _disconnect() -> None:
-    """Let no packet leave the session."""
+    """Cut the session off from the outside network."""
     network.ip("route delete default")
     network.ip("address flush dev tap0")
 
@@ -90,28 +91,33 @@ def online() -> Iterator[None]:
 
 
 def create_lab() -> None:
-    created = real.new_lab(SITE, FOLDER / "lab", disk())
+    """Create the lab and its bridges, without starting any node."""
+    created = real.new_lab(SITE, FOLDER / "lab", disk_image())
     running.write_description(created.folder, network.with_taps(created.running))
     _disconnect()
-    network.create(_plan())
-    lab().start_supervisor()
+    network.create_bridges(_plan())
+    current_lab().start_supervisor()
 
 
 def start_hypervisor() -> None:
-    guest = lab().running.guest(HYPERVISOR)
-    container.start(_plan().guests[-1], guest, disk(), lab().running.user, "--device=/dev/net/tun")
-    lab().await_ssh(guest)
+    guest = current_lab().running.guest(HYPERVISOR)
+    container.start(
+        _plan().guests[-1], guest, disk_image(), current_lab().running.user, "--device=/dev/net/tun"
+    )
+    current_lab().await_ssh(guest)
 
 
 def start_front_ends() -> None:
-    whole = lab()
-    guests = tuple(map(whole.running.guest, (FIRST, SECOND)))
-    machines.boot(Lab(whole.folder, dataclasses.replace(whole.running, guests=guests)))
-    for node in (FIRST, SECOND, HYPERVISOR):
-        on(node, " && ".join((*machines.FEWER_PROCESSES, *machines.NO_PUBLIC_CAS)))
+    """Boot both front-ends, and tune all nodes for speed under emulation."""
+    full_lab = current_lab()
+    guests = tuple(map(full_lab.running.guest, (CONTROL1, CONTROL2)))
+    cloud_nodes.boot(Lab(full_lab.folder, dataclasses.replace(full_lab.running, guests=guests)))
+    for node in (CONTROL1, CONTROL2, HYPERVISOR):
+        run_on(node, " && ".join((*cloud_nodes.FEWER_PROCESSES, *cloud_nodes.NO_PUBLIC_CAS)))
 
 
 def start_partner() -> None:
+    """Start the partner site's end of the VPN in a network namespace."""
     echo = ROOT / "roles/vpn/files/echo.sh"
     argv = ["sh", _HERE / "partner.sh", network.SERVICE_BRIDGE, WIREGUARD_KEYS["torino"][1], echo]
     subprocess.run(argv, input=WIREGUARD_KEYS["padova"][0], text=True, check=True)
@@ -119,7 +125,7 @@ def start_partner() -> None:
 
 @contextmanager
 def repository() -> Iterator[None]:
-    """Serve the packages of the test double, and name them in the lab's site."""
+    """Serve the mock OpenNebula packages, and point the lab's site.yml at them."""
     vendor = Vendor("b2ct tests", FOLDER / "vendor", running.HOST)
     packages = vendor.folder / "repo"
     if not packages.exists():
@@ -127,8 +133,8 @@ def repository() -> Iterator[None]:
         debian = packages / "7.4/Debian/12"
         vendor.apt_repository(content.packages("7.4"), "7.4.0", debian, component="opennebula")
         shutil.copy(vendor.folder / vendor.key_file, packages)
-    with real.served(packages, FOLDER) as (url, authorities):
-        # Not the lab's own copy, which lacks the VPN.
+    with real.serve_packages(packages, FOLDER) as (url, authorities):
+        # Start from the original site.yml, as the lab's copy lacks the VPN.
         site = yaml.safe_load((SITE / "site.yml").read_text())
         site["site"]["trust"] = authorities
         site["opennebula"] |= {

@@ -1,4 +1,4 @@
-"""Checks that use each feature from outside, and find the state that the scenario has given it."""
+"""Checks that use each feature as a client, and expect the state that the scenario has set up."""
 
 from __future__ import annotations
 
@@ -16,18 +16,20 @@ from tests.support.waiting import until
 
 #: The report of `b2ct usage` before the backup.
 SAVED_USAGE = FOLDER / "usage.json"
-#: What APEL has got of the guest before the backup.
+#: The guest's APEL record before the backup.
 SAVED_APEL = FOLDER / "apel.json"
 THROUGH_FILTER = f"ONE_XMLRPC=https://{FRONT}/RPC2"
 CURL = ("curl", "--silent", "--noproxy", "*", "--cacert", "ca.pem")
 
 
-def pool(kind: str) -> ElementTree.Element:
+def list_pool(kind: str) -> ElementTree.Element:
+    """Return the XML pool of one kind of OpenNebula object, such as ``vm`` or ``image``."""
     return ElementTree.fromstring(oneadmin(f"one{kind} list --xml"))
 
 
 def vm_ids(condition: str) -> list[str]:
-    return [vm.findtext("ID", "") for vm in pool("vm").findall(f"VM{condition}")]
+    """Return the IDs of the VMs that match an XPath predicate."""
+    return [vm.findtext("ID", "") for vm in list_pool("vm").findall(f"VM{condition}")]
 
 
 def vm_named(name: str) -> Guest:
@@ -36,48 +38,54 @@ def vm_named(name: str) -> Guest:
 
 
 def as_anna(command: str) -> str:
+    """Run an OpenNebula command as the user anna through the API filter; return its output."""
     result = as_user("anna", f"{THROUGH_FILTER} {command}")
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 
 
 def ec2_instance() -> Guest:
+    """Return anna's EC2 instance that is tagged ``suspect``."""
     tagged = ec2("anna").describe_instances(Filters=[{"Name": "tag:Name", "Values": ["suspect"]}])
     (reservation,) = tagged["Reservations"]
     (instance,) = reservation["Instances"]
     return Guest(int(instance["InstanceId"].removeprefix("i-"), 16))
 
 
-def released_nics() -> str:
+def released_nic_set() -> str:
+    """Return node1's nftables set of the NICs that are released from quarantine."""
     return on("node1", "nft list set bridge b2ct_jail free")
 
 
-def usage() -> dict:
+def usage_report() -> dict:
+    """Run the usage collector, and return the JSON report of `b2ct usage`."""
     on("control1", "systemctl start b2ct-usage")
     return json.loads(run("b2ct", "usage", "torino", "--json"))
 
 
 def apel_record() -> dict[str, str]:
+    """Send the APEL records, and return the latest record of the VM se01."""
     name = f"one-{vm_named('se01').id}"
     return [record for record in apel.send() if record["MachineName"] == name][-1]
 
 
 def secrets_reach_the_same_guest() -> None:
+    """The VM se01 has not been recreated, and gets its secret again after it is deleted."""
     guest = vm_named("se01")
-    emptied = guest.ssh("test -e /run/first-boot && rm -f /run/secrets/.ready /run/secrets/*")
-    assert emptied.returncode == 0, emptied.stderr
-    read = "cat /run/secrets/hostkey.pem"
-    until("it has its secret", lambda: guest.ssh(read).stdout == HOST_KEY, pause_s=8)
+    result = guest.ssh("test -e /run/first-boot && rm -f /run/secrets/.ready /run/secrets/*")
+    assert result.returncode == 0, result.stderr
+    read_secret = "cat /run/secrets/hostkey.pem"
+    until("it has its secret", lambda: guest.ssh(read_secret).stdout == HOST_KEY, pause_s=8)
 
 
 def quarantine_remembers() -> None:
-    """No scan passes any more, so only the stored result keeps the guest released."""
+    """Each VM keeps its quarantine state; scans now fail, so this relies on stored results."""
     guest = vm_named("se01")
     suspect = ec2_instance()
     assert guest.is_free()
-    assert f"one-{guest.id}-0" in released_nics()
+    assert f"one-{guest.id}-0" in released_nic_set()
     assert not suspect.is_free()
-    assert f"one-{suspect.id}-0" not in released_nics()
+    assert f"one-{suspect.id}-0" not in released_nic_set()
 
 
 def ec2_has_the_key_pair() -> None:
@@ -85,13 +93,15 @@ def ec2_has_the_key_pair() -> None:
 
 
 def partner_reaches_the_guest() -> None:
+    """The partner site reaches the SSH port of the VM se01 over the VPN."""
     scan = ("podman", "exec", "organisation", "ssh-keyscan", "-T", "20", "-t", "ed25519")
     address = vm_named("se01").address
     until("the tunnel works", lambda: "ssh-ed25519" in attempt(*scan, address).stdout, pause_s=5)
 
 
 def appliances_are_served() -> None:
-    appliances = pool("marketapp").findall("MARKETPLACEAPP[UNAME='anna']")
+    """The marketplace serves each of anna's appliances with the right checksum."""
+    appliances = list_pool("marketapp").findall("MARKETPLACEAPP[UNAME='anna']")
     assert "analysis" in [appliance.findtext("NAME") for appliance in appliances]
     for appliance in appliances:
         retries = ("--fail", "--retry", "8", "--retry-all-errors")
@@ -101,7 +111,8 @@ def appliances_are_served() -> None:
 
 
 def endorsed_image_is_the_signed_one() -> None:
-    source = pool("image").findtext("IMAGE[NAME='endorsed']/SOURCE")
+    """The endorsed image has a checksum from the latest signed list."""
+    source = list_pool("image").findtext("IMAGE[NAME='endorsed']/SOURCE")
     digest = on("control1", f"sha256sum {source}").split()[0]
     assert digest in max((FOLDER / "images").glob("SHA256SUMS-*")).read_text()
 
@@ -117,35 +128,37 @@ def ldap_and_x509_users_log_in() -> None:
 
 
 def bans_hold() -> None:
-    assert pool("user").findtext("USER[NAME='eve']/ENABLED") == "0"
+    """The banned OpenNebula user is still disabled, and banned grid users are rejected."""
+    assert list_pool("user").findtext("USER[NAME='eve']/ENABLED") == "0"
     statuses = {name: Submitter(sub=name).status() for name in ("pilot", "mallory", "trudy")}
     assert statuses == {"pilot": "200", "mallory": "403", "trudy": "403"}
 
 
 def banned_publisher_stays_withdrawn() -> None:
-    """Only the database has this ban."""
+    """A banned user's appliance is not served; only the database records this ban."""
     users = json.loads(run("b2ct", "user", "list", "torino", "--json"))["users"]
     assert [user["state"] for user in users if user["name"] == "alan"] == ["banned"]
-    url = pool("marketapp").findtext("*[UNAME='alan']/SOURCE", "")
+    url = list_pool("marketapp").findtext("*[UNAME='alan']/SOURCE", "")
     assert run(*CURL, "--output", "download", "--write-out", "%{http_code}", url) == "404"
 
 
 def home_is_closed_to_grid_jobs() -> None:
-    read = "cat /srv/batch/phys/thesis"
-    assert on("control1", f"runuser -u nobody {read}") == "draft\n"
+    """A user's file keeps its content and owner, and the grid account cannot read it."""
+    read_file = "cat /srv/batch/phys/thesis"
+    assert on("control1", f"runuser -u nobody {read_file}") == "draft\n"
     assert on("control1", "stat --format=%U /srv/batch/phys/thesis") == "phys\n"
-    assert "Permission denied" in on("control1", f"! runuser -u grid-belle {read} 2>&1")
+    assert "Permission denied" in on("control1", f"! runuser -u grid-belle {read_file} 2>&1")
 
 
 def costs_and_remote_hours_are_kept() -> None:
     saved = json.loads(SAVED_USAGE.read_text())
-    current = usage()
+    current = usage_report()
     assert Decimal(current["total"]["cost"]) >= Decimal(saved["total"]["cost"]) > 0
     assert current["abroad"][0]["wall_hours"] >= saved["abroad"][0]["wall_hours"] > 0
 
 
 def apel_gets_the_same_vm() -> None:
-    """With another UUID, APEL would count its time twice."""
+    """The VM keeps its UUID in APEL records; otherwise APEL would count its time twice."""
     saved = json.loads(SAVED_APEL.read_text())
     current = apel_record()
     assert current["VMUUID"] == saved["VMUUID"]
@@ -153,27 +166,30 @@ def apel_gets_the_same_vm() -> None:
 
 
 def occi_lists_a_template() -> None:
-    template_id = pool("template").findtext("*[NAME='tenant']/ID")
+    template_id = list_pool("template").findtext("*[NAME='tenant']/ID")
     request = ("--user", "tenant:password-of-tenant", "--header", "Accept: text/plain")
     assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONT}:11443/-/")
 
 
 def idle_sees_the_vms() -> None:
+    """The report of `b2ct idle` counts at least anna's VMs as running."""
     on("control1", "systemctl start b2ct-idle")
     report = json.loads(run("b2ct", "idle", "torino", "--json"))
     assert report["running"] >= len(vm_ids("[UNAME='anna']")) > 0
 
 
 def cluster_has_three_votes() -> None:
+    """Both members see three votes, and node1's fence device was monitored but never fired."""
     for member in ("node1", "node2"):
         assert "Total votes: 3" in " ".join(on(member, "corosync-quorumtool -s").split())
-    # It would fence node1, and has never restarted.
+    # node2 is the node that would fence node1, and it has never rebooted, so its log is complete.
     fence_calls = on("node2", "cat /run/fence_test.told").split()
     assert "action=monitor" in fence_calls
     assert not {"action=off", "action=reboot"}.intersection(fence_calls)
 
 
 def cache_and_monitoring_answer() -> None:
+    """Squid, the status page and NRPE all respond."""
     fetch = f"curl -sS --noproxy '' --proxy {FRONT}:3128 http://iam.scenario.example.org/bans.txt"
     assert "trudy" in on("organisation", fetch)
     assert "node2" in run(*CURL, f"https://{FRONT}:8443/")

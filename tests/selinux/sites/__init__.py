@@ -11,7 +11,7 @@ import yaml
 from b2ct.collection.stages import STAGES
 from b2ct.lab import inventory
 from b2ct.lab.lab import Lab
-from tests.lab.runs import ROOT, b2ct, told
+from tests.lab.runs import ROOT, b2ct, log_progress
 
 FOLDER = Path(__file__).parent
 _LIMIT_S = 1800
@@ -42,7 +42,9 @@ def _use_single(lab: Lab) -> None:
     if "virt_supplementary" in output(lab, "server", "semodule --list"):
         output(lab, "server", "sh -eu", (FOLDER / "single/domain.sh").read_text())
     else:
-        told("single: no domain is started: the policy lacks EL 10's module virt_supplementary")
+        log_progress(
+            "single: no domain is started: the policy lacks EL 10's module virt_supplementary"
+        )
 
 
 def _settle_pair(lab: Lab) -> None:

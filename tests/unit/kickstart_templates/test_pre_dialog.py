@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.el.cases import ANSWERS, STRANGER
+from tests.el.cases import INSTALLER_ANSWERS, UNKNOWN_SERVER_IP
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.cases import rendered_kickstart
 from tests.support.installers.dialog import (
@@ -290,11 +290,11 @@ def test_the_answers_of_make_el_test_fit_the_prompts(fake_server, site_ks):
     fake_server.console("ttyS1")
     console = fake_server.console("ttyS0").expect
     fake_server.start(script(site_ks, "%pre"))
-    for prompt, answer in ANSWERS:
+    for prompt, answer in INSTALLER_ANSWERS:
         console.expect(prompt)
         console.send(f"{answer}\n")
     assert fake_server.finish() == 0, fake_server.log()
-    assert f"--ip={STRANGER} " in fake_server.written("network.ks")
+    assert f"--ip={UNKNOWN_SERVER_IP} " in fake_server.written("network.ks")
     assert fake_server.written("node") == "stranger\n"
 
 

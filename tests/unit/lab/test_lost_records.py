@@ -3,11 +3,11 @@
 from pathlib import Path
 from unittest.mock import Mock
 
-from tests.lab.sans import Writer, lost
+from tests.lab.sans import Writer, lost_records
 
 
 def test_a_torn_record_is_lost_but_does_not_hide_the_next(tmp_path: Path) -> None:
     acknowledged = tmp_path / "acknowledged"
     acknowledged.write_text("7\n8\n")
     writers = {name: Writer(name, Mock(), acknowledged) for name in ("node1", "node2")}
-    assert lost(["node2 7", "nodenode1 7", "node2 8node1 8"], writers) == [("node2", 8)]
+    assert lost_records(["node2 7", "nodenode1 7", "node2 8node1 8"], writers) == [("node2", 8)]

@@ -29,9 +29,9 @@ from iso_builder.progress import silent
 from tests.el import __main__ as el_test
 from tests.el import cases
 from tests.el.__main__ import command, deploy_and_verify
-from tests.el.medium import demand_packages, read_authority, read_product, verify_iso
-from tests.el.site import EXAMPLE, NODES, derive, password_file, write_site
-from tests.el.vms import Server, last_line
+from tests.el.medium import check_mirror, read_mirror_ca, read_product, verify_iso
+from tests.el.site import EXAMPLE, NODES, adapt_example_site, password_file, write_site
+from tests.el.vms import ServerVm, last_line
 from tests.support.doubles.web_server import serve
 from tests.support.installers.worker_kickstart import KEY
 from tests.support.media import fattools
@@ -70,7 +70,9 @@ def entries(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
 def test_little_of_the_example_is_changed() -> None:
     """tests/el/README.md lists exactly these."""
     example = yaml.safe_load(EXAMPLE.read_text())
-    site = derive(example, ReleaseId.ALMALINUX_9, "ssh-ed25519 AAAA", "time.example.org", "")
+    site = adapt_example_site(
+        example, ReleaseId.ALMALINUX_9, "ssh-ed25519 AAAA", "time.example.org", ""
+    )
     changed = {place for place, _ in set(entries(example)) ^ set(entries(site))}
     assert changed == {
         "nodes.node1.kernel_arguments",
@@ -98,7 +100,7 @@ def test_ssh_finds_the_machines_by_the_site_s_names(tmp_path: Path) -> None:
 
 def test_machines_have_the_disks_that_the_site_s_rules_look_for(tmp_path: Path) -> None:
     site = load_site(written(tmp_path / "site"))
-    control, node = (Server(site.resolved[name], tmp_path, PORTS[name]) for name in NODES)
+    control, node = (ServerVm(site.resolved[name], tmp_path, PORTS[name]) for name in NODES)
     control.make_disk()
     assert control.disk.stat().st_size == 480 * 10**9
     assert control.disk.stat().st_blocks == 0
@@ -142,11 +144,11 @@ def test_the_media_of_a_case(
     site_file = write_site(tmp_path / "site", ReleaseId.ALMALINUX_9, {node: 1},
                            time_server="192.0.2.1", mirror="", disks=case.disks)  # fmt: skip
     base = verify_iso(iso, read_product(iso), digest(iso), silent)
-    run = cases.Run(load_site(site_file), NoHashes(), base, tmp_path)
-    server = Server(run.site.resolved[node], tmp_path, 1, firmware)
+    run = cases.InstallContext(load_site(site_file), NoHashes(), base, tmp_path)
+    server = ServerVm(run.site.resolved[node], tmp_path, 1, firmware)
     specs = []
-    monkeypatch.setattr(cases, "install", lambda _, spec, *__: specs.append(spec))
-    monkeypatch.setattr(cases, "demand_result", lambda *_: None)
+    monkeypatch.setattr(cases, "run_installer", lambda _, spec, *__: specs.append(spec))
+    monkeypatch.setattr(cases, "assert_recorded_state", lambda *_: None)
     monkeypatch.setattr(cvmfs.Client, "get_small_file", lambda *_: KEY)
     monkeypatch.setattr(cvmfs, "extract_key", lambda key, *_, **__: key)
     (installed,) = case.install(run, [server])
@@ -234,10 +236,10 @@ def test_a_mirror_with_a_private_ca(tmp_path: Path) -> None:
     with serve(context) as server:
         server.put("/BaseOS/x86_64/os/.treeinfo", b"[general]\n")
         with pytest.raises(B2ctError, match="do not answer"):
-            demand_packages(product, server.url)
-        demand_packages(product, server.url, str(file))
+            check_mirror(product, server.url)
+        check_mirror(product, server.url, str(file))
     site_file = write_site(tmp_path / "site", product.release.id, PORTS, time_server="192.0.2.1",
-                           mirror="", authority=read_authority(str(file)))  # fmt: skip
+                           mirror="", authority=read_mirror_ca(str(file)))  # fmt: skip
     assert load_site(site_file).site.trust == (file.read_text(),)
     for wrong in (tmp_path / "none.pem", site_file):
         assert "is not a readable certificate" in refused(ISO="x.iso", MIRROR_CA=wrong)
@@ -261,9 +263,9 @@ def test_what_this_machine_cannot_end_is_not_begun(
     ):
         iso = cached_base(style)
         monkeypatch.setattr(el_test, "FREE_MIB", limits[0])
-        monkeypatch.setattr(el_test, "ROOM", limits[1])
+        monkeypatch.setattr(el_test, "REQUIRED_DISK_BYTES", limits[1])
         with pytest.raises(B2ctError) as refusal:
-            el_test.demand_host(read_product(iso), iso)
+            el_test.check_host_requirements(read_product(iso), iso)
         assert told in refusal.value.message
 
 

@@ -17,7 +17,7 @@ from tests.containers.grid import Submitter, trust
 from tests.occi.system import add_rocci
 from tests.opennebula import first_site, reader, small_guest
 from tests.opennebula.all_features import features, settings
-from tests.opennebula.all_features.features import as_anna, pool, vm_ids, vm_named
+from tests.opennebula.all_features.features import as_anna, list_pool, vm_ids, vm_named
 from tests.opennebula.cloud_user import EC2_SECRET, Guest, ec2
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, edit_site, on, oneadmin, run
 from tests.opennebula.reader import enter
@@ -64,7 +64,7 @@ def await_no_vm_of(user: str) -> None:
 def await_ready(kind: str, name: str) -> None:
     """Wait until an image or marketplace appliance is in the state READY."""
     state = f"*[NAME='{name}']/STATE"
-    until(f"{name} is ready", lambda: pool(kind).findtext(state) == "1", pause_s=5)
+    until(f"{name} is ready", lambda: list_pool(kind).findtext(state) == "1", pause_s=5)
 
 
 def publish_appliance(name: str) -> None:
@@ -164,7 +164,7 @@ def write_to_home() -> None:
 
 
 def endorse_appliance() -> None:
-    appliance_id = pool("marketapp").findtext("*[NAME='analysis']/ID")
+    appliance_id = list_pool("marketapp").findtext("*[NAME='analysis']/ID")
     enter(f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed")
     run("podman", "cp", "images", "organisation:/srv/iam/")
 
@@ -194,7 +194,7 @@ def end_remote_worker() -> None:
     """Wait until the remote worker's hours are accounted, then cancel its job to remove it."""
 
     def has_hours() -> bool:
-        return any(month["wall_hours"] for month in features.usage()["abroad"])
+        return any(month["wall_hours"] for month in features.usage_report()["abroad"])
 
     until("its hours are counted", has_hours, pause_s=20)
     cancel_jobs("rented")
@@ -216,7 +216,7 @@ def update_while_the_partner_is_down() -> None:
 
 def update_has_kept_vms_and_jobs() -> None:
     """Check that the update upgraded packages, moved se01 to node2, and kept VMs and jobs."""
-    running = pool("vm").findall("VM[LCM_STATE='3']")
+    running = list_pool("vm").findall("VM[LCM_STATE='3']")
     assert sorted(vm.findtext("UNAME") for vm in running) == ["anna", "anna", "jobs"]
     assert vm_named("se01").shown("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
     for node in ("node1", "control1"):
@@ -242,7 +242,7 @@ def ban_a_publisher() -> None:
 def back_up() -> None:
     """Back up the site, and save its usage and APEL records for the checks after the restore."""
     running_vm_of("jobs")
-    features.SAVED_USAGE.write_text(json.dumps(features.usage()))
+    features.SAVED_USAGE.write_text(json.dumps(features.usage_report()))
     features.SAVED_APEL.write_text(json.dumps(features.apel_record()))
     enter("b2ct backup torino --init")
 
@@ -283,7 +283,7 @@ def quarantine_releases_scanned_vm() -> None:
     suspect = features.ec2_instance()
     # Restart the service to reset its back-off after the failed scans.
     on("control1", f"touch /run/scanned-{suspect.id}; systemctl restart b2ct-jail")
-    until("it is released", lambda: f"one-{suspect.id}-0" in features.released_nics(), pause_s=5)
+    until("it is released", lambda: f"one-{suspect.id}-0" in features.released_nic_set(), pause_s=5)
 
 
 def stop_queue_and_cluster() -> None:
@@ -328,7 +328,7 @@ def features_are_gone() -> None:
     assert not feature_traces(), "\n".join(feature_traces())
     assert on("control1", "find /srv/batch /var/lib/one/marketplace -type f") == ""
     kinds = ("market", "marketapp", "user", "template", "vnet", "datastore", "backupjob")
-    names = {name.text for kind in kinds for name in pool(kind).findall("*/NAME")}
+    names = {name.text for kind in kinds for name in list_pool(kind).findall("*/NAME")}
     removed = {"community", "analysis", "emmy", "jobs", "tenant", "batch", "backups", "nightly"}
     assert not names & removed
 

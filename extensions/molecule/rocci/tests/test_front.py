@@ -14,7 +14,7 @@ import testinfra
 from testinfra.host import Host
 
 from tests.containers.places import SCENARIOS
-from tests.occi.cloud import Cloud, request_of_the_how_to
+from tests.occi.cloud import OcciCloud, documented_request
 from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "rocci"
@@ -37,9 +37,9 @@ def host(node: str) -> Host:
 
 
 @pytest.fixture(scope="module")
-def cloud(node: str) -> Cloud:
+def cloud(node: str) -> OcciCloud:
     """Return a client of the node's oned, in which the user alice has been created."""
-    cloud = Cloud(f"http://{NODES[node]}:2633/RPC2", "oneadmin:opennebula")
+    cloud = OcciCloud(f"http://{NODES[node]}:2633/RPC2", "oneadmin:opennebula")
     cloud.call("user.allocate", "alice", "secret", "", [1])
     return cloud
 
@@ -67,7 +67,7 @@ def check_removal_afterwards() -> Iterator[None]:
 
 
 @pytest.fixture
-def occi_request(node: str, cloud: Cloud) -> OcciRequest:
+def occi_request(node: str, cloud: OcciCloud) -> OcciRequest:
     """Return a function that sends an OCCI request with curl and returns (status, body)."""
 
     def send(
@@ -207,7 +207,7 @@ def test_requests_beyond_rate_limit_get_429(occi_request: OcciRequest) -> None:
 if {"B2CT_TEST_ROCCI", "B2CT_TEST_ROCCI_SOURCES"} <= set(os.environ):
 
     def test_real_rocci_server_creates_stops_and_deletes_vm(
-        occi_request: OcciRequest, host: Host, node: str, cloud: Cloud
+        occi_request: OcciRequest, host: Host, node: str, cloud: OcciCloud
     ) -> None:
         library = max(Path(os.environ["B2CT_TEST_ROCCI_SOURCES"]).glob("ruby*"))
         subprocess.run(["podman", "cp", f"{library}/.", f"{node}:/usr/lib/one/ruby"], check=True)
@@ -221,7 +221,7 @@ if {"B2CT_TEST_ROCCI", "B2CT_TEST_ROCCI_SOURCES"} <= set(os.environ):
                 "--header", f"Content-Type: {content_type}", "--data", body, path=path
             )
 
-        status, text = post("text/plain; charset=utf-8", request_of_the_how_to(cloud), "/compute/")
+        status, text = post("text/plain; charset=utf-8", documented_request(cloud), "/compute/")
         assert status == "201", text
         vm_path = json.loads(text)[0].partition(":11443")[2]
         until(
