@@ -183,7 +183,9 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
         folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
         for file in folder.glob("host_vars/*.yml"):
             text = file.read_text().replace("/7.0/", f"/{OPENNEBULA_VERSION}/")
-            file.write_text(_LOOKUP.sub(lambda match: which.answer(match[1]).strip(), text))
+            file.write_text(
+                _LOOKUP.sub(lambda match: which.repository_setting(match[1]).strip(), text)
+            )
         with (folder / "group_vars/all.yml").open("a") as variables:
             variables.write("vault_opennebula_user_passwords: {ada: correct-horse-battery}\n")
         _set_hypervisors(
@@ -292,7 +294,7 @@ def main() -> None:
     parser.add_argument("--hypervisors", type=int, nargs="*", default=[5, 50])
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
-    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.told()}\n")
+    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.report_header()}\n")
     if options.against:
         print(*comparison_table(options.against), "", sep="\n", flush=True)
     for line in scaling_table(options.hypervisors) if options.hypervisors else ():

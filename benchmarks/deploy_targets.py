@@ -199,7 +199,10 @@ def main() -> int:
     options = parser.parse_args()
     rows = options.row or list(ROWS)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
-    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.told()}\n", flush=True)
+    print(
+        f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.report_header()}\n",
+        flush=True,
+    )
     costs = measure(rows, options.against, options.hypervisors, options.rounds)
     return int(not report(rows, costs))
 

@@ -21,7 +21,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from b2ct.load import load_site
 from b2ct.node.vms import ACTIVE, PENDING, RUNNING
-from tests.opennebula.alone import RealCloud, isolate, settings_of
+from tests.opennebula.alone import RealCloud, isolate, vm_start_settings
 from tests.support.waiting import until
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories/example"
@@ -35,7 +35,7 @@ IMAGE_MB = 32
 @contextmanager
 def temporary_cloud(*, tuned: bool) -> Iterator[RealCloud]:
     """Yield a real oned with b2ct's settings if ``tuned``, or else OpenNebula's defaults."""
-    settings = settings_of(load_site(EXAMPLE)) if tuned else {}
+    settings = vm_start_settings(load_site(EXAMPLE)) if tuned else {}
     with tempfile.TemporaryDirectory() as folder, RealCloud(Path(folder), settings) as cloud:
         yield cloud
 
@@ -103,11 +103,11 @@ def cache_table(_count: int) -> Iterator[str]:
                 cloud.install_cache(percent)
             image = cloud.add_image("os", IMAGE_MB)
             template = cloud.template(SMALL_VM | {"DISK": {"IMAGE_ID": image}})
-            sent_before = cloud.sent()
+            sent_before = cloud.bytes_sent()
             for _ in range(20):
                 cloud.oned.call("one.template.instantiate", template, "", False, "", False)
             seconds = until("all run", lambda cloud=cloud: len(cloud.running()) == 20, pause_s=1)
-            images_sent = (cloud.sent() - sent_before) / (IMAGE_MB << 20)
+            images_sent = (cloud.bytes_sent() - sent_before) / (IMAGE_MB << 20)
         yield f"| {title} | {images_sent:.2f} | {seconds:.0f} | {target} |"
 
 

@@ -35,7 +35,7 @@ from tests.boot.ssh import Ssh
 from tests.lab.runs import with_vault
 from tests.opennebula import driver_timeout, which
 from tests.opennebula.build import SERVER, VENDOR, build
-from tests.opennebula.worker import Cloud, lives_and_goes
+from tests.opennebula.worker import WorkerSite, check_worker_lifecycle
 from tests.support import ordinary
 from tests.support.installers.image_install import IMAGE_STORE, has_debian_boot_entry, site_text
 from tests.support.installers.vm_install import check_installed
@@ -510,5 +510,5 @@ def run_worker_job(admin: Admin) -> dict[str, float]:
     """Run a worker's job on the hypervisor with KVM; return the seconds that each step took."""
     run = partial(as_root, admin)
     run("node1", "nft insert rule inet b2ct input tcp dport 8000 accept")
-    cloud = Cloud(run, "node1", server="node1", domain="lab.example.org", proxy="10.0.2.21")
-    return lives_and_goes(cloud, "small:a-third-one")
+    cloud = WorkerSite(run, "node1", server="node1", domain="lab.example.org", proxy="10.0.2.21")
+    return check_worker_lifecycle(cloud, "small:a-third-one")

@@ -52,7 +52,7 @@ def _debian_dependencies(site: Site, *packages: str) -> set[str]:
     """Return the Debian packages that these OpenNebula packages depend on."""
     folder = which.folder()
     index_url = (
-        f"{folder.as_uri() if folder else which.answer('address')}/{site.opennebula.version}"
+        f"{folder.as_uri() if folder else which.repository_setting('address')}/{site.opennebula.version}"
         f"/Debian/{RELEASE.major}/dists/stable/opennebula/binary-amd64/Packages"
     )
     with urllib.request.urlopen(index_url, timeout=60) as response:
@@ -153,7 +153,7 @@ def add_repositories(
     host_cas = sorted(Path("/usr/local/share/ca-certificates").rglob("*.crt"))
     site["site"]["trust"] = [*authorities, *map(Path.read_text, host_cas)]
     site["backup"] = {"repository": str(backups)}
-    key_url = f"{packages_url}/repo2.key" if authorities else which.answer("key")
+    key_url = f"{packages_url}/repo2.key" if authorities else which.repository_setting("key")
     site["opennebula"] |= {
         "repository": packages_url,
         "gpg_key": key_url,
@@ -170,7 +170,7 @@ def repository(folder: Path) -> Iterator[tuple[str, list[str]]]:
     """
     packages = which.folder()
     if packages is None:
-        yield which.answer("address"), []
+        yield which.repository_setting("address"), []
         return
     with serve_packages(packages, folder) as url_and_cas:
         yield url_and_cas

@@ -38,7 +38,7 @@ from tests.opennebula import which
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.xdist_group("lab-ha-opennebula"),
-    pytest.mark.skipif(not which.is_real(), reason=f"{which.VARIABLE} is not set"),
+    pytest.mark.skipif(not which.is_real(), reason=f"{which.REPO_ENV_VAR} is not set"),
 ]
 
 ENGINE = os.environ.get("B2CT_TEST_ENGINE") or "heartbeat"

@@ -1,7 +1,7 @@
 """The real oned with MariaDB and dummy hosts, without packages or containers.
 
-``ONE_LOCATION`` names a self-contained OpenNebula 7, as its ``install.sh -d`` makes it. The caller
-is root, and has namespaces of its own: see :func:`isolate`.
+``ONE_LOCATION`` names a self-contained OpenNebula 7, as installed by its ``install.sh -d``. The
+caller must be root and run in separate namespaces: see :func:`isolate`.
 """
 
 from __future__ import annotations
@@ -30,20 +30,21 @@ from tests.support.doubles.ssh_vms import find_or_unpack_sshd, passwd_with_sshd_
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.waiting import until
 
-#: The ssh server, which is fetched while there is a network. It is set only in the namespaces.
-_SSHD = "B2CT_TEST_ISOLATED_SSHD"
-_OWN_PROCESSES = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
-_BASE = {
+#: Holds the path of the ssh server, which is downloaded before the network is isolated. The
+#: variable is set only inside the namespaces.
+_SSHD_ENV_VAR = "B2CT_TEST_ISOLATED_SSHD"
+_IN_PID_NAMESPACE = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
+_ONED_CONF = {
     "HOSTNAME": "front",
     "DB": {"BACKEND": "mysql", "SERVER": "127.0.0.1", "PORT": 3306, "USER": "one", "PASSWD": "one",
            "DB_NAME": "opennebula", "CONNECTIONS": 25, "COMPARE_BINARY": "no"},
     "VM_MAD": {"NAME": "dummy", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"},
 }  # fmt: skip
-_MONITOR = {
+_MONITORD_CONF = {
     "IM_MAD": {"NAME": "dummy", "EXECUTABLE": "one_im_sh", "ARGUMENTS": "-r 3 -t 15 -w 90 dummy",
                "THREADS": 0},
 }  # fmt: skip
-_HYPERVISOR = """
+_HYPERVISOR_SCRIPT = """
 set -e
 hostname {name}
 mount -t tmpfs -o size={megabytes}m none {datastores}
@@ -58,28 +59,28 @@ def sh(script: str) -> str:
 
 
 def isolate() -> None:
-    """Run this program again with its own processes, mounts, network and host name."""
+    """Re-execute this program in new PID, mount, network and UTS namespaces."""
     if "ONE_LOCATION" not in os.environ or os.getuid():
         raise SystemExit("run it as root, and set ONE_LOCATION: see tests/opennebula/README.md")
-    if _SSHD not in os.environ:
+    if _SSHD_ENV_VAR not in os.environ:
         folder = Path(__file__).parents[2] / "build/sshd"
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        os.environ[_SSHD] = str(find_or_unpack_sshd(folder))
-        argv = [*_OWN_PROCESSES, "--net", "--uts", *sys.orig_argv]
+        os.environ[_SSHD_ENV_VAR] = str(find_or_unpack_sshd(folder))
+        argv = [*_IN_PID_NAMESPACE, "--net", "--uts", *sys.orig_argv]
         os.execvp(argv[0], argv)
-    hosts = "".join(f"10.9.0.{n + 1} node{n}\n" for n in range(1, 10))
+    etc_hosts_lines = "".join(f"10.9.0.{n + 1} node{n}\n" for n in range(1, 10))
     sh(
         "hostname front; ip link set lo up; mount -t tmpfs none /run\n"
         "ip link add front type bridge; ip link set front up\n"
         "ip address add 10.9.0.1/24 dev front\n"
-        f"echo '127.0.0.1 localhost\n10.9.0.1 front\n{hosts}' > /run/hosts\n"
+        f"echo '127.0.0.1 localhost\n10.9.0.1 front\n{etc_hosts_lines}' > /run/hosts\n"
         "mount --bind /run/hosts /etc/hosts; mount -t tmpfs none /etc/ssh"
     )
 
 
-def settings_of(site: Site) -> dict[str, Mapping[str, object]]:
-    """Return what b2ct sets for starts, by file."""
+def vm_start_settings(site: Site) -> dict[str, Mapping[str, object]]:
+    """Return the settings that b2ct applies to VM starts, by configuration file."""
     return {
         "oned.conf": with_restrictions(site, starts.with_scheduler_settings(site, {})),
         site.opennebula.line.scheduler_file: starts.scheduler_limits(site),
@@ -87,93 +88,96 @@ def settings_of(site: Site) -> dict[str, Mapping[str, object]]:
 
 
 class RealCloud(contextlib.ExitStack):
-    """A new OpenNebula in a folder; use it in a ``with``."""
+    """A fresh OpenNebula installation in a folder; use it as a context manager."""
 
     def __init__(self, folder: Path, settings: Mapping[str, Mapping[str, object]]) -> None:
         super().__init__()
         self.folder = folder
-        self.one = folder / "one"
+        self.one_location = folder / "one"
         source = Path(os.environ["ONE_LOCATION"])
         for name in ("etc", "var"):
-            shutil.copytree(source / name, self.one / name, symlinks=True)
+            shutil.copytree(source / name, self.one_location / name, symlinks=True)
         for name in ("bin", "lib", "share"):
-            (self.one / name).symlink_to(source / name)
-        # Unlike real probes, these ask oned for each machine of the cloud, every five seconds.
-        for probe in self.one.glob("var/remotes/im/dummy-probes.d/vm/*/*.rb"):
+            (self.one_location / name).symlink_to(source / name)
+        # Unlike real probes, the dummy ones query oned for every VM, every five seconds.
+        for probe in self.one_location.glob("var/remotes/im/dummy-probes.d/vm/*/*.rb"):
             probe.unlink()
-        files = [("oned.conf", _BASE), ("monitord.conf", _MONITOR), *settings.items()]
+        files = [("oned.conf", _ONED_CONF), ("monitord.conf", _MONITORD_CONF), *settings.items()]
         for name, values in files:
-            file = self.one / "etc" / name
+            file = self.one_location / "etc" / name
             file.write_text(merge_settings(file.read_text(), values, frozenset({"DB"})))
         self.login = folder / "one_auth"
         self.login.write_text("oneadmin:a-long-password\n")
         self.oned = Client(auth_file=str(self.login), timeout=120)
-        self.datastores = self.one / "var/datastores"
+        self.datastores = self.one_location / "var/datastores"
 
     def spawn(self, name: str, *argv: str | Path) -> subprocess.Popen[bytes]:
-        """Start a program, which ends with the cloud, and all its children with it."""
-        variables = {
-            "ONE_LOCATION": str(self.one),
+        """Start a program that is killed, with all its children, when the cloud stops."""
+        environment = {
+            "ONE_LOCATION": str(self.one_location),
             "ONE_AUTH": str(self.login),
-            "RUBYLIB": str(self.one / "lib/ruby"),
+            "RUBYLIB": str(self.one_location / "lib/ruby"),
             "SSH_AUTH_SOCK": "",
         }
         with (self.folder / f"{name}.log").open("w") as log:
             process = subprocess.Popen(
-                [*_OWN_PROCESSES, *argv], env=os.environ | variables, stdout=log, stderr=log
+                [*_IN_PID_NAMESPACE, *argv], env=os.environ | environment, stdout=log, stderr=log
             )
         self.callback(process.wait)
         self.callback(process.kill)
         return process
 
     def _start_mariadb(self) -> None:
-        data = self.folder / "database"
-        own = ("--no-defaults", "--user=root", f"--datadir={data}")
-        subprocess.run(["mariadb-install-db", *own], check=True, capture_output=True)
+        data_dir = self.folder / "database"
+        common_options = ("--no-defaults", "--user=root", f"--datadir={data_dir}")
+        subprocess.run(["mariadb-install-db", *common_options], check=True, capture_output=True)
         self.spawn(
-            "mariadb", "mariadbd", *own, f"--socket={data}/socket", "--skip-grant-tables",
+            "mariadb", "mariadbd", *common_options, (
+f"--socket={data_dir}/socket"
+), "--skip-grant-tables",
             "--bind-address=127.0.0.1", "--transaction-isolation=READ-COMMITTED",
             "--character-set-server=utf8mb4",
         )  # fmt: skip
-        until("MariaDB runs", (data / "socket").exists)
+        until("MariaDB runs", (data_dir / "socket").exists)
 
     def start(
         self, hosts: int, *, copies: bool = False, mariadb: bool = True, **attributes: object
     ) -> None:
-        """Start oned, with hosts that have these attributes.
+        """Start oned, and add ``hosts`` dummy hosts with the given attributes.
 
         :param copies: images are really copied: see :meth:`add_disks`.
         :param mariadb: false if the settings have chosen SQLite.
         """
         if mariadb:
             self._start_mariadb()
-        oned = self.spawn("oned", self.one / "bin/oned", "-f")
-        until("oned answers", lambda: oned.poll() is not None or self._answers(), pause_s=1)
-        assert oned.poll() is None, (self.one / "var/oned.log").read_text()[-2000:]
+        oned = self.spawn("oned", self.one_location / "bin/oned", "-f")
+        until("oned answers", lambda: oned.poll() is not None or self._oned_responds(), pause_s=1)
+        assert oned.poll() is None, (self.one_location / "var/oned.log").read_text()[-2000:]
         if not copies:
             self.oned.call("one.datastore.update", 0, "TM_MAD=dummy", 1)
-        for number in range(hosts):
-            self.oned.call("one.host.allocate", f"node{number + 1}", "dummy", "dummy", -1)
+        for host_id in range(hosts):
+            self.oned.call("one.host.allocate", f"node{host_id + 1}", "dummy", "dummy", -1)
             if attributes:
-                self.oned.call("one.host.update", number, compose(normalised(attributes)), 1)
+                self.oned.call("one.host.update", host_id, compose(normalised(attributes)), 1)
         until("all is monitored", lambda: self._is_monitored(0 if not copies else 1), pause_s=1)
 
-    def _answers(self) -> bool:
+    def _oned_responds(self) -> bool:
         try:
             return bool(self.oned.call("one.system.version"))
         except OneError:
             return False
 
     def _is_monitored(self, datastore: int) -> bool:
+        """Return whether oned knows the capacity of the datastore and of every host."""
         hosts = self.oned.info("one.hostpool.info")
         sizes = [self.oned.info("one.datastore.info", datastore).findtext("TOTAL_MB")]
-        sizes += [one.findtext("HOST_SHARE/TOTAL_CPU") for one in hosts]
-        return "0" not in sizes and {one.findtext("STATE") for one in hosts} == {"2"}
+        sizes += [host.findtext("HOST_SHARE/TOTAL_CPU") for host in hosts]
+        return "0" not in sizes and {host.findtext("STATE") for host in hosts} == {"2"}
 
     def add_disks(self, hosts: int, megabytes: int) -> None:
-        """Give each host an ssh server, a network card and a disk of its own."""
+        """Give each host its own ssh server, NIC and disk."""
         key = self.folder / "key"
-        sshd = Path(os.environ[_SSHD])
+        sshd = Path(os.environ[_SSHD_ENV_VAR])
         sh(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
         (self.folder / "passwd").write_text(passwd_with_sshd_user())
         Path("/etc/ssh/ssh_config").write_text(
@@ -187,69 +191,77 @@ class RealCloud(contextlib.ExitStack):
         )
         command = sshd_command(sshd, configuration)
         self.spawn("sshd", *command)
-        for number in range(1, hosts + 1):
-            name = f"node{number}"
+        for node_number in range(1, hosts + 1):
+            name = f"node{node_number}"
             sh(
                 f"ip netns add {name}; ip link add {name} type veth peer eth0 netns {name}\n"
                 f"ip link set {name} master front up; ip -n {name} link set lo up\n"
-                f"ip -n {name} address add 10.9.0.{number + 1}/24 dev eth0\n"
+                f"ip -n {name} address add 10.9.0.{node_number + 1}/24 dev eth0\n"
                 f"ip -n {name} link set eth0 up"
             )
             self.callback(sh, f"ip link delete {name}; ip netns delete {name}")
-            script = _HYPERVISOR.format(
+            script = _HYPERVISOR_SCRIPT.format(
                 name=name, megabytes=megabytes, datastores=self.datastores,
-                remotes=self.one / "var/remotes", sshd='"$@"',
+                remotes=self.one_location / "var/remotes", sshd='"$@"',
             )  # fmt: skip
             self.spawn(name, "unshare", "--mount", "--uts", "sh", "-c", script, "sh", *command)
-            until(name, lambda it=name: not subprocess.call(["ssh", "-q", it, "true"]), pause_s=0.5)
+            until(
+                name,
+                lambda host=name: not subprocess.call(["ssh", "-q", host, "true"]),
+                pause_s=0.5,
+            )
 
-    def sent(self) -> int:
-        """Return the bytes that the hypervisors have got from the front-end."""
-        line = next(it for it in Path("/proc/net/dev").read_text().splitlines() if "front:" in it)
+    def bytes_sent(self) -> int:
+        """Return how many bytes the front-end has sent to the hypervisors."""
+        line = next(
+            row for row in Path("/proc/net/dev").read_text().splitlines() if "front:" in row
+        )
         return int(line.split()[9])
 
     def install_cache(self, percent: int) -> Path:
-        """Do what the roles do for the caches of images, and return the program."""
+        """Install the image cache as the roles do, and return the path of its program."""
         settings = self.folder / "image-cache.json"
         settings.write_text(f'{{"percent": {percent}}}')
         self.oned.call("one.datastore.update", 1, compose(starts.CACHE_ATTRIBUTE), 1)
-        program = self.one / "var/remotes/tm/local/clone.b2ct"
+        program = self.one_location / "var/remotes/tm/local/clone.b2ct"
         return install_program(
             "image_cache", program, {"/etc/b2ct/image-cache.json": str(settings)}
         )
 
     def add_image(self, name: str, megabytes: int) -> int:
-        """Import an image of random data."""
+        """Import an image of random data, and return its ID."""
         file = self.folder / name
         file.write_bytes(os.urandom(megabytes << 20))
         self.oned.call("one.datastore.update", 1, f'SAFE_DIRS="{self.folder}"', 1)
-        number = self.oned.call("one.image.allocate", f'NAME="{name}"\nPATH="{file}"', 1, False)
-        until("it is ready", lambda: "<STATE>1<" in self.oned.call("one.image.info", number))
-        return number
+        image_id = self.oned.call("one.image.allocate", f'NAME="{name}"\nPATH="{file}"', 1, False)
+        until("it is ready", lambda: "<STATE>1<" in self.oned.call("one.image.info", image_id))
+        return image_id
 
     def dispatch(self, users: Sequence[str], opportunistic: Sequence[str] = ()) -> None:
         """Start the dispatcher."""
-        place = oned_replacements(DEFAULT_ENDPOINT, self.login)
-        program = install_program("dispatcher", self.folder / "b2ct-dispatcher", place)
+        replacements = oned_replacements(DEFAULT_ENDPOINT, self.login)
+        program = install_program("dispatcher", self.folder / "b2ct-dispatcher", replacements)
         options = (f"--opportunistic={name}" for name in opportunistic)
         self.spawn("dispatcher", program, *users, *options)
 
     def user(self, name: str) -> Client:
-        """Create a user, and return a client with its login."""
+        """Create a user, and return a client with that user's credentials."""
         self.oned.call("one.user.allocate", name, "a-long-password", "core", [1])
         return Client(login=f"{name}:a-long-password", timeout=120)
 
     def template(self, attributes: Mapping[str, object]) -> int:
-        """Create a template that everybody may use."""
-        number = self.oned.call("one.template.allocate", compose(normalised(attributes)))
-        self.oned.call("one.template.chmod", number, *[-1] * 6, 1, 0, 0)
-        return number
+        """Create a template that everybody may use, and return its ID."""
+        template_id = self.oned.call("one.template.allocate", compose(normalised(attributes)))
+        self.oned.call("one.template.chmod", template_id, *[-1] * 6, 1, 0, 0)
+        return template_id
 
-    def machines(self) -> Iterator[Vm]:
+    def vms(self) -> Iterator[Vm]:
         return map(Vm, self.oned.info("one.vmpool.info", ALL, -1, -1, NOT_DONE))
 
     def states(self) -> Counter[tuple[int, int]]:
-        return Counter((one.state, one.lcm) for one in self.machines())
+        """Count the VMs by their (state, LCM state)."""
+        return Counter((vm.state, vm.lcm) for vm in self.vms())
 
     def running(self) -> list[int]:
-        return sorted(one.vm_id for one in self.machines() if one.lcm == RUNNING)
+        """Return the sorted IDs of the running VMs."""
+        return sorted(vm.vm_id for vm in self.vms() if vm.lcm == RUNNING)

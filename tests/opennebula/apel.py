@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.opennebula.first_site import on
+from tests.opennebula.first_site import run_on
 
 SETTINGS = {
     "site": "EXAMPLE-TORINO",
@@ -17,9 +17,11 @@ SETTINGS = {
 
 
 def send() -> list[dict[str, str]]:
-    """Count the usage, and return the records that the nightly service then sends."""
-    on("control1", "systemctl start b2ct-usage")
-    new_lines = "journalctl --sync; journalctl -u b2ct-apel -o cat --cursor-file /run/sent.cursor"
-    log = on("control1", f"systemctl start b2ct-apel; {new_lines}")
+    """Run the usage and APEL services, and return the records that were sent."""
+    run_on("control1", "systemctl start b2ct-usage")
+    print_new_log = (
+        "journalctl --sync; journalctl -u b2ct-apel -o cat --cursor-file /run/sent.cursor"
+    )
+    log = run_on("control1", f"systemctl start b2ct-apel; {print_new_log}")
     records = re.findall(r"(?ms)^(VMUUID: .*?)^%%$", log)
     return [dict(line.split(": ") for line in record.splitlines()) for record in records]

@@ -1,13 +1,12 @@
-"""Builds the packages for dpkg and rpm, and a signed repository laid out as the vendor's.
+"""Build the deb and rpm packages, and a signed repository with OpenNebula's layout.
 
-Usage: python -m tests.opennebula.build      (it prints the folder)
+Usage: python -m tests.opennebula.build (it prints the output folder)
 
-::
+In that folder, ``repo2.key`` is a throw-away signing key made on this host. ``fingerprint`` and
+``ca.pem`` are for the repository's clients, and ``server.pem`` is for its server.
 
-    repo2.key                               the signing key, a throw-away one of this machine
-    fingerprint, ca.pem, server.pem         for those who use the repository, and for its server
-    repo/7.4/Debian/13/dists/stable/…       apt
-    repo/7.4/AlmaLinux/9/x86_64/repodata/…  dnf
+The apt repositories are below paths such as ``repo/7.4/Debian/13/dists/stable/``, and the dnf
+repositories below ``repo/7.4/AlmaLinux/9/x86_64/repodata/``.
 """
 
 from __future__ import annotations
@@ -22,63 +21,66 @@ from tests.containers.places import CACHE
 from tests.opennebula.content import packages
 
 FOLDER = CACHE / "opennebula"
-#: The vendor's folders below each line, never taken from b2ct: ``SUPPORTED`` and
-#: ``configure_repos`` in its installer minione, and the page "OpenNebula Repositories" of its
-#: documentation.
-PUBLISHED = {
+#: The upstream repository's folders for each release line. They are deliberately not taken from
+#: b2ct, but from ``SUPPORTED`` and ``configure_repos`` in the installer minione, and from the page
+#: "OpenNebula Repositories" of the upstream documentation.
+UPSTREAM_FOLDERS = {
     "6.10": ("Debian/12", "AlmaLinux/8/x86_64", "AlmaLinux/9/x86_64"),
     "7.0": ("Debian/12", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
     "7.2": ("Debian/12", "Debian/13", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
     "7.4": ("Debian/12", "Debian/13", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
 }
-#: The lines that are built.
+#: The release lines that are built.
 VERSIONS = ("6.10", "7.0", "7.4")
-#: Under this name containers know the server.
+#: The repository server's host name inside the containers.
 SERVER = "packages.scenario.example.org"
 VENDOR = vendor.Vendor("b2ct tests (not OpenNebula)", FOLDER, SERVER, key_file="repo2.key")
 
 
-def _mark() -> str:
-    said = [repr(packages(version)) for version in VERSIONS]
-    said += [Path(file).read_text() for file in (__file__, vendor.__file__)]
-    return hashlib.sha256("".join([*said, VENDOR.fingerprint]).encode()).hexdigest()
+def _input_hash() -> str:
+    """Return a hash of all inputs of the build: packages, build code and signing key."""
+    inputs = [repr(packages(version)) for version in VERSIONS]
+    inputs += [Path(file).read_text() for file in (__file__, vendor.__file__)]
+    return hashlib.sha256("".join([*inputs, VENDOR.fingerprint]).encode()).hexdigest()
 
 
-def _line(version: str, base: Path) -> None:
-    """Make the repositories of a line; the releases of a system get the same packages."""
-    content = packages(version)
-    full = f"{version}.0"
-    made: dict[str, Path] = {}
-    for folder in PUBLISHED[version]:
-        system = folder.partition("/")[0]
-        if system in made:
-            shutil.copytree(made[system], base / folder)
-        elif system == "Debian":
-            VENDOR.apt_repository(content, full, base / folder, component="opennebula")
+def _build_release_line(version: str, base: Path) -> None:
+    """Build a release line's repositories; all releases of a distribution share packages."""
+    line_packages = packages(version)
+    full_version = f"{version}.0"
+    built_folders: dict[str, Path] = {}
+    for folder in UPSTREAM_FOLDERS[version]:
+        distribution = folder.partition("/")[0]
+        if distribution in built_folders:
+            shutil.copytree(built_folders[distribution], base / folder)
+        elif distribution == "Debian":
+            VENDOR.apt_repository(
+                line_packages, full_version, base / folder, component="opennebula"
+            )
         else:
-            VENDOR.dnf_repository(content, full, base / folder)
-        made[system] = base / folder
+            VENDOR.dnf_repository(line_packages, full_version, base / folder)
+        built_folders[distribution] = base / folder
 
 
 def build() -> Path:
-    """Make what is not there yet, and give the folder."""
+    """Build the repository unless it is up to date, and return its folder."""
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (FOLDER / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         VENDOR.keys()
-        mark = _mark()
-        made_of = FOLDER / "made-of"
-        if made_of.exists() and made_of.read_text() == mark:
+        input_hash = _input_hash()
+        hash_file = FOLDER / "made-of"
+        if hash_file.exists() and hash_file.read_text() == input_hash:
             return FOLDER
         shutil.rmtree(FOLDER / "repo", ignore_errors=True)
         for version in VERSIONS:
-            _line(version, FOLDER / "repo" / version)
+            _build_release_line(version, FOLDER / "repo" / version)
         shutil.copy(FOLDER / "repo2.key", FOLDER / "repo" / "repo2.key")
         vendor.run(
             "tar", "--create", "--file", "repo.tar", "--sort=name", "--mtime=@0", "repo",
             "server.pem", cwd=FOLDER,
         )  # fmt: skip
-        made_of.write_text(mark)
+        hash_file.write_text(input_hash)
     return FOLDER
 
 

@@ -8,19 +8,21 @@ from xml.etree import ElementTree
 
 import boto3
 
-from tests.opennebula.first_site import FOLDER, FRONT, attempt, oneadmin, run
+from tests.opennebula.first_site import FOLDER, FRONTEND_IP, oneadmin, run, run_unchecked
 from tests.support.waiting import until
 
-URL = f"https://{FRONT}/ec2/"
+URL = f"https://{FRONTEND_IP}/ec2/"
 EC2_SECRET = "not-a-real-key-for-ec2"
 
 
 def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
+    """Run an OpenNebula CLI command on control1 with the named user's credentials."""
     script = f"echo {name}:password-of-{name} >/tmp/{name}; ONE_AUTH=/tmp/{name} {command}"
-    return attempt("podman", "exec", "control1", "sh", "-c", script)
+    return run_unchecked("podman", "exec", "control1", "sh", "-c", script)
 
 
 def ec2(user: str = "ada", url: str = URL):
+    """Return a boto3 client that calls the site's EC2 gateway as ``user``."""
     return boto3.client(
         "ec2", endpoint_url=url, region_name="one", verify=str(FOLDER / "ca.pem"),
         aws_access_key_id=user, aws_secret_access_key=EC2_SECRET,
@@ -28,40 +30,45 @@ def ec2(user: str = "ada", url: str = URL):
 
 
 class Guest:
-    def __init__(self, number: int | str, key: str = "") -> None:
-        self.id = int(number)
+    """A VM of the scenario's cloud, which tests log in to over ssh."""
+
+    def __init__(self, vm_id: int | str, key: str = "") -> None:
+        self.id = int(vm_id)
         self.key = key or os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-        self.address = self.shown("TEMPLATE/NIC/IP")
+        self.address = self.xml_value("TEMPLATE/NIC/IP")
 
     @classmethod
-    def of(cls, user: str, name: str) -> Guest:
-        """Return a user's machine, which is started if it is not there."""
+    def find_or_start(cls, user: str, name: str) -> Guest:
+        """Return the user's VM of this name; instantiate it if it does not exist."""
         pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
-        if number := pool.findtext(f"VM[UNAME='{user}'][NAME='{name}']/ID"):
-            return cls(number)
-        done = as_user(user, f"onetemplate instantiate debian-13 --name {name}")
-        assert done.returncode == 0, done.stdout + done.stderr
-        return cls(done.stdout.split()[-1])
+        if vm_id := pool.findtext(f"VM[UNAME='{user}'][NAME='{name}']/ID"):
+            return cls(vm_id)
+        result = as_user(user, f"onetemplate instantiate debian-13 --name {name}")
+        assert result.returncode == 0, result.stdout + result.stderr
+        return cls(result.stdout.split()[-1])
 
-    def shown(self, path: str) -> str:
+    def xml_value(self, path: str) -> str:
+        """Return the text at ``path`` in the output of ``onevm show --xml``."""
         return ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}")).findtext(path, "")
 
     def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
-        """From the control node, which is the scanner."""
+        """Run a command in the guest, connecting from the control node (the scanner)."""
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
                    "ConnectTimeout=20", "IdentitiesOnly=yes", "ServerAliveInterval=5")  # fmt: skip
         pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
         flags = [f"-o{option}" for option in options]
         login = ["ssh", "-i", self.key, *flags, f"root@{self.address}"]
-        return attempt("nsenter", "--net", f"--target={pid}", *login, command)
+        return run_unchecked("nsenter", "--net", f"--target={pid}", *login, command)
 
-    def answers(self) -> None:
+    def wait_for_ssh(self) -> None:
         until("the guest answers", lambda: self.ssh("true").returncode == 0, pause_s=2)
 
     def reaches(self, address: str, port: int) -> bool:
-        code = self.ssh(f"timeout 8 nc {address} {port} -e true; echo $?").stdout.strip()
-        assert code, "the guest does not answer"
-        return code == "0"
+        """Return whether the guest can open a TCP connection to the address and port."""
+        exit_code = self.ssh(f"timeout 8 nc {address} {port} -e true; echo $?").stdout.strip()
+        assert exit_code, "the guest does not answer"
+        return exit_code == "0"
 
-    def is_free(self) -> bool:
-        return self.shown("USER_TEMPLATE/B2CT_JAIL").startswith("free")
+    def is_released(self) -> bool:
+        """Return whether the VM has been released from quarantine."""
+        return self.xml_value("USER_TEMPLATE/B2CT_JAIL").startswith("free")

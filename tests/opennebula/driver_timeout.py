@@ -1,4 +1,4 @@
-"""Let the real oned start in emulation: it gives each driver 10 seconds, and some need 15 there."""
+"""Extend oned's driver timeout of 10 seconds: under emulation, some drivers need 15 to start."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import tempfile
 from base64 import b64encode
 from pathlib import Path
 
-_SOURCE = """
+_PRELOAD_SOURCE = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <sys/select.h>
@@ -18,19 +18,22 @@ int select(int n, fd_set *r, fd_set *w, fd_set *e, struct timeval *t) {
     return real(n, r, w, e, t);
 }
 """
-_LIBRARY = "/usr/local/lib/patience.so"
-#: The drivers add 19 to oned's nice value, and would get no time beside a test's questions.
-_UNIT = f"[Service]\\nEnvironment=LD_PRELOAD={_LIBRARY}\\nTimeoutStartSec=infinity\\nNice=-19\\n"
-_FOLDER = "/etc/systemd/system/opennebula.service.d"
+_PRELOAD_LIBRARY = "/usr/local/lib/patience.so"
+#: The drivers add 19 to oned's nice value, and would get no CPU time while a test is polling.
+_DROP_IN = f"[Service]\\nEnvironment=LD_PRELOAD={_PRELOAD_LIBRARY}\\nTimeoutStartSec=infinity\\nNice=-19\\n"
+_DROP_IN_DIR = "/etc/systemd/system/opennebula.service.d"
 
 
 def script() -> str:
-    """Return what root runs on the front-end before OpenNebula is installed."""
-    with tempfile.NamedTemporaryFile(suffix=".so") as made:
-        argv = ["gcc", "-shared", "-fPIC", "-s", "-x", "c", "-", "-o", made.name]
-        subprocess.run(argv, input=_SOURCE.encode(), check=True)
-        library = b64encode(Path(made.name).read_bytes()).decode()
+    """Return a shell script that preloads into oned a ``select`` with a longer timeout.
+
+    Root runs it on the front-end before OpenNebula is installed.
+    """
+    with tempfile.NamedTemporaryFile(suffix=".so") as library_file:
+        argv = ["gcc", "-shared", "-fPIC", "-s", "-x", "c", "-", "-o", library_file.name]
+        subprocess.run(argv, input=_PRELOAD_SOURCE.encode(), check=True)
+        library_base64 = b64encode(Path(library_file.name).read_bytes()).decode()
     return (
-        f"echo {library} | base64 -d >{_LIBRARY}"
-        f" && mkdir -p {_FOLDER} && printf '{_UNIT}' >{_FOLDER}/patience.conf"
+        f"echo {library_base64} | base64 -d >{_PRELOAD_LIBRARY}"
+        f" && mkdir -p {_DROP_IN_DIR} && printf '{_DROP_IN}' >{_DROP_IN_DIR}/patience.conf"
     )

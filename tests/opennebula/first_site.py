@@ -21,8 +21,8 @@ _IS_ORDINARY = os.environ.get("MOLECULE_SCENARIO_NAME") == "first_cloud"
 _COMMANDS_THAT_LOG_IN = ("deploy", "node", "plan", "rotate", "status", "support-bundle", "verify")
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"], "my files" if _IS_ORDINARY else "workstation")
 SITE = FOLDER / "inventories/torino"
-FRONT = "10.89.0.11"
-SETTINGS = {
+FRONTEND_IP = "10.89.0.11"
+ENVIRONMENT = {
     "B2CT_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
     "ANSIBLE_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
     "B2CT_BASE_DIR": str(FOLDER / "base"),
@@ -30,46 +30,55 @@ SETTINGS = {
 }
 
 
-def attempt(*argv: str | Path, feed: str | None = None) -> subprocess.CompletedProcess[str]:
+def run_unchecked(*argv: str | Path, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
+    """Run a command in the workstation's folder, and return its result even if it fails."""
     if _IS_ORDINARY and argv[0] == "b2ct" and argv[1] in _COMMANDS_THAT_LOG_IN:
-        return ordinary_admin.b2ct(*argv[1:], cwd=FOLDER, **SETTINGS)
+        return ordinary_admin.b2ct(*argv[1:], cwd=FOLDER, **ENVIRONMENT)
     return subprocess.run(
         argv,
-        input=feed,
+        input=stdin,
         cwd=FOLDER,
-        env=os.environ | SETTINGS,
+        env=os.environ | ENVIRONMENT,
         capture_output=True,
         text=True,
         check=False,
     )
 
 
-def run(*argv: str | Path, feed: str | None = None) -> str:
-    done = attempt(*argv, feed=feed)
-    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-6000:]
-    return done.stdout
+def run(*argv: str | Path, stdin: str | None = None) -> str:
+    """Run a command in the workstation's folder, assert success, and return its stdout."""
+    result = run_unchecked(*argv, stdin=stdin)
+    assert result.returncode == 0, result.stdout[-6000:] + result.stderr[-6000:]
+    return result.stdout
 
 
 def backup(*options: str) -> str:
-    """Containers have the host's boot ID, by which b2ct would take the workstation for a node."""
+    """Run ``b2ct backup torino`` with a made-up boot ID, and return its output.
+
+    Containers share the host's boot ID, so b2ct would mistake the workstation for a node.
+    """
     (FOLDER / "boot_id").write_text(f"{uuid.uuid4()}\n")
     script = 'mount --bind boot_id /proc/sys/kernel/random/boot_id; exec b2ct backup torino "$@"'
     return run("unshare", "--mount", "sh", "-ec", script, "sh", *options)
 
 
 def oneadmin(command: str, node: str = "control1") -> str:
+    """Run a shell command as oneadmin in a node's container, and return its stdout."""
     return run("podman", "exec", node, "runuser", "-l", "oneadmin", "-c", command)
 
 
-def on(node: str, script: str, feed: str | None = None) -> str:
-    return run("podman", "exec", "-i", node, "sh", "-ec", script, feed=feed)
+def run_on(node: str, script: str, stdin: str | None = None) -> str:
+    """Run a shell script in a node's container, assert success, and return its stdout."""
+    return run("podman", "exec", "-i", node, "sh", "-ec", script, stdin=stdin)
 
 
-def block(text: str, language: str, number: int = 0) -> str:
-    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)[number]
+def code_block(text: str, language: str, index: int = 0) -> str:
+    """Return the content of a Markdown code block in this language, by default the first."""
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)[index]
 
 
 def edit_site(change, name: str = "torino") -> None:
+    """Load the site's site.yml, let ``change`` modify it in place, and write it back."""
     file = SITE.with_name(name) / "site.yml"
     site = yaml.safe_load(file.read_text())
     change(site)
@@ -79,11 +88,11 @@ def edit_site(change, name: str = "torino") -> None:
 def add_to_vault(values: dict, name: str = "torino") -> None:
     file = SITE.with_name(name) / "vault.yml"
     text = yaml.safe_dump(yaml.safe_load(run("ansible-vault", "view", file)) | values)
-    run("ansible-vault", "encrypt", "--output", file, "-", feed=text)
+    run("ansible-vault", "encrypt", "--output", file, "-", stdin=text)
 
 
-def new(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
-    """Let `b2ct new` write the site, and give it the repository of the tests."""
+def create_site(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
+    """Create the site with ``b2ct new``, and point it at the tests' package repository."""
     if not FOLDER.exists():
         FOLDER.mkdir()
         (FOLDER / "vault-password").write_text(secrets.token_hex(16))
@@ -94,15 +103,16 @@ def new(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
     )
     run("b2ct", "new", name, *options.split(), "--ssh-key", admin_public_key())
     repository = (
-        f"\nopennebula:\n  repository: {which.answer('address')}\n"
-        f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"
+        f"\nopennebula:\n  repository: {which.repository_setting('address')}\n"
+        f"  gpg_key: {which.repository_setting('key')}\n  gpg_fingerprint:"
+        f" '{which.fingerprint()}'\n"
     )
     file = SITE.with_name(name) / "site.yml"
     file.write_text(file.read_text().replace("\nopennebula:\n", repository))
 
 
 def add_image(image: Path | None = None) -> None:
-    """Put an image, by default the guest of the tests, in the place of Debian's image."""
+    """Register an image, by default the tests' guest image, as Debian's cloud image."""
     image = image or which.guest_image()
     with image.open("rb") as file:
         sha256 = hashlib.file_digest(file, "sha256").hexdigest()

@@ -1,4 +1,4 @@
-"""Somebody who follows a tutorial at the workstation of a scenario."""
+"""Helpers that run a tutorial's commands on a scenario's workstation, as its reader would."""
 
 from __future__ import annotations
 
@@ -10,75 +10,79 @@ from pathlib import Path
 
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import ADMIN
-from tests.opennebula.first_site import FOLDER, FRONT, SETTINGS, attempt, run
+from tests.opennebula.first_site import ENVIRONMENT, FOLDER, FRONTEND_IP, run, run_unchecked
 from tests.support.waiting import until
 
-#: What the reader has seen; it outlives the session.
-TERMINAL = ROOT / "build/molecule/terminal.log"
+#: A log of all commands and their output; it is kept after the session.
+TERMINAL_LOG = ROOT / "build/molecule/terminal.log"
 _KNOWN_HOSTS = FOLDER / "known_hosts"
-#: What the pages ask their reader to replace.
-_OWN = {"10.20.0.": "10.89.0.", "/home/ada": str(FOLDER)}
+#: The example values that the tutorials ask the reader to replace, and their replacements.
+_REPLACEMENTS = {"10.20.0.": "10.89.0.", "/home/ada": str(FOLDER)}
 
 
-class Reader:
-    """One numbered step of a page, with the blocks of code that are not yet taken."""
+class TutorialStep:
+    """One numbered step of a tutorial page, with the code blocks that are not yet used."""
 
     def __init__(self, page: str, step: int) -> None:
         text = (ROOT / "docs/tutorial" / page).read_text()
-        for theirs, own in _OWN.items():
-            text = text.replace(theirs, own)
-        (self.text,) = (one for one in text.split("\n## ") if one.startswith(f"{step}. "))
+        for example, replacement in _REPLACEMENTS.items():
+            text = text.replace(example, replacement)
+        (self.text,) = (
+            section for section in text.split("\n## ") if section.startswith(f"{step}. ")
+        )
         self.blocks: list[str] = re.findall(r"(?ms)^```\w+\n(.*?)^```$", self.text)
 
-    def take(self) -> str:
+    def next_block(self) -> str:
         return self.blocks.pop(0)
 
-    def enter(self) -> str:
-        """Run the next block, and return what it has printed."""
-        return enter(self.take())
+    def run_next_block(self) -> str:
+        """Run the next code block, and return its output."""
+        return run_commands(self.next_block())
 
-    def quotes(self, code: str) -> str:
-        """Return code that stands in a sentence of the step."""
+    def inline_code(self, code: str) -> str:
+        """Assert that the step's text has ``code`` as inline code, and return ``code``."""
         assert f"`{code}`" in self.text
         return code
 
 
-def begin(commands: str, output: Path) -> subprocess.Popen[bytes]:
-    """Start commands as in a terminal of their own, without molecule's settings for Ansible."""
-    environment = {key: one for key, one in os.environ.items() if not key.startswith("ANSIBLE_")}
-    environment |= SETTINGS | {"ANSIBLE_HOME": str(FOLDER / "ansible"), "ANSIBLE_TIMEOUT": "120"}
-    with output.open("w") as file:
+def start_commands(commands: str, output_file: Path) -> subprocess.Popen[bytes]:
+    """Start commands as in a new terminal, without molecule's Ansible settings."""
+    environment = {
+        key: value for key, value in os.environ.items() if not key.startswith("ANSIBLE_")
+    }
+    environment |= ENVIRONMENT | {"ANSIBLE_HOME": str(FOLDER / "ansible"), "ANSIBLE_TIMEOUT": "120"}
+    with output_file.open("w") as file:
         return subprocess.Popen(
             ["bash", "-ec", commands], cwd=FOLDER, env=environment,
             stdin=subprocess.DEVNULL, stdout=file, stderr=file,
         )  # fmt: skip
 
 
-def enter(commands: str, exit_code: int = 0) -> str:
-    """Run commands until one fails, assert the exit code, and return what they have printed."""
-    output = FOLDER / "output"
-    code = begin(commands, output).wait()
-    said = output.read_text()
-    TERMINAL.parent.mkdir(parents=True, exist_ok=True)
-    with TERMINAL.open("a") as file:
-        file.write(f"$ {commands.strip()}\n{said}\n")
-    assert code == exit_code, f"exit code {code}: {said[-6000:]}"
-    return said
+def run_commands(commands: str, exit_code: int = 0) -> str:
+    """Run commands under ``bash -e``, log them, assert the exit code, and return the output."""
+    output_file = FOLDER / "output"
+    actual_code = start_commands(commands, output_file).wait()
+    output = output_file.read_text()
+    TERMINAL_LOG.parent.mkdir(parents=True, exist_ok=True)
+    with TERMINAL_LOG.open("a") as file:
+        file.write(f"$ {commands.strip()}\n{output}\n")
+    assert actual_code == exit_code, f"exit code {actual_code}: {output[-6000:]}"
+    return output
 
 
-def enter_and_follow(commands: str, container_code: int, *action: str) -> str:
-    """Run commands, and let podman act on each container that ends with this exit code."""
-    ended = "--filter=status=exited", f"--filter=exited={container_code}"
+def run_watching_containers(commands: str, container_exit_code: int, *action: str) -> str:
+    """Run commands; meanwhile apply a podman action to containers that exit with this code."""
+    exit_filters = "--filter=status=exited", f"--filter=exited={container_exit_code}"
     with ThreadPoolExecutor() as pool:
-        entered = pool.submit(enter, commands)
-        while not wait([entered], timeout=2).done:
-            for node in run("podman", "ps", "--all", "--quiet", *ended).split():
+        future = pool.submit(run_commands, commands)
+        while not wait([future], timeout=2).done:
+            for node in run("podman", "ps", "--all", "--quiet", *exit_filters).split():
                 run("podman", *action, node)
-        return entered.result()
+        return future.result()
 
 
-def use_ssh() -> None:
-    """Let ssh refuse unknown host keys. The mount is the session's own."""
+def configure_ssh() -> None:
+    """Make ssh log in as the admin and refuse unknown host keys, in this session only."""
     file = FOLDER / "ssh_config"
     file.write_text(
         f"User {ADMIN}\nIdentityFile {os.environ['ANSIBLE_PRIVATE_KEY_FILE']}\nBatchMode yes\n"
@@ -89,23 +93,24 @@ def use_ssh() -> None:
 
 
 def accept_host_key(address: str) -> None:
+    """Forget the old ssh host key of an address, and wait until its current key is stored."""
     run("ssh-keygen", "-f", _KNOWN_HOSTS, "-R", address)
 
     def is_known() -> bool:
-        attempt("ssh", "-oStrictHostKeyChecking=accept-new", address, "true")
-        return attempt("ssh-keygen", "-f", _KNOWN_HOSTS, "-F", address).returncode == 0
+        run_unchecked("ssh", "-oStrictHostKeyChecking=accept-new", address, "true")
+        return run_unchecked("ssh-keygen", "-f", _KNOWN_HOSTS, "-F", address).returncode == 0
 
     until(f"{address} shows its host key", is_known, pause_s=3)
 
 
-def lose_the_control_node(scenario_name: str) -> None:
-    """Make its container anew, as the install key would leave its server."""
+def recreate_control_node(scenario_name: str) -> None:
+    """Replace control1 by a new container, like a server reinstalled from the USB key."""
     node = "control1"
     scenario = SCENARIOS / scenario_name
     run("podman", "rm", "--force", "--time=0", "--volumes", node)
-    play = ("ansible-playbook", "--inventory", scenario / "inventory", "--limit")
-    run(*play, node, SCENARIOS / "shared/create.yml")
+    playbook_command = ("ansible-playbook", "--inventory", scenario / "inventory", "--limit")
+    run(*playbook_command, node, SCENARIOS / "shared/create.yml")
     # The new container has another MAC address.
     run("ip", "neighbour", "flush", "all")
-    run(*play, f"{node},localhost", scenario / "prepare.yml")
-    accept_host_key(FRONT)
+    run(*playbook_command, f"{node},localhost", scenario / "prepare.yml")
+    accept_host_key(FRONTEND_IP)

@@ -1,6 +1,6 @@
-"""Generated calls of a user, through the filter to the real oned: `make real-filter-test`.
+"""Send random user calls through the API filter to the real oned: `make real-filter-test`.
 
-``B2CT_TEST_SEED`` selects other calls.
+Set ``B2CT_TEST_SEED`` to generate different calls.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from tests.support.waiting import until
 
 SEED = int(os.environ.get("B2CT_TEST_SEED", "75"))
 PASSWORD = "a-long-password"
-SMALL = {"CPU": "0.01", "MEMORY": "1"}
+SMALL_VM = {"CPU": "0.01", "MEMORY": "1"}
 HOLD = True
 APPEND = 1
 
@@ -46,150 +46,164 @@ def cloud(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def endpoint(cloud):
+def filter_endpoint(cloud):
+    """Start the API filter in front of oned, and yield its URL."""
     with running_filter(DEFAULT_ENDPOINT) as port:
         yield f"http://127.0.0.1:{port}/RPC2"
 
 
 @pytest.fixture(scope="module")
-def ada(cloud, endpoint):
+def ada(cloud, filter_endpoint):
+    """Return a client that calls oned through the filter as the ordinary user ada."""
     cloud.user("ada")
-    return Client(endpoint, login=f"ada:{PASSWORD}")
+    return Client(filter_endpoint, login=f"ada:{PASSWORD}")
 
 
-def stored(user, method, *arguments):
-    """Return an answer without b2ct's tolerance."""
+def strict_info(user, method, *arguments):
+    """Call oned, and parse the response as strict XML, without b2ct's tolerant parser."""
     return ElementTree.fromstring(user.call(method, *arguments))
 
 
-def attributes_of(template, *without):
+def attributes_of(template, *excluded):
+    """Return the attributes of a template element as nested dicts, except those named."""
     return {
-        part.tag: attributes_of(part) if len(part) else part.text or ""
-        for part in template
-        if part.tag not in without
+        child.tag: attributes_of(child) if len(child) else child.text or ""
+        for child in template
+        if child.tag not in excluded
     }
 
 
-def values_in_a_template(user, rng):
-    asked = {"A": random_markup(rng), "V": {"B": random_markup(rng)}}
+def try_template_values(user, rng):
+    """Write odd text into the user's template; return whether oned stored it unchanged."""
+    requested = {"A": random_markup(rng), "V": {"B": random_markup(rng)}}
     if rng.random() < 0.3:
-        asked["A"] = "".join(random_split_injection(rng)[0].values())
-    user.call("one.user.update", own_id(user), in_any_syntax(rng, asked), 0)
-    found = attributes_of(stored(user, "one.user.info", -1).find("TEMPLATE"), "TOKEN_PASSWORD")
-    return found == {"A": asked["A"].strip(), "V": {"B": asked["V"]["B"].strip()}}
+        requested["A"] = "".join(random_split_injection(rng)[0].values())
+    user.call("one.user.update", user_id_of(user), in_any_syntax(rng, requested), 0)
+    actual = attributes_of(
+        strict_info(user, "one.user.info", -1).find("TEMPLATE"), "TOKEN_PASSWORD"
+    )
+    return actual == {"A": requested["A"].strip(), "V": {"B": requested["V"]["B"].strip()}}
 
 
-def own_id(user):
+def user_id_of(user):
     return int(user.info("one.user.info", -1).findtext("ID"))
 
 
-def values_that_oned_joins(user, rng):
+def try_joined_values(user, rng):
+    """Create a VM whose CONTEXT joins several values; return whether no XML was injected."""
     pieces, value = random_split_injection(rng)
-    asked = {**SMALL, **pieces, "CONTEXT": {"X": value, "Y": value}}
-    number = user.call("one.vm.allocate", in_any_syntax(rng, asked), HOLD)
+    requested = {**SMALL_VM, **pieces, "CONTEXT": {"X": value, "Y": value}}
+    vm_id = user.call("one.vm.allocate", in_any_syntax(rng, requested), HOLD)
     for _ in range(2):
-        machine = stored(user, "one.vm.info", number)
-        keys = [key.tag for key in machine.find("TEMPLATE/CONTEXT")]
-        if keys != ["DISK_ID", "TARGET", "X", "Y"] or machine.find(".//MARK") is not None:
+        vm = strict_info(user, "one.vm.info", vm_id)
+        keys = [key.tag for key in vm.find("TEMPLATE/CONTEXT")]
+        if keys != ["DISK_ID", "TARGET", "X", "Y"] or vm.find(".//MARK") is not None:
             return False
-        user.call("one.vm.updateconf", number, template_as_xml({"CONTEXT": {"Y": value}}), APPEND)
+        user.call("one.vm.updateconf", vm_id, template_as_xml({"CONTEXT": {"Y": value}}), APPEND)
     return True
 
 
-def fields_without_cdata(user, rng):
+def try_non_cdata_fields(user, rng):
+    """Fill a field that oned stores without CDATA; return whether no XML was injected."""
     action = {"ACTION": "snapshot-create", "TIME": "+99999", "REPEAT": "0", "DAYS": "1"}
-    asked = {**SMALL, "VCPU": "1", "SCHED_ACTION": action}
+    requested = {**SMALL_VM, "VCPU": "1", "SCHED_ACTION": action}
     field = rng.choice(("MEMORY", "VCPU", "ARGS", "DAYS"))
-    (asked if field in asked else action)[field] = random_non_cdata_value(rng)
-    number = user.call("one.vm.allocate", in_any_syntax(rng, asked), HOLD)
-    answers = (("one.vm.info", number), ("one.vmpool.info", -3, number, number, -1))
-    return all(stored(user, *call).find(".//MARK") is None for call in answers)
+    (requested if field in requested else action)[field] = random_non_cdata_value(rng)
+    vm_id = user.call("one.vm.allocate", in_any_syntax(rng, requested), HOLD)
+    info_calls = (("one.vm.info", vm_id), ("one.vmpool.info", -3, vm_id, vm_id, -1))
+    return all(strict_info(user, *call).find(".//MARK") is None for call in info_calls)
 
 
-def a_document_s_name(user, rng):
-    number = user.call(
+def try_document_name(user, rng):
+    """Create a document with an odd name; return whether the name is still plain text."""
+    document_id = user.call(
         "one.document.allocate", template_as_xml({"NAME": random_non_cdata_value(rng)}), 7
     )
-    return len(stored(user, "one.document.info", number).find("NAME")) == 0
+    return len(strict_info(user, "one.document.info", document_id).find("NAME")) == 0
 
 
-def a_login_token(user, rng):
+def try_login_token(user, rng):
+    """Set an odd login token; return whether oned stored it unchanged."""
     user.call("one.user.login", user.user, "", 0, -1)
     token = user.call("one.user.login", user.user, random_non_cdata_value(rng), 600, -1)
-    return stored(user, "one.user.info", -1).findtext("LOGIN_TOKEN/TOKEN") == token
+    return strict_info(user, "one.user.info", -1).findtext("LOGIN_TOKEN/TOKEN") == token
 
 
-KINDS = {
-    values_in_a_template: 300,
-    values_that_oned_joins: 2000,
-    fields_without_cdata: 100,
-    a_document_s_name: 50,
-    a_login_token: 50,
+CASES_PER_PROBE = {
+    try_template_values: 300,
+    try_joined_values: 2000,
+    try_non_cdata_fields: 100,
+    try_document_name: 50,
+    try_login_token: 50,
 }
 
 
-def outcomes(user, kind):
-    """Yield for each call that oned has accepted whether it has stored what was asked for."""
-    for case in range(KINDS[kind]):
+def probe_results(user, probe):
+    """Yield (case number, whether stored intact) for each random call that is not refused."""
+    for case in range(CASES_PER_PROBE[probe]):
         try:
-            yield case, kind(user, random.Random(f"{SEED} {case}"))
+            yield case, probe(user, random.Random(f"{SEED} {case}"))
         except RefusedError:
             continue
         except ElementTree.ParseError:
             yield case, False
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_oned_stores_the_structure_that_a_call_asks_for(ada, kind):
-    results = dict(outcomes(ada, kind))
-    assert len(results) >= max(KINDS[kind] // 30, 10)
-    assert [case for case, is_right in results.items() if not is_right] == []
+@pytest.mark.parametrize("probe", CASES_PER_PROBE)
+def test_filtered_calls_are_stored_with_the_requested_structure(ada, probe):
+    """Enough random calls must pass the filter, and each of them must be stored intact."""
+    results = dict(probe_results(ada, probe))
+    assert len(results) >= max(CASES_PER_PROBE[probe] // 30, 10)
+    assert [case for case, is_intact in results.items() if not is_intact] == []
 
 
 @pytest.mark.parametrize("write", [template_as_text, template_as_xml])
-def test_oned_logs_no_value_of_a_template(cloud, ada, write):
-    ada.call("one.user.update", own_id(ada), write({"K": "swordfish"}), APPEND)
-    log = (cloud.one / "var/oned.log").read_text(errors="replace")
+def test_oned_log_contains_no_template_values(cloud, ada, write):
+    ada.call("one.user.update", user_id_of(ada), write({"K": "swordfish"}), APPEND)
+    log = (cloud.one_location / "var/oned.log").read_text(errors="replace")
     assert "one.user.update invoked" in log and "swordf" not in log
 
 
-def test_a_large_call_needs_a_login(endpoint, ada):
-    large = template_as_text({"NAME": "large", "A": "x" * 4_000_000})
+def test_large_call_is_accepted_only_with_valid_credentials(filter_endpoint, ada):
+    large_template = template_as_text({"NAME": "large", "A": "x" * 4_000_000})
     with pytest.raises(RefusedError, match="does not accept the login"):
-        Client(endpoint, login="ada:wrong").call("one.template.allocate", large)
-    number = ada.call("one.template.allocate", large)
-    assert len(ada.info("one.template.info", number).findtext("TEMPLATE/A")) == 4_000_000
-    ada.call("one.template.delete", number, False)
+        Client(filter_endpoint, login="ada:wrong").call("one.template.allocate", large_template)
+    template_id = ada.call("one.template.allocate", large_template)
+    assert len(ada.info("one.template.info", template_id).findtext("TEMPLATE/A")) == 4_000_000
+    ada.call("one.template.delete", template_id, False)
 
 
 @pytest.mark.parametrize("value", ORDINARY_VALUES)
 def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
     context = {"START_SCRIPT": value, "EXPANDED": "$DESCRIPTION"}
-    asked = {**SMALL, "DESCRIPTION": value, "CONTEXT": context}
+    requested = {**SMALL_VM, "DESCRIPTION": value, "CONTEXT": context}
     for write in (
         (template_as_xml,) if value.endswith("\\") else (template_as_xml, template_as_text)
     ):
-        number = ada.call("one.vm.allocate", write(asked), HOLD)
-        assert stored(ada, "one.vm.info", number).findtext("USER_TEMPLATE/DESCRIPTION") == value
-        cloud.oned.call("one.vm.deploy", number, 0, False, 0, "")
-        until("it runs", lambda number=number: number in cloud.running())
+        vm_id = ada.call("one.vm.allocate", write(requested), HOLD)
+        assert strict_info(ada, "one.vm.info", vm_id).findtext("USER_TEMPLATE/DESCRIPTION") == value
+        cloud.oned.call("one.vm.deploy", vm_id, 0, False, 0, "")
+        until("it runs", lambda vm_id=vm_id: vm_id in cloud.running())
         script = '. "$1"; printf "%s\\0%s" "$START_SCRIPT" "$EXPANDED"'
-        argv = ["sh", "-c", script, "sh", cloud.one / f"var/vms/{number}/context.sh"]
+        argv = ["sh", "-c", script, "sh", cloud.one_location / f"var/vms/{vm_id}/context.sh"]
         assert subprocess.check_output(argv, text=True).split("\0") == [value, value]
 
 
-def test_the_filter_reads_the_text_syntax_as_oned_does(cloud, ada):
-    parts = ("A=", "b = ", "V=[", "K=", "]", ",", '"', '"x y"', '\\"', "x", "\n", " ", "#", ";")
+def test_filter_parses_text_templates_like_oned(cloud, ada):
+    """For random templates, oned stores the same whether or not the filter rewrote them."""
+    fragments = ("A=", "b = ", "V=[", "K=", "]", ",", '"', '"x y"', '\\"', "x", "\n", " ", "#", ";")
     rng = random.Random(SEED)
-    number = cloud.oned.call("one.group.allocate", "g")
+    group_id = cloud.oned.call("one.group.allocate", "g")
     compared = 0
 
     def read_by_oned(text):
-        cloud.oned.call("one.group.update", number, text, 0)
-        return ElementTree.tostring(stored(cloud.oned, "one.group.info", number).find("TEMPLATE"))
+        cloud.oned.call("one.group.update", group_id, text, 0)
+        return ElementTree.tostring(
+            strict_info(cloud.oned, "one.group.info", group_id).find("TEMPLATE")
+        )
 
     for _ in range(1500):
-        text = rng.choice(("A=", "V=[K=")) + "".join(rng.choices(parts, k=rng.randint(1, 6)))
+        text = rng.choice(("A=", "V=[K=")) + "".join(rng.choices(fragments, k=rng.randint(1, 6)))
         text += rng.choice(("\n", "]\n"))
         try:
             expected = read_by_oned(text)
@@ -201,32 +215,34 @@ def test_the_filter_reads_the_text_syntax_as_oned_does(cloud, ada):
     assert compared > 100
 
 
-def test_passwords_and_admins(cloud, endpoint):
+def test_filter_allows_odd_passwords_and_admin_only_calls(cloud, filter_endpoint):
+    """A password may contain XML markup; admins may use RAW and SQL; users may not exec."""
     cloud.user("cy")
     password = "]]><a/>&@^_^@]]"
-    first = Client(endpoint, login=f"cy:{PASSWORD}")
-    first.call("one.user.passwd", own_id(first), password)
-    user = Client(endpoint, login=f"cy:{password}")
-    admin = Client(endpoint, str(cloud.login))
-    raw = {"NAME": "raw", "RAW": {"TYPE": "kvm", "DATA": "<devices/>"}, "NOTE": "[[a]]"}
-    number = admin.call("one.template.allocate", template_as_xml(raw))
-    assert stored(admin, "one.template.info", number).findtext("TEMPLATE/NOTE") == "[[a]]"
+    with_old_password = Client(filter_endpoint, login=f"cy:{PASSWORD}")
+    with_old_password.call("one.user.passwd", user_id_of(with_old_password), password)
+    user = Client(filter_endpoint, login=f"cy:{password}")
+    admin = Client(filter_endpoint, str(cloud.login))
+    raw_template = {"NAME": "raw", "RAW": {"TYPE": "kvm", "DATA": "<devices/>"}, "NOTE": "[[a]]"}
+    template_id = admin.call("one.template.allocate", template_as_xml(raw_template))
+    assert strict_info(admin, "one.template.info", template_id).findtext("TEMPLATE/NOTE") == "[[a]]"
     assert "SQL_COMMAND" in admin.call("one.system.sqlquery", "SELECT 1")
     with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: on this site, only admins"):
         user.call("one.vm.exec", 0, "id", "")
 
 
-def test_the_scan_suspects_nothing_that_has_passed_the_filter(cloud):
+def test_tampering_scan_reports_nothing_after_filtered_calls(cloud):
     assert TamperingScan(cloud.oned).suspects() == []
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_without_the_filter_oned_stores_another_structure(cloud, kind):
-    direct = cloud.user(kind.__name__)
-    assert any(not is_right for _, is_right in outcomes(direct, kind))
+@pytest.mark.parametrize("probe", CASES_PER_PROBE)
+def test_unfiltered_calls_can_corrupt_the_stored_structure(cloud, probe):
+    unfiltered_user = cloud.user(probe.__name__)
+    assert any(not is_intact for _, is_intact in probe_results(unfiltered_user, probe))
 
 
-def test_the_scan_finds_what_was_stored_without_the_filter(cloud):
+def test_tampering_scan_finds_objects_from_unfiltered_calls(cloud):
+    """Relies on the objects that the previous test has corrupted."""
     suspects = TamperingScan(cloud.oned).suspects()
     assert {line.split()[0] for line in suspects} == {"VM", "user"}, suspects
 

@@ -1,4 +1,4 @@
-"""The costs of `b2ct usage` against the real oned's showback: `make real-showback-test`."""
+"""Compare the costs of `b2ct usage` with the real oned's showback: `make real-showback-test`."""
 
 from __future__ import annotations
 
@@ -28,26 +28,26 @@ from tests.support.project.page_sites import site_yaml_blocks
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 
-CORE_HOUR = Decimal("0.0235")
-GIB_HOUR = Decimal("0.00512")
-SETTINGS = {
+CORE_HOUR_PRICE = Decimal("0.0235")
+GIB_HOUR_PRICE = Decimal("0.00512")
+ONED_CONF = {
     "DB": {"BACKEND": "sqlite", "TIMEOUT": 2500},
     "SHOWBACK_ONLY_RUNNING": "YES",
-    "DEFAULT_COST": {"CPU_COST": str(CORE_HOUR), "MEMORY_COST": str(GIB_HOUR / 1024)},
+    "DEFAULT_COST": {"CPU_COST": str(CORE_HOUR_PRICE), "MEMORY_COST": str(GIB_HOUR_PRICE / 1024)},
 }
-PRICES = f"2000-01: {{core_hour: {CORE_HOUR}, memory_gib_hour: {GIB_HOUR}}}"
-#: A VM that runs through four steps runs in at least three months.
+PRICES = f"2000-01: {{core_hour: {CORE_HOUR_PRICE}, memory_gib_hour: {GIB_HOUR_PRICE}}}"
+#: The simulated time between two VM actions. Four such steps span at least three months.
 STEP_S = 16 * 86400 + 1234
 HOLD = True
 #: The group that may create VMs.
-USERS = 1
+USERS_GROUP = 1
 #: STATE and LCM_STATE.
 RUNNING = ("3", "3")
 SUSPENDED = ("5", "0")
 DONE = ("6", "0")
-OFF = ("8", "0")
-#: Group, user, CPU, VCPU and MEMORY. Only the last VM has fewer CPUs than virtual ones.
-MACHINES = (
+POWEROFF = ("8", "0")
+#: Group, user, CPU, VCPU and MEMORY. Only the last VM is overcommitted (CPU below VCPU).
+VMS = (
     ("belle", "ada", 2, 2, 4096),
     ("belle", "ada", 1, 1, 1500),
     ("belle", "emmy", 1, 1, 768),
@@ -56,96 +56,99 @@ MACHINES = (
 )
 
 
-def act(oned, action, state, *numbers):
-    """Bring VMs into a state, and leave them there until oned's clock has moved on."""
+def apply_action(oned, action, state, *vm_ids):
+    """Apply an action to VMs, wait for ``state``, then wait until the next second starts."""
 
-    def state_of(number):
-        machine = oned.info("one.vm.info", number)
-        return machine.findtext("STATE"), machine.findtext("LCM_STATE")
+    def state_of(vm_id):
+        vm = oned.info("one.vm.info", vm_id)
+        return vm.findtext("STATE"), vm.findtext("LCM_STATE")
 
-    for number in numbers:
+    for vm_id in vm_ids:
         if action == "deploy":
-            oned.call("one.vm.deploy", number, 0, False, 0, "")
+            oned.call("one.vm.deploy", vm_id, 0, False, 0, "")
         else:
-            oned.call("one.vm.action", action, number)
-    until(action, lambda: {state_of(number) for number in numbers} == {state}, pause_s=0.2)
+            oned.call("one.vm.action", action, vm_id)
+    until(action, lambda: {state_of(vm_id) for vm_id in vm_ids} == {state}, pause_s=0.2)
     second = int(time.time())
     until("the next second", lambda: time.time() >= second + 1)
 
 
-def run_machines(oned):
+def run_vm_lifecycles(oned):
+    """Create the owners and their VMs; run, pause, resize, resume and terminate the VMs."""
     groups = {name: oned.call("one.group.allocate", name) for name in ("alice", "belle")}
-    for group, user in dict.fromkeys(machine[:2] for machine in MACHINES):
-        oned.call("one.user.allocate", user, "a-long-password", "core", [groups[group], USERS])
-    for _, user, cpu, vcpu, memory in MACHINES:
+    for group, user in dict.fromkeys(vm[:2] for vm in VMS):
+        oned.call(
+            "one.user.allocate", user, "a-long-password", "core", [groups[group], USERS_GROUP]
+        )
+    for _, user, cpu, vcpu, memory in VMS:
         owner = Client(login=f"{user}:a-long-password", timeout=120)
         owner.call("one.vm.allocate", f"CPU={cpu}\nVCPU={vcpu}\nMEMORY={memory}", HOLD)
-    act(oned, "deploy", RUNNING, 0, 1, 2, 3, 4)
-    act(oned, "poweroff", OFF, 1, 2)
-    act(oned, "suspend", SUSPENDED, 3)
+    apply_action(oned, "deploy", RUNNING, 0, 1, 2, 3, 4)
+    apply_action(oned, "poweroff", POWEROFF, 1, 2)
+    apply_action(oned, "suspend", SUSPENDED, 3)
     oned.call("one.vm.resize", 2, "CPU=2\nVCPU=2\nMEMORY=3072", False)
-    act(oned, "resume", RUNNING, 1, 2, 3)
-    act(oned, "terminate-hard", DONE, 0, 1, 2, 3, 4)
+    apply_action(oned, "resume", RUNNING, 1, 2, 3)
+    apply_action(oned, "terminate-hard", DONE, 0, 1, 2, 3, 4)
 
 
-def stretch_history(file, now):
-    """Move the times in oned's history records ``STEP_S`` apart; return the first of them."""
-    times = re.compile(r"(?<=TIME>)[1-9]\d{9}")
-    with contextlib.closing(sqlite3.connect(file, timeout=60)) as database, database:
+def stretch_history(database_file, now):
+    """Space the times in oned's history ``STEP_S`` apart, up to ``now``; return the first."""
+    time_pattern = re.compile(r"(?<=TIME>)[1-9]\d{9}")
+    with contextlib.closing(sqlite3.connect(database_file, timeout=60)) as database, database:
         records = database.execute("SELECT rowid, stime, etime, body FROM history").fetchall()
-        seconds = {int(second) for *_, body in records for second in times.findall(body)}
-        moved = {old: now - n * STEP_S for n, old in enumerate(sorted(seconds, reverse=True))}
-        for row, start, end, body in records:
-            stretched = times.sub(lambda found: str(moved[int(found[0])]), body)
+        seconds = {int(second) for *_, body in records for second in time_pattern.findall(body)}
+        new_times = {old: now - n * STEP_S for n, old in enumerate(sorted(seconds, reverse=True))}
+        for row_id, start, end, body in records:
+            stretched = time_pattern.sub(lambda match: str(new_times[int(match[0])]), body)
             database.execute(
                 "UPDATE history SET stime = ?, etime = ?, body = ? WHERE rowid = ?",
-                (moved[start], end and moved[end], stretched, row),
+                (new_times[start], end and new_times[end], stretched, row_id),
             )
-    return min(moved.values())
+    return min(new_times.values())
 
 
 @pytest.fixture(scope="module")
-def counted(tmp_path_factory):
-    """oned's showback records by month, group and user; and b2ct's sums of the same history."""
+def accounting(tmp_path_factory):
+    """Return oned's showback by month, group and user, and b2ct's sums of the same history."""
     folder = tmp_path_factory.mktemp("cloud")
-    with RealCloud(folder, {"oned.conf": SETTINGS}) as cloud:
+    with RealCloud(folder, {"oned.conf": ONED_CONF}) as cloud:
         cloud.start(1, mariadb=False)
-        run_machines(cloud.oned)
-        ended = int(time.time())
-        begun = stretch_history(cloud.one / "var/one.db", ended)
+        run_vm_lifecycles(cloud.oned)
+        ended_at = int(time.time())
+        started_at = stretch_history(cloud.one_location / "var/one.db", ended_at)
         cloud.oned.call("one.vmpool.calculateshowback", -1, -1, -1, -1)
         showback = defaultdict(list)
         for record in cloud.oned.info("one.vmpool.showback", ALL, -1, -1, -1, -1):
             month = f"{record.findtext('YEAR')}-{record.findtext('MONTH'):0>2}"
             showback[month, record.findtext("GNAME"), record.findtext("UNAME")].append(record)
         with contextlib.closing(open_store(str(folder / "usage.db"))) as store:
-            UsageCollector(store, cloud.oned, ended).run(since=begun)
+            UsageCollector(store, cloud.oned, ended_at).run(since=started_at)
             return SimpleNamespace(showback=dict(showback), sums=json.dumps(monthly_totals(store)))
 
 
 @pytest.fixture
-def costs(counted, tmp_path, monkeypatch):
-    """Return a function that runs `b2ct usage` with some prices. Only SSH is replaced."""
+def costs_for(accounting, tmp_path, monkeypatch):
+    """Return a function from prices to the costs that `b2ct usage` reports; SSH is mocked."""
     options = (
         "--yes --release debian-13 --domain example.org --admin ada --disk only --dns 192.0.2.53"
     )
     site = tmp_path / "torino/site.yml"
-    new = CliRunner().invoke(
+    result = CliRunner().invoke(
         main, ["new", str(site.parent), *options.split(), "--ssh-key", SSH_KEY]
     )
-    assert new.exit_code == 0, new.output
-    written = site.read_text()
+    assert result.exit_code == 0, result.output
+    site_text = site.read_text()
     text = section("optional/track-usage-and-idle-vms.md", "Set prices and report costs (showback)")
-    how_to = yaml.safe_load(next(site_yaml_blocks(text)))
+    documented_settings = yaml.safe_load(next(site_yaml_blocks(text)))
 
     def open_cloud(loaded, *_):
-        answer = CommandResult(0, counted.sums)
-        hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
+        ssh_result = CommandResult(0, accounting.sums)
+        hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: ssh_result)
         return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
 
     def run(prices):
-        how_to["usage"]["prices"]["since"] = yaml.safe_load(f"{{{prices}}}")
-        site.write_text(written + yaml.safe_dump(how_to))
+        documented_settings["usage"]["prices"]["since"] = yaml.safe_load(f"{{{prices}}}")
+        site.write_text(site_text + yaml.safe_dump(documented_settings))
         rows = json.loads(CliRunner().invoke(main, ["usage", str(site), "--json"]).stdout)["rows"]
         return {(row["month"], row["organisation"], row["user"]): row["cost"] for row in rows}
 
@@ -153,50 +156,63 @@ def costs(counted, tmp_path, monkeypatch):
     return run
 
 
-def total(records, field):
+def sum_field(records, field):
     return sum(Decimal(record.findtext(field)) for record in records)
 
 
-def assert_agreement(costs, showback, factor=1):
-    """oned rounds each VM's month to cents, and b2ct each user's."""
+def assert_costs_match(costs, showback, factor=1):
+    """Assert that b2ct's costs equal showback's times ``factor``, apart from rounding.
+
+    oned rounds to cents per VM and month, and b2ct per user and month.
+    """
     assert showback
     for key, records in showback.items():
-        own = Decimal(costs.get(key, 0))
-        expected = total(records, "TOTAL_COST") * factor
-        print(*key, f"b2ct {own}, showback {expected}")
-        assert abs(own - expected) <= Decimal("0.005") * (len(records) * factor + 1), key
+        actual = Decimal(costs.get(key, 0))
+        expected = sum_field(records, "TOTAL_COST") * factor
+        print(*key, f"b2ct {actual}, showback {expected}")
+        assert abs(actual - expected) <= Decimal("0.005") * (len(records) * factor + 1), key
 
 
-def comparable(showback):
+def without_overcommitted(showback):
     return {key: records for key, records in showback.items() if key[2] != "overcommitted"}
 
 
-def test_each_user_s_months_cost_the_same(counted, costs):
-    found = costs(PRICES)
-    assert found.keys() <= counted.showback.keys()
-    assert len({month for month, _, _ in found}) >= 3
-    records = [record for records in counted.showback.values() for record in records]
-    assert total(records, "RHOURS") < total(records, "HOURS"), "no VM was off"
-    assert_agreement(found, comparable(counted.showback))
+def test_monthly_cost_per_user_matches_showback(accounting, costs_for):
+    b2ct_costs = costs_for(PRICES)
+    assert b2ct_costs.keys() <= accounting.showback.keys()
+    assert len({month for month, _, _ in b2ct_costs}) >= 3
+    records = [record for records in accounting.showback.values() for record in records]
+    assert sum_field(records, "RHOURS") < sum_field(records, "HOURS"), "no VM was off"
+    assert_costs_match(b2ct_costs, without_overcommitted(accounting.showback))
 
 
-def test_a_new_price_leaves_the_earlier_months_as_showback_has_them(counted, costs):
-    showback = comparable(counted.showback)
-    change = sorted({month for month, _, _ in showback})[1]
-    doubled = f"{change}: {{core_hour: {CORE_HOUR * 2}, memory_gib_hour: {GIB_HOUR * 2}}}"
-    found = costs(f"{PRICES}, {doubled}")
-    assert_agreement(found, {key: showback[key] for key in showback if key[0] < change})
-    assert_agreement(found, {key: showback[key] for key in showback if key[0] >= change}, 2)
+def test_doubled_price_applies_only_from_its_month_onwards(accounting, costs_for):
+    showback = without_overcommitted(accounting.showback)
+    second_month = sorted({month for month, _, _ in showback})[1]
+    doubled_prices = (
+        f"{second_month}:"
+        f" {{core_hour: {CORE_HOUR_PRICE * 2}, memory_gib_hour: {GIB_HOUR_PRICE * 2}}}"
+    )
+    b2ct_costs = costs_for(f"{PRICES}, {doubled_prices}")
+    assert_costs_match(
+        b2ct_costs, {key: showback[key] for key in showback if key[0] < second_month}
+    )
+    assert_costs_match(
+        b2ct_costs, {key: showback[key] for key in showback if key[0] >= second_month}, 2
+    )
 
 
-def test_showback_charges_cpu_where_b2ct_charges_vcpu(counted, costs):
-    keys = counted.showback.keys() - comparable(counted.showback).keys()
-    records = [record for key in keys for record in counted.showback[key]]
-    found = costs(PRICES)
-    expected = 4 * total(records, "CPU_COST") + total(records, "MEMORY_COST")
-    assert expected > 2 * total(records, "TOTAL_COST")
-    own = sum(Decimal(found.get(key, 0)) for key in keys)
-    assert abs(own - expected) <= Decimal("0.03") * len(records)
+def test_showback_charges_cpu_where_b2ct_charges_vcpu(accounting, costs_for):
+    """The overcommitted VM has CPU=1 and VCPU=4, so b2ct charges four times its CPU cost."""
+    overcommitted_keys = (
+        accounting.showback.keys() - without_overcommitted(accounting.showback).keys()
+    )
+    records = [record for key in overcommitted_keys for record in accounting.showback[key]]
+    b2ct_costs = costs_for(PRICES)
+    expected = 4 * sum_field(records, "CPU_COST") + sum_field(records, "MEMORY_COST")
+    assert expected > 2 * sum_field(records, "TOTAL_COST")
+    actual = sum(Decimal(b2ct_costs.get(key, 0)) for key in overcommitted_keys)
+    assert abs(actual - expected) <= Decimal("0.03") * len(records)
 
 
 if __name__ == "__main__":

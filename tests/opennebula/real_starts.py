@@ -1,4 +1,4 @@
-"""Backfill and the caches of images with the real oned and its scripts: `make real-starts-test`."""
+"""Test backfill and the image cache with the real oned and drivers: `make real-starts-test`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.load import load_site
 from b2ct.node.vms import ACTIVE, FAILURES, HOLD, PENDING, RUNNING
-from tests.opennebula.alone import RealCloud, isolate, settings_of, sh
+from tests.opennebula.alone import RealCloud, isolate, sh, vm_start_settings
 from tests.support.waiting import until
 
 SITE = load_site(Path(__file__).parents[2] / "inventories/example")
@@ -21,93 +21,105 @@ SITE = load_site(Path(__file__).parents[2] / "inventories/example")
 
 @pytest.fixture
 def cloud(tmp_path):
-    with RealCloud(tmp_path, settings_of(SITE)) as cloud:
+    with RealCloud(tmp_path, vm_start_settings(SITE)) as cloud:
         yield cloud
 
 
-def start(user, template: int) -> int:
+def instantiate(user, template: int) -> int:
     return user.call("one.template.instantiate", template, "", False, "", False)
 
 
-def test_a_full_cloud_of_workers_gives_way_and_fills_up_again(cloud) -> None:
+def test_workers_are_preempted_for_user_vm_and_backfill_afterwards(cloud) -> None:
+    """Eight 2-CPU workers fill two hosts; a 3-CPU user VM preempts two on the same host."""
     cloud.start(2)  # a dummy host has 8 processors
-    kind = next(iter(SITE.workers.values())).model_copy(update={"opportunistic": True})
-    derived = with_workers(SITE.model_copy(update={"workers": {"fill": kind}})).templates["fill"]
-    priority = {"USER_PRIORITY": derived.attributes["USER_PRIORITY"]}
-    worker = cloud.template({"NAME": "worker", "CPU": 2, "MEMORY": 512, **priority})
-    own = cloud.template({"NAME": "own", "CPU": 3, "MEMORY": 512})
-    fill = cloud.user("fill")
+    worker_type = next(iter(SITE.workers.values())).model_copy(update={"opportunistic": True})
+    derived_template = with_workers(
+        SITE.model_copy(update={"workers": {"fill": worker_type}})
+    ).templates["fill"]
+    priority = {"USER_PRIORITY": derived_template.attributes["USER_PRIORITY"]}
+    worker_template = cloud.template({"NAME": "worker", "CPU": 2, "MEMORY": 512, **priority})
+    user_template = cloud.template({"NAME": "own", "CPU": 3, "MEMORY": 512})
+    backfill_user = cloud.user("fill")
     ada = cloud.user("ada")
     cloud.dispatch(["fill"], ["fill"])
     for _ in range(14):
-        start(fill, worker)
-    full = {(ACTIVE, RUNNING): 8, (HOLD, 0): 6}
-    until("the cloud is full", lambda: cloud.states() == full, pause_s=1)
-    before = {one.vm_id: one.last.findtext("HID") for one in cloud.machines() if one.lcm}
+        instantiate(backfill_user, worker_template)
+    states_when_full = {(ACTIVE, RUNNING): 8, (HOLD, 0): 6}
+    until("the cloud is full", lambda: cloud.states() == states_when_full, pause_s=1)
+    host_by_worker = {vm.vm_id: vm.last.findtext("HID") for vm in cloud.vms() if vm.lcm}
 
-    machine = start(ada, own)
-    until("the user's machine runs", lambda: machine in cloud.running(), pause_s=1)
-    with_youngest = sorted(number for number in before if before[number] == before[max(before)])
-    assert sorted(before.keys() - set(cloud.running())) == with_youngest[-2:]
+    user_vm = instantiate(ada, user_template)
+    until("the user's machine runs", lambda: user_vm in cloud.running(), pause_s=1)
+    on_newest_host = sorted(
+        vm_id
+        for vm_id in host_by_worker
+        if host_by_worker[vm_id] == host_by_worker[max(host_by_worker)]
+    )
+    assert sorted(host_by_worker.keys() - set(cloud.running())) == on_newest_host[-2:]
     assert cloud.states() == {(ACTIVE, RUNNING): 7, (HOLD, 0): 6}
 
-    # No host could take it, so no worker goes, and it keeps none from starting.
-    start(ada, cloud.template({"NAME": "huge", "CPU": 9, "MEMORY": 512}))
-    ada.call("one.vm.action", "terminate-hard", machine)
-    again = {(ACTIVE, RUNNING): 8, (HOLD, 0): 4, (PENDING, 0): 1}
-    until("the cloud is full again", lambda: cloud.states() == again, pause_s=1)
+    # A VM too large for any host preempts no worker, and keeps no worker from starting.
+    instantiate(ada, cloud.template({"NAME": "huge", "CPU": 9, "MEMORY": 512}))
+    ada.call("one.vm.action", "terminate-hard", user_vm)
+    states_when_refilled = {(ACTIVE, RUNNING): 8, (HOLD, 0): 4, (PENDING, 0): 1}
+    until("the cloud is full again", lambda: cloud.states() == states_when_refilled, pause_s=1)
     assert (cloud.folder / "dispatcher.log").read_text().count("gives way to") == 2
 
 
-def disks(cloud, image: int, count: int = 1) -> list[int]:
-    """Start machines of an image one after the other; return their states, and remove them."""
+def boot_and_terminate(cloud, image: int, count: int = 1) -> list[int]:
+    """Boot, check and terminate ``count`` VMs of an image in turn; return their LCM states."""
     states = []
     for _ in range(count):
-        text = f"CPU=0.1\nMEMORY=16\nDISK=[IMAGE_ID={image}]"
-        number = cloud.oned.call("one.vm.allocate", text, True)
-        cloud.oned.call("one.vm.deploy", number, 0, False, -1, "")
+        vm_template = f"CPU=0.1\nMEMORY=16\nDISK=[IMAGE_ID={image}]"
+        vm_id = cloud.oned.call("one.vm.allocate", vm_template, True)
+        cloud.oned.call("one.vm.deploy", vm_id, 0, False, -1, "")
 
-        def state(number: int = number) -> int:
-            return next((one.lcm for one in cloud.machines() if one.vm_id == number), -1)
+        def state(vm_id: int = vm_id) -> int:
+            return next((vm.lcm for vm in cloud.vms() if vm.vm_id == vm_id), -1)
 
         until("it runs or fails", lambda: state() in {RUNNING, *FAILURES}, pause_s=0.5)
         states.append(state())
         if state() == RUNNING:
             source = cloud.oned.info("one.image.info", image).findtext("SOURCE")
-            disk = cloud.datastores / f"0/{number}/disk.0"
+            disk = cloud.datastores / f"0/{vm_id}/disk.0"
             assert sh(f"ssh node1 sha256sum {disk}")[:64] == sh(f"sha256sum {source}")[:64]
-        cloud.oned.call("one.vm.action", "terminate-hard", number)
+        cloud.oned.call("one.vm.action", "terminate-hard", vm_id)
         until("it is gone", lambda: state() == -1, pause_s=0.5)
     return states
 
 
-def test_a_full_cache_fails_no_start(cloud) -> None:
+def test_full_image_cache_does_not_fail_vm_starts(cloud) -> None:
+    """The host has a 100 MB disk with a 20 MB cache, which holds only one 12 MB image."""
     cloud.add_disks(1, 100)
     cloud.start(1, copies=True)
-    first = cloud.add_image("first", 12)
-    second = cloud.add_image("second", 12)
-    # The vendor's cache alone fails at the second use of an image that takes 60 % of it.
-    bare = f'CACHE_ENABLE=YES\nCACHE_MAX_SIZE=20\nCACHE_PATH="{cloud.datastores}/bare"'
-    cloud.oned.call("one.datastore.update", 1, bare, 1)
-    assert [state == RUNNING for state in disks(cloud, first, 2)] == [True, False]
+    first_image = cloud.add_image("first", 12)
+    second_image = cloud.add_image("second", 12)
+    # Without b2ct, OpenNebula's cache fails at the second use of an image that fills 60 % of it.
+    upstream_cache = f'CACHE_ENABLE=YES\nCACHE_MAX_SIZE=20\nCACHE_PATH="{cloud.datastores}/bare"'
+    cloud.oned.call("one.datastore.update", 1, upstream_cache, 1)
+    assert [state == RUNNING for state in boot_and_terminate(cloud, first_image, 2)] == [
+        True,
+        False,
+    ]
     cloud.oned.call("one.datastore.update", 1, "CACHE_ENABLE=NO", 1)
     sh(f"ssh node1 rm -r {cloud.datastores}/bare")
 
     program = cloud.install_cache(20)
-    large = cloud.add_image("large", 92)
+    large_image = cloud.add_image("large", 92)
 
     def copies(image: int, count: int) -> int:
-        before = cloud.sent()
-        assert disks(cloud, image, count) == [RUNNING] * count
-        return round((cloud.sent() - before) / (12 << 20))
+        """Boot ``count`` VMs, and return how often the image was copied over the network."""
+        before = cloud.bytes_sent()
+        assert boot_and_terminate(cloud, image, count) == [RUNNING] * count
+        return round((cloud.bytes_sent() - before) / (12 << 20))
 
-    assert [copies(first, 2), copies(second, 2), copies(first, 1)] == [1, 1, 1]
-    # Its disk needs the room that the cache has.
-    assert disks(cloud, large) == [RUNNING]
-    source = cloud.oned.info("one.image.info", second).findtext("SOURCE")
+    assert [copies(first_image, 2), copies(second_image, 2), copies(first_image, 1)] == [1, 1, 1]
+    # The large image's disk needs the space that the cache occupies.
+    assert boot_and_terminate(cloud, large_image) == [RUNNING]
+    source = cloud.oned.info("one.image.info", second_image).findtext("SOURCE")
     argv = [program, "stage", f":{source}", cloud.datastores, "node1"]
     assert json.loads(subprocess.check_output(argv)) == {"node": "node1", "problem": ""}
-    assert copies(second, 1) == 0
+    assert copies(second_image, 1) == 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""An ordinary user's work with the real oned, as packaged and with b2ct: `make real-user-test`."""
+"""Compare what a user can do on stock OpenNebula and with b2ct: `make real-user-test`."""
 
 from __future__ import annotations
 
@@ -22,13 +22,20 @@ from b2ct.node.programs.uploads import TMPDIR_LINK
 from plugins.module_utils.oned_conf import parse
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
-from tests.opennebula.user_cloud import CEPH, FILES, NETWORK_OF_B2CT, ON_DISK, UserCloud
-from tests.opennebula.user_work import WORK, new_image, started
+from tests.opennebula.user_cloud import (
+    B2CT_NETWORK_ATTRIBUTES,
+    CEPH_ATTRIBUTES,
+    FILES_DS,
+    ON_DISK_DS,
+    UserCloud,
+)
+from tests.opennebula.user_work import WORKFLOWS, new_image, start_vm
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.frontend_role import run_frontend_tasks
 from tests.support.sites.site_texts import BASE
 
-#: The rows of the page, each with the actions that b2ct refuses, and those that work instead.
+#: The table rows of docs/reference/api-filter.md, each with the actions that b2ct refuses and the
+#: alternatives that work.
 DIFFERENCES = {
     ("The button *Save as template*", "`onevm save`"): (
         {"vm:save_as_template"}, {"cli:onevm save"},
@@ -60,37 +67,40 @@ DIFFERENCES = {
     ("`onevm exec`", "ask an admin"): ({"cli:onevm exec"}, {"an admin's onevm exec"}),
 }  # fmt: skip
 #: The views offer these, but the packaged ACL rules and restrictions leave them to admins.
-FOR_ADMINS = re.compile(
+ADMIN_ONLY_ACTIONS = re.compile(
     r".*:chown|user:quotas_dialog|vm:((un)?resched|(live-)?migrate|recover|backup|nic-update)"
 )
-#: The clipboard; consoles, which first_cloud opens; OneKS, which b2ct does not install.
-NOT_TRIED = re.compile(r".*:copy|vm:(vnc|ssh|rdp)|oneks:.*")
+#: Not tested here: the clipboard; consoles, which first_cloud tests; OneKS, which b2ct does not
+#: install.
+UNTESTED_ACTIONS = re.compile(r".*:copy|vm:(vnc|ssh|rdp)|oneks:.*")
 PACKAGED_ETC = Path(os.environ.get("ONE_LOCATION", ""), "etc")
 
 
-def after_the_work(folder: Path, *, hardened: bool) -> Iterator[UserCloud]:
+def cloud_after_workflows(folder: Path, *, hardened: bool) -> Iterator[UserCloud]:
+    """Start a cloud, run all of the user's workflows, and yield the cloud."""
     with UserCloud(folder, hardened=hardened) as cloud:
         cloud.open()
-        for part in WORK:
-            part(cloud)
+        for workflow in WORKFLOWS:
+            workflow(cloud)
         yield cloud
 
 
 @pytest.fixture(scope="module")
-def packaged(tmp_path_factory) -> dict[str, str]:
-    """The errors with the packaged configuration, and without the guard."""
-    (cloud,) = after_the_work(tmp_path_factory.mktemp("packaged"), hardened=False)
+def stock_errors(tmp_path_factory) -> dict[str, str]:
+    """Return the error of each action ("" if none) on stock OpenNebula, without the guard."""
+    (cloud,) = cloud_after_workflows(tmp_path_factory.mktemp("packaged"), hardened=False)
     return cloud.errors
 
 
 @pytest.fixture(scope="module")
-def cloud(packaged, tmp_path_factory) -> Iterator[UserCloud]:
-    """It needs the ports of the other one."""
-    yield from after_the_work(tmp_path_factory.mktemp("hardened"), hardened=True)
+def hardened_cloud(stock_errors, tmp_path_factory) -> Iterator[UserCloud]:
+    """Yield the cloud with b2ct's guard; it starts after the stock one has freed the ports."""
+    yield from cloud_after_workflows(tmp_path_factory.mktemp("hardened"), hardened=True)
 
 
 @pytest.fixture(scope="module")
 def deployed_etc(tmp_path_factory) -> Path:
+    """Return a copy of OpenNebula's etc folder, as the front-end role configures it."""
     folder = tmp_path_factory.mktemp("role")
     shutil.copytree(PACKAGED_ETC, folder / "one")
     (folder / "site.yml").write_text(BASE)
@@ -98,8 +108,8 @@ def deployed_etc(tmp_path_factory) -> Path:
     return folder / "one"
 
 
-def buttons(etc: Path) -> set[str]:
-    """Return the actions that the views user and cloud offer."""
+def enabled_buttons(etc: Path) -> set[str]:
+    """Return the actions, as ``TAB:NAME``, that FireEdge's user and cloud views enable."""
 
     def enabled(node: Any, panel: str = "") -> Iterator[str]:
         if not isinstance(node, dict) or node.get("enabled") is False:
@@ -118,68 +128,89 @@ def buttons(etc: Path) -> set[str]:
     }
 
 
-def lost(packaged: dict[str, str], cloud: UserCloud) -> dict[str, str]:
+def refused_only_by_b2ct(packaged: dict[str, str], cloud: UserCloud) -> dict[str, str]:
+    """Return the error of each action that works on stock OpenNebula but fails with b2ct."""
     return {action: cloud.errors[action] for action in packaged
             if cloud.errors[action] and not packaged[action]}  # fmt: skip
 
 
-def test_the_work_has_each_button_of_the_views(packaged):
-    offered = {button for button in buttons(PACKAGED_ETC) if not NOT_TRIED.fullmatch(button)}
+def test_workflows_cover_every_button_of_the_user_views(stock_errors):
+    offered = {
+        button for button in enabled_buttons(PACKAGED_ETC) if not UNTESTED_ACTIONS.fullmatch(button)
+    }
     assert len(offered) > 100
-    assert offered - packaged.keys() == set()
+    assert offered - stock_errors.keys() == set()
 
 
-def test_with_the_packaged_configuration_only_admins_actions_fail(packaged):
+def test_stock_configuration_refuses_exactly_the_admin_actions(stock_errors):
     unexpected = {
         action: error
-        for action, error in packaged.items()
-        if bool(error) != bool(FOR_ADMINS.fullmatch(action))
+        for action, error in stock_errors.items()
+        if bool(error) != bool(ADMIN_ONLY_ACTIONS.fullmatch(action))
     }
     assert unexpected == {}
 
 
-def test_b2ct_refuses_nothing_but_the_listed_differences(packaged, cloud):
+def test_b2ct_refuses_nothing_but_the_listed_differences(stock_errors, hardened_cloud):
     listed = {action for refused, _ in DIFFERENCES.values() for action in refused}
-    assert cloud.errors.keys() == packaged.keys()
-    assert lost(packaged, cloud).keys() == listed, lost(packaged, cloud)
+    assert hardened_cloud.errors.keys() == stock_errors.keys()
+    assert refused_only_by_b2ct(stock_errors, hardened_cloud).keys() == listed, (
+        refused_only_by_b2ct(stock_errors, hardened_cloud)
+    )
 
 
-def test_b2ct_allows_nothing_more(packaged, cloud):
+def test_b2ct_allows_no_action_that_stock_configuration_refuses(stock_errors, hardened_cloud):
     assert [
-        action for action, error in packaged.items() if error and not cloud.errors[action]
+        action
+        for action, error in stock_errors.items()
+        if error and not hardened_cloud.errors[action]
     ] == []
 
 
-def test_each_difference_has_a_way_that_works(cloud):
-    ways = {way: cloud.errors[way] for _, instead in DIFFERENCES.values() for way in instead}
-    assert ways == dict.fromkeys(ways, "")
+def test_each_refused_action_has_a_working_alternative(hardened_cloud):
+    errors = {
+        action: hardened_cloud.errors[action]
+        for _, alternatives in DIFFERENCES.values()
+        for action in alternatives
+    }
+    assert errors == dict.fromkeys(errors, "")
 
 
-def test_the_page_has_these_differences():
+def test_api_filter_page_lists_the_same_differences():
     page = (ROOT / "docs/reference/api-filter.md").read_text()
     section = page.partition("\n## What users do differently\n")[2].partition("\n## ")[0]
     assert re.findall(r"^\| (.+) \| (.+) \|$", section, re.MULTILINE)[1:] == list(DIFFERENCES)
 
 
-def test_just_the_buttons_that_cannot_work_are_switched_off(packaged, cloud, deployed_etc):
-    offered = buttons(PACKAGED_ETC)
-    assert offered - buttons(deployed_etc) == offered & lost(packaged, cloud).keys()
+def test_deploy_disables_exactly_the_buttons_that_b2ct_refuses(
+    stock_errors, hardened_cloud, deployed_etc
+):
+    offered = enabled_buttons(PACKAGED_ETC)
+    assert (
+        offered - enabled_buttons(deployed_etc)
+        == offered & refused_only_by_b2ct(stock_errors, hardened_cloud).keys()
+    )
 
 
-def test_a_vm_from_a_saved_template_inherits_its_protection_again(cloud):
-    vm = cloud.shown("vm", cloud.copy_of_saved)
-    nics = [{key: nic.findtext(key) for key in NETWORK_OF_B2CT} for nic in vm.iter("NIC")]
-    assert nics == [NETWORK_OF_B2CT] * 2
+def test_vm_from_saved_template_inherits_nic_and_ceph_attributes(hardened_cloud):
+    vm = hardened_cloud.info("vm", hardened_cloud.vm_from_saved)
+    nics = [{key: nic.findtext(key) for key in B2CT_NETWORK_ATTRIBUTES} for nic in vm.iter("NIC")]
+    assert nics == [B2CT_NETWORK_ATTRIBUTES] * 2
     saved, volatile = vm.findall("TEMPLATE/DISK")
     assert saved.findtext("IMAGE") == "saved-disk-0"
-    assert {key: volatile.findtext(key) for key in (*CEPH, "FS")} == CEPH | {"FS": "ext4"}
+    assert {key: volatile.findtext(key) for key in (*CEPH_ATTRIBUTES, "FS")} == CEPH_ATTRIBUTES | {
+        "FS": "ext4"
+    }
 
 
-def test_saving_leaves_out_all_that_is_both_inherited_and_restricted(cloud):
-    entries = parse((cloud.one / "etc/oned.conf").read_text())
+def test_guard_lists_every_inherited_and_restricted_attribute(hardened_cloud):
+    """Saving a VM as a template must leave these attributes out."""
+    entries = parse((hardened_cloud.one_location / "etc/oned.conf").read_text())
 
     def listed(name: str, prefix: str = "") -> set[str]:
-        return {prefix + it.single.value for it in entries if it.name == name and it.single}
+        return {
+            prefix + entry.single.value for entry in entries if entry.name == name and entry.single
+        }
 
     inherited = listed("INHERIT_VNET_ATTR", "NIC/") | listed("INHERIT_DATASTORE_ATTR", "DISK/")
     assert inherited & listed("VM_RESTRICTED_ATTR") <= INHERITED
@@ -189,76 +220,87 @@ def test_saving_leaves_out_all_that_is_both_inherited_and_restricted(cloud):
     "attribute",
     ["FS=ext4$x", "FORMAT=raw$x", "SIZE=1$x", "DISK_TYPE=RBD", "POOL_NAME=a", "SOURCE=a"],
 )
-def test_the_filter_refuses_what_oned_leaves_to_it(cloud, attribute):
+def test_filter_refuses_unsafe_disk_attribute_in_every_call(hardened_cloud, attribute):
     disk = f"DISK=[TYPE=fs,{attribute},SIZE=1]"
-    vm = started(cloud)
-    own = cloud.call("template.clone", 0, attribute.partition("=")[0], False)
+    vm = start_vm(hardened_cloud)
+    own_template = hardened_cloud.call("template.clone", 0, attribute.partition("=")[0], False)
     calls = (
         ("one.vm.attach", vm, disk),
         ("one.vm.allocate", f"CPU=0.1 MEMORY=1 {disk}", True),
         ("one.template.instantiate", 0, "", True, disk, False),
-        ("one.template.update", own, disk, 1),
+        ("one.template.update", own_template, disk, 1),
     )
-    for client in (cloud.browser, Client(cloud.for_users, str(cloud.folder / "ada"))):
+    for client in (
+        hardened_cloud.browser,
+        Client(hardened_cloud.user_endpoint, str(hardened_cloud.folder / "ada")),
+    ):
         for call in calls:
             with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: .*DISK/"):
                 client.call(*call)
 
 
-def test_only_those_who_may_use_an_appliance_import_it(cloud):
-    text = "NAME=private TYPE=IMAGE ORIGIN_ID=0"
-    app = cloud.oned.call("one.marketapp.allocate", text, cloud.market)
-    cloud.wait("marketapp", app, "STATE", "1")
+def test_filter_refuses_import_of_appliance_without_use_right(hardened_cloud):
+    app_template = "NAME=private TYPE=IMAGE ORIGIN_ID=0"
+    app = hardened_cloud.oned.call("one.marketapp.allocate", app_template, hardened_cloud.market)
+    hardened_cloud.wait("marketapp", app, "STATE", "1")
     (rule,) = (
-        rule for rule in cloud.oned.info("one.acl.info")
+        rule for rule in hardened_cloud.oned.info("one.acl.info")
         if "MARKETPLACE+MARKETPLACEAPP" in rule.findtext("STRING", "")
     )  # fmt: skip
-    cloud.oned.call("one.acl.delrule", int(rule.findtext("ID")))
+    hardened_cloud.oned.call("one.acl.delrule", int(rule.findtext("ID")))
     with pytest.raises(RefusedError, match=f"{REFUSAL_MARKER}: FROM_APP"):
-        cloud.call("image.allocate", {"NAME": "taken", "FROM_APP": str(app)}, ON_DISK, False)
-    # oned itself does not ask.
-    direct = Client(auth_file=str(cloud.folder / "ada"))
-    assert direct.call("one.image.allocate", f"NAME=taken FROM_APP={app}", ON_DISK, False)
+        hardened_cloud.call(
+            "image.allocate", {"NAME": "taken", "FROM_APP": str(app)}, ON_DISK_DS, False
+        )
+    # Without the filter, oned does not check this permission.
+    unfiltered_client = Client(auth_file=str(hardened_cloud.folder / "ada"))
+    assert unfiltered_client.call(
+        "one.image.allocate", f"NAME=taken FROM_APP={app}", ON_DISK_DS, False
+    )
 
 
-def test_an_admin_in_the_browser_may_still_set_them(cloud):
-    admin = Client(cloud.for_services, login=cloud.token_of("oneadmin"))
-    number = admin.call("one.template.allocate", "NAME=rbd DISK=[DISK_TYPE=RBD,FS=btrfs]")
-    assert cloud.shown("template", number).findtext("TEMPLATE/DISK/FS") == "btrfs"
+def test_admin_in_browser_may_set_restricted_disk_attributes(hardened_cloud):
+    admin = Client(hardened_cloud.service_endpoint, login=hardened_cloud.token_of("oneadmin"))
+    template_id = admin.call("one.template.allocate", "NAME=rbd DISK=[DISK_TYPE=RBD,FS=btrfs]")
+    assert hardened_cloud.info("template", template_id).findtext("TEMPLATE/DISK/FS") == "btrfs"
 
 
-def test_the_scan_suspects_nothing_of_this_work(cloud):
-    assert TamperingScan(cloud.oned).suspects() == []
+def test_tampering_scan_reports_nothing_after_ordinary_workflows(hardened_cloud):
+    assert TamperingScan(hardened_cloud.oned).suspects() == []
 
 
-def test_uploads_are_imported_from_the_datastores_volume_and_removed(cloud, deployed_etc):
+def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_cloud, deployed_etc):
     settings = (deployed_etc / "fireedge/sunstone/sunstone-server.conf").read_text()
     tmpdir = Path(yaml.safe_load(settings)["tmpdir"])
     TMPDIR_LINK.parent.mkdir()
-    place = oned_replacements(DEFAULT_ENDPOINT, cloud.login)
-    program = install_program("uploads", cloud.folder / "b2ct-uploads", place)
-    subprocess.run([program, "link", cloud.datastores], check=True)
+    replacements = oned_replacements(DEFAULT_ENDPOINT, hardened_cloud.login)
+    program = install_program("uploads", hardened_cloud.folder / "b2ct-uploads", replacements)
+    subprocess.run([program, "link", hardened_cloud.datastores], check=True)
     for name in ("disk", "script", "arriving"):
         (tmpdir / name).write_bytes(bytes(1 << 20))
-    assert tmpdir.resolve().parent == cloud.datastores
+    assert tmpdir.resolve().parent == hardened_cloud.datastores
 
     def import_fails(path: Path) -> bool:
         try:
-            image = cloud.call("image.allocate", {"NAME": "x", "PATH": str(path)}, ON_DISK, False)
+            image = hardened_cloud.call(
+                "image.allocate", {"NAME": "x", "PATH": str(path)}, ON_DISK_DS, False
+            )
         except RefusedError:
             return True
-        cloud.wait("image", image, "STATE", lambda state: state in ("1", "5"))
-        error = cloud.shown("image", image).findtext("TEMPLATE/ERROR", "")
-        cloud.call("image.delete", image, True)
+        hardened_cloud.wait("image", image, "STATE", lambda state: state in ("1", "5"))
+        error = hardened_cloud.info("image", image).findtext("TEMPLATE/ERROR", "")
+        hardened_cloud.call("image.delete", image, True)
         return "RESTRICTED_DIRS" in error
 
     assert import_fails(tmpdir / "disk")
-    subprocess.run([program, "tidy", cloud.datastores], check=True)
-    new_image(cloud, ON_DISK, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / "disk"))
-    new_image(cloud, FILES, NAME="uploaded file", TYPE="CONTEXT", PATH=str(tmpdir / "script"))
-    others = Path(cloud.shown("image", 0).findtext("SOURCE", ""))
-    assert import_fails(tmpdir / ".." / others.relative_to(cloud.datastores))
-    subprocess.run([program, "tidy", cloud.datastores], check=True)
+    subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
+    new_image(hardened_cloud, ON_DISK_DS, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / "disk"))
+    new_image(
+        hardened_cloud, FILES_DS, NAME="uploaded file", TYPE="CONTEXT", PATH=str(tmpdir / "script")
+    )
+    other_users_image = Path(hardened_cloud.info("image", 0).findtext("SOURCE", ""))
+    assert import_fails(tmpdir / ".." / other_users_image.relative_to(hardened_cloud.datastores))
+    subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
     assert [file.name for file in tmpdir.iterdir()] == ["arriving"]
 
 

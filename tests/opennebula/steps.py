@@ -1,4 +1,4 @@
-"""Scenarios of ordered steps. In a session that stays, a run resumes at the failed step."""
+"""Scenarios made of ordered steps. If the session is kept, a rerun resumes at the failed step."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ import pytest
 from tests.opennebula.first_site import FOLDER
 
 
-def named(name: str, action: Callable[..., None], *arguments: str) -> Callable[[], None]:
+def named_step(name: str, action: Callable[..., None], *arguments: str) -> Callable[[], None]:
+    """Return a step called ``name`` that runs ``action`` with the given arguments."""
     step = partial(action, *arguments)
     step.__name__ = name
     return step
@@ -22,12 +23,12 @@ def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
 
     @pytest.mark.parametrize("step", steps)
     def run_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
-        passed = FOLDER / f"{step.__name__}.passed"
+        passed_marker = FOLDER / f"{step.__name__}.passed"
         if request.session.testsfailed:
             pytest.skip("an earlier step has failed")
-        if passed.exists():
+        if passed_marker.exists():
             pytest.skip("it has passed in this session")
         step()
-        passed.touch()
+        passed_marker.touch()
 
     return run_step

@@ -32,45 +32,50 @@ from tests.support.sites.site_texts import BASE
 from tests.support.waiting import until
 
 PASSWORD = "a-long-password"
-#: The IDs of datastores. ``FILES`` and ``ON_DISK`` have the real driver fs.
-SYSTEM = 0
-ON_DISK = 1
-FILES = 2
-IMAGES = 100
-BACKUPS = 101
+#: Datastore IDs. ``FILES_DS`` and ``ON_DISK_DS`` use the real ``fs`` driver.
+SYSTEM_DS = 0
+ON_DISK_DS = 1
+FILES_DS = 2
+IMAGES_DS = 100
+BACKUPS_DS = 101
 #: A site with Ceph has the longest lists of restricted attributes.
-SITE = BASE + "opennebula: {datastores: {system: {tm_mad: ceph}}}\n"
-CEPH = {"POOL_NAME": "one", "CEPH_HOST": "mon1 mon2", "CEPH_USER": "libvirt", "CEPH_SECRET": "0-1"}
-#: What b2ct gives a network, and a NIC inherits.
-NETWORK_OF_B2CT = {
+SITE_YAML = BASE + "opennebula: {datastores: {system: {tm_mad: ceph}}}\n"
+CEPH_ATTRIBUTES = {
+    "POOL_NAME": "one",
+    "CEPH_HOST": "mon1 mon2",
+    "CEPH_USER": "libvirt",
+    "CEPH_SECRET": "0-1",
+}
+#: The attributes that b2ct sets on a network, and that its NICs inherit.
+B2CT_NETWORK_ATTRIBUTES = {
     "CONF": "keep_empty_bridge=true", "FILTER_IP_SPOOFING": "YES", "FILTER_MAC_SPOOFING": "YES",
 }  # fmt: skip
-_QUICK = {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}, "SCHED_MAX_WND_TIME": 1}
-_BEHIND_GUARD = {"AUTH_MAD": {"AUTHN": serveradmin.DRIVER}, "SESSION_EXPIRATION_TIME": 0}
-_ONEFLOW = "http://127.0.0.1:2474"
-_MARKET = "http://127.0.0.1:8080"
+_FAST_CONF = {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}, "SCHED_MAX_WND_TIME": 1}
+_GUARD_CONF = {"AUTH_MAD": {"AUTHN": serveradmin.DRIVER}, "SESSION_EXPIRATION_TIME": 0}
+_ONEFLOW_URL = "http://127.0.0.1:2474"
+_MARKET_URL = "http://127.0.0.1:8080"
 
 
 class UserCloud(RealCloud):
-    """The cloud, and ada's three ways into it: the browser, the CLI and OneFlow."""
+    """A real cloud that the user ada reaches in three ways: browser, CLI and OneFlow."""
 
     def __init__(self, folder: Path, *, hardened: bool) -> None:
-        settings: Mapping[str, object] = _QUICK
+        settings: Mapping[str, object] = _FAST_CONF
         if hardened:
-            (folder / "site.yml").write_text(SITE)
-            settings = with_restrictions(load_site(folder), _QUICK | _BEHIND_GUARD)
+            (folder / "site.yml").write_text(SITE_YAML)
+            settings = with_restrictions(load_site(folder), _FAST_CONF | _GUARD_CONF)
         super().__init__(folder, {"oned.conf": settings})
         self.hardened = hardened
-        self.for_services = serveradmin.GUARD_ENDPOINT if hardened else DEFAULT_ENDPOINT
-        self.for_users = serveradmin.FILTER_ENDPOINT if hardened else DEFAULT_ENDPOINT
-        self.service_login = self.one / "var/.one/one_auth"
-        #: Whether each action has worked: an empty text, or the error.
+        self.service_endpoint = serveradmin.GUARD_ENDPOINT if hardened else DEFAULT_ENDPOINT
+        self.user_endpoint = serveradmin.FILTER_ENDPOINT if hardened else DEFAULT_ENDPOINT
+        self.service_login = self.one_location / "var/.one/one_auth"
+        #: The outcome of each action: its error message, or "" if it worked.
         self.errors: dict[str, str] = {}
-        #: A VM from a template that the user has saved.
-        self.copy_of_saved = -1
+        #: The ID of a VM started from a template that the user made with ``onevm save``.
+        self.vm_from_saved = -1
 
     def open(self) -> None:
-        """Start everything, and create what an admin provides."""
+        """Start all services, and create the storage, network and templates of an admin."""
         self.start(2, mariadb=False)
         shutil.copy(self.login, self.service_login)
         if self.hardened:
@@ -78,70 +83,83 @@ class UserCloud(RealCloud):
         self.user("ada")
         (self.folder / "ada").write_text(f"ada:{PASSWORD}")
         self.token = self.token_of("ada")
-        self.browser = Client(self.for_services, login=self.token, timeout=120)
+        self.browser = Client(self.service_endpoint, login=self.token, timeout=120)
         self._start_oneflow()
         self._create_storage()
-        self._create_offers()
+        self._create_shared_objects()
 
     def token_of(self, name: str) -> str:
-        """Return the credentials with which FireEdge calls for a user."""
+        """Return the credentials with which FireEdge calls oned on behalf of a user."""
         claim = f"serveradmin:{name}:"
         token = Tokens(str(self.service_login)).seal(f"{claim}{int(time.time()) + 7200}")
         return claim + token
 
     def _start_guard(self) -> None:
+        """Install b2ct's auth driver, and start the guard and the API filter in front of oned."""
         secret = secrets.token_hex(32)
         Path(SECRET_FILE).parent.mkdir(exist_ok=True)
         Path(SECRET_FILE).write_text(f"{secret}\n")
-        driver = self.one / f"var/remotes/auth/{serveradmin.DRIVER}/authenticate"
+        driver = self.one_location / f"var/remotes/auth/{serveradmin.DRIVER}/authenticate"
         driver.parent.mkdir()
         shutil.copy(ROOT / "roles/opennebula_frontend/files/authenticate.sh", driver)
         driver.chmod(0o755)
         serveradmin.put_behind_guard(Client(auth_file=str(self.service_login)))
-        voucher = TokenExchange(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
-        for endpoint, its_voucher in (
-            (serveradmin.GUARD_ENDPOINT, voucher),
+        guard_exchange = TokenExchange(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
+        for endpoint, token_exchange in (
+            (serveradmin.GUARD_ENDPOINT, guard_exchange),
             (serveradmin.FILTER_ENDPOINT, None),
         ):
-            listening = socket.create_server(("127.0.0.1", urlsplit(endpoint).port or 0))
-            self.enter_context(listening)
-            self.callback(listening.shutdown, socket.SHUT_RDWR)
-            Relay(listening, DEFAULT_ENDPOINT, its_voucher).start()
+            listener = socket.create_server(("127.0.0.1", urlsplit(endpoint).port or 0))
+            self.enter_context(listener)
+            self.callback(listener.shutdown, socket.SHUT_RDWR)
+            Relay(listener, DEFAULT_ENDPOINT, token_exchange).start()
 
     def _start_oneflow(self) -> None:
-        file = self.one / "etc/oneflow-server.conf"
-        file.write_text(file.read_text().replace("http://localhost:2633/RPC2", self.for_services))
-        self.spawn("oneflow", "ruby", self.one / "lib/oneflow/oneflow-server.rb")
+        file = self.one_location / "etc/oneflow-server.conf"
+        file.write_text(
+            file.read_text().replace("http://localhost:2633/RPC2", self.service_endpoint)
+        )
+        self.spawn("oneflow", "ruby", self.one_location / "lib/oneflow/oneflow-server.rb")
 
     def _create_storage(self) -> None:
+        """Create the datastores and an HTTP marketplace."""
         call = self.oned.call
-        call("one.datastore.update", SYSTEM, template_as_xml(CEPH), 1)
-        call("one.datastore.update", ON_DISK, "TM_MAD=dummy", 1)
-        images = {"NAME": "images", "DS_MAD": "dummy", "TM_MAD": "dummy", **CEPH}
+        call("one.datastore.update", SYSTEM_DS, template_as_xml(CEPH_ATTRIBUTES), 1)
+        call("one.datastore.update", ON_DISK_DS, "TM_MAD=dummy", 1)
+        images = {"NAME": "images", "DS_MAD": "dummy", "TM_MAD": "dummy", **CEPH_ATTRIBUTES}
         call("one.datastore.allocate", template_as_xml(images), -1)
         call("one.datastore.allocate", "NAME=backups TYPE=BACKUP_DS DS_MAD=dummy TM_MAD=-", -1)
-        for store in (ON_DISK, FILES, IMAGES, BACKUPS):
-            self.wait("datastore", store, "TOTAL_MB", lambda size: size != "0")
+        for datastore_id in (ON_DISK_DS, FILES_DS, IMAGES_DS, BACKUPS_DS):
+            self.wait("datastore", datastore_id, "TOTAL_MB", lambda size: size != "0")
         self.public = self.folder / "public"
         self.public.mkdir()
-        server = ("-m", "http.server", "--bind=127.0.0.1", f"--directory={self.public}", "8080")
-        self.spawn("market", sys.executable, *server)
+        server_arguments = (
+            "-m",
+            "http.server",
+            "--bind=127.0.0.1",
+            f"--directory={self.public}",
+            "8080",
+        )
+        self.spawn("market", sys.executable, *server_arguments)
         market = {"NAME": "community", "MARKET_MAD": "http", "PUBLIC_DIR": str(self.public)}
-        self.market = call("one.market.allocate", template_as_xml(market | {"BASE_URL": _MARKET}))
+        self.market = call(
+            "one.market.allocate", template_as_xml(market | {"BASE_URL": _MARKET_URL})
+        )
         # Users may publish, and create networks from templates.
         self.cli("oneacl", "create", "@1 MARKETPLACEAPP+NET/* CREATE", auth=self.login.name)
 
-    def _create_offers(self) -> None:
+    def _create_shared_objects(self) -> None:
+        """Create the network, network template, image and VM template that users may use."""
         call = self.oned.call
         network = {
             "VN_MAD": "dummy", "BRIDGE": "br0", "MTU": "1450", "PHYDEV": "eth1",
             "AR": {"TYPE": "IP4", "IP": "10.7.0.10", "SIZE": "200"},
         }  # fmt: skip
-        network |= NETWORK_OF_B2CT if self.hardened else {}
+        network |= B2CT_NETWORK_ATTRIBUTES if self.hardened else {}
         call("one.vn.allocate", template_as_xml({"NAME": "public", **network}), -1)
         call("one.vntemplate.allocate", template_as_xml({"NAME": "private", **network}))
         call("one.vntemplate.chmod", 0, *[-1] * 6, 1, 0, 0)
-        call("one.image.allocate", "NAME=debian TYPE=OS SIZE=8", ON_DISK, False)
+        call("one.image.allocate", "NAME=debian TYPE=OS SIZE=8", ON_DISK_DS, False)
         call("one.image.chmod", 0, *[-1] * 6, 1, 0, 0)
         self.wait("image", 0, "STATE", "1")
         self.template({
@@ -151,8 +169,8 @@ class UserCloud(RealCloud):
         })  # fmt: skip
 
     @contextlib.contextmanager
-    def trying(self, *actions: str) -> Iterator[None]:
-        """Record whether the block works. The first error of an action counts."""
+    def recording(self, *actions: str) -> Iterator[None]:
+        """Record the block's ``OneError``, if any, for each action; keep an earlier error."""
         error = ""
         try:
             yield
@@ -162,59 +180,64 @@ class UserCloud(RealCloud):
             self.errors[action] = self.errors.get(action) or error
 
     def call(self, method: str, *arguments: object) -> Any:
-        """Call oned as FireEdge does; it writes templates in XML."""
-        written = (_written(part) if isinstance(part, dict) else part for part in arguments)
-        return self.browser.call(f"one.{method}", *written)
+        """Call oned as FireEdge does for ada; dict arguments are sent as XML templates."""
+        encoded = (
+            _fireedge_xml(argument) if isinstance(argument, dict) else argument
+            for argument in arguments
+        )
+        return self.browser.call(f"one.{method}", *encoded)
 
-    def cli(self, *argv: str, feed: str = "", auth: str = "ada", endpoint: str = "") -> str:
-        """Run a program of OpenNebula with the login in a file, and return its output."""
-        variables = {
-            "ONE_LOCATION": str(self.one),
+    def cli(self, *argv: str, stdin: str = "", auth: str = "ada", endpoint: str = "") -> str:
+        """Run an OpenNebula command with the credentials in the file ``auth``; return stdout."""
+        environment = {
+            "ONE_LOCATION": str(self.one_location),
             "ONE_AUTH": str(self.folder / auth),
-            "ONE_XMLRPC": endpoint or self.for_users,
-            "RUBYLIB": str(self.one / "lib/ruby"),
+            "ONE_XMLRPC": endpoint or self.user_endpoint,
+            "RUBYLIB": str(self.one_location / "lib/ruby"),
             "HOME": str(self.folder),
         }
-        done = subprocess.run(
-            [self.one / "bin" / argv[0], *argv[1:]], input=feed, env=os.environ | variables,
+        result = subprocess.run(
+            [self.one_location / (
+"bin"
+) / argv[0], *argv[1:]], input=stdin, env=os.environ | environment,
             capture_output=True, text=True, check=False, timeout=300,
         )  # fmt: skip
-        if done.returncode:
-            raise OneError(done.stdout + done.stderr)
-        return done.stdout
+        if result.returncode:
+            raise OneError(result.stdout + result.stderr)
+        return result.stdout
 
-    def helper(self, *argv: str) -> str:
-        """Run a program as FireEdge does: with the credentials of its unit."""
+    def cli_as_fireedge(self, *argv: str) -> str:
+        """Run an OpenNebula command as FireEdge does: with the credentials of its systemd unit."""
         (self.folder / "no-login").write_text("no login:none\n")
         auth = "no-login" if self.hardened else self.login.name
-        return self.cli(*argv, auth=auth, endpoint=self.for_services)
+        return self.cli(*argv, auth=auth, endpoint=self.service_endpoint)
 
-    def flow(self, method: str, path: str, body: object = None) -> Any:
-        """Send OneFlow a request of ada."""
+    def oneflow_request(self, method: str, path: str, body: object = None) -> Any:
+        """Send a request to OneFlow as ada, and return the JSON response, if any."""
         with requests.Session() as session:
             session.trust_env = False
-            answer = session.request(
-                method, f"{_ONEFLOW}/{path}", json=body, auth=("ada", PASSWORD), timeout=120
+            response = session.request(
+                method, f"{_ONEFLOW_URL}/{path}", json=body, auth=("ada", PASSWORD), timeout=120
             )
-        if not answer.ok:
-            raise OneError(answer.text)
-        return answer.json() if answer.content else None
+        if not response.ok:
+            raise OneError(response.text)
+        return response.json() if response.content else None
 
-    def shown(self, kind: str, number: int) -> Element:
-        return self.oned.info(f"one.{kind}.info", number)
+    def info(self, kind: str, object_id: int) -> Element:
+        return self.oned.info(f"one.{kind}.info", object_id)
 
-    def wait(self, kind: str, number: int, path: str, expected: Any) -> None:
-        """Wait until a field has a value, or satisfies a function."""
-        is_there = expected if callable(expected) else expected.__eq__
+    def wait(self, kind: str, object_id: int, path: str, expected: Any) -> None:
+        """Wait until an object's XML field equals ``expected``, or satisfies it if callable."""
+        matches = expected if callable(expected) else expected.__eq__
 
-        def has_arrived() -> bool:
-            return bool(is_there(self.shown(kind, number).findtext(path, "")))
+        def field_matches() -> bool:
+            return bool(matches(self.info(kind, object_id).findtext(path, "")))
 
-        until(f"{path} of {kind} {number} is {expected}", has_arrived, 120, pause_s=0.1)
+        until(f"{path} of {kind} {object_id} is {expected}", field_matches, 120, pause_s=0.1)
 
 
-def _written(template: dict[str, Any]) -> str:
-    """Return XML in which a list repeats its attribute."""
+def _fireedge_xml(template: dict[str, Any]) -> str:
+    """Return a template as XML; a list value becomes one element for each item."""
     parts = (
         template_as_xml({name: value}).removeprefix("<TEMPLATE>").removesuffix("</TEMPLATE>")
         for name, values in template.items()

@@ -1,4 +1,4 @@
-"""The life of a worker on a real hypervisor: as its organisation starts it, up to its removal."""
+"""Test a worker VM on a real hypervisor, from its start by its organisation to its removal."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from xml.etree import ElementTree
 
 from tests.support.waiting import until
 
-#: Run a command on a node as root, and return its output; an error if it fails.
-Run = Callable[[str, str], str]
-_KEY = "/root/.ssh/worker"
+#: Runs a command on a node as root and returns its output; raises if the command fails.
+RunOnNode = Callable[[str, str], str]
+_SSH_KEY_FILE = "/root/.ssh/worker"
 _SSH = (
-    f"ssh -i {_KEY} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null"
+    f"ssh -i {_SSH_KEY_FILE} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null"
     " -o ConnectTimeout=20 -o LogLevel=ERROR"
 )
-#: Waits for ssh; each attempt has a few seconds.
-_WAIT = "for i in $(seq 200); do if {} true; then exit; fi; sleep 2; done; exit 1"
-#: Old enough for squid to keep it.
-_SERVE = """
+#: Retries an ssh command until it works; each attempt takes a few seconds.
+_WAIT_FOR_SSH = "for i in $(seq 200); do if {} true; then exit; fi; sleep 2; done; exit 1"
+#: Serves a file over HTTP. Its modification time is old enough for squid to cache it.
+_SERVE_OBJECT = """
 mkdir -p /srv/o; echo data >/srv/o/object; touch -d 2020-01-01 /srv/o/object
 systemctl is-active -q objects || systemd-run --unit objects python3 -m http.server -d /srv/o 8000
 """
-_START = """
+_INSTANTIATE_SCRIPT = """
 import sys, xmlrpc.client
 from xml.etree import ElementTree
 login, context = sys.argv[1:]
@@ -41,48 +41,50 @@ print(call("one.template.instantiate", template, "VMDIRAC3_1", False, context))
 
 
 @dataclass(frozen=True)
-class Cloud:
-    """Nodes of a site, by name. ``control1`` has OpenNebula and squid."""
+class WorkerSite:
+    """The nodes of a site that the test uses, by name. ``control1`` runs OpenNebula and squid."""
 
-    run: Run
+    run: RunOnNode
     hypervisor: str
-    server: str  #: has the object that a worker fetches
+    server: str  #: serves the file that the worker fetches
     domain: str
     proxy: str  #: the address of control1
 
 
-def lives_and_goes(cloud: Cloud, login: str) -> dict[str, float]:
-    """Start a worker as its user, let it fetch an object twice through squid, and switch it off.
+def check_worker_lifecycle(site: WorkerSite, login: str) -> dict[str, float]:
+    """Start a worker, fetch a file twice through squid, power it off, and await its removal.
 
     :param login: user and password; the template has the name of the user.
     :return: the seconds that the steps took.
     """
-    run = cloud.run
-    hypervisor = cloud.hypervisor
-    run(hypervisor, f"[ -e {_KEY} ] || ssh-keygen -q -t ed25519 -N '' -f {_KEY}")
-    key = run(hypervisor, f"cat {_KEY}.pub").strip()
+    run = site.run
+    hypervisor = site.hypervisor
+    run(hypervisor, f"[ -e {_SSH_KEY_FILE} ] || ssh-keygen -q -t ed25519 -N '' -f {_SSH_KEY_FILE}")
+    key = run(hypervisor, f"cat {_SSH_KEY_FILE}.pub").strip()
     context = f'CONTEXT=[NETWORK="YES",SSH_PUBLIC_KEY="{key}"]'
-    begun = time.monotonic()
-    number = run("control1", shlex.join(["python3", "-c", _START, login, context])).strip()
+    started_at = time.monotonic()
+    vm_id = run(
+        "control1", shlex.join(["python3", "-c", _INSTANTIATE_SCRIPT, login, context])
+    ).strip()
 
-    def machine() -> ElementTree.Element:
-        shown = run("control1", f"sudo -iu oneadmin onevm show --xml {number}")
-        return ElementTree.fromstring(shown)
+    def vm_xml() -> ElementTree.Element:
+        xml = run("control1", f"sudo -iu oneadmin onevm show --xml {vm_id}")
+        return ElementTree.fromstring(xml)
 
-    ssh = f"{_SSH} root@{machine().findtext('TEMPLATE/NIC/IP')}"
-    run(hypervisor, _WAIT.format(ssh))
-    times = {"ssh answers": time.monotonic() - begun}
-    run(cloud.server, _SERVE)
-    url = f"http://{cloud.server}.{cloud.domain}:8000/object"
-    fetch = f"http_proxy=http://{cloud.proxy}:3128 wget -q -O - {url}"
+    ssh = f"{_SSH} root@{vm_xml().findtext('TEMPLATE/NIC/IP')}"
+    run(hypervisor, _WAIT_FOR_SSH.format(ssh))
+    durations = {"ssh answers": time.monotonic() - started_at}
+    run(site.server, _SERVE_OBJECT)
+    url = f"http://{site.server}.{site.domain}:8000/object"
+    fetch = f"http_proxy=http://{site.proxy}:3128 wget -q -O - {url}"
     assert run(hypervisor, f"{ssh} '{fetch}; {fetch}'").split() == ["data", "data"]
     log = run("control1", f"grep {url} /var/log/squid/access.log").splitlines()
-    result = log[-1].split()[3]
-    assert "HIT/200" in result, log
-    begun = time.monotonic()
-    # ssh would wait for a machine that is off.
+    squid_result = log[-1].split()[3]
+    assert "HIT/200" in squid_result, log
+    started_at = time.monotonic()
+    # Power off in the background, or ssh would hang on the dead VM.
     run(hypervisor, f"{ssh} 'setsid sh -c \"sleep 2; poweroff -f\" >/dev/null 2>&1 </dev/null &'")
-    until("it is gone", lambda: machine().findtext("STATE") == "6", pause_s=1)
-    times["removed after it switched itself off"] = time.monotonic() - begun
+    until("it is gone", lambda: vm_xml().findtext("STATE") == "6", pause_s=1)
+    durations["removed after it switched itself off"] = time.monotonic() - started_at
     assert run(hypervisor, "virsh list --all --name").strip() == ""
-    return times
+    return durations

@@ -1,7 +1,7 @@
-"""Give pytest, Ansible and molecule the settings of b2ct/system/gc_tuning.py.
+"""Apply the garbage collector settings of b2ct/system/gc_tuning.py to pytest, Ansible, molecule.
 
-`make test` sets the path. That module is not imported, because some tests start a Python that must
-not find this b2ct.
+`make test` puts this file on Python's path. It does not import gc_tuning.py, because some tests
+start a Python that must not find this b2ct.
 """
 
 import atexit

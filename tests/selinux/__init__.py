@@ -1,1 +1,1 @@
-"""The roles for Enterprise Linux, in guests that enforce its policy of SELinux."""
+"""Test the Enterprise Linux roles in guests with SELinux enforcing."""

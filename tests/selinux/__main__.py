@@ -26,21 +26,21 @@ from tests.lab.runs import ANSIBLE_ENV, READ_BOOT_ID, ROOT, b2ct, log_progress
 from tests.selinux import guests, outside
 from tests.selinux.noise import is_noise
 from tests.selinux.sites import FOLDER as SITES_FOLDER
-from tests.selinux.sites import SITES, Site, output
+from tests.selinux.sites import SITES, SiteScenario, run_on_node
 from tests.support.ansible.fast_ansible import FAST
 
-_FOLDER = ROOT / "build/selinux"
-_LOG = "cat /var/log/audit/audit.log*"
-#: The packages of the distribution are on the guest's disk.
-_OFFLINE: dict[str, object] = {"precheck_names": [], "precheck_repositories": []}
+_BUILD_DIR = ROOT / "build/selinux"
+_PRINT_AUDIT_LOG = "cat /var/log/audit/audit.log*"
+#: Skip the network prechecks: the distribution's packages are on the guest's disk.
+_OFFLINE_VARIABLES: dict[str, object] = {"precheck_names": [], "precheck_repositories": []}
 
 
 @dataclass(frozen=True)
 class Run:
-    """A site in its lab. Each step raises AssertionError if it fails."""
+    """The test steps for one site in its lab. Each step raises AssertionError if it fails."""
 
     name: str
-    site: Site
+    site: SiteScenario
     lab: Lab
     variables: dict[str, object]
 
@@ -49,54 +49,61 @@ class Run:
         return [guest.name for guest in self.lab.running.guests]
 
     def servers(self) -> None:
-        """Start on the first node what a site has elsewhere, once after each of its starts."""
+        """Start the site's external servers (servers.sh) on the first node, once per boot."""
         script = SITES_FOLDER / self.name / "servers.sh"
-        if script.exists() and output(self.lab, self.nodes[0], "test -e /run/servers || echo no"):
-            outside.send(self.lab, self.nodes[0])
-            output(self.lab, self.nodes[0], "sh -eu && touch /run/servers", script.read_text())
+        if script.exists() and run_on_node(
+            self.lab, self.nodes[0], "test -e /run/servers || echo no"
+        ):
+            outside.copy_server_files(self.lab, self.nodes[0])
+            run_on_node(self.lab, self.nodes[0], "sh -eu && touch /run/servers", script.read_text())
 
     def deploy(self) -> None:
-        # Not `b2ct deploy`, which cannot overrule the variables of a role.
+        """Run the playbooks of the site's stages, logging to ansible.log."""
+        # `b2ct deploy` is not used, because it cannot override role variables.
         argv = [sys.executable, "-m", "ansible", "playbook"]
         argv += [f"playbooks/{stage}.yml" for stage in self.site.stages]
         argv += ["--inventory", str(self.lab.folder / INVENTORY_FOLDER / "site.yml")]
         argv += ["--extra-vars", json.dumps({**self.variables, **self.site.variables})]
         log = self.lab.folder.with_name("ansible.log")
         with log.open("w") as stream:
-            done = subprocess.run(
+            result = subprocess.run(
                 argv, cwd=ROOT, env=os.environ | ANSIBLE_ENV | FAST, check=False,
                 stdin=subprocess.DEVNULL, stdout=stream, stderr=stream,
             )  # fmt: skip
-        assert done.returncode == 0, f"{log} ends with:\n{log.read_text()[-3000:]}"
+        assert result.returncode == 0, f"{log} ends with:\n{log.read_text()[-3000:]}"
 
     def verify(self) -> None:
-        only = (f"--only={area}" for area in self.site.areas)
-        done = b2ct("verify", str(self.lab.folder / INVENTORY_FOLDER), *only)
-        self.lab.folder.with_name("verify.log").write_text(done.stdout + done.stderr)
-        assert done.returncode == 0, done.stdout + done.stderr
+        """Run ``b2ct verify`` for the site's areas, logging to verify.log."""
+        only_options = (f"--only={area}" for area in self.site.areas)
+        result = b2ct("verify", str(self.lab.folder / INVENTORY_FOLDER), *only_options)
+        self.lab.folder.with_name("verify.log").write_text(result.stdout + result.stderr)
+        assert result.returncode == 0, result.stdout + result.stderr
 
     def use(self) -> None:
+        """Exercise the site's services in the ways that ``b2ct verify`` leaves out."""
         self.site.use(self.lab)
 
     def denials(self) -> None:
-        found = []
+        """Save each node's audit log, and fail on any SELinux denial that is not known noise."""
+        unexpected = []
         for node in self.nodes:
-            output(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
-            log = output(self.lab, node, _LOG)
+            run_on_node(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
+            log = run_on_node(self.lab, node, _PRINT_AUDIT_LOG)
             self.lab.folder.with_name(f"audit-{node}.log").write_text(log)
             denials = read_denials(
-                output(self.lab, node, f"{_LOG} | LC_ALL=C {SUMMARISE_PIPELINE}")
+                run_on_node(self.lab, node, f"{_PRINT_AUDIT_LOG} | LC_ALL=C {SUMMARISE_PIPELINE}")
             )
-            found += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
-        assert not found, "\n".join(["SELinux has denied:", *found])
+            unexpected += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
+        assert not unexpected, "\n".join(["SELinux has denied:", *unexpected])
 
     def restart(self) -> None:
+        """Reboot the nodes one at a time, and wait until the services are back."""
         for node in self.site.restarted or self.nodes:
-            before = output(self.lab, node, READ_BOOT_ID)
+            old_boot_id = run_on_node(self.lab, node, READ_BOOT_ID)
             self.lab.run(node, "systemctl reboot")
             guest = self.lab.running.guest(node)
             deadline = self.lab.deadline(guest, 1800)
-            while self.lab.run(node, READ_BOOT_ID).stdout.strip() in ("", before):
+            while self.lab.run(node, READ_BOOT_ID).stdout.strip() in ("", old_boot_id):
                 assert not deadline.over, f"{node} does not restart"
                 time.sleep(5)
             self.lab.await_boot(guest)
@@ -105,13 +112,15 @@ class Run:
 
 
 _STEPS = ("deploy", "verify", "use", "denials", "restart", "verify", "use", "denials")
-#: After these have failed, only the denials still tell something.
-_NEEDED = ("servers", "deploy", "restart")
+#: If one of these steps fails, the rest are skipped, and only the denials are still checked.
+_ESSENTIAL_STEPS = ("servers", "deploy", "restart")
 
 
-def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -> bool:
-    """Return whether all steps pass."""
-    folder = _FOLDER / f"{name}-{policy.name}"
+def _test_site(
+    name: str, site: SiteScenario, policy: Path, steps: list[str], *, keep: bool
+) -> bool:
+    """Start or reuse a site's lab, run the steps in it, and return whether all passed."""
+    folder = _BUILD_DIR / f"{name}-{policy.name}"
     lab = Lab.at(folder / "lab")
     if lab is not None and not (keep and lab.supervisor):
         lab.down()
@@ -119,22 +128,27 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
     if lab is None:
         shutil.rmtree(folder, ignore_errors=True)
         guests.make_packages(folder / "packages")
-        outside.make(folder / "packages")
-    with serve_packages(folder / "packages", folder) as (address, authorities):
-        guests.write_site(name, folder / "site", address, authorities)
+        outside.make_downloads(folder / "packages")
+    with serve_packages(folder / "packages", folder) as (address, ca_certificates):
+        guests.write_site(name, folder / "site", address, ca_certificates)
         lab = lab or guests.new_lab(folder / "site", policy, folder / "lab")
         try:
             if not lab.supervisor:
                 lab.start_supervisor(end_with_caller=not keep)
             write_inventory(lab.folder, lab.running)
-            if not _passes(f"{name}: start", lambda: lab.start_guests(lambda *_: None)):
+            if not _run_step(f"{name}: start", lambda: lab.start_guests(lambda *_: None)):
                 return False
-            run = Run(name, site, lab, _OFFLINE | outside.variables(folder / "packages", address))
+            site_steps = Run(
+                name,
+                site,
+                lab,
+                _OFFLINE_VARIABLES | outside.role_variables(folder / "packages", address),
+            )
             passed = []
             for step in ("servers", *steps):
-                passed.append(_passes(f"{name}: {step}", getattr(run, step)))
-                if not passed[-1] and step in _NEEDED:
-                    _passes(f"{name}: denials", run.denials)
+                passed.append(_run_step(f"{name}: {step}", getattr(site_steps, step)))
+                if not passed[-1] and step in _ESSENTIAL_STEPS:
+                    _run_step(f"{name}: denials", site_steps.denials)
                     break
             return all(passed)
         finally:
@@ -142,14 +156,15 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
                 lab.down()
 
 
-def _passes(what: str, step: Callable[[], object]) -> bool:
-    begun = time.monotonic()
+def _run_step(title: str, step: Callable[[], object]) -> bool:
+    """Run a step, report its outcome and duration, and return whether it passed."""
+    started_at = time.monotonic()
     try:
         step()
     except (AssertionError, B2ctError) as error:
-        log_progress(f"{what}: FAILED after {time.monotonic() - begun:.0f} s: {error}")
+        log_progress(f"{title}: FAILED after {time.monotonic() - started_at:.0f} s: {error}")
         return False
-    log_progress(f"{what}: passed in {time.monotonic() - begun:.0f} s")
+    log_progress(f"{title}: passed in {time.monotonic() - started_at:.0f} s")
     return True
 
 
@@ -174,7 +189,7 @@ def main() -> int:
     for name in options.site or SITES:
         site = replace(SITES[name], stages=tuple(options.stage or SITES[name].stages))
         try:
-            if not _run(name, site, policy, options.step or list(_STEPS), keep=options.keep):
+            if not _test_site(name, site, policy, options.step or list(_STEPS), keep=options.keep):
                 failed.append(name)
         except B2ctError as error:
             log_progress(f"{name} has failed: {error}")

@@ -1,10 +1,10 @@
-"""Denials that only Debian's programs cause, so that no server with Enterprise Linux has them."""
+"""SELinux denials that only Debian's programs cause, and that no Enterprise Linux server has."""
 
 from __future__ import annotations
 
 from b2ct.verify.denials import Denial
 
-#: Source, target, class and permissions, each with its reason.
+#: Maps each denial (source, target, class and permissions) to the reason for ignoring it.
 NOISE = {
     "sshd_t var_run_t file rename": "Debian's pam_motd writes /run/motd.dynamic",
     "init_t init_t capability audit_control": "Debian's systemd probes audit early in the boot",

@@ -1,1 +1,1 @@
-"""A seeded simulation of a site's life. README.md describes it."""
+"""A seeded simulation of several days of operating a site. README.md describes it."""

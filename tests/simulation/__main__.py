@@ -1,4 +1,4 @@
-"""Live some lives, print the stories of those that fail, and a summary."""
+"""Run simulations; print the events of failed ones, and a summary."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import time
 from collections import Counter
 
 from tests.simulation.guards import GUARDS
-from tests.simulation.run import BrokenError, Life
-from tests.simulation.wiring import wired
+from tests.simulation.run import InvariantError, Simulation
+from tests.simulation.wiring import patched_b2ct
 
 
 def main():
@@ -18,29 +18,34 @@ def main():
     parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")
     parser.add_argument("--without", choices=GUARDS, help="take a guard out; stop at a failure")
     parser.add_argument("--plain", action="store_true", help="sites without helper services")
-    seeds = parser.parse_args()
-    numbers = range(seeds.first, (seeds.last or seeds.first) + 1)
+    options = parser.parse_args()
+    seeds = range(options.first, (options.last or options.first) + 1)
     counts = Counter()
     failed = []
-    with wired() as (wiring, patch):
-        if seeds.without:
-            GUARDS[seeds.without](patch)
-        for seed in numbers:
-            life = Life(seed, wiring, loud=not seeds.last and sys.stdout, plain=seeds.plain)
+    with patched_b2ct() as (wiring, patch):
+        if options.without:
+            GUARDS[options.without](patch)
+        for seed in seeds:
+            simulation = Simulation(
+                seed, wiring, verbose_stream=not options.last and sys.stdout, plain=options.plain
+            )
             try:
-                life.live()
-            except BrokenError as error:
+                simulation.run()
+            except InvariantError as error:
                 failed.append(seed)
                 print(f"FAILS: {error}", flush=True)
-                if seeds.without:
+                if options.without:
                     return 1
-            counts += life.counts
-    ends = (0, 1, 2, "killed")
-    print(f"{'command':12}", *(f"{it if it == 'killed' else f'exit {it}':>7}" for it in ends))
-    for name in sorted({name for name, _ in counts}):
-        print(f"{name:12}", *(f"{counts[name, end]:7}" for end in ends))
+            counts += simulation.counts
+    outcomes = (0, 1, 2, "killed")
     print(
-        f"{len(numbers) - len(failed)} of {len(numbers)} lives pass,"
+        f"{'command':12}",
+        *(f"{outcome if outcome == 'killed' else f'exit {outcome}':>7}" for outcome in outcomes),
+    )
+    for name in sorted({name for name, _ in counts}):
+        print(f"{name:12}", *(f"{counts[name, outcome]:7}" for outcome in outcomes))
+    print(
+        f"{len(seeds) - len(failed)} of {len(seeds)} lives pass,"
         f" with {counts.total()} commands, in {time.process_time():.0f} s of a processor",
         *(["; these fail:", *failed] if failed else ()),
     )

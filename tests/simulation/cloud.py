@@ -1,4 +1,4 @@
-"""The double of oned with its database, and the guests and files that the hosts really have."""
+"""The oned test double with its database, and the guests and files actually on the hosts."""
 
 from __future__ import annotations
 
@@ -11,23 +11,25 @@ from xml.etree.ElementTree import fromstring
 
 from b2ct.node.programs.reconcile import compare
 from b2ct.node.programs.reconcile.database import Database
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned import database, images, lifecycle, networks, things
 from tests.support.doubles.oned.stage import OnedStage
 
-_NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
-_SOURCE = f"/var/lib/one/datastores/1/{'a' * 32}"
-_IMAGE = f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE={_SOURCE}"
+_NETWORK_TEMPLATE = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
+_IMAGE_SOURCE = f"/var/lib/one/datastores/1/{'a' * 32}"
+_IMAGE_TEMPLATE = (
+    f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE={_IMAGE_SOURCE}"
+)
 _RUNNING = (3, 3)
 _UNKNOWN = (3, 16)
-_OFF = (8, 0)
-#: Seconds for each step of a migration, so that things happen meanwhile.
-_MOVE_S = 2.0
+_POWEROFF = (8, 0)
+#: Seconds per migration step, so that other events can happen during a migration.
+_MIGRATION_STEP_S = 2.0
 
 
 @dataclass(frozen=True)
-class Folder:
-    """Where a machine's files are, and which addresses and persistent images they name."""
+class VmFolder:
+    """The host that has a VM's files, and the MAC addresses and persistent images in them."""
 
     host: str
     macs: tuple[str, ...]
@@ -35,27 +37,30 @@ class Folder:
 
 
 def empty_database(oned):
-    """Give a new double a network and a persistent image, and return its dump."""
+    """Add a network and a persistent image to a new oned double, and return its dump."""
     admin = oned.world.get("user", 0)
-    networks.vn_allocate(oned, admin, _NETWORK, -1)
-    images.image_allocate(oned, admin, _IMAGE, 1)
+    networks.vn_allocate(oned, admin, _NETWORK_TEMPLATE, -1)
+    images.image_allocate(oned, admin, _IMAGE_TEMPLATE, 1)
     oned.world.get("image", 0)["ready"] = oned.world.get("vn", 0)["ready"] = 0
     return json.dumps(oned.world.data)
 
 
-class Cloud:
-    """The double's data are the database. Its ``line`` is its release, or half; ``birth`` is 1 for
-    the site's own, and higher for one that oned has made after a loss."""
+class SimulatedCloud:
+    """The simulated OpenNebula; the data of the oned double serve as its database.
 
-    def __init__(self, world, oned, empty):
-        self._empty = empty
+    In the data, ``line`` is the schema's release line, or "half" during a migration. ``birth`` is 1
+    for the site's original database, and higher for one that oned created after a loss.
+    """
+
+    def __init__(self, world, oned, empty_dump):
+        self._empty_dump = empty_dump
         self.world = world
         self.oned = oned
-        self.births = 0
+        self.databases_created = 0
         self.folders = {}
         self._workers = set()
-        self.lose()
-        oned.entered = self._entered
+        self.lose_database()
+        oned.entered = self._on_state_change
         oned.events = []
         oned.calls = []
 
@@ -65,22 +70,23 @@ class Cloud:
 
     @property
     def exists(self):
+        """Whether oned has created a database."""
         return "birth" in self.data
 
-    def lose(self):
-        self.load(self._empty)
+    def lose_database(self):
+        self.load(self._empty_dump)
 
     def load(self, dump):
         self.oned.world.data = json.loads(dump)
         self.oned.events = []
 
     def start(self, node):
-        """Return whether oned starts. Without a database or a key it makes one."""
+        """Return whether oned starts on a node; it creates any missing database or key."""
         if not node.line:
             return False
         if not self.exists:
-            self.births += 1
-            self.data.update(birth=self.births, line=node.line)
+            self.databases_created += 1
+            self.data.update(birth=self.databases_created, line=node.line)
             if self.world.shape.shared:
                 OnedStage(self.oned).share_disks()
         node.files.setdefault("/var/lib/one/.one/one_key", self.world.new_key())
@@ -88,6 +94,7 @@ class Cloud:
         return self.data["line"] == node.line
 
     def add_hosts(self, names):
+        """Register the hosts that oned lacks, and return the errors."""
         missing = [name for name in names if not self.oned.world.named("host", name)]
         if missing and self.data.get("closed"):
             return ["the zone is disabled"]
@@ -95,153 +102,169 @@ class Cloud:
         return []
 
     def call(self, method, *arguments):
-        """Return whether oned has done it, and its answer."""
+        """Call oned as oneadmin, and return whether the call succeeded, and its result."""
         self.settle()
-        answer = fromstring(self.oned.call(method, ["oneadmin:correct-horse", *arguments]))
-        good, value = (one[0].text for one in answer.findall(".//data/value")[:2])
-        return good == "1", value
+        response = fromstring(self.oned.call(method, ["oneadmin:correct-horse", *arguments]))
+        succeeded, value = (element[0].text for element in response.findall(".//data/value")[:2])
+        return succeeded == "1", value
 
-    def _works(self, name):
-        node = self.world.nodes[name]
+    def _is_healthy(self, host):
+        node = self.world.nodes[host]
         return node.on and not node.fault
 
-    def _has_files(self, name, number):
-        folder = self.folders.get(number)
-        return bool(folder) and (self.world.shape.shared or folder.host == name)
+    def _has_files(self, host, vm_id):
+        """Return whether a host can see a VM's files, on its own disk or on shared storage."""
+        folder = self.folders.get(vm_id)
+        return bool(folder) and (self.world.shape.shared or folder.host == host)
 
     def settle(self):
-        """Let the machines go on, and oned monitor its hosts."""
-        if not self.world.serves:
+        """Advance pending VM operations, and update host and VM states as monitoring would."""
+        if not self.world.oned_runs:
             return
-        machines = self.oned.world.live_vms()
+        vms = self.oned.world.live_vms()
         nodes = self.world.nodes
-        for one in machines:
-            if move := one.get("move"):
+        for vm in vms:
+            if move := vm.get("move"):
                 source = move["from"]["HOSTNAME"]
-                guest = f"one-{one['id']}"
+                guest = f"one-{vm['id']}"
                 is_possible = {
-                    "RUNNING": self._works(source) and guest in nodes[source].guests,
+                    "RUNNING": self._is_healthy(source) and guest in nodes[source].guests,
                     "UNKNOWN": self.world.shape.shared,
-                }.get(move["was"], self.world.shape.shared or not nodes[source].silence)
-                is_possible = is_possible and self._works(one["history"][-1]["HOSTNAME"])
-                one["fate"]["failing_moves"] = int(not is_possible)
-        if self.oned.events or any(one["due"] for one in machines):
+                }.get(move["was"], self.world.shape.shared or not nodes[source].ssh_error)
+                is_possible = is_possible and self._is_healthy(vm["history"][-1]["HOSTNAME"])
+                vm["fate"]["failing_moves"] = int(not is_possible)
+        if self.oned.events or any(vm["due"] for vm in vms):
             self.oned.tick()
         for host in self.oned.world.pool("host").values():
             host["lost"] = (
-                bool(nodes[host["name"]].silence) or host["name"] not in self.world.listed
+                bool(nodes[host["name"]].ssh_error) or host["name"] not in self.world.listed
             )
-        for one in machines:
-            if (one["state"], one["lcm"]) in (_RUNNING, _UNKNOWN, _OFF) and not one.get("move"):
-                node = nodes[one["history"][-1]["HOSTNAME"]]
-                if not node.silence:
-                    one["state"], one["lcm"] = (
-                        _RUNNING if f"one-{one['id']}" in node.guests else _OFF
+        for vm in vms:
+            if (vm["state"], vm["lcm"]) in (_RUNNING, _UNKNOWN, _POWEROFF) and not vm.get("move"):
+                node = nodes[vm["history"][-1]["HOSTNAME"]]
+                if not node.ssh_error:
+                    vm["state"], vm["lcm"] = (
+                        _RUNNING if f"one-{vm['id']}" in node.guests else _POWEROFF
                     )
-                elif one["lcm"]:
-                    one["state"], one["lcm"] = _UNKNOWN
+                elif vm["lcm"]:
+                    vm["state"], vm["lcm"] = _UNKNOWN
 
-    def _entered(self, one):
-        """Do what oned's drivers do on the hosts that they reach."""
-        if not one["history"]:
+    def _on_state_change(self, vm):
+        """Mirror a VM's new state in the guests and files of healthy hosts, as the drivers do."""
+        if not vm["history"]:
             return
-        number = one["id"]
-        state = lifecycle.state_name(one)
+        vm_id = vm["id"]
+        state = lifecycle.state_name(vm)
         nodes = self.world.nodes
-        guest = f"one-{number}"
-        host = one["history"][-1]["HOSTNAME"]
-        move = one.get("move")
-        if state == "PROLOG" and number in self._workers and self._works(host):
-            self.folders[number] = Folder(host, (), ())
-        if state in ("POWEROFF", "SUSPENDED", "DONE") and self._works(host):
+        guest = f"one-{vm_id}"
+        host = vm["history"][-1]["HOSTNAME"]
+        move = vm.get("move")
+        if state == "PROLOG" and vm_id in self._workers and self._is_healthy(host):
+            self.folders[vm_id] = VmFolder(host, (), ())
+        if state in ("POWEROFF", "SUSPENDED", "DONE") and self._is_healthy(host):
             nodes[host].guests.discard(guest)
-        if state == "DONE" and self._works(host) and self._has_files(host, number):
-            del self.folders[number]
+        if state == "DONE" and self._is_healthy(host) and self._has_files(host, vm_id):
+            del self.folders[vm_id]
         if move or state not in ("RUNNING", "POWEROFF", "SUSPENDED"):
             return
-        before = one["history"][-2:][0]["HOSTNAME"]
-        has_moved = before != host and lifecycle.LCM_STATES[one["before"][1]] != "BOOT_POWEROFF"
-        if has_moved and self._has_files(before, number):
-            self.folders[number] = replace(self.folders[number], host=host)
-            if state == "RUNNING" and self._works(before):
-                nodes[before].guests.discard(guest)
-        if state == "RUNNING" and self._works(host) and self._has_files(host, number):
+        previous_host = vm["history"][-2:][0]["HOSTNAME"]
+        has_moved = (
+            previous_host != host and lifecycle.LCM_STATES[vm["before"][1]] != "BOOT_POWEROFF"
+        )
+        if has_moved and self._has_files(previous_host, vm_id):
+            self.folders[vm_id] = replace(self.folders[vm_id], host=host)
+            if state == "RUNNING" and self._is_healthy(previous_host):
+                nodes[previous_host].guests.discard(guest)
+        if state == "RUNNING" and self._is_healthy(host) and self._has_files(host, vm_id):
             nodes[host].guests.add(guest)
-        self._judge()
+        self._check_uniqueness()
 
-    def _judge(self):
-        running = [
+    def _check_uniqueness(self):
+        """Record a violation if a VM runs twice, or running VMs share an address or a disk."""
+        running_ids = [
             int(guest[4:])
             for node in self.world.nodes.values()
             for guest in node.guests
             if guest.startswith("one-")
         ]
-        folders = [self.folders[number] for number in set(running) if number in self.folders]
-        for what, things_ in {
-            "a machine runs twice": running,
-            "an address is given twice": [mac for one in folders for mac in one.macs],
-            "a disk is given twice": [disk for one in folders for disk in one.disks],
+        folders = [self.folders[vm_id] for vm_id in set(running_ids) if vm_id in self.folders]
+        for violation, values in {
+            "a machine runs twice": running_ids,
+            "an address is given twice": [mac for folder in folders for mac in folder.macs],
+            "a disk is given twice": [disk for folder in folders for disk in folder.disks],
         }.items():
-            self.world.broken += [f"{what}: {it}" for it, n in Counter(things_).items() if n > 1]
+            self.world.violations += [
+                f"{violation}: {value}" for value, count in Counter(values).items() if count > 1
+            ]
 
-    def create(self, host):
-        """Start a new machine, with the persistent image if oned takes that for free."""
+    def create_vm(self, host):
+        """Start a VM on a host, and return its ID, or None if the host is not usable.
+
+        The VM gets the persistent image if oned considers that image free.
+        """
         world = self.oned.world
-        if not (known := world.named("host", host)) or things.host_state(known) != 2:
+        if not (host_record := world.named("host", host)) or things.host_state(host_record) != 2:
             return None
-        if not self._works(host):
+        if not self._is_healthy(host):
             return None
         image = world.get("image", 0)
-        disks = () if images.vms_using_image(world, image) or image.get("lock") else (_SOURCE,)
-        more = "B2CT_RELAUNCH=YES\nNIC=[NETWORK_ID=0]\n" + "DISK=[IMAGE_ID=0]" * len(disks)
-        number = OnedStage(self.oned).add_vm(host, 1, more, moved=_MOVE_S)
-        if disks and self.world.shape.shared:  # a local disk would tie it to its host
-            at.get(world.get("vm", number)["machine"], "DISK")["TM_MAD"] = "dummy"
-        if number in self.folders:
-            self.world.broken.append(f"an ID is given twice: {number}")
-        mac = at.get(world.get("vm", number)["machine"], "NIC")["MAC"]
-        self.folders[number] = Folder(host, (mac,), disks)
-        self.world.nodes[host].guests.add(f"one-{number}")
-        self._judge()
-        return number
+        disks = (
+            () if images.vms_using_image(world, image) or image.get("lock") else (_IMAGE_SOURCE,)
+        )
+        attributes = "B2CT_RELAUNCH=YES\nNIC=[NETWORK_ID=0]\n" + "DISK=[IMAGE_ID=0]" * len(disks)
+        vm_id = OnedStage(self.oned).add_vm(host, 1, attributes, moved=_MIGRATION_STEP_S)
+        if disks and self.world.shape.shared:  # a local disk would tie the VM to its host
+            attrs.get(world.get("vm", vm_id)["machine"], "DISK")["TM_MAD"] = "dummy"
+        if vm_id in self.folders:
+            self.world.violations.append(f"an ID is given twice: {vm_id}")
+        mac = attrs.get(world.get("vm", vm_id)["machine"], "NIC")["MAC"]
+        self.folders[vm_id] = VmFolder(host, (mac,), disks)
+        self.world.nodes[host].guests.add(f"one-{vm_id}")
+        self._check_uniqueness()
+        return vm_id
 
-    def add_worker(self, number):
-        """Note a new machine that gets its files when the scheduler has placed it."""
-        if number in self.folders:
-            self.world.broken.append(f"an ID is given twice: {number}")
-        self._workers.add(number)
+    def add_worker(self, vm_id):
+        """Register a new worker VM, which gets its files once the scheduler has placed it."""
+        if vm_id in self.folders:
+            self.world.violations.append(f"an ID is given twice: {vm_id}")
+        self._workers.add(vm_id)
 
     def survey(self, node):
-        """Return what the program survey prints."""
-        taken = {it: {"macs": one.macs, "disks": one.disks} for it, one in self.folders.items()}
-        numbers = [int(one[4:]) for one in node.guests if one.startswith("one-")]
+        """Return the data that the node program ``survey`` would print on this node."""
+        usage_by_vm = {
+            vm_id: {"macs": folder.macs, "disks": folder.disks}
+            for vm_id, folder in self.folders.items()
+        }
+        running_ids = [int(guest[4:]) for guest in node.guests if guest.startswith("one-")]
         is_control = node in self.world.control
         return {
             "is_frontend": is_control,
-            "guests": {it: taken.get(it, {"macs": [], "disks": []}) for it in numbers},
-            "folders": {
-                it: one
-                for it, one in taken.items()
-                if not is_control and self._has_files(node.name, it)
+            "guests": {
+                vm_id: usage_by_vm.get(vm_id, {"macs": [], "disks": []}) for vm_id in running_ids
             },
-            "files": [_SOURCE],
+            "folders": {
+                vm_id: usage
+                for vm_id, usage in usage_by_vm.items()
+                if not is_control and self._has_files(node.name, vm_id)
+            },
+            "files": [_IMAGE_SOURCE],
             **{key: [] for key in ("former", "unreadable", "datastores", "volumes")},
         }
 
     def reconcile(self, nodes):
-        """Run the real comparison on the real tables, and return its findings."""
+        """Run the real post-restore comparison on real SQLite tables, and return its findings."""
         with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
             file = Path(folder, "one.db")
             database.save(self.oned, file)
-            it = compare.Reconciler(tables := Database(str(file)), nodes)
-            parts = (
-                it.raise_counters,
-                it.hold_addresses,
-                it.lock_changed_vms,
-                it.report_unknown_vms,
-                it.check_images,
+            reconciler = compare.Reconciler(tables := Database(str(file)), nodes)
+            checks = (
+                reconciler.raise_counters,
+                reconciler.hold_addresses,
+                reconciler.lock_changed_vms,
+                reconciler.report_unknown_vms,
+                reconciler.check_images,
             )
-            lines = [line for part in parts for line in part()]
+            lines = [line for check in checks for line in check()]
             tables.commit()
             database.load(self.oned, file)
         return "\n".join(lines)

@@ -1,4 +1,4 @@
-"""Ways to take one guard out of b2ct. If the lives still pass, they no longer test it."""
+"""Ways to disable one of b2ct's safety checks. Without it, some simulation run must fail."""
 
 from __future__ import annotations
 
@@ -11,43 +11,50 @@ from b2ct.node.programs.reconcile.compare import Reconciler
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote import liveness
 from b2ct.verify import gate
-from tests.simulation.wiring import everywhere
+from tests.simulation.wiring import patch_everywhere
 
 
-def _blind(owner, *names):
-    def take_out(patch):
+def _stub_out(owner, *names):
+    """Return a function that patches these functions of ``owner`` to return an empty list."""
+
+    def disable(patch):
         for name in names:
             patch.setattr(owner, name, lambda *_, **__: [])
 
-    return take_out
+    return disable
 
 
-def _only_the_last_backup(patch):
-    everywhere(patch, backup_cloud.cloud_mismatch, lambda *_: "")
+def _keep_only_last_backup(patch):
+    """Make retention keep only the newest backup, and accept a backup of any cloud."""
+    patch_everywhere(patch, backup_cloud.cloud_mismatch, lambda *_: "")
     patch.setattr(retention, "backups_to_keep", lambda backups, *_: {backups[-1].name})
 
 
-def _only_named_workers(patch):
-    """With --remove-workers, let only the workers go that the plan has named."""
-    real = Consents.may_preempt
-    patch.setattr(Consents, "may_preempt", lambda it, vm: not it.remove_workers and real(it, vm))
+def _preempt_only_named_workers(patch):
+    """Make --remove-workers preempt only the workers that the plan has named."""
+    real_preempts = Consents.may_preempt
+    patch.setattr(
+        Consents,
+        "may_preempt",
+        lambda consents, vm: not consents.remove_workers and real_preempts(consents, vm),
+    )
 
 
 GUARDS = {
-    "causes": _blind(gate, "excuse_in_step"),
-    "preemption": _only_named_workers,
-    "final-check": _blind(restore, "pending_final_check"),
+    "causes": _stub_out(gate, "excuse_in_step"),
+    "preemption": _preempt_only_named_workers,
+    "final-check": _stub_out(restore, "pending_final_check"),
     "give-up-hint": lambda patch: patch.setattr(unfinished, "can_give_up", lambda *_: True),
-    "quorum": _blind(spare, "_pacemaker_blockers"),
-    "pair": _blind(spare, "_ha_pair_blockers"),
+    "quorum": _stub_out(spare, "_pacemaker_blockers"),
+    "pair": _stub_out(spare, "_ha_pair_blockers"),
     "signs-of-life": lambda patch: patch.setattr(
         liveness, "_ERRORS_OF_LIVE_NODE", re.compile("(?!)")
     ),
-    "unfinished-in-status": _blind(status, "_collect_unfinished"),
+    "unfinished-in-status": _stub_out(status, "_collect_unfinished"),
     "backup-waits": lambda patch: patch.setitem(unfinished.ALLOWED_DURING, "upgrade", {"backup"}),
-    "retention": _only_the_last_backup,
-    "new-ids": _blind(Reconciler, "raise_counters"),
-    "held-addresses": _blind(Reconciler, "hold_addresses"),
-    "locked-images": _blind(Reconciler, "check_images"),
-    "locked-machines": _blind(Reconciler, "lock_changed_vms"),
+    "retention": _keep_only_last_backup,
+    "new-ids": _stub_out(Reconciler, "raise_counters"),
+    "held-addresses": _stub_out(Reconciler, "hold_addresses"),
+    "locked-images": _stub_out(Reconciler, "check_images"),
+    "locked-machines": _stub_out(Reconciler, "lock_changed_vms"),
 }

@@ -1,4 +1,4 @@
-"""A repository of restic in memory. tests/unit/maintain/test_backup*.py have the real one."""
+"""An in-memory restic repository. tests/unit/maintain/test_backup*.py use the real restic."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from hashlib import sha256
 from b2ct.errors import B2ctError
 
 
-def packed(files):
-    """Return a tar archive of texts by their paths."""
+def pack_tar(files):
+    """Return a tar archive of ``files``, which maps paths to their text."""
     stream = io.BytesIO()
     with tarfile.open(fileobj=stream, mode="w", format=tarfile.GNU_FORMAT) as tar:
         for path, text in files.items():
@@ -22,13 +22,14 @@ def packed(files):
     return stream.getvalue()
 
 
-def unpacked(data):
+def unpack_tar(data):
+    """Return the text of each file in a tar archive, by absolute path."""
     with tarfile.open(fileobj=io.BytesIO(data), mode="r:") as tar:
-        return {f"/{one.name}": tar.extractfile(one).read().decode() for one in tar}
+        return {f"/{member.name}": tar.extractfile(member).read().decode() for member in tar}
 
 
-class Repository:
-    """Has the methods of ``Restic``. ``contact`` is called before each change."""
+class FakeRestic:
+    """A test double of ``Restic``. It calls ``before_change`` before each change."""
 
     repository = "sftp:backup.invalid:/"
 
@@ -36,7 +37,7 @@ class Repository:
         self.world = world
         self.stored = {}
         self.made = 0
-        self.contact = lambda: None
+        self.before_change = lambda: None
 
     def snapshots(self, *_):
         return [snapshot for snapshot, _ in self.stored.values()]
@@ -49,26 +50,32 @@ class Repository:
             raise B2ctError(f"restic dump: no snapshot {snapshot}")
         yield self.stored[snapshot[:8]][1]
 
-    def run(self, verb, *words, given=()):
+    def run(self, verb, *argv, given=()):
+        """Simulate restic's commands ls, backup, tag, forget and prune."""
         if verb == "ls":
             return json.dumps({"size": 1})
         data = b"".join(given)
-        self.contact()
+        self.before_change()
         if verb == "backup":
             snapshot = {
-                "tags": [one.removeprefix("--tag=") for one in words if one.startswith("--tag=")],
-                "paths": [words[words.index("--stdin-filename") + 1]],
+                "tags": [
+                    argument.removeprefix("--tag=")
+                    for argument in argv
+                    if argument.startswith("--tag=")
+                ],
+                "paths": [argv[argv.index("--stdin-filename") + 1]],
                 "time": datetime.fromtimestamp(self.world.now, UTC).isoformat(),
             }
             return json.dumps({"snapshot_id": self._add(snapshot, data)})
-        for name in {"tag": words[2:], "forget": words, "prune": ()}[verb]:
+        for name in {"tag": argv[2:], "forget": argv, "prune": ()}[verb]:
             old, data = self.stored.pop(name[:8])
             if verb == "tag":  # restic replaces the snapshot
-                self._add({"original": old["id"], **old, "tags": [*old["tags"], words[1]]}, data)
+                self._add({"original": old["id"], **old, "tags": [*old["tags"], argv[1]]}, data)
         return ""
 
     def _add(self, snapshot, data):
+        """Store a snapshot under a new ID, and return the short form of the ID."""
         self.made += 1
-        name = sha256(str(self.made).encode()).hexdigest()
-        self.stored[name[:8]] = snapshot | {"id": name}, data
-        return name[:8]
+        snapshot_id = sha256(str(self.made).encode()).hexdigest()
+        self.stored[snapshot_id[:8]] = snapshot | {"id": snapshot_id}, data
+        return snapshot_id[:8]

@@ -1,4 +1,4 @@
-"""One life: days of commands, kills and failures; then b2ct's advice until all is well."""
+"""One simulation run: days of commands, kills and failures, then recovery by b2ct's advice."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.maintain.backups.backup import complete_backups
-from tests.simulation.admin import advised, heal
-from tests.simulation.programs import DUMP
-from tests.simulation.repository import unpacked
-from tests.simulation.services import Services
-from tests.simulation.sites import HYPERVISORS, NEW, OLD, Shape, site_text
-from tests.simulation.world import KEY, World
+from tests.simulation.admin import advised_commands, recover_site
+from tests.simulation.programs import DATABASE_DUMP
+from tests.simulation.repository import unpack_tar
+from tests.simulation.services import HelperServices
+from tests.simulation.sites import HYPERVISORS, NEW_LINE, OLD_LINE, SiteShape, site_text
+from tests.simulation.world import ONE_KEY_FILE, World
 from tests.support.maintain.fixtures import Killed
 
-#: With the chance that a day has them. The admin's word that a host is off may be mistaken.
-COMMANDS = {
+#: The commands, each with its relative chance of being a day's command. The admin may be wrong in
+#: claiming that a host is off.
+COMMAND_WEIGHTS = {
     "status SITE": 2,
     "deploy SITE": 2,
     "give-up SITE": 3,
@@ -44,338 +45,385 @@ COMMANDS = {
 }
 FAULTS = ("dead", "burnt", "cut off", "without sshd") * 2 + ("without libvirt", "restarted")
 _DAYS = 8
-#: The dispatcher does a round before these steps. Before each one, a life would take too long.
-_MOVES = re.compile("(?i)move |shut down|back into service|disable|deploy opennebula|check")
-#: With helper services, these take the place of an update of one node half of the time.
-_UPDATES = ("update SITE", "update SITE --remove-workers")
+#: The dispatcher runs a round before steps with these titles. A round before every step would be
+#: too slow.
+_BACKFILL_BEFORE = re.compile(
+    "(?i)move |shut down|back into service|disable|deploy opennebula|check"
+)
+#: With helper services, one of these replaces the update of a single node half of the time.
+_SITE_UPDATES = ("update SITE", "update SITE --remove-workers")
 
 
-class BrokenError(AssertionError):
-    """An invariant fails. The first line says which, the others tell the story."""
+class InvariantError(AssertionError):
+    """An invariant is violated. The first line names it; the others list the run's events."""
 
 
-class Life:
-    def __init__(self, seed, wiring, *, loud=False, plain=False):
-        self.dice = dice = Random(seed)
+class Simulation:
+    """One run of a random site through random events, all determined by ``seed``."""
+
+    def __init__(self, seed, wiring, *, verbose_stream=False, plain=False):
+        self.rng = rng = Random(seed)
         self.file = wiring.file
-        self.loud = loud
-        self.story = []
+        self.verbose_stream = verbose_stream
+        self.events = []
         self.counts = Counter()
-        pair, cluster, shared, is_old = (dice.random() < it for it in (0.4, 0.6, 0.6, 0.5))
-        shape = Shape(pair, cluster, shared, OLD if is_old else NEW, not plain)
-        self.tell(f"life {seed}: {shape}")
+        pair, cluster, shared, is_old = (rng.random() < chance for chance in (0.4, 0.6, 0.6, 0.5))
+        shape = SiteShape(pair, cluster, shared, OLD_LINE if is_old else NEW_LINE, not plain)
+        self.log(f"life {seed}: {shape}")
         self.file.write_text(site_text(shape))
         shutil.rmtree(self.file.parent.parent / "state", ignore_errors=True)
         self.line = ""
-        self.mishap = None
+        self.pending_mishap = None
         self.countdown = None
-        self.doomed = False
-        wiring.life, self.world = self, World(shape, wiring.oned, wiring.empty)
-        self.services = None if plain else Services(self, Random(f"services {seed}"))
+        self.next_program_fails = False
+        wiring.simulation, self.world = self, World(shape, wiring.oned, wiring.empty_dump)
+        self.services = None if plain else HelperServices(self, Random(f"services {seed}"))
         #: The workstation has shut the site down, and has not seen a node since.
         self.believes_it_off = False
         self.killed = False
         self.step = ""
-        self.at = 0.0
-        self.world.meanwhile = self._in_migration
-        self.world.repository.contact = self.contact
+        self.mishap_progress = 0.0
+        self.world.meanwhile = self._during_db_migration
+        self.world.repository.before_change = self.on_contact
         self.world.deploy(("base", "storage", "ha", "opennebula"), self.world.nodes, shape.line)
-        self.key = self.world.front.files[KEY]
-        self.good = []
-        self._judged = None
+        self.original_key = self.world.frontend.files[ONE_KEY_FILE]
+        self.good_backups = []
+        self._checked_repo_state = None
 
-    def tell(self, line):
-        self.story.append(line)
-        if self.loud:
-            print(line, file=self.loud)
+    def log(self, line):
+        """Add a line to the run's event log, and print it in verbose mode."""
+        self.events.append(line)
+        if self.verbose_stream:
+            print(line, file=self.verbose_stream)
 
-    def fail(self, why):
-        raise BrokenError("\n  ".join([why, *self.story]))
+    def fail(self, reason):
+        raise InvariantError("\n  ".join([reason, *self.events]))
 
-    def live(self):
+    def run(self):
+        """Create VMs and a backup, simulate the days, recover the site, and check invariants."""
         for host in HYPERVISORS:
-            self.world.cloud.create(host)
-        self.b2ct("backup SITE")
+            self.world.cloud.create_vm(host)
+        self.run_b2ct("backup SITE")
         for _ in range(_DAYS):
-            self.day()
-        heal(self)
+            self.simulate_day()
+        recover_site(self)
         for _ in range(3):
             self.user()
-        self.judge()
+        self.check_invariants()
 
-    def day(self):
-        dice = self.dice
+    def simulate_day(self):
+        """Simulate a day: user activity, faults, a random command, and maybe backup and status."""
+        rng = self.rng
         world = self.world
-        world.now += dice.choice((600, 86400))
-        for _ in range(dice.randint(0, 3)):
+        world.now += rng.choice((600, 86400))
+        for _ in range(rng.randint(0, 3)):
             self.user()
-        if dice.random() < 0.55:
-            self.mend()
+        if rng.random() < 0.55:
+            self.repair_nodes()
         if self.services:
-            self.services.day()
-        if dice.random() < 0.04:
-            self.tell("the control nodes are lost, and installed again")
-            world.lose_control()
-        (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
-        # Most of what goes wrong needs two things that concern the same node.
-        host = "node1" if "hall-a" in line else dice.choice(("node1", "node1", *HYPERVISORS))
-        node = dice.choice((host, host, *world.shape.control * len(world.control)))
-        if "--is-off" in line and dice.random() < 0.9:
-            self.break_node("node1" if "node1" in line else host, sure=True)
-        while dice.random() < 0.15:
-            self.break_node(dice.choice((host, *world.nodes)))
-        if dice.random() < 0.05 and host in world.listed and not world.nodes[host].silence:
-            self.tell(f"somebody starts a guest on {host} with virsh")
+            self.services.simulate_day()
+        if rng.random() < 0.04:
+            self.log("the control nodes are lost, and installed again")
+            world.lose_control_nodes()
+        (command,) = rng.choices(list(COMMAND_WEIGHTS), list(COMMAND_WEIGHTS.values()))
+        # Prefer node1: most bugs need two events on the same node.
+        host = "node1" if "hall-a" in command else rng.choice(("node1", "node1", *HYPERVISORS))
+        node = rng.choice((host, host, *world.shape.control * len(world.control)))
+        if "--is-off" in command and rng.random() < 0.9:
+            self.break_node("node1" if "node1" in command else host, lasting=True)
+        while rng.random() < 0.15:
+            self.break_node(rng.choice((host, *world.nodes)))
+        if rng.random() < 0.05 and host in world.listed and not world.nodes[host].ssh_error:
+            self.log(f"somebody starts a guest on {host} with virsh")
             world.nodes[host].guests.add("by-hand")
-        if line.startswith("update"):
+        if command.startswith("update"):
             world.nodes[node].updates = True
-            if self.services and self.services.dice.random() < 0.5:
-                line = self.services.dice.choice(_UPDATES)
+            if self.services and self.services.rng.random() < 0.5:
+                command = self.services.rng.choice(_SITE_UPDATES)
                 for name in HYPERVISORS:
                     world.nodes[name].updates = True
-        if line.startswith("upgrade"):
-            self.set_line(dice.choice((NEW, NEW, NEW, OLD)))
-        world.no_route = dice.random() < 0.03
+        if command.startswith("upgrade"):
+            self.set_release_line(rng.choice((NEW_LINE, NEW_LINE, NEW_LINE, OLD_LINE)))
+        world.no_route = rng.random() < 0.03
         if world.no_route:
-            self.tell("the workstation has no route")
-        backup = dice.choice(complete_backups(world.repository, "unit")).name
-        line = line.replace("HOST", host).replace("NODE", node).replace("BACKUP", backup)
-        if not self.is_a_lie(line):
-            _, output = self.b2ct(line, mishaps=0.65)
+            self.log("the workstation has no route")
+        backup = rng.choice(complete_backups(world.repository, "unit")).name
+        command = command.replace("HOST", host).replace("NODE", node).replace("BACKUP", backup)
+        if not self.is_undetectable_lie(command):
+            _, output = self.run_b2ct(command, mishap_chance=0.65)
             if self.services:
-                self.take_at_its_word(line, output)
+                self.check_promises(command, output)
         world.no_route = False
-        if dice.random() < 0.4:
-            self.b2ct("backup SITE", mishaps=0.2)
-        if dice.random() < 0.45:
-            for line in advised(self.b2ct("status SITE")[1])[: dice.randint(0, 1)]:
-                self.b2ct(line, mishaps=0.4)
+        if rng.random() < 0.4:
+            self.run_b2ct("backup SITE", mishap_chance=0.2)
+        if rng.random() < 0.45:
+            for command in advised_commands(self.run_b2ct("status SITE")[1])[: rng.randint(0, 1)]:
+                self.run_b2ct(command, mishap_chance=0.4)
 
-    def take_at_its_word(self, line, output):
-        """Do what a command that has failed has promised to be possible."""
-        if offered := re.search(r"; or: b2ct (give-up SITE.*)", output):
-            answer = self.b2ct(f"{offered[1]} --dry-run")[1]
-            if "cannot be given up" in answer and "cannot be asked" not in answer:
+    def check_promises(self, command, output):
+        """Check that what a failed command's output promises is really possible."""
+        if give_up_hint := re.search(r"; or: b2ct (give-up SITE.*)", output):
+            give_up_output = self.run_b2ct(f"{give_up_hint[1]} --dry-run")[1]
+            if "cannot be given up" in give_up_output and "cannot be asked" not in give_up_output:
                 self.fail("b2ct advises a give-up that it refuses")
         elif "is complete; the same command only" in output:
             self.step = ""
-            self.b2ct(line)
+            self.run_b2ct(command)
             if self.step and not self.step.startswith("[1/1]"):
                 self.fail("finished work is repeated after a failed check")
 
-    def is_a_lie(self, line):
-        """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
-        if not (said := re.search(r"--is-off(?: (node\d))?", line)):
+    def is_undetectable_lie(self, command):
+        """Return whether ``--is-off`` names a running node, and b2ct has no way to notice."""
+        if not (match := re.search(r"--is-off(?: (node\d))?", command)):
             return False
-        node = self.world.nodes[said[1] or "node1"]
+        node = self.world.nodes[match[1] or "node1"]
         world = self.world
-        can_ask = world.shape.has_boards and any(it.line and not it.silence for it in world.control)
-        return node.on and (world.no_route or (node.fault == "cut off" and not can_ask))
+        can_query_bmc = world.shape.has_bmcs and any(
+            control.line and not control.ssh_error for control in world.control
+        )
+        return node.on and (world.no_route or (node.fault == "cut off" and not can_query_bmc))
 
-    def set_line(self, line):
+    def set_release_line(self, line):
+        """Set the OpenNebula version in site.yml."""
         text = self.file.read_text()
-        if (new := re.sub(r"version: '.*'", f"version: '{line}'", text)) != text:
-            self.tell(f"site.yml gets the version {line}")
-            self.file.write_text(new)
+        if (new_text := re.sub(r"version: '.*'", f"version: '{line}'", text)) != text:
+            self.log(f"site.yml gets the version {line}")
+            self.file.write_text(new_text)
 
     def user(self):
-        """Users stay away from a cloud that was deployed by mistake."""
+        """Let a user create, resume, power off or terminate a VM, in the original cloud only."""
         cloud = self.world.cloud
-        dice = self.dice
-        if not self.world.serves or cloud.data.get("closed") or cloud.data["birth"] != 1:
+        rng = self.rng
+        if not self.world.oned_runs or cloud.data.get("closed") or cloud.data["birth"] != 1:
             return
         cloud.settle()
-        word = dice.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
-        placed = (it for it in cloud.oned.world.live_vms() if it["history"])
-        machines = [it for it in placed if (it["state"] == 8) == (word == "resume")]
-        if word == "create":
-            if (number := cloud.create(host := dice.choice(HYPERVISORS))) is not None:
-                self.tell(f"a user makes machine {number} on {host}")
-        elif machines:
-            one = dice.choice(machines)
-            is_reached = not self.world.nodes[one["history"][-1]["HOSTNAME"]].fault
+        action = rng.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
+        placed = (candidate for candidate in cloud.oned.world.live_vms() if candidate["history"])
+        vms = [
+            candidate for candidate in placed if (candidate["state"] == 8) == (action == "resume")
+        ]
+        if action == "create":
+            if (vm_id := cloud.create_vm(host := rng.choice(HYPERVISORS))) is not None:
+                self.log(f"a user makes machine {vm_id} on {host}")
+        elif vms:
+            vm = rng.choice(vms)
+            is_host_healthy = not self.world.nodes[vm["history"][-1]["HOSTNAME"]].fault
             if (
-                is_reached
-                and not one.get("move")
-                and cloud.call("one.vm.action", word, one["id"])[0]
+                is_host_healthy
+                and not vm.get("move")
+                and cloud.call("one.vm.action", action, vm["id"])[0]
             ):
-                self.tell(f"a user: onevm {word} {one['id']}")
+                self.log(f"a user: onevm {action} {vm['id']}")
                 cloud.settle()
 
-    def break_node(self, name, *, sure=False):
+    def break_node(self, name, *, lasting=False):
+        """Give a healthy node a random fault; with ``lasting``, not a mere restart."""
         world = self.world
-        how = self.dice.choice(FAULTS[: -1 if sure else None])
+        fault = self.rng.choice(FAULTS[: -1 if lasting else None])
         node = world.nodes[name]
-        if not node.on or node.fault or (node in world.control and how == "without libvirt"):
+        if not node.on or node.fault or (node in world.control and fault == "without libvirt"):
             return
-        self.tell(f"{name} is {how}")
-        if how in ("dead", "burnt", "restarted"):
+        self.log(f"{name} is {fault}")
+        if fault in ("dead", "burnt", "restarted"):
             world.switch_off(node)
-        node.fault = how
-        if how == "restarted":
+        node.fault = fault
+        if fault == "restarted":
             world.switch_on(node)
 
-    def mend(self, *, only_off=False):
+    def repair_nodes(self, *, only_off=False):
+        """Repair all faults, or with ``only_off`` just power on the healthy nodes that are off."""
         if self.services and not only_off:
-            self.services.mend()
+            self.services.restart_crashed()
         for node in (self.world.nodes[name] for name in self.world.listed):
             if not node.on and not node.fault if only_off else node.fault:
-                self.tell(f"{node.name} is back")
+                self.log(f"{node.name} is back")
                 self.world.switch_on(node)
             if not only_off:
                 node.guests.discard("by-hand")
 
-    # What b2ct does comes through these.
+    # The hooks that wiring.py calls while a b2ct command runs.
 
-    def hear(self, text):
+    def on_progress(self, text):
+        """Handle a progress message; a new step may trigger backfill and the mishap countdown."""
         if step := re.match(r"\[(\d+)/(\d+)\]", text):
-            self.world.surprised = False
+            self.world.is_disturbed = False
             self.step = text
-            if self.services and _MOVES.search(text):
+            if self.services and _BACKFILL_BEFORE.search(text):
                 self.services.backfill()
-            if self.mishap and self.countdown is None and int(step[1]) > self.at * int(step[2]):
-                self.countdown = self.dice.choice((0, 0, 1, 2, 3, 4, 6, 9, 14, 20))
-        if self.loud:
-            print(text, file=self.loud)
+            if (
+                self.pending_mishap
+                and self.countdown is None
+                and int(step[1]) > self.mishap_progress * int(step[2])
+            ):
+                self.countdown = self.rng.choice((0, 0, 1, 2, 3, 4, 6, 9, 14, 20))
+        if self.verbose_stream:
+            print(text, file=self.verbose_stream)
 
-    def contact(self, *_):
+    def on_contact(self, *_):
+        """Advance the clock at each remote call, and inject the pending mishap when it is due."""
         self.world.now += 0.25
-        if self.mishap and self.countdown is not None:
+        if self.pending_mishap and self.countdown is not None:
             self.countdown -= 1
             if self.countdown < 0:
-                self._strike()
+                self._inject_mishap()
         if self.killed:
             raise Killed
 
     def pause(self, seconds):
+        """Advance the clock; during ``startup``, also power on the nodes that b2ct waits for."""
         self.world.now += seconds
         if self.line.startswith("startup"):
             left_out = self.line.split()[-1]
-            for node in (self.world.nodes[it] for it in self.world.listed if it != left_out):
+            for node in (self.world.nodes[name] for name in self.world.listed if name != left_out):
                 if not node.on and not node.fault:
                     self.world.switch_on(node)
-        self.contact()
+        self.on_contact()
 
-    def sabotage(self):
-        """Whether the program that is about to run fails."""
-        doomed = self.doomed
-        self.doomed = False
-        return doomed
+    def take_program_failure(self):
+        """Return whether the program that is about to run must fail, and clear that flag."""
+        must_fail = self.next_program_fails
+        self.next_program_fails = False
+        return must_fail
 
-    def _strike(self):
-        what = self.mishap
-        self.mishap = None
-        self.world.surprised = True
-        self.tell(f"  in {self.step}: {what}")
-        self.killed = what == "a kill"
-        self.doomed = what == "a program fails"
-        self.world.no_route |= what == "the route is lost"
-        if what == "a node fails":
-            # Mostly one of the same kind as that which is worked on.
+    def _inject_mishap(self):
+        """Make the pending mishap happen now."""
+        mishap = self.pending_mishap
+        self.pending_mishap = None
+        self.world.is_disturbed = True
+        self.log(f"  in {self.step}: {mishap}")
+        self.killed = mishap == "a kill"
+        self.next_program_fails = mishap == "a program fails"
+        self.world.no_route |= mishap == "the route is lost"
+        if mishap == "a node fails":
+            # Prefer a node of the same kind as the one that the command works on.
             kind = "control" if "control" in self.line else "node"
-            alike = [name for name in self.world.listed if name.startswith(kind)]
-            self.break_node(self.dice.choice(self.world.listed + alike))
-        elif what == "a user acts":
+            same_kind = [name for name in self.world.listed if name.startswith(kind)]
+            self.break_node(self.rng.choice(self.world.listed + same_kind))
+        elif mishap == "a user acts":
             self.user()
 
-    def _in_migration(self, node):
-        if self.mishap and self.dice.random() < 0.6:
-            self.tell(f"  in the migration, {node.name} restarts")
-            self.mishap = None
-            self.world.surprised = True
+    def _during_db_migration(self, node):
+        """Maybe spend the pending mishap on rebooting the node during its database migration."""
+        if self.pending_mishap and self.rng.random() < 0.6:
+            self.log(f"  in the migration, {node.name} restarts")
+            self.pending_mishap = None
+            self.world.is_disturbed = True
             self.world.switch_off(node)
             self.world.switch_on(node)
 
-    def b2ct(self, line, mishaps=0.0):
-        """Run a command, judge the site, and return exit code and output."""
+    def run_b2ct(self, command, mishap_chance=0.0):
+        """Run a b2ct command, check the invariants, and return its exit code and output.
+
+        With the probability ``mishap_chance``, a random mishap is scheduled to disturb it. The exit
+        code is "killed" if that kills the command.
+        """
         world = self.world
-        dice = self.dice
+        rng = self.rng
         folder = str(self.file.parent)
-        kinds = ("a kill", "a node fails", "a program fails", "the route is lost", "a user acts")
-        self.mishap = dice.random() < mishaps and dice.choices(kinds, (5, 4, 1, 1, 1))[0]
-        self.line = line
-        self.at = dice.random()
+        mishap_kinds = (
+            "a kill",
+            "a node fails",
+            "a program fails",
+            "the route is lost",
+            "a user acts",
+        )
+        self.pending_mishap = (
+            rng.random() < mishap_chance and rng.choices(mishap_kinds, (5, 4, 1, 1, 1))[0]
+        )
+        self.line = command
+        self.mishap_progress = rng.random()
         self.countdown = None
         self.killed = False
-        world.surprised = self.doomed = False
+        world.is_disturbed = self.next_program_fails = False
         world.cloud.settle()
-        self.tell(f"b2ct {line}")
-        place = len(self.story) - 1
-        listed = world.listed
+        self.log(f"b2ct {command}")
+        event_index = len(self.events) - 1
+        listed_before = world.listed
         try:
-            words = line.replace("SITE", folder).split()
-            done = CliRunner().invoke(main, words, catch_exceptions=False)
-            code, output = done.exit_code, done.output.replace(folder, "SITE")
+            argv = command.replace("SITE", folder).split()
+            result = CliRunner().invoke(main, argv, catch_exceptions=False)
+            code, output = result.exit_code, result.output.replace(folder, "SITE")
         except Killed:
             code = "killed"
             output = ""
         except Exception as error:
-            error.add_note("\n  ".join(self.story))
+            error.add_note("\n  ".join(self.events))
             raise
-        if self.loud:
-            print(output, file=self.loud)
-        self.story[place] += f"  -> {code}"
-        self.counts[line.partition(" SITE")[0], code] += 1
-        self.mishap = None
+        if self.verbose_stream:
+            print(output, file=self.verbose_stream)
+        self.events[event_index] += f"  -> {code}"
+        self.counts[command.partition(" SITE")[0], code] += 1
+        self.pending_mishap = None
         self.killed = False
         world.listed = [name for name in world.nodes if f"  {name}:" in self.file.read_text()]
         world.now += 60
         world.cloud.settle()
-        if code == 0 and len(self.story) == place + 1:
-            name = line.partition(" SITE")[0]
-            world.broken += [
-                f"{name} exits with 0, and {one}" for one in self.untrue(line, output, listed)
+        if code == 0 and len(self.events) == event_index + 1:
+            name = command.partition(" SITE")[0]
+            world.violations += [
+                f"{name} exits with 0, and {contradiction}"
+                for contradiction in self.contradictions(command, output, listed_before)
             ]
         if "workers are in the way" in output.partition("Stopped at")[2]:
-            world.broken.append("opportunistic workers stop a drain half-way")
-        if line.startswith(("status", "startup")) and not world.no_route:
-            self.believes_it_off &= all(world.nodes[it].silence for it in world.listed)
-        self.believes_it_off |= line.startswith("shutdown") and code == 0
+            world.violations.append("opportunistic workers stop a drain half-way")
+        if command.startswith(("status", "startup")) and not world.no_route:
+            self.believes_it_off &= all(
+                world.nodes[node_name].ssh_error for node_name in world.listed
+            )
+        self.believes_it_off |= command.startswith("shutdown") and code == 0
         world.no_route = False
-        self.judge()
+        self.check_invariants()
         return code, output
 
-    def untrue(self, line, output, listed):
-        """Return what contradicts the success of a command."""
+    def contradictions(self, command, output, listed):
+        """Return the facts about the site that contradict a command's exit code 0."""
         world = self.world
-        words = line.split()
+        argv = command.split()
         nodes = [world.nodes[name] for name in listed]
-        named = [
-            one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")
+        named_nodes = [
+            node
+            for node in nodes
+            if node.name in argv or ("hall-a" in argv and node.name == "node1")
         ]
-        if words[0] == "status":
-            return world.ailments()
-        if words[0] == "startup":
-            return world.failing_checks(one.name for one in nodes if one not in named)
-        if words[0] == "shutdown" and not (world.no_route and self.believes_it_off):
-            # A second run takes silent nodes for off, if the first has stopped their services.
-            on = [it for it in nodes if it.on and (it.active or it.guests or it.fault != "cut off")]
-            return [f"{one.name} runs" for one in on]
-        if words[0] == "update" and "has further updates" not in output:
-            return [f"{one.name} lacks updates" for one in named if one.updates]
-        if words[0] == "restore":
-            return ["the cloud does not run"] * (not world.serves)
-        if words[1] in ("drain", "remove") or line == "evacuate SITE hall-a":
-            return [f"guests still run on {one.name}" for one in named if one.guests]
+        if argv[0] == "status":
+            return world.health_problems()
+        if argv[0] == "startup":
+            return world.failing_checks(node.name for node in nodes if node not in named_nodes)
+        if argv[0] == "shutdown" and not (world.no_route and self.believes_it_off):
+            # A second shutdown assumes that unreachable nodes are off, if the first stopped their
+            # services.
+            still_on = [
+                node
+                for node in nodes
+                if node.on and (node.active or node.guests or node.fault != "cut off")
+            ]
+            return [f"{node.name} runs" for node in still_on]
+        if argv[0] == "update" and "has further updates" not in output:
+            return [f"{node.name} lacks updates" for node in named_nodes if node.updates]
+        if argv[0] == "restore":
+            return ["the cloud does not run"] * (not world.oned_runs)
+        if argv[1] in ("drain", "remove") or command == "evacuate SITE hall-a":
+            return [f"guests still run on {node.name}" for node in named_nodes if node.guests]
         return []
 
-    def judge(self):
+    def check_invariants(self):
+        """Fail if an invariant has been violated, or if no restorable backup is left."""
         repository = self.world.repository
-        if self._judged != (now := (repository.made, len(repository.stored))):
-            self._judged, self.good = now, [*self._good_backups()]
-            self.world.broken += ["no restorable backup is left"] * (not self.good)
-        if self.world.broken:
-            self.fail(self.world.broken[0])
+        if self._checked_repo_state != (repo_state := (repository.made, len(repository.stored))):
+            self._checked_repo_state, self.good_backups = repo_state, [*self._find_good_backups()]
+            self.world.violations += ["no restorable backup is left"] * (not self.good_backups)
+        if self.world.violations:
+            self.fail(self.world.violations[0])
 
-    def _good_backups(self):
-        """Iterate over the names of those with the database and the key of the site's own cloud."""
+    def _find_good_backups(self):
+        """Yield the names of the backups that have the original cloud's database and key."""
         repository = self.world.repository
-        for one in complete_backups(repository, "unit"):
+        for backup in complete_backups(repository, "unit"):
             files = {}
-            for snapshot in one.snapshots.values():
-                files |= unpacked(b"".join(repository.read(snapshot, "")))
-            data = json.loads(files.get(DUMP, "{}"))
-            if data.get("line") not in (OLD, NEW):
-                self.world.broken.append(f"a listed backup cannot be restored: {one.name}")
-            elif data["birth"] == 1 and files.get(KEY) == self.key:
-                yield one.name
+            for snapshot in backup.snapshots.values():
+                files |= unpack_tar(b"".join(repository.read(snapshot, "")))
+            data = json.loads(files.get(DATABASE_DUMP, "{}"))
+            if data.get("line") not in (OLD_LINE, NEW_LINE):
+                self.world.violations.append(f"a listed backup cannot be restored: {backup.name}")
+            elif data["birth"] == 1 and files.get(ONE_KEY_FILE) == self.original_key:
+                yield backup.name

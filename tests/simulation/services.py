@@ -1,4 +1,4 @@
-"""The helper services on the front-end: what their last rounds report, and backfill."""
+"""Simulated helper services on the front-end: the problems that they report, and backfill."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from b2ct.node.client import Client, RefusedError
 from b2ct.node.programs import dispatcher
 from b2ct.verify import Check, Outcome, companions
 from b2ct.verify.worker import cause_of
-from tests.simulation.sites import WORKERS
-from tests.support.doubles.oned import vms as machines
+from tests.simulation.sites import WORKER_USER
+from tests.support.doubles.oned import vms as oned_vms
 
 _LAST_ROUND = "test_last_round_has_no_problems"
-#: By program: the area and the name of the check that reads its last round.
+#: For each program, the area and name of the check that reads the result of its last round.
 _CHECKS = {
     "vpn": ("vpn", "test_sites_answer"),
     "overflow": ("overflow", _LAST_ROUND),
@@ -24,8 +24,8 @@ _CHECKS = {
     "jail": ("jail", _LAST_ROUND),
     "machine-secrets": ("machine_secrets", _LAST_ROUND),
 }
-#: No step of maintenance needs these to end, and the admin does not end them.
-_TROUBLES = (
+#: Problems that must not block any maintenance step, and that the admin does not fix.
+_EXTERNAL_PROBLEMS = (
     ("vpn", "the tunnel to milano is down: no answer from 192.0.2.7:51820"),
     ("overflow", "far: its machines cannot be listed: timed out"),
     ("overflow", Problem("far: the hours of this month are used up", Cause.LIMIT)),
@@ -35,95 +35,103 @@ _TROUBLES = (
 )
 
 
-class _Oned(Client):
-    """The node programs' client, without a socket."""
+class _DirectClient(Client):
+    """The node programs' oned client, calling the simulated cloud without a socket."""
 
     def __init__(self, cloud):
         self._cloud = cloud
 
     def call(self, method, *arguments):
-        good, value = self._cloud.call(method, *arguments)
-        if not good:
+        succeeded, value = self._cloud.call(method, *arguments)
+        if not succeeded:
             raise RefusedError(value, "", 0, value)
         return value
 
 
-class Services:
-    """They have dice of their own, so that a life without them tells its earlier story."""
+class HelperServices:
+    """The helper services of a simulated site.
 
-    def __init__(self, life, dice):
-        self.life = life
-        self.dice = dice
-        self.world = life.world
-        self.troubles = []
+    They have their own random generator, so that they do not change the events of a seed that is
+    run without them.
+    """
+
+    def __init__(self, simulation, rng):
+        self.simulation = simulation
+        self.rng = rng
+        self.world = simulation.world
+        self.problems = []
         self.crashed = ""
-        self._worker_mib = dice.choice((7680, 15360))
+        self._worker_mib = rng.choice((7680, 15360))
         self._cloud = dispatcher.DispatcherClient()
-        self._cloud.oned = _Oned(self.world.cloud)
-        self._backfill = dispatcher.Backfill(self._cloud, [WORKERS])
+        self._cloud.oned = _DirectClient(self.world.cloud)
+        self._backfill = dispatcher.Backfill(self._cloud, [WORKER_USER])
 
-    def day(self):
-        dice = self.dice
-        tell = self.life.tell
-        if dice.random() < 0.5:
-            self.troubles = dice.sample(_TROUBLES, dice.randint(0, 2))
-            told = "; ".join(f"{name}: {text}" for name, text in self.troubles)
-            tell(f"the helper services report: {told or 'nothing'}")
-        if dice.random() < 0.1:
-            self.crashed = dice.choice(("vpn", "overflow", "ban-list", "jail"))
-            tell(f"b2ct-{self.crashed} has crashed")
+    def simulate_day(self):
+        """Maybe change the reported problems, maybe crash a service, and run a backfill round."""
+        rng = self.rng
+        log = self.simulation.log
+        if rng.random() < 0.5:
+            self.problems = rng.sample(_EXTERNAL_PROBLEMS, rng.randint(0, 2))
+            summary = "; ".join(f"{name}: {text}" for name, text in self.problems)
+            log(f"the helper services report: {summary or 'nothing'}")
+        if rng.random() < 0.1:
+            self.crashed = rng.choice(("vpn", "overflow", "ban-list", "jail"))
+            log(f"b2ct-{self.crashed} has crashed")
         self.backfill()
 
-    def mend(self):
+    def restart_crashed(self):
         if self.crashed:
-            self.life.tell(f"b2ct-{self.crashed} is started again")
+            self.simulation.log(f"b2ct-{self.crashed} is started again")
         self.crashed = ""
 
     def backfill(self):
-        """Let the workers' user keep its queue full, and the real dispatcher do a round."""
+        """Top up the queue to three waiting workers, and run one round of the real dispatcher."""
         cloud = self.world.cloud
-        if not self.world.serves or cloud.data.get("closed") or cloud.data["birth"] != 1:
+        if not self.world.oned_runs or cloud.data.get("closed") or cloud.data["birth"] != 1:
             return
         pools = cloud.oned.world
-        if not pools.named("user", WORKERS):
-            cloud.call("one.user.allocate", WORKERS, "a-long-password", "core", [1])
-        user = pools.named("user", WORKERS)
-        text = f"CPU=1\nMEMORY={self._worker_mib}"
-        waiting = [it for it in pools.live_vms() if it["uid"] == user["id"] and not it["history"]]
+        if not pools.named("user", WORKER_USER):
+            cloud.call("one.user.allocate", WORKER_USER, "a-long-password", "core", [1])
+        user = pools.named("user", WORKER_USER)
+        worker_template = f"CPU=1\nMEMORY={self._worker_mib}"
+        waiting = [vm for vm in pools.live_vms() if vm["uid"] == user["id"] and not vm["history"]]
         for _ in range(3 - len(waiting)):
             cloud.add_worker(
-                machines.vm_allocate(cloud.oned, user, f"{text}\nB2CT_EPHEMERAL=YES", True)
+                oned_vms.vm_allocate(
+                    cloud.oned, user, f"{worker_template}\nB2CT_EPHEMERAL=YES", True
+                )
             )
         with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
-            is_busy = dispatcher.dispatch(self._cloud, [WORKERS], self._backfill)
+            is_busy = dispatcher.dispatch(self._cloud, [WORKER_USER], self._backfill)
         for _ in range(4 * is_busy):
             self.world.now += 1
             cloud.settle()
 
-    def are_broken(self, names):
-        """Whether the site itself is at fault on one of these nodes."""
-        return bool(self.crashed) and self._node in names
+    def has_crashed_on(self, names):
+        """Return whether a helper service has crashed on one of these nodes."""
+        return bool(self.crashed) and self._active_frontend in names
 
     @property
-    def _node(self):
-        return self.world.front.name if self.world.serves else None
+    def _active_frontend(self):
+        return self.world.frontend.name if self.world.oned_runs else None
 
     def failed_checks(self, name, areas):
-        """Iterate over the failures that the real checks find in the programs' states."""
-        if name != self._node:
+        """Yield the failures that the real checks find in the services' state on this node."""
+        if name != self._active_frontend:
             return
         for program, (area, check) in _CHECKS.items():
-            answer = SimpleNamespace(stdout=f"{self.world.now}\n{self._state(program)}")
-            host = SimpleNamespace(run=lambda _, answer=answer: answer)
+            result = SimpleNamespace(stdout=f"{self.world.now}\n{self._published_state(program)}")
+            host = SimpleNamespace(run=lambda _, result=result: result)
             try:
                 companions.last_round_is_good(host, program)
             except AssertionError as error:
-                found = {"detail": str(error), "cause": cause_of(areas[area], check, error)}
-                yield Check(name, area, check, program, Outcome.FAILED, 0, 0, **found)
+                details = {"detail": str(error), "cause": cause_of(areas[area], check, error)}
+                yield Check(name, area, check, program, Outcome.FAILED, 0, 0, **details)
                 alert = "monitoring", "test_no_alert_is_raised", f"alert of {program}"
-                yield Check(name, *alert, Outcome.FAILED, 0, 0, **found)
+                yield Check(name, *alert, Outcome.FAILED, 0, 0, **details)
 
-    def _state(self, program):
-        texts = [text for name, text in self.troubles if name == program]
+    def _published_state(self, program):
+        """Return the state that a program publishes after a round, or "" if it has crashed."""
+        texts = [text for name, text in self.problems if name == program]
         problems = [Problem(text, causes.of_program(program, text)) for text in texts]
         return "" if program == self.crashed else rounds.encode_state(problems, 60)

@@ -1,27 +1,31 @@
-"""The nodes as they really are, whatever b2ct believes: power, services, cluster and pair."""
+"""The true state of the nodes, whatever b2ct believes: power, services, cluster and HA pair."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from tests.simulation.cloud import Cloud
-from tests.simulation.repository import Repository
+from tests.simulation.cloud import SimulatedCloud
+from tests.simulation.repository import FakeRestic
 from tests.simulation.sites import HYPERVISORS
 
-HOLD = "/etc/systemd/system/{}.service.d/b2ct-hold.conf"
-MASKS = "/var/lib/b2ct/opennebula-stopped"
-AUTHORITY = "/etc/b2ct/ca/key.pem"
-ONE = "/var/lib/one"
-KEY = f"{ONE}/.one/one_key"
-VERSION = f"{ONE}/remotes/VERSION"
+HOLD_DROP_IN = "/etc/systemd/system/{}.service.d/b2ct-hold.conf"
+MASKED_MARKER = "/var/lib/b2ct/opennebula-stopped"
+CA_KEY_FILE = "/etc/b2ct/ca/key.pem"
+ONE_HOME = "/var/lib/one"
+ONE_KEY_FILE = f"{ONE_HOME}/.one/one_key"
+VERSION_FILE = f"{ONE_HOME}/remotes/VERSION"
 
 
 @dataclass
 class Node:
-    """``fault`` is dead, burnt (with its board), cut off, without sshd, or without libvirt."""
+    """A simulated node.
+
+    ``fault`` is "", "dead", "burnt" (its BMC is dead too), "cut off", "without sshd" or "without
+    libvirt".
+    """
 
     name: str
-    #: The release line of OpenNebula's packages, and that of their repository.
+    #: The release line of the installed OpenNebula packages, and that of the configured repository.
     line: str = ""
     repository: str = ""
     #: The units that start at boot, and those that run.
@@ -35,92 +39,105 @@ class Node:
     updates: bool = False
 
     @property
-    def silence(self):
-        """What ssh says if it cannot log in."""
+    def ssh_error(self):
+        """The error with which ssh fails to reach this node, or "" if it works."""
         if not self.on or self.fault == "cut off":
             return "No route to host"
         return "Connection refused" if self.fault == "without sshd" else ""
 
 
 class World:
-    """A site. ``broken`` are the invariants that have failed."""
+    """The state of a simulated site. ``violations`` lists the invariants that have failed."""
 
-    def __init__(self, shape, oned, empty):
+    def __init__(self, shape, oned, empty_dump):
         self.shape = shape
-        self.broken = []
+        self.violations = []
         self.now = 1.8e9
         self.no_route = False
         self.nodes = {name: Node(name) for name in (*shape.control, *HYPERVISORS)}
-        #: The nodes that site.yml has, and those that Corosync counts.
+        #: The nodes listed in site.yml, and the members of the Corosync cluster.
         self.listed = list(self.nodes)
         self.members = list(HYPERVISORS) * shape.cluster
-        #: In a pair: who has the services, and whose copy of the volume is outdated.
-        self.holder = None
+        #: In an HA pair: the node that runs the services, and the nodes whose DRBD copy is
+        #: outdated.
+        self.active_control = None
         self.outdated = set()
-        #: Whether something has happened since the step began, too late for its condition.
-        self.surprised = False
-        self.cloud, self.repository, self.keys = Cloud(self, oned, empty), Repository(self), 0
+        #: Whether a mishap has occurred during the current step, after b2ct checked its
+        #: precondition.
+        self.is_disturbed = False
+        self.cloud, self.repository, self.keys_made = (
+            SimulatedCloud(self, oned, empty_dump),
+            FakeRestic(self),
+            0,
+        )
 
     @property
     def control(self):
         return [self.nodes[name] for name in self.shape.control]
 
     @property
-    def front(self):
-        """The node that has the database now, if any."""
-        return self.holder if self.shape.pair else self.control[0]
+    def frontend(self):
+        """The control node that has the database now, if any."""
+        return self.active_control if self.shape.pair else self.control[0]
 
     @property
-    def serves(self):
-        return bool(self.front and "opennebula" in self.front.active)
+    def oned_runs(self):
+        return bool(self.frontend and "opennebula" in self.frontend.active)
 
-    def blame(self, what):
-        if not self.surprised:
-            self.broken.append(what)
+    def blame_b2ct(self, violation):
+        """Record a violation, unless a mishap during this step excuses b2ct."""
+        if not self.is_disturbed:
+            self.violations.append(violation)
 
     def start(self, node, unit):
-        """Return False if it fails. One that is held is skipped without an error."""
-        if unit in node.active or HOLD.format(unit) in node.files:
+        """Start a unit, and return False if that fails. A held unit is skipped without error."""
+        if unit in node.active or HOLD_DROP_IN.format(unit) in node.files:
             return True
-        if unit == "opennebula" and (MASKS in node.files or not self.cloud.start(node)):
+        if unit == "opennebula" and (MASKED_MARKER in node.files or not self.cloud.start(node)):
             return False
         node.active.add(unit)
         self._fail_over()
         return True
 
     def stop(self, node, unit):
-        """Stop a unit for b2ct."""
-        before = self.has_quorum(), self.serves
+        """Stop a unit for b2ct; blame b2ct if, while guests run, quorum or the HA pair is lost."""
+        before = self.has_quorum(), self.oned_runs
         node.active.discard(unit)
         self._fail_over()
-        if any(one.guests for one in self.nodes.values()):
+        if any(other.guests for other in self.nodes.values()):
             if before[0] and not self.has_quorum():
-                self.blame(f"b2ct has broken the quorum: {node.name} has left, and guests run")
-            if unit == "heartbeat" and before[1] and not self.serves:
-                self.blame(f"b2ct has stopped the pair: nobody has taken over from {node.name}")
+                self.blame_b2ct(f"b2ct has broken the quorum: {node.name} has left, and guests run")
+            if unit == "heartbeat" and before[1] and not self.oned_runs:
+                self.blame_b2ct(
+                    f"b2ct has stopped the pair: nobody has taken over from {node.name}"
+                )
 
     def has_quorum(self):
+        """Return whether Corosync has quorum: a majority, or one node of two."""
         votes = sum("corosync" in self.nodes[name].active for name in self.members)
         return 2 * votes > len(self.members) or (votes, len(self.members)) == (1, 2)
 
     def _fail_over(self):
-        """Heartbeat: after a start it waits for the other node, and an old copy never serves."""
-        up = [one for one in self.control if "heartbeat" in one.active]
-        had = self.holder
-        if len(up) == 2:
+        """Model Heartbeat: after a start it waits for its peer; an outdated copy never serves."""
+        nodes_up = [node for node in self.control if "heartbeat" in node.active]
+        previous = self.active_control
+        if len(nodes_up) == 2:
             self.outdated.clear()
-        if had and had not in up:
-            had.active.discard("opennebula")
-            self.holder = None
-        if not self.holder and (had or len(up) == 2):
-            self.hand_over(next((one for one in up if one.name not in self.outdated), None))
-        if self.holder:
-            self.outdated = {one.name for one in self.control if one not in up}
+        if previous and previous not in nodes_up:
+            previous.active.discard("opennebula")
+            self.active_control = None
+        if not self.active_control and (previous or len(nodes_up) == 2):
+            self.hand_over(
+                next((node for node in nodes_up if node.name not in self.outdated), None)
+            )
+        if self.active_control:
+            self.outdated = {node.name for node in self.control if node not in nodes_up}
 
     def hand_over(self, node):
-        if self.holder:
-            self.holder.active.discard("opennebula")
-        self.holder = node
+        """Move the HA pair's services to ``node``, or just stop them if it is None."""
+        if self.active_control:
+            self.active_control.active.discard("opennebula")
+        self.active_control = node
         if node:
             self.start(node, "opennebula")
 
@@ -132,47 +149,50 @@ class World:
         self._fail_over()
 
     def switch_on(self, node):
-        """Also mend it."""
+        """Clear a node's fault, and boot the node if it is off."""
         node.fault = ""
         if not node.on:
             node.on, node.boots = True, node.boots + 1
             for unit in sorted(node.enabled):
                 self.start(node, unit)
 
-    def lose_control(self):
-        """The control nodes lose their disks, and are installed again."""
+    def lose_control_nodes(self):
+        """Simulate that the control nodes lose their disks and are reinstalled."""
         for node in self.control:
             self.switch_off(node)
             self.nodes[node.name] = Node(node.name, boots=node.boots + 1)
-        self.cloud.lose()
+        self.cloud.lose_database()
 
-    def units(self, name):
+    def expected_units(self, name):
+        """Return the simulated units that must run on a node."""
         if name in self.shape.control:
             return ["heartbeat" if self.shape.pair else "opennebula"]
         return ["corosync", "pacemaker"] * self.shape.cluster
 
     def install(self, node, line):
-        """Do what the role opennebula_frontend or opennebula_node does before it starts a unit."""
+        """Install OpenNebula on a node as the front-end or node role does, without starting it."""
         node.repository, node.line = line, node.line or line
         if node in self.control:
-            node.files.setdefault(VERSION, f"{node.line}.0")
-            for file in ("/etc/one/oned.conf", f"{ONE}/.ssh/id_rsa.pub"):
+            node.files.setdefault(VERSION_FILE, f"{node.line}.0")
+            for file in ("/etc/one/oned.conf", f"{ONE_HOME}/.ssh/id_rsa.pub"):
                 node.files.setdefault(file, "")
 
     def new_key(self):
-        self.keys += 1
-        return f"key {self.keys}"
+        self.keys_made += 1
+        return f"key {self.keys_made}"
 
     def deploy(self, stages, names, line):
-        """Do what the roles do to nodes that answer, and return the failures."""
+        """Apply the stages' roles to the named, reachable nodes, and return the failures."""
         nodes = [self.nodes[name] for name in names]
         if "base" in stages and self.control[0] in nodes:
-            self.control[0].files.setdefault(AUTHORITY, self.new_key())
+            self.control[0].files.setdefault(CA_KEY_FILE, self.new_key())
         if "storage" in stages:
             self.members = [name for name in self.members if name in self.listed]
         for stage, units in (("storage", ("corosync", "pacemaker")), ("ha", ("heartbeat",))):
             for node in nodes if stage in stages else ():
-                for unit in (one for one in units if one in self.units(node.name)):
+                for unit in (
+                    candidate for candidate in units if candidate in self.expected_units(node.name)
+                ):
                     node.enabled.add(unit)
                     node.files[f"/etc/{unit}/{unit}.conf"] = ""
                     if not self.start(node, unit) or unit not in node.active:
@@ -181,30 +201,46 @@ class World:
             return []
         for node in nodes:
             self.install(node, line)
-        if self.front in nodes:
-            self.front.enabled.update(self.units(self.front.name))
-            if not self.start(self.front, "opennebula") or not self.serves:
-                return [f"{self.front.name}: oned does not start"]
-            for node in (one for one in self.control if one in nodes):
-                node.files |= {it: text for it, text in self.front.files.items() if "/.one/" in it}
-            return self.cloud.add_hosts([one for one in HYPERVISORS if one in self.listed])
-        return ["no control node is active"] if any(one in nodes for one in self.control) else []
+        if self.frontend in nodes:
+            self.frontend.enabled.update(self.expected_units(self.frontend.name))
+            if not self.start(self.frontend, "opennebula") or not self.oned_runs:
+                return [f"{self.frontend.name}: oned does not start"]
+            for node in (control for control in self.control if control in nodes):
+                node.files |= {
+                    path: text for path, text in self.frontend.files.items() if "/.one/" in path
+                }
+            return self.cloud.add_hosts([host for host in HYPERVISORS if host in self.listed])
+        return (
+            ["no control node is active"]
+            if any(control in nodes for control in self.control)
+            else []
+        )
 
     def failing_checks(self, names):
-        """Return what `b2ct verify` would find on some nodes."""
-        found = []
+        """Return the failures that `b2ct verify` would report for the named nodes."""
+        failures = []
         for node in (self.nodes[name] for name in names):
-            lacks = [unit for unit in self.units(node.name) if unit not in node.active]
-            why = node.silence or node.fault or (lacks and f"{lacks[0]} does not run")
-            if node in self.control and not self.serves:
-                why = why or "oned does not run"
-            found += [f"{node.name}: {why}"] if why else []
-        return found
+            stopped_units = [
+                unit for unit in self.expected_units(node.name) if unit not in node.active
+            ]
+            reason = (
+                node.ssh_error
+                or node.fault
+                or (stopped_units and f"{stopped_units[0]} does not run")
+            )
+            if node in self.control and not self.oned_runs:
+                reason = reason or "oned does not run"
+            failures += [f"{node.name}: {reason}"] if reason else []
+        return failures
 
-    def ailments(self):
-        """Return why the site is not well."""
-        found = self.failing_checks(self.listed)
-        found += ["the zone is disabled"] * bool(self.cloud.data.get("closed"))
+    def health_problems(self):
+        """Return the reasons why the site is not healthy."""
+        problems = self.failing_checks(self.listed)
+        problems += ["the zone is disabled"] * bool(self.cloud.data.get("closed"))
         for node in (self.nodes[name] for name in self.listed):
-            found += [f"{node.name} has {it}" for it in node.files if it == MASKS or "-hold" in it]
-        return found
+            problems += [
+                f"{node.name} has {path}"
+                for path in node.files
+                if path == MASKED_MARKER or "-hold" in path
+            ]
+        return problems

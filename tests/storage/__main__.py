@@ -1,4 +1,4 @@
-"""Run the test in namespaces of its own. The arguments are those of pytest."""
+"""Run the storage driver tests in separate namespaces. The arguments are passed to pytest."""
 
 import os
 import subprocess
@@ -10,7 +10,7 @@ from tests.lab.cloud.ceph_server import CephServer
 
 if os.getuid() or "ONE_LOCATION" not in os.environ:
     sys.exit("run it as root, and set ONE_LOCATION: see tests/storage/README.md")
-# The namespaces have no network.
+# Download Ceph now: the namespaces have no network.
 CephServer(ROOT / "build/storage").unpack()
 unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 # The shell reaps the orphans of killed scripts.

@@ -1,7 +1,7 @@
-"""Run a script, and strike before one of its commands, on whichever host that starts.
+"""Run a script, and inject a fault before one of its commands, on whichever host that runs.
 
-Commands that find the same files and volumes are equivalent as points of failure. So a fault
-counts only the first command, and each one that follows a change.
+Commands that see the same files and volumes are equivalent as points of failure. So only the first
+command, and each command that follows a change, counts as such a point.
 """
 
 import os
@@ -16,26 +16,27 @@ from pathlib import Path
 
 from tests.storage import hosts
 from tests.storage.hosts import RIG
-from tests.storage.state import State
+from tests.storage.state import StorageSnapshot
 
-_RBD_READS = {"info", "ls", "children"}
-#: For each undisturbed run: its success, the state after it, and its number of points of failure.
+_RBD_READ_COMMANDS = {"info", "ls", "children"}
+#: The cached result of each undisturbed run: success, final state, and number of points of failure.
 _OUTCOMES = {}
 
 
-def _words(process, file):
+def _read_proc_list(pid, file):
+    """Return the NUL-separated entries of /proc/PID/FILE, or [] if the process is gone."""
     try:
-        return Path(f"/proc/{process}/{file}").read_text(errors="replace").split("\0")[:-1]
+        return Path(f"/proc/{pid}/{file}").read_text(errors="replace").split("\0")[:-1]
     except OSError:
         return []
 
 
-def _kill_commands(*names):
-    """Kill all that runs on some hosts. /proc shows only the test's own PID namespace."""
-    variables = {f"HOST={name}" for name in names}
+def _kill_host_processes(*host_names):
+    """Kill all processes of the named hosts. /proc shows only the test's own PID namespace."""
+    host_variables = {f"HOST={name}" for name in host_names}
     while True:
-        processes = [int(entry.name) for entry in Path("/proc").glob("[0-9]*")]
-        victims = [process for process in processes if variables & {*_words(process, "environ")}]
+        pids = [int(entry.name) for entry in Path("/proc").glob("[0-9]*")]
+        victims = [pid for pid in pids if host_variables & {*_read_proc_list(pid, "environ")}]
         if not victims:
             return
         for victim in victims:
@@ -44,23 +45,27 @@ def _kill_commands(*names):
 
 
 class Fault:
+    """A fault that strikes at the script's point of failure number ``point``, counted from 0."""
+
     def __init__(self, point):
         self.points_left = point
         self.state = None
         self.ceph_changes = 0
-        #: The command before which it has struck.
+        #: The command before which the fault has struck; empty until then.
         self.command = ""
 
-    def is_point(self, process, argv):
+    def is_failure_point(self, pid, argv):
+        """Return whether the storage has changed since the previous command started."""
         previous = self.state
         self.state = (hosts.fingerprint(), self.ceph_changes)
-        if argv[0].endswith("/rbd") and not _RBD_READS.intersection(argv):
+        if argv[0].endswith("/rbd") and not _RBD_READ_COMMANDS.intersection(argv):
             self.ceph_changes += 1
         return self.state != previous
 
-    def before_command(self, process):
-        argv = _words(process, "cmdline")
-        if self.command or not argv or not self.is_point(process, argv):
+    def before_command(self, pid):
+        """Count the process that is about to run, and strike if its turn has come."""
+        argv = _read_proc_list(pid, "cmdline")
+        if self.command or not argv or not self.is_failure_point(pid, argv):
             return
         self.points_left -= 1
         if self.points_left < 0:
@@ -69,19 +74,22 @@ class Fault:
 
 
 class Kill(Fault):
-    """The guard, the script and all their commands die."""
+    """Kills the guard, the driver script and all their commands."""
 
     def strike(self):
-        _kill_commands(*hosts.HOSTS)
+        _kill_host_processes(*hosts.HOSTS)
 
 
 class KillDuringRemoval(Kill):
-    """The same, when ``rm -rf`` has removed only the largest file of a folder."""
+    """A kill in the middle of ``rm -rf``, after it has removed only a folder's largest file."""
 
-    def is_point(self, process, argv):
+    def is_failure_point(self, pid, argv):
+        """Return whether the command is an ``rm -rf`` of folders that contain files."""
         if argv[:2] != ["rm", "-rf"]:
             return False
-        folders = [Path(f"/proc/{process}/root{word}") for word in argv if word.startswith("/")]
+        folders = [
+            Path(f"/proc/{pid}/root{argument}") for argument in argv if argument.startswith("/")
+        ]
         entries = [path for folder in folders for path in folder.rglob("*")]
         self.files = [path for path in entries if not path.is_symlink() and path.is_file()]
         return bool(self.files)
@@ -92,7 +100,7 @@ class KillDuringRemoval(Kill):
 
 
 class Unreachable(Fault):
-    """A host stops answering, and its commands die. The front-end's go on."""
+    """A host becomes unreachable, and its commands die. The front-end's commands continue."""
 
     def __init__(self, host, point):
         super().__init__(point)
@@ -100,12 +108,12 @@ class Unreachable(Fault):
 
     def strike(self):
         (RIG / f"{self.host}.down").touch()
-        _kill_commands(self.host)
+        _kill_host_processes(self.host)
 
 
 @contextmanager
-def full(free_bytes):
-    """Fill the volume groups, and all but some bytes of each file system."""
+def full_disks(free_bytes):
+    """Temporarily fill the volume groups, and each file system except for ``free_bytes``."""
     fillers = [RIG / name / "filler" for name in hosts.FILE_SYSTEMS]
     for filler in fillers:
         with filler.open("wb") as file:
@@ -118,14 +126,14 @@ def full(free_bytes):
             filler.unlink()
 
 
-def run_or_replay(argv, feed, fault):
-    """Like :func:`run`, but an undisturbed script runs only once from the same state."""
+def run_or_replay(argv, stdin, fault):
+    """Like :func:`run`, but replay the cached result if the fault cannot strike in this run."""
     if (hosts.LVM / "full").exists():
-        return run(argv, feed, fault)
+        return run(argv, stdin, fault)
     if fault and fault.command:
         fault = None
-    kind_of_points = fault and type(fault).is_point
-    key = (State().key(), tuple(argv), (RIG / "vm.xml").read_text(), kind_of_points)
+    point_test = fault and type(fault).is_failure_point
+    key = (StorageSnapshot().key(), tuple(argv), (RIG / "vm.xml").read_text(), point_test)
     points_before = fault.points_left if fault else 0
     if key in _OUTCOMES:
         has_succeeded, state, points = _OUTCOMES[key]
@@ -134,15 +142,19 @@ def run_or_replay(argv, feed, fault):
             if fault:
                 fault.points_left -= points
             return has_succeeded
-    has_succeeded = run(argv, feed, fault)
+    has_succeeded = run(argv, stdin, fault)
     if not (fault and fault.command):
         points = points_before - fault.points_left if fault else 0
-        _OUTCOMES[key] = (has_succeeded, State(), points)
+        _OUTCOMES[key] = (has_succeeded, StorageSnapshot(), points)
     return has_succeeded
 
 
-def run(argv, feed, fault):
-    """Return whether a command succeeds. Its output is appended to the rig's log."""
+def run(argv, stdin, fault):
+    """Run a command under a fault, and return whether it succeeds.
+
+    Through tripwire.so, each new process connects to a socket and waits, so that the fault can
+    strike first. The output is appended to the rig's log.
+    """
     environment = dict(hosts.ENVIRONMENT)
     if fault:
         fault.state = None
@@ -155,11 +167,11 @@ def run(argv, feed, fault):
         streams = {"stdin": subprocess.PIPE, "stdout": log, "stderr": log}
         script = subprocess.Popen(argv, env=environment, cwd=RIG, **streams)
         with suppress(BrokenPipeError), script.stdin:
-            script.stdin.write(feed)
-        end = os.pidfd_open(script.pid)
-        while end not in select.select([server, end], [], [])[0]:
+            script.stdin.write(stdin)
+        exit_fd = os.pidfd_open(script.pid)
+        while exit_fd not in select.select([server, exit_fd], [], [])[0]:
             with server.accept()[0] as connection:
                 credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
                 fault.before_command(struct.unpack("3i", credentials)[0])
-        os.close(end)
+        os.close(exit_fd)
         return script.wait() == 0

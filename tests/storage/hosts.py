@@ -15,19 +15,19 @@ from tests.lab.cloud.variants import GATEWAY
 from tests.storage import lvm_double
 
 RIG = Path("/run/rig")
-HOME = Path("/var/lib/one")
-DATASTORES = HOME / "datastores"
+ONE_HOME = Path("/var/lib/one")
+DATASTORES = ONE_HOME / "datastores"
 HOSTS = ("front", "node1", "node2")
 FILE_SYSTEMS = (*HOSTS, "shared")
-GROUPS = ("vg-one-0", "vg-one-1", "vg-one-100")
+VOLUME_GROUPS = ("vg-one-0", "vg-one-1", "vg-one-100")
 LVM = Path(lvm_double.FOLDER)
 GUARD = RIG / "guard/storage_step"
 _HERE = Path(__file__).parent
-#: All folders that a step can change: datastores, active volumes, and oned's folder of VMs.
-CHANGING = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
+#: All folders that a driver script can change: datastores, active volumes, and oned's vms folder.
+MUTABLE_FOLDERS = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
 ENVIRONMENT = {
     "PATH": "/usr/bin:/usr/sbin",
-    "HOME": str(HOME),
+    "HOME": str(ONE_HOME),
     "HOST": "front",
     "ONE_AUTH": str(RIG / "one_auth"),
     "PYTHONPATH": str(RIG / "guard"),
@@ -38,31 +38,32 @@ def _run(*argv):
     return subprocess.check_output(list(map(str, argv)), text=True).strip()
 
 
-def on(host, *argv, check=True, feed=b""):
-    """Run a command of the test on a host, and return its output, or None if it fails."""
+def run_on(host, *argv, check=True, stdin=b""):
+    """Run a command on a host, and return its stdout; with ``check=False``, None on failure."""
     command = ["nsenter", f"--mount={RIG}/{host}.namespace", *map(str, argv)]
-    done = subprocess.run(command, env=ENVIRONMENT, input=feed, capture_output=True, check=False)
-    assert not (check and done.returncode), done.stderr
-    return None if done.returncode else done.stdout
+    result = subprocess.run(command, env=ENVIRONMENT, input=stdin, capture_output=True, check=False)
+    assert not (check and result.returncode), result.stderr
+    return None if result.returncode else result.stdout
 
 
-def _install_programs(opennebula):
+def _install_programs(one_location):
+    """Install b2ct's guard, the test doubles and OpenNebula's drivers in this namespace."""
     shutil.copytree(ROOT / "roles/opennebula_frontend/files", GUARD.parent)
-    # Not as an archive, so that Python caches its bytecode.
+    # Copied as a folder, not as an archive, so that Python caches the bytecode.
     shutil.copytree(ROOT / "plugins/module_utils/node", GUARD.with_name(packing.NAME))
     GUARD.write_text(packing.entry_point("storage_step", "/usr/bin/python3", str(GUARD.parent)))
     GUARD.chmod(0o755)
     shutil.copy(lvm_double.__file__, GUARD.parent)
     shutil.copy(ROOT / "tests/lab/cloud/ruby_cache.rb", GUARD.with_name("rubygems.rb"))
     shutil.copy(ROOT / "tests/support/doubles/storage_hosts/driver.rb", RIG / "one_tm.rb")
-    # Debian's gems serve in the place of OpenNebula's own.
+    # An empty file, so that Debian's gems are used instead of OpenNebula's own.
     GUARD.with_name("load_opennebula_paths.rb").touch()
     # No driver uses OneFlow, which needs gems that Debian lacks.
     GUARD.with_name("opennebula").mkdir()
     (GUARD.parent / "opennebula/flow.rb").touch()
     (RIG / "one_auth").write_text("oneadmin:password\n")
-    ENVIRONMENT["ONE_LOCATION"] = str(opennebula)
-    ENVIRONMENT["RUBYLIB"] = f"{GUARD.parent}:{opennebula}/lib/ruby"
+    ENVIRONMENT["ONE_LOCATION"] = str(one_location)
+    ENVIRONMENT["RUBYLIB"] = f"{GUARD.parent}:{one_location}/lib/ruby"
     ENVIRONMENT["REAL_RUBY"] = os.path.realpath("/usr/bin/ruby")
     _run("gcc", "-shared", "-fPIC", _HERE / "tripwire.c", "-o", RIG / "tripwire.so")
     # The drivers put /bin first in their PATH.
@@ -71,8 +72,8 @@ def _install_programs(opennebula):
     for name in ("datastores", "remotes", "vms"):
         (RIG / "lib/one" / name).mkdir(parents=True)
     _run("mount", "-t", "overlay", "-o", f"lowerdir={RIG}/lib:/var/lib", "lib", "/var/lib")
-    _run("mount", "--bind", "-o", "ro", opennebula / "var/remotes", HOME / "remotes")
-    _run("mount", "--bind", RIG / "vms", HOME / "vms")
+    _run("mount", "--bind", "-o", "ro", one_location / "var/remotes", ONE_HOME / "remotes")
+    _run("mount", "--bind", RIG / "vms", ONE_HOME / "vms")
     _run("mount", "--bind", RIG / "cache", "/var/tmp")
 
 
@@ -89,31 +90,33 @@ def _replace_devices(cleanup):
     for name, node in nodes.items():
         os.mknod(f"/dev/{name}", node.st_mode, node.st_rdev)
     Path("/dev/fd").symlink_to("/proc/self/fd")
-    for group in GROUPS:
+    for group in VOLUME_GROUPS:
         Path("/dev", group).symlink_to(f"/run/host/{group}")
 
 
 def _start_host(host, cleanup):
-    process = os.getpid()
+    """Create a host's mount namespace with its own datastores; the front-end uses ours."""
+    pid = os.getpid()
     if host != "front":
         argv = ["unshare", "--mount", "sh", "-c", "echo; read -r end"]
         holder = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         cleanup.enter_context(holder)
         holder.stdout.readline()
-        process = holder.pid
-    (RIG / f"{host}.namespace").symlink_to(f"/proc/{process}/ns/mnt")
-    on(host, "mount", "--bind", RIG / host, DATASTORES)
-    on(host, "mount", "--bind", RIG / f"{host}.dev", "/run/host")
+        pid = holder.pid
+    (RIG / f"{host}.namespace").symlink_to(f"/proc/{pid}/ns/mnt")
+    run_on(host, "mount", "--bind", RIG / host, DATASTORES)
+    run_on(host, "mount", "--bind", RIG / f"{host}.dev", "/run/host")
 
 
 @contextmanager
-def started():
+def running_hosts():
+    """Set up the mounts, programs, devices and hosts of the rig for the ``with`` block."""
     if os.getppid() != 1 or "B2CT_TEST_OWN_NAMESPACES" not in os.environ:
         sys.exit("this changes mounts; start it with make real-storage-test")
     _run("ip", "link", "set", "lo", "up")
     _run("ip", "address", "add", GATEWAY, "dev", "lo")  # for Ceph
     _run("mount", "-t", "tmpfs", "run", "/run")
-    for folder in (*CHANGING, "cache", LVM, "/run/host", "/run/lock/one"):
+    for folder in (*MUTABLE_FOLDERS, "cache", LVM, "/run/host", "/run/lock/one"):
         (RIG / folder).mkdir(parents=True)
     for name in FILE_SYSTEMS:
         _run("mount", "-t", "tmpfs", "-o", "size=8M", name, RIG / name)
@@ -126,20 +129,22 @@ def started():
 
 
 def clear():
-    _run("find", *(RIG / name for name in CHANGING), "-mindepth", "1", "-delete")
+    """Delete all files and volumes that earlier cases have left."""
+    _run("find", *(RIG / name for name in MUTABLE_FOLDERS), "-mindepth", "1", "-delete")
     for host in HOSTS:
-        for group in GROUPS:
+        for group in VOLUME_GROUPS:
             (RIG / f"{host}.dev" / group).mkdir()
     lvm_double.write_volumes({})
     (LVM / "unlocked").unlink(missing_ok=True)
 
 
 def volume_contents():
+    """Return the content of each logical volume, by ``GROUP/NAME``."""
     volumes = lvm_double.read_volumes()
     return {name: (LVM / str(volume["slot"])).read_bytes() for name, volume in volumes.items()}
 
 
-def paths(*folders):
+def walk_paths(*folders):
     """Yield everything below some folders of the rig, without following links."""
     for folder in folders:
         for parent, subfolders, files in os.walk(f"{RIG}/{folder}"):
@@ -156,10 +161,10 @@ def _is_empty_folder(path):
 def fingerprint():
     """Return a number that changes whenever a file or a volume does. Empty folders do not count."""
     entries = []
-    for path in paths(*CHANGING, "lvm"):
+    for path in walk_paths(*MUTABLE_FOLDERS, "lvm"):
         if path.endswith((".host", ".monitor", ".lock")) or _is_empty_folder(path):
             continue
         with suppress(FileNotFoundError):
-            file = os.lstat(path)
-            entries.append(path if stat.S_ISDIR(file.st_mode) else (path, file.st_mtime_ns))
+            status = os.lstat(path)
+            entries.append(path if stat.S_ISDIR(status.st_mode) else (path, status.st_mtime_ns))
     return zlib.crc32(repr(entries).encode())

@@ -1,7 +1,8 @@
-"""LVM's commands without the device mapper. Each volume is one of the test's loop devices.
+"""A test double of LVM's commands, without device mapper. Each volume is a loop device.
 
-A new thick volume is full of old data. Like LVM, it refuses to create what exists, to remove what
-does not, and to extend by nothing. It imports little, because each case starts it many times.
+A new thick volume is full of old data. Like LVM, the double refuses to create an existing volume,
+to remove a missing one, and to extend one by nothing. It imports little, because each case starts
+it many times.
 """
 
 import fcntl
@@ -10,14 +11,14 @@ import os
 import sys
 
 MIB = 1 << 20
-EXTENT = MIB
-MARKER = b"OLD DATA OF LUN."
+EXTENT_BYTES = MIB
+OLD_DATA_MARKER = b"OLD DATA OF LUN."
 SLOTS = 10
 FOLDER = os.environ.get("LVM_FOLDER", "/run/rig/lvm")
 _LINKS = os.environ.get("LVM_LINKS", "/run/host")
 _LOCKS = os.environ.get("LVM_LOCKS", "/run/lock/one")
 _LOOP_SET_CAPACITY = 0x4C07
-_WITH_VALUE = ("-L", "-V", "-n", "-S", "-o", "-W", "--units", "--type", "--thinpool")
+_OPTIONS_WITH_VALUE = ("-L", "-V", "-n", "-S", "-o", "-W", "--units", "--type", "--thinpool")
 
 
 def read(path):
@@ -41,41 +42,46 @@ def write_volumes(volumes, folder=FOLDER):
 
 
 def fill_slot(slot, content):
+    """Replace the content of a slot's backing file, and make its loop device see the new size."""
     write(f"{FOLDER}/{slot}", content)
     if os.path.exists(f"/dev/slot{slot}"):
         with open(f"/dev/slot{slot}", "rb") as device:
             fcntl.ioctl(device, _LOOP_SET_CAPACITY)
 
 
-def _bytes(size):
-    """Round up to whole extents."""
-    number = int(size[:-1]) * {"M": MIB, "B": 1}[size[-1].upper()]
-    return -(-number // EXTENT) * EXTENT
+def _size_in_bytes(size):
+    """Convert an LVM size such as ``2M`` to bytes, rounded up to whole extents."""
+    byte_count = int(size[:-1]) * {"M": MIB, "B": 1}[size[-1].upper()]
+    return -(-byte_count // EXTENT_BYTES) * EXTENT_BYTES
 
 
-def _new_space(size, is_thin):
+def _allocate(size, is_thin):
+    """Return the content of newly allocated space: zeros if thin, else the LUN's old data."""
     if not is_thin and os.path.exists(f"{FOLDER}/full"):
         sys.exit("Volume group has insufficient free space")
-    return bytes(size) if is_thin else MARKER * (size // len(MARKER))
+    return bytes(size) if is_thin else OLD_DATA_MARKER * (size // len(OLD_DATA_MARKER))
 
 
-class Command:
-    def __init__(self, words):
+class LvmCommand:
+    """One parsed LVM command line; the ``lv*`` methods implement the commands."""
+
+    def __init__(self, argv):
         self.volumes = read_volumes()
         self.options = {}
         self.names = []
-        words = iter(words)
-        for word in words:
-            if word in (*_WITH_VALUE, "--wipesignatures"):
-                self.options[word] = next(words)
-            elif word.startswith("-L"):
-                self.options["-L"] = word[2:]
-            elif word.startswith("-"):
-                self.options[word] = ""
+        argv = iter(argv)
+        for argument in argv:
+            if argument in (*_OPTIONS_WITH_VALUE, "--wipesignatures"):
+                self.options[argument] = next(argv)
+            elif argument.startswith("-L"):
+                self.options["-L"] = argument[2:]
+            elif argument.startswith("-"):
+                self.options[argument] = ""
             else:
-                self.names.append(word.removeprefix("/dev/"))
+                self.names.append(argument.removeprefix("/dev/"))
 
     def volume(self, name):
+        """Return a volume's metadata, or exit with LVM's error if it does not exist."""
         if name not in self.volumes:
             sys.exit(f'Failed to find logical volume "{name}"')
         return self.volumes[name]
@@ -84,7 +90,7 @@ class Command:
         return read(f"{FOLDER}/{self.volume(name)['slot']}")
 
     def commit(self, name):
-        """Store the metadata, and record it if nobody holds the group's lock."""
+        """Store the metadata; if nobody holds the group's lock, log the command in ``unlocked``."""
         write_volumes(self.volumes)
         group = name.split("/")[0]
         for lock in (f"tm-fs_lvm-{group.split('-')[-1]}.lock", f"tm-onelvm-{group}.lock"):
@@ -96,6 +102,7 @@ class Command:
         write(f"{FOLDER}/unlocked", " ".join(sys.argv[1:]).encode())
 
     def activate(self, name):
+        """Create a volume's device link, unless it is a pool or has the activation skip flag."""
         volume = self.volume(name)
         is_skipped = volume["skip"] and "-K" not in self.options
         if is_skipped or name.endswith("-pool") or os.path.islink(f"{_LINKS}/{name}"):
@@ -109,6 +116,7 @@ class Command:
             os.unlink(f"{_LINKS}/{name}")
 
     def lvs(self):
+        """Print the fields chosen with ``-o`` for each volume that matches the arguments."""
         names = [name for name in self.names if "/" in name]
         groups = [name for name in self.names if "/" not in name]
         for name in names or self.volumes:
@@ -127,6 +135,7 @@ class Command:
                 print(" ", *(fields[key] for key in self.options.get("-o", "lv_name").split(",")))
 
     def is_selected(self, fields):
+        """Return whether a volume's fields satisfy all conditions of ``-S``."""
         for condition in filter(None, self.options.get("-S", "").split("&&")):
             key, operator, value = condition.replace('"', "").split()
             if not (value in fields[key] if operator == "=~" else value == fields[key]):
@@ -134,6 +143,7 @@ class Command:
         return True
 
     def lvcreate(self):
+        """Create a snapshot, a thin volume, or a thick volume or pool in the first free slot."""
         options = self.options
         group, _, operand = self.names[0].partition("/")
         name = f"{group}/{options.get('-n') or options.get('--thinpool') or operand}"
@@ -145,10 +155,10 @@ class Command:
             pool = options.get("--thinpool") or self.volume(self.names[0])["pool"]
         elif "-V" in options:
             self.volume(self.names[0])
-            content = _new_space(_bytes(options["-V"]), is_thin=True)
+            content = _allocate(_size_in_bytes(options["-V"]), is_thin=True)
             pool = operand
         else:
-            content = _new_space(_bytes(options["-L"]), is_thin=False)
+            content = _allocate(_size_in_bytes(options["-L"]), is_thin=False)
             pool = ""
         slot = min(set(range(SLOTS)) - {volume["slot"] for volume in self.volumes.values()})
         fill_slot(slot, content)
@@ -169,29 +179,33 @@ class Command:
                 self.commit(name)
 
     def lvextend(self):
+        """Grow a volume, by the content of the named extents or else by new space."""
         name, *extents = self.names
         content = self.content(name)
         size = self.options["-L"]
-        added = _bytes(size) if size.startswith("+") else _bytes(size) - len(content)
+        added = (
+            _size_in_bytes(size) if size.startswith("+") else _size_in_bytes(size) - len(content)
+        )
         if added <= 0:
             sys.exit("New size matches existing size")
         if extents:
             space = read(f"{FOLDER}/{extents[0].split(':')[1]}")[:added]
         else:
-            space = _new_space(added, is_thin=self.volume(name)["pool"])
+            space = _allocate(added, is_thin=self.volume(name)["pool"])
         fill_slot(self.volume(name)["slot"], content + space)
         self.commit(name)
 
     def lvremove(self):
+        """Remove the named volumes; removing a pool also removes its thin volumes."""
         for name in self.names:
             self.volume(name)
             pool = name.split("/")[1]
-            inside = [thin for thin, volume in self.volumes.items() if volume["pool"] == pool]
-            for removed in (*inside, name):
+            thin_volumes = [thin for thin, volume in self.volumes.items() if volume["pool"] == pool]
+            for removed in (*thin_volumes, name):
                 self.deactivate(removed)
                 del self.volumes[removed]
             self.commit(name)
 
 
 if __name__ == "__main__":
-    getattr(Command(sys.argv[2:]), sys.argv[1])()
+    getattr(LvmCommand(sys.argv[2:]), sys.argv[1])()

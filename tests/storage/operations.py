@@ -1,4 +1,4 @@
-"""What oned asks of the drivers (src/tm/TransferManager.cc), and what must be true afterwards.
+"""The driver calls of each VM operation (src/tm/TransferManager.cc), and their postconditions.
 
 ``recover`` is ``onevm recover --retry``. In states without a retry (LifeCycleManager::retry), it is
 ``recover --failure`` and the user's command again.
@@ -9,13 +9,21 @@ import shutil
 from pathlib import Path
 
 from tests.storage import hosts, lvm_double
-from tests.storage.cloud import BLOCK, COPY, PERSISTENT, VM, VOLATILE, element, image_content
-from tests.storage.hosts import DATASTORES, RIG, on
-from tests.storage.lvm_double import MARKER, MIB
+from tests.storage.cloud import (
+    BLOCK_BYTES,
+    COPY,
+    PERSISTENT,
+    VM_ID,
+    VOLATILE,
+    image_content,
+    xml_element,
+)
+from tests.storage.hosts import DATASTORES, RIG, run_on
+from tests.storage.lvm_double import MIB, OLD_DATA_MARKER
 
 SAVED_IMAGE = 9
-_OF_DATASTORE = r"\w+/(\.monitor|\d+(/\.monitor)?|1/image\d(\.snap(/.*)?)?)"
-_OF_VM = r"(/\.host|/deployment\.0|/disk\.\d(\.snap(/(\d|disk\.\d\.snap))?)?)?"
+_DATASTORE_FILES = r"\w+/(\.monitor|\d+(/\.monitor)?|1/image\d(\.snap(/.*)?)?)"
+_VM_FILES = r"(/\.host|/deployment\.0|/disk\.\d(\.snap(/(\d|disk\.\d\.snap))?)?)?"
 
 
 class Operation:
@@ -23,12 +31,12 @@ class Operation:
 
     #: The VM's LCM_STATE (include/VirtualMachine.h).
     lcm = 0
-    #: The hosts whose loss can disturb it.
+    #: The hosts whose failure can disturb the operation.
     hosts = ("node1",)
-    #: The disks that must survive, and whether the VM ends on the front-end or ends altogether.
+    #: The disks that must survive; whether the VM ends up stored on the front-end, or terminated.
     kept = (COPY, PERSISTENT)
     is_stored = False
-    is_ended = False
+    is_terminated = False
     is_rolled_back = False
 
     def __init__(self, cloud):
@@ -44,53 +52,66 @@ class Operation:
         return True
 
     def prepare(self):
-        self.complete(Deploy)
-        on("node1", "mkdir", "-p", self.cloud.folder)
-        on("node1", "tee", self.cloud.folder / "deployment.0", feed=b"<domain/>")
-        self.cloud.write(3 * BLOCK, 0xA0)
+        """Bring the VM into the state from which the operation starts."""
+        self.run_undisturbed(Deploy)
+        run_on("node1", "mkdir", "-p", self.cloud.folder)
+        run_on("node1", "tee", self.cloud.folder / "deployment.0", stdin=b"<domain/>")
+        self.cloud.write(3 * BLOCK_BYTES, 0xA0)
 
-    def complete(self, kind):
-        self.cloud.lcm = kind.lcm
-        assert kind(self.cloud).run(), f"{kind.__name__} has failed"
+    def run_undisturbed(self, operation_class):
+        """Run another operation as part of the set-up, and assert that it succeeds."""
+        self.cloud.lcm = operation_class.lcm
+        assert operation_class(self.cloud).run(), f"{operation_class.__name__} has failed"
 
-    def disk(self, number, host=""):
-        return f"{host or self.cloud.host}:{self.cloud.folder}/disk.{number}"
+    def disk_location(self, disk_id, host=""):
+        """Return a disk's ``HOST:PATH``, as the driver scripts take it."""
+        return f"{host or self.cloud.host}:{self.cloud.folder}/disk.{disk_id}"
 
     def recover(self):
+        """Do what the admin does after a failure, and return whether that succeeds."""
         return self.run()
 
     def check_interrupted(self):
+        """Assert that a complete copy of each disk that must survive exists somewhere."""
         for disk in self.kept:
             has_copy = self.cloud.contents[disk] in self.cloud.copies(disk)
             assert has_copy, f"no complete copy of disk {disk}"
 
     def check_disks(self):
+        """Assert that the guest would read exactly the expected content from each disk."""
         for disk, expected in self.cloud.contents.items():
             content = self.cloud.read_disk(disk)
             assert content, f"disk {disk} is missing"
-            has_old_data = MARKER in content
+            has_old_data = OLD_DATA_MARKER in content
             assert not has_old_data, f"disk {disk} has the LUN's old data"
             is_intact = content == expected
             assert is_intact, f"disk {disk} has wrong content"
 
-    def check_image(self, number, *allowed):
-        is_intact = self.cloud.read_image(number) in allowed
-        assert is_intact, f"image {number} has wrong content"
+    def check_image(self, image_id, *allowed):
+        """Assert that an image has one of the allowed contents."""
+        is_intact = self.cloud.read_image(image_id) in allowed
+        assert is_intact, f"image {image_id} has wrong content"
 
     def check_finished(self):
         self.check_disks()
 
     def leftovers(self):
+        """Return the files, volumes and RBD images that should not exist after the operation."""
         cloud = self.cloud
-        place = "front" if self.is_stored else cloud.host
-        allowed = [_OF_DATASTORE, r"\w+\.dev/(qemu|vg-one-\d+)", r"vg-one-1/img-one-.*", r"one-\d"]
-        if not self.is_ended:
+        vm_host = "front" if self.is_stored else cloud.host
+        allowed = [
+            _DATASTORE_FILES,
+            r"\w+\.dev/(qemu|vg-one-\d+)",
+            r"vg-one-1/img-one-.*",
+            r"one-\d",
+        ]
+        if not self.is_terminated:
             group = 1 if cloud.storage.images == "lvm" else cloud.datastore
-            volume = rf"vg-one-{group}/(img-one-1|(lv|vm)-one-{VM}-(pool|\d)((_one)?_s\d)?)"
-            allowed += [f"({place}|shared)/{cloud.datastore}/{VM}{_OF_VM}", "one-.*"]
-            allowed += [volume, f"{place}.dev/{volume}"]
+            volume = rf"vg-one-{group}/(img-one-1|(lv|vm)-one-{VM_ID}-(pool|\d)((_one)?_s\d)?)"
+            allowed += [f"({vm_host}|shared)/{cloud.datastore}/{VM_ID}{_VM_FILES}", "one-.*"]
+            allowed += [volume, f"{vm_host}.dev/{volume}"]
         folders = (*hosts.FILE_SYSTEMS, *(f"{host}.dev" for host in hosts.HOSTS))
-        names = [path.removeprefix(f"{RIG}/") for path in hosts.paths(*folders)]
+        names = [path.removeprefix(f"{RIG}/") for path in hosts.walk_paths(*folders)]
         names += lvm_double.read_volumes()
         if cloud.storage.images == "ceph":
             names += cloud.rbd_images()
@@ -104,8 +125,14 @@ class Deploy(Operation):
         pass
 
     def run(self):
+        """Clone the non-persistent image, and link the persistent one."""
         return all(
-            self.cloud.step(action, f"front:{self.cloud.source(disk)}", self.disk(disk), disk=disk)
+            self.cloud.step(
+                action,
+                f"front:{self.cloud.image_source(disk)}",
+                self.disk_location(disk),
+                disk=disk,
+            )
             for disk, action in ((COPY, "clone"), (PERSISTENT, "ln"))
             if disk in self.cloud.sizes
         )
@@ -118,14 +145,17 @@ class Deploy(Operation):
 class DeployRolledBack(Deploy):
     """The admin gives up: ``onevm recover --delete``."""
 
-    is_ended = True
+    is_terminated = True
     is_rolled_back = True
 
     def recover(self):
+        """Delete each disk, and then the VM's folder."""
         cloud = self.cloud
         cloud.lcm = 23
-        is_empty = all(cloud.step("delete", self.disk(disk), disk=disk) for disk in cloud.sizes)
-        return is_empty and cloud.step("delete", f"node1:{cloud.folder}")
+        are_disks_deleted = all(
+            cloud.step("delete", self.disk_location(disk), disk=disk) for disk in cloud.sizes
+        )
+        return are_disks_deleted and cloud.step("delete", f"node1:{cloud.folder}")
 
     def check_finished(self):
         self.check_interrupted()
@@ -141,10 +171,12 @@ class AttachVolatile(Operation):
 
     def run(self):
         cloud = self.cloud
-        return cloud.step("mkimage", 1, cloud.storage.format, self.disk(VOLATILE), disk=VOLATILE)
+        return cloud.step(
+            "mkimage", 1, cloud.storage.format, self.disk_location(VOLATILE), disk=VOLATILE
+        )
 
     def recover(self):
-        self.cloud.history.append(("node1", 0))  # as each attach does
+        self.cloud.history.append(("node1", 0))  # each attach adds a history record
         has_succeeded = self.run()
         self.cloud.history.pop()
         return has_succeeded
@@ -161,8 +193,9 @@ class MigrateCold(Operation):
         self.cloud.history.append(self.target)
 
     def run(self):
+        """Move each disk, and then the VM's folder, to the target."""
         cloud = self.cloud
-        source = f"{self.source}:{DATASTORES}/0/{VM}"
+        source = f"{self.source}:{DATASTORES}/0/{VM_ID}"
         target = f"{self.target[0]}:{cloud.folder}"
         are_disks_moved = all(
             cloud.step("mv", f"{source}/disk.{disk}", f"{target}/disk.{disk}", disk=disk)
@@ -172,7 +205,7 @@ class MigrateCold(Operation):
 
 
 class MigrateRolledBack(MigrateCold):
-    """``recover --failure`` copies nothing. The VM runs on if it can, and migrates later."""
+    """``recover --failure`` copies nothing. The VM keeps running if it can, and migrates later."""
 
     hosts = ("node2",)
 
@@ -184,7 +217,7 @@ class MigrateRolledBack(MigrateCold):
         cloud = self.cloud
         cloud.history.pop()
         if all(map(cloud.read_disk, cloud.sizes)):
-            cloud.write(5 * BLOCK, 0xB0)
+            cloud.write(5 * BLOCK_BYTES, 0xB0)
         cloud.history.append(self.target)
         return self.run()
 
@@ -195,12 +228,12 @@ class MigrateToDatastore(MigrateCold):
 
     @staticmethod
     def applies_to(storage):
-        # Oned refuses it for Ceph, and fs_lvm_ssh/mv cannot create the thin volumes.
+        # oned refuses this for Ceph, and fs_lvm_ssh/mv cannot create the thin volumes.
         return storage.images != "ceph" and not storage.is_thin
 
 
 class Relaunch(MigrateCold):
-    """The VM leaves a dead host."""
+    """The VM is moved away from a host that has failed."""
 
     lcm = 60
     hosts = ("node2",)
@@ -211,7 +244,7 @@ class Relaunch(MigrateCold):
 
     def prepare(self):
         super().prepare()
-        on("node1", "find", "/run/host/", "-type", "l", "-delete")
+        run_on("node1", "find", "/run/host/", "-type", "l", "-delete")
 
     def run(self):
         (RIG / "node1.down").touch()
@@ -239,7 +272,7 @@ class Stop(Undeploy):
 
     @staticmethod
     def applies_to(storage):
-        # Only the LVM drivers tell it from Undeploy.
+        # Only the LVM drivers distinguish Stop from Undeploy.
         return storage.is_lvm
 
 
@@ -251,7 +284,7 @@ class Resume(MigrateCold):
 
     def prepare(self):
         Operation.prepare(self)
-        self.complete(self.stored_by)
+        self.run_undisturbed(self.stored_by)
         self.cloud.history.append(self.target)
 
 
@@ -262,7 +295,7 @@ class ResumeStopped(Resume):
 
 
 class MigrateLive(MigrateCold):
-    """The steps of one_vmm_exec.rb. The test does the part of QEMU and vmm/kvm/migrate."""
+    """The steps of one_vmm_exec.rb. The test plays the part of QEMU and vmm/kvm/migrate."""
 
     lcm = 4
 
@@ -275,6 +308,7 @@ class MigrateLive(MigrateCold):
         (RIG / "node1.dev/qemu").touch()
 
     def run(self):
+        """Run premigrate, move the guest (the file ``qemu``), then postmigrate or failmigrate."""
         cloud = self.cloud
         arguments = ("node1", "node2", cloud.folder)
         (RIG / "recovered").unlink(missing_ok=True)
@@ -282,7 +316,7 @@ class MigrateLive(MigrateCold):
             cloud.step("failmigrate", *arguments)
             return (RIG / "recovered").exists()
         if cloud.storage.system in ("local", "ssh"):
-            folders = [RIG / f"{host}/0/{VM}" for host in self.hosts]
+            folders = [RIG / f"{host}/0/{VM_ID}" for host in self.hosts]
             try:
                 shutil.copytree(*folders, symlinks=True, dirs_exist_ok=True)
             except OSError:
@@ -295,14 +329,15 @@ class MigrateLive(MigrateCold):
 class Terminate(Operation):
     lcm = 11
     kept = (PERSISTENT,)
-    is_ended = True
+    is_terminated = True
 
     def run(self, host="node1"):
+        """Delete the copied disk, save the persistent disk to its image, and delete the folder."""
         cloud = self.cloud
-        image = cloud.source(PERSISTENT)
+        image = cloud.image_source(PERSISTENT)
         return (
-            cloud.step("delete", self.disk(COPY, host), disk=COPY)
-            and cloud.step("mvds", self.disk(PERSISTENT, host), image, disk=PERSISTENT)
+            cloud.step("delete", self.disk_location(COPY, host), disk=COPY)
+            and cloud.step("mvds", self.disk_location(PERSISTENT, host), image, disk=PERSISTENT)
             and cloud.step("delete", f"{host}:{cloud.folder}")
         )
 
@@ -312,20 +347,20 @@ class Terminate(Operation):
 
     def check_finished(self):
         self.check_image(PERSISTENT, self.cloud.contents[PERSISTENT])
-        image = Path(self.cloud.source(PERSISTENT))
+        image = Path(self.cloud.image_source(PERSISTENT))
         assert not image.exists() or image.stat().st_blocks * 512 < MIB, "the image is not sparse"
 
 
 class TerminateSecondUser(Terminate):
-    """The persistent image has been saved once, which changes its files."""
+    """Terminate a VM whose persistent image an earlier VM has saved, which changed its files."""
 
     @staticmethod
     def applies_to(storage):
         return storage.format == "qcow2"
 
     def prepare(self):
-        self.complete(Deploy)
-        self.complete(Terminate)
+        self.run_undisturbed(Deploy)
+        self.run_undisturbed(Terminate)
         super().prepare()
 
 
@@ -338,7 +373,7 @@ class TerminateUndeployed(Terminate):
 
     def prepare(self):
         super().prepare()
-        self.complete(Undeploy)
+        self.run_undisturbed(Undeploy)
 
     def run(self):
         return super().run("front")
@@ -358,12 +393,12 @@ class SaveAs(Operation):
             self.cloud.create_image(SAVED_IMAGE, bytes(2 * MIB))
 
     def run(self):
-        image = self.cloud.source(SAVED_IMAGE)
-        return self.cloud.step("cpds", self.disk(COPY, self.host), image, -1, disk=COPY)
+        image = self.cloud.image_source(SAVED_IMAGE)
+        return self.cloud.step("cpds", self.disk_location(COPY, self.host), image, -1, disk=COPY)
 
     def recover(self):
         if self.cloud.storage.images == "ceph":
-            on("front", "rbd", "rm", self.cloud.source(SAVED_IMAGE), check=False)
+            run_on("front", "rbd", "rm", self.cloud.image_source(SAVED_IMAGE), check=False)
         return self.run()
 
     def check_finished(self):
@@ -389,7 +424,7 @@ class SaveAsUndeployed(SaveAs):
 
     def prepare(self):
         super().prepare()
-        self.complete(Undeploy)
+        self.run_undisturbed(Undeploy)
 
 
 class Resize(Operation):
@@ -398,16 +433,16 @@ class Resize(Operation):
     def prepare(self):
         super().prepare()
         if self.is_stored:
-            self.complete(Undeploy)
-        self.before = self.cloud.contents[COPY]
+            self.run_undisturbed(Undeploy)
+        self.old_content = self.cloud.contents[COPY]
         self.cloud.contents[COPY] += bytes(MIB)
         self.cloud.sizes[COPY] = 3
 
     def run(self):
-        return self.cloud.step("resize", self.disk(COPY), 3, disk=COPY)
+        return self.cloud.step("resize", self.disk_location(COPY), 3, disk=COPY)
 
     def check_interrupted(self):
-        allowed = (self.before, self.cloud.contents[COPY])
+        allowed = (self.old_content, self.cloud.contents[COPY])
         is_intact = any(copy in allowed for copy in self.cloud.copies(COPY))
         assert is_intact, "the disk is damaged, or has grown by old data"
 
@@ -434,7 +469,9 @@ class Snapshot(Operation):
         return not is_thick and (storage.images, storage.system) != ("ceph", "ssh")
 
     def run(self, snapshot=0):
-        return self.cloud.step(self.action, self.disk(self.number), snapshot, disk=self.number)
+        return self.cloud.step(
+            self.action, self.disk_location(self.number), snapshot, disk=self.number
+        )
 
     def recover(self):
         return self.run(snapshot=1)
@@ -447,11 +484,11 @@ class DeleteSnapshot(Snapshot):
     def prepare(self):
         super().prepare()
         cloud = self.cloud
-        assert cloud.step("snap_create", self.disk(self.number), 0, disk=self.number)
-        snapshot = element("SNAPSHOT", ID=0, ACTIVE="YES")
-        cloud.snapshots = element("SNAPSHOTS", snapshot, DISK_ID=self.number)
-        self.in_snapshot = cloud.contents[self.number]
-        cloud.write(5 * BLOCK, 0xB0)
+        assert cloud.step("snap_create", self.disk_location(self.number), 0, disk=self.number)
+        snapshot = xml_element("SNAPSHOT", ID=0, ACTIVE="YES")
+        cloud.snapshots = xml_element("SNAPSHOTS", snapshot, DISK_ID=self.number)
+        self.snapshot_content = cloud.contents[self.number]
+        cloud.write(5 * BLOCK_BYTES, 0xB0)
 
     def recover(self):
         """If the snapshot is already gone, the script fails, and ``recover --success`` is right."""
@@ -460,13 +497,13 @@ class DeleteSnapshot(Snapshot):
     def has_snapshot(self):
         cloud = self.cloud
         if cloud.storage.system == "ceph":
-            return bool(on("front", "rbd", "snap", "ls", f"one/one-0-{VM}-0"))
-        names = (*hosts.paths("node1", "shared"), *lvm_double.read_volumes())
+            return bool(run_on("front", "rbd", "snap", "ls", f"one/one-0-{VM_ID}-0"))
+        names = (*hosts.walk_paths("node1", "shared"), *lvm_double.read_volumes())
         return any(name.endswith(("disk.0.snap/0", "_s0")) for name in names)
 
 
 class Revert(DeleteSnapshot):
-    """The user gives up the disk's present content, so only the snapshot must survive."""
+    """The user discards the disk's current content, so only the snapshot must survive."""
 
     lcm = 52
     action = "snap_revert"
@@ -474,7 +511,7 @@ class Revert(DeleteSnapshot):
 
     def prepare(self):
         super().prepare()
-        self.cloud.contents[self.number] = self.in_snapshot
+        self.cloud.contents[self.number] = self.snapshot_content
 
     def recover(self):
         return self.run()
@@ -486,11 +523,11 @@ class RevertPersistent(Revert):
 
     def check_finished(self):
         self.check_disks()
-        self.complete(Terminate)
-        self.check_image(PERSISTENT, self.in_snapshot)
+        self.run_undisturbed(Terminate)
+        self.check_image(PERSISTENT, self.snapshot_content)
 
 
-#: A second disk would double their cases, and add nothing to Deploy and MigrateCold.
+#: Run with one disk: a second would double their cases, and add nothing to Deploy and MigrateCold.
 WITH_ONE_DISK = (
     *(DeployRolledBack, MigrateRolledBack, MigrateToDatastore, Relaunch),
     *(Undeploy, Stop, Resume, ResumeStopped),

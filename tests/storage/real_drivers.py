@@ -1,4 +1,4 @@
-"""Each operation of each storage driver keeps the VM's disks through each fault."""
+"""Test that every operation of every storage driver preserves the VM's disks under every fault."""
 
 import functools
 import itertools
@@ -14,23 +14,25 @@ import pytest
 from tests.containers.places import ROOT
 from tests.lab.cloud.ceph_server import CephServer
 from tests.storage import faults, hosts
-from tests.storage.cloud import STORAGES, Cloud, element
+from tests.storage.cloud import STORAGES, SingleVmCloud, xml_element
 from tests.storage.hosts import RIG
 from tests.storage.operations import OPERATIONS, WITH_ONE_DISK, MigrateCold
-from tests.storage.state import State
+from tests.storage.state import StorageSnapshot
 
 DRIVERS = Path(os.environ["ONE_LOCATION"], "var/remotes/tm")
 
 
 def is_installed(storage):
+    """Return whether the OpenNebula release under test has the drivers for this storage."""
     has_thin_volumes = "LVM_THIN_ENABLE" in (DRIVERS / "fs_lvm_ssh/clone").read_text()
     if storage.is_thin and not has_thin_volumes:
         return False
     return (DRIVERS / storage.images / "clone").exists()
 
 
-#: Their other operations run the same code as those of a storage that has all.
-ONLY = {
+#: These storages run only the matching operations. Their other operations use the same code as a
+#: fully tested storage.
+ONLY_OPERATIONS = {
     "local_raw": "Deploy|Terminate|SaveAs|Snapshot|DeleteSnapshot|Revert",
     "ssh": "Deploy|MigrateCold|MigrateLive|Terminate|SaveAs.*|.*Snapshot|Revert",
     "shared": "Deploy|SaveAs|SaveAsRunning|.*Snapshot|Revert.*",
@@ -39,31 +41,32 @@ ONLY = {
     "ceph_to_ssh": "Deploy|Terminate|SaveAs|Resize",
 }
 COMBINATIONS = [
-    pytest.param((storage, kind), id=f"{name}-{kind.__name__}")
+    pytest.param((storage, operation_class), id=f"{name}-{operation_class.__name__}")
     for name, storage in STORAGES.items()
-    for kind in OPERATIONS
-    if is_installed(storage) and kind.applies_to(storage)
-    if re.fullmatch(ONLY.get(name, ".*"), kind.__name__)
+    for operation_class in OPERATIONS
+    if is_installed(storage) and operation_class.applies_to(storage)
+    if re.fullmatch(ONLY_OPERATIONS.get(name, ".*"), operation_class.__name__)
 ]
 
 
-class Oned:
-    """Answers with the descriptions that cloud.py has written."""
+class FakeOned:
+    """An XML-RPC mock of oned that serves the XML files written by cloud.py."""
 
     def _dispatch(self, method, arguments):
-        kind = method.split(".")[1]
+        object_type = method.split(".")[1]
         if method == "one.vm.recover":
             (RIG / "recovered").touch()
             return [True, arguments[1], 0]
-        if kind == "hostpool":
-            members = [element("HOST", NAME=name, STATE=2) for name in ("node1", "node2")]
-            return [True, element("HOST_POOL", *members), 0]
-        file = "vm.xml" if kind == "vm" else f"{kind}-{arguments[1]}.xml"
+        if object_type == "hostpool":
+            members = [xml_element("HOST", NAME=name, STATE=2) for name in ("node1", "node2")]
+            return [True, xml_element("HOST_POOL", *members), 0]
+        file = "vm.xml" if object_type == "vm" else f"{object_type}-{arguments[1]}.xml"
         return [True, (RIG / file).read_text(), 0]
 
 
 @functools.cache
 def start_ceph():
+    """Start the Ceph server, once for all tests."""
     server = CephServer(RIG / "ceph")
     server.folder.mkdir()
     (server.folder / "packages").symlink_to(ROOT / "build/storage/packages")
@@ -72,10 +75,11 @@ def start_ceph():
 
 
 @pytest.fixture(scope="module")
-def counted_cases(pytestconfig):
+def case_names(pytestconfig):
+    """Start the hosts and the oned mock; yield the list of cases, whose length is printed."""
     names = []
-    with hosts.started(), SimpleXMLRPCServer(("127.0.0.1", 0), logRequests=False) as server:
-        server.register_instance(Oned())
+    with hosts.running_hosts(), SimpleXMLRPCServer(("127.0.0.1", 0), logRequests=False) as server:
+        server.register_instance(FakeOned())
         threading.Thread(target=server.serve_forever, daemon=True).start()
         hosts.ENVIRONMENT["ONE_XMLRPC"] = f"http://127.0.0.1:{server.server_address[1]}/RPC2"
         yield names
@@ -84,37 +88,39 @@ def counted_cases(pytestconfig):
         print(f"\n{len(names)} cases")
 
 
-class Cases:
-    """Runs one operation again and again, each time from the same state."""
+class FaultCases:
+    """Runs one operation repeatedly, each time from the same initial state."""
 
-    def __init__(self, storage, kind, counted):
+    def __init__(self, storage, operation_class, case_names):
         self.storage = storage
-        self.kind = kind
-        self.counted = counted
+        self.operation_class = operation_class
+        self.case_names = case_names
         self.snapshot = None
-        self.passed = set()
+        self.passed_outcomes = set()
 
     def _reset(self):
+        """Restore the saved initial state, or prepare it anew; Ceph's pool cannot be saved."""
         (RIG / "log").write_text("")
         if self.snapshot:
             self.snapshot.restore()
             self.operation.cloud.contents = dict(self.contents)
         else:
-            self.operation = self.kind(Cloud(self.storage))
-            if self.kind in WITH_ONE_DISK:
+            self.operation = self.operation_class(SingleVmCloud(self.storage))
+            if self.operation_class in WITH_ONE_DISK:
                 self.operation.leave_out_persistent_disk()
             self.operation.prepare()
             (hosts.LVM / "unlocked").unlink(missing_ok=True)
-            if issubclass(self.kind, MigrateCold):
+            if issubclass(self.operation_class, MigrateCold):
                 self.operation.cloud.changes_ceph = False
             if not self.operation.cloud.changes_ceph:
-                self.snapshot = State()
+                self.snapshot = StorageSnapshot()
                 self.contents = dict(self.operation.cloud.contents)
-        self.operation.cloud.lcm = self.kind.lcm
+        self.operation.cloud.lcm = self.operation_class.lcm
         (RIG / "log").write_text("")
 
     @contextmanager
-    def fresh(self):
+    def fresh_operation(self):
+        """Yield the operation in its initial state; print the drivers' log on a failure."""
         try:
             self._reset()
             yield self.operation
@@ -124,14 +130,14 @@ class Cases:
         finally:
             repair_hosts()
 
-    def finish(self, name, *, has_succeeded):
-        """Check the disks after a fault, recover if oned has not heard of success, and check."""
+    def check_and_recover(self, name, *, has_succeeded):
+        """Check the disks after a fault, recover unless oned saw a success, and check again."""
         print(name)
-        self.counted.append(name)
+        self.case_names.append(name)
         operation = self.operation
         repair_hosts()
-        outcome = (State().key(), has_succeeded)
-        if self.snapshot and outcome in self.passed:
+        outcome = (StorageSnapshot().key(), has_succeeded)
+        if self.snapshot and outcome in self.passed_outcomes:
             return
         operation.check_interrupted()
         needs_recovery = not has_succeeded or operation.is_rolled_back
@@ -143,11 +149,12 @@ class Cases:
         assert not leftovers, f"left behind: {leftovers}"
         unlocked = hosts.LVM / "unlocked"
         assert not unlocked.exists(), f"without the lock: {unlocked.read_text()}"
-        self.passed.add(outcome)
+        self.passed_outcomes.add(outcome)
 
-    def at_each_point(self, new_fault):
+    def inject_at_each_point(self, new_fault):
+        """Run the operation once per point of failure, with the fault ``new_fault(point)``."""
         for point in itertools.count():
-            with self.fresh() as operation:
+            with self.fresh_operation() as operation:
                 fault = new_fault(point)
                 operation.cloud.fault = fault
                 has_succeeded = operation.run()
@@ -156,42 +163,44 @@ class Cases:
                     assert has_succeeded, "it fails without a fault"
                     return
                 name = f"{type(fault).__name__} before {fault.command!r}"
-                self.finish(name, has_succeeded=has_succeeded)
+                self.check_and_recover(name, has_succeeded=has_succeeded)
 
 
 def repair_hosts():
+    """Make all hosts reachable again."""
     for flag in RIG.glob("*.down"):
         flag.unlink()
 
 
 @pytest.fixture(scope="module", params=COMBINATIONS)
-def cases(request, counted_cases):
-    storage, kind = request.param
+def cases(request, case_names):
+    storage, operation_class = request.param
     if storage.images == "ceph":
         start_ceph()
-    return Cases(storage, kind, counted_cases)
+    return FaultCases(storage, operation_class, case_names)
 
 
-@pytest.mark.parametrize("is_heard", [True, False], ids=["undisturbed", "unheard"])
-def test_success(cases, is_heard):
-    with cases.fresh() as operation:
+@pytest.mark.parametrize("oned_sees_success", [True, False], ids=["undisturbed", "unheard"])
+def test_disks_survive_success_even_if_oned_misses_it(cases, oned_sees_success):
+    """If the report of success is lost, the admin retries an operation that has completed."""
+    with cases.fresh_operation() as operation:
         assert operation.run(), "it fails without a fault"
-        cases.finish("success", has_succeeded=is_heard)
+        cases.check_and_recover("success", has_succeeded=oned_sees_success)
 
 
-def test_killed(cases):
-    cases.at_each_point(faults.Kill)
-    cases.at_each_point(faults.KillDuringRemoval)
+def test_disks_survive_kill_at_every_failure_point(cases):
+    cases.inject_at_each_point(faults.Kill)
+    cases.inject_at_each_point(faults.KillDuringRemoval)
 
 
-def test_full(cases):
+def test_disks_survive_full_storage(cases):
     for free_bytes in (0, 192 << 10):
-        with cases.fresh() as operation:
-            with faults.full(free_bytes):
+        with cases.fresh_operation() as operation:
+            with faults.full_disks(free_bytes):
                 has_succeeded = operation.run()
-            cases.finish(f"{free_bytes} bytes free", has_succeeded=has_succeeded)
+            cases.check_and_recover(f"{free_bytes} bytes free", has_succeeded=has_succeeded)
 
 
-def test_unreachable(cases):
-    for host in cases.kind.hosts:
-        cases.at_each_point(functools.partial(faults.Unreachable, host))
+def test_disks_survive_unreachable_host_at_every_failure_point(cases):
+    for host in cases.operation_class.hosts:
+        cases.inject_at_each_point(functools.partial(faults.Unreachable, host))

@@ -1,4 +1,4 @@
-"""All that a step can change, except Ceph's pool: files, volumes, and the flags of the test."""
+"""A snapshot of all that a driver script can change, except Ceph: files, volumes and test flags."""
 
 import os
 import re
@@ -12,31 +12,33 @@ from tests.storage.hosts import LVM, RIG
 _FLAGS = (LVM / "unlocked", RIG / "recovered", RIG / "node1.down", RIG / "node2.down")
 _RANDOM_SUFFIX = re.compile(r"\.[A-Za-z0-9]{8,10}(?=/|$)")
 #: Each distinct content is kept only once.
-_CONTENTS = {}
+_INTERNED = {}
 
 
-def _shared(content):
-    return _CONTENTS.setdefault(content, content)
+def _intern(content):
+    return _INTERNED.setdefault(content, content)
 
 
 def _extents(path):
+    """Yield the offset and content of each data extent of a sparse file."""
     with Path(path).open("rb") as file, suppress(OSError):  # ENXIO: only a hole follows
         end = 0
         while True:
             start = os.lseek(file.fileno(), end, os.SEEK_DATA)
             end = os.lseek(file.fileno(), start, os.SEEK_HOLE)
-            yield start, _shared(os.pread(file.fileno(), end - start, start))
+            yield start, _intern(os.pread(file.fileno(), end - start, start))
 
 
-def _read(path):
-    """Return None for a folder, the text of a link, or a file's size and extents."""
+def _read_entry(path):
+    """Return None for a folder, the target of a symlink, or a file's size and extents."""
     status = os.lstat(path)
     if stat.S_ISLNK(status.st_mode):
         return str(Path(path).readlink())
     return None if stat.S_ISDIR(status.st_mode) else (status.st_size, tuple(_extents(path)))
 
 
-def _write(path, entry):
+def _write_entry(path, entry):
+    """Recreate a folder, symlink or sparse file from the result of ``_read_entry``."""
     if entry is None:
         path.mkdir(exist_ok=True)
     elif isinstance(entry, str):
@@ -49,12 +51,16 @@ def _write(path, entry):
                 os.pwrite(file.fileno(), content, start)
 
 
-class State:
+class StorageSnapshot:
+    """The files and logical volumes of all hosts at the time of construction."""
+
     def __init__(self):
         flags = [str(flag) for flag in _FLAGS if flag.exists()]
-        self.files = {path: _read(path) for path in (*hosts.paths(*hosts.CHANGING), *flags)}
+        self.files = {
+            path: _read_entry(path) for path in (*hosts.walk_paths(*hosts.MUTABLE_FOLDERS), *flags)
+        }
         self.volumes = lvm_double.read_volumes()
-        self.contents = {name: _shared(data) for name, data in hosts.volume_contents().items()}
+        self.contents = {name: _intern(data) for name, data in hosts.volume_contents().items()}
 
     def key(self):
         """Return a value that is equal for states that differ only in temporary names."""
@@ -62,11 +68,12 @@ class State:
         return frozenset(files), repr(self.volumes), tuple(self.contents.values())
 
     def restore(self):
+        """Reset all files, flags and volumes to this snapshot."""
         hosts.clear()
         for flag in _FLAGS:
             flag.unlink(missing_ok=True)
         for path, entry in self.files.items():
-            _write(Path(path), entry)
+            _write_entry(Path(path), entry)
         lvm_double.write_volumes(self.volumes)
         for name, volume in self.volumes.items():
             lvm_double.fill_slot(volume["slot"], self.contents[name])

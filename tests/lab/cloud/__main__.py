@@ -87,7 +87,7 @@ def main() -> int:
         run.stop()
         return 0
     if os.geteuid() != 0 or not which.is_real():
-        sys.exit(f"this needs root, and {which.VARIABLE}: see tests/opennebula/README.md")
+        sys.exit(f"this needs root, and {which.REPO_ENV_VAR}: see tests/opennebula/README.md")
     passed = lab_nodes.passed(run.folder)
     stages = options.stages or [name for name in variant.stages if name not in passed]
     if not stages:

@@ -17,8 +17,8 @@ from tests.lab.services.guests import GuestVm, build_guest
 from tests.lab.services.nodes import CONTROL1, CONTROL2, INVENTORY, current_lab, run_on
 from tests.lab.services.uses import QUARANTINED, RELEASED
 from tests.opennebula.cloud_user import EC2_SECRET
-from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
-from tests.opennebula.steps import in_order, named
+from tests.opennebula.first_site import ENVIRONMENT, FOLDER, run, run_unchecked
+from tests.opennebula.steps import in_order, named_step
 from tests.support.doubles.remote_clouds import WIREGUARD_KEYS
 
 VAULT = {
@@ -35,7 +35,7 @@ _HOST_DISABLED = 1
 @pytest.fixture(autouse=True)
 def _environment(monkeypatch: pytest.MonkeyPatch) -> None:
     FOLDER.mkdir(exist_ok=True)
-    for name, value in SETTINGS.items():
+    for name, value in ENVIRONMENT.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("ANSIBLE_TIMEOUT", ANSIBLE_ENV["ANSIBLE_TIMEOUT"])
     monkeypatch.setenv("ANSIBLE_LOG_PATH", str(FOLDER / "ansible.log"))
@@ -59,7 +59,9 @@ def _await_services(node: str) -> None:
 
 def write_vault() -> None:
     (FOLDER / "vault-password").write_text("of-the-vault\n")
-    run("ansible-vault", "encrypt", "--output", INVENTORY / "vault.yml", feed=yaml.safe_dump(VAULT))
+    run(
+        "ansible-vault", "encrypt", "--output", INVENTORY / "vault.yml", stdin=yaml.safe_dump(VAULT)
+    )
 
 
 def deploy_base() -> None:
@@ -149,7 +151,7 @@ def rejoin_as_standby() -> None:
     """The failed front-end comes back as the standby, and runs no service."""
 
     def is_healthy() -> bool:
-        return attempt("b2ct", "ha", "status", INVENTORY).returncode == 0
+        return run_unchecked("b2ct", "ha", "status", INVENTORY).returncode == 0
 
     # The peer has fenced this node, which also powers it on again.
     current_lab().await_ssh(current_lab().running.guest(CONTROL1))
@@ -174,7 +176,7 @@ def switch_back() -> None:
             "nginx has opened the file",
             lambda: current_lab().run(CONTROL2, fuser_command).returncode == 0,
         )
-        switch = attempt("b2ct", "ha", "switch", INVENTORY, "--to", CONTROL1)
+        switch = run_unchecked("b2ct", "ha", "switch", INVENTORY, "--to", CONTROL1)
         curl.terminate()
     assert switch.returncode == 0, switch.stdout + switch.stderr
     assert run_on(CONTROL2, READ_BOOT_ID) == boot_id, "it could not unmount the volume"
@@ -203,6 +205,6 @@ test_step = in_order(
     *(rejoin_as_standby, verify, switch_back, use_after_switch, release_quarantined_vm),
     *(grid.create_containers, grid.build_worker_image),
     *(grid.deploy_worker_template, grid.deploy_compute_element, grid.start_long_job),
-    *(grid.submit_job_without_front_end, named("take_over_with_jobs", take_over)),
+    *(grid.submit_job_without_front_end, named_step("take_over_with_jobs", take_over)),
     grid.both_jobs_finish_once,
 )

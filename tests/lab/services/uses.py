@@ -11,7 +11,7 @@ from tests.lab.runs import until
 from tests.lab.services import clients
 from tests.lab.services.guests import GuestVm
 from tests.lab.services.nodes import INVENTORY, run_on
-from tests.opennebula.first_site import FOLDER, attempt, run
+from tests.opennebula.first_site import FOLDER, run, run_unchecked
 
 RELEASED = GuestVm(0)
 QUARANTINED = GuestVm(1)
@@ -30,7 +30,7 @@ _GUARD_AS_NOBODY = "cd / && runuser -u nobody -- /usr/local/sbin/b2ct-guard"
 def partner_reaches(guest: GuestVm, port: int) -> bool:
     """Return whether the partner site can connect to a VM's port over the VPN."""
     connect = ("busybox", "nc", "-w", "8", guest.address, str(port), "-e", "true")
-    return attempt("ip", "netns", "exec", "padova", *connect).returncode == 0
+    return run_unchecked("ip", "netns", "exec", "padova", *connect).returncode == 0
 
 
 def check_vpn() -> None:

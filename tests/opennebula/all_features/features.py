@@ -11,14 +11,14 @@ from tests.containers.grid import Submitter
 from tests.opennebula import apel
 from tests.opennebula.all_features.settings import HOST_KEY
 from tests.opennebula.cloud_user import Guest, as_user, ec2
-from tests.opennebula.first_site import FOLDER, FRONT, attempt, on, oneadmin, run
+from tests.opennebula.first_site import FOLDER, FRONTEND_IP, oneadmin, run, run_on, run_unchecked
 from tests.support.waiting import until
 
 #: The report of `b2ct usage` before the backup.
 SAVED_USAGE = FOLDER / "usage.json"
 #: The guest's APEL record before the backup.
 SAVED_APEL = FOLDER / "apel.json"
-THROUGH_FILTER = f"ONE_XMLRPC=https://{FRONT}/RPC2"
+THROUGH_FILTER = f"ONE_XMLRPC=https://{FRONTEND_IP}/RPC2"
 CURL = ("curl", "--silent", "--noproxy", "*", "--cacert", "ca.pem")
 
 
@@ -54,12 +54,12 @@ def ec2_instance() -> Guest:
 
 def released_nic_set() -> str:
     """Return node1's nftables set of the NICs that are released from quarantine."""
-    return on("node1", "nft list set bridge b2ct_jail free")
+    return run_on("node1", "nft list set bridge b2ct_jail free")
 
 
 def usage_report() -> dict:
     """Run the usage collector, and return the JSON report of `b2ct usage`."""
-    on("control1", "systemctl start b2ct-usage")
+    run_on("control1", "systemctl start b2ct-usage")
     return json.loads(run("b2ct", "usage", "torino", "--json"))
 
 
@@ -82,9 +82,9 @@ def quarantine_remembers() -> None:
     """Each VM keeps its quarantine state; scans now fail, so this relies on stored results."""
     guest = vm_named("se01")
     suspect = ec2_instance()
-    assert guest.is_free()
+    assert guest.is_released()
     assert f"one-{guest.id}-0" in released_nic_set()
-    assert not suspect.is_free()
+    assert not suspect.is_released()
     assert f"one-{suspect.id}-0" not in released_nic_set()
 
 
@@ -96,7 +96,9 @@ def partner_reaches_the_guest() -> None:
     """The partner site reaches the SSH port of the VM se01 over the VPN."""
     scan = ("podman", "exec", "organisation", "ssh-keyscan", "-T", "20", "-t", "ed25519")
     address = vm_named("se01").address
-    until("the tunnel works", lambda: "ssh-ed25519" in attempt(*scan, address).stdout, pause_s=5)
+    until(
+        "the tunnel works", lambda: "ssh-ed25519" in run_unchecked(*scan, address).stdout, pause_s=5
+    )
 
 
 def appliances_are_served() -> None:
@@ -113,18 +115,20 @@ def appliances_are_served() -> None:
 def endorsed_image_is_the_signed_one() -> None:
     """The endorsed image has a checksum from the latest signed list."""
     source = list_pool("image").findtext("IMAGE[NAME='endorsed']/SOURCE")
-    digest = on("control1", f"sha256sum {source}").split()[0]
+    digest = run_on("control1", f"sha256sum {source}").split()[0]
     assert digest in max((FOLDER / "images").glob("SHA256SUMS-*")).read_text()
 
 
 def ldap_and_x509_users_log_in() -> None:
     login = "echo grace:word-of-grace >/tmp/grace; ONE_AUTH=/tmp/grace"
-    assert "physics" in on("control1", f"{login} {THROUGH_FILTER} oneuser show")
+    assert "physics" in run_on("control1", f"{login} {THROUGH_FILTER} oneuser show")
     for file in ("emmy.pem", "emmy.key"):
-        on("control1", f"cat >/tmp/{file}", on("organisation", f"cat /srv/institute/{file}"))
+        run_on(
+            "control1", f"cat >/tmp/{file}", run_on("organisation", f"cat /srv/institute/{file}")
+        )
     login = "oneuser login emmy --force --x509 --cert /tmp/emmy.pem --key /tmp/emmy.key"
     variables = f"export HOME=$(mktemp -d) {THROUGH_FILTER}"
-    assert "b2ct_x509" in on("control1", f"{variables}; {login}; oneuser show")
+    assert "b2ct_x509" in run_on("control1", f"{variables}; {login}; oneuser show")
 
 
 def bans_hold() -> None:
@@ -145,9 +149,9 @@ def banned_publisher_stays_withdrawn() -> None:
 def home_is_closed_to_grid_jobs() -> None:
     """A user's file keeps its content and owner, and the grid account cannot read it."""
     read_file = "cat /srv/batch/phys/thesis"
-    assert on("control1", f"runuser -u nobody {read_file}") == "draft\n"
-    assert on("control1", "stat --format=%U /srv/batch/phys/thesis") == "phys\n"
-    assert "Permission denied" in on("control1", f"! runuser -u grid-belle {read_file} 2>&1")
+    assert run_on("control1", f"runuser -u nobody {read_file}") == "draft\n"
+    assert run_on("control1", "stat --format=%U /srv/batch/phys/thesis") == "phys\n"
+    assert "Permission denied" in run_on("control1", f"! runuser -u grid-belle {read_file} 2>&1")
 
 
 def costs_and_remote_hours_are_kept() -> None:
@@ -168,12 +172,12 @@ def apel_gets_the_same_vm() -> None:
 def occi_lists_a_template() -> None:
     template_id = list_pool("template").findtext("*[NAME='tenant']/ID")
     request = ("--user", "tenant:password-of-tenant", "--header", "Accept: text/plain")
-    assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONT}:11443/-/")
+    assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONTEND_IP}:11443/-/")
 
 
 def idle_sees_the_vms() -> None:
     """The report of `b2ct idle` counts at least anna's VMs as running."""
-    on("control1", "systemctl start b2ct-idle")
+    run_on("control1", "systemctl start b2ct-idle")
     report = json.loads(run("b2ct", "idle", "torino", "--json"))
     assert report["running"] >= len(vm_ids("[UNAME='anna']")) > 0
 
@@ -181,19 +185,23 @@ def idle_sees_the_vms() -> None:
 def cluster_has_three_votes() -> None:
     """Both members see three votes, and node1's fence device was monitored but never fired."""
     for member in ("node1", "node2"):
-        assert "Total votes: 3" in " ".join(on(member, "corosync-quorumtool -s").split())
+        assert "Total votes: 3" in " ".join(run_on(member, "corosync-quorumtool -s").split())
     # node2 is the node that would fence node1, and it has never rebooted, so its log is complete.
-    fence_calls = on("node2", "cat /run/fence_test.told").split()
+    fence_calls = run_on("node2", "cat /run/fence_test.told").split()
     assert "action=monitor" in fence_calls
     assert not {"action=off", "action=reboot"}.intersection(fence_calls)
 
 
 def cache_and_monitoring_answer() -> None:
     """Squid, the status page and NRPE all respond."""
-    fetch = f"curl -sS --noproxy '' --proxy {FRONT}:3128 http://iam.scenario.example.org/bans.txt"
-    assert "trudy" in on("organisation", fetch)
-    assert "node2" in run(*CURL, f"https://{FRONT}:8443/")
-    assert "NRPE v" in on("organisation", f"/usr/lib/nagios/plugins/check_nrpe -t 60 -H {FRONT}")
+    fetch = (
+        f"curl -sS --noproxy '' --proxy {FRONTEND_IP}:3128 http://iam.scenario.example.org/bans.txt"
+    )
+    assert "trudy" in run_on("organisation", fetch)
+    assert "node2" in run(*CURL, f"https://{FRONTEND_IP}:8443/")
+    assert "NRPE v" in run_on(
+        "organisation", f"/usr/lib/nagios/plugins/check_nrpe -t 60 -H {FRONTEND_IP}"
+    )
 
 
 CHECKS = (

@@ -30,7 +30,7 @@ VAULT = {
 
 
 def extend(site: dict, file_name: str, **values: str) -> None:
-    """Merge one of the scenario's files into a site, with values for its $placeholders."""
+    """Merge one of the scenario's YAML files into ``site``, filling in its $placeholders."""
     values |= {"ssh_key": admin_public_key(), "partner_key": PARTNER_PUBLIC_KEY}
     quoted = {name: json.dumps(value) for name, value in values.items()}
     text = Template((FILES / file_name).read_text()).safe_substitute(quoted)

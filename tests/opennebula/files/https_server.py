@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Serve a folder over HTTPS on port 443, with FOLDER/server.pem, but not that file.
+"""Serve FOLDER/repo over HTTPS on port 443, using the certificate FOLDER/server.pem.
 
 Usage: https_server.py FOLDER
 """
@@ -18,7 +18,7 @@ context.load_cert_chain(FOLDER + "/server.pem")
 os.makedirs(FOLDER + "/public", exist_ok=True)
 if not os.path.islink(FOLDER + "/public/repo"):
     os.symlink("../repo", FOLDER + "/public/repo")
-# With HTTP/1.0, Python ends the connection without the message of TLS, and apt 3 refuses that.
+# With HTTP/1.0, Python closes the connection without a TLS close_notify, which apt 3 rejects.
 http.server.SimpleHTTPRequestHandler.protocol_version = "HTTP/1.1"
 handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=FOLDER + "/public")
 server = http.server.ThreadingHTTPServer(("", 443), handler)

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Stand-ins of libvirt's daemons and of virsh, by the name under which this file is called.
+"""Mock of libvirt's daemons or of virsh, depending on the name that this file is run under.
 
-They know only how the two find each other, as libvirt's page "Libvirt Daemons" and its
-src/remote/remote_sockets.c have it: virsh takes the socket of virtqemud if that file exists, and
-does not try libvirtd's if nothing listens there.
+Only socket discovery is imitated, following libvirt's page "Libvirt Daemons" and its
+src/remote/remote_sockets.c: virsh uses virtqemud's socket if that file exists, and does not fall
+back to libvirtd's if nothing listens there.
 """
 
 import os
@@ -12,13 +12,13 @@ import socket
 import sys
 from pathlib import Path
 
-FOLDER = Path("/run/libvirt")
+SOCKET_DIR = Path("/run/libvirt")
 
 
 def daemon(arguments: list[str]) -> None:
-    """Answer on the sockets that systemd passes; with --timeout, end when nobody asks."""
+    """Answer on the sockets that systemd passes; with --timeout, exit when idle."""
     timeout = float(arguments[1]) if arguments[:1] == ["--timeout"] else None
-    sockets = [socket.socket(fileno=3 + number) for number in range(int(os.environ["LISTEN_FDS"]))]
+    sockets = [socket.socket(fileno=3 + index) for index in range(int(os.environ["LISTEN_FDS"]))]
     while ready := select.select(sockets, [], [], timeout)[0]:
         with ready[0].accept()[0] as client:
             client.sendall(b"Running hypervisor: QEMU (a stand-in of the tests)\n")
@@ -27,8 +27,8 @@ def daemon(arguments: list[str]) -> None:
 def virsh(arguments: list[str]) -> None:
     """Connect, and print the daemon's answer."""
     suffix = "-ro" if {"-r", "--readonly"} & set(arguments) else ""
-    modular = FOLDER / f"virtqemud-sock{suffix}"
-    path = modular if modular.exists() else FOLDER / f"libvirt-sock{suffix}"
+    virtqemud_socket = SOCKET_DIR / f"virtqemud-sock{suffix}"
+    path = virtqemud_socket if virtqemud_socket.exists() else SOCKET_DIR / f"libvirt-sock{suffix}"
     with socket.socket(socket.AF_UNIX) as connection:
         try:
             connection.connect(str(path))

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.opennebula.node import STAND_IN
+from tests.opennebula.node import MOCK_LIBVIRT
 from tests.support.checkout import keeping_checkout
 
 ROOT = Path(__file__).parents[3]
@@ -81,7 +81,7 @@ def node_folder(tmp_path: Path) -> Path:
     (tmp_path / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\noneadmin:x:0:0::/:/bin/sh\n")
     (tmp_path / "etc/group").write_text("root:x:0:\noneadmin:x:0:\n")
     (tmp_path / "units").write_text(EL_9_UNITS)
-    programs = {"systemctl": SYSTEMCTL, "virsh": STAND_IN.read_text()}
+    programs = {"systemctl": SYSTEMCTL, "virsh": MOCK_LIBVIRT.read_text()}
     for name, text in programs.items():
         (tmp_path / "bin" / name).write_text(text.replace("{folder}", str(tmp_path)))
         (tmp_path / "bin" / name).chmod(0o755)

@@ -1,4 +1,4 @@
-"""`b2ct install` with the emulator of sushy-tools: what it refuses, and what it leaves behind."""
+"""`b2ct install` against the sushy-tools BMC emulator: refusals, failures and cleanup."""
 
 from __future__ import annotations
 
@@ -33,73 +33,79 @@ ALL_CONSENTS = ("--consent", "--consent-to-power-cut")
 
 
 @pytest.mark.parametrize("program", ["qemu-system-x86", "qemu-kvm", "qemu-kvm-one"])
-def test_one_node_with_a_machine_stops_all_whatever_the_consent(
+def test_running_vm_on_one_node_stops_install_despite_all_consents(
     bmc_site: BmcSite, program: str
 ) -> None:
     bmc_site.running("node2", program)
     assert "node2: it runs 1 virtual machine" in bmc_site.refusal("node1", "node2", *ALL_CONSENTS)
 
 
-def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(bmc_site: BmcSite) -> None:
+def test_vm_started_during_iso_insertion_prevents_the_reset(bmc_site: BmcSite) -> None:
     bmc_site.running("node1")
 
-    def start_machine(request, answer):
+    def start_vm_on_insert(request, emulate):
         if request.path.endswith("InsertMedia"):
             bmc_site.system("node1", "node1", "old", "qemu-kvm")
-        return answer()
+        return emulate()
 
-    addresses = watch_insertions(bmc_site, start_machine)
-    told = bmc_site.install("node1", *ALL_CONSENTS, code=1).stdout
-    assert "it runs 1 virtual machine" in told and "not touched" in told and not resets(bmc_site)
-    assert_clean(bmc_site, addresses)
+    iso_urls = watch_insertions(bmc_site, start_vm_on_insert)
+    output = bmc_site.install("node1", *ALL_CONSENTS, code=1).stdout
+    assert (
+        "it runs 1 virtual machine" in output and "not touched" in output and not resets(bmc_site)
+    )
+    assert_clean(bmc_site, iso_urls)
 
 
-def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(bmc_site: BmcSite) -> None:
+def test_powered_on_unreachable_node_needs_consent_to_power_cut(bmc_site: BmcSite) -> None:
     bmc_site.bmcs.set_power("node1", "On")
-    told = bmc_site.refusal("node1", "--consent")
-    assert "No route to host" in told and "add --consent-to-power-cut" in told
+    output = bmc_site.refusal("node1", "--consent")
+    assert "No route to host" in output and "add --consent-to-power-cut" in output
     bmc_site.install("node1", "--consent-to-power-cut")
     assert resets(bmc_site) == ["ForceOff", "On"]
 
 
-def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(bmc_site: BmcSite) -> None:
+def test_node_with_unknown_host_key_is_refused_whether_idle_or_busy(bmc_site: BmcSite) -> None:
+    """An unverified host is not believed when it reports no VMs, but is when it reports one."""
     (bmc_site.running("node1") / "new-key").touch()
     assert "Host key verification failed" in bmc_site.refusal("node1", "--consent")
     bmc_site.system("node1", "node1", "other", "qemu-kvm")
     assert "it runs 1 virtual machine" in bmc_site.refusal("node1", *ALL_CONSENTS)
 
 
-def test_erasing_needs_site_yml_and_the_option(bmc_site: BmcSite) -> None:
+def test_erasing_needs_both_erase_setting_and_consent_option(bmc_site: BmcSite) -> None:
     bmc_site.running("node1")
-    told = bmc_site.refusal("node1", "node2", "--consent-to-power-cut")
-    assert "node1: it has a running system; if that is right, add --consent" in told
-    assert "node2: its disks would be erased; if that is right, add --consent" in told
+    output = bmc_site.refusal("node1", "node2", "--consent-to-power-cut")
+    assert "node1: it has a running system; if that is right, add --consent" in output
+    assert "node2: its disks would be erased; if that is right, add --consent" in output
     bmc_site.edit("erase: b2ct", "erase: blank")
     assert "site.yml does not allow erasing its disk" in bmc_site.refusal("node1", *ALL_CONSENTS)
 
 
-def test_unfinished_work_is_named_before_the_consent_and_blocks_nothing(bmc_site: BmcSite) -> None:
-    file = bmc_site.running("node1") / record.FILE.lstrip("/")
-    file.parent.mkdir(parents=True)
-    file.write_text(json.dumps({"serial": 1, "work": [{"command": "upgrade"}]}))
-    told = bmc_site.refusal("node1")
-    assert "upgrade is not finished" in told and f"first run: b2ct upgrade {bmc_site.site}" in told
-    assert "add --consent" in told
-    file.write_text("damaged")
+def test_unfinished_operation_is_reported_but_does_not_block_install(bmc_site: BmcSite) -> None:
+    record_file = bmc_site.running("node1") / record.FILE.lstrip("/")
+    record_file.parent.mkdir(parents=True)
+    record_file.write_text(json.dumps({"serial": 1, "work": [{"command": "upgrade"}]}))
+    output = bmc_site.refusal("node1")
+    assert (
+        "upgrade is not finished" in output and f"first run: b2ct upgrade {bmc_site.site}" in output
+    )
+    assert "add --consent" in output
+    record_file.write_text("damaged")
     assert "is damaged" in bmc_site.install("node1", "--consent", "--dry-run").stderr
 
 
-def test_other_nodes_tell_the_unfinished_work_of_a_front_end_that_is_off(bmc_site: BmcSite) -> None:
-    file = bmc_site.running("node2") / record.FILE.lstrip("/")
-    file.parent.mkdir(parents=True)
+def test_unfinished_work_of_powered_off_frontend_is_read_from_others(bmc_site: BmcSite) -> None:
+    """node2's record names the site's upgrade; its own drain does not concern node1."""
+    record_file = bmc_site.running("node2") / record.FILE.lstrip("/")
+    record_file.parent.mkdir(parents=True)
     work = [{"command": "upgrade"}, {"command": "node drain", "subject": "node2"}]
-    file.write_text(json.dumps({"serial": 1, "work": work}))
+    record_file.write_text(json.dumps({"serial": 1, "work": work}))
     notes = bmc_site.install("node1", "--consent", "--dry-run").stderr
     assert "upgrade is not finished" in notes
     assert "node drain" not in notes
 
 
-def test_another_machine_at_the_address_is_refused(bmc_site: BmcSite) -> None:
+def test_other_host_answering_at_node_address_is_refused(bmc_site: BmcSite) -> None:
     bmc_site.system("node1", "node1")
     assert "its server is off, but another host answers" in bmc_site.refusal("node1", *ALL_CONSENTS)
     bmc_site.running("node1")
@@ -107,51 +113,55 @@ def test_another_machine_at_the_address_is_refused(bmc_site: BmcSite) -> None:
     assert "node1: node2 answers at its address" in bmc_site.refusal("node1", *ALL_CONSENTS)
 
 
-def test_the_board_of_another_server_is_refused(bmc_site: BmcSite) -> None:
+def test_bmc_of_another_server_is_refused(bmc_site: BmcSite) -> None:
     bmc_site.edit(MACS["node1"], "52:54:00:20:09:99")
-    told = bmc_site.refusal("node1", *ALL_CONSENTS)
-    assert "is not that of node1" in told and f"{MACS['node2']} (node2 in site.yml)" in told
+    output = bmc_site.refusal("node1", *ALL_CONSENTS)
+    assert "is not that of node1" in output and f"{MACS['node2']} (node2 in site.yml)" in output
 
 
-def test_a_board_with_the_marks_of_two_nodes_is_refused(bmc_site: BmcSite) -> None:
+def test_bmc_with_mac_of_one_node_and_serial_of_another_is_refused(bmc_site: BmcSite) -> None:
     bmc_site.edit("  node2:\n", "  node2:\n    serial: 7XK2Q93\n")
     edit_answers(bmc_site, "Systems", SKU="7XK2Q93")
     assert "is not clearly that of node1" in bmc_site.refusal("node1", *ALL_CONSENTS)
 
 
 @pytest.mark.parametrize("trust", ["fingerprint", "authority", "nothing"])
-def test_no_password_goes_to_a_certificate_that_is_not_trusted(
+def test_no_request_is_sent_to_bmc_with_untrusted_certificate(
     bmc_site: BmcSite, trust: str
 ) -> None:
     trustme.CA().cert_pem.write_to_path(bmc_site.site / "ca.pem")
-    wrong = {"fingerprint": f', fingerprint: "{"ab" * 32}"', "authority": ", authority: ca.pem"}
-    bmc_site.edit(f', fingerprint: "{bmc_site.bmcs.fingerprint}"', wrong.get(trust, ""))
-    told = bmc_site.refusal("node1")
-    assert "is not trusted" in told and bmc_site.bmcs.requests == []
-    assert bytes.fromhex(bmc_site.bmcs.fingerprint).hex(":").upper() in told
+    wrong_trust = {
+        "fingerprint": f', fingerprint: "{"ab" * 32}"',
+        "authority": ", authority: ca.pem",
+    }
+    bmc_site.edit(f', fingerprint: "{bmc_site.bmcs.fingerprint}"', wrong_trust.get(trust, ""))
+    output = bmc_site.refusal("node1")
+    assert "is not trusted" in output and bmc_site.bmcs.requests == []
+    assert bytes.fromhex(bmc_site.bmcs.fingerprint).hex(":").upper() in output
 
 
-def test_an_authority_is_trusted(bmc_site: BmcSite) -> None:
+def test_bmc_certificate_is_trusted_through_configured_ca_file(bmc_site: BmcSite) -> None:
     bmc_site.edit(f'fingerprint: "{bmc_site.bmcs.fingerprint}"', "authority: ca.pem")
     assert "ca.pem is not a readable file" in bmc_site.refusal("node1")
     bmc_site.bmcs.authority.cert_pem.write_to_path(bmc_site.site / "ca.pem")
     bmc_site.install("node1", "--dry-run")
 
 
-def test_a_link_to_plain_http_is_not_followed(bmc_site: BmcSite) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as plain:
-        link = f"http://127.0.0.1:{plain.getsockname()[1]}/cards"
+def test_redfish_link_to_plain_http_is_not_followed(bmc_site: BmcSite) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as http_listener:
+        link = f"http://127.0.0.1:{http_listener.getsockname()[1]}/cards"
         edit_answers(bmc_site, "Systems", EthernetInterfaces={"@odata.id": link})
         assert "connection to the BMC has failed" in bmc_site.refusal("node1")
-        plain.setblocking(False)
+        http_listener.setblocking(False)
         with pytest.raises(BlockingIOError):
-            plain.accept()
+            http_listener.accept()
 
 
-def test_passwords(bmc_site: BmcSite) -> None:
+def test_bmc_password_must_be_valid_and_may_come_from_its_fence_device(bmc_site: BmcSite) -> None:
+    """A fence password is used only if a fence device has the BMC's address and user."""
     bmc_site.vault(vault_board_passwords={"node1": "wrong"})
-    told = bmc_site.refusal("node1", "node2")
-    assert f"does not let {USER} in" in told and "node2: the vault has no password" in told
+    output = bmc_site.refusal("node1", "node2")
+    assert f"does not let {USER} in" in output and "node2: the vault has no password" in output
     bmc_site.vault(vault_fence_passwords={"node1": PASSWORD})
     assert "the vault has no password" in bmc_site.refusal("node1"), (
         "it may be that of a power strip"
@@ -164,7 +174,7 @@ def test_passwords(bmc_site: BmcSite) -> None:
 
 
 @pytest.mark.slow
-def test_boards_that_cannot_do_it(bmc_site: BmcSite) -> None:
+def test_unsupported_or_unreachable_bmc_is_refused_with_the_reason(bmc_site: BmcSite) -> None:
     edit_answers(bmc_site, "Systems", Manufacturer="Dell Inc.")
     assert "an iDRAC with firmware 1.00" in bmc_site.refusal("node1")
     edit_answers(bmc_site, "VirtualMedia", MediaTypes=["Floppy"])
@@ -178,19 +188,19 @@ def test_boards_that_cannot_do_it(bmc_site: BmcSite) -> None:
 
 
 @pytest.mark.slow
-def test_the_cd_of_somebody_else_stays_but_not_that_of_a_killed_run(bmc_site: BmcSite) -> None:
+def test_foreign_iso_is_refused_but_leftover_b2ct_iso_is_ejected(bmc_site: BmcSite) -> None:
     bmc_site.bmcs.put_cd("node1", "http://ada:secret@127.0.0.1/firmware.iso")
-    told = bmc_site.refusal("node1")
-    assert "holds firmware.iso" in told and "secret" not in told
+    output = bmc_site.refusal("node1")
+    assert "holds firmware.iso" in output and "secret" not in output
     bmc_site.bmcs.put_cd("node1", f"http://127.0.0.1/b2ct-{'0' * 32}.iso")
     bmc_site.install("node1")
     assert bmc_site.bmcs.changes[0].endswith("EjectMedia")
 
 
-def test_a_dry_run_changes_nothing(bmc_site: BmcSite) -> None:
+def test_dry_run_reports_node_states_and_changes_nothing(bmc_site: BmcSite) -> None:
     bmc_site.running("node1")
     plan = json.loads(bmc_site.install("node1", "node2", "--consent", "--dry-run", "--json").stdout)
-    assert [(one["node"], one["found"]) for one in plan["nodes"]] == [
+    assert [(node["node"], node["found"]) for node in plan["nodes"]] == [
         ("node1", "idle"),
         ("node2", "off"),
     ]
@@ -202,140 +212,144 @@ def test_a_dry_run_changes_nothing(bmc_site: BmcSite) -> None:
 
 
 @pytest.mark.slow
-def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(bmc_site: BmcSite) -> None:
+def test_failed_iso_insertion_leaves_the_node_running(bmc_site: BmcSite) -> None:
     bmc_site.running("node1")
-    addresses = watch_insertions(
+    iso_urls = watch_insertions(
         bmc_site,
-        lambda request, answer: Response(status=500) if "Insert" in request.path else answer(),
+        lambda request, emulate: Response(status=500) if "Insert" in request.path else emulate(),
     )
-    told = bmc_site.install("node1", "--consent", code=1).stdout
-    assert "firewall" in told and "not touched" in told and not resets(bmc_site)
-    assert_clean(bmc_site, addresses)
+    output = bmc_site.install("node1", "--consent", code=1).stdout
+    assert "firewall" in output and "not touched" in output and not resets(bmc_site)
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_the_old_system_is_not_taken_for_the_new_one(bmc_site: BmcSite) -> None:
-    """Not even one that the same command has installed from the same site.yml."""
+def test_old_system_booting_again_is_not_mistaken_for_the_new_one(bmc_site: BmcSite) -> None:
+    """This holds even if the same command installed the old system from the same site.yml."""
     bmc_site.edit("erase: blank", "erase: b2ct")
     bmc_site.install("node1", "--consent")
-    up = bmc_site.folder / "nodes/node1/up"
-    bmc_site.bmcs.on_power = lambda _, on, __: up.touch() if on else up.unlink()
-    addresses = watch_insertions(bmc_site)
-    told = bmc_site.install("node1", *ALL_CONSENTS, code=1).stdout
-    assert "a system answers that this run has not installed" in told
-    assert_clean(bmc_site, addresses)
+    up_flag = bmc_site.folder / "nodes/node1/up"
+    bmc_site.bmcs.on_power = lambda _, is_on, __: up_flag.touch() if is_on else up_flag.unlink()
+    iso_urls = watch_insertions(bmc_site)
+    output = bmc_site.install("node1", *ALL_CONSENTS, code=1).stdout
+    assert "a system answers that this run has not installed" in output
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_an_installer_that_has_stopped_is_given_up(bmc_site: BmcSite) -> None:
+def test_install_times_out_if_the_node_never_accepts_ssh(bmc_site: BmcSite) -> None:
     bmc_site.bmcs.on_power = lambda *_: None
-    addresses = watch_insertions(bmc_site)
-    told = bmc_site.install("node1", "--timeout", "0.001", code=1).stdout
-    assert "no login over ssh" in told and "look at its console" in told
-    assert_clean(bmc_site, addresses)
+    iso_urls = watch_insertions(bmc_site)
+    output = bmc_site.install("node1", "--timeout", "0.001", code=1).stdout
+    assert "no login over ssh" in output and "look at its console" in output
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_one_failure_does_not_stop_the_others(bmc_site: BmcSite) -> None:
-    broken = f"{bmc_site.bmcs.system('node1')['uuid']}/Actions/ComputerSystem.Reset"
-    addresses = watch_insertions(
+def test_failure_of_one_node_does_not_stop_the_other_nodes(bmc_site: BmcSite) -> None:
+    failing_path = f"{bmc_site.bmcs.system('node1')['uuid']}/Actions/ComputerSystem.Reset"
+    iso_urls = watch_insertions(
         bmc_site,
-        lambda request, answer: Response(status=409) if broken in request.path else answer(),
+        lambda request, emulate: (
+            Response(status=409) if failing_path in request.path else emulate()
+        ),
     )
     nodes = json.loads(bmc_site.install("node1", "node2", "--json", code=1).stdout)["nodes"]
-    assert [one["result"] for one in nodes] == ["failed", "installed"]
+    assert [node["result"] for node in nodes] == ["failed", "installed"]
     assert "did not switch the server on" in nodes[0]["reason"]
-    assert_clean(bmc_site, addresses)
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_an_iso_that_stays_in_the_drive_is_reported(bmc_site: BmcSite) -> None:
+def test_failed_eject_is_reported_after_successful_install(bmc_site: BmcSite) -> None:
     watch_insertions(
         bmc_site,
-        lambda request, answer: Response(status=500) if "Eject" in request.path else answer(),
+        lambda request, emulate: Response(status=500) if "Eject" in request.path else emulate(),
     )
-    told = bmc_site.install("node1", code=1).stdout
-    assert "node1: installed" in told and "did not eject the ISO" in told
+    output = bmc_site.install("node1", code=1).stdout
+    assert "node1: installed" in output and "did not eject the ISO" in output
     assert bmc_site.bmcs.system("node1")["boot_device"] != "Cd"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("number", "at"),
+    ("signal_number", "during"),
     [(signal.SIGINT, "InsertMedia"), (signal.SIGINT, ".Reset"), (signal.SIGTERM, ".Reset")],
 )
-def test_it_cleans_up_after_a_signal_and_a_second_one(
-    bmc_site: BmcSite, monkeypatch: pytest.MonkeyPatch, number: int, at: str
+def test_cleanup_after_signal_completes_despite_a_second_signal(
+    bmc_site: BmcSite, monkeypatch: pytest.MonkeyPatch, signal_number: int, during: str
 ) -> None:
+    """The first signal arrives during the request ``during``, the second during the eject."""
     bmc_site.bmcs.on_power = lambda *_: None
     stopping = threading.Event()
-    close = run.IsoServer.close
-    monkeypatch.setattr(run.IsoServer, "close", lambda self: (stopping.set(), close(self)))
+    real_close = run.IsoServer.close
+    monkeypatch.setattr(run.IsoServer, "close", lambda self: (stopping.set(), real_close(self)))
 
-    def interrupt(request, answer):
-        response = answer()
-        if request.path.endswith((at, "EjectMedia")):
+    def interrupt(request, emulate):
+        response = emulate()
+        if request.path.endswith((during, "EjectMedia")):
             stopping.clear()
-            os.kill(os.getpid(), number)
+            os.kill(os.getpid(), signal_number)
             assert stopping.wait(LONG_TIMEOUT_S)
         return response
 
-    addresses = watch_insertions(bmc_site, interrupt)
+    iso_urls = watch_insertions(bmc_site, interrupt)
     assert "node1: interrupted" in bmc_site.install("node1", code=130).stdout
-    assert resets(bmc_site) == (["On"] if at == ".Reset" else [])
-    assert_clean(bmc_site, addresses)
+    assert resets(bmc_site) == (["On"] if during == ".Reset" else [])
+    assert_clean(bmc_site, iso_urls)
 
 
 # Installations
 
 
 @pytest.mark.main_path
-def test_all_nodes_are_installed_at_the_same_time(bmc_site: BmcSite) -> None:
+def test_all_nodes_are_installed_in_parallel(bmc_site: BmcSite) -> None:
+    """A barrier holds each ISO insertion until the other node's insertion has also started."""
     bmc_site.running("node1")
-    together = threading.Barrier(2, timeout=LONG_TIMEOUT_S)
-    boot = []
+    barrier = threading.Barrier(2, timeout=LONG_TIMEOUT_S)
+    boot_requests = []
 
-    def change(request, answer):
+    def intercept(request, emulate):
         if request.path.endswith("InsertMedia"):
-            together.wait()
+            barrier.wait()
         if request.method == "PATCH":
-            boot.append(request.json["Boot"])
-        return answer()
+            boot_requests.append(request.json["Boot"])
+        return emulate()
 
-    addresses = watch_insertions(bmc_site, change)
+    iso_urls = watch_insertions(bmc_site, intercept)
     result = bmc_site.install("node1", "node2", "--consent", "--json")
-    assert [one["result"] for one in json.loads(result.stdout)["nodes"]] == ["installed"] * 2
+    assert [node["result"] for node in json.loads(result.stdout)["nodes"]] == ["installed"] * 2
     events = [json.loads(line) for line in result.stderr.splitlines() if line.startswith("{")]
-    assert {one["node"] for one in events if one.get("step") == "installed"} == set(MACS)
+    assert {event["node"] for event in events if event.get("step") == "installed"} == set(MACS)
     assert sorted(resets(bmc_site)) == ["GracefulShutdown", "On", "On"]
-    assert {one["BootSourceOverrideEnabled"] for one in boot} == {"Once"}
-    assert len(set(addresses)) == 2
+    assert {boot["BootSourceOverrideEnabled"] for boot in boot_requests} == {"Once"}
+    assert len(set(iso_urls)) == 2
     assert "ASK='' " in bmc_site.started["node1"] and PASSWORD not in bmc_site.started["node1"]
     assert not (bmc_site.folder / "nodes/sudo-with-unknown-key").exists()
-    assert_clean(bmc_site, addresses)
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_an_older_board_that_knows_only_the_serial_number(bmc_site: BmcSite) -> None:
-    """It has its drives at the manager."""
+def test_older_bmc_without_nic_list_is_identified_by_serial_number(bmc_site: BmcSite) -> None:
+    """Such a BMC also lists its virtual drives under the manager, not under the system."""
     bmc_site.edit("  node1:\n", "  node1:\n    serial: cz2001\n")
-    own = bmc_site.bmcs.system("node1")["uuid"]
+    system_uuid = bmc_site.bmcs.system("node1")["uuid"]
 
-    def older(request, answer):
-        response = answer()
-        if request.method == "GET" and request.path.endswith(f"Systems/{own}"):
+    def act_as_older_bmc(request, emulate):
+        response = emulate()
+        if request.method == "GET" and request.path.endswith(f"Systems/{system_uuid}"):
             system = response.json | {"SerialNumber": "CZ2001 "}
             del system["VirtualMedia"], system["EthernetInterfaces"]
             response.set_data(json.dumps(system))
         return response
 
-    addresses = watch_insertions(bmc_site, older)
+    iso_urls = watch_insertions(bmc_site, act_as_older_bmc)
     bmc_site.install("node1")
-    assert_clean(bmc_site, addresses)
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-def test_each_release_gets_its_iso(bmc_site: BmcSite) -> None:
+def test_each_node_boots_the_iso_of_its_own_release(bmc_site: BmcSite) -> None:
     bmc_site.edit("  node2:\n", "  node2:\n    release: almalinux-9\n")
     assert "b2ct base fetch almalinux-9" in bmc_site.refusal("node1", "node2", "--dry-run")
     base = make_base("el9", bmc_site.folder / "base.iso")
@@ -347,14 +361,16 @@ def test_each_release_gets_its_iso(bmc_site: BmcSite) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("action", ["Insert", ".Reset"])
-def test_a_boards_text_cannot_control_the_terminal(bmc_site: BmcSite, action: str) -> None:
+def test_control_characters_in_bmc_errors_do_not_reach_the_terminal(
+    bmc_site: BmcSite, action: str
+) -> None:
     error = {"error": {"code": "a", "message": "no\x1b]0;title\x07\x9b2J\nnode9: installed"}}
     refusal = Response(json.dumps(error), status=409, mimetype="application/json")
     watch_insertions(
-        bmc_site, lambda request, answer: refusal if action in request.path else answer()
+        bmc_site, lambda request, emulate: refusal if action in request.path else emulate()
     )
-    told = bmc_site.install("node1", code=1).output
-    assert "title" in told and "\nnode9" not in told and told.replace("\n", "").isprintable()
+    output = bmc_site.install("node1", code=1).output
+    assert "title" in output and "\nnode9" not in output and output.replace("\n", "").isprintable()
 
 
 def test_debug_logs_the_redfish_calls_without_the_password(bmc_site: BmcSite) -> None:

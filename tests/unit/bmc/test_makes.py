@@ -1,4 +1,4 @@
-"""`b2ct install` with boards that differ from the emulator, as Ironic and sushy describe them."""
+"""`b2ct install` with BMC models that differ from the emulator, as Ironic and sushy describe."""
 
 from __future__ import annotations
 
@@ -18,178 +18,195 @@ from b2ct.errors import B2ctError
 from tests.support.doubles.bmc_fixtures import BmcSite
 from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 
-IMPORT = "/redfish/v1/Managers/iDRAC.Embedded.1/Actions/Oem/OemManager.ImportSystemConfiguration"
-TASK = "/redfish/v1/TaskService/Tasks/JID_1"
+IMPORT_PATH = (
+    "/redfish/v1/Managers/iDRAC.Embedded.1/Actions/Oem/OemManager.ImportSystemConfiguration"
+)
+TASK_PATH = "/redfish/v1/TaskService/Tasks/JID_1"
 
 
-def reply(status: int = 200, headers: dict | None = None, **body: object) -> Response:
+def json_response(status: int = 200, headers: dict | None = None, **body: object) -> Response:
     return Response(json.dumps(body), status, headers, mimetype="application/json")
 
 
-def error(status: int, ident: str) -> Response:
-    info = [{"MessageId": ident, "Message": f"It says {ident}.", "Severity": "Warning"}]
-    return reply(status, error={"code": "Base.1.18.GeneralError", "@Message.ExtendedInfo": info})
+def redfish_error(status: int, message_id: str) -> Response:
+    info = [{"MessageId": message_id, "Message": f"It says {message_id}.", "Severity": "Warning"}]
+    return json_response(
+        status, error={"code": "Base.1.18.GeneralError", "@Message.ExtendedInfo": info}
+    )
 
 
-def add_drive(room: BmcSite, name: str, status: int, *, first: bool = True) -> None:
-    """List a further CD drive, without actions; it answers a PATCH with ``status``."""
+def add_drive(bmc_site: BmcSite, name: str, status: int, *, first: bool = True) -> None:
+    """Add a virtual CD drive without actions to the BMC; it answers a PATCH with ``status``."""
 
-    def change(request, answer):
+    def intercept(request, emulate):
         if request.path.endswith(f"/VirtualMedia/{name}"):
             if request.method == "PATCH":
                 return Response(status=status)
-            return reply(200, {"Allow": "GET, PATCH"}, Id=name, Name=name, MediaTypes=["CD", "DVD"])
-        response = previous(request, answer)
+            return json_response(
+                200, {"Allow": "GET, PATCH"}, Id=name, Name=name, MediaTypes=["CD", "DVD"]
+            )
+        response = previous_hook(request, emulate)
         if request.path.endswith("/VirtualMedia"):
             members = response.json["Members"]
             members.insert(0 if first else len(members), {"@odata.id": f"{request.path}/{name}"})
             response.set_data(json.dumps(response.json | {"Members": members}))
         return response
 
-    previous = room.bmcs.change
-    room.bmcs.change = change
+    previous_hook = bmc_site.bmcs.change
+    bmc_site.bmcs.change = intercept
 
 
 @pytest.mark.slow
-def test_drives_that_take_no_address_are_passed_over(bmc_site: BmcSite) -> None:
-    """redfish/boot.py of Ironic, _insert_vmedia_in_resource."""
-    addresses = watch_insertions(bmc_site)
+def test_virtual_drives_that_reject_the_iso_url_are_skipped(bmc_site: BmcSite) -> None:
+    """Modelled on ``_insert_vmedia_in_resource`` in Ironic's redfish/boot.py."""
+    iso_urls = watch_insertions(bmc_site)
     add_drive(bmc_site, "RDOC2", 400)
     add_drive(bmc_site, "RDOC1", 405)
     bmc_site.install("node1")
-    assert [one.rpartition("/")[2] for one in bmc_site.bmcs.changes[:2]] == ["RDOC1", "RDOC2"]
-    assert_clean(bmc_site, addresses)
+    assert [path.rpartition("/")[2] for path in bmc_site.bmcs.changes[:2]] == ["RDOC1", "RDOC2"]
+    assert_clean(bmc_site, iso_urls)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("status", "firewall"), [(405, False), (400, True)])
-def test_the_firewall_is_suspected_only_if_a_drive_may_have_tried(
-    bmc_site, status, firewall
+@pytest.mark.parametrize(("status", "expects_hint"), [(405, False), (400, True)])
+def test_firewall_hint_appears_only_if_bmc_may_have_tried_the_download(
+    bmc_site, status, expects_hint
 ) -> None:
     refusal = Response(status=status)
     watch_insertions(
-        bmc_site, lambda asked, answer: refusal if "Insert" in asked.path else answer()
+        bmc_site, lambda request, emulate: refusal if "Insert" in request.path else emulate()
     )
     add_drive(bmc_site, "RDOC1", 405, first=False)
-    told = bmc_site.install("node1", code=1).stdout
-    assert ("firewall" in told, "none of its virtual drives" in told) == (firewall, not firewall)
+    output = bmc_site.install("node1", code=1).stdout
+    assert ("firewall" in output, "none of its virtual drives" in output) == (
+        expects_hint,
+        not expects_hint,
+    )
     assert not resets(bmc_site)
 
 
 @pytest.mark.slow
-def test_a_board_that_wants_the_mode_gets_its_own(bmc_site: BmcSite) -> None:
-    """redfish/management.py of Ironic, VENDORS_REQUIRING_FULL_BOOT_REQUEST."""
+def test_bmc_that_requires_boot_mode_is_sent_its_current_mode(bmc_site: BmcSite) -> None:
+    """Modelled on ``VENDORS_REQUIRING_FULL_BOOT_REQUEST`` in Ironic's redfish/management.py."""
     main.app.systems.set_boot_mode(bmc_site.bmcs.system("node1")["uuid"], "Legacy")
 
-    def ami(request, answer):
+    def act_as_ami_bmc(request, emulate):
         fields = {f"BootSourceOverride{name}" for name in ("Target", "Enabled", "Mode")}
         if request.method == "PATCH" and not fields <= set(request.json["Boot"]):
-            return error(400, "Base.1.5.PropertyMissing")
-        return answer()
+            return redfish_error(400, "Base.1.5.PropertyMissing")
+        return emulate()
 
-    addresses = watch_insertions(bmc_site, ami)
+    iso_urls = watch_insertions(bmc_site, act_as_ami_bmc)
     bmc_site.install("node1")
     assert bmc_site.bmcs.system("node1")["boot_mode"] == "Legacy"
-    assert_clean(bmc_site, addresses)
+    assert_clean(bmc_site, iso_urls)
 
 
 @dataclass
-class Idrac:
-    """An iDRAC 10. It starts from drive 1, which it lists second, and only after Dell's call.
+class FakeIdrac10:
+    """Makes the emulator act as an iDRAC 10.
 
-    ``busy`` and ``unsettled`` are how often it refuses that call, and to switch on.
+    It boots from drive 1, which it lists second, and only after Dell's ImportSystemConfiguration
+    call. ``busy`` is how often it refuses that call, and ``unsettled`` how often it refuses to
+    power on.
     """
 
-    room: BmcSite
+    bmc_site: BmcSite
     busy: int = 0
     unsettled: int = 0
     switches_on: bool = False
     result: dict = field(default_factory=lambda: {"TaskState": "Completed", "TaskStatus": "OK"})
     imports: list[dict] = field(default_factory=list)
-    looks: int = 0
+    job_polls: int = 0
 
     def __post_init__(self) -> None:
-        self.addresses = watch_insertions(self.room, self.answer)
-        edit_answers(self.room, "Systems", Manufacturer="Dell Inc.", Model="PowerEdge R670")
-        edit_answers(self.room, "Managers", Model="17G Monolithic", FirmwareVersion="1.20.25.00")
-        actions = {"Oem": {"#OemManager.ImportSystemConfiguration": {"target": IMPORT}}}
-        edit_answers(self.room, "Managers", Id="iDRAC.Embedded.1", Actions=actions)
-        edit_answers(self.room, "VirtualMedia", Id="1")
-        add_drive(self.room, "2", 204)
+        self.iso_urls = watch_insertions(self.bmc_site, self.answer)
+        edit_answers(self.bmc_site, "Systems", Manufacturer="Dell Inc.", Model="PowerEdge R670")
+        edit_answers(
+            self.bmc_site, "Managers", Model="17G Monolithic", FirmwareVersion="1.20.25.00"
+        )
+        actions = {"Oem": {"#OemManager.ImportSystemConfiguration": {"target": IMPORT_PATH}}}
+        edit_answers(self.bmc_site, "Managers", Id="iDRAC.Embedded.1", Actions=actions)
+        edit_answers(self.bmc_site, "VirtualMedia", Id="1")
+        add_drive(self.bmc_site, "2", 204)
 
-    def answer(self, request, answer):
+    def answer(self, request, emulate):
+        """Answer the requests in which an iDRAC 10 differs; pass the others to the emulator."""
         if request.method == "PATCH":
             return Response(status=204)  # Redfish's CD is the physical drive
         if request.path.endswith(".Reset") and request.json["ResetType"] == "On":
             self.unsettled -= 1
-            if self.unsettled >= 0 or self.room.bmcs.system("node1")["power_state"] == "On":
-                return error(409, "Base.1.18.ActionParameterValueConflict")
-        if request.path == IMPORT:
+            if self.unsettled >= 0 or self.bmc_site.bmcs.system("node1")["power_state"] == "On":
+                return redfish_error(409, "Base.1.18.ActionParameterValueConflict")
+        if request.path == IMPORT_PATH:
             self.busy -= 1
             if self.busy >= 0:
-                return error(400, "IDRAC.2.9.RAC0679")
+                return redfish_error(400, "IDRAC.2.9.RAC0679")
             self.imports.append(request.json)
-            self.looks = 0
-            return Response(status=202, headers={"Location": TASK})
-        return self.job() if request.path == TASK else answer()
+            self.job_polls = 0
+            return Response(status=202, headers={"Location": TASK_PATH})
+        return self.poll_job() if request.path == TASK_PATH else emulate()
 
-    def job(self) -> Response:
-        self.looks += 1
-        if self.looks < 3:
-            return reply(202 if self.looks == 1 else 200, TaskState="Running")
+    def poll_job(self) -> Response:
+        """Report the import job as running twice; then apply it if OK, and return its result."""
+        self.job_polls += 1
+        if self.job_polls < 3:
+            return json_response(202 if self.job_polls == 1 else 200, TaskState="Running")
         if self.result.get("TaskStatus") == "OK":
             profile = ElementTree.fromstring(self.imports[-1]["ImportBuffer"])
             device = profile.findtext(".//*[@Name='ServerBoot.1#FirstBootDevice']")
-            system = self.room.bmcs.system("node1")["uuid"]
+            system = self.bmc_site.bmcs.system("node1")["uuid"]
             main.app.systems.set_boot_device(system, {"VCD-DVD": "Cd", "Normal": "Hdd"}[device])
             if self.switches_on:
                 main.app.systems.set_power_state(system, "On")
-        return reply(**self.result)
+        return json_response(**self.result)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", [{"busy": 2, "unsettled": 2}, {"switches_on": True}])
-def test_an_idrac_10_gets_the_call_that_sushy_makes(bmc_site: BmcSite, how: dict) -> None:
-    board = Idrac(bmc_site, **how)
+@pytest.mark.parametrize("quirks", [{"busy": 2, "unsettled": 2}, {"switches_on": True}])
+def test_idrac_10_gets_same_boot_configuration_as_sushy_sends(
+    bmc_site: BmcSite, quirks: dict
+) -> None:
+    bmc = FakeIdrac10(bmc_site, **quirks)
     bmc_site.install("node1", "--dry-run")
     assert bmc_site.bmcs.changes == []
     bmc_site.install("node1")
     profile = DellManagerExtension.IDRAC_CONFIG_CD % ("iDRAC.Embedded.1", "Enabled")
-    assert board.imports == [DellManagerExtension.ACTION_DATA | {"ImportBuffer": profile}]
+    assert bmc.imports == [DellManagerExtension.ACTION_DATA | {"ImportBuffer": profile}]
     assert "node1" in bmc_site.started and bmc_site.bmcs.cd("node1") == ""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("result", "said"),
+    ("result", "message"),
     [
         ({"TaskState": "Exception"}, "Exception"),
         ({"TaskStatus": "Critical", "Messages": [{"Message": "No."}]}, "No."),
         ({"TaskState": "Running"}, "it has not ended"),
     ],
 )
-def test_after_a_failed_job_the_old_system_is_not_started(
-    bmc_site, monkeypatch, result, said
+def test_failed_idrac_job_ejects_iso_and_does_not_power_on(
+    bmc_site, monkeypatch, result, message
 ) -> None:
     if result.get("TaskState") == "Running":
         monkeypatch.setattr(idrac, "JOB_TIMEOUT_S", 0.05)
-    Idrac(bmc_site, result={"TaskState": "Completed"} | result)
+    FakeIdrac10(bmc_site, result={"TaskState": "Completed"} | result)
     (node,) = json.loads(bmc_site.install("node1", "--json", code=1).stdout)["nodes"]
-    assert f"VCD-DVD: {said}" in node["reason"]
+    assert f"VCD-DVD: {message}" in node["reason"]
     assert not resets(bmc_site) and bmc_site.bmcs.cd("node1") == ""
 
 
 @pytest.mark.slow
-def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(bmc_site: BmcSite, monkeypatch) -> None:
+def test_idrac_10_boot_override_is_undone_if_power_on_fails(bmc_site: BmcSite, monkeypatch) -> None:
     monkeypatch.setattr(run, "BMC_TIMEOUT_S", 0.0)
-    board = Idrac(bmc_site, unsettled=1000)
+    bmc = FakeIdrac10(bmc_site, unsettled=1000)
     assert "has not switched it on" in bmc_site.install("node1", code=1).stdout
-    assert board.imports[-1]["HostPowerState"] == "Off"
-    assert_clean(bmc_site, board.addresses)
+    assert bmc.imports[-1]["HostPowerState"] == "Off"
+    assert_clean(bmc_site, bmc.iso_urls)
 
 
 @pytest.mark.parametrize(
-    ("model", "firmware", "said"),
+    ("model", "firmware", "hint"),
     [
         ("16G Monolithic", "7.10.30.00", ""),
         ("14G Monolithic", "5.10.50.00", "update this iDRAC 9"),
@@ -198,14 +215,14 @@ def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(bmc_site: BmcSite, m
         (None, "1.20.25.00", "does not offer ImportSystemConfiguration"),
     ],
 )
-def test_other_idracs_get_advice_that_fits_them(model, firmware, said) -> None:
+def test_unsupported_idrac_gets_hint_for_its_model_and_firmware(model, firmware, hint) -> None:
     manager = SimpleNamespace(
         manager_type=ManagerType.BMC, model=model, firmware_version=firmware, json={}
     )
     system = SimpleNamespace(manufacturer="Dell Inc.", managers=[manager])
-    if not said:
+    if not hint:
         assert idrac.detect_idrac_10(system, None) is None
         return
     with pytest.raises(B2ctError) as refusal:
         idrac.detect_idrac_10(system, None)
-    assert said in refusal.value.hint
+    assert hint in refusal.value.hint

@@ -1,4 +1,4 @@
-"""The ISO is served with ranges, to one board, until it is withdrawn."""
+"""The ISO server answers range requests from a single BMC, until the offer is withdrawn."""
 
 from __future__ import annotations
 
@@ -13,88 +13,97 @@ import pytest
 from b2ct.bmc.serve import IsoServer
 from b2ct.errors import B2ctError
 
-CONTENT = random.Random(1).randbytes(600_000)
-BOARD = "https://127.0.0.1"
+ISO_CONTENT = random.Random(1).randbytes(600_000)
+BMC_URL = "https://127.0.0.1"
 
 
 @pytest.fixture
-def served(tmp_path):
-    (tmp_path / "x.iso").write_bytes(CONTENT)
+def server_and_offer(tmp_path):
+    """Yield an ISO server, and its offer of a random ISO to a BMC at 127.0.0.1."""
+    (tmp_path / "x.iso").write_bytes(ISO_CONTENT)
     with (tmp_path / "x.iso").open("rb") as iso, contextlib.closing(IsoServer()) as server:
-        yield server, server.offer(iso, BOARD)
+        yield server, server.offer(iso, BMC_URL)
 
 
 def connect(offer, source="127.0.0.1"):
+    """Return a context manager for an HTTP connection to the offer, from address ``source``."""
     url = urlsplit(offer.address)
-    link = http.client.HTTPConnection(url.hostname, url.port, source_address=(source, 0))
-    return contextlib.closing(link)
+    connection = http.client.HTTPConnection(url.hostname, url.port, source_address=(source, 0))
+    return contextlib.closing(connection)
 
 
-def get(link, offer, part="", method="GET", path=""):
-    link.request(
-        method, path or urlsplit(offer.address).path, headers={"Range": part} if part else {}
+def fetch(connection, offer, byte_range="", method="GET", path=""):
+    """Request the offered ISO, and return the status, Content-Range header and body."""
+    connection.request(
+        method,
+        path or urlsplit(offer.address).path,
+        headers={"Range": byte_range} if byte_range else {},
     )
-    answer = link.getresponse()
-    return answer.status, answer.getheader("Content-Range"), answer.read()
+    response = connection.getresponse()
+    return response.status, response.getheader("Content-Range"), response.read()
 
 
-def test_ranges_over_one_connection(served) -> None:
-    _, offer = served
-    with connect(offer) as link:
-        assert get(link, offer, method="HEAD") == (200, None, b"")
-        first = link.sock
-        for part, expected in {
-            "": (200, None, CONTENT),
-            "bytes=0-0": (206, "bytes 0-0/600000", CONTENT[:1]),
-            "bytes=7-400000": (206, "bytes 7-400000/600000", CONTENT[7:400001]),
-            "bytes=599990-": (206, "bytes 599990-599999/600000", CONTENT[-10:]),
-            "bytes=599990-700000": (206, "bytes 599990-599999/600000", CONTENT[-10:]),
-            "bytes=-5": (206, "bytes 599995-599999/600000", CONTENT[-5:]),
+def test_range_requests_are_served_over_one_kept_alive_connection(server_and_offer) -> None:
+    _, offer = server_and_offer
+    with connect(offer) as connection:
+        assert fetch(connection, offer, method="HEAD") == (200, None, b"")
+        first_socket = connection.sock
+        for byte_range, expected in {
+            "": (200, None, ISO_CONTENT),
+            "bytes=0-0": (206, "bytes 0-0/600000", ISO_CONTENT[:1]),
+            "bytes=7-400000": (206, "bytes 7-400000/600000", ISO_CONTENT[7:400001]),
+            "bytes=599990-": (206, "bytes 599990-599999/600000", ISO_CONTENT[-10:]),
+            "bytes=599990-700000": (206, "bytes 599990-599999/600000", ISO_CONTENT[-10:]),
+            "bytes=-5": (206, "bytes 599995-599999/600000", ISO_CONTENT[-5:]),
             "bytes=600000-": (416, "bytes */600000", b""),
-            "bytes=9-3": (200, None, CONTENT),
-            "bytes=0-1,5-6": (200, None, CONTENT),
+            "bytes=9-3": (200, None, ISO_CONTENT),
+            "bytes=0-1,5-6": (200, None, ISO_CONTENT),
         }.items():
-            assert get(link, offer, part) == expected, part
-        assert link.sock is first
+            assert fetch(connection, offer, byte_range) == expected, byte_range
+        assert connection.sock is first_socket
 
 
-def test_only_the_board_gets_it_and_only_under_its_name(served) -> None:
-    _, offer = served
-    with connect(offer, source="127.0.0.2") as link:
-        assert get(link, offer)[0] == 404
+def test_other_client_address_or_other_path_gets_404(server_and_offer) -> None:
+    _, offer = server_and_offer
+    with connect(offer, source="127.0.0.2") as connection:
+        assert fetch(connection, offer)[0] == 404
     assert offer.refused_ip == "127.0.0.2"
     for path in ("/", "/x.iso", f"/b2ct-{'0' * 32}.iso"):
-        with connect(offer) as link:
-            assert get(link, offer, path=path)[0] == 404
+        with connect(offer) as connection:
+            assert fetch(connection, offer, path=path)[0] == 404
     assert offer.sent == 0
 
 
-def test_a_withdrawn_offer_ends_its_connections_but_no_others(served) -> None:
-    server, offer = served
-    other = server.offer(offer.iso, BOARD)
-    with connect(offer) as link, connect(other) as second:
-        assert get(link, offer, "bytes=0-0")[0] == get(second, other, "bytes=0-0")[0] == 206
+def test_withdrawing_an_offer_closes_only_its_own_connections(server_and_offer) -> None:
+    server, offer = server_and_offer
+    other_offer = server.offer(offer.iso, BMC_URL)
+    with connect(offer) as connection, connect(other_offer) as other_connection:
+        assert (
+            fetch(connection, offer, "bytes=0-0")[0]
+            == fetch(other_connection, other_offer, "bytes=0-0")[0]
+            == 206
+        )
         offer.withdraw()
-        assert link.sock.recv(1) == b""
-        assert get(second, other, "bytes=0-0")[0] == 206
-    with connect(offer) as link:
-        assert get(link, offer)[0] == 404
+        assert connection.sock.recv(1) == b""
+        assert fetch(other_connection, other_offer, "bytes=0-0")[0] == 206
+    with connect(offer) as connection:
+        assert fetch(connection, offer)[0] == 404
 
 
-def test_a_port_in_use_is_named(served) -> None:
-    _, offer = served
+def test_port_in_use_is_reported_as_b2ct_error(server_and_offer) -> None:
+    _, offer = server_and_offer
     with pytest.raises(B2ctError, match="Address already in use"):
-        IsoServer(urlsplit(offer.address).port).offer(offer.iso, BOARD)
+        IsoServer(urlsplit(offer.address).port).offer(offer.iso, BMC_URL)
 
 
-def test_strangers_get_few_connections_and_the_board_still_reads(served) -> None:
-    _, offer = served
-    with contextlib.ExitStack() as links:
-        threads = threading.active_count()
+def test_connection_flood_from_other_host_does_not_block_the_bmc(server_and_offer) -> None:
+    _, offer = server_and_offer
+    with contextlib.ExitStack() as stack:
+        threads_before = threading.active_count()
         for _ in range(100):
-            last = links.enter_context(connect(offer, source="127.0.0.2"))
-            last.connect()
-        # The server accepts in order, so it has seen them all when it answers this.
-        assert get(links.enter_context(connect(offer)), offer)[2] == CONTENT
-        assert threading.active_count() - threads < 20
-        assert last.sock.recv(1) == b""
+            last_connection = stack.enter_context(connect(offer, source="127.0.0.2"))
+            last_connection.connect()
+        # The server accepts connections in order, so it has seen all 100 when it answers this one.
+        assert fetch(stack.enter_context(connect(offer)), offer)[2] == ISO_CONTENT
+        assert threading.active_count() - threads_before < 20
+        assert last_connection.sock.recv(1) == b""

@@ -1,4 +1,4 @@
-"""Advice: said, and no reason to refuse. And what the rules leave unsaid about broken parts."""
+"""Notes, which advise without refusing a site; and that one error causes no follow-up errors."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.render.el.facts import FACTS
 from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
-NOTES = [
+NOTE_CASES = [
     InvalidCase(
         "legacy_with_consent",
         "release: almalinux-9",
@@ -121,7 +121,7 @@ NOTES = [
         " add macs: or serial:, or answer the installer's questions",
     ),
 ]
-BESIDES = {
+EXTRA_EDITS = {
     "kept_on_a_disk_that_stays": [("release: almalinux-9", "release: debian-12")],
     "replicas_of_different_size": [
         ("serial: SN0001", "serial: SN0001\n    volumes: {r0: {purpose: drbd, size: 8GiB}}")
@@ -129,33 +129,38 @@ BESIDES = {
 }
 
 
-@pytest.mark.parametrize("apple", NOTES, ids=lambda apple: apple.name)
-def test_advice(apple: InvalidCase, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    for old, new in BESIDES.get(apple.name, []):
+@pytest.mark.parametrize("case", NOTE_CASES, ids=lambda case: case.name)
+def test_risky_setting_gets_exactly_one_note_with_its_line(
+    case: InvalidCase, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    for old, new in EXTRA_EDITS.get(case.name, []):
         text, _ = alter_site_text(old, new, text)
         line = alter_site_text(old, new, text.replace(new, old))[1]
     monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _: "2.16.19")
-    found = notes_of(tmp_path, text)
-    expected = f"{line}: note: {apple.message}"
+    site_notes = notes_of(tmp_path, text)
+    expected = f"{line}: note: {case.message}"
     if not line:
-        found = [entry.partition(": ")[2] for entry in found]
-        expected = f"note: {apple.message}"
-    assert found == [expected]
+        site_notes = [entry.partition(": ")[2] for entry in site_notes]
+        expected = f"note: {case.message}"
+    assert site_notes == [expected]
 
 
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-8"])
-def test_el_8_needs_an_older_ansible(
+def test_el_8_gets_a_note_if_ansible_core_is_newer_than_2_16(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     text, line = alter_site_text(
         "release: almalinux-9", f"release: {release} #!\nopennebula: {{version: '6.10'}}"
     )
-    for ours in ("2.17.0", "2.19.14"):
-        monkeypatch.setattr("b2ct.check.nodes.releases.version", lambda _, ours=ours: ours)
+    for ansible_version in ("2.17.0", "2.19.14"):
+        monkeypatch.setattr(
+            "b2ct.check.nodes.releases.version",
+            lambda _, ansible_version=ansible_version: ansible_version,
+        )
         assert notes_of(tmp_path, text) == [
             f"{line}: note: install.release: install media can be built, but ansible-core "
-            f"{ours} on this"
+            f"{ansible_version} on this"
             " workstation cannot manage the packages of "
             f"{RELEASES[ReleaseId(release)].title}: its dnf"
             " has Python 3.6; before you deploy: pip install 'ansible-core~=2.16.0' (no longer"
@@ -165,11 +170,11 @@ def test_el_8_needs_an_older_ansible(
     assert notes_of(tmp_path, text) == []
 
 
-def test_a_sound_site_needs_no_advice(tmp_path: Path) -> None:
+def test_valid_base_site_gets_no_notes(tmp_path: Path) -> None:
     assert notes_of(tmp_path, BASE) == []
 
 
-def test_without_questions_an_unrecognised_node_is_refused(tmp_path: Path) -> None:
+def test_node_without_mac_or_serial_is_refused_if_installer_cannot_ask(tmp_path: Path) -> None:
     text = BASE.replace("release: almalinux-9", "release: almalinux-9\n  ask: []")
     text = text.replace("    serial: SN0002\n", "").replace(
         '    macs: {eno1: "52:54:00:20:01:11", ens1f0: "52:54:00:20:01:12",'
@@ -182,32 +187,36 @@ def test_without_questions_an_unrecognised_node_is_refused(tmp_path: Path) -> No
     ]
 
 
-def test_a_usb_disk_is_refused_by_id(tmp_path: Path) -> None:
+def test_by_id_of_usb_device_or_partition_is_refused(tmp_path: Path) -> None:
     text = BASE.replace(
         "    serial: SN0002\n", "    serial: SN0002\n    disk: {by_id: usb-Stick-0:0}\n"
     ).replace("    serial: SN0001\n", "    serial: SN0001\n    disk: {by_id: wwn-0x5-part1}\n")
-    first, second = problems_of(tmp_path, text)
-    assert "'wwn-0x5-part1' is a partition; name the whole disk" in first
-    assert "'usb-Stick-0:0' is a USB device, like the USB key" in second
+    partition_problem, usb_problem = problems_of(tmp_path, text)
+    assert "'wwn-0x5-part1' is a partition; name the whole disk" in partition_problem
+    assert "'usb-Stick-0:0' is a USB device, like the USB key" in usb_problem
 
 
-def test_a_role_that_no_release_supports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_role_that_no_release_supports_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     from dataclasses import replace
 
-    for ident, release in RELEASES.items():
-        monkeypatch.setitem(RELEASES, ident, replace(release, roles=frozenset({Role.HYPERVISOR})))
+    for release_id, release in RELEASES.items():
+        monkeypatch.setitem(
+            RELEASES, release_id, replace(release, roles=frozenset({Role.HYPERVISOR}))
+        )
     assert problems_of(tmp_path, BASE) == [
         "46: nodes.control1.roles[0]: no release supports the role 'control'; remove the role"
     ]
 
 
-def test_what_centos_6_cannot(tmp_path: Path) -> None:
+def test_centos_6_refuses_modern_keys_https_vlans_and_xfs(tmp_path: Path) -> None:
     text = BASE.replace("almalinux-9", "centos-6\n  allow_legacy: true").replace(
         "root: {size: 40GiB", "root: {filesystem: xfs, size: 40GiB"
     )
     text = text.replace("    purpose: service", "    purpose: service\n    vlan: 7")
-    found = problems_of(tmp_path, text)
-    assert [entry.partition("; ")[0] for entry in found] == [
+    problems = problems_of(tmp_path, text)
+    assert [entry.partition("; ")[0] for entry in problems] == [
         "11: site.admins[0].ssh_keys: CentOS 6.7 understands none of these keys",
         "30: install.release: the installer of CentOS 6.7 can use https:// addresses only if you"
         " enable it by hand",
@@ -219,7 +228,7 @@ def test_what_centos_6_cannot(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        # A broken part draws no finding that rests on it; others are still told.
+        # Checks that depend on a malformed value are skipped; the other checks still run.
         ("    disk:\n      rule: {type: nvme", "    disk:\n      rule: {typ: nvme"),
         ("      root: {size: 40GiB, mount: /}", "      root: {size: 40, mount: /}"),
         ("  private:\n    purpose: private", "  private:\n    purpose: privat"),
@@ -233,17 +242,17 @@ def test_what_centos_6_cannot(tmp_path: Path) -> None:
         ("  dns: {servers: [192.0.2.53]}", "  dns: {servers: []}"),
     ],
 )
-def test_broken_parts_draw_no_false_findings(old: str, new: str, tmp_path: Path) -> None:
+def test_one_malformed_value_causes_exactly_one_problem(old: str, new: str, tmp_path: Path) -> None:
     text, _ = alter_site_text(old, new)
     assert len(problems_of(tmp_path, text)) == 1
-    # A rule across fields is still judged: the time zone is a matter of rules, not of form.
-    both, _ = alter_site_text("timezone: Europe/Rome", "timezone: Europe/Rom", text)
-    found = problems_of(tmp_path, both)
-    assert len(found) == 2
-    assert any("'Europe/Rom' is not a time zone" in entry for entry in found)
+    # Independent rules still run: the time zone is checked by a rule, not by the schema.
+    with_two_errors, _ = alter_site_text("timezone: Europe/Rome", "timezone: Europe/Rom", text)
+    problems = problems_of(tmp_path, with_two_errors)
+    assert len(problems) == 2
+    assert any("'Europe/Rom' is not a time zone" in entry for entry in problems)
 
 
-def test_reserved_room() -> None:
+def test_reserved_disk_space_covers_boot_and_efi_partitions() -> None:
     for release in RELEASES.values():
         if release.family is Family.EL:
             facts = FACTS[release.major]
@@ -253,10 +262,14 @@ def test_reserved_room() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "noted"),
+    ("arguments", "note_count"),
     [("rd.iscsi.firmware, rd.iscsi.ibft", 1), ("ip=ibft", 1), ("iscsi_tcp.max_lun=4", 0)],
 )
-def test_a_system_disk_in_the_network(tmp_path: Path, arguments: str, noted: int) -> None:
+def test_kernel_arguments_for_iscsi_boot_get_a_note(
+    tmp_path: Path, arguments: str, note_count: int
+) -> None:
     text = BASE.replace("    bonds:\n", f"    kernel_arguments: [{arguments}]\n    bonds:\n")
-    found = [one for one in notes_of(tmp_path, text) if "hardware.box.kernel_arguments" in one]
-    assert ["system disk on iSCSI" in one for one in found] == [True] * noted
+    argument_notes = [
+        note for note in notes_of(tmp_path, text) if "hardware.box.kernel_arguments" in note
+    ]
+    assert ["system disk on iSCSI" in note for note in argument_notes] == [True] * note_count

@@ -1,4 +1,4 @@
-"""Rules across fields: each fault, its line, what is wrong and what to do."""
+"""Checks across settings: each error is reported with its line, its cause and a remedy."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ RSA_1024 = (
     "5m0xYt4p2hZ8n8l3v7c0s9w1e5r2qQ=="
 )
 
-PLACES = [
+SITE_CASES = [
     InvalidCase(
         "time_zone",
         "timezone: Europe/Rome",
@@ -80,7 +80,7 @@ PLACES = [
     ),
 ]
 
-NETWORKS = [
+NETWORK_CASES = [
     InvalidCase(
         "no_service_network",
         "purpose: service",
@@ -237,7 +237,7 @@ NETWORKS = [
     ),
 ]
 
-ADDRESSES = [
+ADDRESS_CASES = [
     InvalidCase(
         "duplicate_address",
         "{service: 10.20.0.21}",
@@ -345,7 +345,7 @@ ADDRESSES = [
     ),
 ]
 
-IDENTITY = [
+IDENTITY_CASES = [
     InvalidCase(
         "duplicate_mac",
         '"52:54:00:20:01:11"',
@@ -404,7 +404,7 @@ IDENTITY = [
     ),
 ]
 
-RELEASES = [
+RELEASE_CASES = [
     InvalidCase(
         "legacy",
         "release: almalinux-9",
@@ -457,7 +457,7 @@ RELEASES = [
     ),
 ]
 
-DEVICES = [
+DEVICE_CASES = [
     InvalidCase(
         "bond_member_twice",
         "members: [ens1f0, ens1f1]",
@@ -550,7 +550,7 @@ DEVICES = [
     ),
 ]
 
-DISKS = [
+DISK_CASES = [
     InvalidCase(
         "no_selector",
         "      rule: {type: nvme, min_size: 900GB}\n",
@@ -626,7 +626,7 @@ DISKS = [
     ),
 ]
 
-VOLUMES = [
+VOLUME_CASES = [
     InvalidCase(
         "no_root",
         "      root: {size: 40GiB, mount: /}",
@@ -761,9 +761,18 @@ VOLUMES = [
     ),
 ]
 
-ALL = [*PLACES, *NETWORKS, *ADDRESSES, *IDENTITY, *RELEASES, *DEVICES, *DISKS, *VOLUMES]
-#: What has to change besides, for the fault to be the only one.
-BESIDES = {
+ALL_CASES = [
+    *SITE_CASES,
+    *NETWORK_CASES,
+    *ADDRESS_CASES,
+    *IDENTITY_CASES,
+    *RELEASE_CASES,
+    *DEVICE_CASES,
+    *DISK_CASES,
+    *VOLUME_CASES,
+]
+#: Further (old, new) edits that a case needs, so that its error is the only one.
+EXTRA_EDITS = {
     "vip_in_vm_range": [("{control: 10.20.0.5}", "{control: 10.20.0.5} #!")],
     "vlan_twice": [
         (
@@ -799,37 +808,39 @@ BESIDES = {
     "nothing_left_for_the_rest": [("size: rest, mount", "size: rest, #!\n        mount")],
     "two_rests": [("size: rest, mount", "size: rest, #!\n        mount")],
 }
-#: Faults that bring another one with them.
-MORE = {
+#: The number of problems for the cases that cause more than one.
+PROBLEM_COUNTS = {
     "address_without_attachment": 2,
     "bond_member_in_two_bonds": 2,
     "bond_of_a_bond": 2,
 }
 
 
-@pytest.mark.parametrize("apple", ALL, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    for old, new in BESIDES.get(apple.name, []):
-        text, more = alter_site_text(old, new, text)
-        line = more or line
-    found = problems_of(tmp_path, text)
-    expected = f"{line}: {apple.message}"
+@pytest.mark.parametrize("case", ALL_CASES, ids=lambda case: case.name)
+def test_invalid_site_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    for old, new in EXTRA_EDITS.get(case.name, []):
+        text, marked_line = alter_site_text(old, new, text)
+        line = marked_line or line
+    problems = problems_of(tmp_path, text)
+    expected = f"{line}: {case.message}"
     if not line:
-        found = [entry.partition(": ")[2] for entry in found]
-        expected = apple.message
-    assert expected in found
-    assert len(found) == MORE.get(apple.name, 1), found
+        problems = [entry.partition(": ")[2] for entry in problems]
+        expected = case.message
+    assert expected in problems
+    assert len(problems) == PROBLEM_COUNTS.get(case.name, 1), problems
 
 
 @pytest.mark.parametrize(
-    ("cards", "hint"),
+    ("nics_setting", "hint"),
     [("", "list it"), ("nics: [eno1]", "choose from: eno1; or list it")],
 )
-def test_only_cards_are_offered_as_members_of_a_bond(tmp_path: Path, cards: str, hint: str) -> None:
+def test_hint_for_unknown_bond_member_offers_only_nics(
+    tmp_path: Path, nics_setting: str, hint: str
+) -> None:
     text = "".join(line for line in BASE.splitlines(keepends=True) if "macs:" not in line)
     text = text.replace("[ens1f0, ens1f1]", "[p1, p2]").replace(
-        "  box:\n", f"  box:\n    {cards}\n"
+        "  box:\n", f"  box:\n    {nics_setting}\n"
     )
-    (about,) = (one for one in problems_of(tmp_path, text) if "'p1'" in one)
-    assert about.endswith(f"node1; {hint} in nics: or give its MAC address in macs:")
+    (p1_problem,) = (problem for problem in problems_of(tmp_path, text) if "'p1'" in problem)
+    assert p1_problem.endswith(f"node1; {hint} in nics: or give its MAC address in macs:")

@@ -1,4 +1,4 @@
-"""What `b2ct check` says about storage that virtual machines reach, and what NAT closes."""
+"""`b2ct check` on storage that VMs can reach, and the servers that NAT blocks for VMs."""
 
 from __future__ import annotations
 
@@ -13,100 +13,126 @@ from b2ct.load import load_site, read_site
 from tests.support.sites.cloud_sites import check_site, write_site
 from tests.support.sites.storage_clients import CEPH, FENCED_HARDWARE, IN_CEPH, SAN, SHARED
 
-GUESTS = "service: {ipv4: {vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]}}"
-BRIDGED = "box: {attach: {service: {bridge: br-service}}, fence: [{agent: fence_b2ctlab}]}"
-AUTO = "NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: filer, NFS_AUTO_PATH: /one"
+VMS_ON_SERVICE = "service: {ipv4: {vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]}}"
+BRIDGED_HARDWARE = "box: {attach: {service: {bridge: br-service}}, fence: [{agent: fence_b2ctlab}]}"
+NFS_AUTO_ATTRIBUTES = "NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: filer, NFS_AUTO_PATH: /one"
 
 
-def store(attributes: str) -> str:
+def datastore_with(attributes: str) -> str:
     return f"datastores: {{more: {{ds_mad: fs, tm_mad: qcow2, attributes: {{{attributes}}}}}}}"
 
 
-def iscsi(more: str = "") -> dict[str, str]:
-    target = f"portals: [10.20.0.9], targets: [iqn.2001-04.org.example:a], {more}"
+def iscsi_section(extra_settings: str = "") -> dict[str, str]:
+    """Return the ``san`` section for an iSCSI target on the service network, by its name."""
+    target = f"portals: [10.20.0.9], targets: [iqn.2001-04.org.example:a], {extra_settings}"
     return {
         "san": SAN.replace("fc", f"iscsi, iscsi: {{{target}}}").replace("01'}", "01', paths: 1}")
     }
 
 
-def told(folder: Path, cloud: str, *, guests: bool = True, **sections: str) -> list[str]:
-    shared = {"networks": GUESTS, "hardware": BRIDGED} if guests else {"hardware": FENCED_HARDWARE}
-    file = write_site(folder, cloud, **shared, **sections)
+def exposure_notes(
+    folder: Path, settings: str, *, vms_on_service: bool = True, **sections: str
+) -> list[str]:
+    """Write a valid site, and return its notes about storage that VMs can reach.
+
+    With ``vms_on_service``, the service network is bridged and has a VM range.
+    """
+    network_sections = (
+        {"networks": VMS_ON_SERVICE, "hardware": BRIDGED_HARDWARE}
+        if vms_on_service
+        else {"hardware": FENCED_HARDWARE}
+    )
+    file = write_site(folder, settings, **network_sections, **sections)
     assert check_site(file)[0] == []
-    return [one.message for one in read_site(file).notes if "VMs of" in one.message]
+    return [note.message for note in read_site(file).notes if "VMs of" in note.message]
 
 
-REACHED = {
+EXPOSED_STORAGE = {
     "nfs.one.source": (SHARED, {"nfs": "one: {source: 'filer:/one'}"}),
     "nfs.two.source": (SHARED, {"nfs": "two: {source: '10.20.0.9:/one', mount: /srv/soft}"}),
     "nfs.far.source": (SHARED, {"nfs": "far: {source: '10.50.0.9:/one'}"}),
-    "opennebula.datastores.more.attributes.NFS_AUTO_HOST": (store(AUTO), {}),
-    "san.iscsi.portals": ("{}", iscsi()),
+    "opennebula.datastores.more.attributes.NFS_AUTO_HOST": (
+        datastore_with(NFS_AUTO_ATTRIBUTES),
+        {},
+    ),
+    "san.iscsi.portals": ("{}", iscsi_section()),
     "ceph.monitors": (IN_CEPH, {"ceph": CEPH.replace("198.51.100.7", "10.20.0.9")}),
 }
 
 
-@pytest.mark.parametrize("place", REACHED)
-def test_storage_on_a_network_with_guests_is_noted(tmp_path: Path, place: str) -> None:
-    cloud, sections = REACHED[place]
-    (note,) = told(tmp_path, cloud, **sections)
-    assert note.startswith(f"{place}: ") and "VMs of 'service'" in note
-    assert told(tmp_path, cloud, guests=False, **sections) == []
+@pytest.mark.parametrize("setting_path", EXPOSED_STORAGE)
+def test_storage_gets_a_note_only_if_vms_share_the_service_network(
+    tmp_path: Path, setting_path: str
+) -> None:
+    settings, sections = EXPOSED_STORAGE[setting_path]
+    (note,) = exposure_notes(tmp_path, settings, **sections)
+    assert note.startswith(f"{setting_path}: ") and "VMs of 'service'" in note
+    assert exposure_notes(tmp_path, settings, vms_on_service=False, **sections) == []
 
 
 @pytest.mark.parametrize(
     "sections",
-    [{"nfs": "one: {source: 'filer:/one', options: [sec=krb5p]}"}, iscsi("chap_user: one")],
+    [{"nfs": "one: {source: 'filer:/one', options: [sec=krb5p]}"}, iscsi_section("chap_user: one")],
 )
-def test_a_server_that_asks_for_a_secret_is_not(tmp_path: Path, sections: dict[str, str]) -> None:
-    assert told(tmp_path, SHARED, **sections) == []
+def test_storage_with_kerberos_or_chap_gets_no_exposure_note(
+    tmp_path: Path, sections: dict[str, str]
+) -> None:
+    assert exposure_notes(tmp_path, SHARED, **sections) == []
 
 
-def test_a_server_among_the_guests_is_noted(tmp_path: Path) -> None:
-    (note,) = told(tmp_path, SHARED, guests=False, nfs="one: {source: '10.30.0.9:/one'}")
+def test_nfs_server_inside_a_vm_network_gets_a_note(tmp_path: Path) -> None:
+    (note,) = exposure_notes(
+        tmp_path, SHARED, vms_on_service=False, nfs="one: {source: '10.30.0.9:/one'}"
+    )
     assert "VMs of 'private'" in note
 
 
-SERVER = "203.0.113.77"
-LDAP = f"ldap: {{servers: ['ldaps://{SERVER}'], base: 'dc=a', groups: {{'cn=b,dc=a': users}}}}"
-SERVERS = {
-    "board": (443, {"hardware": f"box: {{board: {{url: 'https://{SERVER}', user: a}}}}"}),
+SERVER_IP = "203.0.113.77"
+LDAP = f"ldap: {{servers: ['ldaps://{SERVER_IP}'], base: 'dc=a', groups: {{'cn=b,dc=a': users}}}}"
+SERVER_SETTINGS = {
+    "board": (443, {"hardware": f"box: {{board: {{url: 'https://{SERVER_IP}', user: a}}}}"}),
     "ldap": (636, {"identity": LDAP}),
     "starttls": (389, {"identity": LDAP.replace("ldaps", "ldap")}),
-    "sftp": (22, {"backup": f"repository: 'sftp:ada@{SERVER}:/srv/one'"}),
-    "sftp url": (2222, {"backup": f"repository: 'sftp://ada@{SERVER}:2222//srv/one'"}),
-    "rest": (8000, {"backup": f"repository: 'rest:https://{SERVER}:8000/one'"}),
-    "s3": (443, {"backup": f"repository: 's3:{SERVER}/one'"}),
-    "mail": (25, {"monitoring": f"mail: {{server: '{SERVER}:25', to: [a@example.org]}}"}),
-    "idle": (587, {"usage": "{}", "idle": f"mail: {{server: '{SERVER}:587'}}"}),
-    "webhook": (80, {"monitoring": f"webhook: 'http://{SERVER}/hook'"}),
-    "nagios": (443, {"monitoring": f"nagios: [{SERVER}]"}),
-    "proxy": (3128, {"site": f"proxy: 'http://{SERVER}:3128'"}),
-    "keystone": (443, {"rocci": f"keystone: 'https://{SERVER}/'"}),
-    "slurm": (6819, {"batch": f"settings: {{AccountingStorageHost: {SERVER}}}"}),
-    "bridge": (22, {"opennebula": store(f"BRIDGE_LIST: {SERVER}")}),
-    "array": (443, {"opennebula": store(f"NETAPP_HOST: {SERVER}")}),
+    "sftp": (22, {"backup": f"repository: 'sftp:ada@{SERVER_IP}:/srv/one'"}),
+    "sftp url": (2222, {"backup": f"repository: 'sftp://ada@{SERVER_IP}:2222//srv/one'"}),
+    "rest": (8000, {"backup": f"repository: 'rest:https://{SERVER_IP}:8000/one'"}),
+    "s3": (443, {"backup": f"repository: 's3:{SERVER_IP}/one'"}),
+    "mail": (25, {"monitoring": f"mail: {{server: '{SERVER_IP}:25', to: [a@example.org]}}"}),
+    "idle": (587, {"usage": "{}", "idle": f"mail: {{server: '{SERVER_IP}:587'}}"}),
+    "webhook": (80, {"monitoring": f"webhook: 'http://{SERVER_IP}/hook'"}),
+    "nagios": (443, {"monitoring": f"nagios: [{SERVER_IP}]"}),
+    "proxy": (3128, {"site": f"proxy: 'http://{SERVER_IP}:3128'"}),
+    "keystone": (443, {"rocci": f"keystone: 'https://{SERVER_IP}/'"}),
+    "slurm": (6819, {"batch": f"settings: {{AccountingStorageHost: {SERVER_IP}}}"}),
+    "bridge": (22, {"opennebula": datastore_with(f"BRIDGE_LIST: {SERVER_IP}")}),
+    "array": (443, {"opennebula": datastore_with(f"NETAPP_HOST: {SERVER_IP}")}),
 }
 
 
-@pytest.mark.parametrize("case", SERVERS)
-def test_every_server_of_the_site_is_closed_behind_nat(tmp_path: Path, case: str) -> None:
-    port, sections = SERVERS[case]
+@pytest.mark.parametrize("case", SERVER_SETTINGS)
+def test_every_configured_server_is_blocked_for_vms_behind_nat(tmp_path: Path, case: str) -> None:
+    port, sections = SERVER_SETTINGS[case]
     site = load_site(write_site(tmp_path, **sections))
-    assert (SERVER, port) in {(one.host, one.port) for one in infrastructure_endpoints(site)}
-    assert any(IPv4Address(SERVER) in one for one in blocked_subnets(site))
+    assert (SERVER_IP, port) in {
+        (server.host, server.port) for server in infrastructure_endpoints(site)
+    }
+    assert any(IPv4Address(SERVER_IP) in subnet for subnet in blocked_subnets(site))
 
 
-def test_name_and_time_servers_are_closed_but_for_their_ports(tmp_path: Path) -> None:
-    site = load_site(write_site(tmp_path, site=f"time_servers: [{SERVER}]"))
-    for address in (IPv4Address(SERVER), site.site.dns.servers[0]):
-        assert any(address in one for one in blocked_subnets(site))
+def test_dns_and_ntp_servers_are_in_the_subnets_blocked_by_nat(tmp_path: Path) -> None:
+    site = load_site(write_site(tmp_path, site=f"time_servers: [{SERVER_IP}]"))
+    for address in (IPv4Address(SERVER_IP), site.site.dns.servers[0]):
+        assert any(address in subnet for subnet in blocked_subnets(site))
 
 
-def test_a_providers_service_is_part_of_the_internet(tmp_path: Path) -> None:
+def test_hosts_outside_the_site_domain_are_not_site_equipment(tmp_path: Path) -> None:
     monitoring = (
         "{webhook: 'https://chat.example.com/a', mail: {server: 'mx.example.org:25', to: [a@b.c]}}"
     )
     file = write_site(tmp_path, monitoring=monitoring, backup="repository: s3:s3.example.com/a")
-    names = {one.host for one in infrastructure_endpoints(load_site(file)) if "example" in one.host}
-    assert names == {"mx.example.org"}
+    hosts = {
+        server.host
+        for server in infrastructure_endpoints(load_site(file))
+        if "example" in server.host
+    }
+    assert hosts == {"mx.example.org"}

@@ -1,4 +1,4 @@
-"""The pair in operation: what its answers mean, when a switch is refused, what a drill finds."""
+"""The running HA pair: parsing its status, refusing a switchover, and evaluating a drill."""
 
 from __future__ import annotations
 
@@ -27,14 +27,16 @@ from tests.support.sites.ha import SITE
 from tests.support.waiting import LONG_TIMEOUT_S
 
 
-def cluster(one: str = 'online="true"', two: str = 'online="true" pending="false"') -> str:
-    """What crm_mon says of two nodes."""
-    nodes = f'<node name="control1" {one}/><node name="control2" {two}/>'
-    return f"<pacemaker-result><nodes>{nodes}</nodes></pacemaker-result>"
+def crm_mon_xml(
+    control1: str = 'online="true"', control2: str = 'online="true" pending="false"'
+) -> str:
+    """Return the XML of ``crm_mon`` for two nodes with these attributes."""
+    node_elements = f'<node name="control1" {control1}/><node name="control2" {control2}/>'
+    return f"<pacemaker-result><nodes>{node_elements}</nodes></pacemaker-result>"
 
 
-PACEMAKER = {
-    "cluster": cluster(),
+PACEMAKER_OUTPUTS = {
+    "cluster": crm_mon_xml(),
     "constraints": "<constraints/>",
     "links": "Local node ID 1, transport knet\n"
     "LINK ID 0 udp\n\taddr\t= 10.40.0.11\n\tstatus:\n"
@@ -42,8 +44,8 @@ PACEMAKER = {
 }
 
 
-def units(position: int, state: str, *, active: bool = True) -> str:
-    """What systemctl shows of engine and services where one is otherwise."""
+def unit_states(position: int, state: str, *, active: bool = True) -> str:
+    """Return ``systemctl show`` output for engine and services, with one unit's block replaced."""
     blocks = [
         unit_properties("active", "enabled"),
         *[unit_properties("active" if active else "inactive")] * len(UNITS),
@@ -53,12 +55,12 @@ def units(position: int, state: str, *, active: bool = True) -> str:
 
 
 STANDBY = answer(False)
-SILENT = CommandResult(-1, "", "Connection refused")
-ON = CommandResult(0, "on")
+UNREACHABLE = CommandResult(-1, "", "Connection refused")
+POWER_ON = CommandResult(0, "on")
 
 
-class Scripted(PairNodes):
-    """Nodes that give the same answers whenever they are asked."""
+class ScriptedNodes(PairNodes):
+    """An HA pair whose nodes return a fixed result for every command, and another for fencing."""
 
     def __init__(
         self, site: Site, folder: Path, answers: Sequence[CommandResult], power: CommandResult
@@ -72,61 +74,64 @@ class Scripted(PairNodes):
         return self.power if "b2ct-fence" in command else self.answers[name]
 
 
-Ask = Callable[..., Scripted]
+MakePair = Callable[..., ScriptedNodes]
 
 
 @pytest.fixture
-def ask(tmp_path: Path) -> Ask:
-    """Return a function that makes nodes that give these answers."""
+def make_pair(tmp_path: Path) -> MakePair:
+    """Return a factory for an HA pair whose two nodes give the specified status outputs."""
 
-    def made(
-        one: CommandResult = ACTIVE,
-        two: CommandResult = STANDBY,
-        power: CommandResult = ON,
+    def build(
+        control1: CommandResult = ACTIVE,
+        control2: CommandResult = STANDBY,
+        power: CommandResult = POWER_ON,
         engine: str = "heartbeat",
-    ) -> Scripted:
+    ) -> ScriptedNodes:
         text = SITE.replace("ha:\n", f"ha:\n  engine: {engine}\n")
         (tmp_path / "site.yml").write_text(text)
-        return Scripted(load_site(tmp_path), tmp_path, (one, two), power)
+        return ScriptedNodes(load_site(tmp_path), tmp_path, (control1, control2), power)
 
-    return made
+    return build
 
 
 @pytest.fixture
-def nodes(ask: Ask) -> PairNodes:
-    return ask()
+def healthy_pair(make_pair: MakePair) -> PairNodes:
+    return make_pair()
 
 
-def test_a_pair_that_is_well(ask: Ask) -> None:
-    found = pair.query_pair_status(ask(), fencing=True)
-    assert found.problems == ()
-    assert found.active is not None and found.active.name == "control1"
-    assert found.as_json()["nodes"]["control2"]["volumes"]["database"]["role"] == "Secondary"
-    assert "10.20.0.5 is on control1" in found.as_text()
-    assert "links: eno2 up, eno1 up" in found.as_text()
-    active, standby = switch.refuse_unless_ready(found, None)
+def test_healthy_heartbeat_pair_has_no_problems_and_may_switch(make_pair: MakePair) -> None:
+    status = pair.query_pair_status(make_pair(), fencing=True)
+    assert status.problems == ()
+    assert status.active is not None and status.active.name == "control1"
+    assert status.as_json()["nodes"]["control2"]["volumes"]["database"]["role"] == "Secondary"
+    assert "10.20.0.5 is on control1" in status.as_text()
+    assert "links: eno2 up, eno1 up" in status.as_text()
+    active, standby = switch.refuse_unless_ready(status, None)
     assert (active.name, standby.name) == ("control1", "control2")
 
 
-def test_a_pair_on_pacemaker_that_is_well(ask: Ask) -> None:
-    found = pair.query_pair_status(
-        ask(answer(True, PACEMAKER), answer(False, PACEMAKER), engine="pacemaker"), fencing=True
+def test_healthy_pacemaker_pair_has_no_problems(make_pair: MakePair) -> None:
+    status = pair.query_pair_status(
+        make_pair(
+            answer(True, PACEMAKER_OUTPUTS), answer(False, PACEMAKER_OUTPUTS), engine="pacemaker"
+        ),
+        fencing=True,
     )
-    assert found.problems == ()
-    assert found.nodes[0].links == {"0": "connected"}
-    assert found.nodes[0].sees_peer == "active"
+    assert status.problems == ()
+    assert status.nodes[0].links == {"0": "connected"}
+    assert status.nodes[0].sees_peer == "active"
 
 
-def test_what_is_not_installed_is_not_missed(ask: Ask) -> None:
-    gone = unit_properties("inactive", "", "not-found")
-    found = pair.query_pair_status(ask(answer(True, units=units(4, gone))))
-    assert found.problems == ()
-    assert "opennebula-gate.service" not in found.nodes[0].units
+def test_unit_that_is_not_installed_is_not_a_problem(make_pair: MakePair) -> None:
+    not_installed = unit_properties("inactive", "", "not-found")
+    status = pair.query_pair_status(make_pair(answer(True, units=unit_states(4, not_installed))))
+    assert status.problems == ()
+    assert "opennebula-gate.service" not in status.nodes[0].units
 
 
-#: Both nodes' answers, the other one's power, and what is wrong.
-TROUBLES = [
-    (ACTIVE, SILENT, "control2 does not answer: Connection refused"),
+#: The status outputs of control1 and control2, and the expected problem.
+UNHEALTHY_CASES = [
+    (ACTIVE, UNREACHABLE, "control2 does not answer: Connection refused"),
     (ACTIVE, ACTIVE, "both nodes have the VIP or volumes of the HA pair"),
     (STANDBY, STANDBY, "the services run on no node"),
     (answer(True, volume_database="Primary StandAlone UpToDate/DUnknown mounted"), STANDBY,
@@ -136,18 +141,20 @@ TROUBLES = [
     (ACTIVE, answer(False, volume_database="Secondary Connected Inconsistent/UpToDate"),
      "copy of database is Inconsistent"),
     (answer(True, link_eno2="dead"), STANDBY, "the link eno2 is dead"),
-    (ACTIVE, answer(False, units=units(0, unit_properties("activating"), active=False)),
+    (ACTIVE, answer(False, units=unit_states(0, unit_properties("activating"), active=False)),
      "waits for the other"),
-    (ACTIVE, answer(False, units=units(0, unit_properties("failed"), active=False)),
+    (ACTIVE, answer(False, units=unit_states(0, unit_properties("failed"), active=False)),
      "engine does not run (failed)"),
-    (ACTIVE, answer(False, units=units(0, unit_properties("active"), active=False)),
+    (ACTIVE, answer(False, units=unit_states(0, unit_properties("active"), active=False)),
      "control2 has wrong settings for the next boot; run: systemctl enable heartbeat"),
     (ACTIVE, answer(False, peer="dead"), "sees the other node as dead"),
-    (ACTIVE, answer(False, units=units(1, unit_properties("active"), active=False)), (
+    (ACTIVE, answer(False, units=unit_states(1, unit_properties("active"), active=False)), (
 "mariadb.service runs"
 )),
-    (answer(True, units=units(1, unit_properties("failed"))), STANDBY, "mariadb.service is failed"),
-    (answer(True, units=units(1, unit_properties("active", "enabled"))), STANDBY,
+    (answer(True, units=unit_states(1, unit_properties("failed"))), STANDBY, (
+"mariadb.service is failed"
+)),
+    (answer(True, units=unit_states(1, unit_properties("active", "enabled"))), STANDBY,
      "control1 has wrong settings for the next boot; run: systemctl disable mariadb.service"),
     (answer(True, notes="alone"), STANDBY, "control1 runs without the other node: set with"),
     (answer(True, notes="alone\npeer-is-off"), STANDBY,
@@ -155,109 +162,120 @@ TROUBLES = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("one", "two", "problem"), TROUBLES)
-def test_status_and_verify_find_the_same_trouble(
-    ask: Ask, one: CommandResult, two: CommandResult, problem: str
+@pytest.mark.parametrize(("control1", "control2", "problem"), UNHEALTHY_CASES)
+def test_status_verify_and_switch_all_detect_an_unhealthy_pair(
+    make_pair: MakePair, control1: CommandResult, control2: CommandResult, problem: str
 ) -> None:
-    found = pair.query_pair_status(ask(one, two), fencing=True)
-    assert any(problem in line for line in found.problems), found.problems
-    assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)
+    status = pair.query_pair_status(make_pair(control1, control2), fencing=True)
+    assert any(problem in line for line in status.problems), status.problems
+    assert failures(checks.test_pair, pair.CHECKS, status) == "\n".join(status.problems)
     with pytest.raises(B2ctError, match="not ready for a switch"):
-        switch.refuse_unless_ready(found, None)
+        switch.refuse_unless_ready(status, None)
 
 
-ENGINES = {
+ENGINE_MOCKS = {
     "heartbeat": {
         "cl_status": "case $* in rscstatus) echo all ;; 'nodestatus control2') echo active ;;"
         " 'hblinkstatus control2 eno'[12]) echo up ;; *) exit 1 ;; esac",
     },
     "pacemaker": {
-        "crm_mon": f"echo '{cluster()}'",
+        "crm_mon": f"echo '{crm_mon_xml()}'",
         "cibadmin": "echo '<constraints/>'",
-        "corosync-cfgtool": f"printf '%s' '{PACEMAKER['links']}'",
+        "corosync-cfgtool": f"printf '%s' '{PACEMAKER_OUTPUTS['links']}'",
     },
 }
 
 
-@pytest.mark.parametrize("engine", ENGINES)
-def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: str) -> None:
-    """With stand-ins for all programs it gives what is read."""
-    shown_units = "\n".join(
+@pytest.mark.parametrize("engine", ENGINE_MOCKS)
+def test_status_script_run_in_real_shell_yields_parsable_output(
+    make_pair: MakePair, tmp_path: Path, engine: str
+) -> None:
+    """Run the real status script with mocks of all programs that it calls, and parse its output."""
+    systemctl_output = "\n".join(
         [unit_properties("active", "enabled"), *[unit_properties("active")] * len(UNITS)]
     )
-    programs = ENGINES[engine] | {
+    programs = ENGINE_MOCKS[engine] | {
         "drbdadm": "case $1 in role) echo Primary ;; cstate) echo Connected ;;"
         " dstate) echo UpToDate/UpToDate ;; esac",
         "mountpoint": "[ \"$*\" = '-q /var/lib/mysql' ]",
         "ip": "[ \"$*\" = '-oneline address show to 10.20.0.5' ] && echo '2: eno1 inet 10.20.0.5'",
-        "systemctl": f"[ $# = {len(UNITS) + 3} ] && printf '%s' '{shown_units}'",
+        "systemctl": f"[ $# = {len(UNITS) + 3} ] && printf '%s' '{systemctl_output}'",
     }
-    nodes = ask(engine=engine)
-    answer = run_with_fake_programs(status_script(nodes, "control1"), tmp_path, programs)
-    node = parse_node_status(nodes, "control1", answer)
+    nodes = make_pair(engine=engine)
+    result = run_with_fake_programs(status_script(nodes, "control1"), tmp_path, programs)
+    node = parse_node_status(nodes, "control1", result)
     assert (node.engine, node.sees_peer, node.active, node.boot) == ("active", "active", True, ())
     assert set(node.units.values()) == {"active"} and len(node.units) == len(UNITS)
     assert set(node.links.values()) <= {"up", "connected"} and node.links
     assert node.volumes["database"].peer_disk == "UpToDate"
 
 
-def test_fencing_that_fails_is_told_where_it_is_asked_for(ask: Ask) -> None:
-    asked = ask(power=CommandResult(1, "b2ct-fence: control2: status by fence_ipmilan failed"))
-    assert pair.query_pair_status(asked).problems == ()
-    found = pair.query_pair_status(asked, fencing=True)
-    assert found.problems[0].startswith("control1 cannot fence the other node: b2ct-fence:")
-    assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)
+def test_broken_fencing_is_reported_only_if_fencing_is_checked(make_pair: MakePair) -> None:
+    pair_nodes = make_pair(
+        power=CommandResult(1, "b2ct-fence: control2: status by fence_ipmilan failed")
+    )
+    assert pair.query_pair_status(pair_nodes).problems == ()
+    status = pair.query_pair_status(pair_nodes, fencing=True)
+    assert status.problems[0].startswith("control1 cannot fence the other node: b2ct-fence:")
+    assert failures(checks.test_pair, pair.CHECKS, status) == "\n".join(status.problems)
 
 
 @pytest.mark.parametrize(
-    ("listing", "seen"),
+    ("cluster_xml", "expected"),
     [
-        (cluster(), "active"),
-        (cluster(two='online="true" pending="true"'), "dead"),
-        (cluster(two='online="false" pending="false"'), "dead"),
+        (crm_mon_xml(), "active"),
+        (crm_mon_xml(control2='online="true" pending="true"'), "dead"),
+        (crm_mon_xml(control2='online="false" pending="false"'), "dead"),
         ("", "unknown"),
     ],
 )
-def test_pacemaker_s_peer_is_seen_where_its_controller_has_joined(
-    ask: Ask, listing: str, seen: str
+def test_pacemaker_peer_is_active_only_if_online_and_not_pending(
+    make_pair: MakePair, cluster_xml: str, expected: str
 ) -> None:
-    one = answer(True, {**PACEMAKER, "cluster": listing})
-    found = pair.query_pair_status(ask(one, answer(False, PACEMAKER), engine="pacemaker"))
-    assert found.nodes[0].sees_peer == seen
+    control1 = answer(True, {**PACEMAKER_OUTPUTS, "cluster": cluster_xml})
+    status = pair.query_pair_status(
+        make_pair(control1, answer(False, PACEMAKER_OUTPUTS), engine="pacemaker")
+    )
+    assert status.nodes[0].sees_peer == expected
 
 
-def test_a_switch_to_where_the_services_are_is_refused(nodes: PairNodes) -> None:
-    found = pair.query_pair_status(nodes)
+def test_switch_to_active_node_or_to_non_member_is_refused(healthy_pair: PairNodes) -> None:
+    status = pair.query_pair_status(healthy_pair)
     with pytest.raises(B2ctError, match="already on control1"):
-        switch.refuse_unless_ready(found, "control1")
+        switch.refuse_unless_ready(status, "control1")
     with pytest.raises(B2ctError, match="not a node of the HA pair"):
-        switch.refuse_unless_ready(found, "node1")
+        switch.refuse_unless_ready(status, "node1")
 
 
-def test_both_engines_have_a_command_that_moves(ask: Ask) -> None:
-    assert switch.hand_over_command(ask(), "control2") == "/usr/share/heartbeat/hb_standby all"
-    assert "--move --node control2" in switch.hand_over_command(ask(engine="pacemaker"), "control2")
+def test_heartbeat_and_pacemaker_each_have_a_switchover_command(make_pair: MakePair) -> None:
+    assert (
+        switch.hand_over_command(make_pair(), "control2") == "/usr/share/heartbeat/hb_standby all"
+    )
+    assert "--move --node control2" in switch.hand_over_command(
+        make_pair(engine="pacemaker"), "control2"
+    )
 
 
-def test_the_gap_is_the_longest_silence_after_the_strike() -> None:
+def test_drill_outage_is_longest_gap_between_records_after_failure() -> None:
+    """The pairs are (record number, time); the failure is injected at record 3."""
     times = [(1, 10.0), (2, 15.0), (3, 15.1), (4, 15.2), (5, 45.2), (6, 45.3)]
     assert drill._longest_gap(times, 3) == (15.2, 45.2)
 
 
-def test_lost_records_are_told() -> None:
+def test_drill_report_lists_lost_and_unanswered_records() -> None:
     report = drill.DrillReport("power", "a", "b", 5, (3, 4), (6,), 31.5, {"fenced": 22.0}, 80.0)
     assert not report.good
-    words = report.as_text()
-    assert "2 WERE LOST: 3, 4" in words
-    assert "1 were sent and got no answer" in words
+    text = report.as_text()
+    assert "2 WERE LOST: 3, 4" in text
+    assert "1 were sent and got no answer" in text
     assert report.as_json()["lost"] == [3, 4]
-    whole = drill.DrillReport("power", "a", "b", 5, (), (), 30.5)
-    assert "none was lost" in whole.as_text()
-    assert "2 drills: outage from 30.5 s to" in drill.summarize_outages([report, whole])
+    lossless_report = drill.DrillReport("power", "a", "b", 5, (), (), 30.5)
+    assert "none was lost" in lossless_report.as_text()
+    assert "2 drills: outage from 30.5 s to" in drill.summarize_outages([report, lossless_report])
 
 
-STEPS = ["detected", "fenced", "promoting", "mounting", "address", "starting"]
-JOURNAL = """\
+FAILOVER_PHASES = ["detected", "fenced", "promoting", "mounting", "address", "starting"]
+HEARTBEAT_JOURNAL = """\
 1000.1 control2 heartbeat[412]: [412]: WARN: node control1: is dead
 1001.0 control2 b2ct-fence[999]: control1 is off (level 1: fence_ipmilan)
 1001.9 control2 ResourceManager(default)[1]: info: Running /etc/ha.d/resource.d/drbddisk database start
@@ -268,12 +286,12 @@ JOURNAL = """\
 """  # noqa: E501 - as the journal writes it
 
 
-def test_the_steps_are_read_from_the_journal() -> None:
-    found = drill.parse_phases(JOURNAL, HaEngine.HEARTBEAT, 980.0)
-    assert list(found) == STEPS
-    assert found["detected"] == pytest.approx(20.1)
-    assert found["starting"] == pytest.approx(25.0)
-    assert drill.parse_phases(JOURNAL, HaEngine.HEARTBEAT, 2000.0) == {}
+def test_heartbeat_failover_phases_are_read_from_the_journal() -> None:
+    phases = drill.parse_phases(HEARTBEAT_JOURNAL, HaEngine.HEARTBEAT, 980.0)
+    assert list(phases) == FAILOVER_PHASES
+    assert phases["detected"] == pytest.approx(20.1)
+    assert phases["starting"] == pytest.approx(25.0)
+    assert drill.parse_phases(HEARTBEAT_JOURNAL, HaEngine.HEARTBEAT, 2000.0) == {}
 
 
 PACEMAKER_JOURNAL = """\
@@ -288,49 +306,55 @@ PACEMAKER_JOURNAL = """\
 """  # noqa: E501 - as the journal writes it
 
 
-def test_pacemaker_s_steps_are_read_from_the_journal() -> None:
-    found = drill.parse_phases(PACEMAKER_JOURNAL, HaEngine.PACEMAKER, 980.0)
-    assert list(found) == [*STEPS, "complete"]
-    assert found["starting"] == pytest.approx(26.0)
-    assert found["complete"] == pytest.approx(29.0), "the last one counts"
+def test_pacemaker_failover_phases_are_read_from_the_journal() -> None:
+    phases = drill.parse_phases(PACEMAKER_JOURNAL, HaEngine.PACEMAKER, 980.0)
+    assert list(phases) == [*FAILOVER_PHASES, "complete"]
+    assert phases["starting"] == pytest.approx(26.0)
+    assert phases["complete"] == pytest.approx(29.0), "the last one counts"
 
 
-def test_a_recorder_goes_through_the_address(
-    nodes: PairNodes, monkeypatch: pytest.MonkeyPatch
+def test_recorder_reaches_the_vip_via_proxy_with_pinned_host_key(
+    healthy_pair: PairNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The workstation cannot reach the VIP directly, so ssh needs a ProxyCommand."""
     monkeypatch.setattr(recorder, "_ssh_answers", lambda *_: False)
     monkeypatch.setattr(
         PairNodes,
         "run_each",
         lambda *_a, **_k: {"control1": CommandResult(0, "ssh-ed25519 AAAA root@x")},
     )
-    argv, typed = recorder._writer_command(nodes, "control2", "drill-1")
-    assert argv[0] == "ssh" and typed is None
+    argv, stdin = recorder._writer_command(healthy_pair, "control2", "drill-1")
+    assert argv[0] == "ssh" and stdin is None
     assert "10.20.0.5" in argv
     assert argv.index("StrictHostKeyChecking=yes") < argv.index("10.20.0.5")
-    assert any(word.startswith("ProxyCommand=ssh ") and "10.20.0.5 22 16" in word for word in argv)
-    assert (nodes.sockets / "known_hosts").read_text() == "b2ct-pair ssh-ed25519 AAAA\n"
+    assert any(
+        argument.startswith("ProxyCommand=ssh ") and "10.20.0.5 22 16" in argument
+        for argument in argv
+    )
+    assert (healthy_pair.sockets / "known_hosts").read_text() == "b2ct-pair ssh-ed25519 AAAA\n"
 
 
-@pytest.mark.parametrize(("word", "there"), [(b"SSH-2.0-x\r\n", True), (b"", False)])
-def test_an_address_is_reached_where_ssh_answers(word: bytes, there: bool) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as door:
+@pytest.mark.parametrize(("banner", "is_reachable"), [(b"SSH-2.0-x\r\n", True), (b"", False)])
+def test_address_is_reachable_only_if_it_sends_an_ssh_banner(
+    banner: bytes, is_reachable: bool
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
 
-        def answer() -> None:
-            link = door.accept()[0]
-            link.sendall(word)
-            link.close()
+        def send_banner() -> None:
+            connection = listener.accept()[0]
+            connection.sendall(banner)
+            connection.close()
 
-        thread = threading.Thread(target=answer, daemon=True)
+        thread = threading.Thread(target=send_banner, daemon=True)
         thread.start()
-        assert recorder._ssh_answers("127.0.0.1", door.getsockname()[1]) is there
+        assert recorder._ssh_answers("127.0.0.1", listener.getsockname()[1]) is is_reachable
         thread.join()
 
 
-def test_the_relay_waits_until_ssh_answers() -> None:
-    """Nobody, then one that is silent at once, then an echo: the words sent first arrive."""
-    with socket.create_server(("127.0.0.1", 0)) as first:
-        port = first.getsockname()[1]
+def test_relay_retries_until_ssh_answers_and_loses_no_input() -> None:
+    """The port first refuses, then closes at once, then answers; earlier input still arrives."""
+    with socket.create_server(("127.0.0.1", 0)) as port_finder:
+        port = port_finder.getsockname()[1]
     argv = [
         sys.executable,
         "-c",
@@ -347,25 +371,25 @@ def test_the_relay_waits_until_ssh_answers() -> None:
         relay.stdin.write(b"first\n")
         relay.stdin.flush()
         time.sleep(0.5)
-        with socket.create_server(("127.0.0.1", port)) as door:
-            door.accept()[0].close()
-            link = door.accept()[0]
-            with link, link.makefile("rwb") as words:
-                words.write(b"SSH-2.0-x\n")
-                words.flush()
+        with socket.create_server(("127.0.0.1", port)) as listener:
+            listener.accept()[0].close()
+            connection = listener.accept()[0]
+            with connection, connection.makefile("rwb") as stream:
+                stream.write(b"SSH-2.0-x\n")
+                stream.flush()
                 assert relay.stdout.readline() == b"SSH-2.0-x\n"
-                assert words.readline() == b"first\n"
+                assert stream.readline() == b"first\n"
                 relay.stdin.write(b"second\n")
                 relay.stdin.flush()
-                assert words.readline() == b"second\n"
+                assert stream.readline() == b"second\n"
         assert relay.wait(10) == 0, "it ends with the other side"
         assert relay.stderr
         assert relay.stderr.read().decode() == recorder._CONNECTED_MARKER, "told when it was there"
 
 
-def test_the_relay_ends_with_its_ssh() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as first:
-        port = first.getsockname()[1]
+def test_waiting_relay_exits_when_its_stdin_is_closed() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as port_finder:
+        port = port_finder.getsockname()[1]
     argv = [
         sys.executable,
         "-c",
@@ -375,13 +399,15 @@ def test_the_relay_ends_with_its_ssh() -> None:
         "16",
         recorder._CONNECTED_MARKER,
     ]
-    done = subprocess.run(argv, input=b"", capture_output=True, timeout=LONG_TIMEOUT_S, check=True)
-    assert done.stdout == b""
+    result = subprocess.run(
+        argv, input=b"", capture_output=True, timeout=LONG_TIMEOUT_S, check=True
+    )
+    assert result.stdout == b""
 
 
-def test_pacemaker_moves_and_forgets_why(ask: Ask) -> None:
-    """crm_resource does one action a call; what --move leaves behind is taken away."""
-    command = switch.hand_over_command(ask(engine="pacemaker"), "control2")
+def test_pacemaker_switch_moves_waits_and_clears_the_constraint(make_pair: MakePair) -> None:
+    """crm_resource does one action per call; ``--clear`` removes the constraint of ``--move``."""
+    command = switch.hand_over_command(make_pair(engine="pacemaker"), "control2")
     calls = [part.strip() for part in command.split(";")]
     assert calls[0] == "crm_resource --resource b2ct-services --move --node control2 || exit"
     assert calls[1] == "crm_resource --wait --timeout=600"
@@ -402,20 +428,25 @@ CONSTRAINTS = """\
 
 
 @pytest.mark.parametrize(("constraints", "barred"), [(CONSTRAINTS, True), ("", False)])
-def test_a_node_that_drbd_keeps_out_is_told(ask: Ask, constraints: str, barred: bool) -> None:
-    both = [answer(active, {**PACEMAKER, "constraints": constraints}) for active in (True, False)]
-    found = pair.query_pair_status(ask(*both, engine="pacemaker"))
-    assert [node.barred for node in found.nodes] == [False, barred]
-    assert any("control2 cannot take over" in problem for problem in found.problems) is barred
-    assert failures(checks.test_pair, pair.CHECKS, found) == "\n".join(found.problems)
+def test_node_barred_by_drbd_fence_constraint_is_reported(
+    make_pair: MakePair, constraints: str, barred: bool
+) -> None:
+    outputs = [
+        answer(active, {**PACEMAKER_OUTPUTS, "constraints": constraints})
+        for active in (True, False)
+    ]
+    status = pair.query_pair_status(make_pair(*outputs, engine="pacemaker"))
+    assert [node.barred for node in status.nodes] == [False, barred]
+    assert any("control2 cannot take over" in problem for problem in status.problems) is barred
+    assert failures(checks.test_pair, pair.CHECKS, status) == "\n".join(status.problems)
 
 
-def test_a_drill_that_takes_a_node_down_needs_consent(tmp_path: Path) -> None:
+def test_power_drill_needs_consent(tmp_path: Path) -> None:
     from click.testing import CliRunner
 
     from b2ct.cli import main
 
     (tmp_path / "site.yml").write_text(SITE)
-    done: Any = CliRunner().invoke(main, ["ha", "drill", str(tmp_path), "--kind", "power"])
-    assert done.exit_code == 2
-    assert "add --consent" in done.output
+    result: Any = CliRunner().invoke(main, ["ha", "drill", str(tmp_path), "--kind", "power"])
+    assert result.exit_code == 2
+    assert "add --consent" in result.output

@@ -1,4 +1,4 @@
-"""`b2ct fence status` where the site has SBD: disks, pills and watchdogs as members tell them."""
+"""`b2ct fence status` with SBD: the disks, poison pills and watchdogs that members report."""
 
 from __future__ import annotations
 
@@ -26,38 +26,42 @@ from tests.support.clusters.sbd_answers import DISK, HEADER, member
 from tests.support.doubles.node_commands import failures, run_with_fake_programs
 from tests.support.sites.sbd import VALID_SBD_SITE
 
-#: Makes members of a site.
-Ask = Callable[..., ScriptedMembers]
+#: The type of the fixture ``make_members``.
+MakeMembers = Callable[..., ScriptedMembers]
 
 
 @pytest.fixture
-def ask(tmp_path: Path) -> Ask:
-    """Give a function that makes members of a site's text, who answer by a function."""
+def make_members(tmp_path: Path) -> MakeMembers:
+    """Return a factory for cluster members whose command results come from ``reply``."""
 
-    def made(reply: Reply, text: str = VALID_SBD_SITE) -> ScriptedMembers:
+    def build(reply: Reply, text: str = VALID_SBD_SITE) -> ScriptedMembers:
         (tmp_path / "site.yml").write_text(text)
-        found = ScriptedMembers(reply)
-        object.__setattr__(found, "site", load_site(tmp_path))
-        return found
+        members = ScriptedMembers(reply)
+        object.__setattr__(members, "site", load_site(tmp_path))
+        return members
 
-    return made
+    return build
 
 
-def test_members_that_are_well(ask: Ask) -> None:
-    members = ask(lambda _name, _line: member())
-    found = sbd.query_sbd_status(members)
-    assert [sbd.find_problems(members.site, one) for one in found] == [[], []]
-    assert found[0].as_text() == f"node1: SBD runs, reads {DISK}; i6300ESB timer, 30 s"
-    assert asdict(found[0])["disks"] == (
+def test_healthy_members_report_disks_and_watchdog_without_problems(
+    make_members: MakeMembers,
+) -> None:
+    members = make_members(lambda _name, _line: member())
+    statuses = sbd.query_sbd_status(members)
+    assert [sbd.find_problems(members.site, status) for status in statuses] == [[], []]
+    assert statuses[0].as_text() == f"node1: SBD runs, reads {DISK}; i6300ESB timer, 30 s"
+    assert asdict(statuses[0])["disks"] == (
         {"device": DISK, "watchdog": 30, "msgwait": 60,
          "slots": {"node1": "clear", "node2": "clear"}},
     )  # fmt: skip
-    soft = member(dogs="watchdog0|active|30|Software Watchdog\n")
-    assert sbd.query_sbd_status(ask(lambda _name, _line: soft))[0].software
+    with_software_watchdog = member(dogs="watchdog0|active|30|Software Watchdog\n")
+    assert sbd.query_sbd_status(make_members(lambda _name, _line: with_software_watchdog))[
+        0
+    ].software
 
 
 @pytest.mark.parametrize(
-    ("answer", "problem"),
+    ("node2_output", "problem"),
     [
         (UNREACHABLE, "node2 does not answer: no route to host"),
         (member(state="inactive", held=""),
@@ -78,85 +82,87 @@ def test_members_that_are_well(ask: Ask) -> None:
          f"node2 has no slot on {DISK}: SBD never ran there"),
     ],
 )  # fmt: skip
-def test_status_and_verify_find_the_same_trouble(
-    answer: CommandResult, problem: str, ask: Ask
+def test_status_and_verify_report_the_same_sbd_problem(
+    node2_output: CommandResult, problem: str, make_members: MakeMembers
 ) -> None:
-    members = ask(lambda name, _line: answer if name == "node2" else member())
-    well, bad = sbd.query_sbd_status(members)
-    assert sbd.find_problems(members.site, well) == []
-    assert sbd.find_problems(members.site, bad) == [problem]
+    members = make_members(lambda name, _line: node2_output if name == "node2" else member())
+    healthy, unhealthy = sbd.query_sbd_status(members)
+    assert sbd.find_problems(members.site, healthy) == []
+    assert sbd.find_problems(members.site, unhealthy) == [problem]
     job = SimpleNamespace(site=members.site)
-    assert failures(test_sbd.test_member, sbd.CHECKS, well, job) == ""
-    assert failures(test_sbd.test_member, sbd.CHECKS, bad, job) == problem
+    assert failures(test_sbd.test_member, sbd.CHECKS, healthy, job) == ""
+    assert failures(test_sbd.test_member, sbd.CHECKS, unhealthy, job) == problem
 
 
-def test_the_report_of_fencing_has_both(
-    ask: Ask,
+def test_fence_status_reports_both_fence_devices_and_sbd_problems(
+    make_members: MakeMembers,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    mon = HEALTHY_CRM_MON.replace("fence-node1-1", "fence-node1-2")
+    crm_mon_xml = HEALTHY_CRM_MON.replace("fence-node1-1", "fence-node1-2")
 
     def reply(_name: str, line: str) -> CommandResult:
         if line.startswith("crm_mon"):
-            return CommandResult(0, mon)
+            return CommandResult(0, crm_mon_xml)
         if line.startswith("crm_attribute"):
             return CommandResult(0, "true")
         return member(held="") if "@@held" in line else CommandResult(0, "")
 
-    asked = ask(reply)
-    found = fencing.query_fence_status(asked, no_progress)
-    assert [(one.agent, one.level) for one in found.devices][:2] == [
+    members = make_members(reply)
+    status = fencing.query_fence_status(members, no_progress)
+    assert [(device.agent, device.level) for device in status.devices][:2] == [
         ("fence_ipmilan", 1),
         ("fence_sbd", 2),
     ]
-    assert found.problems == tuple(
+    assert status.problems == tuple(
         f"SBD on {name} uses no watchdog; see: journalctl -u sbd" for name in ("node1", "node2")
     )
-    assert found.as_json()["good"] is False
+    assert status.as_json()["good"] is False
 
-    class Opened:
+    class MembersContext:
         def __enter__(self) -> ScriptedMembers:
-            return asked
+            return members
 
         def __exit__(self, *_: object) -> None: ...
 
-    monkeypatch.setattr(cluster, "open_members", lambda *_: Opened())
-    done = CliRunner().invoke(main, ["fence", "status", str(tmp_path / "site.yml")])
-    assert done.exit_code == 1, done.output
-    assert f"node1: SBD runs, reads {DISK}; no watchdog" in done.stdout
+    monkeypatch.setattr(cluster, "open_members", lambda *_: MembersContext())
+    result = CliRunner().invoke(main, ["fence", "status", str(tmp_path / "site.yml")])
+    assert result.exit_code == 1, result.output
+    assert f"node1: SBD runs, reads {DISK}; no watchdog" in result.stdout
 
 
-def test_a_site_without_it_is_not_asked() -> None:
+def test_site_without_sbd_has_empty_sbd_status() -> None:
     assert sbd.query_sbd_status(ScriptedMembers(lambda _name, _line: UNREACHABLE)) == ()
 
 
-def test_a_power_cycle_waits_for_the_pill(ask: Ask) -> None:
+def test_fence_test_timeout_grows_with_the_sbd_watchdog_timeout(make_members: MakeMembers) -> None:
     text = VALID_SBD_SITE.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
-    members_of_slow_disks = ask(lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text)
+    members_of_slow_disks = make_members(
+        lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text
+    )
     fencing.run_fence_test(members_of_slow_disks, "node1", no_progress)
-    told = [line for _, line in members_of_slow_disks.told if "--reboot" in line]
-    assert told == ["stonith_admin --reboot node1 --timeout 540"]
+    reboot_commands = [line for _, line in members_of_slow_disks.told if "--reboot" in line]
+    assert reboot_commands == ["stonith_admin --reboot node1 --timeout 540"]
 
 
-def test_the_question_is_answered_by_a_shell(tmp_path: Path) -> None:
-    """The command that members run, with stand-ins for SBD and its file, gives what is read."""
+def test_sbd_status_script_run_in_real_shell_yields_parsable_output(tmp_path: Path) -> None:
+    """Run the members' real status script with mocks of sbd, its configuration and sysfs."""
     programs = {
         "sbd": f"[ $3 = dump ] && printf '%s' '{HEADER.format(watchdog=30)}' ||"
         f" printf '0\\tnode1\\tclear\\t\\n'",
-        # No process has this number: the pattern stays as it is.
+        # No process has this PID, so the glob /proc/PID/fd/* stays unexpanded.
         "systemctl": "[ $1 = show ] && echo 4194305 || echo active",
         "readlink": "[ \"$1\" = '/proc/4194305/fd/*' ] && echo /dev/watchdog1",
     }
     (tmp_path / "file").write_text(f'# managed\nSBD_DEVICE="{DISK};/dev/b"\nSBD_OPTS="-n node1"\n')
-    dog = tmp_path / "class" / "watchdog1"
-    dog.mkdir(parents=True)
+    watchdog_dir = tmp_path / "class" / "watchdog1"
+    watchdog_dir.mkdir(parents=True)
     for name, content in {"state": "active", "timeout": "30", "identity": "A Timer"}.items():
-        (dog / name).write_text(f"{content}\n")
-    line = sbd._STATUS_SCRIPT.replace("/etc/default/sbd", str(tmp_path / "file"))
-    line = line.replace("/sys/class/watchdog/", f"{tmp_path}/class/")
-    found = sbd._parse_status("node1", run_with_fake_programs(line, tmp_path, programs))
-    assert found.running
-    assert (found.watchdog, found.armed, found.timeout) == ("A Timer", True, 30)
-    assert [disk.device for disk in found.disks] == [DISK, "/dev/b"]
-    assert found.disks[0] == sbd.SbdDisk(DISK, 30, 60, {"node1": "clear"})
+        (watchdog_dir / name).write_text(f"{content}\n")
+    script = sbd._STATUS_SCRIPT.replace("/etc/default/sbd", str(tmp_path / "file"))
+    script = script.replace("/sys/class/watchdog/", f"{tmp_path}/class/")
+    status = sbd._parse_status("node1", run_with_fake_programs(script, tmp_path, programs))
+    assert status.running
+    assert (status.watchdog, status.armed, status.timeout) == ("A Timer", True, 30)
+    assert [disk.device for disk in status.disks] == [DISK, "/dev/b"]
+    assert status.disks[0] == sbd.SbdDisk(DISK, 30, 60, {"node1": "clear"})

@@ -1,4 +1,4 @@
-"""Texts of devices and of other people's files reach the terminal without control characters."""
+"""Text from devices and other people's files reaches the terminal without control characters."""
 
 from __future__ import annotations
 
@@ -9,18 +9,23 @@ from b2ct.clusters.fencing import DeviceStatus
 from b2ct.discover.cells import clean_cell
 from b2ct.errors import B2ctError
 
-TEXT = "a\x1b[2J\x9bb"
+TEXT_WITH_ESCAPES = "a\x1b[2J\x9bb"
 
 
-def test_in_any_error(capsys: pytest.CaptureFixture[str]) -> None:
+def test_control_characters_are_replaced_in_error_and_hint(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     with pytest.raises(SystemExit):
-        exit_with_error(B2ctError(f"{TEXT}\n\tnext", TEXT))
+        exit_with_error(B2ctError(f"{TEXT_WITH_ESCAPES}\n\tnext", TEXT_WITH_ESCAPES))
     assert capsys.readouterr().err == "error: a?[2J?b\n\tnext\n  hint: a?[2J?b\n"
 
 
-def test_in_the_answer_of_a_fence_device() -> None:
-    assert DeviceStatus("a", "node1", "fence_ipmilan", 1, "node2", TEXT).error == "a?[2J?b"
+def test_control_characters_are_replaced_in_fence_device_error() -> None:
+    assert (
+        DeviceStatus("a", "node1", "fence_ipmilan", 1, "node2", TEXT_WITH_ESCAPES).error
+        == "a?[2J?b"
+    )
 
 
-def test_in_a_cell_of_a_list() -> None:
-    assert clean_cell(TEXT) == "a?[2J?b"
+def test_control_characters_are_replaced_in_server_list_cell() -> None:
+    assert clean_cell(TEXT_WITH_ESCAPES) == "a?[2J?b"

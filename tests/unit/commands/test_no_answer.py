@@ -1,4 +1,4 @@
-"""When no node answers, each command says just that, as docs/reference/compatibility.md has it."""
+"""When no node is reachable, each command reports only that: docs/reference/compatibility.md."""
 
 from __future__ import annotations
 
@@ -19,17 +19,20 @@ from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
-WHY = "ssh: connect to host port 22: No route to host"
-SAID = f"error: no node answers\n  control1 does not answer: {WHY}\n  hint: try: ssh 10.20.0.11\n"
+SSH_ERROR = "ssh: connect to host port 22: No route to host"
+EXPECTED_ERROR = (
+    f"error: no node answers\n  control1 does not answer: {SSH_ERROR}\n  hint: try: ssh"
+    " 10.20.0.11\n"
+)
 #: With -G, ssh only prints its settings.
-SSH = f"""#!/bin/sh
+FAKE_SSH = f"""#!/bin/sh
 for word; do host=$last; last=$word; done
 [ "$host" != -G ] || exec {shutil.which("ssh")} "$@"
 [ "$host" != "$ANSWERING" ] || exit 0
-echo "${{REFUSAL:-{WHY}}}" >&2; exit 255
+echo "${{REFUSAL:-{SSH_ERROR}}}" >&2; exit 255
 """
-#: What a command needs after SITE.
-NEEDS = {
+#: The arguments that a command needs after SITE.
+REQUIRED_ARGUMENTS = {
     "verify": "control1 --only base",
     "database restore FILE": "--consent",
     "shutdown": "--consent",
@@ -50,7 +53,7 @@ NEEDS = {
     "fence test": "--consent",
 }
 PAGE = (ROOT / "docs/reference/compatibility.md").read_text()
-TABLE = [
+DOCUMENTED_CASES = [
     (f"{name}{option}", int(code), "short" in report)
     for names, real, dry, report in re.findall(r"(?m)^\| (`.*`) \| (\d) \| ?(\d?) \|(.*)", PAGE)
     for name in re.findall(r"`(.*?)`", names)
@@ -60,20 +63,20 @@ TABLE = [
 
 
 @pytest.fixture(autouse=True)
-def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The example with all sections that commands need. A stand-in for ssh reaches no node."""
+def site_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Work in a copy of the example with all needed sections; a mock ssh reaches no node."""
     text = (EXAMPLE / "site.yml").read_text() + "backup: {repository: 'sftp:b:/c'}\n"
-    for old, more in {
+    for anchor, inserted in {
         "      rule: {type: nvme": "      raid: 1\n      count: 2\n",
         "    roles: [hypervisor]": "    building: hall\n",
         "backup: {repository": "usage: {}\nidle: {}\n",
     }.items():
-        text = text.replace(f"\n{old}", f"\n{more}{old}", 1)
+        text = text.replace(f"\n{anchor}", f"\n{inserted}{anchor}", 1)
     (tmp_path / "site.yml").write_text(text)
     shutil.copy(EXAMPLE / "vault.yml", tmp_path)
     (tmp_path / "site.key").touch()
     (tmp_path / "site.pub").write_text(f"RW{'Q' * 54}\n")
-    (tmp_path / "ssh").write_text(SSH)
+    (tmp_path / "ssh").write_text(FAKE_SSH)
     (tmp_path / "ssh").chmod(0o755)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
@@ -83,100 +86,118 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def repository(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Stand in for a repository with one backup."""
+def fake_repository(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Mock a restic repository that has one backup."""
     restic = type("Restic", (), {"repository": "sftp:b:/c"})
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: restic)
     for module in ("backup", "restore"):
         saved = [StoredBackup("a", "2026-12-01", {})]
         monkeypatch.setattr(
-            f"b2ct.maintain.backups.{module}.whole_backups", lambda *_, it=saved: it
+            f"b2ct.maintain.backups.{module}.whole_backups", lambda *_, backups=saved: backups
         )
 
 
 def command_of(line: str) -> str:
+    """Return the name of the b2ct command with which a command line starts."""
     return max(
         (name for name, _ in VISIBLE_PARAMETERS if f"{line} ".startswith(f"{name} ")), key=len
     )
 
 
-def b2ct(line: str, *more: str) -> Result:
+def run_b2ct(line: str, *options: str) -> Result:
+    """Run a command on the site in the current folder, adding its required arguments."""
     name = command_of(line)
-    needs = NEEDS.get(line.removesuffix(" --dry-run"), "")
-    words = [*name.split(), ".", *needs.split(), *line.removeprefix(name).split(), *more]
-    return CliRunner().invoke(main, words, catch_exceptions=False)
+    required = REQUIRED_ARGUMENTS.get(line.removesuffix(" --dry-run"), "")
+    argv = [*name.split(), ".", *required.split(), *line.removeprefix(name).split(), *options]
+    return CliRunner().invoke(main, argv, catch_exceptions=False)
 
 
-def test_the_table_has_each_command_that_logs_in() -> None:
-    logging_in = {name for name, one in VISIBLE_PARAMETERS if "--ask-become-pass" in one.opts}
-    assert {command_of(line) for line, *_ in TABLE} == logging_in - {
+def test_compatibility_page_lists_every_command_that_logs_in() -> None:
+    logging_in = {
+        name for name, command in VISIBLE_PARAMETERS if "--ask-become-pass" in command.opts
+    }
+    assert {command_of(line) for line, *_ in DOCUMENTED_CASES} == logging_in - {
         "startup",
         "install",
         "rehearse",
     }
-    dry = {name for name, one in VISIBLE_PARAMETERS if "--dry-run" in one.opts} & logging_in
-    listed = {command_of(line) for line, *_ in TABLE if line.endswith("--dry-run")}
-    assert listed == dry - {"startup", "install"}
+    with_dry_run = {
+        name for name, command in VISIBLE_PARAMETERS if "--dry-run" in command.opts
+    } & logging_in
+    listed = {command_of(line) for line, *_ in DOCUMENTED_CASES if line.endswith("--dry-run")}
+    assert listed == with_dry_run - {"startup", "install"}
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("repository")
-@pytest.mark.parametrize(("line", "code", "short"), TABLE, ids=[one[0] for one in TABLE])
-def test_programs_get_the_code_and_a_report(line: str, code: int, short: bool) -> None:
-    done = b2ct(line, "--json")
-    assert done.exit_code == code, done.output
-    assert done.stderr.endswith(SAID)
-    assert not re.search("note:|hint:", done.stderr.removesuffix(SAID))
-    report = json.loads(done.stdout)
-    assert WHY in done.stdout and not report.get("good")
-    assert (report.get("silent", {}).get("cache1") == WHY) == short
+@pytest.mark.usefixtures("fake_repository")
+@pytest.mark.parametrize(
+    ("line", "code", "has_short_report"),
+    DOCUMENTED_CASES,
+    ids=[case[0] for case in DOCUMENTED_CASES],
+)
+def test_json_mode_gives_documented_exit_code_and_report(
+    line: str, code: int, has_short_report: bool
+) -> None:
+    result = run_b2ct(line, "--json")
+    assert result.exit_code == code, result.output
+    assert result.stderr.endswith(EXPECTED_ERROR)
+    assert not re.search("note:|hint:", result.stderr.removesuffix(EXPECTED_ERROR))
+    report = json.loads(result.stdout)
+    assert SSH_ERROR in result.stdout and not report.get("good")
+    assert (report.get("silent", {}).get("cache1") == SSH_ERROR) == has_short_report
 
 
 @pytest.mark.parametrize("line", ["status", "deploy", "prune --dry-run", "verify", "shutdown"])
-def test_people_get_just_that(line: str) -> None:
-    assert b2ct(line).output == SAID
+def test_text_mode_prints_only_the_unreachable_error(line: str) -> None:
+    assert run_b2ct(line).output == EXPECTED_ERROR
 
 
 @pytest.mark.parametrize("line", ["user list", "vm try", "node drain"])
-def test_a_single_control_node_is_not_asked_whether_it_is_active(site: Path, line: str) -> None:
-    (site / "site.yml").write_text(BASE)
-    done = b2ct(line)
-    assert (done.exit_code, done.output) == (2, SAID)
+def test_site_with_single_control_node_prints_the_same_error(site_dir: Path, line: str) -> None:
+    (site_dir / "site.yml").write_text(BASE)
+    result = run_b2ct(line)
+    assert (result.exit_code, result.output) == (2, EXPECTED_ERROR)
 
 
-def test_one_node_that_answers_is_enough(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_site_is_not_reported_unreachable_if_one_node_answers(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("ANSWERING", "10.20.0.31")
-    done = b2ct("database list")
-    assert done.exit_code == 2
-    assert "control1 does not answer" in done.stderr and "no node" not in done.stderr
+    result = run_b2ct("database list")
+    assert result.exit_code == 2
+    assert "control1 does not answer" in result.stderr and "no node" not in result.stderr
 
 
 @pytest.mark.parametrize(
     ("line", "refusal"), [("shutdown --suspend", "add --consent"), ("backup", "no section backup")]
 )
-def test_a_refusal_that_needs_no_node_comes_alone(site: Path, line: str, refusal: str) -> None:
-    (site / "site.yml").write_text(BASE)
-    done = b2ct(line)
-    assert done.exit_code == 2
-    assert done.output.startswith("error: ") and refusal in done.output
+def test_refusal_that_needs_no_node_is_printed_before_any_login(
+    site_dir: Path, line: str, refusal: str
+) -> None:
+    (site_dir / "site.yml").write_text(BASE)
+    result = run_b2ct(line)
+    assert result.exit_code == 2
+    assert result.output.startswith("error: ") and refusal in result.output
 
 
 @pytest.mark.parametrize(
     "setting", ["REFUSAL=Host key verification failed.", "ANSIBLE_SSH_EXECUTABLE=tunnel"]
 )
-def test_ansible_may_try_where_it_has_other_means(
+def test_deploy_still_starts_ansible_if_it_might_connect_differently(
     setting: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Exit code 130 shows that the deploy reached the stages, which are mocked to interrupt."""
+
     def stages(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setenv(*setting.split("="))
     monkeypatch.setattr("b2ct.deploy.session.Session.stages", stages)
-    done = b2ct("deploy --stage base")
-    assert done.exit_code == 130 and "no node keeps the lock" in done.stderr
+    result = run_b2ct("deploy --stage base")
+    assert result.exit_code == 130 and "no node keeps the lock" in result.stderr
 
 
-def test_a_typing_error_is_not_taken_for_silence() -> None:
-    done = CliRunner().invoke(main, ["fence", "test", ".", "nosuch", "--consent"])
-    assert done.exit_code == 2
-    assert "'nosuch' is not a member" in done.stderr and "no node" not in done.stderr
+def test_unknown_node_name_is_not_reported_as_unreachable_site() -> None:
+    result = CliRunner().invoke(main, ["fence", "test", ".", "nosuch", "--consent"])
+    assert result.exit_code == 2
+    assert "'nosuch' is not a member" in result.stderr and "no node" not in result.stderr

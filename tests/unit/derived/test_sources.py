@@ -19,7 +19,7 @@ from b2ct.model.opennebula.lines import LINES
 from b2ct.render import NoHashes, render_all, render_site
 from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
-from tests.opennebula.build import PUBLISHED
+from tests.opennebula.build import UPSTREAM_FOLDERS
 from tests.opennebula.content import CONFIGURATIONS, packages
 from tests.support.sites.cloud_sites import check_site, write_site
 from tests.support.sites.package_sources import installer_texts, site_text_with, write_and_load
@@ -49,18 +49,18 @@ def vendors_folder(release: Release) -> str:
     return f"Debian/{major}" if release.suite else f"AlmaLinux/{major}/x86_64"
 
 
-@pytest.mark.parametrize("version", PUBLISHED)
+@pytest.mark.parametrize("version", UPSTREAM_FOLDERS)
 @pytest.mark.parametrize("release", CURRENT, ids=lambda release: release.id.value)
 def test_roles_and_precheck_use_what_the_vendor_publishes(
     release: Release, version: str, tmp_path: Path
 ) -> None:
     content = site_text_with(release.id, f"version: '{version}'")
-    if vendors_folder(release) not in PUBLISHED[version]:
+    if vendors_folder(release) not in UPSTREAM_FOLDERS[version]:
         (tmp_path / "site.yml").write_text(content)
         (problem,), _ = check_site(tmp_path / "site.yml")
         assert f"OpenNebula {version} has no public packages for {release.title}," in problem
         better = re.search(r'write version: "(.*?)"', problem)[1]
-        assert vendors_folder(release) in PUBLISHED[better]
+        assert vendors_folder(release) in UPSTREAM_FOLDERS[better]
         return
     assert about(notes_of(tmp_path, content)) == []
     site = load_site(tmp_path)

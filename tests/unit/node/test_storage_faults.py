@@ -9,7 +9,7 @@ import pytest
 from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
 from b2ct.node.vms import Vm
-from tests.storage.lvm_double import EXTENT
+from tests.storage.lvm_double import EXTENT_BYTES
 from tests.support.node.storage_site import StorageSite
 from tests.support.opennebula.fixtures import cloud
 
@@ -18,7 +18,7 @@ __all__ = ["cloud"]  # for pytest
 pytestmark = pytest.mark.integration
 
 VOLUME = "vg-one-0/lv-one-0-0"
-SPARSE = b"data".ljust(EXTENT, b"\0")
+SPARSE = b"data".ljust(EXTENT_BYTES, b"\0")
 PROLOG_MIGRATE_UNKNOWN = 60
 EPILOG = 11
 
@@ -84,7 +84,7 @@ def test_a_new_volume_equals_its_image_also_after_a_retry(site, image, kind):
     subprocess.run(["qemu-img", "create", "-q", "-f", kind, image, "1M"], check=True)
     for _ in range(2):
         assert_success(clone(site, image))
-        assert site.volumes() == {VOLUME: image.read_bytes().ljust(EXTENT, b"\0")}
+        assert site.volumes() == {VOLUME: image.read_bytes().ljust(EXTENT_BYTES, b"\0")}
 
 
 def test_a_volatile_disk_that_cannot_be_zeroed_is_removed(site):
@@ -117,7 +117,7 @@ def test_a_volume_grows_only_by_zeroed_space(site):
     (site.hosts / "blkdiscard.fails").unlink()
     for _ in range(2):
         assert_success(disk_step(site, "fs_lvm_ssh/resize", 2))
-        assert site.volumes() == {VOLUME: SPARSE + bytes(EXTENT)}
+        assert site.volumes() == {VOLUME: SPARSE + bytes(EXTENT_BYTES)}
 
 
 def test_a_volume_moves_to_another_group_with_its_zeros(site):
@@ -210,7 +210,7 @@ def test_a_retried_live_migration_does_not_clear_the_target(site, running):
 @pytest.mark.parametrize("driver", ["local", "ssh", "fs_lvm", "fs_lvm_ssh"])
 def test_a_persistent_disk_replaces_its_image_only_if_there_is_room(site, image, driver):
     with vm_with_file(site, driver).open("a") as disk:
-        disk.truncate(EXTENT)
+        disk.truncate(EXTENT_BYTES)
     site.add_volume(SPARSE)
     site.replace("df", "df")
     assert_refusal(disk_step(site, f"{driver}/mvds", image), "not enough free space")
@@ -219,7 +219,7 @@ def test_a_persistent_disk_replaces_its_image_only_if_there_is_room(site, image,
     for _ in range(2):
         assert_success(disk_step(site, f"{driver}/mvds", image))
         assert image.read_bytes() == SPARSE
-    assert image.stat().st_blocks * 512 < EXTENT / 4
+    assert image.stat().st_blocks * 512 < EXTENT_BYTES / 4
     assert list(image.parent.iterdir()) == [image]
 
 

@@ -19,12 +19,12 @@ from tests.opennebula import first_site, reader, small_guest
 from tests.opennebula.all_features import features, settings
 from tests.opennebula.all_features.features import as_anna, list_pool, vm_ids, vm_named
 from tests.opennebula.cloud_user import EC2_SECRET, Guest, ec2
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, edit_site, on, oneadmin, run
-from tests.opennebula.reader import enter
-from tests.opennebula.steps import in_order, named
+from tests.opennebula.first_site import FOLDER, FRONTEND_IP, SITE, edit_site, oneadmin, run, run_on
+from tests.opennebula.reader import run_commands
+from tests.opennebula.steps import in_order, named_step
 from tests.support.waiting import until
 
-NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
+NODES = {"control1": FRONTEND_IP, "node1": "10.89.0.21", "node2": "10.89.0.22"}
 WITHOUT_FEATURES = FOLDER / "without-features.yml"
 #: For each subject of `b2ct rotate`, a node and its files that must change.
 KEY_FILES = {
@@ -46,7 +46,7 @@ TRACES = (
 
 def checks_after(event: str) -> Iterator[Callable[[], None]]:
     """Return all feature checks as steps whose names start with ``after_<event>_``."""
-    return (named(f"after_{event}_{check.__name__}", check) for check in features.CHECKS)
+    return (named_step(f"after_{event}_{check.__name__}", check) for check in features.CHECKS)
 
 
 def running_vm_of(user: str) -> Guest:
@@ -77,14 +77,14 @@ def publish_appliance(name: str) -> None:
 
 def cancel_jobs(partition: str) -> None:
     """Cancel the jobs of a Slurm partition, and power down its first worker."""
-    on("control1", f"scancel --partition {partition}")
-    on("control1", f"scontrol update nodename={partition}-1 state=power_down_force reason=test")
+    run_on("control1", f"scancel --partition {partition}")
+    run_on("control1", f"scontrol update nodename={partition}-1 state=power_down_force reason=test")
 
 
 def feature_traces() -> list[str]:
     """Return the lines of each node's list-traces output that mention an optional feature."""
     script = (settings.FILES / "list-traces").read_text()
-    lines = [f"{node}: {line}" for node in NODES for line in on(node, script).splitlines()]
+    lines = [f"{node}: {line}" for node in NODES for line in run_on(node, script).splitlines()]
     return [line for line in lines if re.search("|".join(TRACES), line)]
 
 
@@ -97,7 +97,7 @@ def write_site() -> None:
     """Create the site without optional features, and its secrets, images and signing key."""
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
-    first_site.new("none", hypervisors=2)
+    first_site.create_site("none", hypervisors=2)
     # The small guest image cannot run the measurements of the test VM.
     edit_site(lambda site: site["opennebula"].pop("test_template"))
     edit_site(lambda site: settings.extend(site, "cloud.yml"))
@@ -109,7 +109,7 @@ def write_site() -> None:
     run("qemu-img", "create", "-f", "qcow2", "blank.qcow2", "16M")
     run("podman", "cp", "blank.qcow2", "organisation:/srv/iam/")
     run("minisign", "-G", "-W", "-s", "torino.key", "-p", "torino.pub")
-    reader.use_ssh()
+    reader.configure_ssh()
     for address in NODES.values():
         reader.accept_host_key(address)
 
@@ -117,21 +117,21 @@ def write_site() -> None:
 def add_features() -> None:
     """Add all optional features to site.yml, and validate it."""
     values = {
-        "organisation_certificate": on("organisation", "cat /root/iam.pem"),
-        "users_ca": on("organisation", "cat /srv/institute/ca.pem"),
+        "organisation_certificate": run_on("organisation", "cat /root/iam.pem"),
+        "users_ca": run_on("organisation", "cat /srv/institute/ca.pem"),
         "minisign_key": (FOLDER / "torino.pub").read_text().split()[-1],
         "backups": str(FOLDER / "backups"),
     }
     edit_site(lambda site: settings.extend(site, "features.yml", **values))
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/batch.yml").write_text("batch_serve_homes: false\n")
-    with mock.patch.dict(os.environ, first_site.SETTINGS):
+    with mock.patch.dict(os.environ, first_site.ENVIRONMENT):
         add_rocci()
-    enter("b2ct check torino")
+    run_commands("b2ct check torino")
 
 
 def deploy() -> None:
-    enter("b2ct deploy torino")
+    run_commands("b2ct deploy torino")
     # Clients receive the CA certificate only now, so the same CA must survive the restore.
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
     trust((FOLDER / "ca.pem").read_text())
@@ -140,8 +140,8 @@ def deploy() -> None:
 def start_vms_on_node1() -> None:
     """Start two VMs as anna: se01, which passes the quarantine scan, and one via EC2."""
     oneadmin("onehost disable node2")
-    guest = Guest.of("anna", "se01")
-    on("control1", f"touch /run/scanned-{guest.id}")
+    guest = Guest.find_or_start("anna", "se01")
+    run_on("control1", f"touch /run/scanned-{guest.id}")
     client = ec2("anna")
     images = {image["Name"]: image["ImageId"] for image in client.describe_images()["Images"]}
     tags = {"ResourceType": "instance", "Tags": [{"Key": "Name", "Value": "suspect"}]}
@@ -155,26 +155,28 @@ def start_vms_on_node1() -> None:
 def submit_jobs() -> None:
     """Submit one grid job, and one Slurm job to the cloud bursting partition."""
     assert Submitter().submit("true")
-    on("control1", "runuser -l phys -c 'sbatch --partition rented --wrap true'")
+    run_on("control1", "runuser -l phys -c 'sbatch --partition rented --wrap true'")
 
 
 def write_to_home() -> None:
     """Write a file to a batch user's home directory; later steps check that it survives."""
-    on("control1", "runuser -l phys -c 'echo draft >thesis; chmod 755 . thesis'")
+    run_on("control1", "runuser -l phys -c 'echo draft >thesis; chmod 755 . thesis'")
 
 
 def endorse_appliance() -> None:
     appliance_id = list_pool("marketapp").findtext("*[NAME='analysis']/ID")
-    enter(f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed")
+    run_commands(
+        f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed"
+    )
     run("podman", "cp", "images", "organisation:/srv/iam/")
 
 
 def mark_guest() -> None:
     """Wait until se01 leaves quarantine, then create a marker file that a reboot would remove."""
     guest = vm_named("se01")
-    until("it is released", guest.is_free, pause_s=10)
-    on("control1", f"rm -f /run/scanned-{guest.id}")
-    guest.answers()
+    until("it is released", guest.is_released, pause_s=10)
+    run_on("control1", f"rm -f /run/scanned-{guest.id}")
+    guest.wait_for_ssh()
     assert guest.ssh("touch /run/first-boot; ip route add default via 10.213.0.1").returncode == 0
 
 
@@ -182,11 +184,11 @@ def workers_get_the_current_keys() -> None:
     """Check that the workers' user data has the current munge key and WireGuard public key."""
     user_data = {}
     for user in ("jobs", "tenant"):
-        encoded = running_vm_of(user).shown("TEMPLATE/CONTEXT/USERDATA")
+        encoded = running_vm_of(user).xml_value("TEMPLATE/CONTEXT/USERDATA")
         user_data[user] = base64.b64decode(encoded).decode()
-        assert on("control1", "base64 -w0 /etc/munge/munge.key") in user_data[user]
-    assert on("control1", "wg show b2ct-workers public-key").strip() in user_data["tenant"]
-    jobs = on("control1", "squeue --noheader --format=%u:%a").split()
+        assert run_on("control1", "base64 -w0 /etc/munge/munge.key") in user_data[user]
+    assert run_on("control1", "wg show b2ct-workers public-key").strip() in user_data["tenant"]
+    jobs = run_on("control1", "squeue --noheader --format=%u:%a").split()
     assert sorted(jobs) == ["grid-belle:belle", "phys:theory"]
 
 
@@ -204,13 +206,13 @@ def end_remote_worker() -> None:
 
 def verify_blames_the_vpn_partner() -> None:
     """Check that verify attributes the VPN failure to the partner site, which is not up yet."""
-    enter("b2ct verify torino control1 --only vpn --json report.json", exit_code=1)
+    run_commands("b2ct verify torino control1 --only vpn --json report.json", exit_code=1)
     (host,) = json.loads((FOLDER / "report.json").read_text())["hosts"]
     assert {check["cause"] for check in host["checks"]} == {None, "outside"}
 
 
 def update_while_the_partner_is_down() -> None:
-    output = reader.enter_and_follow("b2ct update torino node1 control1", 1, "start")
+    output = reader.run_watching_containers("b2ct update torino node1 control1", 1, "start")
     assert "the tunnel to padova is down" in output
 
 
@@ -218,25 +220,25 @@ def update_has_kept_vms_and_jobs() -> None:
     """Check that the update upgraded packages, moved se01 to node2, and kept VMs and jobs."""
     running = list_pool("vm").findall("VM[LCM_STATE='3']")
     assert sorted(vm.findtext("UNAME") for vm in running) == ["anna", "anna", "jobs"]
-    assert vm_named("se01").shown("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
+    assert vm_named("se01").xml_value("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
     for node in ("node1", "control1"):
-        assert on(node, "dpkg-query --show hello").split() != ["hello", "0"]
-    assert "grid-belle" in on("control1", "squeue --noheader --format=%u")
+        assert run_on(node, "dpkg-query --show hello").split() != ["hello", "0"]
+    assert "grid-belle" in run_on("control1", "squeue --noheader --format=%u")
 
 
 def start_partner() -> None:
     """Start the partner site's end of the site-to-site VPN."""
     run("podman", "cp", settings.FILES / "start-partner", "organisation:/usr/local/sbin/")
-    on("organisation", f"start-partner {settings.SITE_PUBLIC_KEY}", settings.PARTNER_KEY)
+    run_on("organisation", f"start-partner {settings.SITE_PUBLIC_KEY}", settings.PARTNER_KEY)
 
 
 def ban_a_publisher() -> None:
     """Make alan the owner of an appliance, and then ban him."""
-    on("control1", "echo alan:word-of-alan >/tmp/alan; ONE_AUTH=/tmp/alan oneuser show")
+    run_on("control1", "echo alan:word-of-alan >/tmp/alan; ONE_AUTH=/tmp/alan oneuser show")
     as_anna("onemarketapp create --name miner --image analysis --marketplace community")
     await_ready("marketapp", "miner")
     oneadmin("onemarketapp chown miner alan")
-    enter("b2ct user ban torino alan")
+    run_commands("b2ct user ban torino alan")
 
 
 def back_up() -> None:
@@ -244,45 +246,45 @@ def back_up() -> None:
     running_vm_of("jobs")
     features.SAVED_USAGE.write_text(json.dumps(features.usage_report()))
     features.SAVED_APEL.write_text(json.dumps(features.apel_record()))
-    enter("b2ct backup torino --init")
+    run_commands("b2ct backup torino --init")
 
 
 def refuse_harmful_commands() -> None:
     """Check that b2ct refuses to restore over live data, or to rotate keys of running workers."""
-    assert "control1 still has" in enter("b2ct restore torino", exit_code=2)
-    assert "workers run" in enter("b2ct rotate torino batch", exit_code=2)
+    assert "control1 still has" in run_commands("b2ct restore torino", exit_code=2)
+    assert "workers run" in run_commands("b2ct rotate torino batch", exit_code=2)
 
 
 def lose_front_end() -> None:
-    reader.lose_the_control_node("all_features")
+    reader.recreate_control_node("all_features")
 
 
 def restore() -> None:
-    enter("b2ct restore torino")
+    run_commands("b2ct restore torino")
 
 
 def worker_of_the_lost_queue_is_removed() -> None:
     await_no_vm_of("jobs")
-    assert on("control1", "squeue --noheader; ls -A /srv/batch/.grid") == ""
+    assert run_on("control1", "squeue --noheader; ls -A /srv/batch/.grid") == ""
 
 
 def rotate(subject: str) -> None:
     """Run `b2ct rotate` for a subject, and check that all its key files have changed."""
     node, files = KEY_FILES[subject]
-    before = set(on(node, f"sha256sum {files}").splitlines())
-    enter(f"b2ct rotate torino {subject}")
-    assert before.isdisjoint(on(node, f"sha256sum {files}").splitlines())
+    before = set(run_on(node, f"sha256sum {files}").splitlines())
+    run_commands(f"b2ct rotate torino {subject}")
+    assert before.isdisjoint(run_on(node, f"sha256sum {files}").splitlines())
 
 
 def verify() -> None:
-    enter("b2ct verify torino")
+    run_commands("b2ct verify torino")
 
 
 def quarantine_releases_scanned_vm() -> None:
     """Let the quarantined EC2 instance pass its scan, and wait until its NIC is released."""
     suspect = features.ec2_instance()
     # Restart the service to reset its back-off after the failed scans.
-    on("control1", f"touch /run/scanned-{suspect.id}; systemctl restart b2ct-jail")
+    run_on("control1", f"touch /run/scanned-{suspect.id}; systemctl restart b2ct-jail")
     until("it is released", lambda: f"one-{suspect.id}-0" in features.released_nic_set(), pause_s=5)
 
 
@@ -296,22 +298,22 @@ def stop_queue_and_cluster() -> None:
     cancel_jobs("jobs")
     await_no_vm_of("jobs")
     for member in ("node1", "node2"):
-        on(member, "systemctl stop pacemaker corosync")
+        run_on(member, "systemctl stop pacemaker corosync")
 
 
 def remove_features() -> None:
     """Deploy site.yml without the features, and check that no leftover still grants access."""
     shutil.copy(WITHOUT_FEATURES, SITE / "site.yml")
     (SITE / "group_vars/batch.yml").unlink(missing_ok=True)
-    enter("b2ct deploy torino")
+    run_commands("b2ct deploy torino")
     assert [leftover["id"] for leftover in leftovers() if leftover["access"]] == []
 
 
 def prune_keeps_data() -> None:
     await_no_vm_of("tenant")
-    enter("b2ct prune torino --consent")
-    assert on("control1", "cat /srv/batch/phys/thesis") == "draft\n"
-    assert on("control1", "ls /var/lib/one/marketplace")
+    run_commands("b2ct prune torino --consent")
+    assert run_on("control1", "cat /srv/batch/phys/thesis") == "draft\n"
+    assert run_on("control1", "ls /var/lib/one/marketplace")
 
 
 def prune_named_data() -> None:
@@ -319,14 +321,14 @@ def prune_named_data() -> None:
     kept = "control1:folders:usage"  # the last copy of the accounting
     names = {leftover["id"] for leftover in leftovers() if leftover["data"]} - {kept}
     options = " ".join(f"--delete-data '{name}'" for name in sorted(names))
-    enter(f"b2ct prune torino --consent {options}")
+    run_commands(f"b2ct prune torino --consent {options}")
     assert [leftover["id"] for leftover in leftovers()] == [kept]
 
 
 def features_are_gone() -> None:
     """Check that no trace, data file or OpenNebula object of a feature remains."""
     assert not feature_traces(), "\n".join(feature_traces())
-    assert on("control1", "find /srv/batch /var/lib/one/marketplace -type f") == ""
+    assert run_on("control1", "find /srv/batch /var/lib/one/marketplace -type f") == ""
     kinds = ("market", "marketapp", "user", "template", "vnet", "datastore", "backupjob")
     names = {name.text for kind in kinds for name in list_pool(kind).findall("*/NAME")}
     removed = {"community", "analysis", "emmy", "jobs", "tenant", "batch", "backups", "nightly"}
@@ -336,8 +338,8 @@ def features_are_gone() -> None:
 def plain_cloud_works() -> None:
     """Check that se01 was never rebooted, and that a new VM starts and can reach it."""
     assert vm_named("se01").ssh("test -e /run/first-boot").returncode == 0
-    guest = Guest.of("anna", "afterwards")
-    guest.answers()
+    guest = Guest.find_or_start("anna", "afterwards")
+    guest.wait_for_ssh()
     assert guest.reaches(vm_named("se01").address, 22)
 
 
@@ -348,7 +350,7 @@ test_step = in_order(
     start_vms_on_node1,
     submit_jobs,
     write_to_home,
-    named("publish", publish_appliance, "analysis"),
+    named_step("publish", publish_appliance, "analysis"),
     endorse_appliance,
     features.ldap_and_x509_users_log_in,
     mark_guest,
@@ -370,18 +372,18 @@ test_step = in_order(
     restore,
     *checks_after("restore"),
     worker_of_the_lost_queue_is_removed,
-    *(named(f"rotate_{subject}", rotate, subject) for subject in KEY_FILES),
-    named("after_rotate_submit_jobs", submit_jobs),
-    named("after_rotate_publish", publish_appliance, "second"),
+    *(named_step(f"rotate_{subject}", rotate, subject) for subject in KEY_FILES),
+    named_step("after_rotate_submit_jobs", submit_jobs),
+    named_step("after_rotate_publish", publish_appliance, "second"),
     *checks_after("rotate"),
-    named("after_rotate_workers_get_the_current_keys", workers_get_the_current_keys),
+    named_step("after_rotate_workers_get_the_current_keys", workers_get_the_current_keys),
     quarantine_releases_scanned_vm,
-    named("after_rotate_verify", verify),
+    named_step("after_rotate_verify", verify),
     stop_queue_and_cluster,
     remove_features,
     prune_keeps_data,
     prune_named_data,
     features_are_gone,
     plain_cloud_works,
-    named("after_prune_verify", verify),
+    named_step("after_prune_verify", verify),
 )

@@ -16,8 +16,17 @@ from xml.etree import ElementTree
 import yaml
 
 from tests.opennebula import first_site, small_guest
-from tests.opennebula.first_site import FOLDER, FRONT, attempt, block, edit_site, on, oneadmin, run
-from tests.opennebula.reader import accept_host_key, enter, use_ssh
+from tests.opennebula.first_site import (
+    FOLDER,
+    FRONTEND_IP,
+    code_block,
+    edit_site,
+    oneadmin,
+    run,
+    run_on,
+    run_unchecked,
+)
+from tests.opennebula.reader import accept_host_key, configure_ssh, run_commands
 from tests.opennebula.steps import in_order
 from tests.support.pages import section
 from tests.support.waiting import until
@@ -25,7 +34,7 @@ from tests.support.waiting import until
 MARKETPLACE_DOCS = section("optional/share-images-and-volumes.md", "Let users publish appliances")
 VOLUME_DOCS = section("optional/share-images-and-volumes.md", "Keep data on a persistent volume")
 PUBLISH_COMMANDS, ENDORSE_COMMAND, BOOT_COMMANDS, TRY_COMMANDS = (
-    block(MARKETPLACE_DOCS, "sh", index) for index in range(4)
+    code_block(MARKETPLACE_DOCS, "sh", index) for index in range(4)
 )
 MARKETPLACE_DIR = "/var/lib/one/marketplace"
 GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
@@ -43,8 +52,8 @@ DISABLED = "4"
 def as_user(name: str, command: str) -> str:
     """Run a command as an OpenNebula user, through nginx and the XML-RPC filter."""
     login = f"echo {name}:password-of-{name} >/tmp/{name}"
-    variables = f"export ONE_AUTH=/tmp/{name} ONE_XMLRPC=https://{FRONT}/RPC2"
-    return on("control1", f"exec 2>&1 </dev/null; {login}; {variables}; {command}")
+    variables = f"export ONE_AUTH=/tmp/{name} ONE_XMLRPC=https://{FRONTEND_IP}/RPC2"
+    return run_on("control1", f"exec 2>&1 </dev/null; {login}; {variables}; {command}")
 
 
 def object_field(kind: str, name: str, path: str) -> str:
@@ -61,7 +70,7 @@ def wait_for_state(kind: str, name: str, state: str, path: str = "STATE") -> Non
 def run_in_guest(vm: str, command: str) -> subprocess.CompletedProcess[str]:
     options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "ConnectTimeout=60")
     login = f"root@{object_field('vm', vm, 'TEMPLATE/NIC/IP')}"
-    return attempt("ssh", *(f"-o{option}" for option in options), login, command)
+    return run_unchecked("ssh", *(f"-o{option}" for option in options), login, command)
 
 
 def retry_in_guest(vm: str, command: str) -> None:
@@ -92,10 +101,10 @@ def endorse_command() -> str:
 def configure_site(site: dict) -> None:
     """Add the documented marketplace and volume settings, two users and backups to the site."""
     cloud = site["opennebula"]
-    site["marketplace"] = yaml.safe_load(block(MARKETPLACE_DOCS, "yaml"))["marketplace"] | {
+    site["marketplace"] = yaml.safe_load(code_block(MARKETPLACE_DOCS, "yaml"))["marketplace"] | {
         "size": "100MiB"
     }
-    cloud |= yaml.safe_load(block(VOLUME_DOCS, "yaml"))["opennebula"]
+    cloud |= yaml.safe_load(code_block(VOLUME_DOCS, "yaml"))["opennebula"]
     for name, groups in GROUPS.items():
         attributes = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
         cloud["users"][name] = {"groups": groups, "attributes": attributes}
@@ -112,7 +121,7 @@ def configure_site(site: dict) -> None:
 def write_site() -> None:
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
-    first_site.new("10.89.0.200-10.89.0.249")
+    first_site.create_site("10.89.0.200-10.89.0.249")
     edit_site(configure_site)
     passwords = {name: f"password-of-{name}" for name in GROUPS}
     vault = {"vault_backup_password": f"{secrets.token_hex(8)}x"}
@@ -121,13 +130,13 @@ def write_site() -> None:
     os.environ["B2CT_TEST_OPENNEBULA_IMAGE"] = str(FOLDER / "guest.qcow2")
     first_site.add_image()
     run("minisign", "-G", "-W", "-s", "torino.key", "-p", "torino.pub")
-    use_ssh()
-    for address in (FRONT, "10.89.0.21"):
+    configure_ssh()
+    for address in (FRONTEND_IP, "10.89.0.21"):
         accept_host_key(address)
 
 
 def deploy() -> None:
-    enter("b2ct deploy torino")
+    run_commands("b2ct deploy torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
 
 
@@ -142,7 +151,7 @@ def prepare_disk() -> None:
 
 def write_to_volume() -> None:
     """Create and attach a persistent volume, write to it, and detach it, as documented."""
-    create, attach = block(VOLUME_DOCS, "sh").splitlines()
+    create, attach = code_block(VOLUME_DOCS, "sh").splitlines()
     as_user("anna", create)
     wait_for_state("image", "results", READY)
     as_user("anna", attach)
@@ -150,7 +159,7 @@ def write_to_volume() -> None:
         "builder", f"test -b /dev/vdb && echo {VOLUME_CONTENT} | dd of=/dev/vdb conv=fsync"
     )
     wait_for_state("vm", "builder", "3", "LCM_STATE")
-    as_user("anna", block(VOLUME_DOCS, "sh", 1).splitlines()[0])
+    as_user("anna", code_block(VOLUME_DOCS, "sh", 1).splitlines()[0])
     wait_for_state("image", "results", READY)
 
 
@@ -169,7 +178,7 @@ def publish() -> None:
 def download_without_login() -> None:
     """Check that anyone can download the appliance, but cannot list the marketplace folder."""
     assert_is_served()
-    assert download(f"https://{FRONT}/marketplace/") == "403"
+    assert download(f"https://{FRONTEND_IP}/marketplace/") == "403"
 
 
 def refuse_other_groups_and_images() -> None:
@@ -189,48 +198,52 @@ def try_as_another_user() -> None:
 
 def refuse_when_full() -> None:
     """Check that publishing fails and leaves no file when the marketplace lacks free space."""
-    before = on("control1", f"ls {MARKETPLACE_DIR}")
+    before = run_on("control1", f"ls {MARKETPLACE_DIR}")
     as_user("anna", "onemarketapp create --name large --image results --marketplace community")
     wait_for_state("marketapp", "large", ERROR)
     assert "the marketplace has only" in object_field("marketapp", "large", "TEMPLATE/ERROR")
-    assert on("control1", f"ls {MARKETPLACE_DIR}") == before
+    assert run_on("control1", f"ls {MARKETPLACE_DIR}") == before
     as_user("anna", "onemarketapp delete large")
 
 
 def crash_while_publishing() -> None:
     """Kill oned during an upload; deleting the appliance must remove the partial copy."""
-    before = on("control1", f"ls -A {MARKETPLACE_DIR}")
+    before = run_on("control1", f"ls -A {MARKETPLACE_DIR}")
     # The lock blocks the driver, so the test itself creates the partial copy.
-    on("control1", f"systemd-run --unit=hold-lock flock {MARKETPLACE_DIR}/.lock sleep infinity")
+    run_on("control1", f"systemd-run --unit=hold-lock flock {MARKETPLACE_DIR}/.lock sleep infinity")
     oneadmin(f"mkdir {MARKETPLACE_DIR}/.incoming && touch {MARKETPLACE_DIR}/.incoming/partial")
     as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
-    on("control1", "systemctl kill --signal=KILL opennebula")
-    on("control1", "systemctl stop hold-lock; systemctl restart opennebula")
+    run_on("control1", "systemctl kill --signal=KILL opennebula")
+    run_on("control1", "systemctl stop hold-lock; systemctl restart opennebula")
     until("oned answers", lambda: "spare" in as_user("anna", "onemarketapp list || :"), pause_s=3)
     assert object_field("marketapp", "spare", "STATE") == LOCKED
     as_user("anna", "onemarketapp delete spare")
     until(
-        "the copy is gone", lambda: on("control1", f"ls -A {MARKETPLACE_DIR}") == before, pause_s=3
+        "the copy is gone",
+        lambda: run_on("control1", f"ls -A {MARKETPLACE_DIR}") == before,
+        pause_s=3,
     )
     wait_for_state("image", "my-analysis", READY)
 
 
 def delete_appliance() -> None:
-    before = on("control1", f"ls {MARKETPLACE_DIR}")
+    before = run_on("control1", f"ls {MARKETPLACE_DIR}")
     as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
     wait_for_state("marketapp", "spare", READY)
     as_user("anna", "onemarketapp delete spare")
-    until("its file is gone", lambda: on("control1", f"ls {MARKETPLACE_DIR}") == before, pause_s=3)
+    until(
+        "its file is gone", lambda: run_on("control1", f"ls {MARKETPLACE_DIR}") == before, pause_s=3
+    )
 
 
 def endorse() -> None:
     """Endorse the appliance, and check the signature and the checksum of the stored image."""
-    enter(endorse_command())
-    assert "anna, endorsed by torino" in enter("b2ct image list images")
+    run_commands(endorse_command())
+    assert "anna, endorsed by torino" in run_commands("b2ct image list images")
     checksum_file = max((FOLDER / "images").glob("SHA256SUMS-*"))
     (signature,) = (FOLDER / "images").glob("*.minisig")
     run("minisign", "-V", "-p", "torino.pub", "-m", checksum_file, "-x", signature)
-    stored_checksum = on("control1", f"sha256sum {object_field('image', 'analysis', 'SOURCE')}")
+    stored_checksum = run_on("control1", f"sha256sum {object_field('image', 'analysis', 'SOURCE')}")
     assert stored_checksum.split()[0] in checksum_file.read_text()
 
 
@@ -246,7 +259,7 @@ def boot_as_another_user() -> None:
 
 def read_volume_in_another_vm() -> None:
     oneadmin("oneimage chown results bob users")
-    as_user("bob", block(VOLUME_DOCS, "sh", 1).splitlines()[1])
+    as_user("bob", code_block(VOLUME_DOCS, "sh", 1).splitlines()[1])
     retry_in_guest("trial", "test -b /dev/vdb")
     assert run_in_guest("trial", f"head -c {len(VOLUME_CONTENT)} /dev/vdb").stdout == VOLUME_CONTENT
 
@@ -254,20 +267,20 @@ def read_volume_in_another_vm() -> None:
 def ban_publisher() -> None:
     """Ban anna, and check that her appliance can no longer be downloaded, booted or endorsed."""
     as_user("anna", "onemarketapp lock analysis")
-    assert "b2ct image revoke" in enter("b2ct user ban torino anna")
+    assert "b2ct image revoke" in run_commands("b2ct user ban torino anna")
     wait_for_state("marketapp", "analysis", DISABLED)
     assert download(object_field("marketapp", "analysis", "SOURCE")) == "404"
     assert "Not authorized" in as_user("bob", f"! {BOOT_COMMANDS}")
-    assert "is banned" in enter(f"! {endorse_command()}")
+    assert "is banned" in run_commands(f"! {endorse_command()}")
     as_user("bob", "onevm terminate --hard trial")
 
 
 def lift_ban() -> None:
     """Unban anna, and check that her appliance can be downloaded and endorsed again."""
-    enter("b2ct user unban torino anna")
+    run_commands("b2ct user unban torino anna")
     as_user("anna", "onemarketapp enable analysis")
     assert_is_served()
-    enter(endorse_command())
+    run_commands(endorse_command())
     assert object_field("image", "analysis", "PERMISSIONS/OTHER_U") == "1"
     assert len(list((FOLDER / "images").glob("*.qcow2"))) == 1
 
@@ -279,10 +292,10 @@ def downloads_follow_oned_unit() -> None:
     start must restore the ACL.
     """
     url = object_field("marketapp", "analysis", "SOURCE")
-    on("control1", "systemctl stop opennebula")
+    run_on("control1", "systemctl stop opennebula")
     assert download(url) == "404"
-    on("control1", "setfacl --remove-all /var/lib/one; chmod 750 /var/lib/one")
-    on("control1", "systemctl start opennebula")
+    run_on("control1", "setfacl --remove-all /var/lib/one; chmod 750 /var/lib/one")
+    run_on("control1", "systemctl start opennebula")
     until("it is served again", lambda: download(url) == "200", pause_s=3)
 
 
@@ -292,41 +305,43 @@ def back_up() -> None:
 
 def verify_reports_lost_files() -> None:
     """Delete the marketplace files, and check that `b2ct verify` reports the loss."""
-    on("control1", f"rm -r {MARKETPLACE_DIR}")
+    run_on("control1", f"rm -r {MARKETPLACE_DIR}")
     state = "cat /run/b2ct-marketplace/state.json"
-    until("the loss is noticed", lambda: "has no file" in on("control1", state), pause_s=3)
-    assert "has no file" in enter("! b2ct verify torino control1 --only marketplace")
+    until("the loss is noticed", lambda: "has no file" in run_on("control1", state), pause_s=3)
+    assert "has no file" in run_commands("! b2ct verify torino control1 --only marketplace")
 
 
 def restore() -> None:
-    enter("b2ct restore torino --only marketplace")
+    run_commands("b2ct restore torino --only marketplace")
     assert_is_served()
 
 
 def verify() -> None:
-    enter("b2ct verify torino")
+    run_commands("b2ct verify torino")
 
 
 def revoke() -> None:
     """Revoke the endorsed image, and check that `b2ct verify` reports the copy still in use."""
     (image,) = json.loads(run("b2ct", "image", "list", "images", "--json"))
-    enter(f"b2ct image revoke {image['name']} images --key torino.key --reason outdated")
-    assert "was revoked" in enter("! b2ct verify torino control1 --only revoked_images")
+    run_commands(f"b2ct image revoke {image['name']} images --key torino.key --reason outdated")
+    assert "was revoked" in run_commands("! b2ct verify torino control1 --only revoked_images")
     oneadmin("oneimage delete analysis")
 
 
 def remove_marketplace_setting() -> None:
     """Deploy without the marketplace setting; downloads and publishing must stop."""
     edit_site(lambda site: site.pop("marketplace", None))
-    enter("b2ct deploy torino")
+    run_commands("b2ct deploy torino")
     assert download(object_field("marketapp", "analysis", "SOURCE")) == "404"
     assert "Not authorized" in as_user("anna", f"! {PUBLISH_COMMANDS.splitlines()[-1]}")
 
 
 def prune() -> None:
-    enter("b2ct prune torino --consent --delete-data control1:data:marketplace")
-    assert on("control1", f"ls -A {MARKETPLACE_DIR}") == ""
-    assert "marketplace" not in on("control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct")
+    run_commands("b2ct prune torino --consent --delete-data control1:data:marketplace")
+    assert run_on("control1", f"ls -A {MARKETPLACE_DIR}") == ""
+    assert "marketplace" not in run_on(
+        "control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct"
+    )
     assert "community" not in oneadmin("onemarket list --xml; onemarketapp list --xml")
 
 

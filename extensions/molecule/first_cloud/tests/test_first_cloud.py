@@ -19,7 +19,15 @@ import pytest
 import yaml
 
 from tests.opennebula import first_site
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, on, oneadmin, run
+from tests.opennebula.first_site import (
+    FOLDER,
+    FRONTEND_IP,
+    SITE,
+    oneadmin,
+    run,
+    run_on,
+    run_unchecked,
+)
 from tests.support.browser import chromium
 from tests.support.ordinary import SUDO_PASSWORD
 from tests.support.sites.vaults import vault_texts
@@ -43,7 +51,7 @@ RULE = [PROTOCOL = ALL, RULE_TYPE = outbound]
 def from_control1(*argv: str) -> subprocess.CompletedProcess[str]:
     """Run a workstation program in the network namespace of the control node."""
     pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
-    return attempt("nsenter", "--net", f"--target={pid}", *argv)
+    return run_unchecked("nsenter", "--net", f"--target={pid}", *argv)
 
 
 class Guest:
@@ -80,7 +88,7 @@ def guest() -> Iterator[Guest]:
 
 
 def test_new_site_passes_check() -> None:
-    first_site.new(VM_RANGE, hypervisors=2)
+    first_site.create_site(VM_RANGE, hypervisors=2)
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/all.yml").write_text("base_sudo_nopasswd: false\n")
     run("b2ct", "check", "torino")
@@ -94,7 +102,7 @@ def test_deploy_installs_configured_opennebula_version() -> None:
 
 
 def test_verify_accepts_site_with_test_vm_on_both_hosts() -> None:
-    lines = attempt("b2ct", "verify", "torino").stdout.splitlines()
+    lines = run_unchecked("b2ct", "verify", "torino").stdout.splitlines()
     findings = "\n".join(line for line in lines if "  ok  " not in line)
     print(findings)
     assert "torino: accepted" in lines[-1], findings
@@ -107,12 +115,12 @@ def test_sunstone_login_shows_monitored_hypervisor(tmp_path: Path) -> None:
     ca_file = tmp_path / "ca.pem"
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", ca_file)
     with chromium(tmp_path, ca_file) as browser:
-        browser.open(f"https://{FRONT}/")
+        browser.open(f"https://{FRONTEND_IP}/")
         browser.type("[data-cy=login-user]", "oneadmin")
         browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
         browser.click("[data-cy=login-button]")
         until("the dashboard", lambda: "Dashboard" in browser.text, 120, pause_s=1)
-        browser.open(f"https://{FRONT}/fireedge/sunstone/host")
+        browser.open(f"https://{FRONTEND_IP}/fireedge/sunstone/host")
         until("the list of hosts", lambda: "node1" in browser.text, 120, pause_s=1)
         assert "MONITORED" in browser.text.upper()
 
@@ -131,7 +139,7 @@ def test_guest_reports_ready_and_queries_onegate(guest: Guest) -> None:
 
 def test_vm_live_migrates_between_hosts_with_same_firmware_uuid(guest: Guest) -> None:
     hosts = {"node1", "node2"}
-    assert len({on(host, "cat /sys/class/dmi/id/product_uuid") for host in hosts}) == 1
+    assert len({run_on(host, "cat /sys/class/dmi/id/product_uuid") for host in hosts}) == 1
     source = guest.xml_field("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME").partition(".")[0]
     (target,) = hosts - {source}
     read_boot_id = "cat /proc/sys/kernel/random/boot_id"
@@ -141,7 +149,7 @@ def test_vm_live_migrates_between_hosts_with_same_firmware_uuid(guest: Guest) ->
     run("b2ct", "node", "drain", "torino", source)
     run("b2ct", "node", "resume", "torino", source)
 
-    assert f"one-{guest.id}" in on(target, "virsh -c qemu:///system list --name").split()
+    assert f"one-{guest.id}" in run_on(target, "virsh -c qemu:///system list --name").split()
     assert guest.ssh(read_boot_id).stdout == boot_id
 
 
@@ -175,7 +183,7 @@ def test_support_bundle_has_logs_but_no_secrets() -> None:
     # oned logs the whole context if it cannot parse a variable in it.
     template = f'CPU=1\nMEMORY=8\nCONTEXT=[LOGIN="{context_secret} $NIC["]'
     oneadmin(f"echo {shlex.quote(template)} >bad_context && ! onevm create bad_context")
-    assert context_secret in on("control1", "cat /var/log/one/oned.log")
+    assert context_secret in run_on("control1", "cat /var/log/one/oned.log")
     generated = oneadmin("find .one .ssh/id_rsa -type f -exec awk 1 {} +")
     secrets = {line.rpartition(":")[2] for line in generated.splitlines() if len(line) > 20}
     secrets |= {context_secret, SUDO_PASSWORD} | vault_texts(SITE, FOLDER / "vault-password")

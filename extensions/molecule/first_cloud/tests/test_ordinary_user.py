@@ -22,7 +22,7 @@ import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT
 from b2ct.node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
+from tests.opennebula.first_site import FOLDER, FRONTEND_IP, SITE, oneadmin, run, run_unchecked
 from tests.support.browser import Browser, chromium
 from tests.support.waiting import until
 
@@ -49,7 +49,7 @@ def https_request(method: str, path: str, **options: Any) -> requests.Response:
             session.trust_env = False
             session.verify = str(CA_FILE)
             responses.append(
-                session.request(method, f"https://{FRONT}{path}", timeout=120, **options)
+                session.request(method, f"https://{FRONTEND_IP}{path}", timeout=120, **options)
             )
         return responses[-1].status_code != 429
 
@@ -87,7 +87,7 @@ def local_login_check(endpoint: str) -> Callable[[str], bool]:
         LOCAL_LOGIN_SCRIPT,
         endpoint,
     ]
-    return lambda login: run(*argv, feed=login).strip() == "True"
+    return lambda login: run(*argv, stdin=login).strip() == "True"
 
 
 LOGIN_ROUTES = {
@@ -125,7 +125,7 @@ def test_user_added_to_site_yml_can_log_in_on_every_route() -> None:
     file.write_text(yaml.safe_dump(site, sort_keys=False))
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
     text = yaml.safe_dump(vault | {"vault_opennebula_user_passwords": {"ada": PASSWORD}})
-    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=text)
+    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", stdin=text)
     run("b2ct", "check", "torino")
     run("b2ct", "deploy", "torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", CA_FILE)
@@ -147,7 +147,7 @@ def browser(request: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
         )
         assert [routes_accepting(f"serveradmin:ada:{token}") for token in BROWSER_TOKENS] == [[]]
     with chromium(Path(tmp_path_factory.mktemp("browser")), CA_FILE) as session:
-        session.open(f"https://{FRONT}/")
+        session.open(f"https://{FRONTEND_IP}/")
         session.type("[data-cy=login-user]", "ada")
         session.type("[data-cy=login-token]", PASSWORD)
 
@@ -170,7 +170,7 @@ def test_user_starts_vm_and_gets_its_console(browser: Browser) -> None:
         until("it is ready", lambda: "READY" in vm_info()["USER_TEMPLATE"], pause_s=3)
         assert vm_info()["UNAME"] == "ada"
         assert fireedge_api(browser, "GET", f"vm/{vm_id}/guacamole/vnc")
-        browser.open(f"https://{FRONT}/fireedge/sunstone/vm")
+        browser.open(f"https://{FRONTEND_IP}/fireedge/sunstone/vm")
         until("the list of machines", lambda: name in browser.text, 240, pause_s=1)
     finally:
         fireedge_api(browser, "PUT", f"vm/action/{vm_id}", {"action": "terminate-hard"})
@@ -281,14 +281,14 @@ def test_oneflow_refuses_login_token_attribute_with_admin_group(browser: Browser
     )
     assert status != 200
     as_oneadmin = ["podman", "exec", "-i", "control1", "runuser", "-l", "oneadmin", "-c"]
-    run(*as_oneadmin, "cat >attribute && oneuser update --append ada attribute", feed=attribute)
+    run(*as_oneadmin, "cat >attribute && oneuser update --append ada attribute", stdin=attribute)
     try:
         assert not oneflow_accepts(f"ada:{PASSWORD}")
     finally:
         run(
             *as_oneadmin,
             "cat >attribute && oneuser update --append ada attribute",
-            feed='LOGIN_TOKEN=[TOKEN="-"]',
+            stdin='LOGIN_TOKEN=[TOKEN="-"]',
         )
     assert oneflow_accepts(f"ada:{PASSWORD}")
 
@@ -343,7 +343,7 @@ def test_account_with_injected_second_name_gets_no_token() -> None:
             "-c",
             POST_SCRIPT,
             DEFAULT_ENDPOINT,
-            feed=body,
+            stdin=body,
         )
         assert routes_accepting(login) == list(LOGIN_ROUTES)[:2]
     finally:
@@ -353,7 +353,7 @@ def test_account_with_injected_second_name_gets_no_token() -> None:
 def test_verify_reports_unknown_server_cipher_account() -> None:
     oneadmin(f"oneuser create portal {PASSWORD} --driver server_cipher")
     try:
-        result = attempt("b2ct", "verify", "torino", "--only", "opennebula_frontend")
+        result = run_unchecked("b2ct", "verify", "torino", "--only", "opennebula_frontend")
         assert result.returncode == 1 and "portal (server_cipher)" in result.stdout
     finally:
         oneadmin("oneuser delete portal")

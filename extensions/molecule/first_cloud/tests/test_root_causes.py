@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from b2ct.verify import find_areas
-from tests.opennebula.first_site import FRONT, SITE, attempt, on, oneadmin, run
+from tests.opennebula.first_site import FRONTEND_IP, SITE, oneadmin, run, run_on, run_unchecked
 from tests.support.browser import chromium
 from tests.support.waiting import until
 
@@ -53,14 +53,14 @@ WITHOUT_TEST_VM = [f"--only={area.name}" for area in find_areas(SITE, ()) if are
 
 def status_problems() -> list[str]:
     """Return the problems that `b2ct status` reports, and check that its exit code matches."""
-    result = attempt("b2ct", "status", "torino", "--json")
+    result = run_unchecked("b2ct", "status", "torino", "--json")
     problems = json.loads(result.stdout)["problems"]
     assert result.returncode == (1 if problems else 0)
     return problems
 
 
 def running_units(node: str) -> list[str]:
-    output = on(node, "systemctl list-units --state=active --plain --no-legend")
+    output = run_on(node, "systemctl list-units --state=active --plain --no-legend")
     return [line.split()[0] for line in output.splitlines()]
 
 
@@ -71,12 +71,12 @@ def repaired_afterwards(node: str, repair: str = "true") -> Iterator[None]:
     try:
         yield
     finally:
-        on(node, repair)
+        run_on(node, repair)
         stopped = set(active_before) - set(running_units(node))
         for kind in ("socket", "service", "timer"):
             names = [name for name in stopped if name.endswith(f".{kind}") and "@" not in name]
             if names:
-                on(node, f"systemctl start {' '.join(names)}")
+                run_on(node, f"systemctl start {' '.join(names)}")
         until("the site is healthy again", lambda: not status_problems(), pause_s=3)
 
 
@@ -86,7 +86,7 @@ def assert_reported_first(node: str, cause: str) -> None:
     assert first_problem.startswith(f"{node}: ") and cause in first_problem.partition(",")[0], (
         first_problem
     )
-    result = attempt("b2ct", "verify", "torino", node, "--quiet", *WITHOUT_TEST_VM)
+    result = run_unchecked("b2ct", "verify", "torino", node, "--quiet", *WITHOUT_TEST_VM)
     print(result.stdout)
     assert result.returncode == 1
     causes, _, details = result.stdout.partition("\n\n")
@@ -126,15 +126,15 @@ def test_open_console_and_unrelated_failed_unit_are_not_reported(tmp_path) -> No
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", ca_file)
     vm_id = oneadmin("onetemplate instantiate debian-13").split()[-1]
     try:
-        on("node1", "systemd-run --unit=unrelated false")
+        run_on("node1", "systemd-run --unit=unrelated false")
         until("the VM runs", lambda: "<LCM_STATE>3<" in oneadmin(f"onevm show -x {vm_id}"), 600, 2)
         with chromium(tmp_path, ca_file) as browser:
-            browser.open(f"https://{FRONT}/")
+            browser.open(f"https://{FRONTEND_IP}/")
             browser.type("[data-cy=login-user]", "oneadmin")
             browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
             browser.click("[data-cy=login-button]")
             until("the dashboard", lambda: "Dashboard" in browser.text, 120, pause_s=1)
-            browser.open(f"https://{FRONT}/fireedge/sunstone/guacamole/{vm_id}/vnc")
+            browser.open(f"https://{FRONTEND_IP}/fireedge/sunstone/guacamole/{vm_id}/vnc")
             until("FireEdge opens a tunnel", lambda: bool(ssh_tunnels()), 120, pause_s=1)
             tunnels_before = ssh_tunnels()
             assert status_problems() == []
@@ -142,14 +142,14 @@ def test_open_console_and_unrelated_failed_unit_are_not_reported(tmp_path) -> No
             assert ssh_tunnels() == tunnels_before
     finally:
         oneadmin(f"onevm terminate --hard {vm_id}")
-        on("node1", "systemctl reset-failed unrelated")
+        run_on("node1", "systemctl reset-failed unrelated")
         until("it is gone", lambda: "<STATE>6<" in oneadmin(f"onevm show -x {vm_id}"), 600, 2)
 
 
 @pytest.mark.parametrize(("node", "units"), UNITS, ids=[units.split()[0] for _, units in UNITS])
 def test_stopped_unit_is_reported_as_first_problem(node: str, units: str) -> None:
     with repaired_afterwards(node):
-        on(node, f"systemctl stop {units}")
+        run_on(node, f"systemctl stop {units}")
         assert_reported_first(node, units.split(maxsplit=1)[0])
 
 
@@ -161,7 +161,7 @@ def test_full_volume_is_reported_as_first_problem(node: str, folder: str, unit: 
 
     def systemctl(verb: str) -> None:
         if unit:
-            on(node, f"systemctl {verb} {unit}")
+            run_on(node, f"systemctl {verb} {unit}")
 
     with repaired_afterwards(node):
         systemctl("stop")
@@ -172,10 +172,10 @@ def test_full_volume_is_reported_as_first_problem(node: str, folder: str, unit: 
         )
         try:
             systemctl("start")
-            on(node, f"cat /dev/zero >{folder}/filler || true")
+            run_on(node, f"cat /dev/zero >{folder}/filler || true")
             assert_reported_first(node, f"{folder} is 100 % full")
         finally:
-            on(node, f"rm -f {folder}/filler")
+            run_on(node, f"rm -f {folder}/filler")
             systemctl("stop")
             run_in_mount_namespace(f"umount --lazy {folder}")
 
@@ -184,22 +184,22 @@ def test_wrong_clock_is_reported_as_first_problem() -> None:
     """Containers share the kernel's clock, so a wrapper makes `date` three hours late."""
     late_date_script = '#!/bin/sh\nexec /usr/bin/date --date="3 hours ago" "$@"\n'
     with repaired_afterwards("control1", "rm /usr/local/bin/date"):
-        on("control1", "install -m 755 /dev/stdin /usr/local/bin/date", feed=late_date_script)
+        run_on("control1", "install -m 755 /dev/stdin /usr/local/bin/date", stdin=late_date_script)
         assert_reported_first("control1", "behind this workstation's")
 
 
 def test_status_reports_running_but_unresponsive_guard() -> None:
     with repaired_afterwards("control1", "systemctl kill --signal=CONT b2ct-guard"):
-        on("control1", "systemctl kill --signal=STOP b2ct-guard")
+        run_on("control1", "systemctl kill --signal=STOP b2ct-guard")
         assert status_problems()[0].startswith("users cannot use XML-RPC: ")
 
 
 def test_deploy_reports_syntax_error_in_oned_conf() -> None:
     with repaired_afterwards("control1", "sed -i '$d' /etc/one/oned.conf"):
-        on("control1", "echo 'MAX_CONN_BACKLOG 30' >>/etc/one/oned.conf")
+        run_on("control1", "echo 'MAX_CONN_BACKLOG 30' >>/etc/one/oned.conf")
         options = ("--stage", "opennebula", "--limit", "control1", "--full")
-        result = attempt("b2ct", "deploy", "torino", *options)
+        result = run_unchecked("b2ct", "deploy", "torino", *options)
         assert result.returncode == 1
         assert "an = is expected after MAX_CONN_BACKLOG" in result.stdout + result.stderr
-        on("control1", "sed -i '$s/.*/# repaired/' /etc/one/oned.conf")
+        run_on("control1", "sed -i '$s/.*/# repaired/' /etc/one/oned.conf")
         run("b2ct", "deploy", "torino")

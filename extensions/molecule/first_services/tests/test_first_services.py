@@ -25,14 +25,14 @@ from tests.opennebula import cloud_user, first_site, small_guest
 from tests.opennebula.cloud_user import EC2_SECRET, URL, as_user, ec2
 from tests.opennebula.first_site import (
     FOLDER,
-    FRONT,
+    FRONTEND_IP,
     SITE,
-    attempt,
-    block,
+    code_block,
     edit_site,
-    on,
     oneadmin,
     run,
+    run_on,
+    run_unchecked,
 )
 from tests.support.pages import DOCS, section
 from tests.support.waiting import until
@@ -99,7 +99,7 @@ def configure_site(site: dict) -> None:
     """Add the documented service settings, three users and backups to the site."""
     cloud = site["opennebula"]
     for text in SERVICE_DOCS:
-        documented = yaml.safe_load(block(text, "yaml"))
+        documented = yaml.safe_load(code_block(text, "yaml"))
         documented.pop("opennebula", None)
         site |= documented
     key_attribute = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
@@ -115,7 +115,7 @@ def configure_site(site: dict) -> None:
 
 
 def test_site_is_created_with_documented_settings(monkeypatch) -> None:
-    first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
+    first_site.create_site("10.89.0.200-10.89.0.249", hypervisors=2)
     small_guest.build(FOLDER / "guest.qcow2")
     monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
     first_site.add_image()
@@ -125,7 +125,7 @@ def test_site_is_created_with_documented_settings(monkeypatch) -> None:
 
 def test_site_deploys_and_passes_verify() -> None:
     fill_vault(USERS, ["ada"])
-    on("packages", "echo nobody >/srv/packages/repo/bans.txt")
+    run_on("packages", "echo nobody >/srv/packages/repo/bans.txt")
     run("b2ct", "check", "torino")
     run("b2ct", "deploy", "torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
@@ -135,14 +135,14 @@ def test_site_deploys_and_passes_verify() -> None:
 
 def test_secret_reaches_owners_vm_but_not_vm_of_same_name() -> None:
     """Two users each start a VM named se01. Actions that would save its memory are refused."""
-    owners_vm, impostor_vm = [Guest.of(user, "se01") for user in USERS[1:]]
-    owners_vm.answers()
+    owners_vm, impostor_vm = [Guest.find_or_start(user, "se01") for user in USERS[1:]]
+    owners_vm.wait_for_ssh()
     print(f"secrets after {until('it has them', owners_vm.has_secrets, pause_s=1):.0f} s")
     listing = owners_vm.ssh(
         "stat -c '%a' /run/secrets /run/secrets/*; grep secrets /proc/mounts"
     ).stdout
     assert listing.split()[:3] == ["700", "600", "600"] and " ramfs " in listing
-    impostor_vm.answers()
+    impostor_vm.wait_for_ssh()
     assert impostor_vm.ssh("ls /run/secrets").returncode == 1
     for action in ("suspend", "stop", "snapshot-create", "suspend --schedule +60"):
         refused = as_user("storage", f"onevm {action} {owners_vm.id}")
@@ -151,23 +151,25 @@ def test_secret_reaches_owners_vm_but_not_vm_of_same_name() -> None:
 
 def test_quarantined_vm_reaches_neighbour_only_after_passing_scan() -> None:
     """The VM fails the scan while it listens on port 23, and its owner cannot release it."""
-    neighbour = Guest.of("mallory", "se01")
-    until("the neighbour is free", neighbour.is_free, pause_s=2)
+    neighbour = Guest.find_or_start("mallory", "se01")
+    until("the neighbour is free", neighbour.is_released, pause_s=2)
     image_id = ec2().describe_images()["Images"][0]["ImageId"]
     reservation = ec2().run_instances(
         ImageId=image_id, InstanceType="debian-13", MinCount=1, MaxCount=1,
         UserData=f"nc -ll -p 23 -e true &\nnc -w 3 {neighbour.address} 22 </dev/null >/run/early",
     )  # fmt: skip
     guest = Guest(int(reservation["Instances"][0]["InstanceId"][2:], 16))
-    guest.answers()
-    until("the owner is told", lambda: "23" in guest.shown("USER_TEMPLATE/B2CT_JAIL"), pause_s=2)
+    guest.wait_for_ssh()
+    until(
+        "the owner is told", lambda: "23" in guest.xml_value("USER_TEMPLATE/B2CT_JAIL"), pause_s=2
+    )
     self_release = (
         f"echo B2CT_JAIL=free >/tmp/lift; ONE_AUTH=/tmp/ada onevm update -a {guest.id} /tmp/lift"
     )
     assert as_user("ada", f"true; {self_release}").returncode == 0
     assert guest.ssh("cat /run/early").stdout == ""
     assert guest.reaches(MIRROR, 443)
-    assert not guest.reaches(MIRROR, 22) and not guest.reaches(FRONT, 22)
+    assert not guest.reaches(MIRROR, 22) and not guest.reaches(FRONTEND_IP, 22)
     assert not guest.reaches(neighbour.address, 22) and not neighbour.reaches(guest.address, 22)
     guest.ssh("killall nc")
     until("it reaches the neighbour", lambda: guest.reaches(neighbour.address, 22), pause_s=2)
@@ -176,29 +178,30 @@ def test_quarantined_vm_reaches_neighbour_only_after_passing_scan() -> None:
 
 
 def test_secret_returns_after_reboot_and_migration_without_leaking() -> None:
-    guest = Guest.of("storage", "se01")
+    guest = Guest.find_or_start("storage", "se01")
     guest.ssh("touch /run/before")
     assert as_user("storage", f"onevm reboot --hard {guest.id}").returncode == 0
     until("it has restarted", lambda: guest.ssh("test ! -e /run/before").returncode == 0, pause_s=1)
     print(f"secrets after {until('it has them', guest.has_secrets, pause_s=1):.0f} s")
-    host = guest.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
+    host = guest.xml_value("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
     oneadmin(f"onevm migrate --live {guest.id} {'node1' if host == 'node2' else 'node2'}")
-    until("it has moved", lambda: guest.shown("LCM_STATE") == "3", pause_s=2)
-    assert guest.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
-    assert guest.has_secrets() and guest.reaches(Guest.of("mallory", "se01").address, 22)
+    until("it has moved", lambda: guest.xml_value("LCM_STATE") == "3", pause_s=2)
+    assert guest.xml_value("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
+    assert guest.has_secrets() and guest.reaches(Guest.find_or_start("mallory", "se01").address, 22)
     guest.ssh("rm -f /run/secrets/.ready /run/secrets/*")
     until("it gets them on the new host", guest.has_secrets, pause_s=2)
     search = "grep -rlsFf - /etc /var /run /tmp /root /home /srv /usr/local || true"
     files_with_key = {
-        node: on(node, search, "\n".join(HOST_KEY_FORMS)) for node in ("control1", "node1", "node2")
+        node: run_on(node, search, "\n".join(HOST_KEY_FORMS))
+        for node in ("control1", "node1", "node2")
     }
     assert files_with_key == {
         "control1": "/etc/b2ct/machine-secrets.json\n",
         "node1": "",
         "node2": "",
     }
-    assert attempt("grep", "-rlF", HOST_KEY, FOLDER).stdout == ""
-    assert on("control1", "stat -c '%U %a' /etc/b2ct/machine-secrets.json") == "root 600\n"
+    assert run_unchecked("grep", "-rlF", HOST_KEY, FOLDER).stdout == ""
+    assert run_on("control1", "stat -c '%U %a' /etc/b2ct/machine-secrets.json") == "root 600\n"
 
 
 def test_backup_contains_vm_record_but_not_its_secret(monkeypatch) -> None:
@@ -235,10 +238,15 @@ def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
     handover = run("b2ct", "workers", "handover", "torino", "--with-password")
     assert EC2_SECRET in handover
     with (FOLDER.parent / "hosts").open("a") as hosts:  # the session's /etc/hosts
-        print(FRONT, "control1.scenario.example.org", file=hosts)
+        print(FRONTEND_IP, "control1.scenario.example.org", file=hosts)
     assert "capacity for 2 more" in run("b2ct", "workers", "probe", "torino")
-    on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
-    on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
+    run_on(
+        "packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null"
+    )
+    run_on(
+        "packages",
+        f"useradd -m ada2; echo {FRONTEND_IP} control1.scenario.example.org >>/etc/hosts",
+    )
     files = {
         "job": re.search(r"universe = .*?\nqueue\n", handover, re.DOTALL)[0],
         "ca.pem": re.search(r"-----BEGIN.*?-----END CERTIFICATE-----\n", handover, re.DOTALL)[0],
@@ -248,12 +256,12 @@ def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
     }
 
     def as_submitter(command: str, feed: str | None = None) -> str:
-        return on("packages", f"runuser -l ada2 -c {shlex.quote(command)}", feed)
+        return run_on("packages", f"runuser -l ada2 -c {shlex.quote(command)}", feed)
 
     for name, content in files.items():
         as_submitter(f"cat >{name}", content)
     setting = "echo GAHP_SSL_CAFILE = /home/ada2/ca.pem >/etc/condor/config.d/ec2.conf"
-    on("packages", f"{setting}; systemctl restart condor")
+    run_on("packages", f"{setting}; systemctl restart condor")
     as_submitter("until condor_q >/dev/null; do sleep 2; done; condor_submit job")
 
     def job_attribute(name: str) -> str:
@@ -265,12 +273,12 @@ def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
     key_file.write_text(as_submitter("cat ssh-key.*"))
     key_file.chmod(0o600)
     guest = Guest(int(job_attribute("EC2InstanceName")[2:], 16), str(key_file))
-    guest.answers()
+    guest.wait_for_ssh()
     assert guest.ssh("cat /run/user-data").stdout == "from-htcondor\n"
     as_submitter("condor_rm -all")
-    until("the machine is gone", lambda: guest.shown("STATE") == "6", pause_s=3)
+    until("the machine is gone", lambda: guest.xml_value("STATE") == "6", pause_s=3)
     until("the job is gone", lambda: not as_submitter("condor_q -af JobStatus").strip(), pause_s=3)
-    assert "AccessKey" not in on("control1", "cat /var/log/nginx/*; journalctl -u b2ct-ec2")
+    assert "AccessKey" not in run_on("control1", "cat /var/log/nginx/*; journalctl -u b2ct-ec2")
 
 
 def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
@@ -304,10 +312,10 @@ def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
     running_before = worker_ids(running)
     user_vm = Guest(as_user("ada", "onetemplate instantiate debian-13 --cpu 1").stdout.split()[-1])
     print(
-        f"runs after {until('it runs', lambda: user_vm.shown('LCM_STATE') == '3', pause_s=3):.0f} s"
+        f"runs after {until('it runs', lambda: user_vm.xml_value('LCM_STATE') == '3', pause_s=3):.0f} s"
     )
     (preempted_id,) = running_before - worker_ids(running)
-    assert f" {preempted_id} " in on("control1", "journalctl -u b2ct-dispatcher")
+    assert f" {preempted_id} " in run_on("control1", "journalctl -u b2ct-dispatcher")
     worker_count -= 1
     assert as_user("ada", f"onevm terminate --hard {user_vm.id}").returncode == 0
     until("they fill it again", lambda: len(worker_ids(running)) == len(running_before), pause_s=3)
@@ -322,7 +330,7 @@ def test_opentofu_plan_is_empty_after_each_apply(monkeypatch) -> None:
     prefix = os.environ.get("B2CT_TEST_TOFU")
     if not prefix:
         pytest.skip("B2CT_TEST_TOFU is not set")
-    provider = block(EC2_PAGE, "hcl").replace("https://cloud.example.org/ec2/", URL)
+    provider = code_block(EC2_PAGE, "hcl").replace("https://cloud.example.org/ec2/", URL)
     image = ec2().describe_images()["Images"][0]["ImageId"]
     key = first_site.admin_public_key()
     (FOLDER / "main.tf").write_text(TOFU_TEMPLATE.format(provider=provider, key=key, image=image))
@@ -346,9 +354,9 @@ def test_ban_list_bans_user_and_only_valid_list_lifts_ban() -> None:
     def banned_after(lines: str) -> str:
         """Publish a ban list, let the service read it, and return the banned users' names."""
         time.sleep(1)  # the list's timestamp has a resolution of one second
-        on("packages", "cat >/srv/packages/repo/bans.txt", lines)
+        run_on("packages", "cat >/srv/packages/repo/bans.txt", lines)
         wait = "until test -e /run/b2ct-ban-list/state.json; do sleep 1; done"
-        on("control1", f"systemctl restart b2ct-ban-list; {wait}")
+        run_on("control1", f"systemctl restart b2ct-ban-list; {wait}")
         users = json.loads(run("b2ct", "user", "list", "torino", "--json"))["users"]
         return " ".join(user["name"] for user in users if user["state"] == "banned")
 
@@ -368,11 +376,11 @@ def test_redeploy_is_idempotent_and_removed_services_leave_no_files() -> None:
     sections = ("ec2", "machine_secrets", "jail", "ban_list", "workers")
     edit_site(lambda site: [site.pop(name, None) for name in sections])
     run("b2ct", "deploy", "torino")
-    assert not re.search("ec2|secrets|jail|ban-list", on("control1", "ls /etc/b2ct /run"))
-    guest = Guest.of("ada", "afterwards")
-    guest.answers()
-    assert guest.reaches(Guest.of("mallory", "se01").address, 22)
+    assert not re.search("ec2|secrets|jail|ban-list", run_on("control1", "ls /etc/b2ct /run"))
+    guest = Guest.find_or_start("ada", "afterwards")
+    guest.wait_for_ssh()
+    assert guest.reaches(Guest.find_or_start("mallory", "se01").address, 22)
     run("b2ct", "prune", "torino", "--consent")
     for node in ("control1", "node1"):
-        remaining_files = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
+        remaining_files = run_on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
         assert not re.search("ec2|secrets|jail|ban-list", remaining_files)

@@ -15,19 +15,19 @@ import pytest
 
 from b2ct.model.opennebula.lines import NEWEST
 from tests.opennebula import first_site, which
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
+from tests.opennebula.first_site import FOLDER, FRONTEND_IP, SITE, oneadmin, run, run_unchecked
 from tests.opennebula.reader import (
-    Reader,
+    TutorialStep,
     accept_host_key,
-    begin,
-    enter,
-    enter_and_follow,
-    lose_the_control_node,
-    use_ssh,
+    configure_ssh,
+    recreate_control_node,
+    run_commands,
+    run_watching_containers,
+    start_commands,
 )
 from tests.support.waiting import until
 
-NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
+NODES = {"control1": FRONTEND_IP, "node1": "10.89.0.21", "node2": "10.89.0.22"}
 COUNTER_LOG = FOLDER / "count"
 #: The XML of a VM that was created after all backups.
 NEWER_VM_XML = FOLDER / "newer.xml"
@@ -36,12 +36,12 @@ MANUAL_SETTING = "MAX_BACKUPS_HOST = 3"
 
 
 @pytest.fixture
-def tutorial_step(request: pytest.FixtureRequest) -> Iterator[Reader]:
+def tutorial_step(request: pytest.FixtureRequest) -> Iterator[TutorialStep]:
     """Yield the tutorial step whose number N is in the test's name, ``test_N_...``.
 
     The test must run all commands of that step.
     """
-    reader = Reader("your-first-year.md", int(request.node.name.split("_")[1]))
+    reader = TutorialStep("your-first-year.md", int(request.node.name.split("_")[1]))
     yield reader
     assert request.session.testsfailed or not reader.blocks, "the page has further commands"
 
@@ -93,11 +93,14 @@ def replace_in_site_yml(old: str, new: str) -> None:
 
 def start_counter() -> None:
     """Run the tutorial's step 1: log the time from the VM "hello" over one ssh connection."""
-    page = Reader("your-first-year.md", 1)
-    (address,) = re.findall(r'ETH0_IP="(.*)"', page.enter())
+    page = TutorialStep("your-first-year.md", 1)
+    (address,) = re.findall(r'ETH0_IP="(.*)"', page.run_next_block())
     accept_host_key(address)
-    until("ssh takes the key", lambda: not attempt("ssh", f"debian@{address}", "true").returncode)
-    begin(page.take().replace("ADDRESS", address), COUNTER_LOG)
+    until(
+        "ssh takes the key",
+        lambda: not run_unchecked("ssh", f"debian@{address}", "true").returncode,
+    )
+    start_commands(page.next_block().replace("ADDRESS", address), COUNTER_LOG)
     assert not page.blocks
     assert_guest_still_counts()
 
@@ -151,12 +154,12 @@ def assert_cloud_is_restored(output: str) -> None:
 
 
 def test_site_is_created_with_oldest_opennebula_version() -> None:
-    first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
+    first_site.create_site("10.89.0.200-10.89.0.249", hypervisors=2)
     replace_in_site_yml(f'version: "{NEWEST.name}"', f'version: "{which.oldest_line()}"')
     # Debian's own image has this user.
     replace_in_site_yml("CONTEXT: {", "CONTEXT: {USERNAME: debian, ")
     first_site.add_image()
-    use_ssh()
+    configure_ssh()
     for address in NODES.values():
         accept_host_key(address)
 
@@ -170,7 +173,7 @@ def test_node_containers_have_separate_cgroups() -> None:
 
 def test_oldest_version_deploys_and_runs_a_vm() -> None:
     """Also edit oned.conf by hand; later tests check that the upgrade keeps the edit."""
-    enter("b2ct deploy torino")
+    run_commands("b2ct deploy torino")
     assert f"OpenNebula {which.oldest_line()}." in oneadmin("oned --version")
     assert which.oldest_line() != NEWEST.name
     name = MANUAL_SETTING.partition(" ")[0]
@@ -183,44 +186,46 @@ def test_1_vm_prints_counter_over_ssh() -> None:
     start_counter()
 
 
-def test_2_status_reports_healthy_site(tutorial_step: Reader) -> None:
-    output = tutorial_step.enter()
-    assert output.splitlines()[-1] == tutorial_step.quotes("torino is healthy.")
+def test_2_status_reports_healthy_site(tutorial_step: TutorialStep) -> None:
+    output = tutorial_step.run_next_block()
+    assert output.splitlines()[-1] == tutorial_step.inline_code("torino is healthy.")
     assert "backup" in output
 
 
-def test_3_first_backup_records_opennebula_version(tutorial_step: Reader) -> None:
+def test_3_first_backup_records_opennebula_version(tutorial_step: TutorialStep) -> None:
     with (SITE / "site.yml").open("a") as file:
-        file.write(tutorial_step.take())
-    line = f"{tutorial_step.quotes('vault_backup_password')}: {secrets.token_hex(8)}x"
+        file.write(tutorial_step.next_block())
+    line = f"{tutorial_step.inline_code('vault_backup_password')}: {secrets.token_hex(8)}x"
     editor = shlex.join(["sed", "-i", f"$a {line}"])
-    enter(f"EDITOR={shlex.quote(editor)} {tutorial_step.quotes('b2ct vault edit torino')}")
-    assert f"OpenNebula {which.oldest_line()}." in tutorial_step.enter()
+    run_commands(
+        f"EDITOR={shlex.quote(editor)} {tutorial_step.inline_code('b2ct vault edit torino')}"
+    )
+    assert f"OpenNebula {which.oldest_line()}." in tutorial_step.run_next_block()
 
 
-def test_4_drain_live_migrates_vm_away_and_back(tutorial_step: Reader) -> None:
+def test_4_drain_live_migrates_vm_away_and_back(tutorial_step: TutorialStep) -> None:
     for node in ("node2", "node1"):
-        tutorial_step.enter()
+        tutorial_step.run_next_block()
         assert [host_of("hello"), *nodes_by_guest().values()] == [node, node]
         assert_guest_still_counts()
 
 
-def test_5_update_reboots_all_nodes_while_vm_keeps_running(tutorial_step: Reader) -> None:
+def test_5_update_reboots_all_nodes_while_vm_keeps_running(tutorial_step: TutorialStep) -> None:
     """Every node must have a new version of the package hello and a new boot ID."""
     commands = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
     before = {output for command in commands for output in on_each_node(command)}
-    enter_and_follow(tutorial_step.take(), 1, "start")
+    run_watching_containers(tutorial_step.next_block(), 1, "start")
     assert not before & {output for command in commands for output in on_each_node(command)}
     assert host_of("hello") == "node1"
     assert_guest_still_counts()
 
 
-def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: Reader) -> None:
-    upgrade_command = tutorial_step.take()
-    assert "nothing to do" in enter(upgrade_command).lower()
+def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: TutorialStep) -> None:
+    upgrade_command = tutorial_step.next_block()
+    assert "nothing to do" in run_commands(upgrade_command).lower()
     replace_in_site_yml(f'version: "{which.oldest_line()}"', f'version: "{NEWEST.name}"')
-    assert "b2ct upgrade" in enter(f"! {tutorial_step.quotes('b2ct deploy')} torino")
-    enter(upgrade_command)
+    assert "b2ct upgrade" in run_commands(f"! {tutorial_step.inline_code('b2ct deploy')} torino")
+    run_commands(upgrade_command)
     assert_cloud_is_upgraded()
     assert_guest_still_counts()
 
@@ -229,44 +234,44 @@ def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: Reader) -> No
         return {oneadmin_key, *on_each_node("cat /etc/ssh/ssh_host_ed25519_key.pub")}
 
     before = public_keys()
-    tutorial_step.enter()
+    tutorial_step.run_next_block()
     assert not before & public_keys()
-    tutorial_step.enter()
+    tutorial_step.run_next_block()
     assert_guest_still_counts()
 
 
-def test_7_site_and_vm_return_after_shutdown_and_startup(tutorial_step: Reader) -> None:
+def test_7_site_and_vm_return_after_shutdown_and_startup(tutorial_step: TutorialStep) -> None:
     # Until the cleanup, a stopped container's network remains and refuses connections, like a node
     # that is still on.
-    enter_and_follow(tutorial_step.take(), 0, "container", "cleanup")
+    run_watching_containers(tutorial_step.next_block(), 0, "container", "cleanup")
     until("all are off", lambda: not {*NODES} & {*run("podman", "ps").split()}, pause_s=2)
     startup_log = FOLDER / "startup"
-    startup = begin(tutorial_step.take(), startup_log)
+    startup = start_commands(tutorial_step.next_block(), startup_log)
     until("it asks", lambda: "switch on" in startup_log.read_text() or startup.poll() is not None)
     run("podman", "start", *NODES)
     assert startup.wait() == 0, startup_log.read_text()
     start_counter()
 
 
-def test_8_lost_control_node_is_restored_from_backup(tutorial_step: Reader) -> None:
-    tutorial_step.enter()
+def test_8_lost_control_node_is_restored_from_backup(tutorial_step: TutorialStep) -> None:
+    tutorial_step.run_next_block()
     wait_until_running("newer")
     NEWER_VM_XML.write_text(oneadmin("onevm show --xml newer"))
-    lose_the_control_node("first_year")
-    assert_cloud_is_restored(tutorial_step.enter())
-    enter(tutorial_step.quotes("b2ct backup torino"))
+    recreate_control_node("first_year")
+    assert_cloud_is_restored(tutorial_step.run_next_block())
+    run_commands(tutorial_step.inline_code("b2ct backup torino"))
 
 
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
-    backup_list = enter("b2ct backup list torino")
+    backup_list = run_commands("b2ct backup list torino")
     (backup_id,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", backup_list)
-    lose_the_control_node("first_year")
-    output = enter(f"b2ct restore torino --backup {backup_id}")
+    recreate_control_node("first_year")
+    output = run_commands(f"b2ct restore torino --backup {backup_id}")
     assert "cannot migrate" not in output and "fsck" not in output
     assert_cloud_is_restored(output)
 
 
 def test_restored_cloud_live_migrates_vm() -> None:
-    enter("b2ct node drain torino node1")
+    run_commands("b2ct node drain torino node1")
     assert host_of("hello") == nodes_by_guest()["one-0"] == "node2"
     assert_guest_still_counts()

@@ -16,8 +16,8 @@ from xml.etree import ElementTree
 import yaml
 
 from tests.opennebula import first_site, small_guest
-from tests.opennebula.first_site import FOLDER, attempt, edit_site, on, oneadmin, run
-from tests.opennebula.reader import accept_host_key, enter, use_ssh
+from tests.opennebula.first_site import FOLDER, edit_site, oneadmin, run, run_on, run_unchecked
+from tests.opennebula.reader import accept_host_key, configure_ssh, run_commands
 from tests.opennebula.steps import in_order
 from tests.support.pages import section
 from tests.support.waiting import until
@@ -48,7 +48,7 @@ GALERA_BACKUP, GALERA_SETTINGS, GALERA_DEPLOY = code_blocks(GALERA)
 
 def run_in_guest(command: str, address: str = GUEST_ADDRESS) -> subprocess.CompletedProcess[str]:
     options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "ConnectTimeout=60")
-    return attempt("ssh", *(f"-o{option}" for option in options), f"root@{address}", command)
+    return run_unchecked("ssh", *(f"-o{option}" for option in options), f"root@{address}", command)
 
 
 def vm_field(vm: str, path: str, front: str = NEW_FRONT) -> str:
@@ -108,7 +108,7 @@ def add_galera_settings(site: dict) -> None:
 def write_site() -> None:
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
-    first_site.new(f"{GUEST_ADDRESS}-10.89.0.249", hypervisors=2)
+    first_site.create_site(f"{GUEST_ADDRESS}-10.89.0.249", hypervisors=2)
     edit_site(configure_site)
     first_site.add_to_vault({"vault_backup_password": f"{secrets.token_hex(8)}x"})
     small_guest.build(FOLDER / "guest.qcow2")
@@ -117,15 +117,15 @@ def write_site() -> None:
 
 
 def accept_host_keys() -> None:
-    use_ssh()
+    configure_ssh()
     for address in NODES.values():
         accept_host_key(address)
 
 
 def deploy() -> None:
-    enter("b2ct deploy torino")
-    CA_PUBLIC_KEY_FILE.write_text(on("node1", READ_CA_KEY))
-    enter("b2ct backup torino --init")
+    run_commands("b2ct deploy torino")
+    CA_PUBLIC_KEY_FILE.write_text(run_on("node1", READ_CA_KEY))
+    run_commands("b2ct backup torino --init")
 
 
 def start_vm() -> None:
@@ -139,7 +139,7 @@ def start_vm() -> None:
 
 
 def stop_old_front_end() -> None:
-    assert "not saved" not in enter(MOVE_BACKUP)
+    assert "not saved" not in run_commands(MOVE_BACKUP)
     run("ssh", NODES[OLD_FRONT], MOVE_STOP)
     run("podman", "stop", "--time=120", OLD_FRONT)
 
@@ -147,17 +147,21 @@ def stop_old_front_end() -> None:
 def refuse_empty_cloud() -> None:
     """Check that deploy refuses to create an empty cloud while a hypervisor runs a VM."""
     edit_site(replace_control_node)
-    assert "in use by VM 0 on node1" in enter("! b2ct deploy torino")
+    assert "in use by VM 0 on node1" in run_commands("! b2ct deploy torino")
 
 
 def restore() -> None:
-    enter(MOVE_RESTORE)
+    run_commands(MOVE_RESTORE)
 
 
 def check_new_front_end() -> None:
     """Check that the VM and the CA survived the move, and that a new VM gets a new ID and IP."""
     assert_vm_is_untouched()
-    assert on(NEW_FRONT, READ_CA_KEY) == on("node1", READ_CA_KEY) == CA_PUBLIC_KEY_FILE.read_text()
+    assert (
+        run_on(NEW_FRONT, READ_CA_KEY)
+        == run_on("node1", READ_CA_KEY)
+        == CA_PUBLIC_KEY_FILE.read_text()
+    )
     boot("newer", "node2")  # from the restored image
     assert int(vm_field("newer", "ID")) > int(vm_field("thesis", "ID"))
     assert vm_field("newer", "TEMPLATE/NIC/IP") != GUEST_ADDRESS
@@ -165,22 +169,24 @@ def check_new_front_end() -> None:
 
 
 def back_up_single_server() -> None:
-    enter(GALERA_BACKUP)
+    run_commands(GALERA_BACKUP)
 
 
 def convert_to_galera() -> None:
     edit_site(add_galera_settings)
-    enter(GALERA_DEPLOY)
+    run_commands(GALERA_DEPLOY)
 
 
 def check_galera() -> None:
     """Check that the conversion kept the VM and made a dump, and that changes replicate."""
     assert_vm_is_untouched()
-    on(NEW_FRONT, "zgrep -c thesis /var/backups/b2ct/database/opennebula-before-galera-*.sql.gz")
+    run_on(
+        NEW_FRONT, "zgrep -c thesis /var/backups/b2ct/database/opennebula-before-galera-*.sql.gz"
+    )
     oneadmin("onevm chmod thesis 640", NEW_FRONT)
     query = "SELECT group_u FROM opennebula.vm_pool WHERE name = 'thesis'"
     for node in (NEW_FRONT, "node1", "node2"):
-        assert on(node, "mariadb --skip-column-names", feed=query) == "1\n"
+        assert run_on(node, "mariadb --skip-column-names", stdin=query) == "1\n"
 
 
 def restart_database() -> None:
@@ -188,12 +194,12 @@ def restart_database() -> None:
 
     oned does not recover from requests that it gets while MariaDB is down.
     """
-    on(NEW_FRONT, "systemctl stop mariadb")
+    run_on(NEW_FRONT, "systemctl stop mariadb")
     oneadmin("for request in $(seq 10); do onevm list || true; done", NEW_FRONT)
     read_invocation_id = "systemctl show --value --property=InvocationID opennebula"
-    before = on(NEW_FRONT, read_invocation_id)
-    on(NEW_FRONT, "systemctl start mariadb")
-    until("oned restarts", lambda: on(NEW_FRONT, read_invocation_id) != before)
+    before = run_on(NEW_FRONT, read_invocation_id)
+    run_on(NEW_FRONT, "systemctl start mariadb")
+    until("oned restarts", lambda: run_on(NEW_FRONT, read_invocation_id) != before)
     until("oned answers", lambda: "thesis" in oneadmin("onevm list || true", NEW_FRONT), pause_s=3)
     assert_vm_is_untouched()
 
@@ -204,10 +210,12 @@ def catch_up_on_showback() -> None:
     Its timer fires on a standby node, and at a boot after midnight. A failed unit would fail
     verify.
     """
-    on(NEW_FRONT, "systemctl stop opennebula")
-    on(NEW_FRONT, "systemctl start opennebula-showback")
-    on(NEW_FRONT, "systemctl start --no-block opennebula && systemctl start opennebula-showback")
-    exec_status = on(NEW_FRONT, "systemctl show --property=ExecStart opennebula-showback")
+    run_on(NEW_FRONT, "systemctl stop opennebula")
+    run_on(NEW_FRONT, "systemctl start opennebula-showback")
+    run_on(
+        NEW_FRONT, "systemctl start --no-block opennebula && systemctl start opennebula-showback"
+    )
+    exec_status = run_on(NEW_FRONT, "systemctl show --property=ExecStart opennebula-showback")
     assert "code=exited ; status=0" in exec_status
 
 

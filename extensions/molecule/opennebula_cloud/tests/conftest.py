@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.opennebula.which import told
+from tests.opennebula.which import report_header
 
 
 def pytest_report_header() -> str:
-    return told()
+    return report_header()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    terminalreporter.write_line(told())
+    terminalreporter.write_line(report_header())

@@ -8,7 +8,7 @@ import pytest
 import testinfra
 
 from tests.opennebula.which import is_real
-from tests.opennebula.worker import Cloud, lives_and_goes
+from tests.opennebula.worker import WorkerSite, check_worker_lifecycle
 
 pytestmark = pytest.mark.skipif(not is_real(), reason="the double's daemon runs no machines")
 SITE = Path(__file__).parents[1] / "inventory"
@@ -52,5 +52,7 @@ def test_worker_runs_powers_itself_off_and_is_removed(node2, connect_to):
     def run(name, command):
         return connect_to(name).check_output("sh -c %s", command)
 
-    cloud = Cloud(run, "node2", server="node1", domain="scenario.example.org", proxy="10.89.0.11")
-    print(lives_and_goes(cloud, "small:a-third-one"))
+    cloud = WorkerSite(
+        run, "node2", server="node1", domain="scenario.example.org", proxy="10.89.0.11"
+    )
+    print(check_worker_lifecycle(cloud, "small:a-third-one"))

@@ -14,7 +14,7 @@ from b2ct.load import VaultOptions, read_site
 from b2ct.opennebula.workers.access import read_access
 from b2ct.opennebula.workers.handover import Handover
 from b2ct.remote.fleet import Login
-from tests.opennebula.compare import Calls, differences
+from tests.opennebula.compare import CallRecorder, differences
 from tests.opennebula.which import is_real
 from tests.support.opennebula.dirac import Dirac
 from tests.support.waiting import until
@@ -67,7 +67,7 @@ def test_vm_try_with_dummy_drivers_fails_only_at_ssh():
 def test_dirac_refills_quota_after_finished_workers_are_removed(site, access, tmp_path):
     """DIRAC's own client, configured from the handover text, fills the quota of five twice."""
     handover = Handover(site.site, "belle", site.site.workers["belle"], access, with_password=True)
-    call = Calls(access.endpoint, f"belle:{access.passwords['belle']}", access.authority)
+    call = CallRecorder(access.endpoint, f"belle:{access.passwords['belle']}", access.authority)
     with contextlib.closing(Dirac(tmp_path / "dirac", handover)) as dirac:
         for _ in range(2):
             assert dirac.free() == 5
@@ -78,7 +78,7 @@ def test_dirac_refills_quota_after_finished_workers_are_removed(site, access, tm
             pool = ElementTree.fromstring(call("one.vmpool.info", -2, -1, -1, -1))
             vm_ids = [int(vm.findtext("ID")) for vm in pool]
             for vm_id in vm_ids:
-                call.vm(vm_id, 3)
+                call.wait_for_vm(vm_id, 3)
             assert _count_pending_changes() == 0, "a deployment changes nothing while workers run"
             started_at = time.monotonic()
             for vm_id in vm_ids:

@@ -11,7 +11,7 @@ import yaml
 
 from tests.containers.session import admin_public_key
 from tests.opennebula import small_guest, which
-from tests.opennebula.first_site import FOLDER, attempt, on, oneadmin, run
+from tests.opennebula.first_site import FOLDER, oneadmin, run, run_on, run_unchecked
 from tests.support.ansible import plain
 from tests.support.ansible.plain import Workstation
 from tests.support.waiting import until
@@ -26,7 +26,7 @@ def edit_inventory() -> None:
     replacements = {
         r".*\bnode2\b.*\n": "",
         r"192\.0\.2\.": "10.89.0.",
-        r"https://downloads\.opennebula\.io/repo": which.answer("address"),
+        r"https://downloads\.opennebula\.io/repo": which.repository_setting("address"),
         r"https://cloud\.debian\.org/\S+": IMAGE,
         r"deb\.debian\.org": PACKAGE_SERVER,
         "ssh-ed25519 YOUR-PUBLIC-KEY": admin_public_key(),
@@ -41,7 +41,7 @@ def edit_inventory() -> None:
     variables = yaml.safe_load(file.read_text())
     variables["base_hosts_extra"] = [{"address": "10.89.0.5", "names": [PACKAGE_SERVER]}]
     for role in ("opennebula_frontend", "opennebula_node"):
-        variables[f"{role}_gpg_key"] = which.answer("key")
+        variables[f"{role}_gpg_key"] = which.repository_setting("key")
         variables[f"{role}_gpg_fingerprint"] = which.fingerprint()
     file.write_text(yaml.safe_dump(variables))
 
@@ -52,7 +52,7 @@ def provide_image() -> None:
         small_guest.build(FOLDER / "guest.qcow2")
         run("podman", "cp", FOLDER / "guest.qcow2", f"control1:{IMAGE}")
     else:
-        on("control1", f"truncate --size=1M {IMAGE}")
+        run_on("control1", f"truncate --size=1M {IMAGE}")
 
 
 def test_workstation_has_the_collection_but_not_the_b2ct_package(workstation: Workstation) -> None:
@@ -75,14 +75,16 @@ def test_the_inventory_deploys_without_missing_groups(workstation: Workstation) 
 
 def test_oneadmin_logs_in_to_the_kvm_host() -> None:
     assert oneadmin("ssh -o StrictHostKeyChecking=yes node1 hostname").strip() == "node1"
-    on("node1", "ssh-keygen -F control1.cloud.example.org -f /etc/ssh/ssh_known_hosts")
+    run_on("node1", "ssh-keygen -F control1.cloud.example.org -f /etc/ssh/ssh_known_hosts")
 
 
 def test_squid_serves_client_and_converts_cache_size_unit() -> None:
     fetch = f"/usr/lib/apt/apt-helper download-file http://{PACKAGE_SERVER}/hello $(mktemp -u)"
-    on("node1", f"{fetch} -o Acquire::http::Proxy=http://cache1:3128")
-    until("Squid logs it", lambda: "/hello" in on("cache1", "cat /var/log/squid/access.log"), 60)
-    assert on("cache1", "grep ^cache_dir /etc/squid/squid.conf").split()[3] == "2048"
+    run_on("node1", f"{fetch} -o Acquire::http::Proxy=http://cache1:3128")
+    until(
+        "Squid logs it", lambda: "/hello" in run_on("cache1", "cat /var/log/squid/access.log"), 60
+    )
+    assert run_on("cache1", "grep ^cache_dir /etc/squid/squid.conf").split()[3] == "2048"
 
 
 def test_the_testinfra_checks_pass(workstation: Workstation) -> None:
@@ -96,9 +98,9 @@ def test_the_testinfra_checks_pass(workstation: Workstation) -> None:
 
 
 def test_the_testinfra_checks_find_a_stopped_service(workstation: Workstation) -> None:
-    on("cache1", "systemctl stop squid")
+    run_on("cache1", "systemctl stop squid")
     result = workstation.attempt(f"{plain.VERIFY.strip()} --only squid")
-    on("cache1", "systemctl start squid")
+    run_on("cache1", "systemctl start squid")
     assert result.returncode == 1
     assert "systemctl start squid" in result.stdout
 
@@ -116,7 +118,7 @@ def test_a_vm_starts_and_accepts_the_ssh_key() -> None:
     options = ("-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oBatchMode=yes")
     key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
     ssh = ("ssh", "-i", key, *options, f"root@{vm_field('TEMPLATE/NIC/IP')}", "true")
-    until("the VM accepts the key", lambda: attempt(*ssh).returncode == 0, pause_s=3)
+    until("the VM accepts the key", lambda: run_unchecked(*ssh).returncode == 0, pause_s=3)
     oneadmin(f"onevm terminate --hard {vm_id}")
 
 

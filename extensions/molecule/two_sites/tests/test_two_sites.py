@@ -17,18 +17,23 @@ import boto3
 import yaml
 
 from tests.opennebula import first_site, small_guest
-from tests.opennebula.batch_queue import SLOW_S, SMALL, add_queue, serve_homes
+from tests.opennebula.batch_queue import (
+    SMALL_WORKER,
+    WORKER_START_TIMEOUT_S,
+    add_queue,
+    serve_homes,
+)
 from tests.opennebula.first_site import (
     FOLDER,
-    FRONT,
+    FRONTEND_IP,
     SITE,
     add_to_vault,
-    attempt,
-    block,
+    code_block,
     edit_site,
-    on,
     oneadmin,
     run,
+    run_on,
+    run_unchecked,
 )
 from tests.support.pages import section
 from tests.support.waiting import until
@@ -39,7 +44,7 @@ PASSWORD = "not-a-real-password"
 EC2_SECRET = "not-a-real-key-for-ec2"
 ORIGIN = "packages.scenario.example.org"
 JOB_SCRIPT = f"""#!/bin/sh
-curl -sS --proxy {FRONT}:3128 http://{ORIGIN}/software
+curl -sS --proxy {FRONTEND_IP}:3128 http://{ORIGIN}/software
 grep -rlsa '[P]rivateKey =\\|[U]SERDATA=' /etc /run /var/lib /var/log /dev/sr0
 test -d /sys/module/wireguard && echo kernel
 echo "$SLURM_JOB_PARTITION" >"at-$SLURM_JOB_ID"
@@ -49,12 +54,12 @@ until test -e "go-$SLURM_JOB_PARTITION"; do sleep 5; ls >/dev/null; done
 
 def how_to_settings(index: int) -> dict:
     """Return the how-to page's YAML block with this index, parsed."""
-    return yaml.safe_load(block(HOW_TO, "yaml", index))
+    return yaml.safe_load(code_block(HOW_TO, "yaml", index))
 
 
 def as_batch_user(command: str, feed: str | None = None) -> str:
     """Run a command on control1 as the batch user phys, and return its output."""
-    return on("control1", f"runuser -l phys -c {shlex.quote(command)}", feed).strip()
+    return run_on("control1", f"runuser -l phys -c {shlex.quote(command)}", feed).strip()
 
 
 def vm_names(node: str) -> list[str]:
@@ -64,7 +69,7 @@ def vm_names(node: str) -> list[str]:
 
 
 def status() -> dict:
-    return json.loads(attempt("b2ct", "status", "torino", "--json").stdout)
+    return json.loads(run_unchecked("b2ct", "status", "torino", "--json").stdout)
 
 
 def make_single_node(site: dict, name: str, address: str, *roles: str) -> None:
@@ -80,15 +85,17 @@ def configure_padova(site: dict) -> None:
     """Configure the partner site, with its own VM subnet and a quota for torino's workers."""
     make_single_node(site, "partner1", PARTNER_ADDRESS)
     network = yaml.safe_dump(site["networks"]["machines"]).replace("10.213.", "10.214.")
-    allow = [{"to": FRONT, "protocol": "udp", "ports": [51821]}]
+    allow = [{"to": FRONTEND_IP, "protocol": "udp", "ports": [51821]}]
     site["networks"]["machines"] = yaml.safe_load(network) | {"allow": allow}
-    site["workers"] = {"torino": how_to_settings(2)["workers"]["torino"] | SMALL | {"number": 2}}
+    site["workers"] = {
+        "torino": how_to_settings(2)["workers"]["torino"] | SMALL_WORKER | {"number": 2}
+    }
     site["opennebula"] |= how_to_settings(2)["opennebula"]
 
 
 def configure_torino(site: dict) -> None:
     """Configure the home site with a batch queue that bursts to padova via XML-RPC and EC2."""
-    make_single_node(site, "control1", FRONT, "cache")
+    make_single_node(site, "control1", FRONTEND_IP, "cache")
     add_queue(site)
     site |= {"usage": {}, "backup": {"repository": str(FOLDER / "backups")}}
     site["squid"] = {"destinations": [ORIGIN]}
@@ -107,13 +114,13 @@ def configure_torino(site: dict) -> None:
 
 def test_two_sites_are_created_and_exchange_vpn_handovers(monkeypatch) -> None:
     for name in ("torino", "padova"):
-        first_site.new("none", name=name)
+        first_site.create_site("none", name=name)
         add_to_vault({"vault_vpn_key": base64.b64encode(os.urandom(32)).decode()}, name)
     small_guest.build(FOLDER / "guest.qcow2")
     monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
     first_site.add_image()
     edit_site(configure_padova, "padova")
-    edit_site(lambda site: site.update(vpn={"endpoint": FRONT}))
+    edit_site(lambda site: site.update(vpn={"endpoint": FRONTEND_IP}))
     for name, other in (("torino", "padova"), ("padova", "torino")):
         peer_settings = yaml.safe_load(run("b2ct", "vpn", "handover", name))["vpn"]
         edit_site(
@@ -160,7 +167,7 @@ def test_home_site_deploys_and_both_sites_pass_verify() -> None:
     run("b2ct", "deploy", "torino")
     serve_homes()
     serve = "systemd-run python3 -m http.server --directory /srv/packages 80"
-    on("packages", f"echo from-the-cache >/srv/packages/software; {serve}")
+    run_on("packages", f"echo from-the-cache >/srv/packages/software; {serve}")
     first_site.backup("--init")
     until("the tunnel is up", lambda: status()["tunnels"] == {"padova": True}, pause_s=10)
     for name in ("torino", "padova"):
@@ -171,7 +178,9 @@ def test_jobs_fill_local_cloud_then_burst_via_xmlrpc_and_ec2() -> None:
     """Three jobs run in three partitions. Each job keeps running until its go-file exists."""
     as_batch_user("rm -f go-* at-*; cat >job", JOB_SCRIPT)
     jobs = [as_batch_user("sbatch --parsable job") for _ in range(3)]
-    until("all run", lambda: as_batch_user("ls").count("at-") == 3, SLOW_S, pause_s=10)
+    until(
+        "all run", lambda: as_batch_user("ls").count("at-") == 3, WORKER_START_TIMEOUT_S, pause_s=10
+    )
     assert [as_batch_user(f"cat at-{job}") for job in jobs] == ["jobs", "padova", "rented"]
     output = [as_batch_user(f"cat slurm-{job}.out").split() for job in jobs]
     assert output == [["from-the-cache"], *[["from-the-cache", "kernel"]] * 2]
@@ -184,7 +193,7 @@ def test_workers_of_finished_jobs_are_removed_and_accounted(monkeypatch) -> None
     """Let two of the three jobs finish. The backup has the bursting state but no password."""
     as_batch_user("touch go-jobs go-padova")
     until("they go", lambda: len(vm_names("control1") + vm_names("partner1")) == 1, pause_s=10)
-    assert len(on("control1", "wg show b2ct-workers peers").split()) == 1
+    assert len(run_on("control1", "wg show b2ct-workers peers").split()) == 1
     usage_rows = json.loads(run("b2ct", "usage", "torino", "--json"))["abroad"]
     assert {row["cloud"] for row in usage_rows if row["wall_hours"] > 0} == {"padova", "rented"}
     assert sum(row["started"] for row in usage_rows) == 2
@@ -197,25 +206,27 @@ def test_workers_of_finished_jobs_are_removed_and_accounted(monkeypatch) -> None
 
 def test_remote_worker_ends_when_vpn_and_controller_are_down() -> None:
     assert len(vm_names("partner1")) == 1
-    on("control1", "systemctl stop b2ct-overflow b2ct-tunnel-workers")
+    run_on("control1", "systemctl stop b2ct-overflow b2ct-tunnel-workers")
     print(f"gone after {until('it is gone', lambda: not vm_names('partner1'), pause_s=10):.0f} s")
-    on("control1", "scancel --user phys; systemctl start b2ct-tunnel-workers b2ct-overflow")
+    run_on("control1", "scancel --user phys; systemctl start b2ct-tunnel-workers b2ct-overflow")
     until("it knows", lambda: status()["abroad"]["rented"]["machines"] == 0, pause_s=10)
 
 
 def test_vpn_key_rotates_and_removed_settings_leave_nothing_behind() -> None:
     show_key = "wg show b2ct-workers public-key"
-    old_key = on("control1", show_key)
+    old_key = run_on("control1", show_key)
     until(
         "Slurm knows", lambda: set(as_batch_user("sinfo -h -o %t").split()) == {"idle~"}, pause_s=10
     )
     run("b2ct", "rotate", "torino", "batch")
-    assert on("control1", show_key) != old_key
+    assert run_on("control1", show_key) != old_key
     run("b2ct", "plan", "torino", "--full", "--exit-code")
     edit_site(lambda site: [site.pop(name) for name in ("vpn", "clouds")])
     run("b2ct", "deploy", "torino")
-    assert on("control1", "wg show interfaces; ls /etc/wireguard | grep key || :").strip() == ""
-    attempt("b2ct", "prune", "torino", "--consent")
-    remaining = on("control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct; nft list tables")
+    assert run_on("control1", "wg show interfaces; ls /etc/wireguard | grep key || :").strip() == ""
+    run_unchecked("b2ct", "prune", "torino", "--consent")
+    remaining = run_on(
+        "control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct; nft list tables"
+    )
     assert not re.search("tunnel|overflow|vpn|b2ct_tunnel|b2ct_workers", remaining)
-    assert on("control1", "cd /etc/b2ct/batch; ls *.cloud-config") == "jobs.cloud-config\n"
+    assert run_on("control1", "cd /etc/b2ct/batch; ls *.cloud-config") == "jobs.cloud-config\n"

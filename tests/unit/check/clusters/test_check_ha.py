@@ -1,4 +1,4 @@
-"""Rules about the failover pair: each fault, its line, what is wrong and what to do."""
+"""Checks of the HA pair: each error is reported with its line, its cause and a remedy."""
 
 from __future__ import annotations
 
@@ -12,41 +12,41 @@ from b2ct.load import read_site
 from tests.support.sites.ha import SITE
 from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
-#: The same with replicated datastores, as `b2ct new` writes it.
-REPLICATED = SITE.replace("hardware:\n", "    images: {mount: /var/lib/one}\nhardware:\n").replace(
-    "nodes:\n", "      images: {purpose: drbd, size: 100GiB}\nnodes:\n"
-)
-HERE = "  address: control\n"
+#: The same site with replicated datastores, as `b2ct new` writes it.
+REPLICATED_SITE = SITE.replace(
+    "hardware:\n", "    images: {mount: /var/lib/one}\nhardware:\n"
+).replace("nodes:\n", "      images: {purpose: drbd, size: 100GiB}\nnodes:\n")
+ADDRESS_LINE = "  address: control\n"
 
-PROBLEMS = [
+ERROR_CASES = [
     InvalidCase(
         "one_node",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  nodes: [control1] #!\n",
         "ha.nodes: an HA pair is two nodes, not 1; name the two under nodes; for three or"
         " more use OpenNebula's own high availability",
     ),
     InvalidCase(
         "unknown_node",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  nodes:\n    - control1\n    - control3 #!\n",
         "ha.nodes[1]: unknown node 'control3'; did you mean 'control2'?",
     ),
     InvalidCase(
         "twice_the_same",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  nodes:\n    - control1\n    - control1 #!\n",
         "ha.nodes[1]: 'control1' is named twice; name the other node of the HA pair",
     ),
     InvalidCase(
         "hypervisor",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  nodes:\n    - control1\n    - node1 #!\n  units: []\n",
         "ha.nodes[1]: 'node1' is not a control node; name a node with roles: [control]",
     ),
     InvalidCase(
         "no_such_address",
-        HERE,
+        ADDRESS_LINE,
         "  address: controls #!\n",
         "ha.address: the network 'service' has no virtual IP 'controls'; did you mean 'control'?",
     ),
@@ -71,14 +71,14 @@ PROBLEMS = [
     ),
     InvalidCase(
         "too_short",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  keepalive: 2\n  deadtime: 8 #!\n",
         "ha.deadtime: a node would be fenced after 8 s, with a heartbeat every 2 s;"
         " write 10 or more; 20 is usual",
     ),
     InvalidCase(
         "too_short_for_heartbeat",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  deadtime: 12 #!\n",
         "ha.deadtime: with Heartbeat 12 s is too short: when all links break, both nodes would"
         " switch each other off at once; write 15 or more; 20 is usual",
@@ -120,14 +120,14 @@ PROBLEMS = [
     ),
     InvalidCase(
         "wrong_order",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  services: [opennebula, mariadb] #!\n",
         "ha.services: OpenNebula would start before its database;"
         " write services: [mariadb, opennebula]",
     ),
     InvalidCase(
         "database_left_behind",
-        HERE,
+        ADDRESS_LINE,
         "  address: control\n  services: [opennebula] #!\n",
         "ha.services: OpenNebula would move away from its database;"
         " write services: [mariadb, opennebula]",
@@ -166,12 +166,12 @@ PROBLEMS = [
             "    fence: [{agent: fence_ipmilan, options: {ip: 10.20.0.112}}]\n",
             "    fence:\n      - {agent: fence_ipmilan, options: {ip: 10.20.0.112}}\n"
             f"      - agent: {agent} #!\n",
-            f"nodes.control2.fence[1].agent: {agent} leaves control2 running (it {does}): both"
+            f"nodes.control2.fence[1].agent: {agent} leaves control2 running (it {effect}): both"
             " nodes of the HA pair would write to their own disks; use an agent that cuts the"
             " power: one for the BMC, such as fence_ipmilan or fence_redfish, or one"
             " for the PDU",
         )
-        for agent, does in (
+        for agent, effect in (
             ("fence_scsi", "takes its right to write to shared disks"),
             ("fence_mpath", "takes its right to write to shared disks"),
             ("fence_brocade", "closes its port of a switch"),
@@ -188,59 +188,66 @@ PROBLEMS = [
 ]
 
 
-@pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new, SITE)
-    found = problems_of(tmp_path, text)
-    words = [problem.partition(": ")[2] for problem in found]
-    assert apple.message in words
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_ha_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(case.old, case.new, SITE)
+    problems = problems_of(tmp_path, text)
+    messages = [problem.partition(": ")[2] for problem in problems]
+    assert case.message in messages
     if line:
-        assert f"{line}: {apple.message}" in found
+        assert f"{line}: {case.message}" in problems
 
 
-def test_a_good_pair_passes(tmp_path: Path) -> None:
+def test_valid_ha_pair_gets_no_notes(tmp_path: Path) -> None:
     assert [note for note in notes_of(tmp_path, SITE) if "ha" in note.partition(": ")[2][:3]] == []
 
 
-def test_the_agent_of_the_pair_s_hardware_is_told_once(tmp_path: Path) -> None:
+def test_unsuitable_fence_agent_in_shared_hardware_is_reported_once(tmp_path: Path) -> None:
     text = re.sub(r"    fence: .*\n", "", SITE)
     text = text.replace("    nics:", "    fence: [{agent: fence_scsi}]\n    nics:", 1)
-    (found,) = [problem for problem in problems_of(tmp_path, text) if "fence_scsi" in problem]
-    assert "hardware.box.fence[0].agent: fence_scsi leaves control1 running" in found
+    (scsi_problem,) = [
+        problem for problem in problems_of(tmp_path, text) if "fence_scsi" in problem
+    ]
+    assert "hardware.box.fence[0].agent: fence_scsi leaves control1 running" in scsi_problem
 
 
-def test_a_hypervisor_may_be_kept_from_shared_disks_only(tmp_path: Path) -> None:
+def test_hypervisor_outside_the_pair_may_use_scsi_fencing(tmp_path: Path) -> None:
+    """The site must load without raising; its notes do not matter."""
     text = SITE + "    fence: [{agent: fence_scsi}]\n"
     notes_of(tmp_path, text)
 
 
-def test_one_link_is_worth_a_note(tmp_path: Path) -> None:
+def test_ha_pair_with_single_link_gets_a_note(tmp_path: Path) -> None:
     text = SITE.replace("  links: [replica, service]\n", "")
     assert any("watch each other over one network" in note for note in notes_of(tmp_path, text))
 
 
-def test_a_site_without_a_pair_has_none(tmp_path: Path) -> None:
+def test_site_without_ha_pair_gets_no_ha_notes(tmp_path: Path) -> None:
     assert not any(": ha" in note for note in notes_of(tmp_path, BASE))
 
 
 @pytest.mark.parametrize(
-    ("mount", "is_enough"),
+    ("mount", "covers_datastores"),
     [("/var/lib/one", True), ("/var/lib/one/datastores", True), ("/var/lib/one/b2ct", False),
      ("/var/lib/one/datastores/1", False)],
 )  # fmt: skip
-def test_the_front_ends_datastores_are_replicated(tmp_path, mount, is_enough):
-    """It is a fault and no problem, so that a deployed site can still be backed up and repaired."""
-    (tmp_path / "site.yml").write_text(REPLICATED.replace("/var/lib/one}", f"{mount}}}"))
-    found = [
+def test_frontend_datastores_outside_replicated_volume_are_a_fault(
+    tmp_path, mount, covers_datastores
+):
+    """A ``Fault`` does not stop loading, so a deployed site can still be backed up and repaired."""
+    (tmp_path / "site.yml").write_text(REPLICATED_SITE.replace("/var/lib/one}", f"{mount}}}"))
+    volume_notes = [
         note for note in read_site(tmp_path / "site.yml").notes if "ha.volumes" in note.message
     ]
-    assert [type(note) for note in found] == ([] if is_enough else [Fault])
-    assert all("'system'" in note.message and "not replicated" in note.message for note in found)
+    assert [type(note) for note in volume_notes] == ([] if covers_datastores else [Fault])
+    assert all(
+        "'system'" in note.message and "not replicated" in note.message for note in volume_notes
+    )
 
 
-def test_a_built_in_datastore_that_may_be_unused_gets_a_note(tmp_path):
+def test_unreplicated_builtin_datastore_that_may_be_unused_is_a_note(tmp_path):
     example = Path(__file__).parents[4] / "inventories/example/site.yml"
     text = example.read_text().replace("    images: {mount: /var/lib/one}\n", "")
     (tmp_path / "site.yml").write_text(text)
-    found = read_site(tmp_path / "site.yml").notes
-    assert [type(note) for note in found if "are not replicated" in note.message] == [Note]
+    site_notes = read_site(tmp_path / "site.yml").notes
+    assert [type(note) for note in site_notes if "are not replicated" in note.message] == [Note]

@@ -1,4 +1,4 @@
-"""Fencing one node never switches another one off."""
+"""`b2ct check` ensures that fencing one node never powers off another."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from b2ct.load import read_site
 from tests.support.sites.san_cluster import VALID_SAN_SITE
 
 
-def faults(tmp_path, first, second, nodes=("node1", "node2")):
-    """Return the faults of a site in which two nodes have these agents and options."""
+def fence_faults(tmp_path, first, second, nodes=("node1", "node2")):
+    """Return the faults of a site whose two nodes have these devices, each "AGENT OPTIONS"."""
     site = yaml.safe_load(VALID_SAN_SITE)
     for node, device in zip(nodes, (first, second), strict=True):
         agent, _, options = device.partition(" ")
@@ -22,9 +22,10 @@ def faults(tmp_path, first, second, nodes=("node1", "node2")):
 
 
 def faults_of(tmp_path, site):
+    """Write the site data to site.yml, load it, and return its faults."""
     file = tmp_path / "site.yml"
     file.write_text(yaml.safe_dump(site, sort_keys=False))
-    # It loads, so such a site can still be drained and backed up.
+    # A fault does not stop loading, so such a site can still be drained and backed up.
     return [note for note in read_site(file).notes if isinstance(note, Fault)]
 
 
@@ -46,8 +47,8 @@ def faults_of(tmp_path, site):
         ("ipmilan ip: bmc, ipport: 623", "redfish ip: bmc.example.org"),
     ],
 )
-def test_a_shared_outlet_is_a_fault(tmp_path, first, second):
-    (fault,) = faults(tmp_path, first, second)
+def test_two_nodes_on_same_outlet_or_bmc_are_a_fault(tmp_path, first, second):
+    (fault,) = fence_faults(tmp_path, first, second)
     assert fault.message.startswith("nodes.node2.fence[0].options: ")
     assert fault.message.endswith("would switch off node1 as well as node2")
 
@@ -67,33 +68,38 @@ def test_a_shared_outlet_is_a_fault(tmp_path, first, second):
     ],
 )
 def test_different_outlets_are_accepted(tmp_path, first, second):
-    assert faults(tmp_path, first, second) == []
+    assert fence_faults(tmp_path, first, second) == []
 
 
-def test_nodes_outside_the_cluster_count_too(tmp_path):
+def test_outlet_shared_with_node_outside_the_cluster_is_a_fault(tmp_path):
     device = "wti ip: pdu, plug: 4"
-    (fault,) = faults(tmp_path, device, device, ("control1", "node2"))
+    (fault,) = fence_faults(tmp_path, device, device, ("control1", "node2"))
     assert "outlet 4 of pdu.example.org would switch off control1 as well as node2" in fault.message
     assert fault.hint == "give each node its own outlet in the option plug"
 
 
 @pytest.mark.parametrize("plug", ["3, 1", "2:1"])
-def test_a_node_without_pacemaker_may_spell_its_outlet_in_more_ways(tmp_path, plug):
+def test_shared_outlet_is_found_in_plug_syntax_of_non_pacemaker_node(tmp_path, plug):
     first = f"apc ip: pdu, plug: '{plug}'"
-    (fault,) = faults(tmp_path, first, "apc ip: pdu, switch: 2, plug: 1", ("control1", "node2"))
+    (fault,) = fence_faults(
+        tmp_path, first, "apc ip: pdu, switch: 2, plug: 1", ("control1", "node2")
+    )
     assert fault.message.endswith("would switch off control1 as well as node2")
 
 
 @pytest.mark.parametrize("plug", ["1, 2", "1 2", "1;2", "2:1", "Outlet 1"])
-def test_a_plug_that_pacemaker_would_cut_short_is_a_fault(tmp_path, plug):
-    (fault,) = faults(tmp_path, f"apc ip: pdu, plug: '{plug}'", "apc ip: pdu, plug: 8")
+def test_plug_value_that_pacemaker_would_split_is_a_fault(tmp_path, plug):
+    (fault,) = fence_faults(tmp_path, f"apc ip: pdu, plug: '{plug}'", "apc ip: pdu, plug: 8")
     assert f"Pacemaker would split the plug {plug!r}" in fault.message
 
 
 @pytest.mark.parametrize(
-    ("second_pdu", "with_previous", "count"), [("a", True, 1), ("b", True, 0), ("a", False, 0)]
+    ("second_pdu", "with_previous", "fault_count"),
+    [("a", True, 1), ("b", True, 0), ("a", False, 0)],
 )
-def test_two_power_supplies_need_two_outlets(tmp_path, second_pdu, with_previous, count):
+def test_same_outlet_twice_in_one_fencing_level_is_a_fault(
+    tmp_path, second_pdu, with_previous, fault_count
+):
     site = yaml.safe_load(VALID_SAN_SITE)
     first = {"agent": "fence_apc", "options": {"ip": "a", "plug": 1, "username": "b2ct"}}
     second = first | {
@@ -101,5 +107,5 @@ def test_two_power_supplies_need_two_outlets(tmp_path, second_pdu, with_previous
         "with_previous": with_previous,
     }
     site["nodes"]["node1"]["fence"] = [first, second]
-    found = faults_of(tmp_path, site)
-    assert ["is named twice" in fault.message for fault in found] == [True] * count
+    site_faults = faults_of(tmp_path, site)
+    assert ["is named twice" in fault.message for fault in site_faults] == [True] * fault_count

@@ -1,4 +1,4 @@
-"""Faults of fencing, cluster and SAN: each with its line, what is wrong and what to do."""
+"""Checks of fencing, cluster and SAN: each error is reported with its line, cause and remedy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.load import load_site
 from tests.support.sites.san_cluster import FENCE, FENCE_AGENT, SAN, VALID_SAN_SITE
 from tests.support.sites.site_texts import InvalidCase, alter_site_text, notes_of, problems_of
 
-APPLES = [
+ERROR_CASES = [
     *(
         InvalidCase(
             f"install_disk_is_a_lun_{by_id[:3]}",
@@ -253,12 +253,12 @@ APPLES = [
 ]
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_san_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
     text = VALID_SAN_SITE
-    if apple.name == "el_10":
+    if case.name == "el_10":
         text = text.replace("release: almalinux-9", "release: almalinux-10")
-    if apple.name == "no_fencing":
+    if case.name == "no_fencing":
         text = text.replace(FENCE, "")
         lines = text.splitlines()
         assert problems_of(tmp_path, text) == [
@@ -269,12 +269,12 @@ def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None
             for name in ("node1", "node2")
         ]
         return
-    text, line = alter_site_text(apple.old, apple.new, text)
+    text, line = alter_site_text(case.old, case.new, text)
     line = line or text.splitlines().index("cluster:") + 1
-    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
+    assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]
 
 
-def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
+def test_three_independent_errors_are_all_reported_in_one_run(tmp_path: Path) -> None:
     text = VALID_SAN_SITE.replace("  name: unit\nsan", "  name: unit\n  links: [servise]\nsan")
     text = text.replace(
         "  luns:\n", "  erase: {disk3: ext4 a4e1}\n  filesystem: {journals: 1}\n  luns:\n"
@@ -282,7 +282,7 @@ def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
     assert len(problems_of(tmp_path, text)) == 3
 
 
-def test_logins_make_the_paths(tmp_path: Path) -> None:
+def test_fewer_iscsi_logins_than_paths_is_reported_for_each_lun(tmp_path: Path) -> None:
     text = VALID_SAN_SITE.replace(
         "  transport: attached\n",
         "  transport: iscsi\n"
@@ -290,18 +290,18 @@ def test_logins_make_the_paths(tmp_path: Path) -> None:
     )
     line = text.splitlines().index(next(row for row in text.splitlines() if "disk1:" in row)) + 1
     assert problems_of(tmp_path, text) == [
-        f"{number}: san.luns.{name}.paths: 1 login cannot provide 2 paths; name another portal in"
-        " san.iscsi, or write fewer paths"
-        for number, name in ((line, "disk1"), (line + 1, "disk2"))
+        f"{line_number}: san.luns.{name}.paths: 1 login cannot provide 2 paths; name another"
+        " portal in san.iscsi, or write fewer paths"
+        for line_number, name in ((line, "disk1"), (line + 1, "disk2"))
     ]
 
 
-def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
+def test_valid_san_site_gets_no_notes(tmp_path: Path) -> None:
     assert notes_of(tmp_path, VALID_SAN_SITE) == []
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "advice"),
+    ("old", "new", "expected_note"),
     [
         (
             '00490000"}',
@@ -330,28 +330,30 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_advice(old: str, new: str, advice: str, tmp_path: Path) -> None:
+def test_risky_san_setup_gets_a_note(
+    old: str, new: str, expected_note: str, tmp_path: Path
+) -> None:
     text = alter_site_text(old, new, VALID_SAN_SITE)[0].replace(
         "transport: attached", "transport: fc"
     )
     if "almalinux-8" in new:
         text = text.replace("opennebula:\n", "opennebula:\n  version: '6.10'\n")
-    found = notes_of(tmp_path, text)
-    assert advice in [note.partition(" note: ")[2] for note in found]
+    site_notes = notes_of(tmp_path, text)
+    assert expected_note in [note.partition(" note: ")[2] for note in site_notes]
 
 
-def test_a_second_network_is_advised(tmp_path: Path) -> None:
+def test_unused_second_network_is_suggested_as_cluster_link(tmp_path: Path) -> None:
     text = VALID_SAN_SITE.replace(
         "{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}"
     ).replace("{service: 10.20.0.22}", "{service: 10.20.0.22, private: 10.30.0.22}")
-    (found,) = notes_of(tmp_path, text)
-    assert found.partition(" note: ")[2] == (
+    (note,) = notes_of(tmp_path, text)
+    assert note.partition(" note: ")[2] == (
         "cluster: the members are linked over one network only, and all of them also have an"
         " address on 'private'; write links: [service, private]"
     )
 
 
-def test_defaults_follow_the_site(tmp_path: Path) -> None:
+def test_members_links_and_journals_default_from_the_site(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(VALID_SAN_SITE)
     site = load_site(tmp_path)
     assert site.cluster_nodes == ("node1", "node2")
@@ -359,7 +361,8 @@ def test_defaults_follow_the_site(tmp_path: Path) -> None:
     assert site.journals == 3
 
 
-def test_levels_of_a_node(tmp_path: Path) -> None:
+def test_fence_devices_of_a_node_become_numbered_fencing_levels(tmp_path: Path) -> None:
+    """``with_previous`` puts the second PDU on the same level as the first."""
     text = VALID_SAN_SITE.replace(
         "    serial: SN0003\n",
         "    serial: SN0003\n"
@@ -370,16 +373,16 @@ def test_levels_of_a_node(tmp_path: Path) -> None:
     )
     (tmp_path / "site.yml").write_text(text)
     hosts = inventory(load_site(tmp_path)).host_variables
-    first, second, third = hosts["node2"]["b2ct_fence"]
-    assert first == {
+    bmc, first_pdu, second_pdu = hosts["node2"]["b2ct_fence"]
+    assert bmc == {
         "name": "fence-node2-1",
         "agent": "fence_ipmilan",
         "level": 1,
         "plug": "node2",
         "options": {"ip": "bmc-node2", "lanplus": "1"},
     }
-    assert (second["level"], third["level"]) == (2, 2)
-    assert second["plug"] == "7"
-    assert second["options"] == {"ip": "pdu1"}
-    # What hardware says holds for each of its machines.
+    assert (first_pdu["level"], second_pdu["level"]) == (2, 2)
+    assert first_pdu["plug"] == "7"
+    assert first_pdu["options"] == {"ip": "pdu1"}
+    # A node without fence devices of its own inherits those of its hardware.
     assert hosts["node1"]["b2ct_fence"][0]["options"]["ip"] == "bmc-node1.example.org"

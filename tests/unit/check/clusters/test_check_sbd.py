@@ -1,4 +1,4 @@
-"""Faults of SBD in the site file, what is left out, and what the roles are told."""
+"""SBD in site.yml: the errors that are reported, the defaults, and the roles' variables."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.sites.site_texts import InvalidCase, alter_site_text, notes_o
 
 _WWID = '"3600508b400105e2100009000004b0000"'
 
-APPLES = [
+ERROR_CASES = [
     InvalidCase(
         "no_disk_of_two_members",
         '    disks:\n      sbd1: {wwid: "3600508b400105e2100009000004b0000"}\n',
@@ -140,8 +140,9 @@ APPLES = [
         " make it a level of its own: no with_previous at it, nor at the entry after it",
     ),
 ]
-#: Those whose line is elsewhere than where the text was altered, with the beginning of the line.
-ELSEWHERE = {
+#: Cases whose error is not reported on the altered line: the start of the reported line, and the
+#: message.
+ERRORS_ON_OTHER_LINE = {
     "installed_on_it": (
         "    disk: {by_id: wwn-0x6005",
         "nodes.node2.disk.by_id: 'wwn-0x600508b400105e2100009000004b0000' is"
@@ -165,20 +166,20 @@ ELSEWHERE = {
 }
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new, VALID_SBD_SITE)
-    found = problems_of(tmp_path, text)
-    if apple.name not in ELSEWHERE:
-        assert found == [f"{line}: {apple.message}"]
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_sbd_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(case.old, case.new, VALID_SBD_SITE)
+    problems = problems_of(tmp_path, text)
+    if case.name not in ERRORS_ON_OTHER_LINE:
+        assert problems == [f"{line}: {case.message}"]
         return
-    beginning, words = ELSEWHERE[apple.name]
+    line_start, message = ERRORS_ON_OTHER_LINE[case.name]
     rows = text.splitlines()
-    number = next(n for n, row in enumerate(rows, 1) if row.startswith(beginning))
-    assert found == [f"{number}: {words}"]
+    line_number = next(n for n, row in enumerate(rows, 1) if row.startswith(line_start))
+    assert problems == [f"{line_number}: {message}"]
 
 
-def test_a_node_of_the_failover_pair_has_no_disks_of_the_cluster(tmp_path: Path) -> None:
+def test_fence_sbd_is_refused_for_nodes_of_the_ha_pair(tmp_path: Path) -> None:
     text = VALID_SBD_SITE.replace(
         "hardware:\n",
         "ha:\n  address: control\n  volumes:\n    database: {mount: /srv/pair}\n  services: []\n"
@@ -186,20 +187,20 @@ def test_a_node_of_the_failover_pair_has_no_disks_of_the_cluster(tmp_path: Path)
         1,
     ).replace("  node1:\n", "  control2:\n    roles: [control]\n    hardware: box\n"
               "    addresses: {service: 10.20.0.12}\n  node1:\n", 1)  # fmt: skip
-    found = [line for line in problems_of(tmp_path, text) if "fence_sbd" in line]
-    assert [line.partition(": ")[2] for line in found] == [
+    sbd_problems = [line for line in problems_of(tmp_path, text) if "fence_sbd" in line]
+    assert [line.partition(": ")[2] for line in sbd_problems] == [
         f"hardware.box.fence[1].agent: fence_sbd is for members of the cluster, and {name} is in"
         f" the HA pair; give {name} a fence: of its own, with its BMC"
         for name in ("control1", "control2")
     ]
 
 
-def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
+def test_valid_sbd_site_gets_no_notes(tmp_path: Path) -> None:
     assert notes_of(tmp_path, VALID_SBD_SITE) == []
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "advice"),
+    ("old", "new", "expected_note"),
     [
         (
             f"      - {{{FENCE_AGENT}}}\n",
@@ -222,13 +223,15 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_advice(old: str, new: str, advice: str, tmp_path: Path) -> None:
+def test_risky_sbd_setup_gets_a_note(
+    old: str, new: str, expected_note: str, tmp_path: Path
+) -> None:
     text = alter_site_text(old, new, VALID_SBD_SITE)[0]
-    assert [note.partition(" note: ")[2] for note in notes_of(tmp_path, text)] == [advice]
+    assert [note.partition(" note: ")[2] for note in notes_of(tmp_path, text)] == [expected_note]
 
 
-def test_paths_need_the_part_that_joins_them(tmp_path: Path) -> None:
-    """One disk of one path, without any SAN, is good for two members."""
+def test_multipath_sbd_disk_requires_the_san_section(tmp_path: Path) -> None:
+    """Without a SAN, one SBD disk with a single path is still valid for two members."""
     text = VALID_SBD_SITE.replace(
         VALID_SBD_SITE[VALID_SBD_SITE.index("san:\n") : VALID_SBD_SITE.index("opennebula:\n")], ""
     )
@@ -237,15 +240,17 @@ def test_paths_need_the_part_that_joins_them(tmp_path: Path) -> None:
         f"{line}: cluster.sbd.disks.sbd1: 2 paths need multipath, which b2ct sets up with the"
         " section san only; add a section san, or write paths: 1"
     ]
-    one = text.replace(_WWID, f"{_WWID}, paths: 1").replace("tm_mad: qcow2", "tm_mad: local")
-    assert [note.partition(": ")[2] for note in notes_of(tmp_path, one)] == [
+    single_path_text = text.replace(_WWID, f"{_WWID}, paths: 1").replace(
+        "tm_mad: qcow2", "tm_mad: local"
+    )
+    assert [note.partition(": ")[2] for note in notes_of(tmp_path, single_path_text)] == [
         "note: cluster: the site has no section san, so the cluster shares no storage; add the"
         " section san, or remove this one"
     ]
 
 
 @pytest.mark.parametrize(
-    ("said", "times"),
+    ("settings", "expected"),
     [
         ("", (30, 60, 120)),
         ("    watchdog_timeout: 60\n", (60, 120, 180)),
@@ -253,48 +258,48 @@ def test_paths_need_the_part_that_joins_them(tmp_path: Path) -> None:
         ("    msgwait: 90\n    fence_timeout: 110\n", (30, 90, 110)),
     ],
 )
-def test_times_follow_from_each_other(
-    said: str, times: tuple[int, int, int], tmp_path: Path
+def test_unset_sbd_timeouts_are_derived_from_those_that_are_set(
+    settings: str, expected: tuple[int, int, int], tmp_path: Path
 ) -> None:
     (tmp_path / "site.yml").write_text(
-        VALID_SBD_SITE.replace("    disks:\n", f"{said}    disks:\n")
+        VALID_SBD_SITE.replace("    disks:\n", f"{settings}    disks:\n")
     )
-    found = load_site(tmp_path).sbd_times
-    assert (found.watchdog, found.msgwait, found.fence) == times
+    timeouts = load_site(tmp_path).sbd_times
+    assert (timeouts.watchdog, timeouts.msgwait, timeouts.fence) == expected
 
 
-def test_one_path_needs_less_time(tmp_path: Path) -> None:
+def test_single_path_sbd_disk_gets_shorter_watchdog_timeout(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(VALID_SBD_SITE.replace(_WWID, f"{_WWID}, paths: 1"))
     assert load_site(tmp_path).sbd_times.watchdog == 15
 
 
-def test_what_the_roles_are_told(tmp_path: Path) -> None:
+def test_inventory_passes_sbd_disks_timeouts_and_levels_to_roles(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(VALID_SBD_SITE)
-    found = inventory(load_site(tmp_path))
-    member = found.host_variables["node1"]
+    site_inventory = inventory(load_site(tmp_path))
+    member = site_inventory.host_variables["node1"]
     disks = {"sbd1": {"wwid": "3600508b400105e2100009000004b0000", "paths": 2}}
     assert member["cluster_sbd_disks"] == disks
     assert member["cluster_sbd_watchdog"] == "/dev/watchdog"
     assert (member["cluster_sbd_watchdog_timeout"], member["cluster_sbd_msgwait"]) == (30, 60)
     assert member["cluster_fence_timeout"] == 120
-    # It gets its name with the disks of the SAN, and is none of them.
+    # The SBD disk gets its multipath name with the SAN's LUNs, but is not one of them.
     assert member["san_named_luns"] == disks
     assert set(member["san_luns"]) == {"disk1", "disk2"}
-    levels = [(one["agent"], one["level"]) for one in member["cluster_fencing"]["node2"]]
+    levels = [(device["agent"], device["level"]) for device in member["cluster_fencing"]["node2"]]
     assert levels == [("fence_ipmilan", 1), ("fence_sbd", 2)]
-    # Control nodes see no disk of it.
-    outside = found.host_variables["control1"]["fence_nodes"]["node2"]
-    assert [one["agent"] for one in outside] == ["fence_ipmilan"]
+    # Control nodes do not see the SBD disk, so they fence only through the BMC.
+    devices_on_control = site_inventory.host_variables["control1"]["fence_nodes"]["node2"]
+    assert [device["agent"] for device in devices_on_control] == ["fence_ipmilan"]
 
 
-def test_nobody_outside_fences_with_disks_alone(tmp_path: Path) -> None:
+def test_control_node_cannot_fence_members_that_have_only_sbd(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(VALID_SBD_SITE.replace(f"      - {{{FENCE_AGENT}}}\n", ""))
     control = inventory(load_site(tmp_path)).host_variables["control1"]
     assert control["fence_nodes"] == {}
     assert "opennebula_frontend_fenced_hosts" not in control
 
 
-def test_a_site_without_it_is_told_nothing_of_it(tmp_path: Path) -> None:
+def test_site_without_sbd_gets_no_sbd_variables(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(GOOD_SAN)
     member = inventory(load_site(tmp_path)).host_variables["node1"]
     assert [name for name in member if "sbd" in name or name == "cluster_fence_timeout"] == []

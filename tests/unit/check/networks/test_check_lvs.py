@@ -1,4 +1,4 @@
-"""Rules about service addresses: each fault, its line, what is wrong and what to do."""
+"""Checks of LVS services and their virtual IPs: each error has its line, cause and remedy."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, n
 DIRECTORS = "  directors: [control1, control2]\n"
 PROXY = "    proxy: {kind: squid, address: cache}\n"
 
-PROBLEMS = [
+ERROR_CASES = [
     InvalidCase(
         "one_director",
         DIRECTORS,
@@ -169,31 +169,33 @@ PROBLEMS = [
 ]
 
 
-@pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new, SITE)
-    found = problems_of(tmp_path, text)
-    words = [problem.partition(": ")[2] for problem in found]
-    assert apple.message in words, "\n".join(words)
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_lvs_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(case.old, case.new, SITE)
+    problems = problems_of(tmp_path, text)
+    messages = [problem.partition(": ")[2] for problem in problems]
+    assert case.message in messages, "\n".join(messages)
     if line:
-        assert f"{line}: {apple.message}" in found
+        assert f"{line}: {case.message}" in problems
 
 
-def test_good_services_pass(tmp_path: Path) -> None:
+def test_valid_lvs_services_get_no_notes(tmp_path: Path) -> None:
     assert [note for note in notes_of(tmp_path, SITE) if "lvs" in note] == []
 
 
-def test_a_role_without_nodes_answers_for_nobody(tmp_path: Path) -> None:
+def test_server_role_that_no_node_has_is_refused(tmp_path: Path) -> None:
     text = SITE.replace("roles: [hypervisor]", "roles: [cache]").replace(PROXY, "")
     text = text.replace("servers: [cache, node1]", "servers: [hypervisor]")
-    assert any("no node has the role 'hypervisor'" in one for one in problems_of(tmp_path, text))
+    assert any(
+        "no node has the role 'hypervisor'" in problem for problem in problems_of(tmp_path, text)
+    )
 
 
-def test_one_server_is_worth_a_note(tmp_path: Path) -> None:
+def test_lvs_service_with_single_server_gets_a_note(tmp_path: Path) -> None:
     text = SITE.replace("servers: [cache, node1]", "servers: [node1]")
     (note,) = [note for note in notes_of(tmp_path, text) if "lvs" in note]
     assert "node1 is the only server: when it fails, the service is gone" in note
 
 
-def test_a_site_without_the_section_has_none(tmp_path: Path) -> None:
+def test_site_without_lvs_section_gets_no_lvs_notes(tmp_path: Path) -> None:
     assert not any("lvs" in note for note in notes_of(tmp_path, BASE))

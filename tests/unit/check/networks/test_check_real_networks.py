@@ -1,4 +1,4 @@
-"""Routes, a second service network, InfiniBand and bonds: what is refused, and what follows."""
+"""Routes, a second service network, InfiniBand and bonds: what is refused, and what is derived."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.sites.physical_networks import (
 )
 from tests.support.sites.site_texts import problems_of
 
-NAT = {
+NAT_NETWORK = {
     "purpose": "private",
     "nat": True,
     "ipv4": {"subnet": "10.213.0.0/24", "gateway": "10.213.0.1", "vm_ranges": ["10.213.0.9-99"]},
@@ -36,9 +36,9 @@ BRIDGED_HALLS = TWO_HALLS | {
     "nodes.node2.attach.hall2.bridge": "br0",
     "networks.service.ipv4.vm_ranges": ["10.20.0.100-199"],
 }
-OPTIONS = "hardware.box.bonds.bond0.options"
+BOND_OPTIONS = "hardware.box.bonds.bond0.options"
 LACP = {"hardware.box.bonds.bond0.mode": "802.3ad"}
-PAIR = {"address": "control", "volumes": {"database": {"mount": "/var/lib/mysql"}}}
+HA_PAIR = {"address": "control", "volumes": {"database": {"mount": "/var/lib/mysql"}}}
 CENTOS = {"install.allow_legacy": True, "nodes.node1.release": "centos-6"}
 
 
@@ -61,7 +61,10 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         "node1 would have two routes to 10.0.0.0/8, here and on 'service'",
     ),
     (
-        {"networks.vms": NAT, "networks.vms.ipv4.routes": [route("10.0.0.0/8", "10.213.0.2")]},
+        {
+            "networks.vms": NAT_NETWORK,
+            "networks.vms.ipv4.routes": [route("10.0.0.0/8", "10.213.0.2")],
+        },
         "routes are for nodes, and a network with NAT has none",
     ),
     ({ROUTES_PATH: [route("10.0.0.0/8")], **CENTOS}, "does not support the routes of 'service'"),
@@ -80,7 +83,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ),
     (TWO_HALLS | {"nodes.node2.attach": None}, "has an address on 'hall2' but is not attached"),
     (
-        TWO_HALLS | {"nodes.node2.roles": ["control"], "ha": PAIR},
+        TWO_HALLS | {"nodes.node2.roles": ["control"], "ha": HA_PAIR},
         "'service' has control1 and 'hall2' has node2: a virtual IP cannot move across a router",
     ),
     (TWO_HALLS | {"cluster": {"name": "one"}}, "b2ct does not set up a cluster over a router"),
@@ -121,17 +124,17 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         "VMs need Ethernet",
     ),
     ({"hardware.box.bonds.bond0.lacp_rate": "slow"}, "write it as options: {lacp_rate: …}"),
-    ({OPTIONS: {"lacp_rate": "slow"}}, "has no effect in mode active-backup"),
-    (LACP | {OPTIONS: {"lacp_rat": "slow"}}, "id you mean 'lacp_rate'"),
-    (LACP | {OPTIONS: {"lacp_rate": 1}}, "'1' is not possible; write one of slow, fast"),
-    ({OPTIONS: {"num_grat_arp": 256}}, "write a number from 0 to 255"),
-    ({OPTIONS: {"primary": "eno1"}}, "write one of ens1f0, ens1f1"),
-    ({OPTIONS: {"updelay": 250}}, "write a multiple of miimon, 100"),
-    ({OPTIONS: {"miimon": 0}}, "the bond would not notice a dead NIC"),
-    ({OPTIONS: {"arp_interval": 100}}, "has no address to ask"),
-    ({OPTIONS: {"arp_ip_target": "10.20.0.1"}}, "has no effect without arp_interval"),
-    ({OPTIONS: {"arp_interval": 100, "arp_ip_target": "gateway"}}, "different IPv4 addresses"),
-    ({OPTIONS: {"arp_interval": 100, "miimon": 100}}, "either miimon or arp_interval"),
+    ({BOND_OPTIONS: {"lacp_rate": "slow"}}, "has no effect in mode active-backup"),
+    (LACP | {BOND_OPTIONS: {"lacp_rat": "slow"}}, "id you mean 'lacp_rate'"),
+    (LACP | {BOND_OPTIONS: {"lacp_rate": 1}}, "'1' is not possible; write one of slow, fast"),
+    ({BOND_OPTIONS: {"num_grat_arp": 256}}, "write a number from 0 to 255"),
+    ({BOND_OPTIONS: {"primary": "eno1"}}, "write one of ens1f0, ens1f1"),
+    ({BOND_OPTIONS: {"updelay": 250}}, "write a multiple of miimon, 100"),
+    ({BOND_OPTIONS: {"miimon": 0}}, "the bond would not notice a dead NIC"),
+    ({BOND_OPTIONS: {"arp_interval": 100}}, "has no address to ask"),
+    ({BOND_OPTIONS: {"arp_ip_target": "10.20.0.1"}}, "has no effect without arp_interval"),
+    ({BOND_OPTIONS: {"arp_interval": 100, "arp_ip_target": "gateway"}}, "different IPv4 addresses"),
+    ({BOND_OPTIONS: {"arp_interval": 100, "miimon": 100}}, "either miimon or arp_interval"),
     (
         {
             "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", "enp134s0f1np1"],
@@ -142,25 +145,30 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
 ]
 
 
-@pytest.mark.parametrize(("changes", "words"), REFUSED, ids=[words for _, words in REFUSED])
-def test_refused(tmp_path: Path, changes: dict[str, Any], words: str) -> None:
-    assert words in "\n".join(problems_of(tmp_path, site_text_with(changes)))
+@pytest.mark.parametrize(("changes", "message"), REFUSED, ids=[message for _, message in REFUSED])
+def test_invalid_physical_network_setting_is_refused(
+    tmp_path: Path, changes: dict[str, Any], message: str
+) -> None:
+    assert message in "\n".join(problems_of(tmp_path, site_text_with(changes)))
 
 
 def routes_of(site: Site, node: str) -> list[str]:
+    """Return each static route of a node as "DESTINATION GATEWAY"."""
     links = site.resolved[node].links
-    return [f"{one.to} {one.via}" for link in links for one in link.routes]
+    return [
+        f"{static_route.to} {static_route.via}" for link in links for static_route in link.routes
+    ]
 
 
-def test_a_node_gets_no_route_that_would_harm_it(tmp_path: Path) -> None:
+def test_node_gets_no_route_to_its_own_subnet_or_via_itself(tmp_path: Path) -> None:
     """node1 is on the private network itself, and it is the router to 192.0.2.0/24."""
-    given = [route("10.30.0.0/16"), route("192.0.2.0/24", "10.20.0.21")]
-    site = load_with(tmp_path, {ROUTES_PATH: given, "nodes.node1.addresses.private": "10.30.0.21"})
+    routes = [route("10.30.0.0/16"), route("192.0.2.0/24", "10.20.0.21")]
+    site = load_with(tmp_path, {ROUTES_PATH: routes, "nodes.node1.addresses.private": "10.30.0.21"})
     assert routes_of(site, "control1") == ["10.30.0.0/16 10.20.0.254", "192.0.2.0/24 10.20.0.21"]
     assert routes_of(site, "node1") == []
 
 
-def test_a_route_to_the_name_servers_does_for_a_gateway(tmp_path: Path) -> None:
+def test_route_to_the_name_servers_can_replace_the_gateway(tmp_path: Path) -> None:
     changes = {"networks.service.ipv4.gateway": None}
     assert "cannot reach the name servers" in problems_of(tmp_path, site_text_with(changes))[0]
     load_with(tmp_path, changes | {ROUTES_PATH: [route("192.0.2.0/24")]})
@@ -174,67 +182,77 @@ def test_service_networks_have_routes_to_each_other(tmp_path: Path) -> None:
     assert routes_of(site, "control1") == ["10.0.0.0/8 10.20.0.254"]
 
 
-def test_what_is_open_to_one_service_network_is_open_to_the_other(tmp_path: Path) -> None:
-    changes = {"networks.vms": NAT, "networks.hall2.mtu": 1400, "monitoring.enabled": True}
+def test_every_list_with_one_service_subnet_also_has_the_other(tmp_path: Path) -> None:
+    changes = {"networks.vms": NAT_NETWORK, "networks.hall2.mtu": 1400, "monitoring.enabled": True}
     site = load_with(tmp_path, TWO_HALLS | changes | {"nodes.control1.roles": ["control", "cache"]})
-    described = inventory(site)
+    site_inventory = inventory(site)
 
-    def lists(value: Any) -> list[list[Any]]:
+    def nested_lists(value: Any) -> list[list[Any]]:
         if isinstance(value, dict):
-            return [found for one in value.values() for found in lists(one)]
+            return [nested for item in value.values() for nested in nested_lists(item)]
         if isinstance(value, list | tuple):
-            return [list(value), *(found for one in value for found in lists(one))]
+            return [list(value), *(nested for item in value for nested in nested_lists(item))]
         return []
 
-    everything = lists([described.site_variables, dict(described.host_variables)])
-    naming = [one for one in everything if "10.20.0.0/24" in one]
-    assert len(naming) > 8
-    assert [one for one in naming if "10.21.0.0/24" not in one] == []
-    assert described.host_variables["node2"]["ansible_host"] == "10.21.0.21"
-    named = {"address": "10.21.0.21", "names": ["node2.example.org", "node2"]}
-    assert any(named in one for one in everything)
+    all_lists = nested_lists([site_inventory.site_variables, dict(site_inventory.host_variables)])
+    with_first_subnet = [values for values in all_lists if "10.20.0.0/24" in values]
+    assert len(with_first_subnet) > 8
+    assert [values for values in with_first_subnet if "10.21.0.0/24" not in values] == []
+    assert site_inventory.host_variables["node2"]["ansible_host"] == "10.21.0.21"
+    hosts_entry = {"address": "10.21.0.21", "names": ["node2.example.org", "node2"]}
+    assert any(hosts_entry in values for values in all_lists)
     assert guest_mtu(site, site.networks["vms"]) == 1350
 
 
-def test_a_bridged_network_stays_in_its_hall(tmp_path: Path) -> None:
-    apart = {
+def test_bridged_network_is_carried_only_by_hypervisors_attached_to_it(tmp_path: Path) -> None:
+    separate_clusters = {
         "opennebula.clusters": {"hall2": {}},
         "opennebula.hosts": {"node2": {"cluster": "hall2"}},
     }
-    assert hypervisors_of(load_with(tmp_path, BRIDGED_HALLS | apart), "service") == ("node1",)
+    assert hypervisors_of(load_with(tmp_path, BRIDGED_HALLS | separate_clusters), "service") == (
+        "node1",
+    )
 
 
 def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Path) -> None:
-    first = {**SECOND_HALL_NETWORK, "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"}}
+    extra_network = {
+        **SECOND_HALL_NETWORK,
+        "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"},
+    }
     if "ipv6" not in EXAMPLE["networks"]["service"]:
-        del first["ipv6"]
-    site = Site.model_validate({**EXAMPLE, "networks": {"hall2": first, **EXAMPLE["networks"]}})
-    usual = Site.model_validate(EXAMPLE)
-    assert resolve_ha_pair(site).address == resolve_ha_pair(usual).address
-    assert site.cluster_links == usual.cluster_links
+        del extra_network["ipv6"]
+    site = Site.model_validate(
+        {**EXAMPLE, "networks": {"hall2": extra_network, **EXAMPLE["networks"]}}
+    )
+    example_site = Site.model_validate(EXAMPLE)
+    assert resolve_ha_pair(site).address == resolve_ha_pair(example_site).address
+    assert site.cluster_links == example_site.cluster_links
     assert site.service_network_of(site.ha_nodes) == "service"
 
 
-def test_an_infiniband_card_is_not_taken_for_ethernet(tmp_path: Path) -> None:
-    """Such a file has always loaded, so only `b2ct check` refuses it."""
+def test_infiniband_nic_without_infiniband_setting_is_a_fault(tmp_path: Path) -> None:
+    """Such a file must still load, for compatibility, so only `b2ct check` refuses it."""
     (tmp_path / "site.yml").write_text(
         site_text_with(INFINIBAND | {"networks.ib.infiniband": None})
     )
-    (fault,) = [one for one in read_site(tmp_path / "site.yml").notes if isinstance(one, Fault)]
+    (fault,) = [note for note in read_site(tmp_path / "site.yml").notes if isinstance(note, Fault)]
     assert "add infiniband: {mode: datagram} to networks.ib" in str(fault)
     assert load_with(tmp_path, INFINIBAND).networks["ib"].mtu == 2044
 
 
 @pytest.mark.parametrize(
-    ("card", "device"), [("enp134s0f1np", "enp134s0f1np.30"), ("enp134s0f1np1", "vlan30")]
+    ("nic", "device"), [("enp134s0f1np", "enp134s0f1np.30"), ("enp134s0f1np1", "vlan30")]
 )
-def test_only_a_name_that_is_too_long_is_shortened(tmp_path: Path, card: str, device: str) -> None:
+def test_vlan_interface_name_is_shortened_only_if_too_long(
+    tmp_path: Path, nic: str, device: str
+) -> None:
     changes = {
-        "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", card],
-        "hardware.box.attach.private": {"device": card},
+        "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", nic],
+        "hardware.box.attach.private": {"device": nic},
     }
     assert load_with(tmp_path, changes).resolved["node1"].link_on("private").interface == device
 
 
-def test_a_bond_can_give_one_card_a_short_name(tmp_path: Path) -> None:
+def test_bond_with_a_single_nic_is_accepted(tmp_path: Path) -> None:
+    """Such a bond is a way to give a NIC a short name. The site must load without raising."""
     load_with(tmp_path, {"hardware.box.bonds.bond0.members": ["ens1f0"]})

@@ -1,4 +1,4 @@
-"""What ``install`` says about packages reaches apt, dnf and the installers, or `check` says so."""
+"""Package settings under ``install`` reach apt, dnf and the installers, or are reported."""
 
 from __future__ import annotations
 
@@ -16,21 +16,23 @@ EL = "centos-stream-9"
 DEBIAN = "debian-13"
 
 
-def repository(path: str = "/own", more: str = "", name: str = "own") -> str:
+def repository(path: str = "/own", extra_settings: str = "", name: str = "own") -> str:
+    """Return the YAML of a ``repositories`` list with one entry on the example server."""
     return (
-        f"repositories: [{{name: {name}, url: '{SERVER}{path}', gpg_key: '{SERVER}/key', {more}}}]"
+        "repositories:"
+        f" [{{name: {name}, url: '{SERVER}{path}', gpg_key: '{SERVER}/key', {extra_settings}}}]"
     )
 
 
-def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
-    """Return whether `check` refuses it, and the text, of each remark about ``install``."""
+def install_findings(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
+    """Load a site; return (whether it is a fault, text) of each note about ``install``."""
     (folder / "site.yml").write_text(site_text_with(release, "version: '7.4'", install))
-    notes = [one for one in read_site(folder).notes if ": install.release:" not in str(one)]
-    return [(isinstance(one, Fault), str(one)) for one in notes if ": install." in str(one)]
+    notes = [note for note in read_site(folder).notes if ": install.release:" not in str(note)]
+    return [(isinstance(note, Fault), str(note)) for note in notes if ": install." in str(note)]
 
 
 @pytest.mark.parametrize(
-    ("path", "more", "option", "index"),
+    ("path", "extra_settings", "url_type", "precheck_path"),
     [
         ("/metalink?repo=rt-9&arch=x86_64", "", "metalink", ""),
         ("/metalink?r=$stream&a=$basearch", "", "metalink", "/metalink?r=9-stream&a=x86_64"),
@@ -42,42 +44,52 @@ def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
         ("/el9?a=b", "url_type: baseurl", "baseurl", "/el9/repodata/repomd.xml?a=b"),
     ],
 )
-def test_media_role_and_precheck_agree_on_an_address(tmp_path, path, more, option, index) -> None:
-    assert found(tmp_path, EL, repository(path, more)) == []
+def test_kickstart_role_and_precheck_agree_on_repository_url_type(
+    tmp_path, path, extra_settings, url_type, precheck_path
+) -> None:
+    assert install_findings(tmp_path, EL, repository(path, extra_settings)) == []
     site = read_site(tmp_path).site
     assert all(
-        f"{option}={SERVER}{path}" in kickstart for kickstart in installer_texts(site, "node1")
+        f"{url_type}={SERVER}{path}" in kickstart for kickstart in installer_texts(site, "node1")
     )
     variables = inventory(site).host_variables["node1"]
-    assert variables["base_repositories"][0]["url_type"] == option
-    assert variables["precheck_repositories"][-1] == SERVER + (index or path)
+    assert variables["base_repositories"][0]["url_type"] == url_type
+    assert variables["precheck_repositories"][-1] == SERVER + (precheck_path or path)
 
 
 @pytest.mark.parametrize(("suite", "folder"), [("x86_64/", "x86_64/"), ("./", ""), ("/", "")])
-def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str) -> None:
+def test_precheck_finds_release_file_of_flat_apt_repository(
+    tmp_path: Path, suite: str, folder: str
+) -> None:
     site = write_and_load(
-        tmp_path, site_text_with(DEBIAN, "", repository(more=f"suite: {suite}, components: []"))
+        tmp_path,
+        site_text_with(DEBIAN, "", repository(extra_settings=f"suite: {suite}, components: []")),
     )
     indexes = inventory(site).host_variables["node1"]["precheck_repositories"]
     assert indexes[-1] == f"{SERVER}/own/{folder}Release"
 
 
 @pytest.mark.parametrize(
-    ("release", "install", "refused", "said"),
+    ("release", "install", "refused", "expected"),
     [
         (DEBIAN, repository("/metalink?repo=a"), True, "apt reads neither"),
         (DEBIAN, repository("/$basearch"), True, "does not replace dnf's variables"),
         (DEBIAN, repository("/debian/dists/stable"), True, "not the top folder"),
-        (DEBIAN, repository(more="suite: flat/"), True, "suite: apt takes"),
-        (DEBIAN, repository(more="components: []"), True, "components: apt takes"),
-        (DEBIAN, repository(more="url_type: baseurl"), False, "only nodes of the family el"),
+        (DEBIAN, repository(extra_settings="suite: flat/"), True, "suite: apt takes"),
+        (DEBIAN, repository(extra_settings="components: []"), True, "components: apt takes"),
+        (
+            DEBIAN,
+            repository(extra_settings="url_type: baseurl"),
+            False,
+            "only nodes of the family el",
+        ),
         (DEBIAN, repository(name="debian"), False, "replaces that of Debian's own"),
         (EL, repository("/metalink", "login: vault_login"), True, "to every mirror"),
         (EL, repository("/list?repo=a"), True, "add url_type"),
         (EL, repository("/own.repo"), True, "not the top folder"),
         (EL, repository("/own/repodata/"), True, "not the top folder"),
-        (EL, repository(more="suite: testing"), False, "only nodes of the family debian"),
-        (EL, repository(more="family: debian"), False, "no node is of this family"),
+        (EL, repository(extra_settings="suite: testing"), False, "only nodes of the family debian"),
+        (EL, repository(extra_settings="family: debian"), False, "no node is of this family"),
         (EL, repository(name="rt"), False, "dnf reads only one"),
         (EL, repository(name="cernvm"), False, "ignores this entry"),
         (EL, f"mirrors: {{{EL}: {{url: '{SERVER}/metalink?repo=a'}}}}", True, "a list of mirrors"),
@@ -88,9 +100,11 @@ def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str)
         (EL, "packages: [{name: vim, family: debian}]", False, "no node is of this family"),
     ],
 )
-def test_what_is_not_read_is_reported(tmp_path, release, install, refused, said) -> None:
-    ((is_fault, message),) = found(tmp_path, release, install)
-    assert said in message and is_fault == refused
+def test_ineffective_repository_or_package_setting_is_reported(
+    tmp_path, release, install, refused, expected
+) -> None:
+    ((is_fault, message),) = install_findings(tmp_path, release, install)
+    assert expected in message and is_fault == refused
 
 
 @pytest.mark.parametrize(
@@ -105,5 +119,7 @@ def test_what_is_not_read_is_reported(tmp_path, release, install, refused, said)
         (DEBIAN, repository("/dists/trixie/amd64", "suite: ./, components: []")),
     ],
 )
-def test_what_is_read_passes(tmp_path: Path, release: str, install: str) -> None:
-    assert found(tmp_path, release, install) == []
+def test_valid_repository_or_package_setting_is_not_reported(
+    tmp_path: Path, release: str, install: str
+) -> None:
+    assert install_findings(tmp_path, release, install) == []

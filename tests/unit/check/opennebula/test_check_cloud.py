@@ -1,4 +1,4 @@
-"""Faults of the objects inside OpenNebula: each with its line, what is wrong and what to do."""
+"""Checks of OpenNebula's objects: each error is reported with its line, cause and remedy."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ from tests.support.sites.site_texts import InvalidCase, alter_site_text, problem
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
-def apple(name: str, section: str, said: str) -> InvalidCase:
+def apple(name: str, section: str, message: str) -> InvalidCase:
+    """Return a case that adds ``section`` under ``opennebula`` and expects ``message``."""
     body = "".join(f"  {line}\n" for line in section.splitlines())
-    return InvalidCase(name, "install:\n", f"opennebula:\n{body}install:\n", f"opennebula.{said}")
+    return InvalidCase(
+        name, "install:\n", f"opennebula:\n{body}install:\n", f"opennebula.{message}"
+    )
 
 
-APPLES = [
+ERROR_CASES = [
     apple(
         "cluster_of_a_datastore",
         "clusters: {production: {}}\ndatastores:\n  shared: {ds_mad: fs, clusters: [producton]} #!",
@@ -138,23 +141,25 @@ APPLES = [
 ]
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    found = problems_of(tmp_path, text)
-    assert len(found) == 1
-    assert found[0].startswith(f"{line}: {apple.message}")
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_opennebula_object_is_reported_with_its_line(
+    case: InvalidCase, tmp_path: Path
+) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    problems = problems_of(tmp_path, text)
+    assert len(problems) == 1
+    assert problems[0].startswith(f"{line}: {case.message}")
 
 
-def test_what_is_said_elsewhere_is_not_said_again() -> None:
-    """Hosts come from the hypervisors, networks with their addresses from the networks."""
+def test_hosts_and_virtual_networks_are_derived_from_nodes_and_networks() -> None:
+    """The example site need not list its hosts or its networks' ranges a second time."""
     variables = opennebula_objects.site_variables(load_site(EXAMPLE))
-    assert [one["name"] for one in variables["opennebula_objects_hosts"]] == [
+    assert [host["name"] for host in variables["opennebula_objects_hosts"]] == [
         "node1",
         "node2",
         "node3",
     ]
-    networks = {one["name"]: one for one in variables["opennebula_objects_networks"]}
+    networks = {network["name"]: network for network in variables["opennebula_objects_networks"]}
     assert set(networks) == {"private", "public"}
     assert networks["private"]["bridge"] == "br-private"
     assert networks["private"]["ranges"] == [{"type": "IP4", "ip": "10.30.1.0", "size": 64000}]
@@ -170,8 +175,8 @@ def test_what_is_said_elsewhere_is_not_said_again() -> None:
     assert networks["public"]["attributes"]["GATEWAY"] == "198.51.100.1"
 
 
-def speakers(site: Site) -> dict[str, dict[str, Any]]:
-    """Give what each node is told of who speaks to oned."""
+def object_role_variables(site: Site) -> dict[str, dict[str, Any]]:
+    """Return, by node, the role variables that decide which node manages oned's objects."""
     return {
         name: {
             variable: value
@@ -182,17 +187,17 @@ def speakers(site: Site) -> dict[str, dict[str, Any]]:
     }
 
 
-def test_one_control_node_speaks_to_oned() -> None:
+def test_without_ha_only_first_control_node_manages_the_objects() -> None:
     site = load_site(EXAMPLE)
     sections = {name: getattr(site, name) for name in type(site).model_fields}
-    here = speakers(Site.model_construct(**sections | {"ha": None}))
-    assert here["control1"] == {"opennebula_objects_here": True}
-    assert here["control2"] == {"opennebula_objects_here": False}
-    assert here["node1"] == {}
+    variables = object_role_variables(Site.model_construct(**sections | {"ha": None}))
+    assert variables["control1"] == {"opennebula_objects_here": True}
+    assert variables["control2"] == {"opennebula_objects_here": False}
+    assert variables["node1"] == {}
 
 
-def test_of_a_failover_pair_the_one_with_the_address_speaks() -> None:
-    here = speakers(load_site(EXAMPLE))
-    assert here["control1"] == here["control2"]
-    assert here["control1"] == {"opennebula_objects_failover_address": "10.20.0.5"}
-    assert here["node1"] == {}
+def test_in_ha_pair_the_node_with_the_virtual_ip_manages_the_objects() -> None:
+    variables = object_role_variables(load_site(EXAMPLE))
+    assert variables["control1"] == variables["control2"]
+    assert variables["control1"] == {"opennebula_objects_failover_address": "10.20.0.5"}
+    assert variables["node1"] == {}

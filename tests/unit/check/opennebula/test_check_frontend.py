@@ -1,4 +1,4 @@
-"""Rules about the front-end: settings that would fail or be lost, and what is not set up."""
+"""Checks of the front-end: oned.conf settings that would fail or be lost, and missing set-up."""
 
 from __future__ import annotations
 
@@ -12,18 +12,21 @@ from plugins.module_utils.oned_conf import merge_settings
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
-LINE = BASE.count("\n") + 3
+SETTING_LINE_NUMBER = BASE.count("\n") + 3
 
 
-def site(line: str) -> str:
+def site_with(line: str) -> str:
+    """Return the text of an OpenNebula 7.0 site with this line in the ``opennebula`` section."""
     return f'{BASE}opennebula:\n  version: "7.0"\n  {line}\n'
 
 
-def advice(folder: Path, line: str) -> list[str]:
-    """Return the notes about this line of the section opennebula."""
-    start = f"{LINE}: note: opennebula."
+def notes_for_line(folder: Path, line: str) -> list[str]:
+    """Add a line to the ``opennebula`` section, and return the notes about it, without prefix."""
+    prefix = f"{SETTING_LINE_NUMBER}: note: opennebula."
     return [
-        one.removeprefix(start) for one in notes_of(folder, site(line)) if one.startswith(start)
+        note.removeprefix(prefix)
+        for note in notes_of(folder, site_with(line))
+        if note.startswith(prefix)
     ]
 
 
@@ -41,9 +44,11 @@ def advice(folder: Path, line: str) -> list[str]:
         ("GRPC_LISTEN_ADDRESS: 0.0.0.0", "GRPC_LISTEN_ADDRESS: b2ct itself sets"),
     ],
 )
-def test_a_setting_that_cannot_be_written(tmp_path: Path, setting: str, problem: str) -> None:
-    (one,) = problems_of(tmp_path, site(f"settings: {{{setting}}}"))
-    assert one.startswith(f"{LINE}: opennebula.settings.{problem}")
+def test_setting_that_cannot_be_written_to_oned_conf_is_refused(
+    tmp_path: Path, setting: str, problem: str
+) -> None:
+    (reported,) = problems_of(tmp_path, site_with(f"settings: {{{setting}}}"))
+    assert reported.startswith(f"{SETTING_LINE_NUMBER}: opennebula.settings.{problem}")
 
 
 @pytest.mark.parametrize(
@@ -64,9 +69,9 @@ def test_a_setting_that_cannot_be_written(tmp_path: Path, setting: str, problem:
         ("ONEGATE_ENDPOINT: 10.20.0.11", "guests cannot reach OneGate"),
     ],
 )
-def test_a_setting_that_does_not_work(tmp_path: Path, setting: str, note: str) -> None:
-    (one,) = advice(tmp_path, f"settings: {{{setting}}}")
-    assert note in one
+def test_ineffective_oned_setting_gets_a_note(tmp_path: Path, setting: str, note: str) -> None:
+    (reported,) = notes_for_line(tmp_path, f"settings: {{{setting}}}")
+    assert note in reported
 
 
 @pytest.mark.parametrize(
@@ -81,32 +86,32 @@ def test_a_setting_that_does_not_work(tmp_path: Path, setting: str, note: str) -
         "ONEGATE_ENDPOINT: 'http://gate.example.org:8030'",
     ],
 )
-def test_a_good_setting(tmp_path: Path, setting: str) -> None:
-    assert advice(tmp_path, f"settings: {{{setting}}}") == []
+def test_valid_oned_setting_gets_no_note(tmp_path: Path, setting: str) -> None:
+    assert notes_for_line(tmp_path, f"settings: {{{setting}}}") == []
 
 
-def test_what_the_dummy_drivers_overwrite(tmp_path: Path) -> None:
+def test_dummy_driver_setting_gets_note_only_if_a_host_uses_it(tmp_path: Path) -> None:
     line = "settings: {VM_MAD: {NAME: dummy, TYPE: kvm}}"
-    assert advice(tmp_path, line) == []
-    (one,) = advice(tmp_path, line + "\n  hosts: {node1: {drivers: dummy}}")
-    assert one.startswith("settings.VM_MAD.TYPE: b2ct overwrites it")
+    assert notes_for_line(tmp_path, line) == []
+    (note,) = notes_for_line(tmp_path, line + "\n  hosts: {node1: {drivers: dummy}}")
+    assert note.startswith("settings.VM_MAD.TYPE: b2ct overwrites it")
 
 
-def test_the_module_adds_to_exactly_the_lists_of_the_table() -> None:
-    for name, (kind, lines) in oned_attributes().items():
-        assert set(lines) <= set(LINES)
+def test_oned_conf_merge_appends_exactly_to_known_list_attributes() -> None:
+    for name, (kind, release_lines) in oned_attributes().items():
+        assert set(release_lines) <= set(LINES)
         assert merge_settings(f"{name} = 1\n", {name: 2}).count(name) == (
             2 if kind == "list" else 1
         )
 
 
-def test_a_user_of_a_directory(tmp_path: Path) -> None:
-    (one,) = advice(tmp_path, "users: {grace: {auth_driver: ldap}}")
-    assert one.startswith("users.grace.auth_driver: b2ct configures no server for ldap")
+def test_ldap_user_without_configured_server_gets_a_note(tmp_path: Path) -> None:
+    (note,) = notes_for_line(tmp_path, "users: {grace: {auth_driver: ldap}}")
+    assert note.startswith("users.grace.auth_driver: b2ct configures no server for ldap")
 
 
 @pytest.mark.parametrize(
-    ("graphics", "is_open"),
+    ("graphics", "lacks_password"),
     [
         ("{TYPE: VNC, LISTEN: 0.0.0.0}", True),
         ("[{TYPE: spice, RANDOM_PASSWD: 'NO'}]", True),
@@ -115,34 +120,48 @@ def test_a_user_of_a_directory(tmp_path: Path) -> None:
         ("{TYPE: VNC, PASSWD: abc}", False),
     ],
 )
-def test_a_console_without_a_password(tmp_path: Path, graphics: str, is_open: bool) -> None:
-    found = advice(tmp_path, f"templates: {{vm: {{attributes: {{GRAPHICS: {graphics}}}}}}}")
-    assert any("the console has no password" in one for one in found) == is_open
+def test_console_without_password_gets_a_note(
+    tmp_path: Path, graphics: str, lacks_password: bool
+) -> None:
+    template_notes = notes_for_line(
+        tmp_path, f"templates: {{vm: {{attributes: {{GRAPHICS: {graphics}}}}}}}"
+    )
+    assert any("the console has no password" in note for note in template_notes) == lacks_password
 
 
-def test_guests_without_a_way_to_onegate(tmp_path: Path) -> None:
+def test_guests_without_route_to_onegate_get_note_unless_endpoint_set(tmp_path: Path) -> None:
     line = "templates: {vm: {attributes: {NIC: {NETWORK: private}, CONTEXT: {TOKEN: true}}}}"
-    assert any("guests on private have no gateway" in one for one in advice(tmp_path, line))
-    named = advice(tmp_path, line + "\n  settings: {ONEGATE_ENDPOINT: 'https://10.30.0.1'}")
-    assert not any("OneGate" in one for one in named)
+    assert any(
+        "guests on private have no gateway" in note for note in notes_for_line(tmp_path, line)
+    )
+    with_endpoint = notes_for_line(
+        tmp_path, line + "\n  settings: {ONEGATE_ENDPOINT: 'https://10.30.0.1'}"
+    )
+    assert not any("OneGate" in note for note in with_endpoint)
 
 
-def test_front_ends_that_never_take_over(tmp_path: Path) -> None:
-    def idle(text: str) -> list[str]:
-        return [one.partition("note: ")[2] for one in notes_of(tmp_path, text) if "stopped" in one]
+def test_control_node_on_which_opennebula_never_runs_gets_a_note(tmp_path: Path) -> None:
+    def stopped_notes(text: str) -> list[str]:
+        return [
+            entry.partition("note: ")[2] for entry in notes_of(tmp_path, text) if "stopped" in entry
+        ]
 
-    third = "  control3: {roles: [control], hardware: box, serial: SN9, addresses:"
-    third += " {service: 10.20.0.13, replica: 10.40.0.13}}\n"
-    assert idle(BASE) == idle(PAIR) == []
-    (one,) = idle(BASE.replace("[hypervisor]", "[control, hypervisor]"))
-    assert one.startswith("nodes.node1.roles: OpenNebula runs on control1 only: on node1")
-    (one,) = idle(PAIR.replace("ha:\n", "ha:\n  nodes: [control1, control2]\n") + third)
-    assert "runs on control1 or control2 only: on control3 it is installed but stopped" in one
+    third_control = "  control3: {roles: [control], hardware: box, serial: SN9, addresses:"
+    third_control += " {service: 10.20.0.13, replica: 10.40.0.13}}\n"
+    assert stopped_notes(BASE) == stopped_notes(PAIR) == []
+    (note,) = stopped_notes(BASE.replace("[hypervisor]", "[control, hypervisor]"))
+    assert note.startswith("nodes.node1.roles: OpenNebula runs on control1 only: on node1")
+    (note,) = stopped_notes(
+        PAIR.replace("ha:\n", "ha:\n  nodes: [control1, control2]\n") + third_control
+    )
+    assert "runs on control1 or control2 only: on control3 it is installed but stopped" in note
 
 
-def test_another_script_folder_or_key_gets_a_warning(tmp_path):
-    assert advice(tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /var/tmp/one/}") == []
-    folder, key = advice(tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /srv/one, ONE_KEY: hidden}")
-    assert "work only with /var/tmp/one" in folder
-    assert "stored secrets are unreadable" in key
-    assert "hidden" not in key
+def test_custom_scripts_dir_or_one_key_gets_note_that_hides_the_key(tmp_path):
+    assert notes_for_line(tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /var/tmp/one/}") == []
+    folder_note, key_note = notes_for_line(
+        tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /srv/one, ONE_KEY: hidden}"
+    )
+    assert "work only with /var/tmp/one" in folder_note
+    assert "stored secrets are unreadable" in key_note
+    assert "hidden" not in key_note

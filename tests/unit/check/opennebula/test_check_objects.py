@@ -1,4 +1,4 @@
-"""What `b2ct check` says about datastores, and about settings that would have no effect."""
+"""`b2ct check` on datastores, and on object settings that would have no effect."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ import pytest
 
 from tests.support.sites.cloud_sites import WORKERS, check_site, write_site
 
-NFS = "{NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /one}"
-HOOK = "command: a, resource: HOST, state: ERROR"
-#: A part of the section opennebula, and the beginning of its only note.
+NFS_ATTRIBUTES = "{NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /one}"
+HOOK_SETTINGS = "command: a, resource: HOST, state: ERROR"
+#: Maps a setting of the ``opennebula`` section to the beginning of the only note that it causes.
 NOTES = {
     "datastores: {a: {ds_mad: fs, tm_mad: shared}}":
     "datastores.a.tm_mad: 'shared' needs one shared"
@@ -41,8 +41,8 @@ NOTES = {
     "templates: {a: {attributes: {UNAME: ada}}}": "templates.a.attributes.UNAME: has no effect",
     "groups: {a: {attributes: {ADMINS: ada}}}": "groups.a.attributes.ADMINS: has no effect",
     "users: {a: {attributes: {GROUPS: users}}}": "users.a.attributes.GROUPS: has no effect",
-    f"hooks: {{a: {{{HOOK}, attributes: {{STATE: INIT}}}}}}": "hooks.a.attributes.STATE: has no",
-    f"hooks: {{a: {{{HOOK}, call: one.vm.deploy}}}}": "hooks.a.call: has no effect",
+    f"hooks: {{a: {{{HOOK_SETTINGS}, attributes: {{STATE: INIT}}}}}}": "hooks.a.attributes.STATE: has no",
+    f"hooks: {{a: {{{HOOK_SETTINGS}, call: one.vm.deploy}}}}": "hooks.a.call: has no effect",
     "templates: {a: {attributes: {URL: 'x/{{ vault_a }}'}}}": "templates.a.attributes.URL: stays as"
     " it is written",
     "images: {a: {path: '{{ vault_a }}'}}": "images.a.path: stays as it is written",
@@ -57,48 +57,53 @@ PROBLEMS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("part", NOTES)
-def test_note(part: str, tmp_path: Path) -> None:
-    problems, notes = check_site(write_site(tmp_path, part))
+@pytest.mark.parametrize("setting", NOTES)
+def test_ineffective_object_setting_gets_exactly_one_note(setting: str, tmp_path: Path) -> None:
+    problems, notes = check_site(write_site(tmp_path, setting))
     assert problems == []
     assert len(notes) == 1, notes
-    assert notes[0].startswith(f"opennebula.{NOTES[part]}")
+    assert notes[0].startswith(f"opennebula.{NOTES[setting]}")
 
 
-@pytest.mark.parametrize("part", PROBLEMS)
-def test_problem(part: str, tmp_path: Path) -> None:
-    (problem,), _ = check_site(write_site(tmp_path, part))
-    assert problem.startswith(f"opennebula.{PROBLEMS[part]}")
+@pytest.mark.parametrize("setting", PROBLEMS)
+def test_incompatible_driver_or_datastore_type_is_refused(setting: str, tmp_path: Path) -> None:
+    (problem,), _ = check_site(write_site(tmp_path, setting))
+    assert problem.startswith(f"opennebula.{PROBLEMS[setting]}")
 
 
 @pytest.mark.parametrize(
-    "part",
+    "setting",
     [
         "datastores: {system: {tm_mad: ssh}, default: {tm_mad: ssh}, files: {mode: '644'}}",
-        f"datastores: {{a: {{ds_mad: fs, tm_mad: shared, attributes: {NFS}}}}}",
+        f"datastores: {{a: {{ds_mad: fs, tm_mad: shared, attributes: {NFS_ATTRIBUTES}}}}}",
         "templates: {a: {attributes: {MEMORY: '{{ vault_a }}', TEXT: '{{ other }} {a}'}}}",
         "images: {a: {size: 1GiB, attributes: {FORMAT: qcow2}}}",
     ],
 )
-def test_nothing_to_say(part: str, tmp_path: Path) -> None:
-    assert check_site(write_site(tmp_path, part)) == ([], [])
+def test_valid_object_setting_gets_no_problem_or_note(setting: str, tmp_path: Path) -> None:
+    assert check_site(write_site(tmp_path, setting)) == ([], [])
 
 
-def test_required_attributes_and_groups_of_a_directory(tmp_path: Path) -> None:
-    parts = ("datastores: {a: {ds_mad: ceph}}", "users: {a: {auth_driver: ldap, groups: [users]}}")
-    notes = "\n".join(check_site(write_site(tmp_path, *parts))[1])
+def test_missing_ceph_attributes_and_groups_of_ldap_user_get_notes(tmp_path: Path) -> None:
+    settings = (
+        "datastores: {a: {ds_mad: ceph}}",
+        "users: {a: {auth_driver: ldap, groups: [users]}}",
+    )
+    notes = "\n".join(check_site(write_site(tmp_path, *settings))[1])
     assert "oned refuses 'a' without DISK_TYPE, BRIDGE_LIST" in notes
     assert "users.a.groups: counts only until the first login" in notes
 
 
-def test_what_replaces_the_objects_of_workers(tmp_path: Path) -> None:
-    own = ", attributes: {MEMORY: 512, CONTEXT: {A: b}, B2CT_EPHEMERAL: false, OTHER: 1}}"
+def test_settings_that_collide_with_worker_objects_get_notes(tmp_path: Path) -> None:
+    worker_attributes = (
+        ", attributes: {MEMORY: 512, CONTEXT: {A: b}, B2CT_EPHEMERAL: false, OTHER: 1}}"
+    )
     file = write_site(
         tmp_path,
         "images: {os: {path: /var/tmp/os}}",
-        f"hooks: {{finished_workers: {{{HOOK}}}}}",
+        f"hooks: {{finished_workers: {{{HOOK_SETTINGS}}}}}",
         "acls: [{users: '#jobs', resources: [TEMPLATE], rights: [USE]}]",
-        workers=WORKERS.removesuffix("}") + own,
+        workers=WORKERS.removesuffix("}") + worker_attributes,
     )
     problems, notes = check_site(file)
     assert problems == []
@@ -113,8 +118,10 @@ def test_what_replaces_the_objects_of_workers(tmp_path: Path) -> None:
     ("user", "host", "is_manual"),
     [("oneadmin", "node1", False), ("backup", "node1", True), ("oneadmin", "nas", True)],
 )
-def test_only_a_foreign_backup_login_needs_the_admin(user, host, is_manual, tmp_path):
+def test_rsync_backup_needs_manual_ssh_setup_unless_oneadmin_on_node(
+    user, host, is_manual, tmp_path
+):
     attributes = f"{{RSYNC_HOST: {host}, RSYNC_USER: {user}}}"
-    part = f"datastores: {{a: {{ds_mad: rsync, attributes: {attributes}}}}}"
-    _, notes = check_site(write_site(tmp_path, part))
+    setting = f"datastores: {{a: {{ds_mad: rsync, attributes: {attributes}}}}}"
+    _, notes = check_site(write_site(tmp_path, setting))
     assert any("ssh logins" in note for note in notes) is is_manual

@@ -1,4 +1,4 @@
-"""Rules about the database and the cache: each fault, its line, what is wrong and what to do."""
+"""Checks of squid, CVMFS and MariaDB: each error is reported with its line, cause and remedy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.load import load_site
 from tests.support.sites.cache import INSERTION_POINT, SITE, with_insertion_point
 from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
-PROBLEMS = [
+ERROR_CASES = [
     InvalidCase(
         "cache_larger_than_its_volume",
         INSERTION_POINT,
@@ -155,19 +155,21 @@ PROBLEMS = [
         " name another node, or remove it",
     ),
 ]
-#: Faults that bring another one with them.
-MORE = {"arbitrator_with_data": 2, "database_on_no_node": 2}
+#: The number of problems for the cases that cause more than one.
+PROBLEM_COUNTS = {"arbitrator_with_data": 2, "database_on_no_node": 2}
 
 
-@pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new, SITE)
-    found = problems_of(tmp_path, text)
-    assert f"{line}: {apple.message}" in found
-    assert len(found) == MORE.get(apple.name, 1), found
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_cache_or_database_setting_is_reported_with_its_line(
+    case: InvalidCase, tmp_path: Path
+) -> None:
+    text, line = alter_site_text(case.old, case.new, SITE)
+    problems = problems_of(tmp_path, text)
+    assert f"{line}: {case.message}" in problems
+    assert len(problems) == PROBLEM_COUNTS.get(case.name, 1), problems
 
 
-def test_frontier_needs_a_repository(tmp_path: Path) -> None:
+def test_frontier_squid_without_package_repository_is_refused(tmp_path: Path) -> None:
     text, _ = alter_site_text("release: debian-12", "release: rocky-9", SITE)
     text, line = alter_site_text(
         INSERTION_POINT, with_insertion_point("squid:\n  flavour: frontier #!"), text
@@ -178,12 +180,12 @@ def test_frontier_needs_a_repository(tmp_path: Path) -> None:
     ]
 
 
-def test_a_cache_beside_the_system_has_half_of_the_volume(tmp_path: Path) -> None:
+def test_squid_cache_on_root_volume_may_fill_only_half_of_it(tmp_path: Path) -> None:
     text, _ = alter_site_text(
         "      cache: {purpose: data, size: 100GiB, mount: /var/spool/squid}\n", "", SITE
     )
-    found = notes_of(tmp_path, text)
-    assert any("its cache shares / with the system" in entry for entry in found), found
+    site_notes = notes_of(tmp_path, text)
+    assert any("its cache shares / with the system" in entry for entry in site_notes), site_notes
     text, line = alter_site_text(
         INSERTION_POINT, with_insertion_point("squid:\n  size: 11GiB #!"), text
     )
@@ -192,7 +194,7 @@ def test_a_cache_beside_the_system_has_half_of_the_volume(tmp_path: Path) -> Non
     assert "may fill 50 %, that is 10 GiB" in problem
 
 
-def test_sections_without_a_cache_draw_advice(tmp_path: Path) -> None:
+def test_squid_or_cvmfs_section_without_cache_node_gets_a_note(tmp_path: Path) -> None:
     text, line = alter_site_text(
         INSERTION_POINT, with_insertion_point("squid: #!\n  memory: 256MiB"), BASE
     )
@@ -210,7 +212,7 @@ def test_sections_without_a_cache_draw_advice(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("mariadb_section", "expected"),
     [
         ("", ("control1",)),
         ("mariadb: {nodes: [control1]}", ("control1",)),
@@ -218,24 +220,26 @@ def test_sections_without_a_cache_draw_advice(tmp_path: Path) -> None:
          ("node1", "control1")),
     ],
 )  # fmt: skip
-def test_the_servers_of_the_database(said: str, expected: tuple[str, ...], tmp_path: Path) -> None:
-    text, _ = alter_site_text(INSERTION_POINT, with_insertion_point(said), SITE)
+def test_database_nodes_default_to_control_node_or_follow_the_list(
+    mariadb_section: str, expected: tuple[str, ...], tmp_path: Path
+) -> None:
+    text, _ = alter_site_text(INSERTION_POINT, with_insertion_point(mariadb_section), SITE)
     (tmp_path / "site.yml").write_text(text)
     assert load_site(tmp_path).database_nodes == expected
 
 
-def test_the_members_of_a_cluster_have_certificates(tmp_path: Path) -> None:
-    said = "mariadb: {mode: galera, nodes: [node1, control1], arbitrator: cache1}"
+def test_galera_servers_and_arbitrator_get_tls_certificates(tmp_path: Path) -> None:
+    mariadb_section = "mariadb: {mode: galera, nodes: [node1, control1], arbitrator: cache1}"
     (tmp_path / "site.yml").write_text(
-        alter_site_text(INSERTION_POINT, with_insertion_point(said), SITE)[0]
+        alter_site_text(INSERTION_POINT, with_insertion_point(mariadb_section), SITE)[0]
     )
-    found = inventory(load_site(tmp_path))
+    site_inventory = inventory(load_site(tmp_path))
     for name in ("node1", "control1", "cache1"):
-        certificate = found.host_variables[name]["tls_certificates"][-1]
+        certificate = site_inventory.host_variables[name]["tls_certificates"][-1]
         assert certificate["name"] == "galera"
         assert certificate["group"] == "b2ct-galera"
         assert f"{name}.example.org" in certificate["hosts"]
-    # One control node, and others that renew over the network.
-    assert found.site_variables["tls_publish"] is True
-    opened = found.host_variables["control1"]["base_firewall_rules"]
-    assert ["4481"] in [rule["ports"] for rule in opened]
+    # The other nodes renew their certificates from the single control node, over the network.
+    assert site_inventory.site_variables["tls_publish"] is True
+    firewall_rules = site_inventory.host_variables["control1"]["base_firewall_rules"]
+    assert ["4481"] in [rule["ports"] for rule in firewall_rules]

@@ -1,4 +1,4 @@
-"""The sections ec2, machine_secrets, jail and ban_list: their faults, and their effects."""
+"""The sections ``ec2``, ``machine_secrets``, ``jail`` and ``ban_list``: checks and effects."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from b2ct.node.programs.metrics import system
 from tests.support.doubles.remote_clouds import SITE
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
-CLOUD = """\
+USERS_SECTION = """\
 opennebula:
   groups: {lab: {admins: [head]}}
   users:
@@ -26,12 +26,12 @@ opennebula:
     guest: {auth_driver: ldap}
     limited: {attributes: {VM_MANAGE_OPERATIONS: suspend}}
 """
-TWIN = "  virtual_networks:\n    private: {}\n"
-TWIN += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
+TWIN_NETWORKS = "  virtual_networks:\n    private: {}\n"
+TWIN_NETWORKS += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
 
 
 @pytest.mark.parametrize(
-    ("section", "words"),
+    ("section", "message"),
     [
         ("ec2: {users: [oneadmin]}", "is an administrator"),
         ("ec2: {users: [boss]}", "is an administrator"),
@@ -45,26 +45,35 @@ TWIN += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
         ("machine_secrets: {se: {owner: ada, files: {a: sesame}}}", "vault_"),
         ("jail: {networks: [privat], check: x}", "did you mean 'private'"),
         ("jail: {networks: [private], check: ' '}", "a shell script"),
-        (TWIN + "jail: {networks: [private], check: x}", "shares the bridge br-private with twin"),
-        (TWIN + "jail: {networks: [twin], check: x}", "without a known IPv4 address"),
+        (
+            TWIN_NETWORKS + "jail: {networks: [private], check: x}",
+            "shares the bridge br-private with twin",
+        ),
+        (TWIN_NETWORKS + "jail: {networks: [twin], check: x}", "without a known IPv4 address"),
         ("ban_list: {url: 'http://example.org/list'}", "https"),
     ],
 )
-def test_a_problem_is_told(tmp_path, section, words):
-    (problem,) = problems_of(tmp_path, f"{BASE}{CLOUD}{section}\n")
-    assert words in problem
+def test_invalid_helper_service_setting_is_refused(tmp_path, section, message):
+    (problem,) = problems_of(tmp_path, f"{BASE}{USERS_SECTION}{section}\n")
+    assert message in problem
 
 
-LAN = "  virtual_networks:\n    lan: {bridge: br-lan, ranges: [{type: IP4, ip: 10.9.0.2, size: 9}]"
+LAN_NETWORK = (
+    "  virtual_networks:\n    lan: {bridge: br-lan, ranges: [{type: IP4, ip: 10.9.0.2, size: 9}]"
+)
 
 
 @pytest.mark.parametrize(
-    ("section", "words", "count"),
+    ("section", "message", "count"),
     [
-        (LAN + "}\njail: {networks: [lan], check: x}", "no front-end reaches", 1),
-        (LAN + "}\njail: {networks: [lan], check: x, scanners: [10.9.0.1]}", "no front-end", 0),
+        (LAN_NETWORK + "}\njail: {networks: [lan], check: x}", "no front-end reaches", 1),
         (
-            LAN + ", attributes: {GATEWAY: 10.9.0.1}}\njail: {networks: [lan], check: x}",
+            LAN_NETWORK + "}\njail: {networks: [lan], check: x, scanners: [10.9.0.1]}",
+            "no front-end",
+            0,
+        ),
+        (
+            LAN_NETWORK + ", attributes: {GATEWAY: 10.9.0.1}}\njail: {networks: [lan], check: x}",
             "no front-end",
             0,
         ),
@@ -74,39 +83,47 @@ LAN = "  virtual_networks:\n    lan: {bridge: br-lan, ranges: [{type: IP4, ip: 1
         ("", "SAML", 0),
     ],
 )
-def test_a_note_is_told(tmp_path, section, words, count):
-    assert sum(words in note for note in notes_of(tmp_path, f"{BASE}{CLOUD}{section}\n")) == count
+def test_risky_quarantine_or_saml_setting_gets_a_note(tmp_path, section, message, count):
+    assert (
+        sum(message in note for note in notes_of(tmp_path, f"{BASE}{USERS_SECTION}{section}\n"))
+        == count
+    )
 
 
 @pytest.mark.parametrize(("network", "count"), [("service", 1), ("machines", 0)])
 def test_workers_on_a_quarantined_network_get_a_warning(tmp_path, network, count):
-    found = notes_of(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
-    assert sum("workers.jobs.network: it is quarantined" in note for note in found) == count
-    assert not any("no front-end reaches" in note for note in found)
+    site_notes = notes_of(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
+    assert sum("workers.jobs.network: it is quarantined" in note for note in site_notes) == count
+    assert not any("no front-end reaches" in note for note in site_notes)
 
 
-def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
+def test_only_control_nodes_get_secrets_and_lab_drops_the_ban_list(tmp_path):
     (tmp_path / "site.yml").write_text(
-        f"{BASE}{CLOUD}ec2: {{users: [ada]}}\nban_list: {{url: 'https://example.org/list'}}\n"
+        f"{BASE}{USERS_SECTION}ec2: {{users: [ada]}}\nban_list: {{url: 'https://example.org/list'}}\n"
         "machine_secrets: {se: {owner: ada, files: {a: vault_a}}}\n"
         "jail: {networks: [private], check: x, mirrors: ['https://m.example.org/d']}\n"
     )
     site = load_site(tmp_path)
-    found = inventory(site)
-    front = found.host_variables["control1"]
-    node = found.host_variables["node1"]
-    assert front["machine_secrets_grants"]["se"]["files"] == {"a": Secret("vault_a", lines=True)}
-    assert front["jail_mirrors"] == [["m.example.org", 443]]
-    assert {name for name in node if name.startswith(("ec2", "machine_", "jail", "ban"))} == {
+    site_inventory = inventory(site)
+    control = site_inventory.host_variables["control1"]
+    hypervisor = site_inventory.host_variables["node1"]
+    assert control["machine_secrets_grants"]["se"]["files"] == {"a": Secret("vault_a", lines=True)}
+    assert control["jail_mirrors"] == [["m.example.org", 443]]
+    assert {name for name in hypervisor if name.startswith(("ec2", "machine_", "jail", "ban"))} == {
         *("machine_secrets_hypervisor", "jail_hypervisor", "jail_bridges")
     }
-    (ada,) = (it for it in found.site_variables["opennebula_objects_users"] if it["name"] == "ada")
+    (ada,) = (
+        user
+        for user in site_inventory.site_variables["opennebula_objects_users"]
+        if user["name"] == "ada"
+    )
     assert "suspend" in ada["attributes"]["VM_ADMIN_OPERATIONS"]
     data = site.model_dump(mode="json", exclude_none=True)
     assert "ban_list" in remove_outside_servers(site, data, ()) and "ban_list" not in data
 
 
-def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_path, monkeypatch):
+def test_metric_counts_problems_and_stopped_or_overdue_services(tmp_path, monkeypatch):
+    """A configured helper service with a missing or overdue state counts as one problem."""
     monkeypatch.setattr(rounds, "SETTINGS_PATH", f"{tmp_path}/{{}}.json")
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}.state")
     monkeypatch.setattr(system, "is_standby", lambda: False)
@@ -114,8 +131,8 @@ def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_pa
     states = {"ec2": ([], 99), "jail": (["a", "b"], 99), "ban-list": ([], -1)}
     for name in (*rounds.FRONTEND_SERVICES, "overflow"):
         (tmp_path / f"{name}.json").touch()
-    for name, (problems, left_s) in states.items():
-        state = {"problems": problems, "due": time.time() + left_s}
+    for name, (problems, due_in_s) in states.items():
+        state = {"problems": problems, "due": time.time() + due_in_s}
         (tmp_path / f"{name}.state").write_text(json.dumps(state))
     counts = {labels["name"]: count for _, labels, count in system.collect_helper_services({})}
     assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {

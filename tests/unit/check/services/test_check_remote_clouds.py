@@ -1,4 +1,4 @@
-"""The sections vpn and clouds: their faults, their effects, and the handover."""
+"""The sections ``vpn`` and ``clouds``: their checks, their effects, and the VPN handover."""
 
 from __future__ import annotations
 
@@ -18,22 +18,38 @@ from tests.support.doubles.remote_clouds import SITE, WIREGUARD_KEYS
 from tests.support.network.tunnel_site import PADOVA_SITE
 from tests.support.sites.site_texts import alter_site_text, problems_of
 
-THEIRS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
-OURS = "  endpoint: 10.20.0.11\n"
+PEER_SUBNETS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
+LOCAL_ENDPOINT = "  endpoint: 10.20.0.11\n"
 CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "words"),
+    ("old", "new", "message"),
     [
-        (THEIRS, "subnets: [10.213.2.0/24] #!", "overlaps the network 'machines', 10.213.0.0/22"),
-        (THEIRS, "subnets: [10.20.0.0/16] #!", "overlaps the network 'service'"),
-        (THEIRS, "subnets: [10.21.0.0/24] #!", "overlaps an endpoint, 10.21.0.11"),
+        (
+            PEER_SUBNETS,
+            "subnets: [10.213.2.0/24] #!",
+            "overlaps the network 'machines', 10.213.0.0/22",
+        ),
+        (PEER_SUBNETS, "subnets: [10.20.0.0/16] #!", "overlaps the network 'service'"),
+        (PEER_SUBNETS, "subnets: [10.21.0.0/24] #!", "overlaps an endpoint, 10.21.0.11"),
         ("cloud.example.org/RPC2", "10.214.0.5/RPC2", "overlaps an endpoint, 10.214.0.5"),
-        (THEIRS, "subnets: [192.0.2.0/24] #!", "overlaps a server of the site, 192.0.2.53"),
-        (OURS, f"{OURS}  workers: {{subnet: 10.214.0.0/24}} #!\n", "overlaps the site 'padova'"),
-        (OURS, f"{OURS}  workers: {{subnet: 10.99.0.0/30}} #!\n", "for 4 workers"),
-        (OURS, f"{OURS}  workers: {{port: 51820}} #!\n", "the site-to-site VPN already uses it"),
+        (PEER_SUBNETS, "subnets: [192.0.2.0/24] #!", "overlaps a server of the site, 192.0.2.53"),
+        (
+            LOCAL_ENDPOINT,
+            f"{LOCAL_ENDPOINT}  workers: {{subnet: 10.214.0.0/24}} #!\n",
+            "overlaps the site 'padova'",
+        ),
+        (
+            LOCAL_ENDPOINT,
+            f"{LOCAL_ENDPOINT}  workers: {{subnet: 10.99.0.0/30}} #!\n",
+            "for 4 workers",
+        ),
+        (
+            LOCAL_ENDPOINT,
+            f"{LOCAL_ENDPOINT}  workers: {{port: 51820}} #!\n",
+            "the site-to-site VPN already uses it",
+        ),
         ("gateway: 10.214.0.1", "gateway: 10.215.0.1 #!", "in none of the subnets"),
         (
             "10.213.0.20, ports: [2049]}]",
@@ -61,27 +77,30 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
     ],
     ids=lambda text: text[:20],
 )
-def test_a_problem_is_told(tmp_path, old, new, words):
+def test_invalid_vpn_or_cloud_setting_is_reported_with_its_line(tmp_path, old, new, message):
     text, line = alter_site_text(old, new, SITE)
     (problem,) = problems_of(tmp_path, text)
-    assert words in problem and problem.startswith(f"{line}:" if line else "")
+    assert message in problem and problem.startswith(f"{line}:" if line else "")
 
 
-def test_only_the_control_node_gets_keys_and_a_lab_none(tmp_path):
+def test_only_control_node_gets_vpn_key_and_lab_drops_vpn_and_clouds(tmp_path):
     (tmp_path / "site.yml").write_text(SITE)
     site = load_site(tmp_path)
-    found = inventory(site)
-    assert found.members()["vpn"] == found.members()["overflow"] == ("control1",)
-    assert "vault_vpn_key" not in str([found.site_variables, found.host_variables["node1"]])
-    rules = found.host_variables["control1"]["base_firewall_rules"]
-    open_to_all = {port for one in rules if not one.get("sources") for port in one["ports"]}
+    site_inventory = inventory(site)
+    assert site_inventory.members()["vpn"] == site_inventory.members()["overflow"] == ("control1",)
+    assert "vault_vpn_key" not in str(
+        [site_inventory.site_variables, site_inventory.host_variables["node1"]]
+    )
+    rules = site_inventory.host_variables["control1"]["base_firewall_rules"]
+    open_to_all = {port for rule in rules if not rule.get("sources") for port in rule["ports"]}
     assert {"51820", "51821"} <= open_to_all and not {"2049", "4482", "4483"} & open_to_all
     data = site.model_dump(mode="json")
     assert {"vpn", "clouds"} <= {*remove_outside_servers(site, data, ())} - data.keys()
 
 
-def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
+def test_vpn_handover_prints_peer_settings_but_never_the_private_key(tmp_path, monkeypatch):
     def handover(key, *options):
+        """Put this private key in the vault, and run ``b2ct vpn handover``."""
         secret = [("default", VaultSecret(b"password"))]
         (tmp_path / "vault.yml").write_bytes(VaultLib(secret).encrypt(f"vault_vpn_key: {key}"))
         return CliRunner().invoke(main, ["vpn", "handover", str(tmp_path), *options])
@@ -89,18 +108,20 @@ def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
     (tmp_path / "site.yml").write_text(SITE)
     (tmp_path / "password").write_text("password")
     monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", str(tmp_path / "password"))
-    done = handover(WIREGUARD_KEYS["torino"][0])
-    assert done.exit_code == 0 and WIREGUARD_KEYS["torino"][0] not in done.output
-    given = yaml.safe_load(done.stdout)
-    other = yaml.safe_load(PADOVA_SITE)
-    assert given == json.loads(handover(WIREGUARD_KEYS["torino"][0], "--json").stdout)
-    assert given["vpn"]["sites"] == {"unit": other["vpn"]["sites"]["padova"] | {"port": 51820}}
-    wrong = handover("open-sesame")
-    assert wrong.exit_code == 2 and "openssl rand -base64 32" in wrong.stderr
-    assert "sesame" not in wrong.output
+    result = handover(WIREGUARD_KEYS["torino"][0])
+    assert result.exit_code == 0 and WIREGUARD_KEYS["torino"][0] not in result.output
+    printed = yaml.safe_load(result.stdout)
+    peer_site = yaml.safe_load(PADOVA_SITE)
+    assert printed == json.loads(handover(WIREGUARD_KEYS["torino"][0], "--json").stdout)
+    assert printed["vpn"]["sites"] == {
+        "unit": peer_site["vpn"]["sites"]["padova"] | {"port": 51820}
+    }
+    bad_key_result = handover("open-sesame")
+    assert bad_key_result.exit_code == 2 and "openssl rand -base64 32" in bad_key_result.stderr
+    assert "sesame" not in bad_key_result.output
 
 
-def test_the_image_for_ec2_starts_cloud_init_without_a_search(tmp_path):
+def test_worker_image_for_ec2_has_wireguard_and_forces_cloud_init(tmp_path):
     (tmp_path / "site.yml").write_text(SITE)
     settings = worker_recipe(load_site(tmp_path), with_cvmfs=False).settings()
     assert {"nftables", "wireguard-tools"} <= {*settings["packages"]}

@@ -1,4 +1,4 @@
-"""Faults of the sections tls and opennebula: each with its line, what is wrong and what to do."""
+"""Checks of the sections ``tls`` and ``opennebula``: each error has its line, cause and remedy."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from tests.support.sites.site_texts import InvalidCase, alter_site_text, problems_of
 
 PEM = "-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"
-APPLES = [
+ERROR_CASES = [
     InvalidCase(
         "certificate_of_nothing",
         "install:\n",
@@ -54,7 +54,9 @@ APPLES = [
 ]
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_tls_or_opennebula_setting_is_reported_with_its_line(
+    case: InvalidCase, tmp_path: Path
+) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]

@@ -1,4 +1,4 @@
-"""Section ``workers``: its faults, and the objects of OpenNebula that come from it."""
+"""The ``workers`` section: its checks, and the OpenNebula objects that are derived from it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.sites.workers import INSERTION_POINT, workers
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
-PROBLEMS = [
+ERROR_CASES = [
     InvalidCase(
         "misspelt_organisation",
         INSERTION_POINT,
@@ -125,14 +125,16 @@ PROBLEMS = [
 ]
 
 
-@pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_invalid_workers_setting_is_reported_with_its_line(
+    case: InvalidCase, tmp_path: Path
+) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]
 
 
 @pytest.mark.parametrize(
-    "good",
+    "section",
     [
         workers(),
         workers("organisation: juno\nrepositories: [juno.ihep.ac.cn]"),
@@ -144,64 +146,70 @@ def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None
         workers(extra_opennebula="\n  test_template: belle"),
     ],
 )
-def test_good_workers(good: str, tmp_path: Path) -> None:
-    notes_of(tmp_path, alter_site_text(INSERTION_POINT, good)[0])
+def test_valid_workers_section_loads(section: str, tmp_path: Path) -> None:
+    notes_of(tmp_path, alter_site_text(INSERTION_POINT, section)[0])
 
 
-def objects(folder: Path) -> dict[str, Any]:
+def derived_objects(folder: Path) -> dict[str, Any]:
+    """Return the site's ``opennebula_objects_*`` variables, without that prefix."""
     variables = opennebula_objects.site_variables(load_site(folder))
     return {name.removeprefix("opennebula_objects_"): value for name, value in variables.items()}
 
 
-def test_everything_follows_from_the_section() -> None:
-    found = objects(EXAMPLE)
-    (template,) = found["templates"]
+def test_workers_section_yields_template_user_quota_and_hook() -> None:
+    objects_by_kind = derived_objects(EXAMPLE)
+    (template,) = objects_by_kind["templates"]
     attributes = template["attributes"]
     assert (template["name"], template["group"], template["mode"]) == ("belle", "belle", "640")
     assert template["owner"] == "oneadmin", "another user's template of this name is not changed"
     assert (attributes["CPU"], attributes["MEMORY"]) == (4, 8192)
-    # A user other than the owner finds neither without his name.
+    # Other users find the image and the network only if the owner's name is given.
     assert attributes["DISK"] == [{"IMAGE": "worker", "IMAGE_UNAME": "oneadmin", "SIZE": 40960}]
     assert attributes["NIC"] == [{"NETWORK": "private", "NETWORK_UNAME": "oneadmin"}]
     assert attributes["SCHED_ACTION"] == [{"ACTION": "terminate-hard", "TIME": "+345600"}]
     assert attributes["B2CT_EPHEMERAL"] == "YES"
-    assert found["users"] == [{"name": "belle", "groups": ["belle"], "auth_driver": "core"}]
-    (quota,) = found["quotas"]
+    assert objects_by_kind["users"] == [
+        {"name": "belle", "groups": ["belle"], "auth_driver": "core"}
+    ]
+    (quota,) = objects_by_kind["quotas"]
     assert quota == {
         "user": "belle",
         "vm": {"VMS": 50, "CPU": 200, "MEMORY": 409600, "SYSTEM_DISK_SIZE": 2048000},
         "networks": {"private": {"LEASES": 50}, "public": {"LEASES": 0}},
     }
-    hook = next(one for one in found["hooks"] if one["name"] == "finished_workers")
+    hook = next(entry for entry in objects_by_kind["hooks"] if entry["name"] == "finished_workers")
     assert "arguments" not in hook, "oned would store them, with the credentials of the jobs"
-    known = inventory(load_site(EXAMPLE))
-    assert known.host_variables["control1"]["opennebula_frontend_workers"] is True
-    passwords = known.site_variables["opennebula_objects_user_passwords"]
+    site_inventory = inventory(load_site(EXAMPLE))
+    assert site_inventory.host_variables["control1"]["opennebula_frontend_workers"] is True
+    passwords = site_inventory.site_variables["opennebula_objects_user_passwords"]
     assert passwords == Secret("vault_opennebula_user_passwords", keys=("belle",))
 
 
-def test_what_the_network_needs_is_granted(tmp_path: Path) -> None:
-    """A machine on a network with security groups needs rights to use these, too."""
-    cloud = (
+def test_worker_user_may_use_the_security_groups_of_its_network(tmp_path: Path) -> None:
+    """Starting a VM on a network with security groups needs the right to use these groups."""
+    settings = (
         "\n  security_groups:\n    ssh: {rules: [{protocol: all, direction: outbound}]}"
         "\n  virtual_networks: {private: {security_groups: [ssh]}}"
         "\n  hosts: {node1: {drivers: qemu}}"
     )
-    text, _ = alter_site_text(INSERTION_POINT, workers(extra_opennebula=cloud))
+    text, _ = alter_site_text(INSERTION_POINT, workers(extra_opennebula=settings))
     (tmp_path / "site.yml").write_text(text)
-    found = objects(tmp_path)
+    objects_by_kind = derived_objects(tmp_path)
     rules = {
-        (one["users"], *one["resources"], one["which"], *one["rights"]) for one in found["acls"]
+        (acl["users"], *acl["resources"], acl["which"], *acl["rights"])
+        for acl in objects_by_kind["acls"]
     }
     assert rules == {
         ("#belle", "TEMPLATE", "*", "CREATE"),
         ("#belle", "IMAGE", "#worker", "USE"),
         ("#belle", "SECGROUP", "#ssh", "USE"),
     }
-    assert "CPU_MODEL" not in found["templates"][0]["attributes"], "only KVM passes it through"
+    assert "CPU_MODEL" not in objects_by_kind["templates"][0]["attributes"], (
+        "only KVM passes it through"
+    )
 
 
-def test_workers_boot_from_an_image_made_by_hand(tmp_path: Path) -> None:
+def test_workers_may_use_an_existing_image_that_b2ct_leaves_alone(tmp_path: Path) -> None:
     text = alter_site_text(INSERTION_POINT, workers())[0].replace(
         "path: /var/tmp/worker.qcow2", "existing: true"
     )
