@@ -31,8 +31,8 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 GATE_SCENARIO := mariadb
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_example_site_usb_key_finds_kickstart_under_bios
-CHOSEN_REFUSALS := test_an_edit_is_refused_while_the_cluster_runs test_plan_shows_line_values_users_procedure_and_risk \
-	test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms test_the_module_registers_no_server_twice
+CHOSEN_REFUSALS := test_ha_and_san_edits_are_refused_until_clusters_stop test_plan_reports_refused_change_with_line_values_guide_and_risk \
+	test_new_empty_frontend_is_refused_while_unselected_node_has_vms test_host_module_refuses_address_of_registered_host
 # The slow tests of CI. Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
 # The contract, the guards against data loss and the tests of secrets stay regardless of it.
 CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard.py \
@@ -46,7 +46,7 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/maintain/test_backup_homes.py::test_a_sparse_file_that_shrinks_costs_no_other_file \
 	tests/unit/deploy/test_commands_lock.py tests/unit/roles/test_san_multipath.py \
 	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
-	tests/unit/deploy/test_role_guards.py::test_a_disk_that_one_member_refuses_stops_all_members \
+	tests/unit/deploy/test_role_guards.py::test_disk_missing_on_one_member_stops_all_members \
 	tests/unit/maintain/test_backup_san.py::test_a_stored_vm_is_saved_with_its_backing_and_persistent_images \
 	tests/unit/opennebula/test_desktop_vms.py::test_there_and_back_and_there_again \
 	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \

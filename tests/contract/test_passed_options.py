@@ -37,15 +37,15 @@ TESTED_OPTIONS = {
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
         "unit/remote/test_options.py::test_ansible_vault_gets_its_options": """
             --vault-password-file --new-vault-password-file --ask-vault-pass""",
-        "unit/commands/test_vault_command.py::test_the_life_of_a_vault": """
+        "unit/commands/test_vault_command.py::test_vault_can_be_created_edited_rekeyed_and_viewed": """
             --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
         "unit/new/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
         "unit/remote/test_logins.py::test_ansible_offers_only": "ANSIBLE_SSH_EXTRA_ARGS",
         "unit/remote/test_logins.py::test_ansible_gets_the_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",
-        "unit/deploy/test_mitogen.py::test_a_plan_is_the_same_with_and_without_it": """
+        "unit/deploy/test_mitogen.py::test_plan_is_identical_with_mitogen_and_plain_ssh": """
             ANSIBLE_STRATEGY ANSIBLE_STRATEGY_PLUGINS ANSIBLE_INJECT_INVOCATION""",
-        "unit/deploy/test_mitogen.py::test_its_log_has_no_secret": "MITOGEN_LOG_LEVEL",
+        "unit/deploy/test_mitogen.py::test_mitogen_debug_log_contains_no_secret": "MITOGEN_LOG_LEVEL",
     },
     "ssh": {
         "unit/remote/test_options.py::test_ssh_gets_ansible_s_settings": """

@@ -12,6 +12,7 @@ from b2ct.cli import main
 
 @pytest.fixture
 def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return an empty site folder; set up password files and an editor that appends a line."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "inventories/torino").mkdir(parents=True)
     for name in ("old", "new", "other"):
@@ -26,26 +27,31 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "inventories/torino"
 
 
-def vault(*words: str):
-    return CliRunner().invoke(main, ["vault", *words])
+def run_vault(*args: str):
+    return CliRunner().invoke(main, ["vault", *args])
 
 
 @pytest.mark.slow
-def test_the_life_of_a_vault(site: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    assert vault("create", "torino").exit_code == 0
-    assert vault("edit", str(site / "vault.yml")).exit_code == 0
-    assert vault("rekey", str(site / "site.yml"), "--new-vault-password-file", "new").exit_code == 0
+def test_vault_can_be_created_edited_rekeyed_and_viewed(
+    site: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    assert run_vault("create", "torino").exit_code == 0
+    assert run_vault("edit", str(site / "vault.yml")).exit_code == 0
+    assert (
+        run_vault("rekey", str(site / "site.yml"), "--new-vault-password-file", "new").exit_code
+        == 0
+    )
     assert (site / "vault.yml").read_text().startswith("$ANSIBLE_VAULT;")
-    assert vault("view", "torino").exit_code == 2
+    assert run_vault("view", "torino").exit_code == 2
     capfd.readouterr()
-    assert vault("view", "torino", "--vault-password-file", "new").exit_code == 0
+    assert run_vault("view", "torino", "--vault-password-file", "new").exit_code == 0
     assert capfd.readouterr().out.split() == ["line", "line"]
 
 
-def test_mistakes_are_named(site: Path) -> None:
-    assert "b2ct vault create" in vault("edit", "torino").stderr
-    assert "there is no site" in vault("create", "milano").stderr
+def test_missing_vault_unknown_site_and_existing_vault_are_reported(site: Path) -> None:
+    assert "b2ct vault create" in run_vault("edit", "torino").stderr
+    assert "there is no site" in run_vault("create", "milano").stderr
     (site / "vault.yml").write_text("kept")
-    done = vault("create", "torino")
-    assert (done.exit_code, (site / "vault.yml").read_text()) == (2, "kept")
-    assert "b2ct vault edit" in done.stderr
+    result = run_vault("create", "torino")
+    assert (result.exit_code, (site / "vault.yml").read_text()) == (2, "kept")
+    assert "b2ct vault edit" in result.stderr

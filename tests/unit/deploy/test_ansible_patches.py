@@ -1,4 +1,4 @@
-"""Each patch applies to the installed Ansible, and leaves one alone that it does not know."""
+"""Each patch applies to the installed Ansible, and leaves an unknown release unchanged."""
 
 import ast
 import pkgutil
@@ -12,7 +12,7 @@ from b2ct.deploy import ansible_patches
 from tests.support.deploy.fixtures import ROOT
 
 LOADER = "ansible.parsing.dataloader:DataLoader"
-TARGETS = {
+PATCH_TARGETS = {
     "poll_less_often": [
         ("ansible.plugins.strategy", "time"),
         ("ansible.plugins.strategy.free", "time"),
@@ -27,48 +27,52 @@ TARGETS = {
         (LOADER, "path_dwim_relative_stack"),
     ],
 }
-ARGUMENTS = {"mark_changed": [print], "watch_reads": [print, print]}
+PATCH_ARGUMENTS = {"mark_changed": [print], "watch_reads": [print, print]}
 
 
-def values(name):
-    return [getattr(pkgutil.resolve_name(owner), part, None) for owner, part in TARGETS[name]]
+def target_values(name):
+    """Return the current values of the attributes that the patch ``name`` replaces."""
+    return [
+        getattr(pkgutil.resolve_name(owner), attribute, None)
+        for owner, attribute in PATCH_TARGETS[name]
+    ]
 
 
 @pytest.fixture
-def patch(name, monkeypatch):
-    """Return the patch, which is undone after the test."""
-    for (owner, part), value in zip(TARGETS[name], values(name), strict=True):
+def apply_patch(name, monkeypatch):
+    """Return a function that applies the patch ``name``; undo the patch after the test."""
+    for (owner, attribute), value in zip(PATCH_TARGETS[name], target_values(name), strict=True):
         if value is not None:
-            monkeypatch.setattr(pkgutil.resolve_name(owner), part, value)
-    return partial(getattr(ansible_patches, name), *ARGUMENTS.get(name, ()))
+            monkeypatch.setattr(pkgutil.resolve_name(owner), attribute, value)
+    return partial(getattr(ansible_patches, name), *PATCH_ARGUMENTS.get(name, ()))
 
 
-@pytest.mark.parametrize("name", TARGETS)
-def test_a_patch_applies_to_the_installed_release(name, patch):
+@pytest.mark.parametrize("name", PATCH_TARGETS)
+def test_a_patch_applies_to_the_installed_release(name, apply_patch):
     is_needed = name != "keep_warnings" or Version(release.__version__) < Version("2.19")
-    before = values(name)
-    assert patch() == is_needed
-    assert (values(name) != before) == is_needed
+    before = target_values(name)
+    assert apply_patch() == is_needed
+    assert (target_values(name) != before) == is_needed
 
 
-@pytest.mark.parametrize("name", TARGETS)
-def test_a_patch_changes_nothing_if_a_private_name_is_gone(name, patch, monkeypatch):
-    owner, part = TARGETS[name][-1]
-    monkeypatch.delattr(pkgutil.resolve_name(owner), part, raising=False)
-    before = values(name)
-    assert not patch()
-    assert values(name) == before
+@pytest.mark.parametrize("name", PATCH_TARGETS)
+def test_a_patch_changes_nothing_if_a_private_name_is_gone(name, apply_patch, monkeypatch):
+    owner, attribute = PATCH_TARGETS[name][-1]
+    monkeypatch.delattr(pkgutil.resolve_name(owner), attribute, raising=False)
+    before = target_values(name)
+    assert not apply_patch()
+    assert target_values(name) == before
 
 
 @pytest.mark.parametrize("name", ["mark_changed", "watch_reads"])
-def test_results_do_not_depend_on_a_patch_of_an_untested_release(name, patch, monkeypatch):
+def test_result_changing_patches_skip_untested_ansible_release(name, apply_patch, monkeypatch):
     monkeypatch.setattr(release, "__version__", "3.0.0rc1")
-    before = values(name)
-    assert not patch()
-    assert values(name) == before
+    before = target_values(name)
+    assert not apply_patch()
+    assert target_values(name) == before
 
 
-def patches_in(source):
+def monkeypatch_lines(source):
     """Return the lines that assign to an imported object, or use setattr or vars."""
     nodes = list(ast.walk(ast.parse(source)))
     imported = {node.asname or node.name for node in nodes if isinstance(node, ast.alias)}
@@ -83,16 +87,17 @@ def patches_in(source):
 
 
 def test_only_one_module_patches_ansible():
-    assert patches_in("from ansible.x import Executor\nExecutor._execute = print") == [2]
-    patching = []
+    assert monkeypatch_lines("from ansible.x import Executor\nExecutor._execute = print") == [2]
+    patching_files = []
     for file in [*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("plugins/[!m]*/*.py")]:
         source = file.read_text()
         uses_ansible = "from ansible" in source or 'import_module("ansible' in source
-        if uses_ansible and patches_in(source):
-            patching.append(file.name)
-    assert patching == ["ansible_patches.py"]
+        if uses_ansible and monkeypatch_lines(source):
+            patching_files.append(file.name)
+    assert patching_files == ["ansible_patches.py"]
 
 
-def test_modules_hide_secrets_in_a_way_that_each_release_obeys():
+def test_only_no_log_helper_uses_no_log_values():
+    """Modules must hide secrets through no_log.py, which works with every Ansible release."""
     files = ROOT.glob("plugins/**/*.py")
     assert [file.name for file in files if "no_log_values" in file.read_text()] == ["no_log.py"]

@@ -1,4 +1,4 @@
-"""What b2ct needs from the installed ansible-core, with its patches and with their fallbacks."""
+"""Test the ansible-core behaviour that b2ct needs, with its patches and their fallbacks."""
 
 import contextlib
 import io
@@ -14,8 +14,8 @@ from b2ct.text.redact import Redactor
 
 pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
 
-HERE = Path(__file__).parents[2] / "support/deploy"
-RELOADS = """\
+SUPPORT_DIR = Path(__file__).parents[2] / "support/deploy"
+RELOADS_PLAYBOOK = """\
 - hosts: all
   gather_facts: false
   tasks:
@@ -28,14 +28,14 @@ RELOADS = """\
     - {name: reload, debug: {}}
     - {name: never, debug: {}}
 """
-SECRETS = """\
+SECRETS_PLAYBOOK = """\
 - hosts: node1
   gather_facts: false
   tasks:
     - {name: open, hider: {name: "ada:{{ 'ses' ~ 'ame' }}", path: "/{{ item }}"}, loop: [a]}
     - {name: hidden, hider: {name: "bob:{{ 'ses' ~ 'ame' }}", path: "/{{ 'b' }}"}, no_log: true}
 """
-FAILING_LOOPS = """\
+FAILING_LOOPS_PLAYBOOK = """\
 - hosts: node1
   gather_facts: false
   ignore_errors: true  # so that both tasks run
@@ -45,8 +45,8 @@ FAILING_LOOPS = """\
 """
 
 
-def play(folder, text, unfinished=None, **options):
-    """Return the events and the log of a playbook."""
+def run_playbook(folder, playbook_text, unfinished=None, **options):
+    """Run a playbook on two local hosts; return its events and its log."""
     inventory = folder / "site/hosts"
     inventory.parent.mkdir()
     inventory.write_text(
@@ -56,18 +56,21 @@ def play(folder, text, unfinished=None, **options):
     log = io.StringIO()
     call = playbook.PlaybookOptions(inventory, **options)
     with contextlib.closing(playbook.AnsibleProcess(call, unfinished)) as ansible:
-        assert ansible.run(text, log, Redactor([]), events.append).code == 0, log.getvalue()
+        assert ansible.run(playbook_text, log, Redactor([]), events.append).code == 0, (
+            log.getvalue()
+        )
     return events, log.getvalue()
 
 
 @pytest.mark.parametrize("is_patched", [True, False])
-def test_no_reload_and_no_outside_input_is_missed(tmp_path, monkeypatch, is_patched):
+def test_pending_reloads_run_and_outside_inputs_are_reported(tmp_path, monkeypatch, is_patched):
+    """Only node1 has an unfinished earlier run, so only node1 must restart and reload."""
     if not is_patched:
-        program = (sys.executable, "-P", str(HERE / "unknown_ansible.py"))
+        program = (sys.executable, "-P", str(SUPPORT_DIR / "unknown_ansible.py"))
         monkeypatch.setattr(playbook, "_ANSIBLE_ARGV", program)
     (tmp_path / "outside.yml").write_text("word: hello\n")
     unfinished = {"node1": {"watched": [], "written": [], "finished": []}}
-    events, _ = play(tmp_path, RELOADS, unfinished, mitogen=False, watch=True)
+    events, _ = run_playbook(tmp_path, RELOADS_PLAYBOOK, unfinished, mitogen=False, watch=True)
     results = [event for event in events if isinstance(event, Result)]
     reloads = [
         (result.host, result.task.name)
@@ -84,9 +87,9 @@ def test_no_reload_and_no_outside_input_is_missed(tmp_path, monkeypatch, is_patc
 
 @pytest.mark.parametrize("mitogen", [True, False])
 def test_results_have_paths_and_warnings_but_no_secret(tmp_path, monkeypatch, capsys, mitogen):
-    monkeypatch.setenv("ANSIBLE_LIBRARY", str(HERE / "library"))
+    monkeypatch.setenv("ANSIBLE_LIBRARY", str(SUPPORT_DIR / "library"))
     with debug.enabled():
-        events, log = play(tmp_path, SECRETS, mitogen=mitogen, verbosity=3)
+        events, log = run_playbook(tmp_path, SECRETS_PLAYBOOK, mitogen=mitogen, verbosity=3)
     shown, hidden = (event for event in events if isinstance(event, Result))
     assert shown.items[0].arguments["name"].startswith("ada:")
     assert (shown.paths, hidden.paths) == (("/a",), ("/b",))
@@ -98,7 +101,7 @@ def test_results_have_paths_and_warnings_but_no_secret(tmp_path, monkeypatch, ca
 
 
 def test_a_failed_loop_has_the_message_of_its_first_failed_item(tmp_path):
-    events, _ = play(tmp_path, FAILING_LOOPS, mitogen=False)
-    refused, failed = (event.message for event in events if isinstance(event, Result))
-    assert refused == "disk 2 is too small"
-    assert failed.endswith("\nno disk 2")
+    events, _ = run_playbook(tmp_path, FAILING_LOOPS_PLAYBOOK, mitogen=False)
+    assert_message, shell_message = (event.message for event in events if isinstance(event, Result))
+    assert assert_message == "disk 2 is too small"
+    assert shell_message.endswith("\nno disk 2")

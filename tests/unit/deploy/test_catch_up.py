@@ -1,4 +1,4 @@
-"""A deployment after a failed or killed one makes up for the reloads that were left out."""
+"""A deployment after a failed or killed run performs the reloads that the run missed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PLAYS = """\
 - {name: Early, hosts: node1, gather_facts: false, roles: [early]}
 - {name: Late, hosts: node1, gather_facts: false, roles: [late]}
 """
-ROLES = {
+ROLE_FILES = {
     "late/rule": "{{ rule }}\n",
     "early/tasks": """\
 - name: Write early
@@ -50,11 +50,12 @@ ROLES = {
   when: unit is changed
 """,
 }
-HANDLER = '- {name: NAME, ansible.builtin.shell: "echo NAME >> {{ scratch }}/reloads"}\n'
+HANDLER_TEMPLATE = '- {name: NAME, ansible.builtin.shell: "echo NAME >> {{ scratch }}/reloads"}\n'
 HANDLERS = {"early": ["early"], "late": ["firewall", "database", "door"]}
 
 
-def reloads(scratch: Path) -> list[str]:
+def pop_reloads(scratch: Path) -> list[str]:
+    """Return the sorted names of the reloads since the last call, and clear their log."""
     file = scratch / "reloads"
     names = file.read_text().split() if file.exists() else []
     file.unlink(missing_ok=True)
@@ -62,63 +63,65 @@ def reloads(scratch: Path) -> list[str]:
 
 
 @pytest.fixture
-def changed(b2ct: Run, site: Path, stages: Path, scratch: Path) -> None:
+def change_that_will_fail(b2ct: Run, site: Path, stages: Path, scratch: Path) -> None:
     """Deploy a site, then change it so that the next run fails between a file and its reload."""
     (stages / "base.yml").write_text(PLAYS)
     handlers = {
-        f"{role}/handlers": "".join(HANDLER.replace("NAME", name) for name in names)
+        f"{role}/handlers": "".join(HANDLER_TEMPLATE.replace("NAME", name) for name in names)
         for role, names in HANDLERS.items()
     }
-    for place, text in (ROLES | handlers).items():
-        (stages.parent / "roles" / place).mkdir(parents=True)
-        (stages.parent / "roles" / place / "main.yml").write_text(text)
-    rule = site / "group_vars" / "hypervisor.yml"
-    rule.write_text("rule: open\n")
+    for role_folder, text in (ROLE_FILES | handlers).items():
+        (stages.parent / "roles" / role_folder).mkdir(parents=True)
+        (stages.parent / "roles" / role_folder / "main.yml").write_text(text)
+    vars_file = site / "group_vars" / "hypervisor.yml"
+    vars_file.write_text("rule: open\n")
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    assert reloads(scratch) == ["database", "early", "firewall", "unit"]
-    rule.write_text("rule: closed\n")
+    assert pop_reloads(scratch) == ["database", "early", "firewall", "unit"]
+    vars_file.write_text("rule: closed\n")
     (scratch / "door").touch()
     (scratch / "fail").touch()
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("changed")
-def test_after_failures_only_the_lost_reloads_are_made_up_for(b2ct: Run, scratch: Path) -> None:
+@pytest.mark.usefixtures("change_that_will_fail")
+def test_deploy_after_failed_runs_performs_only_missed_reloads(b2ct: Run, scratch: Path) -> None:
     assert b2ct("deploy", "--stage", "base").exit_code == 1
-    assert reloads(scratch) == ["early"]
+    assert pop_reloads(scratch) == ["early"]
     assert b2ct("deploy", "--stage", "base").exit_code == 1
-    assert reloads(scratch) == []
+    assert pop_reloads(scratch) == []
     (scratch / "fail").unlink()
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    assert reloads(scratch) == ["door", "firewall", "unit"]
+    assert pop_reloads(scratch) == ["door", "firewall", "unit"]
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    assert reloads(scratch) == []
+    assert pop_reloads(scratch) == []
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("changed")
-def test_after_a_kill_the_plan_shows_the_reloads_and_the_deployment_makes_them(
+@pytest.mark.usefixtures("change_that_will_fail")
+def test_after_kill_plan_shows_and_deploy_performs_missed_reloads(
     b2ct: Run, scratch: Path, stages: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as killed:
-        # Like a killed run, it tells the node nothing at its end.
+        # Simulate a killed run: the node keeps its mark of an unfinished run.
         killed.setattr(receipts.Receipts, "unmark", lambda *_: None)
         assert b2ct("deploy", "--stage", "base").exit_code == 1
-    reloads(scratch)
+    pop_reloads(scratch)
     (scratch / "fail").unlink()
     (stages / "network.yml").write_text(EMPTY_PLAYBOOK)
     plan = b2ct("plan", "--limit", "node1")
     assert f"{scratch}/firewall" in plan.output, plan.output
     assert f"{scratch}/database" not in plan.output
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    assert reloads(scratch) == ["door", "early", "firewall", "unit"]
+    assert pop_reloads(scratch) == ["door", "early", "firewall", "unit"]
 
 
 @pytest.mark.parametrize(
     ("path", "is_marked"),
     [("/etc/a/x", True), ("/etc/a/y", False), ("/etc/a/{{ x }}", True), ("/etc/b/{{ x }}", False)],
 )
-def test_the_fallback_spares_other_files_and_hosts(path, is_marked, tmp_path, monkeypatch) -> None:
+def test_fallback_callback_marks_only_unfinished_files_and_hosts(
+    path, is_marked, tmp_path, monkeypatch
+) -> None:
     unfinished = {"node1": {"watched": ["/etc"], "written": ["/etc/a/x"], "finished": []}}
     (tmp_path / "record").write_text(json.dumps(unfinished))
     monkeypatch.setenv("B2CT_CATCH_UP", str(tmp_path / "record"))
@@ -130,33 +133,34 @@ def test_the_fallback_spares_other_files_and_hosts(path, is_marked, tmp_path, mo
     assert task.changed_when == ["own"]
 
 
-def tasks_of(listed):
-    for task in listed or ():
+def walk_tasks(tasks):
+    """Yield each task, including those nested in ``block``, ``rescue`` and ``always``."""
+    for task in tasks or ():
         yield task
-        for part in ("block", "rescue", "always"):
-            yield from tasks_of(task.get(part))
+        for section in ("block", "rescue", "always"):
+            yield from walk_tasks(task.get(section))
 
 
-def test_each_file_whose_change_a_task_looks_at_is_watched() -> None:
-    """Only handlers are repeated for other files."""
-    looked_at = []
+def test_files_whose_changed_status_a_task_reads_are_watched() -> None:
+    """For unwatched files, a later run repeats only handlers, not ``is changed`` tasks."""
+    registered_paths = []
     for role in (ROOT / "roles").iterdir():
-        text = "".join(file.read_text() for file in role.rglob("*.yml"))
+        role_text = "".join(file.read_text() for file in role.rglob("*.yml"))
         for file in role.glob("tasks/*.yml"):
-            for task in tasks_of(yaml.safe_load(file.read_text())):
-                name = task.get("register")
-                if name and re.search(rf"{name}( is changed|\.changed)", text):
-                    looked_at += [
+            for task in walk_tasks(yaml.safe_load(file.read_text())):
+                variable = task.get("register")
+                if variable and re.search(rf"{variable}( is changed|\.changed)", role_text):
+                    registered_paths += [
                         str(value.get("dest") or value.get("path"))
                         for key, value in task.items()
                         if key.rpartition(".")[2] in FILE_WRITING_MODULES
                     ]
-    paths = [path for path in looked_at if path.startswith("/")]
+    paths = [path for path in registered_paths if path.startswith("/")]
     assert len(paths) > 10
     assert [path for path in paths if not path.startswith(receipts.WATCHED_DIRS)] == []
 
 
-def test_roles_that_work_on_the_active_node_alone_get_no_receipt_without_the_other() -> None:
+def test_active_node_roles_get_receipts_only_on_both_nodes_together() -> None:
     roles = {role.name for stage in ("database", "opennebula") for role in stage_roles(stage)}
     for name in ("mariadb", "opennebula_frontend", "opennebula_objects"):
         assert name in roles

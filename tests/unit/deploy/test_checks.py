@@ -1,4 +1,4 @@
-"""A check that made a role run is asked again at the end of the deployment."""
+"""A failing check that triggered a role is repeated at the end of the deployment."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.remote.fleet import Login
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 from tests.support.deploy.fixtures import PASSWORD, Run
 
-CHECKS = '''\
+BRIDGE_CHECKS = '''\
 from pathlib import Path
 GROUPS = ("hypervisor",)
 ROLES = ("writer",)
@@ -38,46 +38,50 @@ def test_neighbour():
 
 
 @pytest.mark.slow
-def test_a_check_is_asked_again(
+def test_failed_check_is_retried_after_deploy_until_timeout(
     b2ct: Run, scratch: Path, site: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def deploy(fails: int, *words: str) -> tuple[int, str, int]:
-        """Deploy while the bridge's check fails so many times; also return how often it ran."""
-        (scratch / "fails").write_text(str(fails))
+    def deploy(failures: int, *args: str) -> tuple[int, str, int]:
+        """Deploy with a check that fails ``failures`` times; return code, output, check runs."""
+        (scratch / "fails").write_text(str(failures))
         (scratch / "asked").write_text("")
-        done = b2ct("deploy", *words)
-        output = done.stdout if "--json" in words else done.output
-        return done.exit_code, output, len((scratch / "asked").read_text())
+        result = b2ct("deploy", *args)
+        output = result.stdout if "--json" in args else result.output
+        return result.exit_code, output, len((scratch / "asked").read_text())
 
     (site / "checks").mkdir()
-    (site / "checks" / "test_own.py").write_text(CHECKS.format(scratch=scratch))
+    (site / "checks" / "test_own.py").write_text(BRIDGE_CHECKS.format(scratch=scratch))
     (scratch / "flag").touch()
     assert deploy(0)[::2] == (0, 0)
     assert deploy(0)[::2] == (0, 1), "an unchanged site is asked once"
 
-    # It needs some time; the others need a restart, or a node that is not in the run.
+    # The bridge check passes on the third try. The other two checks need a restart, or a node that
+    # is not in the run.
     monkeypatch.setattr("b2ct.deploy.checks.RECHECK_INTERVAL_S", 0, raising=False)
     (scratch / "old").touch()
-    code, output, asked = deploy(2, "--limit", "node1")
-    assert (code, asked) == (0, 3), output
+    code, output, check_runs = deploy(2, "--limit", "node1")
+    assert (code, check_runs) == (0, 3), output
     assert "note: node1: a check does not pass yet: The kernel is new: a restart is due" in output
     assert "note: node1: a check does not pass yet: The neighbour answers" in output
 
     monkeypatch.setattr("b2ct.deploy.checks.RECHECK_TIMEOUT_S", 0)
     code, output, _ = deploy(99, "--json")
-    (event,) = (one for one in map(json.loads, output.splitlines()) if one["event"] == "checks")
+    (event,) = (
+        record for record in map(json.loads, output.splitlines()) if record["event"] == "checks"
+    )
     assert code == 1
-    assert [(one["host"], one["message"]) for one in event["unfinished"]] == [
+    assert [(entry["host"], entry["message"]) for entry in event["unfinished"]] == [
         ("node1", "a check still fails: The bridge has its port: it has none"),
         ("node1", "a check still fails: The neighbour answers: it is silent"),
     ]
 
-    # A removal must still take its node out of Pacemaker, and then checks the site itself.
+    # A node removal must still be able to take the node out of Pacemaker; it checks the site itself
+    # afterwards.
     with open_site(read_site(site), VaultOptions(password_files=(PASSWORD,)), Login()) as running:
         assert not running.deploy()
 
 
-OF_PARTNER = '''\
+PARTNER_CHECKS = '''\
 from pathlib import Path
 GROUPS = ("hypervisor",)
 ROLES = ("writer",)
@@ -98,16 +102,16 @@ def test_no_role_runs_for_an_outside_party_or_an_ignored_check(
     b2ct: Run, scratch: Path, site: Path
 ) -> None:
     (site / "checks").mkdir()
-    (site / "checks/test_own.py").write_text(OF_PARTNER)
+    (site / "checks/test_own.py").write_text(PARTNER_CHECKS)
     (scratch / "flag").touch()
     assert b2ct("deploy", "node1").exit_code == 0
-    done = b2ct("deploy", "node1", "--ignore-check", "own.test_fan")
-    assert done.exit_code == 0 and "writer runs" not in done.output, done.output
-    assert "(an outside party has failed): The partner answers: it is down" in done.output
-    assert "(ignored, as requested): The fan turns" in done.output
+    result = b2ct("deploy", "node1", "--ignore-check", "own.test_fan")
+    assert result.exit_code == 0 and "writer runs" not in result.output, result.output
+    assert "(an outside party has failed): The partner answers: it is down" in result.output
+    assert "(ignored, as requested): The fan turns" in result.output
 
 
-OF_WRITER = '''\
+WRITER_CHECKS = '''\
 from pathlib import Path
 GROUPS = ("hypervisor",)
 ROLES = ("writer",)
@@ -121,7 +125,7 @@ def test_service():
     """The service runs"""
     assert Path("{scratch}/running").exists()
 '''
-PEERS = """\
+PEERS_TASKS = """\
 - name: Write the peers
   ansible.builtin.copy: {content: "{{ writer_peers }}", dest: "{{ scratch }}/peers", mode: "0600"}
   throttle: 1
@@ -129,9 +133,11 @@ PEERS = """\
 
 
 @pytest.mark.slow
-def test_only_what_can_mend_a_check_runs(b2ct: Run, scratch: Path, site: Path, stages: Path):
+def test_deploy_runs_only_steps_and_roles_that_can_fix_failed_check(
+    b2ct: Run, scratch: Path, site: Path, stages: Path
+):
     role = stages.parent / "roles/writer"
-    (role / "tasks/peers.yml").write_text(PEERS)
+    (role / "tasks/peers.yml").write_text(PEERS_TASKS)
     with (role / "tasks/main.yml").open("a") as tasks:
         tasks.write("- ansible.builtin.import_tasks: peers.yml\n")
         tasks.write(f"- ansible.builtin.command: touch {scratch}/running\n")
@@ -139,47 +145,53 @@ def test_only_what_can_mend_a_check_runs(b2ct: Run, scratch: Path, site: Path, s
     specs = "argument_specs: {main: {options: {writer_peers: {}, writer_more: {}}}}"
     (role / "meta/argument_specs.yml").write_text(specs)
     (site / "checks").mkdir()
-    (site / "checks/test_own.py").write_text(OF_WRITER.format(scratch=scratch))
+    (site / "checks/test_own.py").write_text(WRITER_CHECKS.format(scratch=scratch))
     (scratch / "flag").touch()
 
-    writer = ["Write the file", "Write the peers"]
-    maker = ["Make the folder"]
+    writer_tasks = ["Write the file", "Write the peers"]
+    maker_tasks = ["Make the folder"]
 
     def deploy(peers: str, more: str = "") -> list[str]:
+        """Deploy with these host variables; return the writer and maker tasks that ran."""
         (site / "host_vars").mkdir(exist_ok=True)
         for name in read_site(site).site.nodes:
             values = {"writer_peers": peers, "writer_more": more}
             (site / f"host_vars/{name}.yml").write_text(json.dumps(values))
-        done = b2ct("deploy", "node1", "--json")
-        assert done.exit_code == 0, done.output
-        rows = map(json.loads, done.stdout.splitlines())
-        return [row["task"] for row in rows if "host" in row and row["task"] in writer + maker]
+        result = b2ct("deploy", "node1", "--json")
+        assert result.exit_code == 0, result.output
+        rows = map(json.loads, result.stdout.splitlines())
+        return [
+            row["task"]
+            for row in rows
+            if "host" in row and row["task"] in writer_tasks + maker_tasks
+        ]
 
-    assert deploy("a") == writer + maker
+    assert deploy("a") == writer_tasks + maker_tasks
     assert deploy("b") == ["Write the peers"]
     assert deploy("b") == []
-    # The role is due anyway: that its check fails beforehand runs no other one.
-    assert deploy("c", "more") == writer
-    # What the step cannot mend is found after it.
+    # The writer role must run anyway, so its check, which fails beforehand, triggers no other role.
+    assert deploy("c", "more") == writer_tasks
+    # A failure that the single step cannot fix is detected after that step, and then the whole role
+    # runs.
     (scratch / "running").unlink()
-    assert deploy("d", "more") == ["Write the peers", *writer]
+    assert deploy("d", "more") == ["Write the peers", *writer_tasks]
     assert deploy("d", "more") == []
 
 
-def test_the_areas_name_checks_that_they_have() -> None:
-    named = [
-        (one, name)
-        for one in areas([BUILTIN_CHECKS])
+def test_check_areas_refer_only_to_checks_that_they_define() -> None:
+    listed_checks = [
+        (area, name)
+        for area in areas([BUILTIN_CHECKS])
         for name in (
-            *one.later,
-            *one.of_others,
-            *one.of_hypervisors,
-            *one.outside,
-            *one.limit,
-            *one.not_needed,
-            *(line.split()[0] for line in one.also),
+            *area.later,
+            *area.of_others,
+            *area.of_hypervisors,
+            *area.outside,
+            *area.limit,
+            *area.not_needed,
+            *(line.split()[0] for line in area.also),
         )
     ]
-    assert named
-    functions = [(one, name.partition("[")[0]) for one, name in named]
-    assert [name for one, name in functions if f"def {name}(" not in one.file.read_text()] == []
+    assert listed_checks
+    functions = [(area, name.partition("[")[0]) for area, name in listed_checks]
+    assert [name for area, name in functions if f"def {name}(" not in area.file.read_text()] == []

@@ -1,4 +1,4 @@
-"""Every command says whether it changes the nodes; those that do are refused during another run."""
+"""Every command is listed as locking or not; locking ones are refused during another run."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from b2ct.remote.fleet import Login, connection_lookup
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD
 from tests.support.sites.ha import SITE as PAIR
 
-#: The commands that take the lock, with what they need after SITE.
-LOCKING = {
+#: The commands that take the site lock, with the arguments that they need after SITE.
+LOCKING_COMMANDS = {
     "deploy": "cache1",
     "install": "node3",
     "disk replace": "node1",
@@ -44,8 +44,8 @@ LOCKING = {
     "fence test": "--consent",
     "database restore": "a.sql.gz --consent",
 }
-#: Why the others do not.
-NOT_LOCKING = {
+#: The commands that take no lock, grouped by the reason.
+LOCK_FREE_BY_REASON = {
     "it only reads from the nodes": """
         plan, status, ha status, san status, fence status, support-bundle,
         workers handover, workers probe, image capture, user list, usage, idle,
@@ -72,32 +72,37 @@ NOT_LOCKING = {
 }
 
 
-def commands(group: click.Group, *above: str) -> Iterator[str]:
+def command_names(group: click.Group, *parents: str) -> Iterator[str]:
+    """Yield the full name of each command below a click group, such as ``node drain``."""
     context = click.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
         if isinstance(command, click.Group):
-            yield from commands(command, *above, name)
+            yield from command_names(command, *parents, name)
         if command.params or not isinstance(command, click.Group):
-            yield " ".join([*above, name])
+            yield " ".join([*parents, name])
 
 
-def test_each_command_says_whether_it_locks() -> None:
-    others = [name.strip() for names in NOT_LOCKING.values() for name in names.split(",")]
-    assert sorted(commands(main)) == sorted([*LOCKING, *others]), "see b2ct.deploy.session.locked"
+def test_every_command_is_listed_as_locking_or_lock_free() -> None:
+    lock_free = [
+        name.strip() for names in LOCK_FREE_BY_REASON.values() for name in names.split(",")
+    ]
+    assert sorted(command_names(main)) == sorted([*LOCKING_COMMANDS, *lock_free]), (
+        "see b2ct.deploy.session.locked"
+    )
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", LOCKING)
-def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
-    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("command", LOCKING_COMMANDS)
+def test_command_is_refused_while_run_from_other_folder_holds_lock(
+    command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def unlocked(*_: object, **__: object) -> None:
+    def fail_on_node_access(*_: object, **__: object) -> None:
         raise AssertionError("it works on the nodes without the lock")
 
-    # The nodes are this machine.
-    monkeypatch.setattr("b2ct.deploy.playbook.AnsibleProcess.__init__", unlocked)
-    monkeypatch.setattr("b2ct.remote.connection.NodeBackend.run", unlocked)
+    # All nodes are the local host.
+    monkeypatch.setattr("b2ct.deploy.playbook.AnsibleProcess.__init__", fail_on_node_access)
+    monkeypatch.setattr("b2ct.remote.connection.NodeBackend.run", fail_on_node_access)
     monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     site = tmp_path / "site"
@@ -106,18 +111,24 @@ def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
     shutil.copy(EXAMPLE / "vault.yml", site)
     mirror = "raid: 1\n      count: 2\n      rule: {type: nvme"
     example = (EXAMPLE / "site.yml").read_text().replace("rule: {type: nvme", mirror)
-    (site / "site.yml").write_text(PAIR if "ha " in name else example)
-    here = Connection("localhost", local=True, become=False)
-    words = [*name.split(), str(site), *LOCKING[name].split(), "--vault-password-file", PASSWORD]
-    with site_lock.hold(load_site(site), lambda _: here, tmp_path):
-        done = CliRunner().invoke(main, words, catch_exceptions=False)
-    assert done.exit_code == 2, done.output
-    assert "another run is changing the nodes of this site" in done.stderr
+    (site / "site.yml").write_text(PAIR if "ha " in command else example)
+    local_connection = Connection("localhost", local=True, become=False)
+    argv = [
+        *command.split(),
+        str(site),
+        *LOCKING_COMMANDS[command].split(),
+        "--vault-password-file",
+        PASSWORD,
+    ]
+    with site_lock.hold(load_site(site), lambda _: local_connection, tmp_path):
+        result = CliRunner().invoke(main, argv, catch_exceptions=False)
+    assert result.exit_code == 2, result.output
+    assert "another run is changing the nodes of this site" in result.stderr
 
 
-def test_the_table_of_unfinished_work_has_each_command_that_locks() -> None:
-    named = {"san" if name.startswith("san ") else name for name in LOCKING}
-    assert named == unfinished.COMMANDS
+def test_unfinished_operations_table_lists_every_locking_command() -> None:
+    expected = {"san" if name.startswith("san ") else name for name in LOCKING_COMMANDS}
+    assert expected == unfinished.COMMANDS
 
 
 def test_the_lock_does_not_ask_for_the_vault_password_again(

@@ -1,4 +1,4 @@
-"""`b2ct deploy` with real runs of Ansible on this machine, in a scratch folder."""
+"""Test `b2ct deploy` with real Ansible runs on the local host, in a scratch folder."""
 
 from __future__ import annotations
 
@@ -25,16 +25,17 @@ from tests.support.waiting import LONG_TIMEOUT_S, until
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[3]
-TWO = ("--stage", "base", "--stage", "network")
+TWO_STAGES = ("--stage", "base", "--stage", "network")
 
 
-def logs(tmp_path: Path) -> list[Path]:
+def log_files(tmp_path: Path) -> list[Path]:
     return sorted((tmp_path / "state").rglob("*.log"))
 
 
-def test_a_failed_stage_ends_the_run_and_it_goes_on_there(
+def test_failed_stage_stops_deploy_and_next_deploy_resumes_there(
     b2ct: Run, scratch: Path, tmp_path: Path
 ) -> None:
+    """The network stage fails until the flag file exists. Logs must be private and redacted."""
     first = b2ct("deploy")
     assert first.exit_code == 1, first.output
     assert "base: done in " in first.output
@@ -50,37 +51,41 @@ def test_a_failed_stage_ends_the_run_and_it_goes_on_there(
     assert "network: done in " in second.output
     assert "cache: nothing to do" in second.output
 
-    for log in logs(tmp_path):
+    for log in log_files(tmp_path):
         assert log.stat().st_mode & 0o777 == 0o600
         assert SECRET not in log.read_text()
-    assert "[secret]" in logs(tmp_path)[-1].read_text()
+    assert "[secret]" in log_files(tmp_path)[-1].read_text()
     assert SECRET not in first.output + second.output
-    for part in (tmp_path / "state" / "b2ct").iterdir():
-        assert part.stat().st_mode & 0o777 == 0o700
+    for state_folder in (tmp_path / "state" / "b2ct").iterdir():
+        assert state_folder.stat().st_mode & 0o777 == 0o700
 
 
-def test_only_what_has_changed_runs(b2ct: Run, scratch: Path, site: Path) -> None:
+def test_second_deploy_runs_only_roles_whose_files_changed(
+    b2ct: Run, scratch: Path, site: Path
+) -> None:
     (scratch / "flag").touch()
     assert b2ct("deploy").exit_code == 0
-    again = b2ct("deploy")
-    assert again.exit_code == 0, again.output
-    assert "All roles are left out, because nothing has changed; --full" in again.output
-    assert "unit: nothing done on 2 hosts in " in again.output
+    second_run = b2ct("deploy")
+    assert second_run.exit_code == 0, second_run.output
+    assert "All roles are left out, because nothing has changed; --full" in second_run.output
+    assert "unit: nothing done on 2 hosts in " in second_run.output
 
     file = scratch / "node1.conf"
     file.write_text("by hand\n")
-    told = f"base: writer runs on node1: {file} is not as it left it"
+    reason = f"base: writer runs on node1: {file} is not as it left it"
     plan = b2ct("plan", "--exit-code")
     assert (plan.exit_code, file.read_text()) == (3, "by hand\n"), plan.output
-    assert told in plan.output
+    assert reason in plan.output
     assert "control1: nothing to change" in plan.stdout
     repaired = b2ct("deploy", "--json", "--resume")
-    assert told in repaired.stderr
+    assert reason in repaired.stderr
     rows = [json.loads(line) for line in repaired.stdout.splitlines()]
     assert {row["host"] for row in rows if row["event"] == "result"} == {"node1"}
-    ends = {row["stage"]: row["skipped"] for row in rows if row["event"] == "end"}
-    assert [stage for stage, skipped in ends.items() if not skipped] == ["base"]
-    assert {row["stage"]: bool(row["done_before"]) for row in rows if row["event"] == "end"} == ends
+    skipped_by_stage = {row["stage"]: row["skipped"] for row in rows if row["event"] == "end"}
+    assert [stage for stage, skipped in skipped_by_stage.items() if not skipped] == ["base"]
+    assert {
+        row["stage"]: bool(row["done_before"]) for row in rows if row["event"] == "end"
+    } == skipped_by_stage
     assert file.read_text() == f"one\ntwo\n{SECRET}\n"
 
     full = b2ct("deploy", "--full")
@@ -102,18 +107,18 @@ def test_a_role_whose_check_fails_runs_again(b2ct: Run, scratch: Path, site: Pat
     assert b2ct("deploy").exit_code == 0
     assert "All roles are left out" in b2ct("deploy").output
     (scratch / "other").rmdir()
-    again = b2ct("deploy")
-    assert "network: maker runs on node1: a check fails: The folder is there" in again.output
-    assert "base: nothing to do" in again.output
+    second_run = b2ct("deploy")
+    assert "network: maker runs on node1: a check fails: The folder is there" in second_run.output
+    assert "base: nothing to do" in second_run.output
 
 
-def test_named_stages_run_whole_and_go_on_where_one_failed(b2ct: Run, scratch: Path) -> None:
+def test_named_stages_always_run_and_hint_resumes_at_failed_stage(b2ct: Run, scratch: Path) -> None:
     for _ in range(2):
-        done = b2ct("deploy", *TWO, "--stage", "cache", "--limit", "all")
-        assert "base: done in " in done.output
-        told = " ".join(done.output.split())
-        assert " all --stage network --stage cache Log: " in told
-        assert "--stage base" not in told
+        result = b2ct("deploy", *TWO_STAGES, "--stage", "cache", "--limit", "all")
+        assert "base: done in " in result.output
+        output = " ".join(result.output.split())
+        assert " all --stage network --stage cache Log: " in output
+        assert "--stage base" not in output
 
 
 def test_facts_are_gathered_once_in_each_run(b2ct: Run, tmp_path: Path) -> None:
@@ -122,25 +127,25 @@ def test_facts_are_gathered_once_in_each_run(b2ct: Run, tmp_path: Path) -> None:
         play = f"- {{hosts: node1, gather_subset: [min], tasks: [{task}]}}\n"
         (tmp_path / "playbooks" / f"{stage}.yml").write_text(play)
     for _ in range(2):
-        done = b2ct("deploy", *TWO, "--json")
-        assert done.exit_code == 0, done.output
-        rows = [json.loads(line) for line in done.stdout.splitlines()]
+        result = b2ct("deploy", *TWO_STAGES, "--json")
+        assert result.exit_code == 0, result.output
+        rows = [json.loads(line) for line in result.stdout.splitlines()]
         tasks = [row["task"] for row in rows if row["event"] == "result"]
         assert tasks == ["Gathering Facts", "ansible.builtin.assert", "ansible.builtin.assert"]
 
 
-def test_json_is_one_object_a_line(b2ct: Run, scratch: Path) -> None:
+def test_json_output_has_one_event_per_line(b2ct: Run, scratch: Path) -> None:
     (scratch / "flag").touch()
-    done = b2ct("deploy", *TWO, "--json")
-    assert done.exit_code == 0, done.output
-    rows = [json.loads(line) for line in done.stdout.splitlines()]
+    result = b2ct("deploy", *TWO_STAGES, "--json")
+    assert result.exit_code == 0, result.output
+    rows = [json.loads(line) for line in result.stdout.splitlines()]
     assert [row["stage"] for row in rows if row["event"] == "end"] == ["base", "network"]
     changed = {(row["host"], row["task"]) for row in rows if row.get("status") == "changed"}
     assert ("node1", "Write the file") in changed
 
 
 @pytest.mark.parametrize(
-    ("words", "told"),
+    ("args", "message"),
     [
         (("--stage", "bass"), "did you mean 'base'?"),
         (("--limit", "nodee1"), "no host matches 'nodee1'"),
@@ -148,12 +153,12 @@ def test_json_is_one_object_a_line(b2ct: Run, scratch: Path) -> None:
     ],
 )
 def test_bad_input_is_refused_before_anything_runs(
-    b2ct: Run, tmp_path: Path, words: tuple[str, ...], told: str
+    b2ct: Run, tmp_path: Path, args: tuple[str, ...], message: str
 ) -> None:
-    done = b2ct("deploy", *words)
-    assert done.exit_code == 2
-    assert told in done.output
-    assert logs(tmp_path) == []
+    result = b2ct("deploy", *args)
+    assert result.exit_code == 2
+    assert message in result.output
+    assert log_files(tmp_path) == []
 
 
 def test_a_wrong_vault_password_is_refused(site: Path, stages: Path, tmp_path: Path) -> None:
@@ -162,10 +167,10 @@ def test_a_wrong_vault_password_is_refused(site: Path, stages: Path, tmp_path: P
     from b2ct.cli import main
 
     (tmp_path / "pw").write_text("wrong\n")
-    words = ["deploy", str(site), "--vault-password-file", str(tmp_path / "pw")]
-    done = CliRunner().invoke(main, words)
-    assert done.exit_code == 2
-    assert "the vault password is wrong" in done.output
+    args = ["deploy", str(site), "--vault-password-file", str(tmp_path / "pw")]
+    result = CliRunner().invoke(main, args)
+    assert result.exit_code == 2
+    assert "the vault password is wrong" in result.output
 
 
 SLOW_STAGE = """\
@@ -182,18 +187,18 @@ SLOW_STAGE = """\
 
 @contextlib.contextmanager
 def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
-    """Deploy a stage that takes long, in a process of its own; go on when its task runs."""
+    """Start a deploy with a very slow task in a subprocess; yield it once the task runs."""
     (stages / "base.yml").write_text(SLOW_STAGE)
     script = (
         "import pathlib, signal, b2ct.collection.stages as stages\n"
-        # A shell lets what it starts in the background ignore Ctrl-C, the tests among it.
+        # A shell makes background commands ignore Ctrl-C, and pytest may be such a command.
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         f"stages.playbook = lambda stage: pathlib.Path({str(stages)!r}) / f'{{stage}}.yml'\n"
         "from b2ct.cli import main\nmain()\n"
     )
-    running = subprocess.Popen(
+    deploy_process = subprocess.Popen(
         [
-            *(sys.executable, "-c", script, "deploy", site, *TWO),
+            *(sys.executable, "-c", script, "deploy", site, *TWO_STAGES),
             *("--vault-password-file", PASSWORD),
         ],
         stdout=subprocess.PIPE,
@@ -203,41 +208,41 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
     )
     try:
         until("the task runs", (tmp_path / "scratch" / "pid").exists)
-        yield running
+        yield deploy_process
     finally:
-        running.kill()
-        running.communicate()
+        deploy_process.kill()
+        deploy_process.communicate()
 
 
-def ansibles(tmp_path: Path) -> list[str]:
-    """Return the processes of Ansible that belong to a test."""
+def ansible_processes(tmp_path: Path) -> list[str]:
+    """Return the command lines of the Ansible processes that belong to this test."""
     lines = subprocess.check_output(["ps", "-eww", "-o", "args"], text=True).splitlines()
     return [line for line in lines if "start_ansible" in line and f"-i {tmp_path}/" in line]
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
-def test_an_ended_deploy_leaves_no_process(
-    number: signal.Signals, site: Path, stages: Path, scratch: Path, tmp_path: Path
+@pytest.mark.parametrize("stop_signal", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+def test_deploy_stopped_by_signal_leaves_no_process(
+    stop_signal: signal.Signals, site: Path, stages: Path, scratch: Path, tmp_path: Path
 ) -> None:
-    with slow_deploy(site, stages, tmp_path) as running:
+    with slow_deploy(site, stages, tmp_path) as deploy_process:
         task = process(int((scratch / "pid").read_text()))
         assert task is not None
-        assert ansibles(tmp_path)
-        running.send_signal(number)
-        output, _ = running.communicate(timeout=LONG_TIMEOUT_S)
-    if number == signal.SIGKILL:
-        # Nothing is left that could end the task at once; Ansible notices and does.
+        assert ansible_processes(tmp_path)
+        deploy_process.send_signal(stop_signal)
+        output, _ = deploy_process.communicate(timeout=LONG_TIMEOUT_S)
+    if stop_signal == signal.SIGKILL:
+        # A killed b2ct cannot stop the task; Ansible notices the loss and stops the task itself.
         until("the task has ended", lambda: not task.alive)
-        until("Ansible has ended", lambda: not ansibles(tmp_path))
+        until("Ansible has ended", lambda: not ansible_processes(tmp_path))
         return
-    assert running.returncode == 130, output
+    assert deploy_process.returncode == 130, output
     assert "Interrupted; Ansible has ended." in output
     assert "Continue with: b2ct deploy" in output
     assert not task.alive, "the task of the interrupted playbook still runs"
-    assert not ansibles(tmp_path)
+    assert not ansible_processes(tmp_path)
 
 
-def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
+def test_idle_ansible_exits_without_signal_and_removes_temp_folder(
     b2ct: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     temporary = tmp_path / "temporary"
@@ -247,53 +252,55 @@ def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
     monkeypatch.setattr(os, "killpg", lambda *words: signals.append(words) or killpg(*words))
     assert b2ct("deploy", "--stage", "base").exit_code == 0
     assert not signals, "one that comes while Ansible ends leaves its folder behind"
-    assert not ansibles(tmp_path)
+    assert not ansible_processes(tmp_path)
     assert not list(temporary.iterdir())
 
 
-def test_ansible_heeds_ctrl_c_when_a_script_starts_b2ct_in_the_background(
+def test_ansible_obeys_sigint_when_b2ct_runs_in_background(
     b2ct: Run, scratch: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The shell makes such a command ignore SIGINT, and programs inherit that."""
+    """A shell makes background commands ignore SIGINT, and their children inherit that."""
     (scratch / "flag").touch()
     assert b2ct("deploy").exit_code == 0
     signals = []
     killpg = os.killpg
-    monkeypatch.setattr(os, "killpg", lambda pid, one: signals.append(one) or killpg(pid, one))
-    former = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    monkeypatch.setattr(
+        os, "killpg", lambda pid, signum: signals.append(signum) or killpg(pid, signum)
+    )
+    old_handler = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         assert "nothing done" in b2ct("deploy").output
         assert signal.getsignal(signal.SIGINT) == signal.SIG_IGN
     finally:
-        signal.signal(signal.SIGINT, former)
+        signal.signal(signal.SIGINT, old_handler)
     assert signal.SIGTERM not in signals, "it comes after 15 s, and leaves Ansible's folder behind"
-    assert not ansibles(tmp_path)
+    assert not ansible_processes(tmp_path)
 
 
-def test_one_run_at_a_time_changes_the_nodes(
+def test_second_deploy_is_refused_while_first_holds_lock(
     b2ct: Run, site: Path, stages: Path, tmp_path: Path
 ) -> None:
-    with slow_deploy(site, stages, tmp_path) as running:
+    with slow_deploy(site, stages, tmp_path) as deploy_process:
         second = b2ct("deploy", "--stage", "cache")
         assert second.exit_code == 2, second.output
-        told = " ".join(second.output.split())
-        assert "another run is changing the nodes of this site: " in told
-        assert f"(process {running.pid} on {socket.gethostname()}: " in told
-        assert f"deploy {site} --stage base" in told
-        assert pwd.getpwuid(os.getuid()).pw_name in told
+        output = " ".join(second.output.split())
+        assert "another run is changing the nodes of this site: " in output
+        assert f"(process {deploy_process.pid} on {socket.gethostname()}: " in output
+        assert f"deploy {site} --stage base" in output
+        assert pwd.getpwuid(os.getuid()).pw_name in output
         # A command that changes nothing is not blocked; it only reports the other run.
         plan = b2ct("plan", "--stage", "cache")
         assert plan.exit_code == 0, plan.output
         assert "another run is changing the nodes: " in plan.output
         # The kernel releases the lock of a process that is killed.
-        running.kill()
-        running.wait()
+        deploy_process.kill()
+        deploy_process.wait()
         assert b2ct("deploy", "--stage", "cache").exit_code == 0
     assert "another run" not in b2ct("plan", "--stage", "cache").output
     assert not [path for path in site.iterdir() if "lock" in path.name]
 
 
-def test_no_password_is_in_the_list_of_processes(
+def test_passwords_do_not_appear_in_process_list(
     site: Path, stages: Path, scratch: Path, tmp_path: Path, b2ct: Run
 ) -> None:
     (stages / "base.yml").write_text(
@@ -303,11 +310,11 @@ def test_no_password_is_in_the_list_of_processes(
         "      changed_when: false\n"
     )
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    seen = (scratch / "ps").read_text()
-    assert "b2ct.deploy.start_ansible" in seen
-    assert "--vault-id default@/dev/fd/" in logs(tmp_path)[-1].read_text()
-    assert Path(PASSWORD).read_text().strip() not in seen
-    assert SECRET not in seen
+    ps_output = (scratch / "ps").read_text()
+    assert "b2ct.deploy.start_ansible" in ps_output
+    assert "--vault-id default@/dev/fd/" in log_files(tmp_path)[-1].read_text()
+    assert Path(PASSWORD).read_text().strip() not in ps_output
+    assert SECRET not in ps_output
 
 
 def test_each_stage_is_a_playbook_and_the_precheck_is_first() -> None:
@@ -324,22 +331,24 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
     missing = ("almalinux-9-cloud", "debian-13-cloud", "worker")
     monkeypatch.setattr("b2ct.deploy.session.missing_images", lambda *_: missing)
     monkeypatch.setattr("b2ct.deploy.session.fetch_image", fetch)
-    done = b2ct("deploy")
-    assert (done.exit_code, logs(tmp_path)) == (2, [])
-    assert "almalinux-9-cloud: here it would download almalinux-9-cloud\n" in done.output
-    assert "debian-13-cloud: here it would download debian-13-cloud\n" in done.output
-    assert "note: OpenNebula needs the image for workers, which is not built yet\n" in done.output
-    for words in (("--stage", "cache"), ("--stage", "opennebula", "--limit", "node1")):
+    result = b2ct("deploy")
+    assert (result.exit_code, log_files(tmp_path)) == (2, [])
+    assert "almalinux-9-cloud: here it would download almalinux-9-cloud\n" in result.output
+    assert "debian-13-cloud: here it would download debian-13-cloud\n" in result.output
+    assert "note: OpenNebula needs the image for workers, which is not built yet\n" in result.output
+    for args in (("--stage", "cache"), ("--stage", "opennebula", "--limit", "node1")):
         # The logs of two runs of one process in the same second would have the same name.
-        monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / words[1]))
-        assert b2ct("deploy", *words).exit_code == 0
+        monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / args[1]))
+        assert b2ct("deploy", *args).exit_code == 0
 
 
-def test_a_site_that_check_rejects_is_still_repaired(b2ct: Run, site: Path, scratch: Path) -> None:
+def test_deploy_still_repairs_site_that_check_command_rejects(
+    b2ct: Run, site: Path, scratch: Path
+) -> None:
     (scratch / "flag").touch()
     assert b2ct("deploy", "--stage", "base").exit_code == 0
-    cloud = "opennebula: {version: '7.0', datastores: {thin: {ds_mad: lvm}}}\n"
-    (site / "site.yml").write_text(BASE + cloud)
+    invalid_section = "opennebula: {version: '7.0', datastores: {thin: {ds_mad: lvm}}}\n"
+    (site / "site.yml").write_text(BASE + invalid_section)
     checked = b2ct("check")
     assert checked.exit_code == 2
     assert "datastores.thin" in checked.output

@@ -1,4 +1,4 @@
-"""Facts are variables of their own only for sites that may read them that way."""
+"""Facts are injected as top-level variables only for sites that may read them that way."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ TASKS = """\
 
 
 def set_variable(site, value):
+    """Set the Ansible variable ``setting`` for the hypervisors."""
     (site / "group_vars/hypervisor.yml").write_text(f'setting: "{value}"\n')
 
 
@@ -34,7 +35,7 @@ def set_variable(site, value):
         ("{{ lookup('vars', name) }}", True),
     ],
 )
-def test_a_template_that_may_read_a_fact_is_noticed(site, value, reads_facts):
+def test_host_variable_that_may_read_a_fact_is_detected(site, value, reads_facts):
     set_variable(site, value)
     targets = fleet(site / "site.yml", (), VaultOptions(password_files=(PASSWORD,))).targets
     assert [target.name for target in targets if target.reads_facts] == ["node1"] * reads_facts
@@ -43,15 +44,15 @@ def test_a_template_that_may_read_a_fact_is_noticed(site, value, reads_facts):
 @pytest.mark.slow
 @pytest.mark.ansible_release
 @pytest.mark.parametrize(
-    ("value", "written"),
+    ("value", "expected"),
     [("plain", "plain Linux False"), ("{{ ansible_system }}", "Linux Linux True")],
 )
 def test_a_deployment_injects_facts_if_the_site_reads_them(
-    b2ct, site, stages, scratch, tmp_path, value, written
+    b2ct, site, stages, scratch, tmp_path, value, expected
 ):
     set_variable(site, value)
     (stages / "base.yml").write_text(PLAY)
     (tmp_path / "roles/writer/tasks/main.yml").write_text(TASKS)
-    done = b2ct("deploy", "--stage", "base")
-    assert done.exit_code == 0, done.output
-    assert (scratch / "setting").read_text() == written
+    result = b2ct("deploy", "--stage", "base")
+    assert result.exit_code == 0, result.output
+    assert (scratch / "setting").read_text() == expected

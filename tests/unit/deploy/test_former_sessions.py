@@ -1,4 +1,4 @@
-"""An account that is locked loses its sessions."""
+"""Locking an account ends its login sessions."""
 
 from __future__ import annotations
 
@@ -11,17 +11,19 @@ from tests.support.deploy.folder_node import Node
 from tests.support.deploy.leftovers import node, prune  # noqa: F401 - a fixture
 
 
-def test_locking_ends_sessions_but_never_that_of_the_run(b2ct: Run, node: Node) -> None:  # noqa: F811 - the fixture
+def test_locking_accounts_kills_their_sessions_except_that_of_the_run(
+    b2ct: Run, node: Node
+) -> None:  # noqa: F811 - the fixture
     node.admin("bob")
     node.admin("cy")
     node.batch_user("phys")
-    # Cy has logged in, and has become Ada with su.
+    # The run belongs to cy (UID 1003), who logged in and then became ada with su.
     node.write("/proc/self/loginuid", "1003")
-    ended = {}
+    shells = {}
     with contextlib.ExitStack() as stack:
         for uid, name in enumerate(("ada", "bob", "cy", "phys"), 1001):
-            ended[name] = stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
-            node.write(f"/proc/{ended[name].pid}/status", f"Name:\tbash\nUid:\t{uid}\t0\t0\t0\n")
+            shells[name] = stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
+            node.write(f"/proc/{shells[name].pid}/status", f"Name:\tbash\nUid:\t{uid}\t0\t0\t0\n")
         prune(b2ct, "--yes")
-    killed = [name for name, shell in ended.items() if shell.returncode == -signal.SIGKILL]
+    killed = [name for name, shell in shells.items() if shell.returncode == -signal.SIGKILL]
     assert killed == ["bob", "phys"]

@@ -1,4 +1,4 @@
-"""Jinja's filters and tests as plugins: Ansible finds them at once, and gets the same functions."""
+"""Jinja's built-in filters and tests, provided as plugins, load at once and behave the same."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from b2ct.deploy import playbook
 
 pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
 
-#: Prints the function that Ansible uses for each of Jinja's names, and those without a plugin.
+#: Prints the function that Ansible uses for each Jinja built-in, and the built-ins that have no
+#: plugin.
 PROBE = """\
 import json, re
 from ansible.plugins import loader
@@ -32,25 +33,26 @@ for plugins, own in (loader.filter_loader, DEFAULT_FILTERS), (loader.test_loader
         searched += [] if plugin else [name]
 print(json.dumps([used, searched]))
 """
-OWN_FILTER = """\
+USER_FILTER_PLUGIN = """\
 class FilterModule:
     def filters(self):
         return {"title": abs}
 """
 
 
-def probe(settings: dict[str, str]) -> tuple[dict[str, str], list[str]]:
-    output = subprocess.check_output([sys.executable, "-c", PROBE], env=os.environ | settings)
-    used, searched = json.loads(output)
-    return used, searched
+def probe_plugins(extra_env: dict[str, str]) -> tuple[dict[str, str], list[str]]:
+    """Return the function used for each Jinja built-in, and the names without a plugin."""
+    output = subprocess.check_output([sys.executable, "-c", PROBE], env=os.environ | extra_env)
+    functions, without_plugin = json.loads(output)
+    return functions, without_plugin
 
 
-def test_no_name_is_searched_for_and_no_plugin_is_overridden(
+def test_every_jinja_builtin_has_a_plugin_and_user_plugins_still_win(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "own.py").write_text(OWN_FILTER)
+    (tmp_path / "own.py").write_text(USER_FILTER_PLUGIN)
     monkeypatch.setenv("ANSIBLE_FILTER_PLUGINS", str(tmp_path))
-    used, searched = probe({})
-    assert used["filter title"] == "builtins.abs"
-    assert "length" in searched
-    assert probe(playbook._jinja_plugin_paths()) == (used, [])
+    functions, without_plugin = probe_plugins({})
+    assert functions["filter title"] == "builtins.abs"
+    assert "length" in without_plugin
+    assert probe_plugins(playbook._jinja_plugin_paths()) == (functions, [])

@@ -1,4 +1,4 @@
-"""The lock of a site, between real processes."""
+"""Test the lock of a site folder, with real processes."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from b2ct.deploy import lock
 from b2ct.errors import B2ctError
 from tests.support.waiting import LONG_TIMEOUT_S
 
-#: Takes the lock again and again, and fails if anybody else is inside at the same time.
-_TAKER = """\
+#: Takes the lock 50 times, and fails if another process holds it at the same time.
+_CONTENDER_SCRIPT = """\
 import os, sys, time
 from pathlib import Path
 from b2ct.deploy import lock
@@ -33,42 +33,44 @@ while rounds < 50:
 """
 
 
-def test_only_one_of_many_processes_is_inside(tmp_path: Path) -> None:
-    takers = [
-        subprocess.Popen([sys.executable, "-c", _TAKER, tmp_path], stderr=subprocess.PIPE)
+def test_only_one_of_three_processes_holds_lock_at_a_time(tmp_path: Path) -> None:
+    processes = [
+        subprocess.Popen(
+            [sys.executable, "-c", _CONTENDER_SCRIPT, tmp_path], stderr=subprocess.PIPE
+        )
         for _ in range(3)
     ]
-    errors = [taker.communicate(timeout=LONG_TIMEOUT_S)[1] for taker in takers]
+    errors = [process.communicate(timeout=LONG_TIMEOUT_S)[1] for process in processes]
     assert errors == [b"", b"", b""]
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_next_user_takes_over_what_a_killed_run_left(tmp_path: Path) -> None:
+def test_any_user_can_take_over_lock_file_of_killed_run(tmp_path: Path) -> None:
     with lock.hold(tmp_path, tmp_path):
-        left = tmp_path / ".b2ct-lock"
-        assert left.stat().st_mode & 0o666 == 0o666
-        text = left.read_text()
-    left.write_text(text)
+        lock_file = tmp_path / ".b2ct-lock"
+        assert lock_file.stat().st_mode & 0o666 == 0o666
+        text = lock_file.read_text()
+    lock_file.write_text(text)
     assert lock.holder(tmp_path) is None
     with lock.hold(tmp_path, tmp_path):
-        found = lock.holder(tmp_path)
-        assert found is not None
-        assert found.process == os.getpid()
+        holder = lock.holder(tmp_path)
+        assert holder is not None
+        assert holder.process == os.getpid()
 
 
-def test_a_damaged_record_steers_no_terminal(tmp_path: Path) -> None:
+def test_damaged_lock_file_prints_no_escape_codes_and_still_locks(tmp_path: Path) -> None:
     with lock.hold(tmp_path, tmp_path):
-        record = tmp_path / ".b2ct-lock"
-        record.write_text(record.read_text().replace('"user": "', '"user": "\\u001b[2J'))
+        lock_file = tmp_path / ".b2ct-lock"
+        lock_file.write_text(lock_file.read_text().replace('"user": "', '"user": "\\u001b[2J'))
         assert "\x1b" not in str(lock.holder(tmp_path))
         for text in ("", "[]", '{"user": 3}', "\x00"):
-            record.write_text(text)
+            lock_file.write_text(text)
             with pytest.raises(B2ctError, match=r"another run is changing the nodes of this site$"):
                 lock.hold(tmp_path, tmp_path).__enter__()
 
 
-def test_a_site_that_cannot_be_written_to(tmp_path: Path) -> None:
-    """Not even root can make a file in /sys: so it is with a site on a read-only medium."""
+def test_lock_works_for_read_only_site_folder(tmp_path: Path) -> None:
+    """/sys stands for a read-only site folder: not even root can create a file there."""
     site = Path("/sys")
     with lock.hold(site, tmp_path), pytest.raises(B2ctError, match="another run"):
         lock.hold(site, tmp_path).__enter__()

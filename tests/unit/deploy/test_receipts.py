@@ -1,4 +1,4 @@
-"""Which roles a deployment runs again: after a change of the site, of a node, or of b2ct."""
+"""Test which roles a deployment reruns after a change of the site, a node, or b2ct."""
 
 from __future__ import annotations
 
@@ -34,22 +34,22 @@ from tests.support.deploy.receipts import ROOT, ReceiptHosts, deploy, nothing_fa
 
 pytestmark = pytest.mark.integration
 
-ALL = "control1 control2 node1 node2 node3 cache1"
-PAIR = "control1 control2"
+ALL_HOSTS = "control1 control2 node1 node2 node3 cache1"
+HA_PAIR = "control1 control2"
 
 
-def shown(due: DueRoles) -> dict[str, str]:
-    """Return the hosts of each role but the precheck."""
+def hosts_by_role(due: DueRoles) -> dict[str, str]:
+    """Map each role that must run, except the precheck, to its space-separated hosts."""
     return {str(role): " ".join(due[role]) for role in due if due[role] and role.stage != PRECHECK}
 
 
 @pytest.fixture(scope="module")
-def example(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
+def example_fleet(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
     return read(tmp_path_factory.mktemp("example"))
 
 
 @pytest.fixture
-def machines(tmp_path: Path) -> ReceiptHosts:
+def fake_nodes(tmp_path: Path) -> ReceiptHosts:
     return ReceiptHosts(tmp_path)
 
 
@@ -57,25 +57,26 @@ Again = Callable[..., DueRoles]
 
 
 @pytest.fixture
-def again(machines: ReceiptHosts, example: Fleet) -> Again:
-    """Return what is due after a complete deployment of the example site."""
-    deploy(machines, example)
+def due_roles(fake_nodes: ReceiptHosts, example_fleet: Fleet) -> Again:
+    """Deploy the example site; return a function that returns the roles that must rerun."""
+    deploy(fake_nodes, example_fleet)
 
-    def run(site: Fleet = example, key: bytes = b"key") -> DueRoles:
-        return Receipts(machines, site, key).due(STAGES, nothing_fails)
+    def find_due(site: Fleet = example_fleet, key: bytes = b"key") -> DueRoles:
+        return Receipts(fake_nodes, site, key).due(STAGES, nothing_fails)
 
-    return run
+    return find_due
 
 
-#: For each role a line of site.yml that concerns it, with all roles that the line concerns.
-LINES = {
-    "base": (("ntp2.example.org", "ntp3.example.org"), {"base/base": ALL}),
-    "tls": (("days: 90", "days: 91"), {"base/tls": ALL}),
+#: For each role: an edit of site.yml that affects it, and all roles and hosts that the edit
+#: affects.
+EDITS_BY_ROLE = {
+    "base": (("ntp2.example.org", "ntp3.example.org"), {"base/base": ALL_HOSTS}),
+    "tls": (("days: 90", "days: 91"), {"base/tls": ALL_HOSTS}),
     "hardware": (
         ("nics: [eno1, ens1f0", "kernel_arguments: [nosmt]\n    nics: [eno1, ens1f0"),
         {"base/hardware": "node1 node2 node3"},
     ),
-    "network": (("mtu: 9000", "mtu: 1500"), {"network/network": ALL}),
+    "network": (("mtu: 9000", "mtu: 1500"), {"network/network": ALL_HOSTS}),
     "cluster": (
         ("name: example\n  nodes", "name: sample\n  nodes"),
         {"storage/cluster": "node1 node2", "storage/san": "node1 node2"},
@@ -83,138 +84,155 @@ LINES = {
     "san": (("journals: 4", "journals: 5"), {"storage/san": "node1 node2"}),
     "fence": (
         ("username: b2ct", "username: admin"),
-        # The old switch of the front-end's hook reads the fence devices.
+        # The deprecated switch of the front-end's hook depends on the fence devices.
         dict.fromkeys(
-            ("ha/fence", "ha/cluster", "opennebula/fence", "opennebula/opennebula_frontend"), PAIR
+            ("ha/fence", "ha/cluster", "opennebula/fence", "opennebula/opennebula_frontend"),
+            HA_PAIR,
         ),
     ),
-    "drbd": (("volumes:\n", "verify_day: Mon\n  volumes:\n"), {"ha/drbd": PAIR}),
+    "drbd": (("volumes:\n", "verify_day: Mon\n  volumes:\n"), {"ha/drbd": HA_PAIR}),
     "pair_pacemaker": (
         ("volumes:\n", "units: [more.service]\n  volumes:\n"),
-        # The role base stops a unit that has left the pair.
-        {f"{stage}/pair_pacemaker": PAIR for stage in ("ha", "database", "opennebula")}
-        | {"base/base": PAIR},
+        # The base role stops a unit that was removed from the HA pair.
+        {f"{stage}/pair_pacemaker": HA_PAIR for stage in ("ha", "database", "opennebula")}
+        | {"base/base": HA_PAIR},
     ),
-    "mariadb": (("keep: 14", "keep: 15"), {"database/mariadb": PAIR}),
+    "mariadb": (("keep: 14", "keep: 15"), {"database/mariadb": HA_PAIR}),
     "opennebula_frontend": (
         ('version: "7.4"', 'version: "7.4"\n  settings: {MANAGER_TIMER: 20}'),
-        {"opennebula/opennebula_frontend": PAIR},
+        {"opennebula/opennebula_frontend": HA_PAIR},
     ),
     "opennebula_node": (
         ('version: "7.4"', 'version: "7.4"\n  repository: https://mirror.example.org/one'),
         {
-            "base/base": f"{PAIR} node1 node2 node3",
-            "opennebula/opennebula_frontend": PAIR,
+            "base/base": f"{HA_PAIR} node1 node2 node3",
+            "opennebula/opennebula_frontend": HA_PAIR,
             "opennebula/opennebula_node": "node1 node2 node3",
         },
     ),
-    "opennebula_objects": (("number: 50", "number: 51"), {"opennebula/opennebula_objects": PAIR}),
+    "opennebula_objects": (
+        ("number: 50", "number: 51"),
+        {"opennebula/opennebula_objects": HA_PAIR},
+    ),
     "squid": (("size: 70GiB", "size: 60GiB"), {"cache/squid": "cache1"}),
     "wpad": (
         ("size: 70GiB", "size: 70GiB\n  images: [images.example.org]"),
-        {"cache/squid": "cache1", "cache/wpad": PAIR},
+        {"cache/squid": "cache1", "cache/wpad": HA_PAIR},
     ),
     "cvmfs_client": (
         ("clients: [hypervisor]", "clients: [hypervisor]\n  quota: 9GiB"),
         {"cache/cvmfs_client": "node1 node2 node3"},
     ),
-    "lvs": (("front: {kind", "web: {kind"), {"lvs/lvs": PAIR}),
+    "lvs": (("front: {kind", "web: {kind"), {"lvs/lvs": HA_PAIR}),
     "monitoring": (
         ("tls: {", "monitoring: {enabled: true}\ntls: {"),
-        {"base/base": ALL, "monitoring/monitoring": ALL},
+        {"base/base": ALL_HOSTS, "monitoring/monitoring": ALL_HOSTS},
     ),
 }
 
 
-@pytest.mark.parametrize("role", LINES)
-def test_a_changed_line_runs_the_roles_that_it_concerns(
-    role: str, again: Again, tmp_path: Path
+@pytest.mark.parametrize("role", EDITS_BY_ROLE)
+def test_site_edit_reruns_exactly_the_affected_roles(
+    role: str, due_roles: Again, tmp_path: Path
 ) -> None:
-    edit, expected = LINES[role]
-    assert shown(again(read(tmp_path / "site", edit))) == expected
+    edit, expected = EDITS_BY_ROLE[role]
+    assert hosts_by_role(due_roles(read(tmp_path / "site", edit))) == expected
 
 
-def test_each_role_has_a_line(example: Fleet) -> None:
-    played = {role.name for stage in STAGES for role in stage_roles(stage)}
-    # The pair of the example site is on Pacemaker. It has no rOCCI-server, Slurm, NFS or Ceph, and
-    # has addresses for its virtual machines. It asks for nothing about users and usage.
-    absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
-    absent |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
-    absent |= {"grid", "marketplace", "qdevice"}
-    assert played - set(LINES) == {PRECHECK, *absent, "identity", "usage", "idle"}
+def test_every_role_of_example_site_has_an_edit_case(example_fleet: Fleet) -> None:
+    stage_role_names = {role.name for stage in STAGES for role in stage_roles(stage)}
+    # The example site's HA pair uses Pacemaker. The site has no rOCCI-server, Slurm, NFS or Ceph,
+    # has addresses for its VMs, and configures nothing about users and usage.
+    unused_roles = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
+    unused_roles |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
+    unused_roles |= {"grid", "marketplace", "qdevice"}
+    assert stage_role_names - set(EDITS_BY_ROLE) == {
+        PRECHECK,
+        *unused_roles,
+        "identity",
+        "usage",
+        "idle",
+    }
 
 
 @pytest.mark.main_path
-def test_nothing_runs_where_nothing_changed(again: Again) -> None:
-    due = again()
+def test_nothing_runs_where_nothing_changed(due_roles: Again) -> None:
+    due = due_roles()
     assert not any(due.values())
     (line,) = explain_due_roles(due, due | {role: {"node1": ""} for role in due})
     assert line.startswith("All roles are left out, because nothing has changed; --full ")
 
 
-def test_a_stage_knows_when_it_last_ran(machines: ReceiptHosts, example: Fleet) -> None:
+def test_receipts_record_time_of_last_run_of_stage(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet
+) -> None:
     before = datetime.now(UTC)
-    deploy(machines, example)
+    deploy(fake_nodes, example_fleet)
     after = datetime.now(UTC)
-    assert before <= Receipts(machines, example, b"key").last_run("base") <= after
+    assert before <= Receipts(fake_nodes, example_fleet, b"key").last_run("base") <= after
 
 
-def test_group_vars_count(again: Again, tmp_path: Path) -> None:
+def test_host_vars_change_reruns_role_on_that_host(due_roles: Again, tmp_path: Path) -> None:
     (tmp_path / "site" / "host_vars").mkdir(parents=True)
     (tmp_path / "site" / "host_vars" / "control1.yml").write_text("wpad_names: [proxies]\n")
-    assert shown(again(read(tmp_path / "site"))) == {"cache/wpad": "control1"}
+    assert hosts_by_role(due_roles(read(tmp_path / "site"))) == {"cache/wpad": "control1"}
 
 
-def test_the_role_of_a_feature_that_a_node_never_had_does_not_run(machines, example) -> None:
-    receipts = Receipts(machines, example, b"key")
-    assert shown(receipts.due(["occi"], nothing_fails)) == {}
-    assert shown(receipts.all_roles(["occi"])) == {}
+def test_role_of_never_enabled_feature_does_not_run(fake_nodes, example_fleet) -> None:
+    receipts = Receipts(fake_nodes, example_fleet, b"key")
+    assert hosts_by_role(receipts.due(["occi"], nothing_fails)) == {}
+    assert hosts_by_role(receipts.all_roles(["occi"])) == {}
 
 
-def test_a_feature_that_is_off_is_removed_where_it_has_left_a_trace(machines, example) -> None:
-    machines.changed["control2"] = {"used": ["occi/rocci"]}
-    due = Receipts(machines, example, b"key").due(["occi"], nothing_fails)
-    assert shown(due) == {"occi/rocci": "control2"}
+def test_role_of_disabled_feature_runs_where_it_left_traces(fake_nodes, example_fleet) -> None:
+    fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
+    due = Receipts(fake_nodes, example_fleet, b"key").due(["occi"], nothing_fails)
+    assert hosts_by_role(due) == {"occi/rocci": "control2"}
 
 
-def test_an_interrupted_removal_is_finished_although_no_trace_is_left(machines, example) -> None:
-    machines.changed["control2"] = {"used": ["occi/rocci"]}
-    killed = Receipts(machines, example, b"key")
-    killed.begin(killed.all_roles(["occi"]))
-    machines.changed.clear()
-    due = Receipts(machines, example, b"key").due(["occi"], nothing_fails)
-    assert shown(due) == {"occi/rocci": "control2"}
+def test_an_interrupted_removal_is_finished_although_no_trace_is_left(
+    fake_nodes, example_fleet
+) -> None:
+    fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
+    killed_run = Receipts(fake_nodes, example_fleet, b"key")
+    killed_run.begin(killed_run.all_roles(["occi"]))
+    fake_nodes.changed.clear()
+    due = Receipts(fake_nodes, example_fleet, b"key").due(["occi"], nothing_fails)
+    assert hosts_by_role(due) == {"occi/rocci": "control2"}
 
 
-def test_a_switch_that_depends_on_facts_is_left_to_ansible(machines, tmp_path: Path) -> None:
+def test_a_switch_that_depends_on_facts_is_left_to_ansible(fake_nodes, tmp_path: Path) -> None:
+    """b2ct cannot evaluate ``rocci_enabled`` without facts, so the role must run."""
     (tmp_path / "site/host_vars").mkdir(parents=True)
     switch = "rocci_enabled: \"{{ ansible_facts.os_family | default('') == 'Debian' }}\"\n"
     (tmp_path / "site/host_vars/control1.yml").write_text(switch)
-    receipts = Receipts(machines, read(tmp_path / "site"), b"key")
-    assert shown(receipts.all_roles(["occi"])) == {"occi/rocci": "control1"}
+    receipts = Receipts(fake_nodes, read(tmp_path / "site"), b"key")
+    assert hosts_by_role(receipts.all_roles(["occi"])) == {"occi/rocci": "control1"}
 
 
 @pytest.mark.parametrize("switch", ["kernel_arguments", "passthrough", "offered_devices"])
-def test_any_of_several_switches_turns_a_feature_on(machines, example, switch: str) -> None:
-    def members(fleet: Fleet) -> set[str]:
-        every = Receipts(machines, fleet, b"key").all_roles(["base"])
-        return {name for role, hosts in every.items() if role.name == "hardware" for name in hosts}
+def test_any_of_several_switches_turns_a_feature_on(fake_nodes, example_fleet, switch: str) -> None:
+    def hardware_hosts(fleet: Fleet) -> set[str]:
+        all_roles = Receipts(fake_nodes, fleet, b"key").all_roles(["base"])
+        return {
+            name for role, hosts in all_roles.items() if role.name == "hardware" for name in hosts
+        }
 
     targets = [
         replace(target, variables={**target.variables, f"hardware_{switch}": ["any"]})
-        for target in example.targets
+        for target in example_fleet.targets
     ]
-    assert "cache1" not in members(example)
-    assert "cache1" in members(replace(example, targets=tuple(targets)))
+    assert "cache1" not in hardware_hosts(example_fleet)
+    assert "cache1" in hardware_hosts(replace(example_fleet, targets=tuple(targets)))
 
 
-def test_a_feature_that_is_off_is_still_checked(machines, example) -> None:
-    def fails(roles):
+def test_failing_check_runs_role_of_disabled_feature(fake_nodes, example_fleet) -> None:
+    def failing_checks(roles):
         return {("control1", "rocci"): "it runs"} if "rocci" in roles["control1"] else {}
 
-    assert shown(Receipts(machines, example, b"key").due(["occi"], fails)) == {
-        "occi/rocci": "control1"
-    }
+    assert hosts_by_role(
+        Receipts(fake_nodes, example_fleet, b"key").due(["occi"], failing_checks)
+    ) == {"occi/rocci": "control1"}
 
 
 def test_a_node_reports_the_roles_whose_traces_it_has(tmp_path: Path) -> None:
@@ -223,66 +241,77 @@ def test_a_node_reports_the_roles_whose_traces_it_has(tmp_path: Path) -> None:
     assert on_host.used_roles({}, traces) == ["occi/rocci"]
 
 
-def test_the_precheck_looks_where_something_runs(again: Again, tmp_path: Path) -> None:
-    due = again(read(tmp_path / "site", LINES["squid"][0]))
+def test_precheck_runs_only_on_hosts_with_changes(due_roles: Again, tmp_path: Path) -> None:
+    due = due_roles(read(tmp_path / "site", EDITS_BY_ROLE["squid"][0]))
     assert {str(role): " ".join(hosts) for role, hosts in due.items() if hosts} == {
         "precheck/precheck": "cache1",
         "cache/squid": "cache1",
     }
-    # It also runs for what it alone compares.
+    # The precheck also runs when a variable changes that no other role reads.
     (tmp_path / "other" / "host_vars").mkdir(parents=True)
     (tmp_path / "other" / "host_vars" / "node1.yml").write_text("precheck_major: 14\n")
-    due = again(read(tmp_path / "other"))
+    due = due_roles(read(tmp_path / "other"))
     assert [str(role) for role, hosts in due.items() if hosts] == ["precheck/precheck"]
 
 
-def test_a_secret_of_the_vault_runs_the_roles_that_use_it(again: Again, example: Fleet) -> None:
+def test_changed_vault_secret_reruns_roles_that_use_it(
+    due_roles: Again, example_fleet: Fleet
+) -> None:
     targets = tuple(
         replace(target, variables={**target.variables, "mariadb_password": "another-one"})
-        for target in example.targets
+        for target in example_fleet.targets
     )
-    assert shown(again(replace(example, targets=targets))) == {"database/mariadb": PAIR}
+    assert hosts_by_role(due_roles(replace(example_fleet, targets=targets))) == {
+        "database/mariadb": HA_PAIR
+    }
 
 
-def test_only_the_last_run_counts(
-    machines: ReceiptHosts, again: Again, example: Fleet, tmp_path: Path
+def test_reverting_an_edit_reruns_the_role(
+    fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet, tmp_path: Path
 ) -> None:
-    other = read(tmp_path / "site", LINES["squid"][0])
-    deploy(machines, other)
-    assert not any(again(other).values())
-    assert shown(again()) == {"cache/squid": "cache1"}
+    edited = read(tmp_path / "site", EDITS_BY_ROLE["squid"][0])
+    deploy(fake_nodes, edited)
+    assert not any(due_roles(edited).values())
+    assert hosts_by_role(due_roles()) == {"cache/squid": "cache1"}
 
 
-def test_a_role_that_did_not_end_runs_again(
-    machines: ReceiptHosts, again: Again, example: Fleet
+def test_unfinished_role_runs_again(
+    fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
-    killed = Receipts(machines, example, b"key")
-    every = killed.all_roles(["cache"])
-    killed.begin(every)
-    assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
-    # It was not killed, but slow: meanwhile another admin has deployed from another machine.
-    deploy(machines, example)
-    killed.finish(every, {}, {})
-    assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
+    first_run = Receipts(fake_nodes, example_fleet, b"key")
+    all_roles = first_run.all_roles(["cache"])
+    first_run.begin(all_roles)
+    assert set(hosts_by_role(due_roles())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
+    # Now suppose that the first run was only slow, and that another admin has meanwhile deployed
+    # from another workstation.
+    deploy(fake_nodes, example_fleet)
+    first_run.finish(all_roles, {}, {})
+    assert set(hosts_by_role(due_roles())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
 
 
-def test_a_replaced_server_concerns_those_who_know_it(machines: ReceiptHosts, again: Again) -> None:
-    (machines.sockets / "node3").unlink()
-    machines.changed["node3"] = {"identity": ["another", "keys"]}
-    due = shown(again())
+def test_replaced_server_reruns_roles_on_peers_that_depend_on_it(
+    fake_nodes: ReceiptHosts, due_roles: Again
+) -> None:
+    (fake_nodes.sockets / "node3").unlink()
+    fake_nodes.changed["node3"] = {"identity": ["another", "keys"]}
+    due = hosts_by_role(due_roles())
     assert "node3" in due["base/base"] and "node1" not in due["base/base"]
     assert due["opennebula/opennebula_node"] == "node1 node2 node3"
-    assert due["opennebula/opennebula_frontend"] == PAIR
+    assert due["opennebula/opennebula_frontend"] == HA_PAIR
     assert not {"cache/squid", "database/mariadb", "ha/drbd", "storage/san"} & due.keys()
-    (front,) = (hosts for role, hosts in again().items() if role.name == "opennebula_frontend")
-    assert step_files(front["control1"]) == ["peers.yml"]
-    machines.changed["node1"] = {"identity": ["another", "keys"]}
-    assert shown(again())["storage/san"] == "node1 node2"
+    (frontend_reasons,) = (
+        hosts for role, hosts in due_roles().items() if role.name == "opennebula_frontend"
+    )
+    assert step_files(frontend_reasons["control1"]) == ["peers.yml"]
+    fake_nodes.changed["node1"] = {"identity": ["another", "keys"]}
+    assert hosts_by_role(due_roles())["storage/san"] == "node1 node2"
 
 
-def test_an_updated_system_runs_all_of_its_roles(machines: ReceiptHosts, again: Again) -> None:
-    machines.changed["cache1"] = {"system": ["Debian 13"]}
-    assert shown(again()) == {
+def test_os_upgrade_reruns_all_roles_of_that_node(
+    fake_nodes: ReceiptHosts, due_roles: Again
+) -> None:
+    fake_nodes.changed["cache1"] = {"system": ["Debian 13"]}
+    assert hosts_by_role(due_roles()) == {
         "base/base": "cache1",
         "base/tls": "cache1",
         "network/network": "cache1",
@@ -290,16 +319,16 @@ def test_an_updated_system_runs_all_of_its_roles(machines: ReceiptHosts, again: 
     }
 
 
-def test_a_silent_node_is_not_left_out(machines: ReceiptHosts, again: Again) -> None:
-    machines.changed["cache1"] = None
-    due = shown(again())
+def test_roles_of_unreachable_node_count_as_due(fake_nodes: ReceiptHosts, due_roles: Again) -> None:
+    fake_nodes.changed["cache1"] = None
+    due = hosts_by_role(due_roles())
     assert due["cache/squid"] == "cache1"
-    # Whoever depends on others runs where not all of them are known.
+    # A role that depends on other nodes runs whenever the state of one of them is unknown.
     assert due["opennebula/opennebula_node"] == "node1 node2 node3"
     assert due["base/tls"] == "cache1"
     assert "cache/wpad" not in due
-    machines.changed["control2"] = None
-    assert shown(again())["base/tls"] == ALL
+    fake_nodes.changed["control2"] = None
+    assert hosts_by_role(due_roles())["base/tls"] == ALL_HOSTS
 
 
 NODE4 = """  node4:
@@ -312,51 +341,62 @@ NODE4 = """  node4:
 """
 
 
-def test_a_new_node_costs_the_other_hypervisors_only_steps(
-    machines: ReceiptHosts, example: Fleet, tmp_path: Path
+def test_new_node_reruns_only_single_steps_on_other_hypervisors(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path
 ) -> None:
     conf = tmp_path / "chrony.conf"
-    receipts = Receipts(machines, example, b"key")
-    receipts.begin(every := receipts.all_roles(STAGES))
-    receipts.finish(every, {("node3", "base"): [str(conf)]}, {})
-    larger = read(tmp_path / "site", ("  cache1:\n", NODE4))
+    receipts = Receipts(fake_nodes, example_fleet, b"key")
+    receipts.begin(all_roles := receipts.all_roles(STAGES))
+    receipts.finish(all_roles, {("node3", "base"): [str(conf)]}, {})
+    with_node4 = read(tmp_path / "site", ("  cache1:\n", NODE4))
 
-    receipts = Receipts(machines, larger, b"key")
+    receipts = Receipts(fake_nodes, with_node4, b"key")
     due = receipts.due(STAGES, nothing_fails)
     assert {str(role): step_files(due[role]["node3"]) for role in due if "node3" in due[role]} == {
         "base/base": ["hosts.yml"],
         "opennebula/opennebula_node": ["peers.yml"],
     }
-    # The pair must be able to fence it. Its database, volumes and resources are left alone.
+    # The HA pair must be able to fence the new node. The pair's database, volumes and resources are
+    # left alone.
     assert {role.name for role in due if "control2" in due[role]} == {
         *("precheck", "base", "fence", "cluster", "opennebula_frontend", "opennebula_objects")
     }
-    asked = {}
-    repairs = receipts.after_steps(due, lambda it: asked.update(it) or {("node3", "base"): "Time"})
-    assert (asked["node3"], asked["node4"]) == ({"base", "opennebula_node"}, set())
-    assert shown(repairs) == {"base/base": "node3"}
+    checked_roles = {}
+    repairs = receipts.after_steps(
+        due, lambda roles: checked_roles.update(roles) or {("node3", "base"): "Time"}
+    )
+    assert (checked_roles["node3"], checked_roles["node4"]) == ({"base", "opennebula_node"}, set())
+    assert hosts_by_role(repairs) == {"base/base": "node3"}
 
     receipts.begin(due)
     receipts.finish(due, {}, {})
-    assert shown(Receipts(machines, larger, b"key").due(STAGES, nothing_fails)) == {}
-    # The receipt still has the files of the whole role.
+    assert hosts_by_role(Receipts(fake_nodes, with_node4, b"key").due(STAGES, nothing_fails)) == {}
+    # After a single step, the receipt still lists the files of the whole role.
     conf.touch()
-    due = Receipts(machines, larger, b"key").due(STAGES, nothing_fails)
-    assert [why for hosts in due.values() for why in hosts.values() if why] == [
+    due = Receipts(fake_nodes, with_node4, b"key").due(STAGES, nothing_fails)
+    assert [reason for hosts in due.values() for reason in hosts.values() if reason] == [
         f"{conf} is not as it left it"
     ]
 
 
-def test_part_of_a_site_runs_what_depends_on_the_rest(
-    machines: ReceiptHosts, again: Again, example: Fleet
+def test_limited_run_reruns_roles_that_depend_on_unselected_nodes(
+    fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
-    cache = tuple(target for target in example.targets if target.name == "cache1")
-    assert shown(again(replace(example, targets=cache))) == {"base/tls": "cache1"}
+    cache_only = tuple(target for target in example_fleet.targets if target.name == "cache1")
+    assert hosts_by_role(due_roles(replace(example_fleet, targets=cache_only))) == {
+        "base/tls": "cache1"
+    }
 
 
-def test_a_variable_that_needs_facts_runs_its_role(again: Again, example: Fleet) -> None:
-    targets = tuple(replace(one, unknown=frozenset({"squid_memory"})) for one in example.targets)
-    assert shown(again(replace(example, targets=targets)))["cache/squid"] == "cache1"
+def test_role_always_runs_if_one_of_its_variables_needs_facts(
+    due_roles: Again, example_fleet: Fleet
+) -> None:
+    targets = tuple(
+        replace(target, unknown=frozenset({"squid_memory"})) for target in example_fleet.targets
+    )
+    assert (
+        hosts_by_role(due_roles(replace(example_fleet, targets=targets)))["cache/squid"] == "cache1"
+    )
 
 
 @pytest.mark.parametrize(
@@ -364,123 +404,142 @@ def test_a_variable_that_needs_facts_runs_its_role(again: Again, example: Fleet)
     ["echo more >> {}", "sed -i s/one/two/ {}", "chmod 600 {}", "rm {}", "rm {0}; mkdir {0}"],
 )
 def test_a_file_changed_by_hand_runs_its_role(
-    script: str, machines: ReceiptHosts, example: Fleet, tmp_path: Path
+    script: str, fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path
 ) -> None:
     for name in ("squid.conf", "other"):
         (tmp_path / name).write_text("one\n")
     file = tmp_path / "squid.conf"
     deploy(
-        machines, example, str(tmp_path), str(tmp_path / "other"), str(tmp_path / "no"), str(file)
+        fake_nodes,
+        example_fleet,
+        str(tmp_path),
+        str(tmp_path / "other"),
+        str(tmp_path / "no"),
+        str(file),
     )
-    receipts = Receipts(machines, example, b"key")
+    receipts = Receipts(fake_nodes, example_fleet, b"key")
     assert not any(receipts.due(STAGES, nothing_fails).values())
     subprocess.run(["sh", "-euc", script.format(file)], check=True)
-    due = Receipts(machines, example, b"key").due(STAGES, nothing_fails)
-    assert shown(due) == {"cache/squid": "cache1"}
+    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
+    assert hosts_by_role(due) == {"cache/squid": "cache1"}
     assert explain_due_roles(due, receipts.all_roles(STAGES))[0] == (
         f"cache: squid runs on cache1: {file} is not as it left it"
     )
 
 
 def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
-    machines: ReceiptHosts, example: Fleet
+    fake_nodes: ReceiptHosts, example_fleet: Fleet
 ) -> None:
-    deploy(machines, example)
-    asked: dict[str, Any] = {}
+    deploy(fake_nodes, example_fleet)
+    checked_roles: dict[str, Any] = {}
 
-    def fails(roles: Mapping[str, Any]) -> Mapping[tuple[str, str], str]:
-        asked.update(roles)
+    def failing_checks(roles: Mapping[str, Any]) -> Mapping[tuple[str, str], str]:
+        checked_roles.update(roles)
         return {("control1", "opennebula_frontend"): "It runs", ("cache1", "squid"): "It listens"}
 
-    due = Receipts(machines, example, b"key").due(STAGES, fails)
-    assert shown(due) == {
-        "opennebula/opennebula_frontend": PAIR,
-        "opennebula/pair_pacemaker": PAIR,
-        "opennebula/opennebula_objects": PAIR,
+    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, failing_checks)
+    assert hosts_by_role(due) == {
+        "opennebula/opennebula_frontend": HA_PAIR,
+        "opennebula/pair_pacemaker": HA_PAIR,
+        "opennebula/opennebula_objects": HA_PAIR,
         "opennebula/opennebula_node": "node1 node2 node3",
         "cache/squid": "cache1",
     }
-    assert {"squid", "base"} <= asked["cache1"]
+    assert {"squid", "base"} <= checked_roles["cache1"]
 
 
-def test_a_change_of_b2ct_runs_everything(again: Again, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("b2ct.deploy.receipts._release_fingerprint", lambda: ["0.2.0"])
-    assert shown(again())["base/base"] == ALL
-
-
-def test_the_receipts_are_root_s_and_tell_no_secret(
-    machines: ReceiptHosts, example: Fleet, again: Again
+def test_new_b2ct_release_reruns_base_role_on_all_hosts(
+    due_roles: Again, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    file = machines.sockets / "control1"
+    monkeypatch.setattr("b2ct.deploy.receipts._release_fingerprint", lambda: ["0.2.0"])
+    assert hosts_by_role(due_roles())["base/base"] == ALL_HOSTS
+
+
+def test_receipts_are_private_and_reveal_no_secret(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet, due_roles: Again
+) -> None:
+    file = fake_nodes.sockets / "control1"
     assert file.stat().st_mode & 0o777 == 0o600
     text = file.read_text()
-    (control1,) = (target for target in example.targets if target.name == "control1")
+    (control1,) = (target for target in example_fleet.targets if target.name == "control1")
     assert len(control1.secrets) > 3
     assert [secret for secret in control1.secrets if secret in text] == []
-    # The hash of a weak password can be tried out only by who has the key.
-    assert shown(again(key=b"other")) != {}
+    # The hashes are keyed, so guessing a weak password from a receipt requires the key.
+    assert hosts_by_role(due_roles(key=b"other")) != {}
     assert derive_hash_key([b"one", b"two"], "site") == derive_hash_key([b"two", b"one"], "site")
     assert derive_hash_key([b"one"], "site") != derive_hash_key([b"two"], "site")
 
 
-def test_damaged_receipts_are_none(machines: ReceiptHosts, again: Again) -> None:
-    (machines.sockets / "cache1").write_text('{"cache/squid": {"ha')
-    assert shown(again())["cache/squid"] == "cache1"
+def test_damaged_receipts_file_counts_as_missing(
+    fake_nodes: ReceiptHosts, due_roles: Again
+) -> None:
+    (fake_nodes.sockets / "cache1").write_text('{"cache/squid": {"ha')
+    assert hosts_by_role(due_roles())["cache/squid"] == "cache1"
 
 
-WITH_FILES = (
+LOCAL_FILE_EDITS = (
     ("\n  images:\n", "\n  images:\n    first: {cloud_image: debian-12-cloud}\n"),
     ("\ninstall:\n", "\nrocci: {enabled: true}\ninstall:\n"),
 )
 
 
 @pytest.mark.slow
-def test_the_cache_of_a_workstation_does_not_count(
-    machines: ReceiptHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_workstation_cache_differences_do_not_rerun_roles(
+    fake_nodes: ReceiptHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def of_admin(home: str, system: str = "", build: str = "", *edits: tuple[str, str]) -> Fleet:
-        """Read the site on a workstation with a system of rOCCI and a build of a cloud image."""
+    def site_on_workstation(
+        home: str, rocci_hash: str = "", image_hash: str = "", *edits: tuple[str, str]
+    ) -> Fleet:
+        """Read the site on a workstation that caches this rOCCI archive and image build."""
         store = tmp_path / home
         monkeypatch.setenv("B2CT_BASE_DIR", str(store))
         (store / "rocci").mkdir(parents=True)
-        if system:
-            (store / "rocci" / f"rocci-{system * 64}.tar.gz").touch()
-        record = SimpleNamespace(path=f"{store}/disk.qcow2", sha256=build * 64) if build else None
+        if rocci_hash:
+            (store / "rocci" / f"rocci-{rocci_hash * 64}.tar.gz").touch()
+        record = (
+            SimpleNamespace(path=f"{store}/disk.qcow2", sha256=image_hash * 64)
+            if image_hash
+            else None
+        )
         monkeypatch.setattr("b2ct.image.local.stored_image", lambda ident: record)
-        site = read(store / "site", *WITH_FILES, *edits)
+        site = read(store / "site", *LOCAL_FILE_EDITS, *edits)
         variables = site.targets[0].variables
-        assert (str(store) in variables["rocci_system"]) is bool(system)
-        assert (str(store) in str(variables["opennebula_objects_images"])) is bool(build)
+        assert (str(store) in variables["rocci_system"]) is bool(rocci_hash)
+        assert (str(store) in str(variables["opennebula_objects_images"])) is bool(image_hash)
         return site
 
     def due(site: Fleet) -> set[str]:
-        return set(shown(Receipts(machines, site, b"key").due(STAGES, nothing_fails)))
+        return set(hosts_by_role(Receipts(fake_nodes, site, b"key").due(STAGES, nothing_fails)))
 
-    deploy(machines, of_admin("ada", "a", "1"))
-    assert due(of_admin("bob", "a", "2")) == set()
-    assert due(of_admin("ci")) == set(), "without the archive, the node keeps its system"
-    assert due(of_admin("eve", "b", "1")) == {"occi/rocci"}, "a new system must be installed"
-    other = ("debian-12-cloud", "debian-13-cloud")
-    assert due(of_admin("joe", "a", "1", other)) == {"opennebula/opennebula_objects"}
+    deploy(fake_nodes, site_on_workstation("ada", "a", "1"))
+    assert due(site_on_workstation("bob", "a", "2")) == set()
+    assert due(site_on_workstation("ci")) == set(), "without the archive, the node keeps its system"
+    assert due(site_on_workstation("eve", "b", "1")) == {"occi/rocci"}, (
+        "a new system must be installed"
+    )
+    image_edit = ("debian-12-cloud", "debian-13-cloud")
+    assert due(site_on_workstation("joe", "a", "1", image_edit)) == {
+        "opennebula/opennebula_objects"
+    }
 
 
 @pytest.fixture
 def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Return a copy of the collection, which b2ct and Ansible read in its place."""
+    """Yield a copy of the collection that b2ct and Ansible use instead of the original."""
     copy = tmp_path / "collection"
     for name in ("playbooks", "plugins", "roles"):
         shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
     for module in ("deploy.receipts", "collection.roles"):
         monkeypatch.setattr(f"b2ct.{module}.collection_folder", copy.joinpath)
-    found = SimpleNamespace(__path__=[str(copy)])
-    monkeypatch.setattr("b2ct.deploy.receipts.import_module", lambda _: found)
+    fake_package = SimpleNamespace(__path__=[str(copy)])
+    monkeypatch.setattr("b2ct.deploy.receipts.import_module", lambda _: fake_package)
     clear_role_caches()
     yield copy
     clear_role_caches()
 
 
 @pytest.mark.parametrize(
-    ("file", "runs", "rests"),
+    ("file", "rerun_role", "skipped_role"),
     [
         ("plugins/module_utils/node/client.py", "opennebula/opennebula_objects", None),
         ("playbooks/cache.yml", "cache/squid", None),
@@ -488,109 +547,122 @@ def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
         ("roles/dnf_repositories/tasks/main.yml", "opennebula/opennebula_node", "cache/squid"),
     ],
 )
-def test_a_change_of_what_a_role_uses_runs_it(
-    file: str, runs: str, rests: str | None, collection: Path, again: Again
+def test_change_of_plugin_playbook_or_included_role_reruns_role(
+    file: str, rerun_role: str, skipped_role: str | None, collection: Path, due_roles: Again
 ) -> None:
     with (collection / file).open("a") as stream:
         stream.write("# more\n")
     clear_role_caches()
-    due = shown(again())
-    assert runs in due
-    assert rests not in due
+    due = hosts_by_role(due_roles())
+    assert rerun_role in due
+    assert skipped_role not in due
 
 
 @pytest.mark.parametrize("role", ["opennebula_node", "known_hosts"])
-def test_a_role_without_a_declaration_always_runs(
-    role: str, collection: Path, machines: ReceiptHosts, example: Fleet
+def test_role_without_meta_b2ct_yml_always_runs(
+    role: str, collection: Path, fake_nodes: ReceiptHosts, example_fleet: Fleet
 ) -> None:
     (collection / "roles" / role / "meta" / "b2ct.yml").unlink()
-    deploy(machines, example)
-    due = Receipts(machines, example, b"key").due(STAGES, nothing_fails)
-    assert shown(due)["opennebula/opennebula_node"] == "node1 node2 node3"
-    assert "cache/squid" not in shown(due)
+    deploy(fake_nodes, example_fleet)
+    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
+    assert hosts_by_role(due)["opennebula/opennebula_node"] == "node1 node2 node3"
+    assert "cache/squid" not in hosts_by_role(due)
 
 
-def test_the_roles_of_another_copy_of_the_collection_always_run(
-    collection: Path, machines: ReceiptHosts, example: Fleet, monkeypatch: pytest.MonkeyPatch
+def test_all_roles_run_if_ansible_uses_other_copy_of_collection(
+    collection: Path,
+    fake_nodes: ReceiptHosts,
+    example_fleet: Fleet,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
-    deploy(machines, example)
-    receipts = Receipts(machines, example, b"key")
-    assert shown(receipts.due(STAGES, nothing_fails)) == shown(receipts.all_roles(STAGES))
+    deploy(fake_nodes, example_fleet)
+    receipts = Receipts(fake_nodes, example_fleet, b"key")
+    assert hosts_by_role(receipts.due(STAGES, nothing_fails)) == hosts_by_role(
+        receipts.all_roles(STAGES)
+    )
 
 
-def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, example: Fleet) -> None:
+def test_a_role_that_reads_the_groups_runs_when_they_change(
+    due_roles: Again, example_fleet: Fleet
+) -> None:
     """The role base withdraws the accounts of services whose group a node has left."""
     targets = tuple(
-        replace(one, groups=(*one.groups, "batch")) if one.name == "node1" else one
-        for one in example.targets
+        replace(target, groups=(*target.groups, "batch")) if target.name == "node1" else target
+        for target in example_fleet.targets
     )
-    groups = {**example.groups, "batch": ("node1",)}
-    rerun = shown(again(replace(example, targets=targets, groups=groups)))
+    groups = {**example_fleet.groups, "batch": ("node1",)}
+    rerun = hosts_by_role(due_roles(replace(example_fleet, targets=targets, groups=groups)))
     assert rerun == {"base/base": "node1", "base/tls": "node1", "storage/san": "node1 node2"}
-    groups = {**example.groups, "ha": ("control1",)}
+    groups = {**example_fleet.groups, "ha": ("control1",)}
     assert (
-        shown(again(replace(example, groups=groups))).items()
+        hosts_by_role(due_roles(replace(example_fleet, groups=groups))).items()
         >= {
-            "database/mariadb": PAIR,
-            "opennebula/opennebula_objects": PAIR,
+            "database/mariadb": HA_PAIR,
+            "opennebula/opennebula_objects": HA_PAIR,
         }.items()
     )
 
 
-def test_a_shared_value_counts_and_is_hashed_once(
-    machines: ReceiptHosts, example: Fleet, monkeypatch: pytest.MonkeyPatch
+def test_shared_list_affects_receipts_but_is_hashed_only_once(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def with_peers(last: str, without: str = "peer0") -> Fleet:
-        whole = [*(f"peer{number}" for number in range(MAX_INLINE_ENTRIES)), last]
+        """Return the example site with a long peer list that all hosts share."""
+        all_peers = [*(f"peer{index}" for index in range(MAX_INLINE_ENTRIES)), last]
         targets = tuple(
-            replace(one, variables={**one.variables, "base_hosts": [{"nested": peers}]})
-            for one in example.targets
-            for peers in [shared_list("peers", whole, [without])]
+            replace(target, variables={**target.variables, "base_hosts": [{"nested": peers}]})
+            for target in example_fleet.targets
+            for peers in [shared_list("peers", all_peers, [without])]
         )
-        return replace(example, targets=targets)
+        return replace(example_fleet, targets=targets)
 
     def due(site: Fleet) -> dict[str, str]:
-        return shown(Receipts(machines, site, b"key").due(STAGES, nothing_fails))
+        return hosts_by_role(Receipts(fake_nodes, site, b"key").due(STAGES, nothing_fails))
 
-    deploy(machines, with_peers("last"))
-    assert due(with_peers("other")) == due(with_peers("last", "peer1")) == {"base/base": ALL}
+    deploy(fake_nodes, with_peers("last"))
+    assert due(with_peers("other")) == due(with_peers("last", "peer1")) == {"base/base": ALL_HOSTS}
     hashed: list[bytes] = []
-    new = hmac.new
-    monkeypatch.setattr(hmac, "new", lambda *given: hashed.append(given[1]) or new(*given))
+    real_hmac_new = hmac.new
+    monkeypatch.setattr(
+        hmac, "new", lambda *given: hashed.append(given[1]) or real_hmac_new(*given)
+    )
     assert due(with_peers("last")) == {}
     assert sum(b"peer7" in text for text in hashed) == 1
-    # The values of roles that run together, too.
+    # The variables of a role that runs on several hosts together are also hashed once.
     assert sum(b"san_journals" in text for text in hashed) == 1
 
 
-def test_the_receipts_of_an_earlier_release_are_read(machines: ReceiptHosts, again: Again) -> None:
+def test_the_receipts_of_an_earlier_release_are_read(
+    fake_nodes: ReceiptHosts, due_roles: Again
+) -> None:
     old = {"hash": "0" * 64, "files": {"/etc/squid/squid.conf": None}, "time": 1.5}
-    (machines.sockets / "cache1").write_text(
+    (fake_nodes.sockets / "cache1").write_text(
         json.dumps({"cache/squid": old, "base/tls": {"run": "a"}})
     )
-    due = {str(role): hosts for role, hosts in again().items()}
+    due = {str(role): hosts for role, hosts in due_roles().items()}
     assert (due["cache/squid"], due["base/tls"]) == ({"cache1": CHANGED}, {"cache1": NEW})
 
 
-def test_one_call_ends_a_stage_and_begins_the_next(
-    machines: ReceiptHosts, again: Again, example: Fleet
+def test_one_call_per_host_finishes_a_stage_and_begins_the_next(
+    fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
-    killed = Receipts(machines, example, b"key")
-    killed.begin(killed.all_roles(["network"]))
-    receipts = Receipts(machines, example, b"key")
+    killed_run = Receipts(fake_nodes, example_fleet, b"key")
+    killed_run.begin(killed_run.all_roles(["network"]))
+    receipts = Receipts(fake_nodes, example_fleet, b"key")
     base = receipts.all_roles(["base"])
     network = receipts.all_roles(["network"])
     receipts.begin(base)
-    machines.calls.clear()
-    machines.changed["node3"] = None
+    fake_nodes.calls.clear()
+    fake_nodes.changed["node3"] = None
     receipts.finish(base, {}, network)
-    machines.changed.clear()
-    unfinished, silent = receipts.begin(network)
-    # Only the host that did not answer is asked again; what the killed run owes is not lost.
-    assert machines.calls == [*ALL.split(), "node3"]
-    assert (set(unfinished), silent) == (set(ALL.split()), {})
-    # If it is killed now, the first stage stays done.
-    assert shown(again()) == {"network/network": ALL} | {
+    fake_nodes.changed.clear()
+    unfinished, unreachable = receipts.begin(network)
+    # Only the unreachable host is called again, and the unfinished work of the killed run is still
+    # reported.
+    assert fake_nodes.calls == [*ALL_HOSTS.split(), "node3"]
+    assert (set(unfinished), unreachable) == (set(ALL_HOSTS.split()), {})
+    # If this run is killed now, the base stage still counts as done.
+    assert hosts_by_role(due_roles()) == {"network/network": ALL_HOSTS} | {
         f"base/{role}": "node3" for role in ("base", "tls")
     }

@@ -25,51 +25,73 @@ from tests.support.ansible.templates import evaluate, load
 from tests.support.deploy.deployed_site import DeployedSite, pair_site, small_site
 from tests.support.deploy.fixtures import ROOT
 from tests.support.deploy.folder_node import Node
-from tests.support.doubles import remote_clouds as abroad
+from tests.support.doubles import remote_clouds
 
 pytestmark = pytest.mark.integration
 
-WITH_MINORS = ("drbd_resources", "heartbeat_volumes", "pacemaker_volumes", "control_ha_volumes")
-#: They follow a position only in a first deployment. The tests below show that the roles keep them.
-BY_POSITION = ("mark", "relay", "base_updates_turn", "base_updates_groups")
-SITES = sorted([*ROOT.glob("inventories/*/site.yml"), *ROOT.glob("tests/lab/sites/*/site.yml")])
-SITES += [ROOT / f"extensions/molecule/{name}/inventory/site.yml" for name in ("batch", "galera")]
-WINDOWS = ["03:00", "05:00", "07:00", "09:00"]
+DRBD_MINOR_VARIABLES = (
+    "drbd_resources",
+    "heartbeat_volumes",
+    "pacemaker_volumes",
+    "control_ha_volumes",
+)
+#: These values depend on the order in site.yml only in a first deployment. The tests below show
+#: that the roles keep them afterwards.
+POSITION_DEPENDENT = ("mark", "relay", "base_updates_turn", "base_updates_groups")
+SITE_FILES = sorted(
+    [*ROOT.glob("inventories/*/site.yml"), *ROOT.glob("tests/lab/sites/*/site.yml")]
+)
+SITE_FILES += [
+    ROOT / f"extensions/molecule/{name}/inventory/site.yml" for name in ("batch", "galera")
+]
+UPDATE_WINDOWS = ["03:00", "05:00", "07:00", "09:00"]
 
 
-def shuffled(value, chance, key=""):
-    """Shuffle all mappings and lists of nodes. The order of lvs.directors is their priority."""
+def shuffled(value, rng, key=""):
+    """Return a copy in which all mappings and all lists of nodes are shuffled.
+
+    ``lvs.directors`` keeps its order, because that order is the directors' priority.
+    """
     if isinstance(value, dict):
-        keys = chance.sample(list(value), len(value))
-        return {name: shuffled(value[name], chance, name) for name in keys}
+        keys = rng.sample(list(value), len(value))
+        return {name: shuffled(value[name], rng, name) for name in keys}
     if isinstance(value, list) and key in ("nodes", "servers"):
-        return chance.sample(value, len(value))
+        return rng.sample(value, len(value))
     return value
 
 
 def unordered(value):
+    """Return a form of the value that ignores all order and the position-dependent keys."""
     if isinstance(value, Secret):
         value = vars(value)
     if isinstance(value, dict):
-        return {key: unordered(part) for key, part in value.items() if key not in BY_POSITION}
+        return {
+            key: unordered(part) for key, part in value.items() if key not in POSITION_DEPENDENT
+        }
     if isinstance(value, list | tuple):
         return sorted(json.dumps(unordered(part), sort_keys=True, default=str) for part in value)
     return " ".join(sorted(value.split())) if isinstance(value, str) else value
 
 
 def role_variables(site):
-    """Leave out DRBD's numbers: the roles take them from the nodes (test_role_guards.py)."""
-    described = inventory(site)
+    """Return the site's role variables by host and name, in an order-independent form.
+
+    DRBD's minor numbers are left out: the roles take them from the nodes (test_role_guards.py).
+    """
+    site_inventory = inventory(site)
     flat = {}
-    for host, variables in {"all": described.site_variables, **described.host_variables}.items():
+    for host, variables in {
+        "all": site_inventory.site_variables,
+        **site_inventory.host_variables,
+    }.items():
         for name, value in variables.items():
-            if not name.endswith(WITH_MINORS) and name not in BY_POSITION:
+            if not name.endswith(DRBD_MINOR_VARIABLES) and name not in POSITION_DEPENDENT:
                 flat[host, name] = unordered(value)
     return flat
 
 
-@pytest.mark.parametrize("file", SITES, ids=lambda file: file.parent.name)
-def test_no_variable_follows_an_order_except_that_of_control_nodes(file):
+@pytest.mark.parametrize("file", SITE_FILES, ids=lambda file: file.parent.name)
+def test_shuffling_site_changes_no_variable_if_first_control_node_stays(file):
     site = read_site(file).site
     expected = role_variables(site)
     for seed in range(6):
@@ -80,19 +102,19 @@ def test_no_variable_follows_an_order_except_that_of_control_nodes(file):
         assert not [key for key in expected | actual if expected.get(key) != actual.get(key)], seed
 
 
-@pytest.mark.parametrize("make", [small_site, pair_site])
-def test_just_the_orders_with_another_first_control_node_are_refused(site, tmp_path, make):
+@pytest.mark.parametrize("make_site", [small_site, pair_site])
+def test_reordering_is_refused_only_if_first_control_node_changes(site, tmp_path, make_site):
     (site / "vault.yml").unlink()
-    deployed = DeployedSite(site, make()).deploy()
-    verdicts = set()
+    deployed = DeployedSite(site, make_site()).deploy()
+    outcomes = set()
     for seed in range(5):
         deployed.data = shuffled(deployed.data, random.Random(seed))
         deployed.save()
         loaded = read_site(site)
         selected = select_hosts(loaded.path, None, VaultOptions())
         refused = find_unsafe_changes(loaded, selected.hosts, selected.target, tmp_path)
-        verdicts.add((loaded.site.with_role(Role.CONTROL)[0], bool(refused)))
-    assert verdicts == {("control1", False), ("control2", True)}
+        outcomes.add((loaded.site.with_role(Role.CONTROL)[0], bool(refused)))
+    assert outcomes == {("control1", False), ("control2", True)}
 
 
 def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypatch):
@@ -100,13 +122,13 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
     deployed = {}
     monkeypatch.setattr(numbers.state, "drbd_minors", lambda: deployed)
     for seed in range(200):
-        chance = random.Random(seed)
-        deployed = {name: at for at, name in enumerate(chance.sample(list(mounts), seed % 6))}
+        rng = random.Random(seed)
+        deployed = {name: minor for minor, name in enumerate(rng.sample(list(mounts), seed % 6))}
         # b2ct check demands that a parent is listed first.
-        names = sorted(shuffled(mounts, chance), key=lambda name: mounts[name].count("/"))
+        names = sorted(shuffled(mounts, rng), key=lambda name: mounts[name].count("/"))
         volumes = [
-            {"resource": name, "device": f"/dev/drbd{at}", "mount": mounts[name]}
-            for at, name in enumerate(names)
+            {"resource": name, "device": f"/dev/drbd{minor}", "mount": mounts[name]}
+            for minor, name in enumerate(names)
         ]
         minors = {
             volume["resource"]: int(volume["device"][-1])
@@ -117,7 +139,7 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
         assert [name for name in minors if name in {"a", "b", "d"}] == ["a", "b", "d"]
 
 
-def test_an_unchanged_site_keeps_the_marks_ports_and_turns_of_earlier_releases():
+def test_lvs_marks_relay_ports_and_update_turns_match_earlier_releases():
     file = ROOT / "tests/lab/sites/lvs4/site.yml"
     data = yaml.safe_load(file.read_text())
     data["nodes"] = dict(sorted(data["nodes"].items(), reverse=True))
@@ -131,95 +153,101 @@ def test_an_unchanged_site_keeps_the_marks_ports_and_turns_of_earlier_releases()
 
 
 def reordered_inventories(data):
+    """Yield the inventories of six shuffled copies of the site data."""
     for seed in range(6):
         text = json.dumps(shuffled(data, random.Random(seed)), indent=1)
-        yield inventory(check_text(text, SITES[0]))
+        yield inventory(check_text(text, SITE_FILES[0]))
 
 
-def test_balanced_services_keep_their_marks_and_the_directors_their_network():
+def test_reordering_keeps_lvs_firewall_marks_and_sync_network():
     data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
     del data["networks"]["service"]["service_addresses"]["pair"]
     data["networks"]["private"]["service_addresses"] = {"pair": "10.78.0.7"}
     data["nodes"]["lvs1"]["addresses"]["private"] = "10.78.0.11"
     data["nodes"]["lvs2"]["addresses"]["private"] = "10.78.0.12"
     conf = ""
-    wanted = set()
-    written = set()
-    for described in reordered_inventories(data):
-        variables = described.host_variables["lvs1"]
+    first_instances = set()
+    config_lines = set()
+    for site_inventory in reordered_inventories(data):
+        variables = site_inventory.host_variables["lvs1"]
         variables = {name: value for name, value in variables.items() if name.startswith("lvs")}
         variables |= {"ansible_managed": "", "inventory_hostname": "lvs1"}
         variables["__lvs_deployed"] = {"results": [{"lvs_marks": state.lvs_marks(conf)}]}
-        conf = abroad.render_role_file("lvs", state.KEEPALIVED_CONF, variables)
-        rules = abroad.render_role_file("lvs", "usr/libexec/keepalived/b2ct-lvs-mark", variables)
-        wanted.add(variables["lvs_instances"][0]["name"])
-        written |= {*re.findall(r"lvs_sync.*|.*\n.*fwmark.*|.*mark set.*", conf + rules)}
-    assert len(wanted) == 2
-    assert len(written) == 1 + 2 * len(data["lvs"]["services"]), written
+        conf = remote_clouds.render_role_file("lvs", state.KEEPALIVED_CONF, variables)
+        rules = remote_clouds.render_role_file(
+            "lvs", "usr/libexec/keepalived/b2ct-lvs-mark", variables
+        )
+        first_instances.add(variables["lvs_instances"][0]["name"])
+        config_lines |= {*re.findall(r"lvs_sync.*|.*\n.*fwmark.*|.*mark set.*", conf + rules)}
+    assert len(first_instances) == 2
+    assert len(config_lines) == 1 + 2 * len(data["lvs"]["services"]), config_lines
 
 
-def test_caches_keep_their_ports_on_the_controller_and_on_new_workers(tmp_path, monkeypatch):
+def test_reordering_keeps_cache_relay_ports_on_controller_and_workers(tmp_path, monkeypatch):
     node = Node(tmp_path / "node")
     monkeypatch.setenv("B2CT_NODE_ROOT", str(node.root))
-    data = yaml.safe_load(abroad.SITE)
+    data = yaml.safe_load(remote_clouds.SITE)
     data["nodes"]["node1"]["roles"].append("cache")
-    own = load(ROOT / "roles/workers_vpn/vars/main.yml")
+    role_vars = load(ROOT / "roles/workers_vpn/vars/main.yml")
     unit = "etc/systemd/system/b2ct-tunnel-cache"
-    wanted = set()
-    written = set()
+    first_caches = set()
+    relay_ports = set()
     for seed in range(6):
-        variables = abroad.control_node_variables(
+        variables = remote_clouds.control_node_variables(
             tmp_path, json.dumps(shuffled(data, random.Random(seed)))
         )
         variables["__workers_vpn_deployed"] = {"relay_ports": state.relay_ports()}
-        for cache in evaluate("{{ __workers_vpn_caches }}", own | variables):
-            text = abroad.render_role_file(
+        for cache in evaluate("{{ __workers_vpn_caches }}", role_vars | variables):
+            text = remote_clouds.render_role_file(
                 "workers_vpn", f"{unit}.socket", variables | {"item": [cache]}
             )
             node.write(f"{unit}-{cache['relay']}.socket", text)
-            written.add((cache["address"], str(cache["relay"])))
+            relay_ports.add((cache["address"], str(cache["relay"])))
         variables["__batch_deployed"] = {"relay_ports": state.relay_ports()}
-        worker = "".join(abroad.worker_files(variables).values())
-        assert {*re.findall(r"daddr (\S+) .* dnat .*:(\d+)", worker)} == written
-        wanted.add(variables["workers_vpn_caches"][0]["address"])
-    assert len(wanted) == len(written) == 2
+        worker_config = "".join(remote_clouds.worker_files(variables).values())
+        assert {*re.findall(r"daddr (\S+) .* dnat .*:(\d+)", worker_config)} == relay_ports
+        first_caches.add(variables["workers_vpn_caches"][0]["address"])
+    assert len(first_caches) == len(relay_ports) == 2
 
 
-def test_added_and_removed_entries_use_only_the_numbers_that_the_firewall_allows():
+def test_keep_order_keeps_deployed_numbers_and_leaves_no_gaps():
+    """The firewall allows only as many ports as there are entries, so gaps must close."""
     deployed = {}
     for seed in range(200):
         names = random.Random(seed).sample("abcdef", seed * 5 % 7)
         entries = [{"name": name, "port": port} for port, name in enumerate(names)]
         ordered = keep_order(entries, deployed, "name", "port")
-        kept = {entry["name"]: entry["port"] for entry in ordered}
-        assert (sorted(kept), list(kept.values())) == (sorted(names), list(range(len(names))))
+        ports = {entry["name"]: entry["port"] for entry in ordered}
+        assert (sorted(ports), list(ports.values())) == (sorted(names), list(range(len(names))))
         assert all(
-            kept[name] == deployed[name] for name in names if deployed.get(name, 9) < len(names)
+            ports[name] == deployed[name] for name in names if deployed.get(name, 9) < len(names)
         )
-        deployed = kept
+        deployed = ports
 
 
-def test_nodes_keep_their_turns_whichever_are_deployed():
+def test_nodes_keep_update_windows_whichever_subset_is_deployed():
     data = pair_site()
     del data["ha"], data["rocci"]
     data["mariadb"] = {"mode": "galera", "nodes": ["control1", "control2", "node1"]}
     first, *later = [
         inventory.site_variables["base_updates_groups"] for inventory in reordered_inventories(data)
     ]
-    turns = keep_turns(list(data["nodes"]), first, {}, WINDOWS)
+    turns = keep_turns(list(data["nodes"]), first, {}, UPDATE_WINDOWS)
     assert turns == first[0] | first[1]
     assert any(groups != first for groups in later)
-    deployed = {name: WINDOWS[turn] for name, turn in turns.items()}
+    deployed = {name: UPDATE_WINDOWS[turn] for name, turn in turns.items()}
     for seed, groups in enumerate(later):
         hosts = random.Random(seed).sample(list(turns), seed)
-        assert keep_turns(hosts, groups, deployed, WINDOWS) == turns
+        assert keep_turns(hosts, groups, deployed, UPDATE_WINDOWS) == turns
 
 
-def test_nodes_that_become_peers_spread_out_also_one_at_a_time():
+def test_new_peers_spread_over_update_windows_when_deployed_one_by_one():
     for seed in range(200):
-        chance = random.Random(seed)
-        group = {f"node{number}": number % 4 for number in range(2 + seed % 7)}
-        deployed = {name: chance.choice(["", "03:00", *WINDOWS]) for name in group}
-        for name in chance.sample(list(group), len(group)):
-            deployed[name] = WINDOWS[keep_turns([name], [group], deployed, WINDOWS)[name]]
+        rng = random.Random(seed)
+        group = {f"node{index}": index % 4 for index in range(2 + seed % 7)}
+        deployed = {name: rng.choice(["", "03:00", *UPDATE_WINDOWS]) for name in group}
+        for name in rng.sample(list(group), len(group)):
+            deployed[name] = UPDATE_WINDOWS[
+                keep_turns([name], [group], deployed, UPDATE_WINDOWS)[name]
+            ]
         assert max(Counter(deployed.values()).values()) == (1 if len(group) <= 4 else 2)

@@ -1,4 +1,4 @@
-"""A session runs playbooks without the command line: several of them under one lock."""
+"""A session runs several playbooks under one lock, without the command line."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from b2ct.remote.fleet import Login
 from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
 
 VAULT = VaultOptions(password_files=(PASSWORD,))
-NOTE = """\
+NOTE_PLAYBOOK = """\
 - name: Note
   hosts: all
   gather_facts: false
@@ -31,14 +31,14 @@ NOTE = """\
 def test_playbooks_and_stages_run_under_one_lock_into_one_log(
     site: Path, stages: Path, scratch: Path
 ) -> None:
-    (stages / "note.yml").write_text(NOTE)
+    (stages / "note.yml").write_text(NOTE_PLAYBOOK)
     with open_session(read_site(site), "work", VAULT, Login()) as session:
         holder = lock.holder(site)
         for word, host in (("first", "control1"), ("second", "node1")):
-            end = session.play(
+            stage_end = session.play(
                 "note", f"-eword={word}", hosts=[host], as_json=True, interrupt_message=""
             )
-            assert end.good
+            assert stage_end.good
         outcome = session.stages(
             ["base"], LineView(sys.stdout, ("base",)), full=True, interrupt_message=""
         )
@@ -65,16 +65,16 @@ def test_ctrl_c_is_reported_once_and_releases_the_lock(
         session.play("base", as_json=False, interrupt_message="Half done.")
     assert capsys.readouterr().err == f"Half done.\nLog: {session.log}\n"
     assert lock.holder(site) is None
-    # A rehearsal goes on to say how its servers are reached and removed.
+    # A rehearsal survives Ctrl-C, so that it can still explain how to reach and remove its servers.
     assert rehearse._run_step("deploy", str(site), site / "report", VAULT, Login()) is False
     assert f"$ b2ct deploy {site} --vault-password-file {PASSWORD}\n" in capsys.readouterr().err
 
 
-def test_a_misspelt_declaration_is_refused_before_anything_runs(
+def test_misspelt_key_in_role_metadata_is_refused_before_anything_runs(
     b2ct: Run, stages: Path, scratch: Path
 ) -> None:
     (stages.parent / "roles/maker/meta/b2ct.yml").write_text("host: alone\n")
-    done = b2ct("deploy", "--full")
-    assert done.exit_code == 2, done.output
-    assert "maker/meta/b2ct.yml: unknown key 'host'\n  hint: did you mean 'hosts'?" in done.stderr
+    result = b2ct("deploy", "--full")
+    assert result.exit_code == 2, result.output
+    assert "maker/meta/b2ct.yml: unknown key 'host'\n  hint: did you mean 'hosts'?" in result.stderr
     assert not list(scratch.iterdir())

@@ -1,4 +1,4 @@
-"""The lock on the nodes: real ssh servers on loopback, and admins with a copy of the site each."""
+"""Test the site lock on the nodes, with real SSH servers on loopback and several admins."""
 
 from __future__ import annotations
 
@@ -39,17 +39,17 @@ from tests.support.waiting import LONG_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
-NAMES = ("control1", "node1", "node2", "node3")
-KEEPERS = NAMES[:3]
+NODE_NAMES = ("control1", "node1", "node2", "node3")
+LOCK_NODES = NODE_NAMES[:3]
 SITE = BASE + "".join(
     f"  node{n}:\n    roles: [hypervisor]\n    hardware: box\n    serial: SN1{n}\n"
     f"    macs: {{eno1: '52:54:00:20:0{n}:11', ens1f0: '52:54:00:20:0{n}:12',"
     f" ens1f1: '52:54:00:20:0{n}:13'}}\n    addresses: {{service: 10.20.0.2{n}}}\n"
     for n in (2, 3)
 )
-OPTIONS = ("-F", "none", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null")
-#: Each node works in a folder of its own, where its lock is.
-SERVER = """
+SSH_OPTIONS = ("-F", "none", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null")
+#: Each node has its own working folder, which holds its lock file.
+SSHD_CONFIG = """
 ListenAddress 127.0.0.1:{port}
 HostKey {folder}/key
 AuthorizedKeysFile {folder}/key.pub
@@ -59,8 +59,8 @@ UsePAM no
 SetEnv HOME={folder}
 ForceCommand cd {folder}/{name} && PATH={folder}/bin:$PATH && eval "$SSH_ORIGINAL_COMMAND"
 """
-#: An admin who takes the lock at a line of input, says how that went, and ends at the next line.
-ADMIN = """
+#: Simulates an admin: one input line takes the lock, the next releases it. Each outcome is printed.
+ADMIN_SCRIPT = """
 import json, sys
 from pathlib import Path
 from b2ct.deploy import site_lock
@@ -83,14 +83,15 @@ REFUSED = "another run is changing the nodes of this site: "
 LOST = "this run was stopped, because it has lost the lock of the site: "
 
 
-class Admin:
-    """A process of :data:`ADMIN`."""
+class AdminProcess:
+    """A running :data:`ADMIN_SCRIPT`, which takes and releases the lock on request."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self.process = process
         assert self.answer() == "ready"
 
-    def go(self) -> Admin:
+    def toggle_lock(self) -> AdminProcess:
+        """Tell the process to take the lock, or to release it if it holds it."""
         self.process.stdin.write("\n")
         self.process.stdin.flush()
         return self
@@ -98,15 +99,15 @@ class Admin:
     def answer(self) -> str:
         return self.process.stdout.readline().strip()
 
-    def signal_all(self, number: signal.Signals) -> None:
-        """Do to all of its processes what happens to its laptop."""
-        for pid in [*(one.pid for one in _descendants(self.process.pid)), self.process.pid]:
+    def signal_all(self, signum: signal.Signals) -> None:
+        """Signal the process and its descendants, as if the laptop were suspended or off."""
+        for pid in [*(child.pid for child in _descendants(self.process.pid)), self.process.pid]:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+                os.kill(pid, signum)
 
 
-class Nodes:
-    """The nodes of the site, each an ssh server."""
+class SshNodes:
+    """The nodes of the site, each simulated by an SSH server."""
 
     def __init__(self, sshd: Path, folder: Path, stack: contextlib.ExitStack) -> None:
         self.folder = folder
@@ -114,30 +115,30 @@ class Nodes:
         self._stack = stack
         self._servers: dict[str, subprocess.Popen[bytes]] = {}
         self.ports = {}
-        with contextlib.ExitStack() as trials:
-            for name in NAMES:
-                trial = trials.enter_context(socket.create_server(("127.0.0.1", 0)))
-                self.ports[name] = trial.getsockname()[1]
+        with contextlib.ExitStack() as probes:
+            for name in NODE_NAMES:
+                probe = probes.enter_context(socket.create_server(("127.0.0.1", 0)))
+                self.ports[name] = probe.getsockname()[1]
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / "key")]
         subprocess.run(keygen, check=True)
         (folder / "passwd").write_text(passwd_with_sshd_user())
-        self.site: Site = load_site(self.copy("here"))
+        self.site: Site = load_site(self.site_copy("here"))
         stack.callback(lambda: [self.power_off(name) for name in list(self._servers)])
-        for name in NAMES:
+        for name in NODE_NAMES:
             self.power_on(name)
 
     def power_on(self, name: str) -> None:
         (self.folder / name).mkdir()
         file = self.folder / f"{name}.conf"
         log = self.folder / f"{name}.log"
-        file.write_text(SERVER.format(port=self.ports[name], folder=self.folder, name=name))
+        file.write_text(SSHD_CONFIG.format(port=self.ports[name], folder=self.folder, name=name))
         with log.open("w") as stream:
             argv = sshd_command(self._sshd, file)
             self._servers[name] = subprocess.Popen(argv, stderr=stream)
         until(f"{name} listens", lambda: "Server listening" in log.read_text())
 
     def power_off(self, name: str) -> None:
-        """End its server and sessions; its lock was in memory."""
+        """Kill the node's SSH server and sessions, and drop its lock, as a reboot would."""
         server = self._servers.pop(name)
         self.cut_sessions(server)
         server.kill()
@@ -145,59 +146,64 @@ class Nodes:
         shutil.rmtree(self.folder / name)
 
     def cut_sessions(self, *servers: subprocess.Popen[bytes]) -> None:
+        """Kill the SSH sessions of the given servers; by default, of all servers."""
         for server in servers or self._servers.values():
-            for one in list(_descendants(server.pid)):
-                one.send_signal(signal.SIGKILL)
+            for session in list(_descendants(server.pid)):
+                session.send_signal(signal.SIGKILL)
 
     def connection(self, name: str) -> Connection:
         key = str(self.folder / "key")
-        return Connection("127.0.0.1", False, USER, self.ports[name], key, OPTIONS, become=False)
+        return Connection(
+            "127.0.0.1", False, USER, self.ports[name], key, SSH_OPTIONS, become=False
+        )
 
-    def copy(self, admin: str) -> Path:
-        """Return an admin's copy of the site."""
+    def site_copy(self, admin: str) -> Path:
+        """Write this admin's own copy of the site, and return its folder."""
         folder = self.folder / admin
         (folder / "host_vars").mkdir(parents=True, exist_ok=True)
         (folder / "site.yml").write_text(SITE)
-        known = {name: vars(self.connection(name)) for name in NAMES}
-        (folder / "connections").write_text(json.dumps(known))
-        for name in NAMES:
+        connections = {name: vars(self.connection(name)) for name in NODE_NAMES}
+        (folder / "connections").write_text(json.dumps(connections))
+        for name in NODE_NAMES:
             variables = {
                 **{"ansible_host": "127.0.0.1", "ansible_port": self.ports[name]},
                 **{"ansible_user": USER, "ansible_become": False},
                 "ansible_ssh_private_key_file": str(self.folder / "key"),
-                "ansible_ssh_args": " ".join(OPTIONS),
+                "ansible_ssh_args": " ".join(SSH_OPTIONS),
             }
             (folder / "host_vars" / f"{name}.yml").write_text(yaml.safe_dump(variables))
         return folder
 
-    def admin(self, name: str, lease_s: int = 600) -> Admin:
-        argv = [sys.executable, "-c", ADMIN, str(self.copy(name)), str(lease_s)]
+    def admin(self, name: str, lease_s: int = 600) -> AdminProcess:
+        argv = [sys.executable, "-c", ADMIN_SCRIPT, str(self.site_copy(name)), str(lease_s)]
         process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
-        return Admin(process)
+        return AdminProcess(process)
 
-    def holding(self, name: str, lease_s: int = 600) -> Admin:
+    def start_lock_holder(self, name: str, lease_s: int = 600) -> AdminProcess:
+        """Start an admin's process, and return it once it holds the lock."""
         admin = self.admin(name, lease_s)
-        assert admin.go().answer() == "held"
+        assert admin.toggle_lock().answer() == "held"
         return admin
 
     def hold(
         self, admin: str, connection: Callable[[str], Connection] | None = None
     ) -> contextlib.AbstractContextManager[str]:
-        return site_lock.hold(self.site, connection or self.connection, self.copy(admin))
+        """Return a context manager that holds the lock in this process, as this admin."""
+        return site_lock.hold(self.site, connection or self.connection, self.site_copy(admin))
 
-    def refusal(self, admin: str) -> str:
-        """Take the lock and release it; return why that was refused, if it was."""
+    def try_lock(self, admin: str) -> str:
+        """Take the lock and release it; return the refusal message, or "" on success."""
         try:
-            with self.hold(admin) as why_not:
-                assert why_not == ""
+            with self.hold(admin) as lock_problem:
+                assert lock_problem == ""
         except B2ctError as error:
             return error.message
         return ""
 
-    def keeps(self, *names: str) -> bool:
-        """Whether these nodes have the lock of a run that has begun."""
+    def have_lock(self, *names: str) -> bool:
+        """Return whether all these nodes hold a lock in the state ``running``."""
         files = [self.folder / name / "lock" for name in names]
         return all(file.exists() and " running " in file.read_text() for file in files)
 
@@ -208,180 +214,195 @@ def sshd(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def nodes(sshd: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nodes]:
+def nodes(sshd: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[SshNodes]:
     monkeypatch.setenv("B2CT_LOCK_FILE", "lock")
     with contextlib.ExitStack() as stack:
-        yield Nodes(sshd, tmp_path, stack)
+        yield SshNodes(sshd, tmp_path, stack)
 
 
-def test_commands_from_another_copy_are_refused_or_note_the_run(stages: Path, nodes: Nodes) -> None:
-    ada = nodes.holding("ada")
-    words = [str(nodes.copy("bob")), "--vault-password-file", PASSWORD]
-    run = f"(process {ada.process.pid} on {socket.gethostname()}: -c {nodes.folder}/ada 600)"
-    refused = CliRunner().invoke(main, ["deploy", *words, "--stage", "cache", "--limit", "node3"])
+def test_other_admin_cannot_deploy_but_plan_and_verify_note_the_run(
+    stages: Path, nodes: SshNodes
+) -> None:
+    ada = nodes.start_lock_holder("ada")
+    args = [str(nodes.site_copy("bob")), "--vault-password-file", PASSWORD]
+    holder_text = (
+        f"(process {ada.process.pid} on {socket.gethostname()}: -c {nodes.folder}/ada 600)"
+    )
+    refused = CliRunner().invoke(main, ["deploy", *args, "--stage", "cache", "--limit", "node3"])
     assert refused.exit_code == 2, refused.output
     assert f"{REFUSED}{os.environ.get('SUDO_USER', USER)} since 20" in refused.stderr
-    assert run in refused.stderr
+    assert holder_text in refused.stderr
     for command in (["plan", "--full", "--stage", "cache"], ["verify", "--only", "squid"]):
-        noted = CliRunner().invoke(main, [*command, *words])
-        assert "note: another run is changing the nodes: " in noted.stderr
-        assert run in noted.stderr
-    assert ada.go().answer() == "released"
+        result = CliRunner().invoke(main, [*command, *args])
+        assert "note: another run is changing the nodes: " in result.stderr
+        assert holder_text in result.stderr
+    assert ada.toggle_lock().answer() == "released"
     assert site_lock.holder(nodes.site, nodes.connection) is None
-    assert nodes.refusal("bob") == ""
+    assert nodes.try_lock("bob") == ""
 
 
-@pytest.mark.parametrize("dead", [(), ("control1",), KEEPERS], ids=["none", "control", "keepers"])
-def test_of_two_admins_at_the_same_instant_never_both_run(nodes: Nodes, dead: tuple[str]) -> None:
+@pytest.mark.parametrize(
+    "dead", [(), ("control1",), LOCK_NODES], ids=["none", "control", "keepers"]
+)
+def test_two_simultaneous_admins_never_both_get_the_lock(nodes: SshNodes, dead: tuple[str]) -> None:
     for name in dead:
         nodes.power_off(name)
     admins = [nodes.admin("ada"), nodes.admin("bob")]
     for _ in range(4):
         for admin in admins:
-            admin.go()
+            admin.toggle_lock()
         answers = [admin.answer() for admin in admins]
         assert answers != ["held", "held"]
         for admin, answer in zip(admins, answers, strict=True):
-            assert admin.go().answer() == "released" if answer == "held" else REFUSED in answer
-    assert nodes.refusal("carl") == ""
+            assert (
+                admin.toggle_lock().answer() == "released"
+                if answer == "held"
+                else REFUSED in answer
+            )
+    assert nodes.try_lock("carl") == ""
 
 
-def test_a_run_that_was_killed_releases_the_lock(nodes: Nodes) -> None:
-    ada = nodes.holding("ada")
-    (keeper,) = _children(ada.process.pid)
+def test_a_run_that_was_killed_releases_the_lock(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada")
+    (lock_agent,) = _children(ada.process.pid)
     ada.process.kill()
-    until("its keeper has ended", lambda: not keeper.alive)
-    assert nodes.refusal("bob") == ""
+    until("its keeper has ended", lambda: not lock_agent.alive)
+    assert nodes.try_lock("bob") == ""
 
 
-def test_after_a_laptop_has_vanished_its_admin_goes_on_at_once(nodes: Nodes) -> None:
-    ada = nodes.holding("ada")
+def test_after_laptop_crash_only_same_admin_can_retake_lock_at_once(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada")
     ada.signal_all(signal.SIGSTOP)
     ada.signal_all(signal.SIGKILL)
-    assert REFUSED in nodes.refusal("bob")
-    assert nodes.refusal("ada") == ""
+    assert REFUSED in nodes.try_lock("bob")
+    assert nodes.try_lock("ada") == ""
 
 
-def test_a_suspended_laptop_loses_the_lock_and_its_run_stops(nodes: Nodes) -> None:
-    ada = nodes.holding("ada", lease_s=4)
+def test_a_suspended_laptop_loses_the_lock_and_its_run_stops(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada", lease_s=4)
     ada.signal_all(signal.SIGSTOP)
     try:
-        until("the lock has expired", lambda: not nodes.refusal("bob"), pause_s=1)
+        until("the lock has expired", lambda: not nodes.try_lock("bob"), pause_s=1)
     finally:
         ada.signal_all(signal.SIGCONT)
     assert ada.answer().startswith(LOST)
 
 
-def test_a_run_that_was_cut_off_stops_if_another_has_run_since(nodes: Nodes) -> None:
-    """The other run has ended again, and the clock of the first one's machine shows no gap."""
-    ada = nodes.holding("ada")
-    (keeper,) = _children(ada.process.pid)
-    keeper.send_signal(signal.SIGSTOP)
+def test_disconnected_run_stops_if_another_run_took_lock_meanwhile(nodes: SshNodes) -> None:
+    """The other run has already ended, and the first workstation's clock shows no gap."""
+    ada = nodes.start_lock_holder("ada")
+    (lock_agent,) = _children(ada.process.pid)
+    lock_agent.send_signal(signal.SIGSTOP)
     try:
-        for name in KEEPERS:
+        for name in LOCK_NODES:
             nodes.power_off(name)
             nodes.power_on(name)
-        assert nodes.refusal("bob") == ""
+        assert nodes.try_lock("bob") == ""
     finally:
-        keeper.send_signal(signal.SIGCONT)
+        lock_agent.send_signal(signal.SIGCONT)
     answer = ada.answer()
     assert answer.startswith(f"{LOST}another run has taken it: ")
     assert f"process {os.getpid()} " in answer
 
 
-def test_a_run_stops_if_nothing_renews_its_lock(nodes: Nodes) -> None:
-    ada = nodes.holding("ada")
+def test_run_stops_if_its_lock_agent_is_killed(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada")
     _children(ada.process.pid)[0].kill()
     assert ada.answer() == f"{LOST}the program that keeps it was ended"
 
 
-def test_the_lock_is_renewed_after_ctrl_z_because_ansible_goes_on(nodes: Nodes) -> None:
-    ada = nodes.holding("ada", lease_s=24)
+def test_the_lock_is_renewed_after_ctrl_z_because_ansible_goes_on(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada", lease_s=24)
     file = nodes.folder / "control1/lock"
     ada.process.send_signal(signal.SIGSTOP)
-    until("the run has begun", lambda: nodes.keeps("control1"))
-    ends = set()
-    until("it is renewed", lambda: ends.update(file.read_text().split()[3:4]) or len(ends) > 1)
-    assert REFUSED in nodes.refusal("bob")
+    until("the run has begun", lambda: nodes.have_lock("control1"))
+    expiry_times = set()
+    until(
+        "it is renewed",
+        lambda: expiry_times.update(file.read_text().split()[3:4]) or len(expiry_times) > 1,
+    )
+    assert REFUSED in nodes.try_lock("bob")
 
 
-def test_the_lock_outlasts_restarts_and_broken_connections(nodes: Nodes) -> None:
-    ada = nodes.holding("ada")
-    until("all keep it", lambda: nodes.keeps(*KEEPERS))
+def test_the_lock_outlasts_restarts_and_broken_connections(nodes: SshNodes) -> None:
+    ada = nodes.start_lock_holder("ada")
+    until("all keep it", lambda: nodes.have_lock(*LOCK_NODES))
     nodes.cut_sessions()
-    assert REFUSED in nodes.refusal("bob")
-    for name in KEEPERS:
+    assert REFUSED in nodes.try_lock("bob")
+    for name in LOCK_NODES:
         nodes.power_off(name)
-        assert REFUSED in nodes.refusal("bob")
+        assert REFUSED in nodes.try_lock("bob")
         nodes.power_on(name)
-        until(f"{name} keeps it again", lambda name=name: nodes.keeps(name))
-    assert ada.go().answer() == "released"
-    assert nodes.refusal("bob") == ""
+        until(f"{name} keeps it again", lambda name=name: nodes.have_lock(name))
+    assert ada.toggle_lock().answer() == "released"
+    assert nodes.try_lock("bob") == ""
 
 
-def test_a_node_that_hangs_is_not_waited_for(nodes: Nodes) -> None:
+def test_a_node_that_hangs_is_not_waited_for(nodes: SshNodes) -> None:
     nodes.power_off("control1")
-    begun = time.monotonic()
+    started_at = time.monotonic()
     with socket.create_server(("127.0.0.1", nodes.ports["control1"])), nodes.hold("ada"):
-        assert REFUSED in nodes.refusal("bob")
-    assert time.monotonic() - begun < LONG_TIMEOUT_S / 10  # half of what a login may take
+        assert REFUSED in nodes.try_lock("bob")
+    assert time.monotonic() - started_at < LONG_TIMEOUT_S / 10  # half of the SSH login timeout
 
 
-def test_a_site_without_a_control_node(nodes: Nodes) -> None:
+def test_hypervisors_hold_lock_if_site_has_no_control_node(nodes: SshNodes) -> None:
     hypervisors = {name: node for name, node in nodes.site.nodes.items() if name != "control1"}
     nodes.site = nodes.site.model_copy(update={"nodes": hypervisors})
     with nodes.hold("ada"):
-        until("they keep it", lambda: nodes.keeps(*hypervisors))
-        assert REFUSED in nodes.refusal("bob")
+        until("they keep it", lambda: nodes.have_lock(*hypervisors))
+        assert REFUSED in nodes.try_lock("bob")
 
 
-def test_the_clock_of_the_holder_does_not_count(nodes: Nodes) -> None:
-    nodes.holding("ada")
-    until("all keep it", lambda: nodes.keeps(*KEEPERS))
-    for name in KEEPERS:
+def test_lock_start_time_ignores_wrong_clock_of_holder(nodes: SshNodes) -> None:
+    nodes.start_lock_holder("ada")
+    until("all keep it", lambda: nodes.have_lock(*LOCK_NODES))
+    for name in LOCK_NODES:
         file = nodes.folder / name / "lock"
         file.write_text(file.read_text().replace('"since": "20', '"since": "19'))
     holder = site_lock.holder(nodes.site, nodes.connection)
     assert abs(datetime.now(UTC) - holder.since) < timedelta(seconds=LONG_TIMEOUT_S)
 
 
-def test_a_damaged_lock_is_no_lock(nodes: Nodes) -> None:
-    for name, text in zip(KEEPERS, ("", "\0\0\0", "a b running c d e\n"), strict=True):
+def test_damaged_lock_files_are_overwritten(nodes: SshNodes) -> None:
+    for name, text in zip(LOCK_NODES, ("", "\0\0\0", "a b running c d e\n"), strict=True):
         (nodes.folder / name / "lock").write_text(text)
     with nodes.hold("ada"):
-        until("all keep it", lambda: nodes.keeps(*KEEPERS))
+        until("all keep it", lambda: nodes.have_lock(*LOCK_NODES))
 
 
-def test_nodes_that_only_ansible_reaches_are_left_out(nodes: Nodes) -> None:
-    def only(*reached: str) -> Callable[[str], Connection]:
+def test_lock_skips_nodes_that_are_not_reached_over_ssh(nodes: SshNodes) -> None:
+    def ssh_only_to(*reachable: str) -> Callable[[str], Connection]:
         def connection(name: str) -> Connection:
-            if name not in reached:
+            if name not in reachable:
                 raise B2ctError("not over ssh")
             return nodes.connection(name)
 
         return connection
 
-    with nodes.hold("ada", only()) as why_not:
-        assert why_not == "not over ssh"
-    with nodes.hold("ada", only("node3")), pytest.raises(B2ctError, match=REFUSED):
-        nodes.hold("bob", only("node3")).__enter__()
+    with nodes.hold("ada", ssh_only_to()) as lock_problem:
+        assert lock_problem == "not over ssh"
+    with nodes.hold("ada", ssh_only_to("node3")), pytest.raises(B2ctError, match=REFUSED):
+        nodes.hold("bob", ssh_only_to("node3")).__enter__()
 
 
-def test_a_site_that_does_not_answer_is_named(nodes: Nodes) -> None:
-    for name in NAMES:
+def test_lock_reports_ssh_error_if_all_nodes_are_unreachable(nodes: SshNodes) -> None:
+    for name in NODE_NAMES:
         nodes.power_off(name)
-    with nodes.hold("ada") as why_not:
-        assert why_not.startswith("control1: ")
-        assert "Connection refused" in why_not
+    with nodes.hold("ada") as lock_problem:
+        assert lock_problem.startswith("control1: ")
+        assert "Connection refused" in lock_problem
 
 
 @pytest.mark.parametrize("password", ["right", "wrong", "not needed"])
-def test_sudo_gets_its_password_once(nodes: Nodes, password: str) -> None:
+def test_sudo_gets_its_password_once(nodes: SshNodes, password: str) -> None:
     sudo = nodes.folder / "bin/sudo"
     sudo.parent.mkdir()
-    asks = 'while read -r word; echo "$word" >>tries; [ "$word" != right ]; do'
-    asks += ' [ -n "$word" ] || exit; echo "Sorry, try again." >&2; done'
-    sudo.write_text(f'#!/bin/sh\n{"" if password == "not needed" else asks}\nshift 3; exec "$@"\n')
+    prompt_loop = 'while read -r word; echo "$word" >>tries; [ "$word" != right ]; do'
+    prompt_loop += ' [ -n "$word" ] || exit; echo "Sorry, try again." >&2; done'
+    sudo.write_text(
+        f'#!/bin/sh\n{"" if password == "not needed" else prompt_loop}\nshift 3; exec "$@"\n'
+    )
     sudo.chmod(0o755)
 
     def connection(name: str) -> Connection:
@@ -389,28 +410,30 @@ def test_sudo_gets_its_password_once(nodes: Nodes, password: str) -> None:
             **vars(nodes.connection(name)) | {"become": True, "become_password": password}
         )
 
-    with nodes.hold("ada", connection) as why_not:
-        assert why_not == ("control1: Sorry, try again." if password == "wrong" else "")
+    with nodes.hold("ada", connection) as lock_problem:
+        assert lock_problem == ("control1: Sorry, try again." if password == "wrong" else "")
     tries = "".join(file.read_text() for file in nodes.folder.glob("*/tries")).split()
     assert set(tries) <= {password}
-    assert len(tries) <= len(NAMES)
+    assert len(tries) <= len(NODE_NAMES)
 
 
-def test_both_locks_cost_one_login_and_outlive_its_loss(nodes: Nodes, tmp_path: Path) -> None:
-    def locks() -> list[list[str]]:
+def test_both_locks_share_one_ssh_login_and_survive_its_loss(
+    nodes: SshNodes, tmp_path: Path
+) -> None:
+    def lock_fields() -> list[list[str]]:
         return [file.read_text().split() for file in (nodes.folder / "control1").glob("lock*")]
 
-    def both_run() -> bool:
-        return [words[2:3] for words in locks()] == [["running"]] * 2
+    def both_running() -> bool:
+        return [fields[2:3] for fields in lock_fields()] == [["running"]] * 2
 
     with socket_folder() as sockets:
         hold = partial(site_lock.hold, nodes.site, nodes.connection, tmp_path, sockets=sockets)
         with hold("-work"):
-            until("it has logged in", locks)
+            until("it has logged in", lock_fields)
             with hold():
-                until("both are taken", both_run)
+                until("both are taken", both_running)
                 assert (nodes.folder / "control1.log").read_text().count("Accepted") == 1
                 nodes.power_off("control1")
                 nodes.power_on("control1")
-                until("both are taken again", both_run)
-    assert [words[3] for words in locks()] == ["0", "0"]
+                until("both are taken again", both_running)
+    assert [fields[3] for fields in lock_fields()] == ["0", "0"]

@@ -1,4 +1,4 @@
-"""b2ct's ansible-playbook does not spin while it waits."""
+"""b2ct's ansible-playbook does not busy-wait."""
 
 import os
 import re
@@ -14,7 +14,7 @@ from tests.support.waiting import until
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hosts", ["one,", "one,two,"], ids=["for a result", "for a fork"])
-def test_it_wakes_rarely_while_it_waits(tmp_path, hosts):
+def test_waiting_ansible_wakes_fewer_than_300_times_per_second(tmp_path, hosts):
     (tmp_path / "unfinished.json").write_text("{}")
     (tmp_path / "wait.yml").write_text(
         "- hosts: all\n  gather_facts: false\n  tasks:\n"
@@ -29,17 +29,17 @@ def test_it_wakes_rarely_while_it_waits(tmp_path, hosts):
         env=os.environ | {"ANSIBLE_STRATEGY": "linear"},
     ) as ansible:
 
-        def sleeps():
+        def context_switches():
             status = Path(f"/proc/{ansible.pid}/status").read_text()
             return int(re.findall(r"\nvoluntary_ctxt_switches:\s+(\d+)", status)[0])
 
         try:
             until("the task runs", (tmp_path / "runs").exists)
-            begun, before = time.monotonic(), sleeps()
+            started_at, before = time.monotonic(), context_switches()
             time.sleep(1)
-            # A slower machine only lowers it.
-            rate = (sleeps() - before) / (time.monotonic() - begun)
+            # A slow test host can only lower the rate, so load cannot fail this test.
+            wakeups_per_s = (context_switches() - before) / (time.monotonic() - started_at)
         finally:
             (tmp_path / "end").touch()
     assert ansible.returncode == 0
-    assert rate < 300
+    assert wakeups_per_s < 300

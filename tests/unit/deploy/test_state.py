@@ -1,9 +1,9 @@
-"""The logs of a site."""
+"""Test the log files of a site."""
 
 from b2ct.deploy.state import open_log
 
 
-def test_runs_of_one_process_in_one_second_get_logs_of_their_own(tmp_path):
+def test_logs_opened_within_one_second_get_distinct_ordered_names(tmp_path):
     paths = []
     for _ in range(5):
         path, stream = open_log(tmp_path, "deploy")

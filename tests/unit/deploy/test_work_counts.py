@@ -1,6 +1,6 @@
 """The work of a deployment grows with the change, not with the site.
 
-The runner, the receipts and the example site are real. Ansible and the checks only report.
+The runner, the receipts and the example site are real. Ansible and the checks are test doubles.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from tests.support.deploy.receipts import EXAMPLE, ReceiptHosts, deploy, nothing
 
 pytestmark = pytest.mark.integration
 
-CONTROL = {"control1", "control2"}
+CONTROL_NODES = {"control1", "control2"}
 
 
 @dataclass
-class Recording(StageRunner):
-    """Keeps the plays instead of running them. ``results`` are reported in their stages."""
+class RecordingRunner(StageRunner):
+    """A runner that records plays instead of running them, and reports ``results`` by stage."""
 
     results: dict[str, list[Result]] = field(default_factory=dict)
     plays: list[dict[str, Any]] = field(default_factory=list)
@@ -50,67 +50,77 @@ class Recording(StageRunner):
         return playbook.PlaybookExit(any(result.status.bad for result in self.reports), ())
 
     def whole_roles(self, without: str = "") -> set[str]:
+        """Return the roles due in full, not only as steps, on hosts other than ``without``."""
         return {
             role.name
             for role, hosts in self.due.items()
-            if any(name != without and not step_files(why) for name, why in hosts.items())
+            if any(name != without and not step_files(reason) for name, reason in hosts.items())
         }
 
 
-def result(host: str, role: str, status: Status = Status.OK, **more: Any) -> Result:
-    task = Task(name="Any", role=role, module="any", tags=more.pop("tags", ()))
-    return Result(host=host, task=task, status=status, seconds=0, **more)
+def task_result(host: str, role: str, status: Status = Status.OK, **fields: Any) -> Result:
+    task = Task(name="Any", role=role, module="any", tags=fields.pop("tags", ()))
+    return Result(host=host, task=task, status=status, seconds=0, **fields)
 
 
-def run(
-    machines: ReceiptHosts, site: Fleet, dead: str = "", reports: Sequence[Result] = ()
-) -> Recording:
-    receipts = Receipts(machines, site, b"key")
-    runner = Recording(
+def simulate_deploy(
+    fake_nodes: ReceiptHosts, site: Fleet, dead_host: str = "", reports: Sequence[Result] = ()
+) -> RecordingRunner:
+    """Deploy with a recording runner and return it; ``dead_host`` fails the precheck."""
+    receipts = Receipts(fake_nodes, site, b"key")
+    runner = RecordingRunner(
         playbook.PlaybookOptions(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View()
     )
     runner.receipts = receipts
     runner.due = receipts.due(stages.STAGES, nothing_fails)
     runner.hosts = site.groups["all"]
-    runner.optional = frozenset(runner.hosts) - CONTROL
-    if dead:
-        runner.results["precheck"] = [result(dead, "precheck", Status.UNREACHABLE)]
-        runner.results["opennebula"] = [result("control1", "known_hosts", missed=True), *reports]
+    runner.optional = frozenset(runner.hosts) - CONTROL_NODES
+    if dead_host:
+        runner.results["precheck"] = [task_result(dead_host, "precheck", Status.UNREACHABLE)]
+        runner.results["opennebula"] = [
+            task_result("control1", "known_hosts", missed=True),
+            *reports,
+        ]
     assert not runner.run(list(stages.STAGES)).stopped
     return runner
 
 
 @pytest.fixture(scope="module")
-def example(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
+def example_fleet(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
     return read(tmp_path_factory.mktemp("example"))
 
 
 @pytest.fixture
-def machines(tmp_path: Path, example: Fleet) -> ReceiptHosts:
+def fake_nodes(tmp_path: Path, example_fleet: Fleet) -> ReceiptHosts:
+    """Return fake nodes that have the receipts of a complete deployment."""
     deployed = ReceiptHosts(tmp_path)
-    deploy(deployed, example)
+    deploy(deployed, example_fleet)
     return deployed
 
 
 @pytest.fixture(scope="module")
-def one_more_user(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
-    user = ("\nopennebula:\n", "\nopennebula:\n  users: {grace: {}}\n")
-    return read(tmp_path_factory.mktemp("user"), user)
+def fleet_with_new_user(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
+    user_edit = ("\nopennebula:\n", "\nopennebula:\n  users: {grace: {}}\n")
+    return read(tmp_path_factory.mktemp("user"), user_edit)
 
 
-def test_a_first_deployment_loads_no_role_without_hosts(tmp_path: Path, example: Fleet) -> None:
-    plays = run(ReceiptHosts(tmp_path), example).plays
-    assert [play for play in plays if "roles" in play and not example.matching(play["hosts"])] == []
+def test_a_first_deployment_loads_no_role_without_hosts(
+    tmp_path: Path, example_fleet: Fleet
+) -> None:
+    plays = simulate_deploy(ReceiptHosts(tmp_path), example_fleet).plays
+    assert [
+        play for play in plays if "roles" in play and not example_fleet.matching(play["hosts"])
+    ] == []
     assert "hardware" not in {name for play in plays for name in stages.role_names(play)}
 
 
 def test_adding_a_user_runs_no_task_on_a_hypervisor(
-    machines: ReceiptHosts, one_more_user: Fleet
+    fake_nodes: ReceiptHosts, fleet_with_new_user: Fleet
 ) -> None:
-    runner = run(machines, one_more_user)
+    runner = simulate_deploy(fake_nodes, fleet_with_new_user)
     assert runner.whole_roles() == {"precheck", "opennebula_objects"}
-    hosts = {name for play in runner.plays for name in one_more_user.matching(play["hosts"])}
-    assert hosts == CONTROL
+    hosts = {name for play in runner.plays for name in fleet_with_new_user.matching(play["hosts"])}
+    assert hosts == CONTROL_NODES
 
 
 def test_ansible_does_not_expand_the_quotas_for_each_host(tmp_path: Path) -> None:
@@ -122,13 +132,16 @@ def test_ansible_does_not_expand_the_quotas_for_each_host(tmp_path: Path) -> Non
         site = read(tmp_path, ("\nopennebula:\n", users))
     assert expand.called
     assert not [call for call in expand.call_args_list if "4711" in str(call.args[1:])]
-    cloud = site.targets[0].variables["b2ct_opennebula"]
-    numbers = cloud["users"]["grace"]["quota"]["vm"]["CPU"], cloud["settings"]["MAX_CONN"]
+    opennebula_vars = site.targets[0].variables["b2ct_opennebula"]
+    numbers = (
+        opennebula_vars["users"]["grace"]["quota"]["vm"]["CPU"],
+        opennebula_vars["settings"]["MAX_CONN"],
+    )
     assert [(type(number), number) for number in numbers] == [(float, 4711.5), (int, 100)]
 
 
 def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
-    machines: ReceiptHosts, one_more_user: Fleet
+    fake_nodes: ReceiptHosts, fleet_with_new_user: Fleet
 ) -> None:
     checked = {}
 
@@ -136,56 +149,69 @@ def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
         checked.update(roles)
         return {("node3", "opennebula_node"): "libvirt runs"}
 
-    due = Receipts(machines, one_more_user, b"key").due(stages.STAGES, libvirt_is_stopped)
-    assert all("base" in checked[name] for name in one_more_user.groups["all"])
+    due = Receipts(fake_nodes, fleet_with_new_user, b"key").due(stages.STAGES, libvirt_is_stopped)
+    assert all("base" in checked[name] for name in fleet_with_new_user.groups["all"])
     assert {role.name for role in due if "node3" in due[role]} == {"precheck", "opennebula_node"}
 
 
-@pytest.mark.parametrize("dead", ["node3", "node2"], ids=["alone", "member of the cluster"])
+@pytest.mark.parametrize("dead_host", ["node3", "node2"], ids=["alone", "member of the cluster"])
 def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
-    machines: ReceiptHosts, example: Fleet, dead: str
+    fake_nodes: ReceiptHosts, example_fleet: Fleet, dead_host: str
 ) -> None:
-    machines.changed[dead] = None
+    fake_nodes.changed[dead_host] = None
     for _ in range(2):
-        assert run(machines, example, dead).whole_roles(without=dead) == set()
-    del machines.changed[dead]
-    back = run(machines, example)
-    assert back.whole_roles() == set()
-    assert "peers.yml" in str(back.plays)
-    assert run(machines, example).plays == []
+        assert (
+            simulate_deploy(fake_nodes, example_fleet, dead_host).whole_roles(without=dead_host)
+            == set()
+        )
+    del fake_nodes.changed[dead_host]
+    after_return = simulate_deploy(fake_nodes, example_fleet)
+    assert after_return.whole_roles() == set()
+    assert "peers.yml" in str(after_return.plays)
+    assert simulate_deploy(fake_nodes, example_fleet).plays == []
 
 
 def test_a_change_that_a_dead_member_has_missed_stays_due(
-    machines: ReceiptHosts, tmp_path: Path
+    fake_nodes: ReceiptHosts, tmp_path: Path
 ) -> None:
-    changed = read(tmp_path / "site", ("journals: 4", "journals: 5"))
-    machines.changed["node2"] = None
+    edited_fleet = read(tmp_path / "site", ("journals: 4", "journals: 5"))
+    fake_nodes.changed["node2"] = None
     for _ in range(2):
-        assert run(machines, changed, "node2").whole_roles("node2") == {"precheck", "san"}
+        assert simulate_deploy(fake_nodes, edited_fleet, "node2").whole_roles("node2") == {
+            "precheck",
+            "san",
+        }
 
 
-@pytest.mark.parametrize("about", ["node3", "control2"])
+@pytest.mark.parametrize("reported_host", ["node3", "control2"])
 def test_unfinished_work_for_a_dead_hypervisor_keeps_only_its_role_due(
-    machines: ReceiptHosts, example: Fleet, tmp_path: Path, about: str
+    fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path, reported_host: str
 ) -> None:
-    changed = read(tmp_path / "site", ("number: 50", "number: 51"))
-    machines.changed["node3"] = None
-    report = result("control1", "opennebula_objects", tags=("unfinished",), message=f"{about}: no")
-    run(machines, changed, "node3", [report])
-    again = run(machines, changed, "node3").whole_roles("node3")
-    assert "opennebula_objects" in again
-    assert ("opennebula_node" in again) == (about != "node3")
+    """node3 is dead. Unfinished work about another host keeps later roles due as well."""
+    edited_fleet = read(tmp_path / "site", ("number: 50", "number: 51"))
+    fake_nodes.changed["node3"] = None
+    report = task_result(
+        "control1", "opennebula_objects", tags=("unfinished",), message=f"{reported_host}: no"
+    )
+    simulate_deploy(fake_nodes, edited_fleet, "node3", [report])
+    rerun_roles = simulate_deploy(fake_nodes, edited_fleet, "node3").whole_roles("node3")
+    assert "opennebula_objects" in rerun_roles
+    assert ("opennebula_node" in rerun_roles) == (reported_host != "node3")
 
 
-def test_a_member_that_is_back_for_the_precheck_does_not_run_alone(
-    machines: ReceiptHosts, example: Fleet
+def test_member_that_returns_before_precheck_reruns_cluster_roles_on_peers(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet
 ) -> None:
-    machines.changed["node2"] = None
-    assert run(machines, example).whole_roles(without="node2") == {"cluster", "san"}
+    """node2 is unreachable while the receipts are read, but passes the precheck."""
+    fake_nodes.changed["node2"] = None
+    assert simulate_deploy(fake_nodes, example_fleet).whole_roles(without="node2") == {
+        "cluster",
+        "san",
+    }
 
 
 @pytest.mark.parametrize(
-    ("dead", "area", "name", "detail", "repairs"),
+    ("dead_host", "area", "name", "detail", "triggers_role"),
     [
         ("node3", "opennebula_objects", "test_hosts_are_on", "node3 cannot be monitored", False),
         ("node3", "opennebula_objects", "test_hosts_are_on", "node1 is off; node3 is off", True),
@@ -196,11 +222,13 @@ def test_a_member_that_is_back_for_the_precheck_does_not_run_alone(
         ("node3", "cluster", "test_links", "0 of 2 links are connected", True),
     ],
 )
-def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
-    example: Fleet, dead: str, area: str, name: str, detail: str, repairs: bool
+def test_check_that_fails_only_because_of_dead_hypervisor_runs_no_role(
+    example_fleet: Fleet, dead_host: str, area: str, name: str, detail: str, triggers_role: bool
 ) -> None:
     notes = []
-    checks = DeployChecks(read_site(EXAMPLE), example, {dead}, lambda _, text: notes.append(text))
+    checks = DeployChecks(
+        read_site(EXAMPLE), example_fleet, {dead_host}, lambda _, text: notes.append(text)
+    )
     failure = Check(
         host="control1",
         area=area,
@@ -212,27 +240,27 @@ def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
         seconds=0,
     )
     checks._run_areas = lambda *_: [failure]
-    assert bool(checks.failed(None, {"control1": [area]})) is repairs
-    assert (detail in str(notes)) is not repairs
+    assert bool(checks.failed(None, {"control1": [area]})) is triggers_role
+    assert (detail in str(notes)) is not triggers_role
 
 
 @pytest.mark.slow
-def test_full_starts_ansible_before_it_asks_the_hosts_and_runs_no_checks(
+def test_full_deploy_starts_ansible_before_receipts_and_skips_checks(
     b2ct: Run, scratch: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    order = []
+    created = []
 
-    def watch(kind: type) -> None:
+    def record_creation(kind: type) -> None:
         original = kind.__init__
 
-        def noted(*arguments: Any, **options: Any) -> None:
-            order.append(kind)
+        def recording_init(*arguments: Any, **options: Any) -> None:
+            created.append(kind)
             original(*arguments, **options)
 
-        monkeypatch.setattr(kind, "__init__", noted)
+        monkeypatch.setattr(kind, "__init__", recording_init)
 
     for kind in (playbook.AnsibleProcess, Receipts, DeployChecks):
-        watch(kind)
+        record_creation(kind)
     (scratch / "flag").touch()
     assert b2ct("deploy", "--full").exit_code == 0
-    assert order == [playbook.AnsibleProcess, Receipts]
+    assert created == [playbook.AnsibleProcess, Receipts]

@@ -8,36 +8,36 @@ from b2ct.load import load_site
 from tests.support.sites.cloud_sites import check_site
 from tests.support.sites.san_datastores import GFS2, deployed_datastores, san_site
 
-THICK = "driver: lvm, volume_group: vg-one-0"
-THIN = "driver: lvm, volume_group: vg-one-100"
+THICK_LVM = "driver: lvm, volume_group: vg-one-0"
+THIN_LVM = "driver: lvm, volume_group: vg-one-100"
 LVM_STORES = "datastores: {a: {ds_mad: lvm}, b: {type: system, tm_mad: lvm}}"
 NFS = "one: {source: '198.51.100.9:/one'}"
-PLACE = "/var/lib/one/datastores"
-MEMBERS = {"BRIDGE_LIST": "node1 node2"}
+DATASTORES_DIR = "/var/lib/one/datastores"
+MEMBERS_AS_BRIDGES = {"BRIDGE_LIST": "node1 node2"}
 
 
-def test_gfs2_alone_gives_working_datastores(tmp_path):
+def test_gfs2_without_datastore_settings_derives_qcow2_datastores(tmp_path):
     file = san_site(tmp_path, GFS2)
     assert check_site(file) == ([], [])
     assert deployed_datastores(file) == {
-        "system": ("qcow2", MEMBERS),
-        "default": ("qcow2", MEMBERS | {"STAGING_DIR": PLACE}),
+        "system": ("qcow2", MEMBERS_AS_BRIDGES),
+        "default": ("qcow2", MEMBERS_AS_BRIDGES | {"STAGING_DIR": DATASTORES_DIR}),
     }
 
 
-def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tmp_path):
-    file = san_site(tmp_path, THICK)
+def test_lvm_defaults_to_thick_volumes_with_images_on_frontend(tmp_path):
+    file = san_site(tmp_path, THICK_LVM)
     assert check_site(file) == ([], [])
     assert deployed_datastores(file) == {
-        "system": ("fs_lvm_ssh", MEMBERS | {"DISK_TYPE": "BLOCK"}),
+        "system": ("fs_lvm_ssh", MEMBERS_AS_BRIDGES | {"DISK_TYPE": "BLOCK"}),
         "default": ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"}),
     }
 
 
 def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path):
-    block = MEMBERS | {"DISK_TYPE": "BLOCK"}
-    assert deployed_datastores(san_site(tmp_path, THIN, LVM_STORES)) == {
-        "a": ("lvm", block | {"STAGING_DIR": PLACE}),
+    block = MEMBERS_AS_BRIDGES | {"DISK_TYPE": "BLOCK"}
+    assert deployed_datastores(san_site(tmp_path, THIN_LVM, LVM_STORES)) == {
+        "a": ("lvm", block | {"STAGING_DIR": DATASTORES_DIR}),
         "b": ("lvm", block),
         "default": (None, {}),
     }
@@ -47,12 +47,16 @@ def test_explicit_settings_win_and_new_datastores_follow_them(tmp_path):
     stores = "{system: {tm_mad: shared, attributes: {BRIDGE_LIST: node2}}, more: {ds_mad: fs}}"
     file = san_site(tmp_path, GFS2, f"datastores: {stores}")
     assert check_site(file) == ([], [])
-    found = deployed_datastores(file)
-    assert found["system"] == ("shared", {"BRIDGE_LIST": "node2"})
-    assert found["more"] == found["default"] == ("shared", MEMBERS | {"STAGING_DIR": PLACE})
+    datastores = deployed_datastores(file)
+    assert datastores["system"] == ("shared", {"BRIDGE_LIST": "node2"})
+    assert (
+        datastores["more"]
+        == datastores["default"]
+        == ("shared", MEMBERS_AS_BRIDGES | {"STAGING_DIR": DATASTORES_DIR})
+    )
 
 
-def test_a_derived_driver_waits_for_all_datastores_that_change_with_it(tmp_path):
+def test_derived_driver_changes_only_while_all_its_datastores_are_unused(tmp_path):
     file = san_site(tmp_path, GFS2, "datastores: {mine: {ds_mad: fs, tm_mad: qcow2}}")
     variables = site_variables(load_site(file))
     assert {
@@ -66,12 +70,14 @@ def test_a_derived_driver_waits_for_all_datastores_that_change_with_it(tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("san", "on_front_end"), [(GFS2, ["files"]), (THICK, ["system", "default", "files"])]
+    ("san", "on_front_end"), [(GFS2, ["files"]), (THICK_LVM, ["system", "default", "files"])]
 )
-def test_the_model_says_what_the_front_end_stores(tmp_path, san, on_front_end):
-    found = placements(load_site(san_site(tmp_path, san)))
-    assert [name for name, placement in found.items() if placement.on_front_end] == on_front_end
-    assert found["system"].sharing == (("node1", "node2") if san == GFS2 else ())
+def test_placements_list_datastores_stored_on_frontend(tmp_path, san, on_front_end):
+    by_datastore = placements(load_site(san_site(tmp_path, san)))
+    assert [
+        name for name, placement in by_datastore.items() if placement.on_front_end
+    ] == on_front_end
+    assert by_datastore["system"].sharing == (("node1", "node2") if san == GFS2 else ())
 
 
 def test_a_file_datastore_stays_on_the_front_end(tmp_path):
@@ -80,25 +86,26 @@ def test_a_file_datastore_stays_on_the_front_end(tmp_path):
 
 
 def test_a_host_without_the_san_is_refused_in_the_cluster_of_its_datastore(tmp_path):
-    third = """node3: {roles: [hypervisor], hardware: box, nics: [eno1, ens1f0, ens1f1],
+    node3_yaml = """node3: {roles: [hypervisor], hardware: box, nics: [eno1, ens1f0, ens1f1],
                        addresses: {service: 10.20.0.23}}"""
     members = "{name: unit, nodes: [node1, node2]}"
-    problems, _ = check_site(san_site(tmp_path, THICK, nodes=third, cluster=members))
+    problems, _ = check_site(san_site(tmp_path, THICK_LVM, nodes=node3_yaml, cluster=members))
     assert "node3 would use that without access to the SAN" in "\n".join(problems)
 
 
-def bridged(names):
+def with_bridge_list(names):
+    """Return the YAML that sets the default datastore's BRIDGE_LIST to these hosts."""
     return f"datastores: {{default: {{attributes: {{BRIDGE_LIST: '{names}'}}}}}}"
 
 
 @pytest.mark.parametrize(
     ("san", "cloud", "message"),
     [
-        (GFS2, bridged("node1 nod2"), "'nod2' is not a member of the SAN's cluster"),
-        (GFS2, bridged("control1"), "'control1' is not a member"),
-        (GFS2, bridged("node1,node2"), "'node1,node2' is not a member"),
-        (GFS2, bridged(""), "it is empty, and the front-end has no access to the SAN"),
-        (THICK, bridged("node1"), "reads its images on the front-end"),
+        (GFS2, with_bridge_list("node1 nod2"), "'nod2' is not a member of the SAN's cluster"),
+        (GFS2, with_bridge_list("control1"), "'control1' is not a member"),
+        (GFS2, with_bridge_list("node1,node2"), "'node1,node2' is not a member"),
+        (GFS2, with_bridge_list(""), "it is empty, and the front-end has no access to the SAN"),
+        (THICK_LVM, with_bridge_list("node1"), "reads its images on the front-end"),
         (
             "filesystem: {mount: /srv/san}",
             "datastores: {system: {tm_mad: qcow2}, default: {tm_mad: qcow2}}",
@@ -106,43 +113,45 @@ def bridged(names):
         ),
         (GFS2, "datastores: {system: {tm_mad: local}}", "would delete the disks of a VM"),
         (GFS2, "datastores: {default: {tm_mad: ssh}}", "would delete all disks of the VM"),
-        (THICK, "datastores: {system: {attributes: {DISK_TYPE: FILE}}}", "are block devices"),
-        (THIN, f"{{{LVM_STORES}, settings: {{DATASTORE_LOCATION: /srv/one}}}}", "'lvm' ignores it"),
-        (THIN, f"{{{LVM_STORES}, version: '7.2'}}", "7.2 lack the driver 'lvm'"),
-        (THIN, f"{{{LVM_STORES}, version: '6.10'}}", "6.10 lack the driver 'lvm'"),
+        (THICK_LVM, "datastores: {system: {attributes: {DISK_TYPE: FILE}}}", "are block devices"),
+        (
+            THIN_LVM,
+            f"{{{LVM_STORES}, settings: {{DATASTORE_LOCATION: /srv/one}}}}",
+            "'lvm' ignores it",
+        ),
+        (THIN_LVM, f"{{{LVM_STORES}, version: '7.2'}}", "7.2 lack the driver 'lvm'"),
+        (THIN_LVM, f"{{{LVM_STORES}, version: '6.10'}}", "6.10 lack the driver 'lvm'"),
     ],
 )
-def test_check_refuses_what_cannot_work_but_the_site_can_be_maintained(
-    tmp_path, san, cloud, message
-):
+def test_unworkable_datastores_fail_check_but_site_still_loads(tmp_path, san, cloud, message):
     file = san_site(tmp_path, san, cloud)
     problems, _ = check_site(file)
     assert problems and all(message in problem for problem in problems)
     assert load_site(file).san is not None
 
 
-def test_a_subscription_has_the_driver_lvm_before_7_4(tmp_path):
+def test_lvm_driver_is_allowed_before_7_4_with_subscription_repository(tmp_path):
     cloud = f"{{{LVM_STORES}, version: '7.2', repository: 'https://packages.example.org/one'}}"
-    problems, notes = check_site(san_site(tmp_path, THIN, cloud))
+    problems, notes = check_site(san_site(tmp_path, THIN_LVM, cloud))
     assert problems == []
     assert any("do not lock the volume group" in note for note in notes)
 
 
 def test_thin_volumes_get_a_warning(tmp_path):
     cloud = "datastores: {default: {attributes: {LVM_THIN_ENABLE: 'YES'}}}"
-    problems, (note,) = check_site(san_site(tmp_path, THICK, cloud))
+    problems, (note,) = check_site(san_site(tmp_path, THICK_LVM, cloud))
     assert problems == []
     assert "live migration is refused" in note
 
 
-def test_lvm_that_copies_folders_is_refused_on_nfs(tmp_path):
-    (problem,), _ = check_site(san_site(tmp_path, THICK, nfs=NFS))
+def test_fs_lvm_ssh_driver_is_refused_on_nfs(tmp_path):
+    (problem,), _ = check_site(san_site(tmp_path, THICK_LVM, nfs=NFS))
     assert "the driver 'fs_lvm_ssh' would delete the files of a VM" in problem
 
 
-def test_an_lvm_image_datastore_can_be_added_beside_one_that_keeps_its_files(tmp_path):
+def test_lvm_image_datastore_can_be_added_beside_file_based_one(tmp_path):
     existing = "system: {tm_mad: fs_lvm_ssh}, default: {tm_mad: local}"
     added = "raw: {ds_mad: fs, tm_mad: fs_lvm_ssh}"
-    file = san_site(tmp_path, THICK, f"datastores: {{{existing}, {added}}}")
+    file = san_site(tmp_path, THICK_LVM, f"datastores: {{{existing}, {added}}}")
     assert check_site(file) == ([], [])
     assert deployed_datastores(file)["raw"] == ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"})

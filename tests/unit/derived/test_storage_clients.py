@@ -1,4 +1,4 @@
-"""NFS, Ceph and LVM datastores: what `b2ct check` says, and what the roles get."""
+"""NFS, Ceph and LVM datastores: the findings of `b2ct check`, and the roles' variables."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ from tests.support.sites.storage_clients import (
 )
 
 
-def variables(file: Path, node: str = "node1") -> dict[str, Any]:
+def host_variables(file: Path, node: str = "node1") -> dict[str, Any]:
     return dict(inventory(load_site(file)).host_variables[node])
 
 
-def notes(file: Path) -> str:
+def notes_text(file: Path) -> str:
     return "\n".join(map(str, read_site(file).notes))
 
 
-def test_one_line_puts_the_datastores_on_nfs(tmp_path: Path) -> None:
+def test_nfs_entry_with_only_source_mounts_datastores_on_all_nodes(tmp_path: Path) -> None:
     file = write_site(tmp_path, SHARED, nfs=nfs())
     assert check_site(file) == ([], [])
     mount = {
@@ -42,16 +42,16 @@ def test_one_line_puts_the_datastores_on_nfs(tmp_path: Path) -> None:
         "datastore": True,
     }
     for node in ("control1", "node1", "node2"):
-        assert variables(file, node)["nfs_client_mounts"] == [mount]
-    assert variables(file)["opennebula_node_nfs"]
+        assert host_variables(file, node)["nfs_client_mounts"] == [mount]
+    assert host_variables(file)["opennebula_node_nfs"]
 
 
-def test_another_folder_is_no_datastore_and_only_for_its_nodes(tmp_path: Path) -> None:
+def test_mount_elsewhere_is_no_datastore_and_only_on_listed_nodes(tmp_path: Path) -> None:
     file = write_site(tmp_path, SHARED, nfs=nfs("mount: /srv/soft, options: [ro], nodes: [node2]"))
-    problems, found = check_site(file)
-    assert problems == [] and "the site gives node1 and node2 none" in found[0]
-    assert "nfs_client_mounts" not in variables(file)
-    assert not variables(file, "node2")["nfs_client_mounts"][0]["datastore"]
+    problems, site_notes = check_site(file)
+    assert problems == [] and "the site gives node1 and node2 none" in site_notes[0]
+    assert "nfs_client_mounts" not in host_variables(file)
+    assert not host_variables(file, "node2")["nfs_client_mounts"][0]["datastore"]
 
 
 @pytest.mark.parametrize(
@@ -76,13 +76,13 @@ def test_wrong_mounts_are_refused(tmp_path: Path, section: str, message: str) ->
     assert message in problem
 
 
-def test_a_mount_hides_no_volume(tmp_path: Path) -> None:
+def test_nfs_mount_that_would_hide_a_volume_is_refused(tmp_path: Path) -> None:
     volume = f"box: {{volumes: {{images: {{mount: {DATASTORES_PATH}/0}}}}}}"
     (problem,) = check_site(write_site(tmp_path, SHARED, nfs=nfs(), hardware=volume))[0]
     assert "would hide the volume images of control1" in problem
 
 
-def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
+def test_nfs_mount_inside_ha_volume_is_refused(tmp_path: Path) -> None:
     text = (Path(__file__).parents[2] / "lab/sites/ha2/site.yml").read_text()
     mount = next(iter(check_text(text, tmp_path).ha.volumes.values())).mount
     (tmp_path / "site.yml").write_text(f"{text}nfs: {{{nfs(f'mount: {mount}/nfs')}}}\n")
@@ -91,7 +91,7 @@ def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("keys", "refused"),
+    ("settings", "refused"),
     [
         ("", True),
         (f"mount: {DATASTORES_PATH}/0", True),
@@ -100,25 +100,25 @@ def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
     ],
 )
 def test_a_driver_that_would_delete_shared_disks_is_refused(
-    tmp_path: Path, keys: str, refused: bool
+    tmp_path: Path, settings: str, refused: bool
 ) -> None:
-    problems = check_site(write_site(tmp_path, nfs=nfs(keys)))[0]
-    assert ["'local' would delete the disks" in one for one in problems] == [True] * refused
+    problems = check_site(write_site(tmp_path, nfs=nfs(settings)))[0]
+    assert ["'local' would delete the disks" in problem for problem in problems] == [True] * refused
 
 
 def test_soft_mounts_get_a_note(tmp_path: Path) -> None:
-    assert "can damage" in notes(write_site(tmp_path, SHARED, nfs=nfs("options: [soft]")))
+    assert "can damage" in notes_text(write_site(tmp_path, SHARED, nfs=nfs("options: [soft]")))
 
 
-def test_a_volume_with_nfs_points_to_the_section(tmp_path: Path) -> None:
+def test_volume_with_filesystem_nfs_is_refused_with_hint_to_nfs_section(tmp_path: Path) -> None:
     volume = "box: {volumes: {images: {filesystem: nfs}}}"
     (problem,) = check_site(write_site(tmp_path, hardware=volume))[0]
     assert "list NFS mounts in the section nfs" in problem
 
 
 def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -> None:
-    fast = "datastores: {fast: {ds_mad: ceph, attributes: {POOL_NAME: ssd}}}"
-    file = write_site(tmp_path, IN_CEPH, fast, ceph=CEPH)
+    ssd_datastore = "datastores: {fast: {ds_mad: ceph, attributes: {POOL_NAME: ssd}}}"
+    file = write_site(tmp_path, IN_CEPH, ssd_datastore, ceph=CEPH)
     assert check_site(file) == ([], [])
     stores = inventory(load_site(file)).site_variables["opennebula_objects_datastores"]
     expected = {
@@ -127,55 +127,55 @@ def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -
         "BRIDGE_LIST": "node1 node2",
         "CEPH_HOST": "198.51.100.7 mon2:3300",
         "CEPH_USER": "libvirt",
-        "CEPH_SECRET": variables(file)["ceph_client_libvirt_uuid"],
+        "CEPH_SECRET": host_variables(file)["ceph_client_libvirt_uuid"],
         "CEPH_CONF": "/etc/ceph/b2ct.conf",
     }
-    assert [one["attributes"] for one in stores] == [
+    assert [store["attributes"] for store in stores] == [
         expected,
         expected | {"STAGING_DIR": DATASTORES_PATH},
         expected | {"STAGING_DIR": DATASTORES_PATH, "POOL_NAME": "ssd"},
     ]
-    assert variables(file)["ceph_client_pools"] == ["one", "ssd"]
-    assert "ceph_client_key" not in variables(file, "control1")
-    assert "vault_ceph_key" in [one.name for one in needed_secrets(load_site(file))]
-    assert "has no package ceph-common for node1 and node2" in notes(file)
+    assert host_variables(file)["ceph_client_pools"] == ["one", "ssd"]
+    assert "ceph_client_key" not in host_variables(file, "control1")
+    assert "vault_ceph_key" in [secret.name for secret in needed_secrets(load_site(file))]
+    assert "has no package ceph-common for node1 and node2" in notes_text(file)
 
 
-def test_a_datastore_with_its_own_access_to_ceph_is_left_alone(tmp_path: Path) -> None:
-    own = {"DISK_TYPE": "RBD", "BRIDGE_LIST": "node1", "CEPH_USER": "old"}
+def test_datastore_with_own_ceph_user_keeps_its_attributes(tmp_path: Path) -> None:
+    attributes = {"DISK_TYPE": "RBD", "BRIDGE_LIST": "node1", "CEPH_USER": "old"}
     file = write_site(
-        tmp_path, f"datastores: {{a: {{ds_mad: ceph, attributes: {own}}}}}", ceph=CEPH
+        tmp_path, f"datastores: {{a: {{ds_mad: ceph, attributes: {attributes}}}}}", ceph=CEPH
     )
-    assert "in the section ceph, without CEPH_USER here" in notes(file)
-    assert "no datastore of OpenNebula uses this cluster" in notes(file)
+    assert "in the section ceph, without CEPH_USER here" in notes_text(file)
+    assert "no datastore of OpenNebula uses this cluster" in notes_text(file)
     (store,) = inventory(load_site(file)).site_variables["opennebula_objects_datastores"]
-    assert store["attributes"] == own
+    assert store["attributes"] == attributes
 
 
 @pytest.mark.parametrize(
-    ("keys", "message"),
+    ("settings", "message"),
     [("monitors: ['[2001:db8::1]']", "for IPv6, a name"), ("user: client.one", "write user: one")],
 )
-def test_wrong_settings_of_ceph_are_refused(tmp_path: Path, keys: str, message: str) -> None:
-    file = write_site(tmp_path, IN_CEPH, ceph=f"{CEPH[:-1]}, {keys}}}")
+def test_wrong_settings_of_ceph_are_refused(tmp_path: Path, settings: str, message: str) -> None:
+    file = write_site(tmp_path, IN_CEPH, ceph=f"{CEPH[:-1]}, {settings}}}")
     (problem,) = check_site(file)[0]
     assert message in problem
 
 
-def test_a_keyring_is_not_taken_for_a_key() -> None:
+def test_ceph_keyring_line_is_rejected_as_ceph_key() -> None:
     key = "AQBkZXNpZ25lZBAAb25seS1mb3ItYS10ZXN0MQ=="
     assert list(check_secret(("vault_ceph_key",), key, "vault.yml")) == []
     (problem,) = check_secret(("vault_ceph_key",), f"key = {key}", "vault.yml")
     assert "get-key" in problem.hint and key not in str(problem)
 
 
-def test_virtual_machines_behind_nat_and_the_lab_reach_no_storage_server(tmp_path: Path) -> None:
+def test_storage_servers_are_unreachable_from_nat_vms_and_lab(tmp_path: Path) -> None:
     loaded = read_site(write_site(tmp_path, IN_CEPH, ceph=CEPH, nfs=nfs("mount: /srv/soft")))
     assert {"198.51.100.7/32", "198.51.100.9/32"} <= set(map(str, blocked_subnets(loaded.site)))
-    found = lab_site(loaded, loaded.site.nodes, rehearsal=True)
-    assert "198.51.100" not in found.text and "mon2" not in found.text
-    assert found.cut_off[:2] == ("nfs.one", "ceph")
-    store = check_text(found.text, tmp_path).opennebula.datastores["default"]
+    lab = lab_site(loaded, loaded.site.nodes, rehearsal=True)
+    assert "198.51.100" not in lab.text and "mon2" not in lab.text
+    assert lab.cut_off[:2] == ("nfs.one", "ceph")
+    store = check_text(lab.text, tmp_path).opennebula.datastores["default"]
     assert store.attributes["BRIDGE_LIST"] == "node1 node2"
 
 
@@ -195,11 +195,11 @@ BRIDGED = "attributes: {BRIDGE_LIST: node1}"
         (f"system: {{tm_mad: fs_lvm_ssh, {BRIDGED}}}", "looks for the volume group vg-one-0,"),
     ],
 )
-def test_lvm_datastores_have_what_their_drivers_expect(
+def test_lvm_datastores_get_notes_about_driver_requirements(
     tmp_path: Path, stores: str, message: str | None
 ) -> None:
     file = write_site(tmp_path, f"datastores: {{{stores}}}", san=SAN, hardware=FENCED_HARDWARE)
-    problems, found = check_site(file)
+    problems, site_notes = check_site(file)
     assert problems == []
-    assert len(found) == bool(message) and all(message in one for one in found)
-    assert variables(file)["opennebula_node_lvm"]
+    assert len(site_notes) == bool(message) and all(message in note for note in site_notes)
+    assert host_variables(file)["opennebula_node_lvm"]

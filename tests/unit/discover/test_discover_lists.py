@@ -1,4 +1,4 @@
-"""b2ct discover reads lists of servers as spreadsheets and NetBox save them, and never guesses."""
+"""`b2ct discover` reads server lists as spreadsheets and NetBox export them, and never guesses."""
 
 from __future__ import annotations
 
@@ -29,45 +29,52 @@ from tests.support.sites.server_lists import (
 pytestmark = pytest.mark.integration
 
 WITHOUT_MACS = "".join(line for line in SITE.splitlines(True) if "macs:" not in line)
-BOARD = "52:54:00:99:00:04"
-BOTH = {
+BMC_MAC = "52:54:00:99:00:04"
+EXPECTED_NODES = {
     "node4": ("CZ4", {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22"),
     "node5": ("CZ5", {"eno1": MAC_C, "eno2": MAC_D}, "10.20.0.23"),
 }
 
 
 class Admin:
-    """Runs the command in a folder with a site.yml."""
+    """An admin who runs `b2ct discover` on server lists, in a folder with a site.yml."""
 
     def __init__(self) -> None:
         self.site = Path("site.yml")
         self.site.write_text(SITE)
 
-    def run(self, content: str | bytes, *words: str, name: str = "list.csv") -> Result:
+    def run(self, content: str | bytes, *options: str, name: str = "list.csv") -> Result:
+        """Write the list to the file ``name``, and run ``b2ct discover --yes`` on it."""
         Path(name).write_bytes(content.encode() if isinstance(content, str) else content)
-        arguments = ["discover", name, "site.yml", "--yes", *words]
+        arguments = ["discover", name, "site.yml", "--yes", *options]
         return CliRunner().invoke(main, arguments, catch_exceptions=False)
 
-    def nodes(self, content: str | bytes, *words: str, **name: str) -> dict[str, Any]:
-        """Return the nodes that a list adds or changes."""
+    def changed_nodes(
+        self, content: str | bytes, *options: str, **run_kwargs: str
+    ) -> dict[str, Any]:
+        """Run `b2ct discover` on the list; return the nodes that it adds or changes."""
         before = yaml.safe_load(self.site.read_text())["nodes"]
-        done = self.run(content, *words, **name)
-        assert done.exit_code == 0, done.output
-        self.output = " ".join(done.output.split())
+        result = self.run(content, *options, **run_kwargs)
+        assert result.exit_code == 0, result.output
+        self.output = " ".join(result.output.split())
         after = yaml.safe_load(self.site.read_text())["nodes"]
-        return {key: node for key, node in after.items() if node != before.get(key)}
-
-    def added(self, content: str | bytes, *words: str, **name: str) -> dict[str, Any]:
         return {
-            key: (node.get("serial"), node["macs"], node["addresses"]["service"])
-            for key, node in self.nodes(content, *words, **name).items()
+            node_name: node for node_name, node in after.items() if node != before.get(node_name)
         }
 
-    def refusal(self, content: str | bytes, *words: str, **name: str) -> str:
+    def added_nodes(self, content: str | bytes, *options: str, **run_kwargs: str) -> dict[str, Any]:
+        """Run `b2ct discover`; return serial, MACs and address of each new or changed node."""
+        return {
+            node_name: (node.get("serial"), node["macs"], node["addresses"]["service"])
+            for node_name, node in self.changed_nodes(content, *options, **run_kwargs).items()
+        }
+
+    def expect_refusal(self, content: str | bytes, *options: str, **run_kwargs: str) -> str:
+        """Run `b2ct discover`, assert a refusal and an unchanged site, and return stderr."""
         before = self.site.read_text()
-        done = self.run(content, *words, **name)
-        assert (done.exit_code, self.site.read_text()) == (2, before), done.output
-        return " ".join(done.stderr.split())
+        result = self.run(content, *options, **run_kwargs)
+        assert (result.exit_code, self.site.read_text()) == (2, before), result.output
+        return " ".join(result.stderr.split())
 
 
 @pytest.fixture
@@ -76,11 +83,12 @@ def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Admin:
     return Admin()
 
 
-def table(cases: dict[str, Any]) -> Any:
+def parametrize_cases(cases: dict[str, Any]) -> Any:
+    """Parametrize a test's ``case`` with the dictionary's values; the keys are the IDs."""
     return pytest.mark.parametrize("case", cases.values(), ids=list(cases))
 
 
-@table(
+@parametrize_cases(
     {
         "plain": SERVERS_CSV,
         "Excel's Unicode text": SERVERS_CSV.replace(",", "\t")
@@ -96,7 +104,7 @@ def table(cases: dict[str, Any]) -> Any:
         "title with commas": "Rome, Turin, Bari, Pisa, a, b, c, d\n"
         + SERVERS_CSV.replace(",", ";"),
         "title with known words": "Server,list\nName,Ada\n" + SERVERS_CSV,
-        "sum, comment, subtitle": SERVERS_CSV + f"#node6,,,{BOARD}\nRack 4,,,,\nTotal,2,,,\n",
+        "sum, comment, subtitle": SERVERS_CSV + f"#node6,,,{BMC_MAC}\nRack 4,,,,\nTotal,2,,,\n",
         "copied from a page": f"```csv\n{SERVERS_CSV}```\n",
         "header again": SERVERS_CSV.replace("node5", CSV_HEADER + "node5"),
         "empty first column": "".join(f",{line}\n" for line in SERVERS_CSV.splitlines()),
@@ -114,12 +122,14 @@ def table(cases: dict[str, Any]) -> Any:
         ),
     }
 )
-def test_the_same_list_in_other_forms(admin: Admin, case: str | bytes) -> None:
-    assert admin.added(case) == BOTH
+def test_encoding_separator_and_layout_variants_give_same_nodes(
+    admin: Admin, case: str | bytes
+) -> None:
+    assert admin.added_nodes(case) == EXPECTED_NODES
 
 
-def test_a_list_with_another_ending(admin: Admin) -> None:
-    assert admin.added(SERVERS_CSV, name="export") == BOTH
+def test_list_without_file_extension_is_read(admin: Admin) -> None:
+    assert admin.added_nodes(SERVERS_CSV, name="export") == EXPECTED_NODES
     assert admin.output.endswith(f"b2ct usb image . --all -o {Path.cwd().name}.img")
 
 
@@ -135,61 +145,69 @@ def test_a_list_with_another_ending(admin: Admin) -> None:
         "52:54:0:20:1:4a",
     ],
 )
-def test_spellings_of_a_mac_address(admin: Admin, mac: str) -> None:
-    assert admin.nodes(f"node,MAC Address\nnode4,{mac}\n")["node4"]["macs"] == {"eno1": MAC_A}
+def test_common_mac_address_notations_are_normalized(admin: Admin, mac: str) -> None:
+    assert admin.changed_nodes(f"node,MAC Address\nnode4,{mac}\n")["node4"]["macs"] == {
+        "eno1": MAC_A
+    }
 
 
-@table(
+@parametrize_cases(
     {
-        "board first": f"node,serial,iDRAC,NIC1,NIC2\nnode4,CZ4,{BOARD},{MAC_A},{MAC_B}",
+        "board first": f"node,serial,iDRAC,NIC1,NIC2\nnode4,CZ4,{BMC_MAC},{MAC_A},{MAC_B}",
         "second card first": f"node,serial,LAN 2 MAC,LAN 1 MAC\nnode4,CZ4,{MAC_B},{MAC_A}",
-        "board and one card": f"node,serial,BMC MAC,MAC\nnode4,CZ4,{BOARD},{MAC_A}",
-        "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BOARD},{MAC_A}",
+        "board and one card": f"node,serial,BMC MAC,MAC\nnode4,CZ4,{BMC_MAC},{MAC_A}",
+        "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BMC_MAC},{MAC_A}",
         "OpenManage": "Device Name,Service Tag,Model,NIC.Embedded.1-1-1,NIC.Embedded.2-1-1\n"
         f"node4,CZ4,PowerEdge R650,{MAC_A},{MAC_B}",
         "port of a switch": f"node,serial,port,mac\nnode4,CZ4,Gi1/0/4,{MAC_A}",
         "node beats name": f"name,node,serial,eno1\nada,node4,CZ4,{MAC_A}",
     }
 )
-def test_the_right_card(admin: Admin, case: str) -> None:
-    assert admin.added(case) == {"node4": ("CZ4", {"eno1": MAC_A}, "10.20.0.22")}
+def test_mac_of_first_nic_is_chosen_among_other_columns(admin: Admin, case: str) -> None:
+    assert admin.added_nodes(case) == {"node4": ("CZ4", {"eno1": MAC_A}, "10.20.0.22")}
 
 
-def test_names_decide_which_node_gets_an_address(admin: Admin) -> None:
+def test_hostname_column_decides_which_node_gets_each_mac(admin: Admin) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    nodes = admin.nodes(f"hostname,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n")
+    nodes = admin.changed_nodes(f"hostname,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n")
     assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
 
 
 @pytest.mark.parametrize(
     ("header", "cell"), [("role", "compute"), ("IP", "10.20.0.21"), ("node", "node1")]
 )
-def test_a_server_without_name_takes_no_other_ones_node(
+def test_unnamed_server_does_not_take_node_claimed_by_other_row(
     admin: Admin, header: str, cell: str
 ) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    nodes = admin.nodes(f"{header},eno1\n{cell},{MAC_A}\n,{MAC_C}\n")
+    nodes = admin.changed_nodes(f"{header},eno1\n{cell},{MAC_A}\n,{MAC_C}\n")
     assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
 
 
-def test_names_under_an_unknown_header_are_not_passed_over(admin: Admin) -> None:
+def test_node_names_under_unknown_header_need_column_option(admin: Admin) -> None:
     admin.site.write_text(WITHOUT_MACS)
     content = f"Rechner,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n"
-    assert "list.csv:1: 'Rechner' has names of nodes, such as node1" in admin.refusal(content)
-    assert admin.nodes(content, "--column", "rechner=node")["node1"]["macs"] == {"eno1": MAC_A}
+    assert "list.csv:1: 'Rechner' has names of nodes, such as node1" in admin.expect_refusal(
+        content
+    )
+    assert admin.changed_nodes(content, "--column", "rechner=node")["node1"]["macs"] == {
+        "eno1": MAC_A
+    }
 
 
-def test_numbers_and_addresses_leave_room_for_later_lines(admin: Admin) -> None:
-    added = admin.added(f"node,ip,eno1\n,,{MAC_A}\nnode2,10.20.0.22,{MAC_B}\nnode9,,{MAC_C}\n")
-    assert {name: one[2] for name, one in added.items()} == {
+def test_generated_names_and_addresses_skip_those_of_later_rows(admin: Admin) -> None:
+    added = admin.added_nodes(
+        f"node,ip,eno1\n,,{MAC_A}\nnode2,10.20.0.22,{MAC_B}\nnode9,,{MAC_C}\n"
+    )
+    assert {name: details[2] for name, details in added.items()} == {
         "node3": "10.20.0.23",
         "node2": "10.20.0.22",
         "node9": "10.20.0.24",
     }
 
 
-def test_addresses_and_roles(admin: Admin) -> None:
-    nodes = admin.nodes(
+def test_ip_and_role_columns_are_used_and_bmc_password_is_dropped(admin: Admin) -> None:
+    nodes = admin.changed_nodes(
         "node,ip,role,Gateway IP,iDRAC IP,iDRAC password,eno1\n"
         f"node4,10.20.0.104/24,Hypervisor,10.20.0.1,10.30.0.4,calvin,{MAC_A}\n"
         f"cache1,10.20.0.31,cache,10.20.0.1,10.30.0.5,calvin,{MAC_C}\n"
@@ -203,30 +221,32 @@ def test_addresses_and_roles(admin: Admin) -> None:
     assert "columns left out: Gateway IP, iDRAC password" in admin.output
 
 
-def test_a_node_of_the_site_keeps_its_address(admin: Admin) -> None:
-    assert admin.nodes("node,ip,eno1\nnode1,10.20.0.99,52:54:00:20:00:21\n") == {}
+def test_existing_node_keeps_address_although_list_gives_another(admin: Admin) -> None:
+    assert admin.changed_nodes("node,ip,eno1\nnode1,10.20.0.99,52:54:00:20:00:21\n") == {}
     assert "list.csv:2: note: the list gives node1 the address 10.20.0.99" in admin.output
 
 
 def test_both_addresses_of_a_dual_stack_are_shown(admin: Admin) -> None:
     text = SITE.replace("10.20.0.1}\n", '10.20.0.1}\n    ipv6: {subnet: "2001:db8::/64"}\n')
     admin.site.write_text(text.replace("10.20.0.21", '{ipv4: 10.20.0.21, ipv6: "2001:db8::21"}'))
-    admin.nodes(SERVERS_CSV)
+    admin.changed_nodes(SERVERS_CSV)
     assert "new: node4, 10.20.0.22, 2001:db8::22 " in admin.output
 
 
-def test_it_says_how_it_read_the_list(admin: Admin) -> None:
-    content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BOARD},{MAC_A},{MAC_B}\n"
-    told = json.loads(admin.run(content, "--dry-run", "--json").stdout)["list"]
-    assert [(one["header"], one["taken_for"], one["cards"]) for one in told["columns"]] == [
+def test_output_reports_column_meanings_and_skipped_lines(admin: Admin) -> None:
+    content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BMC_MAC},{MAC_A},{MAC_B}\n"
+    report = json.loads(admin.run(content, "--dry-run", "--json").stdout)["list"]
+    assert [
+        (column["header"], column["taken_for"], column["cards"]) for column in report["columns"]
+    ] == [
         ("Host", "node", []),
         ("Rack", "ignore", []),
         ("iDRAC", "ignore", []),
         ("NIC1", "mac", ["eno1"]),
         ("NIC3", "mac", []),
     ]
-    assert told["lines_left_out"] == [{"line": 1, "reason": "above the header"}]
-    admin.nodes(content)
+    assert report["lines_left_out"] == [{"line": 1, "reason": "above the header"}]
+    admin.changed_nodes(content)
     assert admin.output.startswith(
         "list.csv: COLUMN TAKEN FOR Host node NIC1 MAC address of eno1 columns left out: Rack,"
         " iDRAC (MAC address of the BMC), NIC3 (not used by site.yml)"
@@ -234,15 +254,15 @@ def test_it_says_how_it_read_the_list(admin: Admin) -> None:
     )
 
 
-@table(
+@parametrize_cases(
     {
         "NetBox's import of interfaces": "device,name,type,mac_address\n"
-        f"node4,idrac,1000base-t,{BOARD}\nnode4,eno1,1000base-t,{MAC_A}\nnode4,eno2,1000base-t,{MAC_B}",
+        f"node4,idrac,1000base-t,{BMC_MAC}\nnode4,eno1,1000base-t,{MAC_A}\nnode4,eno2,1000base-t,{MAC_B}",
         "NetBox's interfaces": "ID,Name,Device,Enabled,Type,Management Only,MAC Addresses,"
         f'Primary MAC,IP Addresses\n1,eno2,node4,True,1000BASE-T (1GE),False,"{MAC_B}, {MAC_D}",{MAC_B},\n'
         f"2,eno1,node4,True,1000BASE-T (1GE),False,{MAC_A},{MAC_A},\n"
         f"3,up,node4,True,Link Aggregation Group (LAG),False,{MAC_A},{MAC_A},10.20.0.22/24\n"
-        f"4,eth0,node4,True,1000BASE-T (1GE),True,{BOARD},{BOARD},10.30.0.4/24\n"
+        f"4,eth0,node4,True,1000BASE-T (1GE),True,{BMC_MAC},{BMC_MAC},10.30.0.4/24\n"
         "5,eno3,node4,False,1000BASE-T (1GE),False,,,",
         "NetBox's MAC addresses": "MAC Address,Primary,Parent,Interface,Description\n"
         f"{MAC_C},False,node4,eno1,\n{MAC_A},True,node4,eno1,\n{MAC_B},True,node4,eno2,",
@@ -251,11 +271,13 @@ def test_it_says_how_it_read_the_list(admin: Admin) -> None:
         "merged cells as CSV": f"host,interface,mac\nnode4,eno1,{MAC_A}\n,eno2,{MAC_B}",
     }
 )
-def test_a_row_for_each_card(admin: Admin, case: str) -> None:
-    assert admin.added(case) == {"node4": (None, {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22")}
+def test_list_with_one_row_per_nic_gives_one_node(admin: Admin, case: str) -> None:
+    assert admin.added_nodes(case) == {
+        "node4": (None, {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22")
+    }
 
 
-@table(
+@parametrize_cases(
     {
         "header": (f"Tag,Port B,Port A\nnode4,{MAC_B},{MAC_A}", "tag=node", "Port A=eno1"),
         "numbers": (f"node4,{MAC_B},{MAC_A}", "1=node", "3=eno1"),
@@ -263,15 +285,15 @@ def test_a_row_for_each_card(admin: Admin, case: str) -> None:
         "ignore": (f"node,ip,eno1\nnode4,192.0.2.4,{MAC_A}", "ip=ignore"),
     }
 )
-def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> None:
+def test_column_option_resolves_unknown_headers(admin: Admin, case: tuple[str, ...]) -> None:
     content, *meanings = case
-    admin.refusal(content)
-    words = [word for meaning in meanings for word in ("--column", meaning)]
-    assert admin.added(content, *words) == {"node4": (None, {"eno1": MAC_A}, "10.20.0.22")}
+    admin.expect_refusal(content)
+    options = [word for meaning in meanings for word in ("--column", meaning)]
+    assert admin.added_nodes(content, *options) == {"node4": (None, {"eno1": MAC_A}, "10.20.0.22")}
 
 
 @pytest.mark.parametrize(
-    ("words", "told"),
+    ("options", "message"),
     [
         (("--column", "Tag=serial"), "has no column 'Tag'"),
         (("--column", "rack=eno9"), "'eno9' is neither a meaning nor a NIC"),
@@ -279,15 +301,17 @@ def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> Non
         (("--sheet", "one"), "list.csv is not a workbook"),
     ],
 )
-def test_wrong_options(admin: Admin, words: tuple[str, ...], told: str) -> None:
-    assert told in admin.refusal(SERVERS_CSV, *words)
+def test_invalid_column_and_sheet_options_are_refused(
+    admin: Admin, options: tuple[str, ...], message: str
+) -> None:
+    assert message in admin.expect_refusal(SERVERS_CSV, *options)
 
 
 OPEN_QUOTE = f'node,eno1,model\nnode4,{MAC_A},"R650\nnode5,{MAC_C},R650\n'
-WHICH = "2: the list does not say which NIC is eno1"
+AMBIGUOUS_NIC = "2: the list does not say which NIC is eno1"
 
 
-@table(
+@parametrize_cases(
     {
         "empty card": (
             f"node,eno1,eno2\nnode4,,{MAC_B}\nnode5,{MAC_C},{MAC_D}",
@@ -298,10 +322,10 @@ WHICH = "2: the list does not say which NIC is eno1"
             "2: NIC1 is empty",
         ),
         "empty column": (f"node,eno1,MAC\nnode4,,{MAC_B}", "2: eno1 is empty"),
-        "only another card": (f"node,eno2\nnode4,{MAC_B}", WHICH),
-        "other names": (f"node,eth0,eth1\nnode4,{MAC_A},{MAC_B}", WHICH),
-        "counted from 0": (f"node,NIC0,NIC1\nnode4,{MAC_A},{MAC_B}", WHICH),
-        "only the board": (f"node,iLO MAC\nnode4,{BOARD}", "1: no column has MAC addresses"),
+        "only another card": (f"node,eno2\nnode4,{MAC_B}", AMBIGUOUS_NIC),
+        "other names": (f"node,eth0,eth1\nnode4,{MAC_A},{MAC_B}", AMBIGUOUS_NIC),
+        "counted from 0": (f"node,NIC0,NIC1\nnode4,{MAC_A},{MAC_B}", AMBIGUOUS_NIC),
+        "only the board": (f"node,iLO MAC\nnode4,{BMC_MAC}", "1: no column has MAC addresses"),
         "exponent": (
             SERVERS_CSV.replace("CZ4", "1.23457E+11"),
             "2: serial: the spreadsheet has damaged",
@@ -312,7 +336,7 @@ WHICH = "2: the list does not say which NIC is eno1"
         ),
         "formula": (SERVERS_CSV.replace("CZ5", "#REF!"), "3: serial: #REF! is an error"),
         "two in a cell": (
-            SERVERS_CSV.replace(MAC_A, f"{MAC_A} {BOARD}"),
+            SERVERS_CSV.replace(MAC_A, f"{MAC_A} {BMC_MAC}"),
             "2: eno1: this cell has several",
         ),
         "open quote": (OPEN_QUOTE, "2: a quote is not closed"),
@@ -367,32 +391,37 @@ WHICH = "2: the list does not say which NIC is eno1"
         "empty": ("\n", " this list is empty"),
     }
 )
-def test_what_is_ambiguous_or_damaged_is_refused(admin: Admin, case: tuple[str, str]) -> None:
-    told = admin.refusal(case[0])
-    assert told.startswith(f"list.csv:{case[1]}")
-    assert told.endswith(" 1 problem found.")
+def test_ambiguous_or_damaged_list_is_refused_with_line_number(
+    admin: Admin, case: tuple[str, str]
+) -> None:
+    """Each case is the list's content and the expected start of the error message."""
+    error = admin.expect_refusal(case[0])
+    assert error.startswith(f"list.csv:{case[1]}")
+    assert error.endswith(" 1 problem found.")
 
 
-def test_a_workbook_with_title_and_other_sheets(admin: Admin) -> None:
+def test_server_sheet_is_found_despite_title_and_other_sheets(admin: Admin) -> None:
     content = workbook("A1:E1", notes=[["Hello"]], hidden=ROWS, servers=[["Delivery"], [], *ROWS])
-    assert admin.added(content, name="list.xlsx") == BOTH
+    assert admin.added_nodes(content, name="list.xlsx") == EXPECTED_NODES
 
 
-def test_several_sheets_with_servers(admin: Admin) -> None:
+def test_workbook_with_several_server_sheets_needs_sheet_option(admin: Admin) -> None:
     content = workbook(old=ROWS[:2], new=[ROWS[0], ROWS[2]])
-    assert "several sheets with MAC addresses: old, new" in admin.refusal(content, name="a.xlsx")
-    assert "it has: old, new" in admin.refusal(content, "--sheet", "x", name="a.xlsx")
-    assert list(admin.nodes(content, "--sheet", "new", name="a.xlsx")) == ["node5"]
+    assert "several sheets with MAC addresses: old, new" in admin.expect_refusal(
+        content, name="a.xlsx"
+    )
+    assert "it has: old, new" in admin.expect_refusal(content, "--sheet", "x", name="a.xlsx")
+    assert list(admin.changed_nodes(content, "--sheet", "new", name="a.xlsx")) == ["node5"]
 
 
-def test_numbers_and_merged_cells_of_a_workbook(admin: Admin) -> None:
+def test_workbook_number_formats_and_merged_cells_are_honoured(admin: Admin) -> None:
     rows = [
         ["node", "serial", "role", "eno1"],
         ["node4", 123456789012, "cache", 525400200141],
         ["node5", 4711, None, 1122334455],
     ]
     content = workbook("C2:C3", number_formats={"B3": "000000", "D3": "0" * 12}, servers=rows)
-    nodes = admin.nodes(content, name="list.xlsx")
+    nodes = admin.changed_nodes(content, name="list.xlsx")
     assert [(node["serial"], node["roles"], node["macs"]["eno1"]) for node in nodes.values()] == [
         ("123456789012", ["cache"], "52:54:00:20:01:41"),
         ("004711", ["cache"], "00:11:22:33:44:55"),
@@ -400,19 +429,22 @@ def test_numbers_and_merged_cells_of_a_workbook(admin: Admin) -> None:
 
 
 @pytest.mark.parametrize(
-    ("serial", "told"),
+    ("serial", "message"),
     [
         (1234567890123450000, "the spreadsheet has damaged"),
         (date(2026, 3, 1), "the spreadsheet has damaged"),
         ("=A2", "this formula has no result"),
     ],
 )
-def test_damaged_cells_of_a_workbook(admin: Admin, serial: object, told: str) -> None:
+def test_rounded_number_date_or_formula_as_serial_is_refused(
+    admin: Admin, serial: object, message: str
+) -> None:
     content = workbook(servers=[["node", "serial", "eno1"], ["node4", serial, MAC_A]])
-    assert f"a.xlsx[servers]:2: serial: {told}" in admin.refusal(content, name="a.xlsx")
+    assert f"a.xlsx[servers]:2: serial: {message}" in admin.expect_refusal(content, name="a.xlsx")
 
 
-def stub() -> bytes:
+def invalid_workbook() -> bytes:
+    """Return a ZIP archive that has a workbook's part names but no valid content."""
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w") as archive:
         archive.writestr("[Content_Types].xml", "<Types/>")
@@ -420,22 +452,24 @@ def stub() -> bytes:
     return content.getvalue()
 
 
-@table(
+@parametrize_cases(
     {
-        "stub": ("a.xlsx", stub(), "is damaged, or is not an .xlsx workbook"),
+        "stub": ("a.xlsx", invalid_workbook(), "is damaged, or is not an .xlsx workbook"),
         "cut": ("a.xlsx", workbook(servers=ROWS)[:2000], "is damaged"),
         "xls": ("a.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "is an old Excel workbook"),
-        "ods": ("a.ods", stub(), "does not read .ods files"),
+        "ods": ("a.ods", invalid_workbook(), "does not read .ods files"),
         "binary": ("a.csv", b"\x89PNG\r\n\x1a\n\0", "this is not text"),
     }
 )
-def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -> None:
+def test_unreadable_file_is_refused_with_hint_to_save_as_csv(
+    admin: Admin, case: tuple[str, bytes, str]
+) -> None:
     name, content, cause = case
-    told = admin.refusal(content, name=name)
-    assert cause in told and "save it as CSV" in told
+    error = admin.expect_refusal(content, name=name)
+    assert cause in error and "save it as CSV" in error
 
 
-@table(
+@parametrize_cases(
     {
         "plain": f"node,board,eno1\nnode2,10.20.0.22,{MAC_A}\nnode3,10.20.0.23,{MAC_B}\n",
         "URL and prefix": (
@@ -445,14 +479,17 @@ def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -
             f"node,iLO IP,iDRAC IP,eno1\nnode2,10.20.0.22,,{MAC_A}\nnode3,,10.20.0.23,{MAC_B}\n"
         ),
         "a row for each NIC": f"node,card,mac,ip\nnode2,eno1,{MAC_A},\nnode3,eno1,{MAC_B},\n"
-        f"node3,iDRAC,{BOARD},10.20.0.22 10.20.0.23\n",
+        f"node3,iDRAC,{BMC_MAC},10.20.0.22 10.20.0.23\n",
     }
 )
-def test_no_node_gets_the_address_of_a_listed_board(admin: Admin, case: str) -> None:
-    assert [address for *_, address in admin.added(case).values()] == ["10.20.0.24", "10.20.0.25"]
+def test_no_node_gets_address_of_listed_bmc(admin: Admin, case: str) -> None:
+    assert [address for *_, address in admin.added_nodes(case).values()] == [
+        "10.20.0.24",
+        "10.20.0.25",
+    ]
 
 
-def test_a_listed_address_of_a_board_is_refused_for_a_node(admin: Admin) -> None:
+def test_node_address_that_is_also_a_bmc_address_is_refused(admin: Admin) -> None:
     rows = f"node2,10.20.0.30,10.20.0.31,{MAC_A}\nnode3,10.20.0.31,10.20.0.32,{MAC_B}\n"
-    told = admin.refusal(f"node,ip,board,eno1\n{rows}")
-    assert "list.csv:3: 10.20.0.31 is the address of a BMC" in told
+    error = admin.expect_refusal(f"node,ip,board,eno1\n{rows}")
+    assert "list.csv:3: 10.20.0.31 is the address of a BMC" in error

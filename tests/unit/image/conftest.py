@@ -1,4 +1,4 @@
-"""The fixtures for downloads: a web server with TLS, and a store of the test's own."""
+"""Fixtures for downloads: a TLS web server, and a separate store for each test."""
 
 from tests.support.doubles.vendor_fixtures import (
     isolated_environment,

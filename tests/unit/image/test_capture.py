@@ -1,6 +1,7 @@
-"""Capturing a system image: what reaches the store, and what an error leaves there.
+"""Test capturing a system image: what is stored on success, and what remains after an error.
 
-``ssh`` is a stand-in that answers like ``capture.sh``; tests/containers runs that on a real node.
+``ssh`` is a test double that answers like ``capture.sh``; tests/containers runs that script on a
+real node.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from b2ct.remote.connection import Connection
 from iso_builder.progress import silent
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
-ANSWER = """\
+CAPTURE_OUTPUT = """\
 b2ct system almalinux 9
 b2ct without site-key
   Installing       : bash-5.1.8-9.el9.x86_64                                1/2
@@ -31,18 +32,18 @@ b2ct package kernel-core 5.14.0-503.el9
 b2ct unpacked 123456
 b2ct archive 7
 """
-Ssh = Callable[..., None]
+SetSshReply = Callable[..., None]
 
 
 @pytest.fixture(autouse=True)
-def ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ssh:
-    """Return a function that sets the answer of ssh: its output, its messages, its exit code."""
+def set_ssh_reply(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SetSshReply:
+    """Install a fake ssh; return a function that sets its stdout, stderr and exit code."""
     folder = tmp_path / "bin"
     folder.mkdir()
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
 
-    def answer(output: str, messages: str = "", code: int = 0) -> None:
+    def set_reply(output: str, messages: str = "", code: int = 0) -> None:
         (folder / "output").write_text(output)
         (folder / "messages").write_text(messages)
         (folder / "ssh").write_text(
@@ -50,46 +51,56 @@ def ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ssh:
         )
         (folder / "ssh").chmod(0o755)
 
-    return answer
+    return set_reply
 
 
-def captured(tmp_path: Path, progress: Callable[[str, int, int], None] = silent) -> CapturedImage:
+def capture_control1(
+    tmp_path: Path, progress: Callable[[str, int, int], None] = silent
+) -> CapturedImage:
     site = load_site(EXAMPLE)
     node = golden_node(site, "control1")
     return capture(site, node, Connection("control1"), tmp_path, progress)
 
 
-def left(tmp_path: Path) -> list[str]:
+def store_entries(tmp_path: Path) -> list[str]:
+    """Return the names in the image store, except the lock file."""
     return [path.name for path in (tmp_path / "store/images").iterdir() if path.name != ".lock"]
 
 
-def test_the_store_has_the_image_and_its_manifest(ssh: Ssh, tmp_path: Path) -> None:
-    ssh(ANSWER + "archive")
-    seen = []
-    made = captured(tmp_path, lambda *step: seen.append(step))
-    assert made.left_out == ("site-key",)
-    assert made.image.system.read_text() == "archive"
-    made.image.check()
-    manifest = made.image.manifest
+def test_capture_stores_image_and_manifest_and_replaces_older_image(
+    set_ssh_reply: SetSshReply, tmp_path: Path
+) -> None:
+    set_ssh_reply(CAPTURE_OUTPUT + "archive")
+    progress_calls = []
+    captured = capture_control1(tmp_path, lambda *step: progress_calls.append(step))
+    assert captured.left_out == ("site-key",)
+    assert captured.image.system.read_text() == "archive"
+    captured.image.check()
+    manifest = captured.image.manifest
     assert manifest.packages == {"bash": "5.1.8-9.el9", "kernel-core": "5.14.0-503.el9"}
     assert (manifest.release, manifest.unpacked, manifest.size) == ("almalinux-9", 123456, 7)
-    assert seen == [
+    assert progress_calls == [
         ("installing the packages of control1 anew", 1, 2),
         ("installing the packages of control1 anew", 2, 2),
         ("copying the system of control1", 7, 7),
     ]
     (listed,) = json.loads(CliRunner().invoke(main, ["image", "list", "--json"]).stdout)
-    assert listed["folder"] == str(made.image.folder)
-    ssh(ANSWER + "another")
-    newer = captured(tmp_path).image
+    assert listed["folder"] == str(captured.image.folder)
+    set_ssh_reply(CAPTURE_OUTPUT + "another")
+    newer = capture_control1(tmp_path).image
     assert stored_images() == (newer,), "it replaces the older one of the same node"
 
 
 @pytest.mark.parametrize(
-    ("output", "messages", "code", "reason"),
+    ("output", "stderr", "exit_code", "reason"),
     [
-        (ANSWER + "arch", "client_loop: send disconnect: Broken pipe\n", 255, "Broken pipe"),
-        (ANSWER + "arch", "", 0, "the archive is incomplete"),
+        (
+            CAPTURE_OUTPUT + "arch",
+            "client_loop: send disconnect: Broken pipe\n",
+            255,
+            "Broken pipe",
+        ),
+        (CAPTURE_OUTPUT + "arch", "", 0, "the archive is incomplete"),
         ("b2ct system almalinux 9\n", "", 255, "the connection was lost"),
         ("", "Error: Unable to find a match: bash-0:5.1\n", 1, "Unable to find a match: bash"),
         (
@@ -98,27 +109,37 @@ def test_the_store_has_the_image_and_its_manifest(ssh: Ssh, tmp_path: Path) -> N
             0,
             "control1 runs debian 13, but site.yml says AlmaLinux 9",
         ),
-        (ANSWER.replace("archive 7", "archive 4294967296"), "", 0, "has 4.3 GB when packed"),
+        (
+            CAPTURE_OUTPUT.replace("archive 7", "archive 4294967296"),
+            "",
+            0,
+            "has 4.3 GB when packed",
+        ),
     ],
 )
-def test_an_error_leaves_the_store_as_it_was(
-    ssh: Ssh, tmp_path: Path, output: str, messages: str, code: int, reason: str
+def test_failed_capture_leaves_store_unchanged(
+    set_ssh_reply: SetSshReply,
+    tmp_path: Path,
+    output: str,
+    stderr: str,
+    exit_code: int,
+    reason: str,
 ) -> None:
-    ssh(ANSWER + "archive")
-    before = captured(tmp_path).image
-    ssh(output, messages, code)
+    set_ssh_reply(CAPTURE_OUTPUT + "archive")
+    old_image = capture_control1(tmp_path).image
+    set_ssh_reply(output, stderr, exit_code)
     with pytest.raises(B2ctError, match=reason):
-        captured(tmp_path)
-    assert left(tmp_path) == [before.folder.name]
-    before.check()
+        capture_control1(tmp_path)
+    assert store_entries(tmp_path) == [old_image.folder.name]
+    old_image.check()
 
 
-def test_debian_is_built_instead() -> None:
+def test_capturing_debian_node_is_refused_with_hint_to_build() -> None:
     with pytest.raises(B2ctError, match="node3 is installed with Debian 13") as caught:
         golden_node(load_site(EXAMPLE), "node3")
     assert "b2ct image build SITE --release debian-13" in caught.value.hint
 
 
-def test_an_unknown_node_is_named() -> None:
-    done = CliRunner().invoke(main, ["image", "capture", str(EXAMPLE), "control9"])
-    assert (done.exit_code, "has no node control9" in done.output) == (2, True)
+def test_capturing_unknown_node_is_refused() -> None:
+    result = CliRunner().invoke(main, ["image", "capture", str(EXAMPLE), "control9"])
+    assert (result.exit_code, "has no node control9" in result.output) == (2, True)

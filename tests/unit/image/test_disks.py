@@ -1,4 +1,4 @@
-"""Images of virtual machines go from one site to another, and a revocation reaches the cloud."""
+"""VM images are published by one site and used by another; revocations reach the cloud."""
 
 from __future__ import annotations
 
@@ -37,18 +37,18 @@ pytestmark = pytest.mark.integration
 __all__ = ["cloud"]
 
 
-def disk(path: Path, *options: str) -> Path:
+def make_qcow2(path: Path, *options: str) -> Path:
     subprocess.run(
         ["qemu-img", "create", "-q", "-f", "qcow2", *options, str(path), "64M"],
         check=True,
-        cwd=path.parent,  # where it creates a data_file
+        cwd=path.parent,  # qemu-img creates a data_file in its working directory
     )
     return path
 
 
 @dataclass
 class Publisher:
-    """A site that publishes images, and another one that trusts it."""
+    """A site that publishes images on a web server, with helpers for a site that trusts it."""
 
     key: Path
     folder: Path
@@ -56,9 +56,10 @@ class Publisher:
     tmp_path: Path
 
     def publish(self, file: Path) -> str:
-        done = b2ct_image("publish", file, self.folder, "--key", self.key, "--json")
+        """Publish and upload the disk; return the name of the published image."""
+        result = b2ct_image("publish", file, self.folder, "--key", self.key, "--json")
         self.upload()
-        name: str = json.loads(done.stdout)["name"]
+        name: str = json.loads(result.stdout)["name"]
         return name
 
     def revoke(self, name: str, reason: str) -> None:
@@ -66,11 +67,13 @@ class Publisher:
         self.upload()
 
     def upload(self) -> None:
+        """Replace the web server's files with those of the published folder."""
         self.web.files.clear()
         for path in self.folder.iterdir():
             self.web.put(f"/images/{path.name}", path.read_bytes())
 
     def site(self, name: str, key: Path | None = None) -> Site:
+        """Write and load a site that trusts this publisher and uses the image ``name``."""
         file = self.tmp_path / "site" / "site.yml"
         file.parent.mkdir(exist_ok=True)
         file.write_text(
@@ -83,15 +86,15 @@ class Publisher:
 
 
 @pytest.fixture
-def kek(tmp_path: Path, tls_web: WebServer) -> Publisher:
+def publisher(tmp_path: Path, tls_web: WebServer) -> Publisher:
     return Publisher(make_signing_key(tmp_path, "kek"), tmp_path / "published", tls_web, tmp_path)
 
 
 @pytest.fixture
-def verified(cloud: ModuleCloud) -> Callable[[Site], str]:
-    """Return a function that runs the check of `b2ct verify`, and returns what it says."""
+def verify_revocations(cloud: ModuleCloud) -> Callable[[Site], str]:
+    """Return a function that runs the revocation check of `b2ct verify` and gives its outcome."""
 
-    def run(site: Site) -> str:
+    def run_check(site: Site) -> str:
         variables = {
             "opennebula_frontend_failover_address": "",
             "opennebula_frontend_active": True,
@@ -108,108 +111,114 @@ def verified(cloud: ModuleCloud) -> Callable[[Site], str]:
             return str(failure)
         return "passed"
 
-    return run
+    return run_check
 
 
-def test_a_revoked_image_is_found_where_it_is_used(
-    kek: Publisher, cloud: ModuleCloud, verified: Callable[[Site], str]
+def test_verify_reports_revoked_image_and_the_vms_that_use_it(
+    publisher: Publisher, cloud: ModuleCloud, verify_revocations: Callable[[Site], str]
 ) -> None:
-    name = kek.publish(disk(kek.tmp_path / "alma-belle.qcow2"))
-    other = kek.publish(disk(kek.tmp_path / "other.qcow2", "-o", "cluster_size=4096"))
-    site = kek.site(name)
+    name = publisher.publish(make_qcow2(publisher.tmp_path / "alma-belle.qcow2"))
+    unused_name = publisher.publish(
+        make_qcow2(publisher.tmp_path / "other.qcow2", "-o", "cluster_size=4096")
+    )
+    site = publisher.site(name)
     assert missing_images(site, lambda: {"belle"}) == (), "OpenNebula has it"
     assert missing_images(site, set) == (name,)
     fetch_image(site, name, silent)
     (image,) = inventory(site, local_files(site)).site_variables["opennebula_objects_images"]
-    assert Path(image["file"]).read_bytes() == (kek.tmp_path / "alma-belle.qcow2").read_bytes()
-    # Caches may keep the disk, but not the signature.
-    asked = {Path(request.path).suffix: request.cache_control for request in kek.web.asked}
-    assert (asked[".minisig"], asked[".qcow2"]) == ("no-cache", None)
+    assert (
+        Path(image["file"]).read_bytes() == (publisher.tmp_path / "alma-belle.qcow2").read_bytes()
+    )
+    # HTTP caches may keep the disk, but not the signature.
+    cache_control = {
+        Path(request.path).suffix: request.cache_control for request in publisher.web.asked
+    }
+    assert (cache_control[".minisig"], cache_control[".qcow2"]) == ("no-cache", None)
 
-    # As the role imports it.
+    # Register the image as the role does.
     template = {"B2CT_SHA256": image["sha256"]}
     cloud.run_ok("image", name="belle", datastore="default", size=64, template=template)
     cloud.run_ok("image", name="mine", datastore="default", size=64)
     attributes = {"CPU": 1, "MEMORY": 128, "DISK": [{"IMAGE": "belle"}, {"IMAGE": "belle"}]}
     cloud.run_ok("template", name="belle", template=attributes)
     oned = xmlrpc.client.ServerProxy(cloud.oned.endpoint)
-    for name_of_machine in ("worker-0", "worker-1"):
-        login = cloud.auth_file.read_text().strip()
-        assert oned.one.template.instantiate(login, 0, name_of_machine, False, "", False)[0]
-    assert verified(site) == "skipped: no publisher is known that has revoked an image"
+    for vm_name in ("worker-0", "worker-1"):
+        credentials = cloud.auth_file.read_text().strip()
+        assert oned.one.template.instantiate(credentials, 0, vm_name, False, "", False)[0]
+    assert verify_revocations(site) == "skipped: no publisher is known that has revoked an image"
 
-    kek.revoke(other, "it is old")
-    assert verified(site) == "passed"
-    kek.revoke(name, "its sshd has a hole")
-    told = verified(site)
-    assert "The image 'belle' was revoked: its sshd has a hole. 2 VMs run from it: 0 1." in told
-    assert "oneimage delete 'belle'" in told
-    # What is known stays known without the publisher.
-    kek.web.files.clear()
-    assert "There may be more: kek: its list was last read 0 days ago (" in verified(site)
-    # It is neither imported again nor used.
+    publisher.revoke(unused_name, "it is old")
+    assert verify_revocations(site) == "passed"
+    publisher.revoke(name, "its sshd has a hole")
+    outcome = verify_revocations(site)
+    assert "The image 'belle' was revoked: its sshd has a hole. 2 VMs run from it: 0 1." in outcome
+    assert "oneimage delete 'belle'" in outcome
+    # A known revocation is still reported when the publisher is unreachable.
+    publisher.web.files.clear()
+    assert "There may be more: kek: its list was last read 0 days ago (" in verify_revocations(site)
+    # A revoked image is neither imported again nor used.
     assert published_image(name) is None
     assert local_files(site) == {}
-    kek.upload()
+    publisher.upload()
     with pytest.raises(ProblemsError) as caught:
         fetch_image(site, name, silent)
     assert "this image was revoked: its sshd has a hole" in str(caught.value.problems[0])
-    checked = CliRunner().invoke(main, ["check", str(kek.tmp_path / "site")]).output
-    assert f"{name}: note: this published image was revoked: its sshd has a hole" in checked
+    check_output = CliRunner().invoke(main, ["check", str(publisher.tmp_path / "site")]).output
+    assert f"{name}: note: this published image was revoked: its sshd has a hole" in check_output
 
 
-def test_without_the_publisher_the_age_is_told(
-    kek: Publisher, verified: Callable[[Site], str], monkeypatch: pytest.MonkeyPatch
+def test_verify_reports_age_of_list_if_publisher_is_unreachable(
+    publisher: Publisher, verify_revocations: Callable[[Site], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    name = kek.publish(disk(kek.tmp_path / "alma.qcow2"))
-    site = kek.site(name)
-    kek.web.files.clear()
-    assert "kek: this workstation has never read its list (" in verified(site)
-    # From a copy on a stick.
-    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud").output
-    assert "Disk alma for VMs of " in told
+    name = publisher.publish(make_qcow2(publisher.tmp_path / "alma.qcow2"))
+    site = publisher.site(name)
+    publisher.web.files.clear()
+    assert "kek: this workstation has never read its list (" in verify_revocations(site)
+    # Import from a copy of the published folder, as from a USB key.
+    output = b2ct_image("import", publisher.folder, publisher.tmp_path / "site", "--cloud").output
+    assert "Disk alma for VMs of " in output
     assert published_image(name) is not None
 
-    class Later(disks.datetime):
+    class ThreeDaysLater(disks.datetime):
         @classmethod
         def now(cls, tz=None):
             return super().now(tz) + timedelta(days=3)
 
-    monkeypatch.setattr(disks, "datetime", Later)
-    assert verified(site).startswith("skipped: kek: its list was last read 3 days ago (")
+    monkeypatch.setattr(disks, "datetime", ThreeDaysLater)
+    assert verify_revocations(site).startswith("skipped: kek: its list was last read 3 days ago (")
 
 
-def test_only_trusted_publishers_and_only_their_images_count(kek: Publisher) -> None:
-    name = kek.publish(disk(kek.tmp_path / "alma.qcow2"))
-    stranger = make_signing_key(kek.tmp_path, "stranger")
+def test_untrusted_publisher_and_unlisted_image_are_refused(publisher: Publisher) -> None:
+    name = publisher.publish(make_qcow2(publisher.tmp_path / "alma.qcow2"))
+    other_key = make_signing_key(publisher.tmp_path, "stranger")
     with pytest.raises(ProblemsError) as caught:
-        fetch_image(kek.site(name, stranger), name, silent)
+        fetch_image(publisher.site(name, other_key), name, silent)
     assert "no publisher of opennebula.publishers offers this image; " in str(
         caught.value.problems[0]
     )
     assert "is not one of: kek (" in str(caught.value.problems[0])
-    unknown = f"{name[:-12]}{'0' * 12}"
+    unlisted_name = f"{name[:-12]}{'0' * 12}"
     with pytest.raises(ProblemsError):
-        fetch_image(kek.site(unknown), unknown, silent)
-    file = kek.tmp_path / "site" / "site.yml"
+        fetch_image(publisher.site(unlisted_name), unlisted_name, silent)
+    file = publisher.tmp_path / "site" / "site.yml"
     file.write_text(f"{BASE}opennebula: {{images: {{belle: {{cloud_image: {name}}}}}}}\n")
-    checked = CliRunner().invoke(main, ["check", str(file.parent)])
-    assert checked.exit_code == 2
-    assert "is a published image, and the site trusts no publisher" in checked.output
+    result = CliRunner().invoke(main, ["check", str(file.parent)])
+    assert result.exit_code == 2
+    assert "is a published image, and the site trusts no publisher" in result.output
 
 
-def test_images_that_site_yml_names_survive_newer_ones(kek: Publisher) -> None:
-    file = disk(kek.tmp_path / "alma.qcow2")
-    first = kek.publish(file)
-    fetch_image(kek.site(first), first, silent)
+def test_fetching_newer_image_keeps_older_one(publisher: Publisher) -> None:
+    file = make_qcow2(publisher.tmp_path / "alma.qcow2")
+    first = publisher.publish(file)
+    fetch_image(publisher.site(first), first, silent)
     file.unlink()
-    second = kek.publish(disk(file, "-o", "cluster_size=4096"))
-    fetch_image(kek.site(second), second, silent)
+    second = publisher.publish(make_qcow2(file, "-o", "cluster_size=4096"))
+    fetch_image(publisher.site(second), second, silent)
     assert None not in (published_image(first), published_image(second))
 
 
 @pytest.mark.parametrize(
-    ("name", "options", "told"),
+    ("name", "options", "message"),
     [
         ("Alma 9.qcow2", (), "rename the file"),
         ("alma.qcow2", ("-b", "base.qcow2", "-F", "qcow2"), "needs another file"),
@@ -218,69 +227,78 @@ def test_images_that_site_yml_names_survive_newer_ones(kek: Publisher) -> None:
         ("alma", None, "is not a qcow2 file"),
     ],
 )
-def test_an_incomplete_disk_is_not_published(
-    kek: Publisher, name: str, options: tuple[str, ...] | None, told: str
+def test_publish_refuses_bad_name_other_format_or_dependent_disk(
+    publisher: Publisher, name: str, options: tuple[str, ...] | None, message: str
 ) -> None:
-    disk(kek.tmp_path / "base.qcow2")
-    file = kek.tmp_path / name
+    make_qcow2(publisher.tmp_path / "base.qcow2")
+    file = publisher.tmp_path / name
     if options is None:
         file.write_bytes(b"a disk")
     else:
-        disk(file, *options)
-    assert told in b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
-    assert not kek.folder.exists()
+        make_qcow2(file, *options)
+    assert (
+        message
+        in b2ct_image("publish", file, publisher.folder, "--key", publisher.key, code=2).output
+    )
+    assert not publisher.folder.exists()
 
 
-def test_the_folder_is_a_marketplace(kek: Publisher) -> None:
-    """As the driver ``one`` of OpenNebula reads it: src/market_mad/remotes/one/monitor."""
-    file = disk(kek.tmp_path / "alma-belle.qcow2")
-    name = kek.publish(file)
-    (app,) = json.loads((kek.folder / "appliance").read_bytes())["appliances"]
-    # What a client makes of the address: RFC 3986, 5.2.4.
-    rest = f"{app['_id']['$oid']}/download/0"
-    address = urllib.parse.urljoin(f"{kek.web.url}/images/appliance/", rest)
-    plain = urllib.parse.urldefrag(address).url
-    assert kek.web.files[plain.removeprefix(kek.web.url)].body == file.read_bytes()
-    told = subprocess.check_output(["md5sum", str(file)], text=True).split()[0]
-    assert app["files"] == [{"size": 64 << 20, "md5": told, "type": "OS", "dev_prefix": "vd"}]
+def test_published_folder_works_as_opennebula_marketplace(publisher: Publisher) -> None:
+    """Read it like OpenNebula's ``one`` driver does: src/market_mad/remotes/one/monitor."""
+    file = make_qcow2(publisher.tmp_path / "alma-belle.qcow2")
+    name = publisher.publish(file)
+    (app,) = json.loads((publisher.folder / "appliance").read_bytes())["appliances"]
+    # Resolve the address as an HTTP client does: RFC 3986, 5.2.4.
+    download_path = f"{app['_id']['$oid']}/download/0"
+    address = urllib.parse.urljoin(f"{publisher.web.url}/images/appliance/", download_path)
+    url = urllib.parse.urldefrag(address).url
+    assert publisher.web.files[url.removeprefix(publisher.web.url)].body == file.read_bytes()
+    md5 = subprocess.check_output(["md5sum", str(file)], text=True).split()[0]
+    assert app["files"] == [{"size": 64 << 20, "md5": md5, "type": "OS", "dev_prefix": "vd"}]
     assert (app["name"], app["format"], app["os-arch"]) == (name, "qcow2", "x86_64")
-    # The driver takes texts only, also within the template.
+    # The driver accepts only strings, also inside the template.
     values = json.loads(app["opennebula_template"]).values()
-    parts = [part for one in values for part in (one.values() if isinstance(one, dict) else [one])]
+    parts = [
+        part
+        for value in values
+        for part in (value.values() if isinstance(value, dict) else [value])
+    ]
     assert all(isinstance(part, str) and part for part in parts)
-    kek.revoke(name, "it is old")
-    assert not (kek.folder / "appliance").exists()
+    publisher.revoke(name, "it is old")
+    assert not (publisher.folder / "appliance").exists()
 
 
-def test_a_copy_without_the_disk_is_named(kek: Publisher) -> None:
-    """The message is about the stick, not about the folder to which its files are copied."""
-    name = kek.publish(disk(kek.tmp_path / "alma.qcow2"))
-    kek.site(name)
-    missing = kek.folder / f"{name}.disk.qcow2"
+def test_import_names_disk_missing_from_source_folder(publisher: Publisher) -> None:
+    """The message names the file on the USB key, not in the folder that it is copied to."""
+    name = publisher.publish(make_qcow2(publisher.tmp_path / "alma.qcow2"))
+    publisher.site(name)
+    missing = publisher.folder / f"{name}.disk.qcow2"
     missing.unlink()
-    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2).output
-    assert f"cannot read {missing}: No such file or directory" in told
+    output = b2ct_image(
+        "import", publisher.folder, publisher.tmp_path / "site", "--cloud", code=2
+    ).output
+    assert f"cannot read {missing}: No such file or directory" in output
 
 
-def test_a_revoked_disk_is_not_published_again(kek: Publisher) -> None:
-    file = disk(kek.tmp_path / "alma.qcow2")
-    name = kek.publish(file)
-    kek.site(name)
-    kek.revoke(name, "its sshd has a hole")
-    b2ct_image("import", kek.folder, kek.tmp_path / "site", "--cloud", code=2)
-    told = b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
-    assert f"error: {name} was revoked: its sshd has a hole\n" in told
-    # This machine has never had it, but knows of the revocation.
-    checked = CliRunner().invoke(main, ["check", str(kek.tmp_path / "site")]).output
-    assert f"{name}: note: this published image was revoked: its sshd has a hole" in checked
+def test_a_revoked_disk_is_not_published_again(publisher: Publisher) -> None:
+    file = make_qcow2(publisher.tmp_path / "alma.qcow2")
+    name = publisher.publish(file)
+    publisher.site(name)
+    publisher.revoke(name, "its sshd has a hole")
+    b2ct_image("import", publisher.folder, publisher.tmp_path / "site", "--cloud", code=2)
+    output = b2ct_image("publish", file, publisher.folder, "--key", publisher.key, code=2).output
+    assert f"error: {name} was revoked: its sshd has a hole\n" in output
+    # This workstation never had the image, but knows of the revocation.
+    check_output = CliRunner().invoke(main, ["check", str(publisher.tmp_path / "site")]).output
+    assert f"{name}: note: this published image was revoked: its sshd has a hole" in check_output
 
 
-def test_wrong_arguments_are_named(kek: Publisher) -> None:
-    file = kek.tmp_path / "alma.qcow2"
-    told = b2ct_image("publish", file, kek.folder, "--key", kek.key, code=2).output
-    assert f"{file} does not exist" in told
-    name = kek.publish(disk(file))
-    assert "packages" not in b2ct_image("list", kek.folder).output
-    kek.site(name)
-    told = b2ct_image("import", kek.folder, kek.tmp_path / "site", code=2).output
-    assert "add --cloud for VM images" in told
+def test_missing_file_and_missing_cloud_option_are_reported(publisher: Publisher) -> None:
+    file = publisher.tmp_path / "alma.qcow2"
+    output = b2ct_image("publish", file, publisher.folder, "--key", publisher.key, code=2).output
+    assert f"{file} does not exist" in output
+    name = publisher.publish(make_qcow2(file))
+    assert "packages" not in b2ct_image("list", publisher.folder).output
+    publisher.site(name)
+    output = b2ct_image("import", publisher.folder, publisher.tmp_path / "site", code=2).output
+    assert "add --cloud for VM images" in output

@@ -1,4 +1,4 @@
-"""System images: their contents, when one is built again, and the errors if none can be built."""
+"""System images: their contents, when they are rebuilt, and the errors of a failed build."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ pytestmark = pytest.mark.integration
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
 RECIPE = Recipe(DEBIAN, "it_IT.UTF-8", ("it", ""), ("lvm2", "sudo"), ("qemu-utils",))
-#: Stands in for mmdebstrap, which needs Debian's archive and minutes: it takes the same arguments
-#: and writes a system of one file, and what the hooks hand out.
-STAND_IN = r"""#!/bin/sh
+#: Replaces mmdebstrap, which needs Debian's archive and takes minutes. It accepts the same
+#: arguments, and writes a system of one file plus the files that the hooks copy out.
+FAKE_MMDEBSTRAP = r"""#!/bin/sh
 set -eu
 echo "I: running apt-get update..." >&2
 sources=$(cat)
@@ -56,11 +56,12 @@ tar -C "$TMPDIR/root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --grou
 
 
 @pytest.fixture(autouse=True)
-def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    return install_fake_mmdebstrap(tmp_path, monkeypatch, STAND_IN)
+def fake_bin_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Install the fake build programs, and return their folder."""
+    return install_fake_mmdebstrap(tmp_path, monkeypatch, FAKE_MMDEBSTRAP)
 
 
-def test_the_recipe_has_what_the_nodes_need(tmp_path: Path) -> None:
+def test_recipe_has_base_packages_and_separate_hypervisor_packages(tmp_path: Path) -> None:
     example = load_site(EXAMPLE)
     (recipe,) = site_recipes(example, ReleaseId.DEBIAN_13)
     assert {"linux-image-amd64", "openssh-server", "lvm2", "intel-microcode"} <= set(
@@ -70,13 +71,13 @@ def test_the_recipe_has_what_the_nodes_need(tmp_path: Path) -> None:
     assert not set(recipe.hypervisor) & set(recipe.packages)
 
 
-def test_images_of_enterprise_linux_are_captured() -> None:
+def test_recipe_for_enterprise_linux_is_refused() -> None:
     example = load_site(EXAMPLE)
     with pytest.raises(B2ctError, match="images of AlmaLinux 9 are not built, but captured"):
         site_recipes(example, ReleaseId.ALMALINUX_9)
 
 
-def test_the_same_input_gives_the_same_image_and_a_new_archive_another() -> None:
+def test_build_is_reproducible_and_newer_archive_replaces_image() -> None:
     first = build_image(RECIPE, TODAY, silent)
     assert find_stored_image(RECIPE, TODAY) == first
     assert first.manifest.packages == {"lvm2": "2.03", "sudo": "1.9"}
@@ -84,30 +85,30 @@ def test_the_same_input_gives_the_same_image_and_a_new_archive_another() -> None
     assert "installed: sudo" in (first.folder / REPORT_FILE).read_text()
     assert REPORT_FILE in first.manifest.files, "it is published with the image"
     shutil.rmtree(first.folder)
-    again = build_image(RECIPE, TODAY, silent)
-    assert again == first
+    rebuilt = build_image(RECIPE, TODAY, silent)
+    assert rebuilt == first
     assert find_stored_image(RECIPE, TOMORROW) is None
     newer = build_image(RECIPE, TOMORROW, silent)
     assert newer.sha256 != first.sha256
-    # It takes the older one's place; another recipe's image stays.
+    # The newer image replaces the older one; the image of another recipe is kept beside it.
     assert stored_images() == (newer,)
-    other = build_image(
+    other_recipe_image = build_image(
         Recipe(DEBIAN, "de_DE.UTF-8", ("de", "nodeadkeys"), ("sudo",), ()), TODAY, silent
     )
-    assert stored_images() == (newer, other)
+    assert stored_images() == (newer, other_recipe_image)
 
 
 def test_known_vulnerabilities_are_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With the real debsecan, and a small list in the format of Debian's security tracker."""
+    """Use the real debsecan, and a small list in the format of Debian's security tracker."""
     monkeypatch.setenv("PATH", "/usr/bin:/bin")
     status = tmp_path / "status"
     status.write_text(
         "Package: libsudo0\nStatus: install ok installed\nSource: sudo (1.9-1)\nVersion: 1.9-1\n\n"
         "Package: lvm2\nStatus: install ok installed\nVersion: 2.03\n"
     )
-    listed = (
+    tracker_list = (
         "VERSION 1\nCVE-2026-0001,,a hole in sudo\nCVE-2026-0002,,an old hole\n\n"
         "sudo,0,SHRF,1.9-2,\nlvm2,1,SL F,2.01,\n\nsudo,libsudo0 sudo\nlvm2,lvm2\n\n"
     )
@@ -115,7 +116,7 @@ def test_known_vulnerabilities_are_reported(
         source = ("--source", f"{web.url}/")
         write_report(status, DEBIAN, tmp_path, *source)
         assert summary(tmp_path) == f"known vulnerabilities: not checked, see {REPORT_FILE}"
-        web.put("/trixie", zlib.compress(listed.encode()))
+        web.put("/trixie", zlib.compress(tracker_list.encode()))
         write_report(status, DEBIAN, tmp_path, *source)
         assert (
             "CVE-2026-0001 (fixed, remotely exploitable, high urgency)"
@@ -127,34 +128,34 @@ def test_known_vulnerabilities_are_reported(
         assert summary(tmp_path) == f"known vulnerabilities: 0, see {REPORT_FILE}"
 
 
-def test_an_image_serves_although_a_service_is_new() -> None:
-    """b2ct deploy then downloads its packages; the next build adds them."""
+def test_existing_image_is_still_usable_after_adding_a_service() -> None:
+    """`b2ct deploy` then downloads the service's packages; the next build includes them."""
     image = build_image(RECIPE, TODAY, silent)
-    more = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
-    assert find_stored_image(more) == image
-    assert find_stored_image(more, TODAY) is None
-    newer = build_image(more, TODAY, silent)
+    with_squid = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
+    assert find_stored_image(with_squid) == image
+    assert find_stored_image(with_squid, TODAY) is None
+    newer = build_image(with_squid, TODAY, silent)
     assert stored_images() == (newer,)
 
 
-def test_the_new_image_of_another_run_is_not_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both began without an image; the other site has another service."""
-    others = []
+def test_image_built_by_concurrent_run_is_reused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Both runs start without an image; the other run's site has an additional service."""
+    concurrent_images = []
 
-    def reading(release: Release) -> AptArchive:
-        more = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
-        others.append(build_image(more, TODAY, silent))
+    def build_concurrently(release: Release) -> AptArchive:
+        with_squid = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
+        concurrent_images.append(build_image(with_squid, TODAY, silent))
         return TODAY
 
-    monkeypatch.setattr(building, "read_archive", reading)
-    assert [ensure_image(RECIPE, silent)] == others
+    monkeypatch.setattr(building, "read_archive", build_concurrently)
+    assert [ensure_image(RECIPE, silent)] == concurrent_images
 
 
 @pytest.mark.main_path
-def test_a_sound_image_is_kept(programs: Path) -> None:
-    """Also by a run that waited until another one had built it."""
+def test_intact_image_is_not_rebuilt(fake_bin_dir: Path) -> None:
+    """This also applies to a run that waited while another run built the image."""
     image = build_image(RECIPE, TODAY, silent)
-    (programs / "mmdebstrap").unlink()
+    (fake_bin_dir / "mmdebstrap").unlink()
     assert build_image(RECIPE, TODAY, silent) == image
 
 
@@ -170,8 +171,8 @@ def test_a_changed_image_is_refused_and_built_again() -> None:
     build_image(RECIPE, TODAY, silent).check()
 
 
-def test_a_failure_says_why_and_leaves_nothing(programs: Path, tmp_path: Path) -> None:
-    (programs / "mmdebstrap").write_text(
+def test_failed_build_reports_cause_and_leaves_no_files(fake_bin_dir: Path, tmp_path: Path) -> None:
+    (fake_bin_dir / "mmdebstrap").write_text(
         "#!/bin/sh\ncat >/dev/null\necho 'I: x' >&2\n"
         "echo 'E: Unable to locate package tmuxx' >&2\nexit 25\n"
     )
@@ -189,18 +190,20 @@ def test_missing_programs_are_named_together(monkeypatch: pytest.MonkeyPatch) ->
     assert caught.value.hint == "install what is missing: apt install its-package another"
 
 
-def test_a_hook_cannot_change_this_machine(programs: Path, tmp_path: Path) -> None:
-    """The hooks of a build run as root; one of them once removed the settings of apt."""
-    precious = tmp_path / "precious"
-    precious.write_text("of this machine")
-    stand_in = programs / "mmdebstrap"
-    stand_in.write_text(STAND_IN.replace("sources=$(cat)", f"sources=$(cat); echo x >{precious}"))
+def test_build_hook_cannot_write_to_workstation(fake_bin_dir: Path, tmp_path: Path) -> None:
+    """Build hooks run as root, so they must not reach the workstation's own files."""
+    outside_file = tmp_path / "precious"
+    outside_file.write_text("of this machine")
+    mmdebstrap = fake_bin_dir / "mmdebstrap"
+    mmdebstrap.write_text(
+        FAKE_MMDEBSTRAP.replace("sources=$(cat)", f"sources=$(cat); echo x >{outside_file}")
+    )
     with pytest.raises(B2ctError, match="could not be built"):
         build_image(RECIPE, TODAY, silent)
-    assert precious.read_text() == "of this machine"
+    assert outside_file.read_text() == "of this machine"
 
 
-def test_too_little_room_is_said_before_anything_begins(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_low_free_space_is_reported_before_build_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     usage = namedtuple("usage", "total used free")
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage(9, 9, 5 << 20))
     with pytest.raises(B2ctError, match="and 5 MiB are free") as caught:
@@ -208,7 +211,7 @@ def test_too_little_room_is_said_before_anything_begins(monkeypatch: pytest.Monk
     assert "TMPDIR" in caught.value.hint
 
 
-def test_a_build_that_is_stopped_leaves_no_folder(tmp_path: Path) -> None:
+def test_build_stopped_by_sigterm_removes_its_temp_folder(tmp_path: Path) -> None:
     """The unpacked system has several hundred megabytes."""
     program = """if True:
         import os, pathlib, signal, sys, time
@@ -220,35 +223,35 @@ def test_a_build_that_is_stopped_leaves_no_folder(tmp_path: Path) -> None:
     """
     argv = [sys.executable, "-c", program, str(RECIPE.hooks)]
     environment = os.environ | {"TMPDIR": str(tmp_path)}
-    done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
-    assert (done.stdout, "KeyboardInterrupt" in done.stderr) == ("1\n", True), done.stderr
+    result = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
+    assert (result.stdout, "KeyboardInterrupt" in result.stderr) == ("1\n", True), result.stderr
     assert list(tmp_path.glob("b2ct-image-*")) == []
 
 
-def test_an_archive_that_lacks_the_release_is_named() -> None:
+def test_mirror_without_the_release_is_reported() -> None:
     with serve() as web, pytest.raises(B2ctError, match="has no usable trixie") as caught:
         read_archive(DEBIAN, f"{web.url}/debian")
     assert "b2ct image build SITE --mirror URL" in caught.value.hint
 
 
-def test_the_list_tells_what_is_here() -> None:
+def test_image_list_shows_stored_images() -> None:
     empty = CliRunner().invoke(main, ["image", "list"])
     assert (empty.exit_code, empty.output.count("\n")) == (0, 1)
     image = build_image(RECIPE, TODAY, silent)
-    told = CliRunner().invoke(main, ["image", "list"]).output
-    assert told.startswith("Debian 13 of 2026-01-02: ")
-    assert image.sha256 in told
+    output = CliRunner().invoke(main, ["image", "list"]).output
+    assert output.startswith("Debian 13 of 2026-01-02: ")
+    assert image.sha256 in output
     (listed,) = json.loads(CliRunner().invoke(main, ["image", "list", "--json"]).stdout)
     assert listed["packages"] == {"lvm2": "2.03", "sudo": "1.9"}
 
 
-def test_check_warns_of_an_old_image(tmp_path: Path) -> None:
+def test_check_warns_of_image_older_than_30_days(tmp_path: Path) -> None:
     site = load_site(EXAMPLE)
-    (wanted,) = site_recipes(site, ReleaseId.DEBIAN_13)
+    (recipe,) = site_recipes(site, ReleaseId.DEBIAN_13)
     assert age_notes(site) == ()
-    image = build_image(wanted, TODAY, silent)
+    image = build_image(recipe, TODAY, silent)
     assert age_notes(site, TODAY.date + timedelta(days=30)) == ()
     (note,) = age_notes(site, TODAY.date + timedelta(days=31))
     assert (note.file, "lacks 31 days" in note.message) == (str(image.folder), True)
-    shown = CliRunner().invoke(main, ["check", str(EXAMPLE)]).output
-    assert "b2ct image build SITE --release debian-13" in shown
+    output = CliRunner().invoke(main, ["check", str(EXAMPLE)]).output
+    assert "b2ct image build SITE --release debian-13" in output

@@ -1,4 +1,4 @@
-"""The host-failure hook follows from a SAN; an existing cloud gets it only with consent."""
+"""A SAN implies the host-failure hook; an existing cloud gets the hook only with consent."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.sites.site_texts import notes_of
 
 __all__ = ["cloud"]  # for pytest
 
-OWN_HOOK = "  hooks:\n    mine: {resource: HOST, state: ERROR, command: ft/host_error.rb}\n"
+CUSTOM_HOOK = "  hooks:\n    mine: {resource: HOST, state: ERROR, command: ft/host_error.rb}\n"
 HOOK = {
     "name": "host_error",
     "type": "state",
@@ -22,12 +22,15 @@ HOOK = {
 }
 
 
-def with_cloud(lines, text=VALID_SAN_SITE):
+def with_opennebula_lines(lines, text=VALID_SAN_SITE):
+    """Return the site's text with these lines added to its ``opennebula`` section."""
     return text.replace("opennebula:\n", f"opennebula:\n{lines}")
 
 
 @pytest.fixture
-def site_of(tmp_path):
+def parse_site(tmp_path):
+    """Return a function that writes the text to site.yml and loads the site."""
+
     def read(text):
         (tmp_path / "site.yml").write_text(text)
         return read_site(tmp_path / "site.yml").site
@@ -35,63 +38,65 @@ def site_of(tmp_path):
     return read
 
 
-def hooks(site):
+def derived_hooks(site):
     return opennebula_objects.site_variables(site).get("opennebula_objects_hooks", [])
 
 
-def test_a_san_alone_gives_the_hook(site_of):
-    site = site_of(VALID_SAN_SITE)
-    (hook,) = hooks(site)
+def test_site_with_san_gets_host_failure_hook_by_default(parse_site):
+    site = parse_site(VALID_SAN_SITE)
+    (hook,) = derived_hooks(site)
     assert (hook["command"], hook["state"]) == ("b2ct/host_failure", "ERROR")
     assert "fence_failed_hosts: true" in hook["consent_hint"]
     member = opennebula.host_variables(site, site.resolved["node2"])
     assert member["opennebula_node_fence_history"]
-    assert hooks(site_of(VALID_SAN_SITE.replace(SAN, ""))) == []
+    assert derived_hooks(parse_site(VALID_SAN_SITE.replace(SAN, ""))) == []
 
 
 @pytest.mark.parametrize("text", [VALID_SAN_SITE, VALID_SAN_SITE.replace(SAN, "")])
-def test_consent_gives_it_to_any_site(site_of, text):
-    (hook,) = hooks(site_of(with_cloud("  fence_failed_hosts: true\n", text)))
+def test_fence_failed_hosts_adds_hook_with_or_without_san(parse_site, text):
+    (hook,) = derived_hooks(parse_site(with_opennebula_lines("  fence_failed_hosts: true\n", text)))
     assert "consent_hint" not in hook
 
 
-def test_an_explicit_hook_wins(site_of):
-    assert [hook["name"] for hook in hooks(site_of(with_cloud(OWN_HOOK)))] == ["mine"]
+def test_explicit_host_error_hook_replaces_default_hook(parse_site):
+    assert [
+        hook["name"] for hook in derived_hooks(parse_site(with_opennebula_lines(CUSTOM_HOOK)))
+    ] == ["mine"]
 
 
-def test_declining_also_withdraws_the_right_to_fence(site_of):
-    site = site_of(with_cloud("  fence_failed_hosts: false\n"))
-    assert hooks(site) == []
+def test_disabling_fence_failed_hosts_removes_hook_and_fencing_rights(parse_site):
+    site = parse_site(with_opennebula_lines("  fence_failed_hosts: false\n"))
+    assert derived_hooks(site) == []
     variables = opennebula.host_variables(site, site.resolved["control1"])
     assert not {"opennebula_frontend_fenced_hosts", "opennebula_frontend_cluster_hosts"} & {
         *variables
     }
 
 
-def test_fencing_that_leaves_the_power_on_gets_no_hook(site_of, tmp_path):
+def test_fencing_that_leaves_the_power_on_gets_no_hook(parse_site, tmp_path):
     text = VALID_SAN_SITE.replace(FENCE_AGENT, "agent: fence_scsi")
-    assert hooks(site_of(text)) == []
+    assert derived_hooks(parse_site(text)) == []
     assert any("VMs are not relaunched" in note for note in notes_of(tmp_path, text))
 
 
 def test_a_new_cloud_gets_the_hook_and_keeps_it(cloud):
     assert cloud.run_ok("hook", **HOOK, consent_hint="write it")["changed"]
     cloud.run_ok("host", name="node1", wait=False)
-    again = cloud.run_ok("hook", **HOOK, consent_hint="write it")
-    assert (again["changed"], again["warnings"]) == (False, [])
+    second_run = cloud.run_ok("hook", **HOOK, consent_hint="write it")
+    assert (second_run["changed"], second_run["warnings"]) == (False, [])
 
 
-@pytest.mark.parametrize("check", [False, True])
-def test_an_existing_cloud_is_only_told_about_it(cloud, check):
+@pytest.mark.parametrize("check_mode", [False, True])
+def test_existing_cloud_gets_warning_instead_of_hook_without_consent(cloud, check_mode):
     cloud.run_ok("host", name="node1", wait=False)
-    answer = cloud.run_ok("hook", check=check, **HOOK, consent_hint="write it")
-    assert answer["warnings"] == ["hook 'host_error' is left out of this existing cloud: write it"]
-    assert not answer["changed"]
+    result = cloud.run_ok("hook", check=check_mode, **HOOK, consent_hint="write it")
+    assert result["warnings"] == ["hook 'host_error' is left out of this existing cloud: write it"]
+    assert not result["changed"]
     assert cloud.find_object("hook", "host_error") is None
-    assert cloud.run_ok("hook", check=check, **HOOK)["changed"]
+    assert cloud.run_ok("hook", check=check_mode, **HOOK)["changed"]
 
 
 def test_a_hook_that_the_admin_made_by_hand_is_kept(cloud):
     cloud.run_ok("hook", **HOOK | {"command": "ft/host_error.rb"})
-    answer = cloud.run_ok("hook", **HOOK, consent_hint="write it")
-    assert (answer["changed"], answer["warnings"]) == (False, [])
+    result = cloud.run_ok("hook", **HOOK, consent_hint="write it")
+    assert (result["changed"], result["warnings"]) == (False, [])

@@ -1,4 +1,4 @@
-"""The section ``identity``: what is refused, and what it makes of oned.conf and the users."""
+"""The ``identity`` section: its validation, and its effect on oned.conf and on users."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ from tests.support.sites.cloud_sites import check_site, write_site
 __all__ = ["cloud"]  # for pytest
 
 LDAP = {"servers": ["ldaps://ldap.example.org"], "base": "o=lab", "groups": {"cn=a,o=lab": "users"}}
-ADA = "users: {ada: {subject: /O=Lab/CN=Ada King}}"
+X509_USER = "users: {ada: {subject: /O=Lab/CN=Ada King}}"
 
 
-def section(certificate="", **ldap):
+def identity_section(certificate="", **ldap):
+    """Return an ``identity`` section as JSON, with this CA certificate and LDAP overrides."""
     lab = {
         "certificate": certificate or root_ca().pem,
         "revocation_list": "http://ca.example.org/lab.crl",
@@ -31,9 +32,12 @@ def section(certificate="", **ldap):
     return json.dumps({"ldap": LDAP | ldap, "x509": {"lab": lab}})
 
 
-def problem(folder, *cloud, **changes):
-    (found,), _notes = check_site(write_site(folder, *cloud, identity=section(**changes)))
-    return found
+def only_problem(folder, *cloud, **changes):
+    """Write a site with this ``identity`` section; return the one problem that it has."""
+    (message,), _notes = check_site(
+        write_site(folder, *cloud, identity=identity_section(**changes))
+    )
+    return message
 
 
 @pytest.mark.parametrize(
@@ -50,8 +54,8 @@ def problem(folder, *cloud, **changes):
         ({"groups": {"cn=a,o=lab": "users", "cn=a, o=lab": "oneadmin"}}, "mapped twice"),
     ],
 )
-def test_a_wrong_directory_is_refused(tmp_path, change, expected):
-    assert expected in problem(tmp_path, **change)
+def test_invalid_ldap_settings_are_refused(tmp_path, change, expected):
+    assert expected in only_problem(tmp_path, **change)
 
 
 @pytest.mark.parametrize(
@@ -64,20 +68,20 @@ def test_a_wrong_directory_is_refused(tmp_path, change, expected):
         ("ldap://ds.example.org:1636", ""),
     ],
 )
-def test_only_check_refuses_a_scheme_that_its_port_does_not_speak(tmp_path, server, remedy):
-    file = write_site(tmp_path, identity=section(servers=[*LDAP["servers"], server]))
-    faults = [str(one) for one in read_site(file).notes if isinstance(one, Fault)]
-    faults = [one for one in faults if "identity.ldap.servers" in one]
-    assert [one.endswith(remedy) for one in faults] == [True] * bool(remedy)
+def test_ldap_scheme_and_port_mismatch_fails_check_but_site_loads(tmp_path, server, remedy):
+    file = write_site(tmp_path, identity=identity_section(servers=[*LDAP["servers"], server]))
+    faults = [str(note) for note in read_site(file).notes if isinstance(note, Fault)]
+    faults = [fault for fault in faults if "identity.ldap.servers" in fault]
+    assert [fault.endswith(remedy) for fault in faults] == [True] * bool(remedy)
 
 
 def test_wrong_certificates_are_refused(tmp_path):
     root = root_ca().pem
     leaf = CertificateHolder("Ada King", root_ca()).pem
-    assert "has no root certificate" in problem(tmp_path, authority=leaf)
-    assert "not a CA certificate" in problem(tmp_path, certificate=leaf)
-    assert "has 2 certificates" in problem(tmp_path, certificate=root + leaf)
-    assert "is damaged" in problem(tmp_path, certificate=root[:93] + root[158:])
+    assert "has no root certificate" in only_problem(tmp_path, authority=leaf)
+    assert "not a CA certificate" in only_problem(tmp_path, certificate=leaf)
+    assert "has 2 certificates" in only_problem(tmp_path, certificate=root + leaf)
+    assert "is damaged" in only_problem(tmp_path, certificate=root[:93] + root[158:])
 
 
 @pytest.mark.parametrize(
@@ -89,17 +93,17 @@ def test_wrong_certificates_are_refused(tmp_path):
         ("users: {ada: {subject: Ada King}}", "write one such as /O="),
     ],
 )
-def test_contradictions_are_refused(tmp_path, cloud, expected):
-    assert expected in problem(tmp_path, cloud)
+def test_opennebula_settings_that_conflict_with_identity_are_refused(tmp_path, cloud, expected):
+    assert expected in only_problem(tmp_path, cloud)
 
 
-def test_a_subject_needs_an_authority(tmp_path):
-    assert "add identity.x509" in check_site(write_site(tmp_path, ADA))[0][0]
+def test_user_with_subject_dn_needs_identity_x509(tmp_path):
+    assert "add identity.x509" in check_site(write_site(tmp_path, X509_USER))[0][0]
 
 
-def test_the_drivers_join_the_settings_of_the_site_and_leave_again(tmp_path):
-    own = "settings: {AUTH_MAD_CONF: {NAME: ldap, MAX_TOKEN_TIME: 60}}"
-    site = load_site(write_site(tmp_path, own, identity=section()))
+def test_auth_drivers_merge_into_oned_conf_and_can_be_removed(tmp_path):
+    site_settings = "settings: {AUTH_MAD_CONF: {NAME: ldap, MAX_TOKEN_TIME: 60}}"
+    site = load_site(write_site(tmp_path, site_settings, identity=identity_section()))
     settings = inventory(site).host_variables["control1"]["opennebula_frontend_settings"]
     before = (ROOT / "tests/opennebula/files/oned.conf").read_text()
     after = replace_settings(before, settings)
@@ -108,14 +112,16 @@ def test_the_drivers_join_the_settings_of_the_site_and_leave_again(tmp_path):
     assert replace_settings(after, {}).split() == before.split()
 
 
-def test_a_certificate_replaces_the_password(tmp_path):
+def test_subject_dn_disables_password_login_until_it_is_removed(tmp_path):
     (tmp_path / "one_auth").touch(0o600)
     (tmp_path / "one_auth").write_text("oneadmin:correct-horse\n")
     with Oned(tmp_path / "one_auth") as oned:
         site = RecordedSite(ModuleCloud(oned, tmp_path / "one_auth"), tmp_path)
         site.write("users: {ada: {}}").deploy()
-        former = site.variables["opennebula_objects_user_passwords"]
-        site.write(ADA, identity=section()).variables["opennebula_objects_user_passwords"] = former
+        old_passwords = site.variables["opennebula_objects_user_passwords"]
+        site.write(X509_USER, identity=identity_section()).variables[
+            "opennebula_objects_user_passwords"
+        ] = old_passwords
         assert "from core to b2ct_x509" in "".join(site.deploy())
         assert not site.can_log_in("ada")
         assert (site.deploy(), site.failures()) == ([], "")

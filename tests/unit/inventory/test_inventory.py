@@ -22,7 +22,7 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.mark.main_path
-def test_groups_of_the_example() -> None:
+def test_example_site_has_groups_by_role_os_and_hardware() -> None:
     groups = {group.name: group for group in inventory(load_site(EXAMPLE)).groups}
     assert groups["control"].hosts == ("control1", "control2")
     assert groups["hypervisor"].hosts == ("node1", "node2", "node3")
@@ -38,8 +38,8 @@ def test_each_role_has_a_group_even_without_nodes(tmp_path: Path) -> None:
     assert groups["cache"].hosts == ()
 
 
-def _named_in_playbooks() -> set[str]:
-    """Return every group that a play of the collection is for."""
+def _groups_in_playbooks() -> set[str]:
+    """Return every group that a play of the collection targets."""
     plays = [
         play
         for playbook in sorted((ROOT / "playbooks").glob("*.yml"))
@@ -49,32 +49,32 @@ def _named_in_playbooks() -> set[str]:
     return {name for pattern in patterns for name in re.split(r"[:&!,]+", pattern)}
 
 
-def test_no_node_has_the_name_of_a_group(tmp_path: Path) -> None:
-    """A play for the group would run on that node alone."""
-    described = {group.name for group in inventory(load_site(EXAMPLE)).groups}
-    names = described | _named_in_playbooks() | {"all", "ungrouped", "debian12", "el8"}
-    # No host name has an underscore.
-    possible = sorted(name for name in names - OPTIONAL_GROUPS if "_" not in name)
-    assert {"cache", "database", "el8"} <= set(possible)
+def test_node_named_like_a_group_is_refused(tmp_path: Path) -> None:
+    """Otherwise a play for the group would run on that node alone."""
+    example_groups = {group.name for group in inventory(load_site(EXAMPLE)).groups}
+    names = example_groups | _groups_in_playbooks() | {"all", "ungrouped", "debian12", "el8"}
+    # Host names cannot contain an underscore, so such groups cannot clash.
+    valid_host_names = sorted(name for name in names - OPTIONAL_GROUPS if "_" not in name)
+    assert {"cache", "database", "el8"} <= set(valid_host_names)
     accepted = []
-    for name in possible:
+    for name in valid_host_names:
         (tmp_path / "site.yml").write_text(BASE.replace("  node1:", f"  {name}:"))
         with pytest.raises(ProblemsError) as raised:
             load_site(tmp_path)
-        told = [problem.message for problem in raised.value.problems]
-        if f"nodes.{name}: {name!r} is a group of the inventory too" not in told:
-            accepted.append((name, told))
+        messages = [problem.message for problem in raised.value.problems]
+        if f"nodes.{name}: {name!r} is a group of the inventory too" not in messages:
+            accepted.append((name, messages))
     assert accepted == []
 
 
-def test_facts_are_plain_data() -> None:
+def test_facts_are_json_data_with_b2ct_or_ansible_prefix() -> None:
     site = load_site(EXAMPLE)
     for variables in (site_facts(site), *map(host_facts, site.resolved.values())):
         assert json.loads(json.dumps(variables)) == variables
         assert all(name.startswith(("b2ct_", "ansible_")) for name in variables)
 
 
-def test_ansible_takes_the_system_s_python_and_a_newer_one_on_el_8(tmp_path: Path) -> None:
+def test_interpreter_is_system_python_except_3_12_on_el_8(tmp_path: Path) -> None:
     pythons = dict.fromkeys(("almalinux-9", "rocky-10", "debian-12"), "/usr/bin/python3")
     for release, python in (pythons | {"rocky-8": "/usr/bin/python3.12"}).items():
         text = BASE.replace("almalinux-9", release, 1) + "opennebula: {version: '6.10'}\n"
@@ -84,13 +84,13 @@ def test_ansible_takes_the_system_s_python_and_a_newer_one_on_el_8(tmp_path: Pat
 
 
 def test_variables_are_json_or_secrets() -> None:
-    described = inventory(load_site(EXAMPLE))
-    for variables in (described.site_variables, *described.host_variables.values()):
-        written = json.dumps(variables, default=lambda secret: secret.name)
-        assert set(json.loads(written)) == set(variables)
+    site_inventory = inventory(load_site(EXAMPLE))
+    for variables in (site_inventory.site_variables, *site_inventory.host_variables.values()):
+        serialized = json.dumps(variables, default=lambda secret: secret.name)
+        assert set(json.loads(serialized)) == set(variables)
 
 
-def test_a_host_knows_its_links() -> None:
+def test_host_variables_describe_address_links_and_volumes() -> None:
     variables = inventory(load_site(EXAMPLE)).host_variables["control1"]
     assert variables["ansible_host"] == "10.20.0.11"
     assert variables["b2ct_fqdn"] == "control1.cloud.example.org"
@@ -123,7 +123,7 @@ def test_a_host_knows_its_links() -> None:
     }
 
 
-def test_a_host_of_dhcp_is_reached_by_name(tmp_path: Path) -> None:
+def test_dhcp_host_is_reached_by_fqdn(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE.replace("{service: 10.20.0.21}", "{service: dhcp}"))
     variables = inventory(load_site(tmp_path)).host_variables["node1"]
     assert variables["ansible_host"] == "node1.example.org"
@@ -131,28 +131,31 @@ def test_a_host_of_dhcp_is_reached_by_name(tmp_path: Path) -> None:
     assert variables["b2ct_links"]["service"]["ipv6"] is None
 
 
-# -- through Ansible itself: slow to start, so few calls and much asked of each
+# -- Tests through Ansible itself: it starts slowly, so each of the few calls checks a lot.
 
 
 def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
-    done = ansible(
+    result = ansible(
         "ansible-inventory",
         *("-i", str(EXAMPLE / "site.yml"), "--list"),
         *("--vault-password-file", str(EXAMPLE / "vault-password.example")),
         cwd=tmp_path,
     )
-    assert (done.returncode, done.stderr) == (0, "")
-    # Texts with braces, such as the address of a repository, are marked as no templates.
-    listed = json.loads(done.stdout, object_hook=lambda one: one.get("__ansible_unsafe", one))
-    described = inventory(load_site(EXAMPLE))
+    assert (result.returncode, result.stderr) == (0, "")
+    # Ansible marks strings with braces, such as a repository URL, as unsafe (not templates).
+    listed = json.loads(
+        result.stdout, object_hook=lambda mapping: mapping.get("__ansible_unsafe", mapping)
+    )
+    site_inventory = inventory(load_site(EXAMPLE))
     hosts = listed["_meta"]["hostvars"]
-    assert sorted(hosts) == sorted(described.host_variables)
-    for name, variables in described.host_variables.items():
-        for key, value in {**described.site_variables, **variables}.items():
+    assert sorted(hosts) == sorted(site_inventory.host_variables)
+    for name, variables in site_inventory.host_variables.items():
+        for key, value in {**site_inventory.site_variables, **variables}.items():
             if isinstance(value, Secret):
-                # Before ansible-core 2.19, a filter follows that keeps a text from becoming data.
-                start = "{{ " + value.name + " | default({})" * value.optional
-                assert hosts[name][key].startswith((start + " }}", start + " | string if ")), key
+                # Before ansible-core 2.19, a filter follows that stops a string from being parsed
+                # as data.
+                prefix = "{{ " + value.name + " | default({})" * value.optional
+                assert hosts[name][key].startswith((prefix + " }}", prefix + " | string if ")), key
             else:
                 assert hosts[name][key] == value, key
     assert listed["debian"] == {"children": ["debian12", "debian13"]}
@@ -161,8 +164,8 @@ def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
-    """Make a site with a vault, variables beside it and braces in its texts."""
+def site_folder(tmp_path: Path) -> Path:
+    """Return a site folder with a vault, group and host variables, and braces in a setting."""
     braces = "opennebula: {settings: {X: '{{ undefined_thing }}'}}\n"
     text = BASE.replace("install:", f"{braces}install:")
     (tmp_path / "site.yml").write_text(text)
@@ -176,9 +179,9 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_playbook_sees_the_site_as_its_inventory(folder: Path) -> None:
-    """Variables beside the site override it, its texts are no templates, a vault may stay shut."""
-    (folder / "play.yml").write_text(
+def test_a_playbook_sees_the_site_as_its_inventory(site_folder: Path) -> None:
+    """Variable files override the site, its strings are not templated, the vault is optional."""
+    (site_folder / "play.yml").write_text(
         "- hosts: hypervisor:&el9\n"
         "  gather_facts: false\n"
         "  tasks:\n"
@@ -193,38 +196,38 @@ def test_a_playbook_sees_the_site_as_its_inventory(folder: Path) -> None:
         "          - hostvars['control1'].b2ct_links.service.ipv4.prefix == 24\n"
         "          - vault_root_password is not defined\n"
     )
-    done = ansible("ansible-playbook", "-i", "site.yml", "play.yml", cwd=folder)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "ok=1" in done.stdout
-    assert "no vault password is given" in done.stderr
+    result = ansible("ansible-playbook", "-i", "site.yml", "play.yml", cwd=site_folder)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "ok=1" in result.stdout
+    assert "no vault password is given" in result.stderr
 
 
-def test_ansible_tells_all_problems_of_a_broken_site(folder: Path) -> None:
-    text = (folder / "site.yml").read_text()
+def test_ansible_reports_all_problems_of_invalid_site(site_folder: Path) -> None:
+    text = (site_folder / "site.yml").read_text()
     text = text.replace("Europe/Rome", "Mars").replace("10.20.0.21", "10.20.0.11")
-    (folder / "site.yml").write_text(text)
-    (folder / "ansible.cfg").write_text((ROOT / "ansible.cfg").read_text())
-    folder.chmod(0o755)  # Ansible reads no ansible.cfg from a folder that others may write to
-    done = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=folder)
-    assert done.returncode != 0
-    assert "site.yml:6: site.timezone: 'Mars' is not a time zone" in done.stderr
-    assert "site.yml:57: nodes.node1.addresses.service: 10.20.0.11 is taken" in done.stderr
-    assert "Traceback" not in done.stderr
+    (site_folder / "site.yml").write_text(text)
+    (site_folder / "ansible.cfg").write_text((ROOT / "ansible.cfg").read_text())
+    site_folder.chmod(0o755)  # Ansible ignores ansible.cfg in a world-writable folder
+    result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=site_folder)
+    assert result.returncode != 0
+    assert "site.yml:6: site.timezone: 'Mars' is not a time zone" in result.stderr
+    assert "site.yml:57: nodes.node1.addresses.service: 10.20.0.11 is taken" in result.stderr
+    assert "Traceback" not in result.stderr
 
 
-def test_a_vault_in_clear_is_refused_by_ansible_too(folder: Path) -> None:
-    (folder / "vault.yml").write_text("vault_root_password: clear\n")
-    done = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=folder)
-    assert "is not encrypted; encrypt it with: b2ct vault encrypt" in done.stderr
+def test_unencrypted_vault_is_refused_by_ansible_too(site_folder: Path) -> None:
+    (site_folder / "vault.yml").write_text("vault_root_password: clear\n")
+    result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=site_folder)
+    assert "is not encrypted; encrypt it with: b2ct vault encrypt" in result.stderr
 
 
-def test_the_plugin_is_documented(tmp_path: Path) -> None:
-    done = ansible("ansible-doc", "-t", "inventory", "b2ct.cloud.site", cwd=tmp_path)
-    assert done.returncode == 0, done.stderr
-    assert "Reads the `site.yml' that describes a site for b2ct" in " ".join(done.stdout.split())
+def test_ansible_doc_shows_inventory_plugin(tmp_path: Path) -> None:
+    result = ansible("ansible-doc", "-t", "inventory", "b2ct.cloud.site", cwd=tmp_path)
+    assert result.returncode == 0, result.stderr
+    assert "Reads the `site.yml' that describes a site for b2ct" in " ".join(result.stdout.split())
 
 
-def test_the_example_in_the_plugin_documentation_is_sound(tmp_path: Path) -> None:
+def test_example_in_plugin_documentation_is_a_valid_site(tmp_path: Path) -> None:
     text = (ROOT / "plugins" / "inventory" / "site.py").read_text()
     example = text.split('EXAMPLES = r"""')[1].split('"""')[0]
     (tmp_path / "site.yml").write_text(example)

@@ -1,4 +1,4 @@
-"""The variables of the role base, and the ports that roles contribute."""
+"""Test the variables of the base role, and the firewall ports that other roles contribute."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def site() -> Site:
     return load_site(Path(__file__).parents[3] / "inventories" / "example")
 
 
-def test_host_names_are_those_of_the_installers(site: Site) -> None:
+def test_base_hostname_is_fqdn_or_short_name_as_the_installer_sets_it(site: Site) -> None:
     names = {
         name: base.host_variables(site, node)["base_hostname"]
         for name, node in site.resolved.items()
@@ -29,16 +29,16 @@ def test_host_names_are_those_of_the_installers(site: Site) -> None:
     assert names["cache1"] == "cache1"
 
 
-def test_nodes_that_stand_in_for_each_other_do_not_update_at_once(site: Site) -> None:
-    found = {
+def test_redundant_nodes_get_different_update_turns(site: Site) -> None:
+    turns = {
         name: base.host_variables(site, node).get("base_updates_turn", 0)
         for name, node in site.resolved.items()
     }
-    assert found == {"control1": 0, "control2": 1, "node1": 0, "node2": 1, "node3": 0, "cache1": 0}
+    assert turns == {"control1": 0, "control2": 1, "node1": 0, "node2": 1, "node3": 0, "cache1": 0}
 
 
 @pytest.mark.parametrize(
-    ("given", "begin"),
+    ("overrides", "expected_start"),
     [
         ({}, "03:00"),
         ({"base_updates_turn": 1}, "05:00"),
@@ -46,13 +46,15 @@ def test_nodes_that_stand_in_for_each_other_do_not_update_at_once(site: Site) ->
         ({"base_updates_turn": 1, "base_updates_start": "23:30"}, "01:30"),
     ],
 )
-def test_each_turn_has_a_window_of_its_own(given: dict[str, object], begin: str) -> None:
+def test_update_turn_determines_start_of_update_window(
+    overrides: dict[str, object], expected_start: str
+) -> None:
     role = Path(__file__).parents[3] / "roles" / "base"
-    variables = load(role / "vars/main.yml") | load(role / "defaults/main.yml") | given
-    assert evaluate("{{ __base_updates_begin }}", variables) == begin
+    variables = load(role / "vars/main.yml") | load(role / "defaults/main.yml") | overrides
+    assert evaluate("{{ __base_updates_begin }}", variables) == expected_start
 
 
-def test_lines_of_hosts(site: Site) -> None:
+def test_etc_hosts_names_node_addresses_and_service_address(site: Site) -> None:
     lines = {line["address"]: line["names"] for line in base.site_variables(site)["base_hosts"]}
     domain = "cloud.example.org"
     assert lines["10.20.0.11"] == [f"control1.{domain}", "control1"]
@@ -60,41 +62,48 @@ def test_lines_of_hosts(site: Site) -> None:
     assert lines["10.20.0.5"] == [f"control.{domain}", "control"]
 
 
-def test_a_service_address_never_takes_a_node_s_name(site: Site) -> None:
-    moved = {"node1": site.networks["service"].service_addresses["control"]}
-    service = site.networks["service"].model_copy(update={"service_addresses": moved})
-    changed = site.model_copy(update={"networks": {**site.networks, "service": service}})
-    lines = base.site_variables(changed)["base_hosts"]
+def test_vip_named_like_a_node_does_not_get_that_name_in_etc_hosts(site: Site) -> None:
+    clashing_vips = {"node1": site.networks["service"].service_addresses["control"]}
+    service = site.networks["service"].model_copy(update={"service_addresses": clashing_vips})
+    edited_site = site.model_copy(update={"networks": {**site.networks, "service": service}})
+    lines = base.site_variables(edited_site)["base_hosts"]
     assert [line["address"] for line in lines if "node1" in line["names"]] == ["10.20.0.21"]
 
 
-def test_roles_contribute_ports(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ports_of_all_roles_become_firewall_rules(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
     squid = Ports("squid", (3128,), site.service_subnets)
     migration = Ports("migration", ("49152-49215",), (), "udp")
-    one = roles.RoleSource(
+    squid_part = roles.RoleSource(
         lambda *_: {}, lambda _site, node: [squid] if node.name == "cache1" else []
     )
-    other = roles.RoleSource(lambda *_: {}, lambda _site, _node: [migration])
-    monkeypatch.setattr(roles, "ROLE_SOURCES", (one, other))
+    migration_part = roles.RoleSource(lambda *_: {}, lambda _site, _node: [migration])
+    monkeypatch.setattr(roles, "ROLE_SOURCES", (squid_part, migration_part))
     rules = {
         name: roles.host_variables(site, node)["base_firewall_rules"]
         for name, node in site.resolved.items()
     }
-    opened = {"name": "migration", "protocol": "udp", "ports": ["49152-49215"], "sources": []}
-    assert rules["node1"] == [opened]
+    migration_rule = {
+        "name": "migration",
+        "protocol": "udp",
+        "ports": ["49152-49215"],
+        "sources": [],
+    }
+    assert rules["node1"] == [migration_rule]
     assert rules["cache1"] == [
         {"name": "squid", "protocol": "tcp", "ports": ["3128"], "sources": ["10.20.0.0/24"]},
-        opened,
+        migration_rule,
     ]
 
 
-def test_subnets(site: Site) -> None:
+def test_site_lists_service_subnets_and_all_subnets(site: Site) -> None:
     assert site.service_subnets == ("10.20.0.0/24",)
     assert set(site.subnets) == {
         *("10.20.0.0/24", "10.30.0.0/16", "198.51.100.0/24", "2001:db8:40::/64")
     }
 
 
-def test_ports_cannot_be_altered() -> None:
+def test_ports_dataclass_is_frozen() -> None:
     with pytest.raises(dataclasses.FrozenInstanceError):
         Ports("a", (1,), ()).name = "b"  # type: ignore[misc]

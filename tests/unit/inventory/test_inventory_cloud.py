@@ -1,4 +1,4 @@
-"""The variables of the roles tls, opennebula_frontend and opennebula_node, from the site."""
+"""Test the variables that the site gives the tls, front-end and node roles."""
 
 from __future__ import annotations
 
@@ -14,17 +14,20 @@ EXAMPLE = Path(__file__).parents[3] / "inventories" / "example"
 PEM = '"-----BEGIN CERTIFICATE-----\\nQUJD\\n-----END CERTIFICATE-----"'
 
 
-def test_the_first_control_node_is_active_and_signs() -> None:
-    found = inventory(load_site(EXAMPLE))
-    one = found.host_variables["control1"]
-    two = found.host_variables["control2"]
-    assert (one["opennebula_frontend_active"], two["opennebula_frontend_active"]) == (True, False)
-    assert found.site_variables["tls_authority"] == "control1"
-    assert found.site_variables["tls_authority_address"] == "10.20.0.11"
-    assert found.site_variables["tls_publish"] is True
+def test_first_control_node_is_active_frontend_and_ca() -> None:
+    site_inventory = inventory(load_site(EXAMPLE))
+    control1 = site_inventory.host_variables["control1"]
+    control2 = site_inventory.host_variables["control2"]
+    assert (control1["opennebula_frontend_active"], control2["opennebula_frontend_active"]) == (
+        True,
+        False,
+    )
+    assert site_inventory.site_variables["tls_authority"] == "control1"
+    assert site_inventory.site_variables["tls_authority_address"] == "10.20.0.11"
+    assert site_inventory.site_variables["tls_publish"] is True
 
 
-def test_the_names_of_a_front() -> None:
+def test_frontend_certificate_covers_node_names_addresses_and_vips() -> None:
     (certificate,) = inventory(load_site(EXAMPLE)).host_variables["control2"]["tls_certificates"]
     assert certificate["hosts"] == [
         "control2.cloud.example.org",
@@ -45,7 +48,9 @@ def test_the_names_of_a_front() -> None:
         ("node3", "node", "https://downloads.opennebula.io/repo/7.4/Debian/13"),
     ],
 )
-def test_the_repository_fits_the_release(node: str, role: str, address: str) -> None:
+def test_opennebula_repository_url_matches_os_release_of_node(
+    node: str, role: str, address: str
+) -> None:
     variables = inventory(load_site(EXAMPLE)).host_variables[node]
     assert variables[f"opennebula_{role}_repository"] == address
     assert len(variables[f"opennebula_{role}_gpg_fingerprint"]) == 40
@@ -58,7 +63,7 @@ def test_passwords_are_references_to_the_vault() -> None:
     assert variables["opennebula_frontend_db_backend"] == "mysql"
 
 
-def test_only_their_nodes_have_them() -> None:
+def test_frontend_and_node_variables_exist_only_on_their_nodes() -> None:
     hosts = inventory(load_site(EXAMPLE)).host_variables
     for name in ("node1", "cache1"):
         assert not any(key.startswith("opennebula_frontend_") for key in hosts[name])
@@ -68,19 +73,19 @@ def test_only_their_nodes_have_them() -> None:
     assert hosts["node1"]["opennebula_node_networks"] == ["10.20.0.0/24"]
 
 
-@pytest.mark.parametrize(("drivers", "wanted"), [("dummy", True), ("qemu", False)])
-def test_trial_drivers_are_switched_on_for_hosts_that_use_them(
-    drivers: str, wanted: bool, tmp_path: Path
+@pytest.mark.parametrize(("drivers", "expected"), [("dummy", True), ("qemu", False)])
+def test_dummy_drivers_are_enabled_only_if_a_host_uses_them(
+    drivers: str, expected: bool, tmp_path: Path
 ) -> None:
     text = BASE.replace(
         "install:\n", f"opennebula:\n  hosts: {{node1: {{drivers: {drivers}}}}}\ninstall:\n", 1
     )
     (tmp_path / "site.yml").write_text(text)
     hosts = inventory(load_site(tmp_path)).host_variables
-    assert hosts["control1"]["opennebula_frontend_dummy_drivers"] is wanted
+    assert hosts["control1"]["opennebula_frontend_dummy_drivers"] is expected
 
 
-def test_what_a_site_may_say(tmp_path: Path) -> None:
+def test_custom_database_certificate_and_oned_settings_reach_the_roles(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(
         BASE.replace(
             "install:\n",
@@ -91,9 +96,13 @@ def test_what_a_site_may_say(tmp_path: Path) -> None:
             1,
         )
     )
-    found = inventory(load_site(tmp_path))
-    assert found.site_variables["tls_key_type"] == "rsa"
-    (variables,) = (hosts for hosts in found.host_variables.values() if "tls_certificates" in hosts)
+    site_inventory = inventory(load_site(tmp_path))
+    assert site_inventory.site_variables["tls_key_type"] == "rsa"
+    (variables,) = (
+        host_vars
+        for host_vars in site_inventory.host_variables.values()
+        if "tls_certificates" in host_vars
+    )
     (certificate,) = variables["tls_certificates"]
     assert certificate["hosts"] == ["front.example.net"]
     assert certificate["key"] == Secret("vault_tls_key_opennebula")

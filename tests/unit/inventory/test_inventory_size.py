@@ -1,4 +1,4 @@
-"""The inventory of a large site grows with its nodes, and its hosts still get whole values."""
+"""A large site's inventory grows linearly, and its hosts still get fully expanded values."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from b2ct.remote.fleet import fleet
 from benchmarks.sites import site_text
 from tests.support.ansible.inventory import EXAMPLE, ansible
 
-NODES = MAX_INLINE_ENTRIES + 8
+NODE_COUNT = MAX_INLINE_ENTRIES + 8
 VXLAN = """\
     overlay:
       vn_mad: vxlan
@@ -26,7 +26,7 @@ VXLAN = """\
 
 
 def large_site(folder: Path, count: int) -> Path:
-    """Write a site with all that connects each hypervisor to the others: NAT, VXLAN, a SAN."""
+    """Write a site in which NAT, VXLAN and a SAN connect each hypervisor to all others."""
     text = site_text(count, nat=True)
     for old, new in (
         ("  nodes: [node1, node2]\n", ""),
@@ -40,15 +40,15 @@ def large_site(folder: Path, count: int) -> Path:
     return folder / "site.yml"
 
 
-def of_host(described: Inventory, name: str) -> dict[str, Any]:
-    return {**described.site_variables, **described.host_variables[name]}
+def variables_of_host(site_inventory: Inventory, name: str) -> dict[str, Any]:
+    return {**site_inventory.site_variables, **site_inventory.host_variables[name]}
 
 
-def test_a_hypervisor_has_no_more_to_store_at_a_larger_site(tmp_path: Path) -> None:
+def test_size_of_hypervisor_variables_is_independent_of_site_size(tmp_path: Path) -> None:
     sizes = []
-    for count in (NODES, 2 * NODES):
-        described, _ = inventory(load_site(large_site(tmp_path, count))).with_references()
-        variables = of_host(described, "node1")
+    for count in (NODE_COUNT, 2 * NODE_COUNT):
+        site_inventory, _ = inventory(load_site(large_site(tmp_path, count))).with_references()
+        variables = variables_of_host(site_inventory, "node1")
         sizes.append(
             {
                 key: len(json.dumps(value, default=lambda secret: secret.name))
@@ -58,35 +58,35 @@ def test_a_hypervisor_has_no_more_to_store_at_a_larger_site(tmp_path: Path) -> N
     assert sizes[0] == sizes[1]
 
 
-def test_a_small_site_has_no_references() -> None:
+def test_small_site_uses_no_references_to_shared_values() -> None:
     _, store = inventory(load_site(EXAMPLE)).with_references()
     assert store.references == {}
 
 
 def test_a_host_is_not_its_own_peer(tmp_path: Path) -> None:
-    variables = inventory(load_site(large_site(tmp_path, NODES))).host_variables["node1"]
+    variables = inventory(load_site(large_site(tmp_path, NODE_COUNT))).host_variables["node1"]
     rules = {rule["name"]: rule["sources"] for rule in variables["base_firewall_rules"]}
     for peers in (variables["vm_network_peers"], rules["Corosync"], rules["VXLAN of OpenNebula"]):
         assert "10.20.0.21" not in peers
-        assert {"10.20.0.22", f"10.20.4.{NODES - 6}"} <= set(peers)
+        assert {"10.20.0.22", f"10.20.4.{NODE_COUNT - 6}"} <= set(peers)
 
 
 def shared_variables(file: Path, host: str) -> dict[str, Any]:
-    """Return the whole values of the variables for which the host has references."""
-    described = inventory(load_site(file))
-    stored = of_host(described.with_references()[0], host)
-    found = {
+    """Return the expanded values of the host's variables that refer to shared values."""
+    site_inventory = inventory(load_site(file))
+    stored = variables_of_host(site_inventory.with_references()[0], host)
+    expanded = {
         key: value
-        for key, value in of_host(described, host).items()
+        for key, value in variables_of_host(site_inventory, host).items()
         if "b2ct.cloud.shared" in str(stored[key])
     }
-    assert {"base_hosts", "base_firewall_rules", "cluster_members", "san_members"} <= set(found)
-    return found
+    assert {"base_hosts", "base_firewall_rules", "cluster_members", "san_members"} <= set(expanded)
+    return expanded
 
 
-def test_deploy_and_verify_get_the_whole_values(tmp_path: Path) -> None:
-    """Receipts hash them: a reference alone would hide a new node."""
-    file = large_site(tmp_path, NODES)
+def test_deploy_and_verify_get_expanded_shared_values(tmp_path: Path) -> None:
+    """Receipts hash these values; hashing only the reference would hide a new node."""
+    file = large_site(tmp_path, NODE_COUNT)
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars/all.yml").write_text("mine: '{{ vm_network_peers }}'\n")
     for target in fleet(file, ("node1", "node2"), VaultOptions()).targets:
@@ -97,11 +97,14 @@ def test_deploy_and_verify_get_the_whole_values(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("source", ["site.yml", "saved.yml"])
-def test_a_playbook_gets_the_whole_values(tmp_path: Path, source: str) -> None:
-    file = large_site(tmp_path, NODES)
+def test_playbook_gets_expanded_shared_values(tmp_path: Path, source: str) -> None:
+    file = large_site(tmp_path, NODE_COUNT)
     if source == "saved.yml":
-        saving = ("--list", "--yaml", "--limit=node1", f"--output={source}")
-        assert ansible("ansible-inventory", "-i", "site.yml", *saving, cwd=tmp_path).returncode == 0
+        export_options = ("--list", "--yaml", "--limit=node1", f"--output={source}")
+        assert (
+            ansible("ansible-inventory", "-i", "site.yml", *export_options, cwd=tmp_path).returncode
+            == 0
+        )
     expected = shared_variables(file, "node1")
     values = {
         "own": {key: f"{{{{ {key} }}}}" for key in expected},
@@ -110,7 +113,7 @@ def test_a_playbook_gets_the_whole_values(tmp_path: Path, source: str) -> None:
     task = {"debug": {"msg": "RESULT{{ found | to_json | b64encode }}"}, "vars": {"found": values}}
     play = [{"hosts": "node1", "gather_facts": False, "tasks": [task]}]
     (tmp_path / "play.yml").write_text(json.dumps(play))
-    done = ansible("ansible-playbook", "-i", source, "play.yml", cwd=tmp_path)
-    assert done.returncode == 0, done.stdout + done.stderr
-    found = json.loads(base64.b64decode(done.stdout.split("RESULT")[1].split('"')[0]))
-    assert found == {"own": expected, "by_hostvars": expected}
+    result = ansible("ansible-playbook", "-i", source, "play.yml", cwd=tmp_path)
+    assert result.returncode == 0, result.stdout + result.stderr
+    actual = json.loads(base64.b64decode(result.stdout.split("RESULT")[1].split('"')[0]))
+    assert actual == {"own": expected, "by_hostvars": expected}

@@ -15,105 +15,121 @@ from tests.support.sites.storage_clients import CEPH, DATASTORES_PATH, SHARED, n
 
 pytestmark = pytest.mark.integration
 
-BESIDE = "datastores: {rbd: {ds_mad: ceph}, rbd_system: {type: system, tm_mad: ceph}}"
-SEPARATE = "\n".join(
+CEPH_DATASTORES = "datastores: {rbd: {ds_mad: ceph}, rbd_system: {type: system, tm_mad: ceph}}"
+SEPARATE_MOUNTS = "\n".join(
     f"ds{n}: {{source: '198.51.100.9:/{n}', mount: {DATASTORES_PATH}/{n}}}" for n in (0, 1)
 )
-OPTIONS = {"attributes": "template", "driver_attributes": "driver_template"}
+MODULE_OPTION_NAMES = {"attributes": "template", "driver_attributes": "driver_template"}
 
 
 @pytest.fixture
-def double(cloud):  # noqa: F811 - pytest finds the imported fixture by this name
+def fake_cloud(cloud):  # noqa: F811 - pytest finds the imported fixture by this name
     return cloud
 
 
-def deploy(double, file):
+def deploy_datastores(fake_cloud, file):
     """Run the module for each datastore, and return whether anything has changed."""
-    answers = [
-        double.run_ok("datastore", **{OPTIONS.get(key, key): value for key, value in store.items()})
+    results = [
+        fake_cloud.run_ok(
+            "datastore",
+            **{MODULE_OPTION_NAMES.get(key, key): value for key, value in store.items()},
+        )
         for store in site_variables(load_site(file))["opennebula_objects_datastores"]
     ]
-    return any(answer["changed"] for answer in answers)
+    return any(result["changed"] for result in results)
 
 
-def add_vm(double, system, driver, source="default", more=""):
-    double.run_ok("image", name="disk", datastore=source, type="datablock", size=1)
-    OnedStage(double.oned, "node1").add_vm("node1", extra_template=f"DISK=[IMAGE_ID=0]\n{more}")
-    vm = double.oned.world.get("vm", 0)
-    vm["history"][-1] |= {"DS_ID": system, "TM_MAD": driver}
-    dict(vm["machine"])["DISK"]["TM_MAD"] = double.attributes("datastore", source)["TM_MAD"]
+def add_vm(fake_cloud, system_ds_id, driver, image_datastore="default", extra_template=""):
+    """Add VM 0 with one disk, on the given system datastore and transfer driver."""
+    fake_cloud.run_ok("image", name="disk", datastore=image_datastore, type="datablock", size=1)
+    OnedStage(fake_cloud.oned, "node1").add_vm(
+        "node1", extra_template=f"DISK=[IMAGE_ID=0]\n{extra_template}"
+    )
+    vm = fake_cloud.oned.world.get("vm", 0)
+    vm["history"][-1] |= {"DS_ID": system_ds_id, "TM_MAD": driver}
+    dict(vm["machine"])["DISK"]["TM_MAD"] = fake_cloud.attributes("datastore", image_datastore)[
+        "TM_MAD"
+    ]
 
 
-def risks(double, file):
-    oned = Client(double.oned.endpoint, str(double.auth_file))
+def vms_by_risk(fake_cloud, file):
+    """Return the IDs of the VMs at risk, keyed by the description of the risk."""
+    oned = Client(fake_cloud.oned.endpoint, str(fake_cloud.auth_file))
     vms = read_vms(oned, pytest.fail)
     return vms_at_risk(load_site(file), oned.info("one.datastorepool.info"), vms)
 
 
 @pytest.mark.parametrize("driver", ["qcow2", "shared"])
-def test_images_on_nfs_get_the_driver_of_their_system_datastore(tmp_path, double, driver):
+def test_images_on_nfs_get_the_driver_of_their_system_datastore(tmp_path, fake_cloud, driver):
     stores = f"datastores: {{system: {{tm_mad: {driver}}}, data: {{ds_mad: fs}}}}"
     file = write_site(tmp_path, stores, nfs=nfs())
     assert check_site(file) == ([], [])
-    deploy(double, file)
+    deploy_datastores(fake_cloud, file)
     for name in ("default", "data"):
-        assert double.attributes("datastore", name)["TM_MAD"] == driver
+        assert fake_cloud.attributes("datastore", name)["TM_MAD"] == driver
 
 
-@pytest.mark.parametrize(("keys", "mounts"), [("tm_mad: local", nfs()), ("", SEPARATE)])
-def test_local_images_are_refused_beside_a_shared_system_datastore(tmp_path, keys, mounts):
-    data = f"datastores: {{data: {{ds_mad: fs, {keys}}}}}"
+@pytest.mark.parametrize(("settings", "mounts"), [("tm_mad: local", nfs()), ("", SEPARATE_MOUNTS)])
+def test_local_images_are_refused_beside_a_shared_system_datastore(tmp_path, settings, mounts):
+    data = f"datastores: {{data: {{ds_mad: fs, {settings}}}}}"
     (problem,), _ = check_site(write_site(tmp_path, SHARED, data, nfs=mounts))
     assert problem.startswith("opennebula.datastores.data: its driver 'local' does not fit")
 
 
-def test_a_vm_that_an_earlier_release_moved_to_nfs_is_listed(tmp_path, double):
-    add_vm(double, 0, "qcow2", more="TM_MAD_SYSTEM=local")
+def test_vm_with_local_driver_disk_on_nfs_is_listed_as_at_risk(tmp_path, fake_cloud):
+    """An earlier release moved the VM's datastore to NFS."""
+    add_vm(fake_cloud, 0, "qcow2", extra_template="TM_MAD_SYSTEM=local")
     file = write_site(tmp_path, SHARED, nfs=nfs())
-    deploy(double, file)
-    listed = risks(double, file)
-    pending, deleted = listed
-    assert "has changed its driver" in pending
-    assert "a disk with the driver local on a shared file system" in deleted
-    assert list(listed.values()) == [[0], [0]]
+    deploy_datastores(fake_cloud, file)
+    at_risk = vms_by_risk(fake_cloud, file)
+    driver_risk, disk_risk = at_risk
+    assert "has changed its driver" in driver_risk
+    assert "a disk with the driver local on a shared file system" in disk_risk
+    assert list(at_risk.values()) == [[0], [0]]
 
 
-def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, double):
-    file = write_site(tmp_path, SHARED, BESIDE, nfs=nfs(), ceph=CEPH)
+def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, fake_cloud):
+    file = write_site(tmp_path, SHARED, CEPH_DATASTORES, nfs=nfs(), ceph=CEPH)
     (problem,), _ = check_site(file)
     assert "use one mount for each datastore" in problem
-    deploy(double, file)
-    add_vm(double, 101, "ceph", "rbd")
-    assert risks(double, file) == {
+    deploy_datastores(fake_cloud, file)
+    add_vm(fake_cloud, 101, "ceph", "rbd")
+    assert vms_by_risk(fake_cloud, file) == {
         "live migration is refused for VMs with the driver ceph on a shared file system": [0]
     }
-    file = write_site(tmp_path, SHARED, BESIDE, nfs=SEPARATE, ceph=CEPH)
+    file = write_site(tmp_path, SHARED, CEPH_DATASTORES, nfs=SEPARATE_MOUNTS, ceph=CEPH)
     assert check_site(file) == ([], [])
-    assert risks(double, file) == {}
+    assert vms_by_risk(fake_cloud, file) == {}
 
 
 @pytest.mark.parametrize("name", ["rbd", "default"])
-def test_a_hypervisor_becomes_a_bridge_once_it_is_registered(tmp_path, double, name):
-    file = write_site(tmp_path, BESIDE, ceph=CEPH) if name == "rbd" else san_site(tmp_path, GFS2)
+def test_hypervisor_joins_bridge_list_once_it_is_registered(tmp_path, fake_cloud, name):
+    file = (
+        write_site(tmp_path, CEPH_DATASTORES, ceph=CEPH)
+        if name == "rbd"
+        else san_site(tmp_path, GFS2)
+    )
     for host, bridges in (("node2", "node2"), ("node1", "node1 node2")):
-        OnedStage(double.oned, host)
-        deploy(double, file)
-        assert double.attributes("datastore", name)["BRIDGE_LIST"] == bridges
-        assert not deploy(double, file)
+        OnedStage(fake_cloud.oned, host)
+        deploy_datastores(fake_cloud, file)
+        assert fake_cloud.attributes("datastore", name)["BRIDGE_LIST"] == bridges
+        assert not deploy_datastores(fake_cloud, file)
 
 
-def test_an_admins_bridge_need_not_be_a_hypervisor(tmp_path, double):
-    own = "datastores: {rbd: {attributes: {BRIDGE_LIST: node1 gateway}}}"
-    OnedStage(double.oned, "node1")
-    deploy(double, write_site(tmp_path, BESIDE, own, ceph=CEPH))
-    assert double.attributes("datastore", "rbd")["BRIDGE_LIST"] == "node1 gateway"
-    assert "STAGING_DIR" not in double.attributes("datastore", "rbd")
+def test_explicit_bridge_list_may_name_hosts_that_are_no_hypervisors(tmp_path, fake_cloud):
+    explicit_bridges = "datastores: {rbd: {attributes: {BRIDGE_LIST: node1 gateway}}}"
+    OnedStage(fake_cloud.oned, "node1")
+    deploy_datastores(
+        fake_cloud, write_site(tmp_path, CEPH_DATASTORES, explicit_bridges, ceph=CEPH)
+    )
+    assert fake_cloud.attributes("datastore", "rbd")["BRIDGE_LIST"] == "node1 gateway"
+    assert "STAGING_DIR" not in fake_cloud.attributes("datastore", "rbd")
 
 
 def test_imports_are_staged_on_the_datastore_volume(tmp_path):
     bridged = "datastores: {default: {attributes: {BRIDGE_LIST: node1}}}"
     stores = deployed_datastores(
-        write_site(tmp_path, SHARED, BESIDE, bridged, nfs=SEPARATE, ceph=CEPH)
+        write_site(tmp_path, SHARED, CEPH_DATASTORES, bridged, nfs=SEPARATE_MOUNTS, ceph=CEPH)
     )
     staging = {name: attributes.get("STAGING_DIR") for name, (_, attributes) in stores.items()}
     assert staging == {
@@ -124,42 +140,44 @@ def test_imports_are_staged_on_the_datastore_volume(tmp_path):
     }
 
 
-def compatible(double, name="default"):
-    return double.attributes("datastore", name).get("COMPATIBLE_SYS_DS")
+def compatible_sys_ds(fake_cloud, name="default"):
+    return fake_cloud.attributes("datastore", name).get("COMPATIBLE_SYS_DS")
 
 
-def test_image_files_are_kept_off_the_system_datastore_of_ceph(tmp_path, double):
-    file = write_site(tmp_path, BESIDE, ceph=CEPH)
-    deploy(double, file)
-    assert (compatible(double), compatible(double, "rbd")) == ("0", None)
-    double.run_ok("datastore", name="by_hand", type="system", tm_mad="local")
-    deploy(double, file)
-    assert compatible(double) == "0,102"
-    double.run_ok("datastore", name="default", template={"COMPATIBLE_SYS_DS": "102"})
-    assert not deploy(double, file)
+def test_file_datastore_is_marked_incompatible_with_ceph_system_datastore(tmp_path, fake_cloud):
+    file = write_site(tmp_path, CEPH_DATASTORES, ceph=CEPH)
+    deploy_datastores(fake_cloud, file)
+    assert (compatible_sys_ds(fake_cloud), compatible_sys_ds(fake_cloud, "rbd")) == ("0", None)
+    fake_cloud.run_ok("datastore", name="by_hand", type="system", tm_mad="local")
+    deploy_datastores(fake_cloud, file)
+    assert compatible_sys_ds(fake_cloud) == "0,102"
+    fake_cloud.run_ok("datastore", name="default", template={"COMPATIBLE_SYS_DS": "102"})
+    assert not deploy_datastores(fake_cloud, file)
 
 
-def test_a_vm_on_ceph_with_an_attached_file_is_not_left_stranded(tmp_path, double):
-    file = write_site(tmp_path, BESIDE, ceph=CEPH)
-    deploy(double, file)
-    add_vm(double, 101, "ceph")
-    excluded, live = risks(double, file)
-    assert "COMPATIBLE_SYS_DS of datastore 1" in excluded
-    assert "a file disk on a Ceph system datastore" in live
-    deploy(double, file)
-    assert list(risks(double, file)) == [live]
+def test_redeploy_allows_ceph_system_datastore_for_vm_with_file_disk(tmp_path, fake_cloud):
+    file = write_site(tmp_path, CEPH_DATASTORES, ceph=CEPH)
+    deploy_datastores(fake_cloud, file)
+    add_vm(fake_cloud, 101, "ceph")
+    compatibility_risk, migration_risk = vms_by_risk(fake_cloud, file)
+    assert "COMPATIBLE_SYS_DS of datastore 1" in compatibility_risk
+    assert "a file disk on a Ceph system datastore" in migration_risk
+    deploy_datastores(fake_cloud, file)
+    assert list(vms_by_risk(fake_cloud, file)) == [migration_risk]
 
 
-@pytest.mark.parametrize(("more", "expected"), [("", "0"), ("TM_MAD_SYSTEM: ceph", None)])
-def test_a_template_may_put_an_image_file_on_ceph(tmp_path, double, more, expected):
+@pytest.mark.parametrize(
+    ("extra_attribute", "expected"), [("", "0"), ("TM_MAD_SYSTEM: ceph", None)]
+)
+def test_template_with_tm_mad_system_ceph_lifts_compatible_sys_ds(
+    tmp_path, fake_cloud, extra_attribute, expected
+):
     image = "images: {a: {path: /var/tmp/a}}"
-    template = (
-        f"templates: {{a: {{attributes: {{CPU: 1, MEMORY: 512, DISK: [{{IMAGE: a}}], {more}}}}}}}"
-    )
-    file = write_site(tmp_path, BESIDE, image, template, ceph=CEPH)
+    template = f"templates: {{a: {{attributes: {{CPU: 1, MEMORY: 512, DISK: [{{IMAGE: a}}], {extra_attribute}}}}}}}"
+    file = write_site(tmp_path, CEPH_DATASTORES, image, template, ceph=CEPH)
     assert [note for note in check_site(file)[1] if "scheduler" in note] == []
-    deploy(double, file)
-    assert compatible(double) == expected
+    deploy_datastores(fake_cloud, file)
+    assert compatible_sys_ds(fake_cloud) == expected
 
 
 @pytest.mark.parametrize(
@@ -173,11 +191,11 @@ def test_a_template_may_put_an_image_file_on_ceph(tmp_path, double, more, expect
 )
 def test_a_compressed_image_is_refused_for_ceph(tmp_path, name, store, is_refused):
     image = f"images: {{a: {{path: 'https://example.org/{name}', datastore: {store}}}}}"
-    problems, _ = check_site(write_site(tmp_path, BESIDE, image, ceph=CEPH))
+    problems, _ = check_site(write_site(tmp_path, CEPH_DATASTORES, image, ceph=CEPH))
     assert ["does not decompress" in problem for problem in problems] == [True] * is_refused
 
 
-def test_the_front_end_needs_the_mount(tmp_path):
+def test_nfs_datastore_mount_without_frontend_is_refused(tmp_path):
     problems, _ = check_site(write_site(tmp_path, SHARED, nfs=nfs("nodes: [node1, node2]")))
     assert len(problems) == 2
     assert all("nfs.one.nodes: without this mount, control1" in problem for problem in problems)
@@ -188,26 +206,27 @@ def test_the_mount_of_one_datastore_does_not_count_for_another(tmp_path):
     assert "datastores.default.tm_mad: 'qcow2' needs one shared file system" in note
 
 
-def test_a_template_is_kept_on_ceph_as_long_as_its_image_is(tmp_path, double):
+def test_template_requires_ceph_datastore_while_its_image_is_on_ceph(tmp_path, fake_cloud):
     def requirement(store):
+        """Deploy the template with its image in ``store``; return SCHED_DS_REQUIREMENTS."""
         image = f"images: {{a: {{path: /var/tmp/a, datastore: {store}}}}}"
         template = "templates: {a: {attributes: {CPU: 1, MEMORY: 512, DISK: {IMAGE: a}}}}"
-        file = write_site(tmp_path, BESIDE, image, template, ceph=CEPH)
+        file = write_site(tmp_path, CEPH_DATASTORES, image, template, ceph=CEPH)
         assert [note for note in check_site(file)[1] if "scheduler" in note] == []
         (entry,) = site_variables(load_site(file))["opennebula_objects_templates"]
         task = {"template": entry["attributes"], "system_drivers": entry.get("system_drivers", [])}
-        double.run_ok("template", name="a", **task)
-        assert not double.run_ok("template", name="a", **task)["changed"]
-        return double.attributes("template", "a").get("SCHED_DS_REQUIREMENTS")
+        fake_cloud.run_ok("template", name="a", **task)
+        assert not fake_cloud.run_ok("template", name="a", **task)["changed"]
+        return fake_cloud.attributes("template", "a").get("SCHED_DS_REQUIREMENTS")
 
     assert requirement("rbd") == 'TM_MAD = "ceph"'
     assert requirement("default") == 'TM_MAD = "*"'
-    double.run_ok("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
+    fake_cloud.run_ok("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
     assert requirement("rbd") == "ID = 101"
 
 
-@pytest.mark.parametrize("marked", ["YES", "NO"])
-def test_a_marked_vm_that_cannot_be_relaunched_is_listed(tmp_path, double, marked):
-    add_vm(double, 0, "fs_lvm_ssh", more=f"B2CT_RELAUNCH={marked}")
-    listed = risks(double, write_site(tmp_path, SHARED))
-    assert any("B2CT_RELAUNCH" in risk for risk in listed) == (marked == "YES")
+@pytest.mark.parametrize("relaunch", ["YES", "NO"])
+def test_vm_marked_for_impossible_relaunch_is_listed_as_at_risk(tmp_path, fake_cloud, relaunch):
+    add_vm(fake_cloud, 0, "fs_lvm_ssh", extra_template=f"B2CT_RELAUNCH={relaunch}")
+    at_risk = vms_by_risk(fake_cloud, write_site(tmp_path, SHARED))
+    assert any("B2CT_RELAUNCH" in risk for risk in at_risk) == (relaunch == "YES")

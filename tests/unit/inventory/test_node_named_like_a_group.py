@@ -14,7 +14,7 @@ from b2ct.remote.fleet import fleet as read_fleet
 from tests.support.sites.site_texts import BASE
 
 ROOT = Path(__file__).parents[3]
-PATTERNS = {
+HOST_PATTERNS = {
     play["hosts"]
     for playbook in (ROOT / "playbooks").glob("*.yml")
     for play in yaml.safe_load(playbook.read_text())
@@ -22,9 +22,9 @@ PATTERNS = {
 }
 
 
-@pytest.mark.parametrize("name", sorted(one for one in OPTIONAL_GROUPS if "_" not in one))
-def test_it_is_deployed_like_any_other(name: str, tmp_path: Path) -> None:
-    found = []
+@pytest.mark.parametrize("name", sorted(group for group in OPTIONAL_GROUPS if "_" not in group))
+def test_node_named_like_unused_group_is_deployed_like_any_other(name: str, tmp_path: Path) -> None:
+    groups_and_plays = []
     for node in ("node1", name):
         file = tmp_path / node / "site.yml"
         file.parent.mkdir()
@@ -33,12 +33,12 @@ def test_it_is_deployed_like_any_other(name: str, tmp_path: Path) -> None:
         (target,) = fleet.targets
         assert target.variables["b2ct_fqdn"].startswith(f"{node}.")
         assert fleet.matching(node) == [node]
-        plays = {pattern for pattern in PATTERNS if node in fleet.matching(pattern)}
-        found.append((target.groups, plays))
-    assert found[0] == found[1]
+        plays = {pattern for pattern in HOST_PATTERNS if node in fleet.matching(pattern)}
+        groups_and_plays.append((target.groups, plays))
+    assert groups_and_plays[0] == groups_and_plays[1]
 
 
-def test_it_is_refused_at_a_site_with_the_service(tmp_path: Path) -> None:
+def test_node_named_ha_is_refused_if_site_has_ha_pair(tmp_path: Path) -> None:
     text = (ROOT / "inventories/example/site.yml").read_text()
     (tmp_path / "site.yml").write_text(text.replace("cache1", "ha"))
     with pytest.raises(ProblemsError) as raised:

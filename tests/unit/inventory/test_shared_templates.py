@@ -1,4 +1,4 @@
-"""A template that others start names the owners of the site's images and networks."""
+"""A template shared with other users names the owners of the site's images and networks."""
 
 from pathlib import Path
 
@@ -7,23 +7,26 @@ from b2ct.load import load_site
 from tests.support.sites.cloud_sites import IMAGE, SMALL_TEMPLATE, write_site
 
 
-def attributes(folder: Path, *cloud: str) -> dict:
-    variables = site_variables(load_site(write_site(folder, IMAGE, SMALL_TEMPLATE, *cloud)))
+def template_attributes(folder: Path, *opennebula_yaml: str) -> dict:
+    """Return the attributes of the small template, in a site with these additional settings."""
+    variables = site_variables(
+        load_site(write_site(folder, IMAGE, SMALL_TEMPLATE, *opennebula_yaml))
+    )
     return variables["opennebula_objects_templates"][0]["attributes"]
 
 
-def test_a_shared_template_means_the_site_s_objects(tmp_path: Path) -> None:
-    found = attributes(
+def test_shared_template_names_owners_of_image_and_network(tmp_path: Path) -> None:
+    actual = template_attributes(
         tmp_path,
         "templates: {small: {mode: '644'}}",
         "{users: {ada: {}}, images: {os: {owner: ada}}}",
     )
-    assert found["DISK"] == {"IMAGE": "os", "IMAGE_UNAME": "ada"}
-    assert found["NIC"] == {"NETWORK": "private", "NETWORK_UNAME": "oneadmin"}
+    assert actual["DISK"] == {"IMAGE": "os", "IMAGE_UNAME": "ada"}
+    assert actual["NIC"] == {"NETWORK": "private", "NETWORK_UNAME": "oneadmin"}
 
 
-def test_all_else_stays_as_it_is_written(tmp_path: Path) -> None:
-    assert attributes(tmp_path)["DISK"] == {"IMAGE": "os"}
+def test_private_template_and_other_disks_get_no_owner_added(tmp_path: Path) -> None:
+    assert template_attributes(tmp_path)["DISK"] == {"IMAGE": "os"}
     disks = [{"IMAGE": "os", "IMAGE_UID": 7}, {"IMAGE": "of-each-user"}, {"SIZE": 64}]
     shared = f"templates: {{small: {{mode: '644', attributes: {{DISK: {disks}}}}}}}"
-    assert attributes(tmp_path, shared)["DISK"] == disks
+    assert template_attributes(tmp_path, shared)["DISK"] == disks

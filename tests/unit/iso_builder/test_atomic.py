@@ -1,4 +1,4 @@
-"""Where outputs go: files are replaced as a whole, everything else keeps its place."""
+"""Test output targets: files are replaced atomically; pipes, devices and links are kept."""
 
 from __future__ import annotations
 
@@ -21,30 +21,30 @@ from iso_builder.errors import MediaError
 from iso_builder.oemdrv import build_oemdrv
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
-#: Numbers of a driver that is not there (see Documentation/admin-guide/devices.txt, "local use").
-DISK = os.makedev(240, 7)
-NULL = os.makedev(1, 3)
+#: Device numbers that no driver uses (see Documentation/admin-guide/devices.txt, "local use").
+UNUSED_BLOCK_DEVICE = os.makedev(240, 7)
+NULL_DEVICE = os.makedev(1, 3)
 
 
-def write(target: Path, text: str = "new") -> None:
+def write_atomically(target: Path, text: str = "new") -> None:
     with atomic_output(target) as part:
         part.write_text(text)
 
 
-def refused(target: Path, work: Callable[[Path], object] = write) -> MediaError:
-    """Assert that ``work`` refuses the target, which stays as it is."""
+def expect_refusal(target: Path, writer: Callable[[Path], object] = write_atomically) -> MediaError:
+    """Assert that ``writer`` refuses the target and leaves it unchanged; return the error."""
     before = target.lstat()
     with pytest.raises(MediaError) as caught:
-        work(target)
+        writer(target)
     assert (target.lstat().st_ino, target.lstat().st_mode) == (before.st_ino, before.st_mode)
     assert caught.value.hint
     return caught.value
 
 
-def device(path: Path, kind: int, number: int) -> Path:
-    """Make a device file of the test's own."""
+def make_device_file(path: Path, file_type: int, device_number: int) -> Path:
+    """Create a private device file; skip the test if that needs root."""
     try:
-        os.mknod(path, 0o666 | kind, number)
+        os.mknod(path, 0o666 | file_type, device_number)
     except OSError as error:
         if error.errno != errno.EPERM:
             raise
@@ -52,12 +52,12 @@ def device(path: Path, kind: int, number: int) -> Path:
     return path
 
 
-def reading(pipe: Path) -> tuple[threading.Thread, list[str]]:
-    """Read a pipe to its end, beside the test."""
-    found: list[str] = []
-    thread = threading.Thread(target=lambda: found.append(pipe.read_text()), daemon=True)
+def read_in_background(pipe: Path) -> tuple[threading.Thread, list[str]]:
+    """Read the pipe in a thread; return the thread and the list that will receive the text."""
+    received: list[str] = []
+    thread = threading.Thread(target=lambda: received.append(pipe.read_text()), daemon=True)
     thread.start()
-    return thread, found
+    return thread, received
 
 
 def test_a_file_is_replaced_and_keeps_its_old_content_until_then(tmp_path: Path) -> None:
@@ -70,59 +70,62 @@ def test_a_file_is_replaced_and_keeps_its_old_content_until_then(tmp_path: Path)
     assert list(tmp_path.iterdir()) == [target]
 
 
-def test_a_pipe_is_written_to(tmp_path: Path) -> None:
+def test_named_pipe_is_written_to_and_not_replaced(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    thread, found = reading(pipe)
+    thread, received = read_in_background(pipe)
     result = CliRunner().invoke(main, ["schema", "-o", str(pipe)])
     assert result.exit_code == 0, result.output
     assert stat.S_ISFIFO(pipe.stat().st_mode)
     thread.join()
-    assert found[0].startswith("{")
+    assert received[0].startswith("{")
     assert list(tmp_path.iterdir()) == [pipe]
 
 
-def test_a_device_that_swallows_everything_stays(tmp_path: Path) -> None:
-    null = device(tmp_path / "null", stat.S_IFCHR, NULL)
+def test_null_device_is_written_to_and_not_replaced(tmp_path: Path) -> None:
+    null = make_device_file(tmp_path / "null", stat.S_IFCHR, NULL_DEVICE)
     result = CliRunner().invoke(main, ["show", str(EXAMPLE), "-o", str(null)])
     assert result.exit_code == 0, result.output
     assert stat.S_ISCHR(null.stat().st_mode)
-    assert null.stat().st_rdev == NULL
+    assert null.stat().st_rdev == NULL_DEVICE
     assert list(tmp_path.iterdir()) == [null]
 
 
-def test_a_disk_is_refused_with_the_command_that_writes_to_sticks(tmp_path: Path) -> None:
-    disk = device(tmp_path / "sdb", stat.S_IFBLK, DISK)
-    for work in (write, lambda out: build_oemdrv(out, {"/ks.cfg": b"#"}, kind="stick")):
-        error = refused(disk, work)
+def test_block_device_is_refused_with_hint_to_usb_write(tmp_path: Path) -> None:
+    disk = make_device_file(tmp_path / "sdb", stat.S_IFBLK, UNUSED_BLOCK_DEVICE)
+    for writer in (
+        write_atomically,
+        lambda out: build_oemdrv(out, {"/ks.cfg": b"#"}, kind="stick"),
+    ):
+        error = expect_refusal(disk, writer)
         assert "it is a disk, not a file" in error.message
         assert "b2ct usb write" in error.hint
 
 
 def test_a_folder_and_a_socket_are_refused(tmp_path: Path) -> None:
     (tmp_path / "folder").mkdir()
-    assert "it is a folder" in refused(tmp_path / "folder").message
+    assert "it is a folder" in expect_refusal(tmp_path / "folder").message
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(tmp_path / "socket"))
-        assert "it is a socket" in refused(tmp_path / "socket").message
+        assert "it is a socket" in expect_refusal(tmp_path / "socket").message
 
 
-def test_a_medium_goes_to_a_file_only(tmp_path: Path) -> None:
+def test_writing_disk_image_to_pipe_is_refused(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    error = refused(pipe, lambda out: build_oemdrv(out, {"/ks.cfg": b"#"}, kind="stick"))
+    error = expect_refusal(pipe, lambda out: build_oemdrv(out, {"/ks.cfg": b"#"}, kind="stick"))
     assert "an image is written to a file" in error.message
 
 
 @pytest.mark.parametrize("exists", [True, False])
-def test_links_stay_and_lead_to_the_new_content(tmp_path: Path, exists: bool) -> None:
+def test_symlinks_are_kept_and_their_target_is_replaced(tmp_path: Path, exists: bool) -> None:
     (tmp_path / "folder").mkdir()
     real = tmp_path / "folder/real"
     if exists:
         real.write_text("old")
     (tmp_path / "second").symlink_to("folder/real")
     (tmp_path / "first").symlink_to(tmp_path / "second")
-    write(tmp_path / "first")
+    write_atomically(tmp_path / "first")
     assert (tmp_path / "first").is_symlink()
     assert (tmp_path / "second").is_symlink()
     assert real.read_text() == "new"
@@ -131,14 +134,14 @@ def test_links_stay_and_lead_to_the_new_content(tmp_path: Path, exists: bool) ->
 
 def test_a_loop_of_links_is_refused(tmp_path: Path) -> None:
     (tmp_path / "loop").symlink_to("loop")
-    assert "loop of symbolic links" in refused(tmp_path / "loop").hint
+    assert "loop of symbolic links" in expect_refusal(tmp_path / "loop").hint
 
 
 @pytest.mark.parametrize("name", ["stdout", "/dev/fd/1"])
-def test_standard_output_goes_on_where_it_is(tmp_path: Path, name: str) -> None:
-    """Also where it is a file: what the shell has written there before stays.
+def test_output_to_stdout_continues_at_current_position(tmp_path: Path, name: str) -> None:
+    """If stdout is a file, the text that the shell wrote there earlier must survive.
 
-    The link is the test's own: a fault would replace that of the whole machine.
+    The test uses its own symlink, because a bug could replace the system's /dev/stdout.
     """
     (tmp_path / "stdout").symlink_to("/proc/self/fd/1")
     program = "from b2ct.cli import main; main()"
@@ -152,12 +155,12 @@ def test_standard_output_goes_on_where_it_is(tmp_path: Path, name: str) -> None:
     assert (tmp_path / "stdout").is_symlink()
 
 
-def test_a_reader_that_has_gone_is_told() -> None:
-    read, pipe = os.pipe()
-    os.close(read)
+def test_broken_pipe_is_reported_with_hint() -> None:
+    read_end, write_end = os.pipe()
+    os.close(read_end)
     try:
         with pytest.raises(MediaError, match="Broken pipe") as caught:
-            write(Path(f"/dev/fd/{pipe}"))
+            write_atomically(Path(f"/dev/fd/{write_end}"))
     finally:
-        os.close(pipe)
+        os.close(write_end)
     assert "reads the pipe" in caught.value.hint

@@ -1,4 +1,4 @@
-"""Damaged, foreign and hostile ISOs: an error that says why, at once, and nothing left behind."""
+"""Damaged, foreign and hostile ISOs give a prompt, clear error and leave no files behind."""
 
 from __future__ import annotations
 
@@ -35,84 +35,92 @@ from tests.support.media.places import scratch
 
 pytestmark = pytest.mark.integration
 
-#: CPU seconds after which an input is taken to hang the work, which needs a tenth of one.
-HANGS = 60
+#: CPU seconds after which an operation counts as hung; it normally needs 0.1 s.
+CPU_LIMIT_S = 60
 ROOT = Path(__file__).parents[3]
 
 
-#: Address space that no input may need; without a limit one could take the whole machine.
-MOST_MEMORY = 3 << 30
+#: No input may need more address space; without a limit, a bad ISO could use up the host's memory.
+MEMORY_LIMIT_BYTES = 3 << 30
 
 
 @pytest.fixture(autouse=True)
 def _limited_memory():
     before = resource.getrlimit(resource.RLIMIT_AS)
-    resource.setrlimit(resource.RLIMIT_AS, (MOST_MEMORY, before[1]))
+    resource.setrlimit(resource.RLIMIT_AS, (MEMORY_LIMIT_BYTES, before[1]))
     yield
     resource.setrlimit(resource.RLIMIT_AS, before)
 
 
 @pytest.fixture
 def memory_path():
-    """A folder as ``tmp_path``, in memory: the examples write some 50 GB."""
+    """Yield a temporary folder in RAM, because the generated examples write about 50 GB."""
     with scratch() as folder:
         yield folder
 
 
 @functools.cache
-def raw_of(style):
+def base_iso_bytes(style):
     return cached_base(style).read_bytes()
 
 
 @functools.cache
-def spots(style):
-    """Places that say where everything else is: (offset, size) of each."""
+def metadata_regions(style):
+    """Return (offset, size) of each structure that locates other data in the base ISO."""
     with Image(cached_base(style)) as image:
         medium = read_medium(image)
-        found = [(16 * BLOCK, 4 * BLOCK), (0, 34 * 512), (medium.catalog.offset, 256)]
-        found += [(folder.offset, 512) for folder in medium.volume.folders.values()]
-        found += [(medium.fat.extent.offset, 512), (medium.fat.extent.offset + 512, 4096)]
-        found += [(config.offset, config.size) for config in configs(medium)]
-        found += [(medium.bios.offset, 64), (len(raw_of(style)) - 34 * 512, 34 * 512)]
-        tables = image.read(16 * BLOCK, BLOCK)
-        for place in (140, 148):
-            order = "little" if place == 140 else "big"
-            found.append((int.from_bytes(tables[place : place + 4], order) * BLOCK, 256))
-    return found
+        regions = [(16 * BLOCK, 4 * BLOCK), (0, 34 * 512), (medium.catalog.offset, 256)]
+        regions += [(folder.offset, 512) for folder in medium.volume.folders.values()]
+        regions += [(medium.fat.extent.offset, 512), (medium.fat.extent.offset + 512, 4096)]
+        regions += [(config.offset, config.size) for config in boot_config_files(medium)]
+        regions += [(medium.bios.offset, 64), (len(base_iso_bytes(style)) - 34 * 512, 34 * 512)]
+        volume_descriptor = image.read(16 * BLOCK, BLOCK)
+        for field_offset in (140, 148):
+            byte_order = "little" if field_offset == 140 else "big"
+            regions.append(
+                (
+                    int.from_bytes(volume_descriptor[field_offset : field_offset + 4], byte_order)
+                    * BLOCK,
+                    256,
+                )
+            )
+    return regions
 
 
-def configs(medium):
+def boot_config_files(medium):
+    """Return the ISO file entries of the boot menus that are outside the EFI image."""
     paths = [config.path for config in medium.configs if not config.in_fat]
     return [medium.volume.files[path] for path in paths]
 
 
 @dataclass(frozen=True)
 class Damage:
-    """What to do to a base. Small: hypothesis keeps every example that it made."""
+    """Patches and truncation for a base ISO; small, as Hypothesis keeps every example."""
 
     style: str
     patches: tuple[tuple[int, bytes], ...]
     end: int | None
 
     def content(self):
-        raw = bytearray(raw_of(self.style))
-        for place, patch in self.patches:
-            raw[place : place + len(patch)] = patch
-        return bytes(raw[: len(raw_of(self.style))][: self.end])
+        """Return the bytes of the damaged ISO."""
+        raw = bytearray(base_iso_bytes(self.style))
+        for offset, patch in self.patches:
+            raw[offset : offset + len(patch)] = patch
+        return bytes(raw[: len(base_iso_bytes(self.style))][: self.end])
 
 
 @st.composite
-def damaged(draw):
-    """A base of one of the layouts with some of its vital bytes changed."""
+def damages(draw):
+    """Draw a base ISO layout and up to four patches of its metadata, and maybe a truncation."""
     style = draw(st.sampled_from(LAYOUTS))
-    raw = raw_of(style)
+    raw = base_iso_bytes(style)
     patches = []
     for _ in range(draw(st.integers(1, 4))):
-        start, size = draw(st.sampled_from(spots(style)))
-        place = start + draw(st.integers(0, size - 1))
+        start, size = draw(st.sampled_from(metadata_regions(style)))
+        offset = start + draw(st.integers(0, size - 1))
         kind = draw(st.sampled_from(["bit", "byte", "number", "zeros", "copy"]))
         if kind == "bit":
-            patch = bytes([raw[place] ^ (1 << draw(st.integers(0, 7)))])
+            patch = bytes([raw[offset] ^ (1 << draw(st.integers(0, 7)))])
         elif kind == "byte":
             patch = bytes([draw(st.integers(0, 255))])
         elif kind == "number":
@@ -121,103 +129,104 @@ def damaged(draw):
         elif kind == "zeros":
             patch = bytes(draw(st.integers(1, 300)))
         else:
-            # A piece of another table: plausible, and wrong.
-            other, length = draw(st.sampled_from(spots(style)))
-            patch = raw[other : other + min(length, 256)]
-        patches.append((place, patch))
-    cut = draw(st.integers(0, 5)) == 0
-    end = draw(st.integers(0, len(raw))) if cut else None
+            # Copy a piece of another structure, which looks plausible but is wrong.
+            source_offset, length = draw(st.sampled_from(metadata_regions(style)))
+            patch = raw[source_offset : source_offset + min(length, 256)]
+        patches.append((offset, patch))
+    is_truncated = draw(st.integers(0, 5)) == 0
+    end = draw(st.integers(0, len(raw))) if is_truncated else None
     return Damage(style, tuple(patches), end)
 
 
-def judged(work):
-    """Run ``work``; only MediaError may come out, with words. A hang is ended by an alarm."""
+def assert_no_crash_or_hang(operation):
+    """Run ``operation``; fail if it hangs or raises anything but a MediaError with a message."""
 
-    def hung(*_):
-        pytest.fail(f"hangs: {HANGS} s of CPU and no end")
+    def on_timeout(*_):
+        pytest.fail(f"hangs: {CPU_LIMIT_S} s of CPU and no end")
 
-    before = signal.signal(signal.SIGVTALRM, hung)
-    signal.setitimer(signal.ITIMER_VIRTUAL, HANGS)
+    old_handler = signal.signal(signal.SIGVTALRM, on_timeout)
+    signal.setitimer(signal.ITIMER_VIRTUAL, CPU_LIMIT_S)
     try:
-        work()
+        operation()
     except MediaError as error:
         assert error.message.strip()
         assert "Traceback" not in error.message
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-        signal.signal(signal.SIGVTALRM, before)
+        signal.signal(signal.SIGVTALRM, old_handler)
 
 
-PROPERTY = settings(
+PROPERTY_SETTINGS = settings(
     deadline=None,
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 
 
-@settings(PROPERTY, max_examples=60)
-@given(damage=damaged())
-def test_reading_damaged_media(memory_path, damage):
+@settings(PROPERTY_SETTINGS, max_examples=60)
+@given(damage=damages())
+def test_inspect_and_verify_survive_randomly_damaged_iso(memory_path, damage):
     iso = memory_path / "damaged.iso"
     iso.write_bytes(damage.content())
-    judged(lambda: inspect_iso(iso))
-    judged(lambda: verify_against_base(iso, cached_base("el9")))
+    assert_no_crash_or_hang(lambda: inspect_iso(iso))
+    assert_no_crash_or_hang(lambda: verify_against_base(iso, cached_base("el9")))
 
 
-@settings(PROPERTY, max_examples=15)
-@given(damage=damaged())
-def test_building_from_damaged_media(memory_path, damage):
+@settings(PROPERTY_SETTINGS, max_examples=15)
+@given(damage=damages())
+def test_build_survives_randomly_damaged_iso_without_temp_files(memory_path, damage):
     folder = memory_path / "out"
     folder.mkdir(exist_ok=True)
     iso = memory_path / "damaged.iso"
     iso.write_bytes(damage.content())
     out = folder / "out.iso"
     out.unlink(missing_ok=True)
-    judged(lambda: build_iso(iso, out, PLAN))
+    assert_no_crash_or_hang(lambda: build_iso(iso, out, PLAN))
     assert {path.name for path in folder.iterdir()} <= {"out.iso"}
 
 
 @pytest.mark.fuzz
-@settings(PROPERTY, max_examples=800)
-@given(damage=damaged())
-def test_reading_damaged_media_long(memory_path, damage):
+@settings(PROPERTY_SETTINGS, max_examples=800)
+@given(damage=damages())
+def test_inspect_survives_long_fuzzing_of_damaged_isos(memory_path, damage):
     iso = memory_path / "damaged.iso"
     iso.write_bytes(damage.content())
-    judged(lambda: inspect_iso(iso))
+    assert_no_crash_or_hang(lambda: inspect_iso(iso))
 
 
 @pytest.mark.fuzz
-@settings(PROPERTY, max_examples=120)
-@given(damage=damaged())
-def test_building_from_damaged_media_long(memory_path, damage):
+@settings(PROPERTY_SETTINGS, max_examples=120)
+@given(damage=damages())
+def test_fuzzed_build_fails_cleanly_or_passes_media_check(memory_path, damage):
     iso = memory_path / "damaged.iso"
     out = memory_path / "out.iso"
     iso.write_bytes(damage.content())
     out.unlink(missing_ok=True)
-    judged(lambda: build_iso(iso, out, PLAN))
+    assert_no_crash_or_hang(lambda: build_iso(iso, out, PLAN))
     assert {path.name for path in memory_path.iterdir()} <= {"out.iso", "damaged.iso"}
     if out.exists():
-        done = subprocess.run(["checkisomd5", out], capture_output=True, check=False)
-        assert done.returncode == 0
+        result = subprocess.run(["checkisomd5", out], capture_output=True, check=False)
+        assert result.returncode == 0
 
 
-def refused(iso, out):
+def build_error(iso, out):
+    """Assert that building from this ISO fails; return the error message."""
     with pytest.raises(MediaError) as caught:
         build_iso(iso, out, PLAN)
     return caught.value.message
 
 
 @pytest.mark.parametrize("style", LAYOUTS)
-@pytest.mark.parametrize("part", [0.001, 0.3, 0.8])
-def test_truncated_media(tmp_path, style, part):
+@pytest.mark.parametrize("fraction", [0.001, 0.3, 0.8])
+def test_truncated_iso_is_refused(tmp_path, style, fraction):
     iso = tmp_path / "cut.iso"
-    raw = raw_of(style)
-    iso.write_bytes(raw[: int(len(raw) * part)])
-    message = refused(iso, tmp_path / "out.iso")
+    raw = base_iso_bytes(style)
+    iso.write_bytes(raw[: int(len(raw) * fraction)])
+    message = build_error(iso, tmp_path / "out.iso")
     assert re.search("cut short|not an ISO|damaged|refers to", message), message
     assert [path.name for path in tmp_path.iterdir()] == ["cut.iso"]
 
 
-FOREIGN = [
+NON_ISO_FILES = [
     (b"", "is empty"),
     (b"\x1f\x8b" + bytes(90_000), "gzip archive: unpack it"),
     (b"QFI\xfb" + bytes(90_000), "qcow2 disk image"),
@@ -232,16 +241,17 @@ FOREIGN = [
 ]
 
 
-@pytest.mark.parametrize(("content", "reason"), FOREIGN)
-def test_what_is_no_iso(tmp_path, content, reason):
+@pytest.mark.parametrize(("content", "reason"), NON_ISO_FILES)
+def test_non_iso_file_is_refused_with_its_detected_type(tmp_path, content, reason):
     iso = tmp_path / "x.iso"
     iso.write_bytes(content)
-    assert re.search(reason, refused(iso, tmp_path / "out.iso"))
+    assert re.search(reason, build_error(iso, tmp_path / "out.iso"))
     with pytest.raises(MediaError, match=reason):
         inspect_iso(iso)
 
 
 def make_iso(tmp_path, folders, *options):
+    """Create an ISO that is no installer, with these folders and xorrisofs options."""
     tree = tmp_path / "tree"
     for folder in folders:
         (tree / folder).mkdir(parents=True)
@@ -253,41 +263,47 @@ def make_iso(tmp_path, folders, *options):
     return iso
 
 
-BIOS = ("-b", "boot.bin", "-no-emul-boot", "-boot-load-size", "4")
-UEFI = ("-eltorito-alt-boot", "-e", "efi.img", "-no-emul-boot")
+BIOS_OPTIONS = ("-b", "boot.bin", "-no-emul-boot", "-boot-load-size", "4")
+UEFI_OPTIONS = ("-eltorito-alt-boot", "-e", "efi.img", "-no-emul-boot")
 
 
 @pytest.mark.parametrize(
     ("folders", "options", "reason"),
     [
         (("docs",), (), "no El Torito boot record"),
-        (("docs",), BIOS, "no boot entry for UEFI"),
-        (("install.amd", ".disk"), (*BIOS, *UEFI), "Debian's installer, which is not remastered"),
-        (("casper",), (*BIOS, *UEFI), "Ubuntu medium: not laid out"),
-        (("docs",), (*BIOS, *UEFI), "not a FAT volume"),
+        (("docs",), BIOS_OPTIONS, "no boot entry for UEFI"),
+        (
+            ("install.amd", ".disk"),
+            (*BIOS_OPTIONS, *UEFI_OPTIONS),
+            "Debian's installer, which is not remastered",
+        ),
+        (("casper",), (*BIOS_OPTIONS, *UEFI_OPTIONS), "Ubuntu medium: not laid out"),
+        (("docs",), (*BIOS_OPTIONS, *UEFI_OPTIONS), "not a FAT volume"),
     ],
 )
-def test_foreign_isos(tmp_path, folders, options, reason):
+def test_unsupported_iso_is_refused_and_inspect_gives_same_reason(
+    tmp_path, folders, options, reason
+):
     iso = make_iso(tmp_path, folders, *options)
-    assert reason in refused(iso, tmp_path / "out.iso")
+    assert reason in build_error(iso, tmp_path / "out.iso")
     report = inspect_iso(iso)
     assert report.layout is None
     assert reason in report.layout_reason
 
 
 @pytest.mark.parametrize(
-    ("folder", "options", "is_named"),
+    ("folder", "options", "has_hint"),
     [
         ("docs", (), True),
-        ("docs", BIOS, True),
-        ("docs", (*BIOS, *UEFI), True),
-        ("casper", (*BIOS, *UEFI), False),  # Ubuntu reads no OEMDRV volume
+        ("docs", BIOS_OPTIONS, True),
+        ("docs", (*BIOS_OPTIONS, *UEFI_OPTIONS), True),
+        ("casper", (*BIOS_OPTIONS, *UEFI_OPTIONS), False),  # Ubuntu reads no OEMDRV volume
     ],
 )
-def test_an_unknown_layout_points_to_oemdrv(tmp_path, folder, options, is_named):
+def test_an_unknown_layout_points_to_oemdrv(tmp_path, folder, options, has_hint):
     with pytest.raises(MediaError) as caught:
         build_iso(make_iso(tmp_path, (folder,), *options), tmp_path / "out.iso", PLAN)
-    assert ("b2ct oemdrv" in caught.value.hint) == is_named
+    assert ("b2ct oemdrv" in caught.value.hint) == has_hint
 
 
 def test_symlink_loops_are_kept_and_never_followed(tmp_path):
@@ -302,102 +318,104 @@ def test_symlink_loops_are_kept_and_never_followed(tmp_path):
     result = build_iso(base, tmp_path / "out.iso", PLAN)
     with Image(result.out) as image:
         volume = read_volume(image)
-    wanted = {"/loops/a": "b", "/loops/b": "a", "/loops/self": "self", "/loops/up": ".."}
-    assert volume.symlinks == wanted
+    expected = {"/loops/a": "b", "/loops/b": "a", "/loops/self": "self", "/loops/up": ".."}
+    assert volume.symlinks == expected
     assert verify_against_base(result.out, base).is_sound
 
 
 def directory_record(style, name):
-    """Offset of the root folder's record of ``name``."""
+    """Return the offset of the root folder's record for ``name``, and the root folder."""
     with Image(cached_base(style)) as image:
         root = read_volume(image).folders["/"]
-    return raw_of(style).index(name, root.offset) - 33, root
+    return base_iso_bytes(style).index(name, root.offset) - 33, root
 
 
 @pytest.mark.parametrize("style", ["el9", "el10"])
-def test_folders_that_lead_in_circles(tmp_path, style):
-    raw = bytearray(raw_of(style))
+def test_directory_loop_fails_build_without_hanging(tmp_path, style):
+    raw = bytearray(base_iso_bytes(style))
     record, root = directory_record(style, b"IMAGES")
     block = root.offset // BLOCK
     raw[record + 2 : record + 10] = block.to_bytes(4, "little") + block.to_bytes(4, "big")
     iso = tmp_path / "loop.iso"
     iso.write_bytes(raw)
-    judged(lambda: build_iso(iso, tmp_path / "out.iso", PLAN))
-    # Without the folder's files it is no installer, whatever the reader makes of the loop.
+    assert_no_crash_or_hang(lambda: build_iso(iso, tmp_path / "out.iso", PLAN))
+    # The folder's files are lost, so this is no installer, however the reader handles the loop.
     assert not (tmp_path / "out.iso").exists()
 
 
-def test_a_folder_that_takes_in_the_next_one(tmp_path):
-    message = refused(endless_iso(tmp_path), tmp_path / "out.iso")
+def test_directory_that_overlaps_the_next_one_is_refused(tmp_path):
+    message = build_error(endless_iso(tmp_path), tmp_path / "out.iso")
     assert "damaged: /EFI has two lengths" in message
     assert [path.name for path in tmp_path.iterdir()] == ["endless.iso"]
 
 
-def test_a_name_with_an_end_in_its_middle(tmp_path):
-    raw = bytearray(raw_of("el9"))
+def test_file_name_with_nul_byte_is_refused(tmp_path):
+    raw = bytearray(base_iso_bytes("el9"))
     raw[raw.index(b"NM\x0b\x01\0images") + 7] = 0
     iso = tmp_path / "name.iso"
     iso.write_bytes(raw)
-    assert r"a name in / is 'im\x00ges'" in refused(iso, tmp_path / "out.iso")
+    assert r"a name in / is 'im\x00ges'" in build_error(iso, tmp_path / "out.iso")
 
 
-def test_a_folder_of_four_gigabytes(tmp_path):
-    raw = bytearray(raw_of("el9"))
+def test_directory_claiming_4_gib_is_inspected_in_little_memory(tmp_path):
+    raw = bytearray(base_iso_bytes("el9"))
     record, _ = directory_record("el9", b"IMAGES")
     size = 0xFFFFF800
     raw[record + 10 : record + 18] = size.to_bytes(4, "little") + size.to_bytes(4, "big")
     iso = tmp_path / "huge.iso"
     iso.write_bytes(raw)
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    judged(lambda: inspect_iso(iso))
+    assert_no_crash_or_hang(lambda: inspect_iso(iso))
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 200 << 10
 
 
-# The target ----------------------------------------------------------------------------
+# Problems with the output file
 
 
-@pytest.mark.parametrize("place", ["missing/out.iso", "file/out.iso", "folder"])
-def test_bad_targets(tmp_path, place):
+@pytest.mark.parametrize("out_path", ["missing/out.iso", "file/out.iso", "folder"])
+def test_unwritable_output_path_is_refused(tmp_path, out_path):
     (tmp_path / "file").write_text("x")
     (tmp_path / "folder").mkdir()
-    assert "cannot write" in refused(cached_base("el9"), tmp_path / place)
+    assert "cannot write" in build_error(cached_base("el9"), tmp_path / out_path)
     assert (tmp_path / "file").read_text() == "x"
 
 
-def test_a_folder_where_nobody_may_write():
-    assert "cannot write" in refused(cached_base("el9"), Path("/proc/out.iso"))
+def test_output_in_read_only_folder_is_refused():
+    assert "cannot write" in build_error(cached_base("el9"), Path("/proc/out.iso"))
 
 
-def test_too_little_room_is_told_before_the_work(tmp_path, monkeypatch):
-    real = os.statvfs(tmp_path)
+def test_low_free_space_is_reported_before_build_starts(tmp_path, monkeypatch):
+    real_stats = os.statvfs(tmp_path)
 
     def almost_full(path):
-        fields = list(real)
+        fields = list(real_stats)
         fields[4] = 100  # f_bavail
         return os.statvfs_result(fields)
 
     monkeypatch.setattr("iso_builder.build.os.statvfs", almost_full)
-    assert "MiB are needed" in refused(cached_base("el9"), tmp_path / "out.iso")
+    assert "MiB are needed" in build_error(cached_base("el9"), tmp_path / "out.iso")
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("after", [0, 40, 41, 42])
+@pytest.mark.parametrize("good_writes", [0, 40, 41, 42])
 @pytest.mark.parametrize("media_check", [True, False])
-def test_the_disk_fills_up_on_the_way(tmp_path, monkeypatch, after, media_check):
-    """Whatever write fails: the message names the target, and nothing stays behind."""
+def test_full_disk_during_build_keeps_old_output_and_leaves_no_files(
+    tmp_path, monkeypatch, good_writes, media_check
+):
+    """Writes fail with ENOSPC after the first ``good_writes`` calls."""
     out = tmp_path / "out.iso"
     out.write_bytes(b"the one before")
-    real = os.pwrite
+    real_pwrite = os.pwrite
     count = 0
 
-    def full(*arguments):
+    def failing_pwrite(*arguments):
         nonlocal count
         count += 1
-        if count > after:
+        if count > good_writes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        return real(*arguments)
+        return real_pwrite(*arguments)
 
-    monkeypatch.setattr(copying.os, "pwrite", full)
+    monkeypatch.setattr(copying.os, "pwrite", failing_pwrite)
     with pytest.raises(MediaError) as caught:
         build_iso(cached_base("el9"), out, PLAN, media_check=media_check)
     assert "No space left" in caught.value.message
@@ -407,8 +425,8 @@ def test_the_disk_fills_up_on_the_way(tmp_path, monkeypatch, after, media_check)
     assert [path.name for path in tmp_path.iterdir()] == ["out.iso"]
 
 
-def script(base, out, *, delay_of_copy=0.0):
-    """A program that builds and prints the error's message, if any."""
+def build_script(base, out, *, copy_delay_s=0.0):
+    """Return a Python program that builds an ISO and prints the error message, if any."""
     return f"""
 import sys, time
 from pathlib import Path
@@ -418,7 +436,7 @@ from iso_builder.errors import MediaError
 from tests.support.media.iso_fixtures import PLAN
 copy = sparse.copy_range
 def slow(*arguments):
-    time.sleep({delay_of_copy})
+    time.sleep({copy_delay_s})
     return copy(*arguments)
 sparse.copy_range = slow
 print("begin", flush=True)
@@ -430,28 +448,28 @@ except MediaError as error:
 """
 
 
-def test_a_limit_on_the_size_of_files(tmp_path):
+def test_file_size_limit_fails_build_cleanly(tmp_path):
     def limit():
         resource.setrlimit(resource.RLIMIT_FSIZE, (5 << 20, 5 << 20))
 
-    done = subprocess.run(
-        [sys.executable, "-c", script(cached_base("el9"), tmp_path / "out.iso")],
+    result = subprocess.run(
+        [sys.executable, "-c", build_script(cached_base("el9"), tmp_path / "out.iso")],
         cwd=ROOT,
         preexec_fn=limit,
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 2, done.stderr
-    assert "cannot write" in done.stdout
+    assert result.returncode == 2, result.stderr
+    assert "cannot write" in result.stdout
     assert list(tmp_path.iterdir()) == []
 
 
-def kill_once(tmp_path, style, delay):
-    """Build in a process of its own and kill it after ``delay`` seconds."""
+def build_and_kill(tmp_path, style, delay):
+    """Kill a build in a subprocess after ``delay`` seconds; return base and output paths."""
     base = cached_base(style)
     out = tmp_path / "out.iso"
-    program = script(base, out, delay_of_copy=0.01)
+    program = build_script(base, out, copy_delay_s=0.01)
     with subprocess.Popen(
         [sys.executable, "-c", program], cwd=ROOT, stdout=subprocess.PIPE, start_new_session=True
     ) as process:
@@ -459,7 +477,7 @@ def kill_once(tmp_path, style, delay):
         time.sleep(delay)
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
-    if out.exists():  # then it is whole
+    if out.exists():  # an output that exists must be complete
         subprocess.run(["checkisomd5", out], check=True, capture_output=True)
     return base, out
 
@@ -471,16 +489,16 @@ def assert_next_run_is_clean(tmp_path, base, out):
 
 
 @pytest.mark.parametrize("delay", [0.0, 0.15, 0.3])
-def test_killed_builds_leave_no_litter(tmp_path, delay):
-    base, out = kill_once(tmp_path, "el9", delay)
+def test_next_build_removes_temp_files_of_killed_build(tmp_path, delay):
+    base, out = build_and_kill(tmp_path, "el9", delay)
     assert_next_run_is_clean(tmp_path, base, out)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("style", LAYOUTS)
-def test_kills_at_random_moments(tmp_path, style):
-    dice = random.Random(style)
+def test_builds_killed_at_random_times_leave_no_partial_output(tmp_path, style):
+    rng = random.Random(style)
     for _ in range(25):
-        base, out = kill_once(tmp_path, style, dice.uniform(0, 0.6))
+        base, out = build_and_kill(tmp_path, style, rng.uniform(0, 0.6))
         out.unlink(missing_ok=True)
     assert_next_run_is_clean(tmp_path, base, out)

@@ -1,4 +1,4 @@
-"""Boot menus: golden pairs, and what no edit may do."""
+"""Test editing boot menus: golden files, and invariants that every edit must keep."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ PLAN = MediaPlan(
     entries=(BootEntry("node1", "Install node1 of torino", "/ks/node1.cfg"),),
     files={"/ks/node1.cfg": b""},
 )
-SERIAL = replace(PLAN, serial="ttyS0,115200n8", timeout_s=5)
-MANY = MediaPlan(
+SERIAL_PLAN = replace(PLAN, serial="ttyS0,115200n8", timeout_s=5)
+MULTI_ENTRY_PLAN = MediaPlan(
     label="B2CT",
     title="Università 'di' $Torino ^1",
     entries=(
@@ -42,8 +42,10 @@ MANY = MediaPlan(
 
 
 @dataclass(frozen=True)
-class Case:
-    old: str
+class GoldenCase:
+    """The parameters of the edit that turns a golden .cfg file into its .result file."""
+
+    old_label: str
     plan: MediaPlan
     dialect: Dialect
     argument: str = "inst.ks"
@@ -51,32 +53,34 @@ class Case:
 
 
 CASES = {
-    "el6-isolinux": Case("EL6", PLAN, Dialect.ISOLINUX, argument="ks"),
-    "el6-bootx64": Case("EL6", SERIAL, Dialect.GRUB_LEGACY, argument="ks"),
-    "el7-isolinux": Case("Example 7 x86_64", PLAN, Dialect.ISOLINUX),
-    "el7-grub": Case("Example 7 x86_64", PLAN, Dialect.GRUB2),
-    "el8-grub": Case("Example-8-10-x86_64-dvd", SERIAL, Dialect.GRUB2),
-    "el9-isolinux": Case("Example-9-4-x86_64-dvd", SERIAL, Dialect.ISOLINUX),
-    "el9-isolinux-unchecked": Case(
-        "Example-9-4-x86_64-dvd", MANY, Dialect.ISOLINUX, media_check=False
+    "el6-isolinux": GoldenCase("EL6", PLAN, Dialect.ISOLINUX, argument="ks"),
+    "el6-bootx64": GoldenCase("EL6", SERIAL_PLAN, Dialect.GRUB_LEGACY, argument="ks"),
+    "el7-isolinux": GoldenCase("Example 7 x86_64", PLAN, Dialect.ISOLINUX),
+    "el7-grub": GoldenCase("Example 7 x86_64", PLAN, Dialect.GRUB2),
+    "el8-grub": GoldenCase("Example-8-10-x86_64-dvd", SERIAL_PLAN, Dialect.GRUB2),
+    "el9-isolinux": GoldenCase("Example-9-4-x86_64-dvd", SERIAL_PLAN, Dialect.ISOLINUX),
+    "el9-isolinux-unchecked": GoldenCase(
+        "Example-9-4-x86_64-dvd", MULTI_ENTRY_PLAN, Dialect.ISOLINUX, media_check=False
     ),
-    "el9-grub-unchecked": Case("Example-9-4-x86_64-dvd", PLAN, Dialect.GRUB2, media_check=False),
-    "el10-grub-efi": Case("Example-10-0-x86_64-dvd", MANY, Dialect.GRUB2),
-    "el10-grub-bios": Case("Example-10-0-x86_64-dvd", PLAN, Dialect.GRUB2),
-    "legacy-checked": Case("Example 7 x86_64", PLAN, Dialect.GRUB_LEGACY, media_check=False),
-    "odd-grub": Case("Old Label", PLAN, Dialect.GRUB2, media_check=False),
-    "odd-isolinux": Case("OLD", MANY, Dialect.ISOLINUX),
+    "el9-grub-unchecked": GoldenCase(
+        "Example-9-4-x86_64-dvd", PLAN, Dialect.GRUB2, media_check=False
+    ),
+    "el10-grub-efi": GoldenCase("Example-10-0-x86_64-dvd", MULTI_ENTRY_PLAN, Dialect.GRUB2),
+    "el10-grub-bios": GoldenCase("Example-10-0-x86_64-dvd", PLAN, Dialect.GRUB2),
+    "legacy-checked": GoldenCase("Example 7 x86_64", PLAN, Dialect.GRUB_LEGACY, media_check=False),
+    "odd-grub": GoldenCase("Old Label", PLAN, Dialect.GRUB2, media_check=False),
+    "odd-isolinux": GoldenCase("OLD", MULTI_ENTRY_PLAN, Dialect.ISOLINUX),
 }
 
 
-def text_of(name: str) -> str:
+def original_menu(name: str) -> str:
     return (GOLDEN / f"{name}.cfg").read_text()
 
 
-def changed(name: str) -> str:
+def edited_menu(name: str) -> str:
     case = CASES[name]
-    change = BootChange(case.plan, case.old, case.argument, case.media_check)
-    return bootconfig.edit(text_of(name), case.dialect, change)
+    change = BootChange(case.plan, case.old_label, case.argument, case.media_check)
+    return bootconfig.edit(original_menu(name), case.dialect, change)
 
 
 def test_every_golden_file_is_used():
@@ -85,79 +89,83 @@ def test_every_golden_file_is_used():
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_golden(name):
-    assert changed(name) == (GOLDEN / f"{name}.result").read_text()
+def test_edited_menu_matches_golden_result(name):
+    assert edited_menu(name) == (GOLDEN / f"{name}.result").read_text()
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_the_dialect_is_told_from_the_text(name):
-    assert bootconfig.dialect_of(text_of(name)) is CASES[name].dialect
-    assert bootconfig.dialect_of(changed(name)) is CASES[name].dialect
+def test_boot_loader_dialect_is_detected_before_and_after_edit(name):
+    assert bootconfig.dialect_of(original_menu(name)) is CASES[name].dialect
+    assert bootconfig.dialect_of(edited_menu(name)) is CASES[name].dialect
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_our_first_entry_is_the_only_default(name):
+def test_first_b2ct_entry_is_only_default_and_each_has_its_kickstart(name):
     case = CASES[name]
-    entries = bootconfig.read_entries(changed(name), case.dialect)
+    entries = bootconfig.read_entries(edited_menu(name), case.dialect)
     first = case.plan.entries[0]
     assert [entry.ident for entry in entries if entry.is_default] == [f"b2ct-{first.ident}"]
-    ours = {entry.ident: entry for entry in entries if entry.is_own}
-    assert {f"b2ct-{entry.ident}" for entry in case.plan.entries} < set(ours)
-    assert "b2ct-local" in ours
+    b2ct_entries = {entry.ident: entry for entry in entries if entry.is_own}
+    assert {f"b2ct-{entry.ident}" for entry in case.plan.entries} < set(b2ct_entries)
+    assert "b2ct-local" in b2ct_entries
     for entry in case.plan.entries:
-        words = ours[f"b2ct-{entry.ident}"].command_line.split()
+        arguments = b2ct_entries[f"b2ct-{entry.ident}"].command_line.split()
         kickstart = f"{case.argument}=hd:LABEL={case.plan.label}:{entry.kickstart}"
-        assert [w for w in words if w.startswith(("ks=", "inst.ks="))] == [kickstart]
+        assert [argument for argument in arguments if argument.startswith(("ks=", "inst.ks="))] == [
+            kickstart
+        ]
 
 
 @pytest.mark.parametrize("name", CASES)
 def test_no_reference_to_the_old_label_is_left(name):
     case = CASES[name]
-    before = bootconfig.label_references(text_of(name), case.dialect)
-    after = bootconfig.label_references(changed(name), case.dialect)
-    assert case.old not in {reference.label for reference in after}
-    other = {reference.label for reference in before} - {case.old}
-    # A label that is not the base's (OEMDRV) stays, except in what our entries replace.
-    assert {reference.label for reference in after} - {case.plan.label} <= other
+    before = bootconfig.label_references(original_menu(name), case.dialect)
+    after = bootconfig.label_references(edited_menu(name), case.dialect)
+    assert case.old_label not in {reference.label for reference in after}
+    other_labels = {reference.label for reference in before} - {case.old_label}
+    # Labels other than the base's (such as OEMDRV) may stay, unless b2ct's entries replace them.
+    assert {reference.label for reference in after} - {case.plan.label} <= other_labels
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_vendor_entries_stay_but_for_useless_checks(name):
+def test_original_entries_stay_except_media_test_without_checksum(name):
     case = CASES[name]
 
-    def vendor(text):
-        return [e.title for e in bootconfig.read_entries(text, case.dialect) if not e.is_own]
+    def original_titles(text):
+        return [
+            entry.title for entry in bootconfig.read_entries(text, case.dialect) if not entry.is_own
+        ]
 
-    before = vendor(text_of(name))
-    after = vendor(changed(name))
+    before = original_titles(original_menu(name))
+    after = original_titles(edited_menu(name))
     dropped = [title for title in before if title not in after]
     if case.media_check:
         assert before == after
     else:
         assert all("Test this media" in title for title in dropped)
-        assert "rd.live.check" not in changed(name)
+        assert "rd.live.check" not in edited_menu(name)
 
 
 @pytest.mark.parametrize("name", CASES)
 def test_a_second_edit_replaces_the_first(name):
     case = CASES[name]
     change = BootChange(case.plan, case.plan.label, case.argument, case.media_check)
-    twice = bootconfig.edit(changed(name), case.dialect, change)
-    idents = [e.ident for e in bootconfig.read_entries(twice, case.dialect) if e.is_own]
+    twice = bootconfig.edit(edited_menu(name), case.dialect, change)
+    idents = [entry.ident for entry in bootconfig.read_entries(twice, case.dialect) if entry.is_own]
     assert len(idents) == len(set(idents))
 
 
 @pytest.mark.parametrize("name", ["el7-isolinux", "el7-grub", "legacy-checked"])
 def test_relabel_alone_changes_only_the_label(name):
     case = CASES[name]
-    text = text_of(name)
-    moved = bootconfig.relabel(text, case.dialect, case.old, "KEY")
-    assert moved != text
-    escaped = case.old.replace(" ", "\\x20")
-    assert moved == text.replace(escaped, "KEY").replace(f"'{case.old}'", "'KEY'")
+    text = original_menu(name)
+    relabelled = bootconfig.relabel(text, case.dialect, case.old_label, "KEY")
+    assert relabelled != text
+    escaped = case.old_label.replace(" ", "\\x20")
+    assert relabelled == text.replace(escaped, "KEY").replace(f"'{case.old_label}'", "'KEY'")
 
 
-def test_no_menu_is_no_dialect():
+def test_text_without_boot_menu_has_no_dialect():
     for text in ("", "hello\n", "[settings]\ntitle=x\n", "\x00\x01"):
         assert bootconfig.dialect_of(text) is None
 
@@ -184,7 +192,7 @@ def test_too_long_a_command_line_is_refused():
     entry = replace(PLAN.entries[0], arguments="a" * 2000)
     change = BootChange(replace(PLAN, entries=(entry,)), "Example-8-10-x86_64-dvd")
     with pytest.raises(MediaError, match="boot loaders pass 2047"):
-        bootconfig.edit(text_of("el8-grub"), Dialect.GRUB2, change)
+        bootconfig.edit(original_menu("el8-grub"), Dialect.GRUB2, change)
 
 
 def test_continued_grub_line_is_refused():
@@ -195,27 +203,27 @@ def test_continued_grub_line_is_refused():
 
 
 def test_grub_legacy_loads_one_initrd_only():
-    change = BootChange(MANY, "EL6", "ks")
+    change = BootChange(MULTI_ENTRY_PLAN, "EL6", "ks")
     with pytest.raises(MediaError, match="one initrd only"):
-        bootconfig.edit(text_of("el6-bootx64"), Dialect.GRUB_LEGACY, change)
+        bootconfig.edit(original_menu("el6-bootx64"), Dialect.GRUB_LEGACY, change)
 
 
 # Command lines -------------------------------------------------------------------------
 
-ARGUMENT = st.from_regex(r'[a-z.]{1,8}(=[A-Za-z0-9:/\\x."-]{0,8})?', fullmatch=True).filter(
+KERNEL_ARGUMENT = st.from_regex(r'[a-z.]{1,8}(=[A-Za-z0-9:/\\x."-]{0,8})?', fullmatch=True).filter(
     lambda text: text.count('"') % 2 == 0
 )
 
 
-@given(st.lists(ARGUMENT, max_size=8))
-def test_removing_leaves_every_other_argument_as_it_was(arguments):
+@given(st.lists(KERNEL_ARGUMENT, max_size=8))
+def test_removing_kernel_arguments_leaves_the_others_unchanged(arguments):
     text = " ".join(arguments)
     kept = commandline.remove_arguments(text, "quiet", "ks")
-    expected = [w.text for w in commandline.words(text) if w.name not in ("quiet", "ks")]
+    expected = [word.text for word in commandline.words(text) if word.name not in ("quiet", "ks")]
     assert [word.text for word in commandline.words(kept)] == expected
 
 
-@given(st.text(alphabet="ab c\\x20", min_size=1, max_size=12), ARGUMENT)
+@given(st.text(alphabet="ab c\\x20", min_size=1, max_size=12), KERNEL_ARGUMENT)
 def test_moving_an_absent_label_changes_nothing(label, argument):
     text = f"inst.stage2=hd:LABEL=Z{label.replace(' ', chr(92) + 'x20')} {argument}"
     assert commandline.move_label(text, label, "NEW") == text
@@ -225,6 +233,6 @@ def test_moving_an_absent_label_changes_nothing(label, argument):
 def test_escaped_labels_are_read_and_moved(label):
     escaped = label.replace(" ", "\\x20")
     text = f"initrd=initrd.img inst.stage2=hd:LABEL={escaped}:/x root=live:CDLABEL={escaped} quiet"
-    assert [found for _, found in commandline.labels(text)] == [label, label]
+    assert [parsed for _, parsed in commandline.labels(text)] == [label, label]
     moved = commandline.move_label(text, label, "NEW")
     assert moved == "initrd=initrd.img inst.stage2=hd:LABEL=NEW:/x root=live:CDLABEL=NEW quiet"

@@ -1,4 +1,4 @@
-"""Ranges are copied exactly, wherever they lie, and shared where the file system shares."""
+"""Byte ranges are copied exactly at any offset, with reflinks where they are supported."""
 
 from __future__ import annotations
 
@@ -15,22 +15,23 @@ from iso_builder import copying
 CONTENT = random.Random(5).randbytes(1 << 20)
 
 
-def copied(folder, source_at, target_at, size):
+def copy_and_verify(folder, source_at, target_at, size):
+    """Copy a range between two files; assert that it, and nothing else, was written."""
     (folder / "source").write_bytes(CONTENT)
     (folder / "target").write_bytes(b"\xaa" * (3 << 20))
-    told = []
+    progress = []
     with (folder / "source").open("rb") as source, (folder / "target").open("r+b") as target:
         count = copying.copy_range(
-            source.fileno(), source_at, target.fileno(), target_at, size, moved=told.append
+            source.fileno(), source_at, target.fileno(), target_at, size, moved=progress.append
         )
-    assert sum(told) == count == max(0, min(size, len(CONTENT) - source_at))
-    found = (folder / "target").read_bytes()
-    assert found[target_at : target_at + count] == CONTENT[source_at : source_at + count]
-    rest = found[:target_at] + found[target_at + count :]
-    assert rest == b"\xaa" * len(rest)
+    assert sum(progress) == count == max(0, min(size, len(CONTENT) - source_at))
+    result = (folder / "target").read_bytes()
+    assert result[target_at : target_at + count] == CONTENT[source_at : source_at + count]
+    untouched = result[:target_at] + result[target_at + count :]
+    assert untouched == b"\xaa" * len(untouched)
 
 
-OFFSETS = st.one_of(st.integers(0, 1 << 20), st.integers(0, 256).map(lambda n: n * 4096))
+OFFSETS = st.one_of(st.integers(0, 1 << 20), st.integers(0, 256).map(lambda blocks: blocks * 4096))
 SIZES = st.one_of(st.integers(0, 2 << 20), st.sampled_from([0, 1, 4095, 4096, 256 << 10]))
 
 
@@ -39,11 +40,12 @@ SIZES = st.one_of(st.integers(0, 2 << 20), st.sampled_from([0, 1, 4095, 4096, 25
 def test_any_range_is_copied_and_nothing_else_is_touched(
     tmp_path_factory, source_at, target_at, size
 ):
-    copied(tmp_path_factory.mktemp("copy"), source_at, target_at, size)
+    copy_and_verify(tmp_path_factory.mktemp("copy"), source_at, target_at, size)
 
 
 @pytest.fixture
 def btrfs(tmp_path):
+    """Yield the mount point of a new, small btrfs file system."""
     image = tmp_path / "btrfs.img"
     folder = tmp_path / "btrfs"
     folder.mkdir()
@@ -56,19 +58,19 @@ def btrfs(tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
-def test_blocks_are_shared_where_the_file_system_can(btrfs, monkeypatch):
-    real = copying._reflink
-    shared = []
+def test_aligned_blocks_are_reflinked_on_btrfs(btrfs, monkeypatch):
+    real_clone = copying._reflink
+    clone_calls = []
 
-    def clone(*arguments):
-        done = real(*arguments)
-        shared.append((done, arguments[-1]))
-        return done
+    def recording_clone(*arguments):
+        succeeded = real_clone(*arguments)
+        clone_calls.append((succeeded, arguments[-1]))
+        return succeeded
 
-    monkeypatch.setattr(copying, "_reflink", clone)
-    copied(btrfs, 4096 + 2048, 8192 + 2048, (1 << 19) + 77)
-    assert shared == [(True, 127 * 4096)]
-    copied(btrfs, 2048, 4096, 1 << 19)  # not alike within their blocks
-    assert len(shared) == 1
-    copied(btrfs, 0, 0, 4 << 20)  # to the end of the source
-    assert shared[1] == (True, 1 << 20)
+    monkeypatch.setattr(copying, "_reflink", recording_clone)
+    copy_and_verify(btrfs, 4096 + 2048, 8192 + 2048, (1 << 19) + 77)
+    assert clone_calls == [(True, 127 * 4096)]
+    copy_and_verify(btrfs, 2048, 4096, 1 << 19)  # different offsets within their blocks
+    assert len(clone_calls) == 1
+    copy_and_verify(btrfs, 0, 0, 4 << 20)  # to the end of the source
+    assert clone_calls[1] == (True, 1 << 20)

@@ -1,4 +1,4 @@
-"""Archives behind an initrd: read back by GNU cpio, and refused where a kernel would stumble."""
+"""Test cpio archives for an initrd: GNU cpio reads them, and invalid paths are refused."""
 
 import shutil
 import subprocess
@@ -9,7 +9,8 @@ from iso_builder.cpio import newc
 from iso_builder.errors import MediaError
 
 
-def listed(archive, tmp_path):
+def unpack(archive, tmp_path):
+    """Unpack the archive with GNU cpio; return the files by their relative paths."""
     subprocess.run(
         ["cpio", "-idm", "--quiet", "--no-absolute-filenames"],
         input=archive,
@@ -28,21 +29,21 @@ def test_gnu_cpio_unpacks_what_was_packed(tmp_path):
         programs={"b2ct/early"},
         links={"etc/ssl/certs/0a.0": "site.crt"},
     )
-    found = listed(archive, tmp_path)
-    assert set(found) == {"preseed.cfg", "b2ct/early", "odd", "etc/ssl/certs/0a.0"}
-    assert found["odd"].read_bytes() == b"12345"
-    assert found["b2ct/early"].stat().st_mode & 0o777 == 0o755
-    assert found["preseed.cfg"].stat().st_mode & 0o777 == 0o644
-    assert found["etc/ssl/certs/0a.0"].readlink().name == "site.crt"
+    unpacked = unpack(archive, tmp_path)
+    assert set(unpacked) == {"preseed.cfg", "b2ct/early", "odd", "etc/ssl/certs/0a.0"}
+    assert unpacked["odd"].read_bytes() == b"12345"
+    assert unpacked["b2ct/early"].stat().st_mode & 0o777 == 0o755
+    assert unpacked["preseed.cfg"].stat().st_mode & 0o777 == 0o644
+    assert unpacked["etc/ssl/certs/0a.0"].readlink().name == "site.crt"
 
 
-def test_order_of_input_does_not_show():
-    one = newc({"a": b"1", "b/c": b"2"})
-    assert one == newc({"b/c": b"2", "a": b"1"})
-    assert len(one) % 4 == 0
+def test_archive_is_independent_of_input_order():
+    archive = newc({"a": b"1", "b/c": b"2"})
+    assert archive == newc({"b/c": b"2", "a": b"1"})
+    assert len(archive) % 4 == 0
 
 
-def test_folders_come_before_what_is_in_them():
+def test_folders_precede_their_contents():
     archive = newc({"x/y/z": b""})
     assert archive.index(b"x\0") < archive.index(b"x/y\0") < archive.index(b"x/y/z\0")
 
@@ -53,6 +54,6 @@ def test_paths_that_leave_the_archive_are_refused(path):
         newc({path: b""})
 
 
-def test_a_file_cannot_be_a_folder():
+def test_path_used_as_both_file_and_folder_is_refused():
     with pytest.raises(MediaError, match="is a file"):
         newc({"a": b"", "a/b": b""})

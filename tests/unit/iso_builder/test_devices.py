@@ -1,4 +1,4 @@
-"""Disks as /sys, /dev and /proc describe them, and every reason not to write to one."""
+"""Test reading disks from /sys, /dev and /proc, and every reason to refuse writing to one."""
 
 from __future__ import annotations
 
@@ -13,64 +13,66 @@ GIB = 1 << 30
 
 
 @pytest.fixture
-def machine(tmp_path):
-    machine = FakeHost(tmp_path / "machine")
-    machine.disk(
+def workstation(tmp_path):
+    """Return a fake workstation whose system disk holds /boot, and / on LVM."""
+    fake_host = FakeHost(tmp_path / "machine")
+    fake_host.disk(
         "sda", "8:0", usb="", vendor="ATA", model="Disk", serial="S1", removable=False,
         size=500 * 10**9, partitions=3,
     )  # fmt: skip
-    machine.mount("8:1", "/dev/sda1", "/boot")
-    machine.mapped("dm-0", "253:0", "sda/sda2")
-    machine.mount("253:0", "/dev/mapper/vg-root", "/")
-    return machine
+    fake_host.mount("8:1", "/dev/sda1", "/boot")
+    fake_host.mapped("dm-0", "253:0", "sda/sda2")
+    fake_host.mount("253:0", "/dev/mapper/vg-root", "/")
+    return fake_host
 
 
-def only_stick(machine):
-    return next(d for d in list_devices(machine.host) if d.name == "sdb")
+def find_sdb(workstation):
+    return next(device for device in list_devices(workstation.host) if device.name == "sdb")
 
 
-def test_a_stick_is_described_as_its_admin_knows_it(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    stick = only_stick(machine)
-    assert (stick.vendor, stick.model, stick.serial) == ("SanDisk", "Ultra Fit", "4C530001")
-    assert (stick.bus, stick.removable, stick.size, stick.number) == (
+def test_usb_key_is_described_by_vendor_model_serial_and_size(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    usb_key = find_sdb(workstation)
+    assert (usb_key.vendor, usb_key.model, usb_key.serial) == ("SanDisk", "Ultra Fit", "4C530001")
+    assert (usb_key.bus, usb_key.removable, usb_key.size, usb_key.number) == (
         "usb", True, 16 * 10**9, (8, 16),
     )  # fmt: skip
-    assert stick.by_id == (link,)
-    assert stick.partitions == ("sdb1",)
-    assert (stick.mounts, stick.holders, stick.swaps) == ((), (), ())
-    assert stick.phrase == "Ultra Fit 4C530001"
-    assert describe(stick).startswith("SanDisk Ultra Fit, serial 4C530001, 16.0 GB, ")
-    assert refusals(stick) == ()
+    assert usb_key.by_id == (link,)
+    assert usb_key.partitions == ("sdb1",)
+    assert (usb_key.mounts, usb_key.holders, usb_key.swaps) == ((), (), ())
+    assert usb_key.phrase == "Ultra Fit 4C530001"
+    assert describe(usb_key).startswith("SanDisk Ultra Fit, serial 4C530001, 16.0 GB, ")
+    assert refusals(usb_key) == ()
 
 
-def test_the_system_disk_is_known_through_partition_and_volume_group(machine):
-    (disk,) = list_devices(machine.host)
+def test_system_disk_is_detected_through_partition_and_lvm(workstation):
+    (disk,) = list_devices(workstation.host)
     assert disk.system_mounts == ("/", "/boot")
     assert disk.holders == ("dm-0",)
     assert any("running system (/, /boot)" in reason for reason in refusals(disk))
 
 
-def test_loop_ram_and_mapped_devices_are_no_disks(machine):
-    for name, number in (("loop0", "7:0"), ("zram0", "252:0"), ("md0", "9:0")):
-        machine.mapped(name, number)
-    assert [device.name for device in list_devices(machine.host)] == ["sda"]
+def test_loop_ram_and_mapped_devices_are_not_listed(workstation):
+    for name, device_number in (("loop0", "7:0"), ("zram0", "252:0"), ("md0", "9:0")):
+        workstation.mapped(name, device_number)
+    assert [device.name for device in list_devices(workstation.host)] == ["sda"]
 
 
-def test_a_good_stick_is_chosen_by_its_stable_name(machine):
-    link = machine.disk("sdb", "8:16")
-    assert choose_target(link, GIB, host=machine.host).name == "sdb"
+def test_writable_usb_key_is_chosen_by_stable_name(workstation):
+    link = workstation.disk("sdb", "8:16")
+    assert choose_target(link, GIB, host=workstation.host).name == "sdb"
 
 
-def refused(machine, link, reason, image_size=GIB, **how):
+def assert_refused(workstation, link, reason, image_size=GIB, **options):
+    """Assert that ``choose_target`` refuses the disk with this reason; return the error."""
     with pytest.raises(MediaError, match=reason) as caught:
-        choose_target(link, image_size, host=machine.host, **how)
+        choose_target(link, image_size, host=workstation.host, **options)
     assert caught.value.hint
     return caught.value
 
 
 @pytest.mark.parametrize(
-    ("disk", "reason"),
+    ("properties", "reason"),
     [
         ({"usb": ""}, r"not a USB device \(bus: scsi\)"),
         ({"removable": False}, "fixed disk"),
@@ -81,136 +83,144 @@ def refused(machine, link, reason, image_size=GIB, **how):
         ({"model": "", "serial": ""}, "neither model nor serial"),
     ],
 )
-def test_what_a_disk_is_can_refuse_it(machine, disk, reason):
-    if disk.get("model") == "":
-        disk = disk | {"vendor": ""}
-    link = machine.disk("sdb", "8:16", **disk)
-    if disk.get("model") == "":
-        (machine.root / "sys/devices/pci0000:00/0000:00:14.0/usb1/1-2/product").unlink()
-    refused(machine, link, reason)
+def test_disk_with_unsuitable_properties_is_refused(workstation, properties, reason):
+    if properties.get("model") == "":
+        properties = properties | {"vendor": ""}
+    link = workstation.disk("sdb", "8:16", **properties)
+    if properties.get("model") == "":
+        (workstation.root / "sys/devices/pci0000:00/0000:00:14.0/usb1/1-2/product").unlink()
+    assert_refused(workstation, link, reason)
 
 
-def test_the_size_limit_can_be_raised(machine):
-    link = machine.disk("sdb", "8:16", size=300 * 10**9)
-    assert choose_target(link, GIB, size_limit=512 * 10**9, host=machine.host).name == "sdb"
+def test_the_size_limit_can_be_raised(workstation):
+    link = workstation.disk("sdb", "8:16", size=300 * 10**9)
+    assert choose_target(link, GIB, size_limit=512 * 10**9, host=workstation.host).name == "sdb"
 
 
-def test_a_mounted_partition_refuses(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    machine.mount("8:17", "/dev/sdb1", "/media/my\\040stick")
-    refused(machine, link, "mounted at /media/my stick: unmount it first")
+def test_disk_with_mounted_partition_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    workstation.mount("8:17", "/dev/sdb1", "/media/my\\040stick")
+    assert_refused(workstation, link, "mounted at /media/my stick: unmount it first")
 
 
-def test_a_mounted_whole_disk_refuses(machine):
-    link = machine.disk("sdb", "8:16")
-    machine.mount("8:16", "/dev/sdb", "/mnt")
-    refused(machine, link, "mounted at /mnt")
+def test_disk_mounted_as_a_whole_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16")
+    workstation.mount("8:16", "/dev/sdb", "/mnt")
+    assert_refused(workstation, link, "mounted at /mnt")
 
 
-def test_a_btrfs_mount_refuses_although_its_number_is_another(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    machine.mount("0:45", "/dev/sdb1", "/data")
-    refused(machine, link, "mounted at /data")
+def test_btrfs_mount_is_detected_despite_anonymous_device_number(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    workstation.mount("0:45", "/dev/sdb1", "/data")
+    assert_refused(workstation, link, "mounted at /data")
 
 
-def test_a_second_device_of_a_btrfs_refuses(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    (machine.root / "sys/fs/btrfs/c0ffee/devices/sdb1").mkdir(parents=True)
-    refused(machine, link, "part of btrfs c0ffee")
+def test_member_of_multi_device_btrfs_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    (workstation.root / "sys/fs/btrfs/c0ffee/devices/sdb1").mkdir(parents=True)
+    assert_refused(workstation, link, "part of btrfs c0ffee")
 
 
-def test_a_mount_that_only_init_sees_refuses(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    init = machine.root / "proc/1"
+def test_disk_mounted_only_in_namespace_of_init_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    init = workstation.root / "proc/1"
     init.mkdir()
     (init / "mountinfo").write_text("30 1 8:17 / /run/media rw - vfat /dev/sdb1 rw\n")
-    refused(machine, link, "mounted at /run/media")
+    assert_refused(workstation, link, "mounted at /run/media")
 
 
-def test_the_live_system_that_runs_from_the_stick_refuses(machine):
-    link = machine.disk("sdb", "8:16", partitions=2)
-    machine.mount("8:18", "/dev/sdb2", "/usr")
-    error = refused(machine, link, r"holds the running system \(/usr\)")
+def test_usb_key_holding_the_running_system_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=2)
+    workstation.mount("8:18", "/dev/sdb2", "/usr")
+    error = assert_refused(workstation, link, r"holds the running system \(/usr\)")
     assert "it is mounted" not in error.message
 
 
 @pytest.mark.parametrize("source", ["/dev/sdb1", "/dev/dm-7"])
-def test_swap_refuses(machine, source):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    machine.mapped("dm-7", "253:7", "sdb/sdb1")
-    machine.swap(source)
-    refused(machine, link, "used as swap")
+def test_disk_used_as_swap_is_refused(workstation, source):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    workstation.mapped("dm-7", "253:7", "sdb/sdb1")
+    workstation.swap(source)
+    assert_refused(workstation, link, "used as swap")
 
 
-@pytest.mark.parametrize(("name", "under"), [("dm-3", "sdb/sdb1"), ("md127", "sdb")])
-def test_lvm_encryption_and_raid_refuse(machine, name, under):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    machine.mapped(name, "253:3", under)
-    refused(machine, link, f"part of {name}")
+@pytest.mark.parametrize(("name", "backing_device"), [("dm-3", "sdb/sdb1"), ("md127", "sdb")])
+def test_disk_used_by_device_mapper_or_raid_is_refused(workstation, name, backing_device):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    workstation.mapped(name, "253:3", backing_device)
+    assert_refused(workstation, link, f"part of {name}")
 
 
-def test_a_mount_two_layers_up_refuses(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    machine.mapped("md0", "9:0", "sdb/sdb1")
-    machine.mapped("dm-5", "253:5", "md0")
-    machine.mount("253:5", "/dev/mapper/vg-data", "/data")
-    refused(machine, link, "mounted at /data")
+def test_disk_mounted_through_raid_and_lvm_is_refused(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    workstation.mapped("md0", "9:0", "sdb/sdb1")
+    workstation.mapped("dm-5", "253:5", "md0")
+    workstation.mount("253:5", "/dev/mapper/vg-data", "/data")
+    assert_refused(workstation, link, "mounted at /data")
 
 
-def test_all_reasons_come_at_once(machine):
-    link = machine.disk("sdb", "8:16", partitions=1, usb="", removable=False, read_only=True)
-    machine.mount("8:17", "/dev/sdb1", "/mnt")
-    error = refused(machine, link, "will not write")
+def test_all_reasons_for_refusal_are_reported_together(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1, usb="", removable=False, read_only=True)
+    workstation.mount("8:17", "/dev/sdb1", "/mnt")
+    error = assert_refused(workstation, link, "will not write")
     for reason in ("mounted at /mnt", "not a USB", "fixed disk", "write-protected"):
         assert reason in error.message
 
 
-def test_a_kernel_name_is_refused_with_the_stable_name(machine):
-    link = machine.disk("sdb", "8:16")
-    error = refused(machine, machine.root / "dev/sdb", "not a stable name")
+def test_kernel_name_is_refused_with_hint_to_stable_name(workstation):
+    link = workstation.disk("sdb", "8:16")
+    error = assert_refused(workstation, workstation.root / "dev/sdb", "not a stable name")
     assert str(link) in error.hint
     assert "serial 4C530001" in error.hint
 
 
-def test_a_partition_is_refused_with_the_name_of_the_whole_stick(machine):
-    link = machine.disk("sdb", "8:16", partitions=1)
-    error = refused(machine, link.with_name(link.name + "-part1"), "is a partition")
+def test_partition_is_refused_with_hint_to_whole_usb_key(workstation):
+    link = workstation.disk("sdb", "8:16", partitions=1)
+    error = assert_refused(workstation, link.with_name(link.name + "-part1"), "is a partition")
     assert error.hint == f"use {link}"
 
 
 @pytest.mark.parametrize("name", ["usb-Nothing", "usb-Dangling"])
-def test_a_name_of_no_disk_is_refused(machine, name):
-    (machine.root / "dev/disk/by-id/usb-Dangling").symlink_to("../../sdz")
-    refused(machine, machine.root / "dev/disk/by-id" / name, "not a disk of this workstation")
+def test_missing_or_dangling_by_id_name_is_refused(workstation, name):
+    (workstation.root / "dev/disk/by-id/usb-Dangling").symlink_to("../../sdz")
+    assert_refused(
+        workstation, workstation.root / "dev/disk/by-id" / name, "not a disk of this workstation"
+    )
 
 
-def test_of_two_sticks_with_one_serial_number_none_is_guessed(machine):
-    """udev gives both the same name in by-id, which leads to the one that was plugged in last."""
-    link = machine.disk("sdb", "8:16", usb="1-2")
-    assert machine.disk("sdc", "8:32", usb="1-3") == link
-    error = refused(machine, link, "may be any of 2 USB keys that have the same serial number")
-    by_path = machine.root / "dev/disk/by-path"
+def test_usb_keys_with_same_serial_must_be_chosen_by_path(workstation):
+    """udev gives both keys the same by-id name, which points to the key plugged in last."""
+    link = workstation.disk("sdb", "8:16", usb="1-2")
+    assert workstation.disk("sdc", "8:32", usb="1-3") == link
+    error = assert_refused(
+        workstation, link, "may be any of 2 USB keys that have the same serial number"
+    )
+    by_path = workstation.root / "dev/disk/by-path"
     for name, port in (("sdb", 2), ("sdc", 3)):
-        place = by_path / f"pci-0000:00:14.0-usb-0:{port}:1.0-scsi-0:0:0:0"
-        assert f"{place}: SanDisk Ultra Fit, serial 4C530001, 16.0 GB" in error.message
-        assert choose_target(place, GIB, host=machine.host).name == name
+        path_link = by_path / f"pci-0000:00:14.0-usb-0:{port}:1.0-scsi-0:0:0:0"
+        assert f"{path_link}: SanDisk Ultra Fit, serial 4C530001, 16.0 GB" in error.message
+        assert choose_target(path_link, GIB, host=workstation.host).name == name
     assert "its port" in error.hint
-    assert "by-path" in refused(machine, machine.root / "dev/sdb", "not a stable name").hint
+    assert (
+        "by-path"
+        in assert_refused(workstation, workstation.root / "dev/sdb", "not a stable name").hint
+    )
 
 
-def test_the_slots_of_a_card_reader_are_told_apart(machine):
-    first = machine.disk("sdb", "8:16")
-    second = machine.disk("sdc", "8:32", lun=1)
-    assert choose_target(first, GIB, host=machine.host).name == "sdb"
-    assert choose_target(second, GIB, host=machine.host).name == "sdc"
+def test_slots_of_memory_reader_are_distinguished_by_lun(workstation):
+    """The slots of an SD card reader share one serial number, but have different LUNs."""
+    first = workstation.disk("sdb", "8:16")
+    second = workstation.disk("sdc", "8:32", lun=1)
+    assert choose_target(first, GIB, host=workstation.host).name == "sdb"
+    assert choose_target(second, GIB, host=workstation.host).name == "sdc"
 
 
-def test_a_path_outside_dev_is_refused(machine, tmp_path):
-    machine.disk("sdb", "8:16")
+def test_a_path_outside_dev_is_refused(workstation, tmp_path):
+    workstation.disk("sdb", "8:16")
     (tmp_path / "sdb").touch()
-    refused(machine, tmp_path / "sdb", "not a disk of this workstation")
+    assert_refused(workstation, tmp_path / "sdb", "not a disk of this workstation")
 
 
-def test_this_machine_itself_can_be_listed():
+def test_real_devices_of_test_host_are_listed_sorted_and_unique():
     names = [device.name for device in list_devices()]
     assert names == sorted(set(names))

@@ -1,4 +1,4 @@
-"""The FAT writer, judged by fsck.vfat, mtools and blkid."""
+"""Test the FAT writer with fsck.vfat, mtools and blkid."""
 
 from __future__ import annotations
 
@@ -18,9 +18,12 @@ from iso_builder.sources import Data, FileRange, Source, whole_file
 from tests.support.media import fattools
 
 
-def write(path: Path, files: dict[str, Source], folders: list[str] | None = None, **how):
+def write_fat_image(
+    path: Path, files: dict[str, Source], folders: list[str] | None = None, **geometry_options
+):
+    """Write a FAT volume with these files and folders, and return its geometry."""
     tree = FatTree(files, folders or [])
-    geometry = choose_geometry(tree, **{"slack": 0, **how})
+    geometry = choose_geometry(tree, **{"slack": 0, **geometry_options})
     with path.open("w+b") as handle:
         handle.truncate(geometry.total_sectors * 512)
         write_volume(
@@ -40,19 +43,20 @@ _NAMES = st.text(st.sampled_from("abcXYZ019._-~ +,;=[]é日'$"), min_size=1, max
 
 @st.composite
 def _trees(draw):
+    """Draw a random tree: file contents by path, and a list of folders."""
     files: dict[str, bytes] = {}
     folders: list[str] = []
-    used: dict[str, set[str]] = {"": set()}
+    names_by_folder: dict[str, set[str]] = {"": set()}
     for _ in range(draw(st.integers(0, 25))):
-        parent = draw(st.sampled_from(sorted(used)))
+        parent = draw(st.sampled_from(sorted(names_by_folder)))
         name = draw(_NAMES)
-        if fold(name) in used[parent]:
+        if fold(name) in names_by_folder[parent]:
             continue
-        used[parent].add(fold(name))
+        names_by_folder[parent].add(fold(name))
         path = f"{parent}/{name}"
         if draw(st.integers(0, 3)) == 0:
             folders.append(path)
-            used[path] = set()
+            names_by_folder[path] = set()
         else:
             size = draw(_SIZES)
             files[path] = (path.encode() + b"|") * (size // (len(path.encode()) + 1) + 1)
@@ -62,12 +66,18 @@ def _trees(draw):
 
 @settings(max_examples=40, suppress_health_check=[HealthCheck.too_slow])
 @given(tree=_trees(), bits=st.sampled_from([16, 32]), slack=st.integers(0, 3 << 20))
-def test_any_tree_comes_back_byte_for_byte_and_fsck_has_nothing_to_say(tree, bits, slack):
+def test_any_tree_reads_back_identically_and_passes_fsck(tree, bits, slack):
     files, folders = tree
-    with tempfile.TemporaryDirectory() as name:
-        base = Path(name)
+    with tempfile.TemporaryDirectory() as temp_dir:
+        base = Path(temp_dir)
         volume = base / "volume"
-        write(volume, {p: Data(c) for p, c in files.items()}, folders, bits=bits, slack=slack)
+        write_fat_image(
+            volume,
+            {path: Data(content) for path, content in files.items()},
+            folders,
+            bits=bits,
+            slack=slack,
+        )
         fattools.fsck(volume)
         expected = dict(files) | {f"{folder}/": b"" for folder in folders}
         assert fattools.extract(volume, base / "out") == expected
@@ -75,25 +85,25 @@ def test_any_tree_comes_back_byte_for_byte_and_fsck_has_nothing_to_say(tree, bit
 
 @pytest.mark.parametrize(("bits", "version"), [(16, "FAT16"), (32, "FAT32")])
 def test_blkid_sees_type_label_and_serial_as_the_installer_will(tmp_path, bits, version):
-    write(tmp_path / "v", {"/ks.cfg": Data(b"text\n")}, bits=bits)
-    found = fattools.probe(tmp_path / "v")
-    assert found["TYPE"] == "vfat"
-    assert found["VERSION"] == version
-    assert found["LABEL"] == found["LABEL_FATBOOT"] == "B2CT"
-    assert found["UUID"] == "1234-5678"
+    write_fat_image(tmp_path / "v", {"/ks.cfg": Data(b"text\n")}, bits=bits)
+    probed = fattools.probe(tmp_path / "v")
+    assert probed["TYPE"] == "vfat"
+    assert probed["VERSION"] == version
+    assert probed["LABEL"] == probed["LABEL_FATBOOT"] == "B2CT"
+    assert probed["UUID"] == "1234-5678"
 
 
 @pytest.mark.parametrize("megabytes", [1, 40, 200, 300, 9_000, 20_000, 40_000])
-def test_geometry_of_every_size_is_what_fsck_takes(tmp_path, megabytes):
+def test_volume_of_any_size_has_valid_geometry_and_passes_fsck(tmp_path, megabytes):
     tree = {"/a": Data(b"x" * 5000), "/folder/b": Data(b"y")}
     bits = 16 if megabytes < 40 else 32
     size = max(megabytes, 4) << 20
-    geometry = write(tmp_path / "v", tree, size=size, bits=bits)
+    geometry = write_fat_image(tmp_path / "v", tree, size=size, bits=bits)
     assert geometry.total_sectors * 512 <= size
     assert geometry.total_sectors * 512 > size - (4 << 20)
     assert (4085 <= geometry.clusters < 65525) if bits == 16 else geometry.clusters >= 65525
     fattools.fsck(tmp_path / "v")
-    # Sparse: what was written is metadata, not the size of the volume.
+    # The file is sparse: only the metadata was written, not the whole volume.
     assert (tmp_path / "v").stat().st_blocks * 512 < size // 50 + (1 << 20)
 
 
@@ -103,23 +113,21 @@ def test_geometry_of_every_size_is_what_fsck_takes(tmp_path, megabytes):
     bits=st.sampled_from([16, 32]),
     content=st.lists(st.integers(0, 3 << 20), max_size=6),
 )
-def test_any_number_of_sectors_keeps_room_for_the_content_and_fats_that_cover_it(
-    extra, bits, content
-):
+def test_any_volume_size_has_enough_clusters_and_large_enough_fats(extra, bits, content):
     sources: dict[str, Source] = {
         f"/{i}": FileRange(Path("/dev/zero"), 0, size) for i, size in enumerate(content)
     }
     tree = FatTree(sources)
-    least = choose_geometry(tree, slack=0, bits=bits)
-    grown = choose_geometry(tree, slack=0, bits=bits, size=(least.total_sectors + extra) * 512)
-    for geometry in (least, grown):
+    smallest = choose_geometry(tree, slack=0, bits=bits)
+    grown = choose_geometry(tree, slack=0, bits=bits, size=(smallest.total_sectors + extra) * 512)
+    for geometry in (smallest, grown):
         assert geometry.clusters >= geometry.needed(tree)
         assert (geometry.clusters + 2) * (bits // 8) <= geometry.fat_sectors * 512
 
 
 @pytest.mark.parametrize("extra", [1, 7, 8, 9, 15, 16, 17, 40])
-def test_sectors_that_need_more_fat_than_they_give_clusters_stay_unused(extra):
-    # A FAT that is full to its last entry: one cluster more needs a larger one.
+def test_extra_sectors_stay_unused_if_larger_fat_would_cost_more(extra):
+    # This count fills the FAT to its last entry, so one more cluster needs a larger FAT.
     clusters = 66 * 1024 - 2
     tree = FatTree({"/a": FileRange(Path("/dev/zero"), 0, (clusters - 1) * 512)})
     full_fat = (clusters + 2) * 4 // 512
@@ -129,38 +137,45 @@ def test_sectors_that_need_more_fat_than_they_give_clusters_stay_unused(extra):
     assert (geometry.clusters + 2) * 4 <= geometry.fat_sectors * 512
 
 
-def test_a_size_below_the_content_is_refused_with_the_size_that_does():
+def test_too_small_size_is_refused_with_the_required_size():
     tree = FatTree({"/a": FileRange(Path("/dev/zero"), 0, 300 << 20)})
     with pytest.raises(MediaError, match=r"needs 30[0-9] MiB.*leaves 100 MiB") as caught:
         choose_geometry(tree, slack=0, size=100 << 20, bits=32)
     assert "ask for 30" in caught.value.hint
 
 
-def test_sixty_thousand_small_files_make_fat32_of_what_would_be_fat16():
+def test_66000_tiny_files_force_fat32():
     tree = FatTree({f"/{i % 50}/{i}": Data(b"x") for i in range(66_000)})
     assert choose_geometry(tree, slack=0).bits == 32
 
 
-def test_extents_are_copied_from_their_place_in_a_larger_file(tmp_path):
+def test_file_ranges_are_copied_from_offsets_in_larger_file(tmp_path):
     blob = os.urandom(3 << 20)
     (tmp_path / "base").write_bytes(blob)
     ranges = {"/first": (0, 700_001), "/second": (700_416, 2048), "/last": (len(blob) - 3, 3)}
-    write(
+    write_fat_image(
         tmp_path / "v",
-        {path: FileRange(tmp_path / "base", at, size) for path, (at, size) in ranges.items()},
+        {
+            path: FileRange(tmp_path / "base", offset, size)
+            for path, (offset, size) in ranges.items()
+        },
     )
     fattools.fsck(tmp_path / "v")
-    found = fattools.extract(tmp_path / "v", tmp_path / "out")
-    assert found == {path: blob[at : at + size] for path, (at, size) in ranges.items()}
+    extracted = fattools.extract(tmp_path / "v", tmp_path / "out")
+    assert extracted == {
+        path: blob[offset : offset + size] for path, (offset, size) in ranges.items()
+    }
 
 
 def test_a_source_that_ends_early_is_an_error_that_names_the_file(tmp_path):
     (tmp_path / "base").write_bytes(b"x" * 5000)
     with pytest.raises(MediaError, match=r"base ends in the middle of /images/install\.img"):
-        write(tmp_path / "v", {"/images/install.img": FileRange(tmp_path / "base", 4096, 2048)})
+        write_fat_image(
+            tmp_path / "v", {"/images/install.img": FileRange(tmp_path / "base", 4096, 2048)}
+        )
 
 
-def test_all_refusals_of_a_tree_come_in_one_error(tmp_path):
+def test_all_invalid_files_of_a_tree_are_reported_in_one_error(tmp_path):
     with (tmp_path / "big").open("wb") as handle:
         handle.truncate(4 << 30)
     with pytest.raises(MediaError) as caught:
@@ -186,19 +201,19 @@ def test_all_refusals_of_a_tree_come_in_one_error(tmp_path):
     assert caught.value.hint
 
 
-def test_a_file_of_4_gib_less_one_byte_is_taken(tmp_path):
+def test_file_of_4_gib_minus_one_byte_is_accepted(tmp_path):
     with (tmp_path / "big").open("wb") as handle:
         handle.truncate((4 << 30) - 1)
     tree = FatTree({"/big": whole_file(tmp_path / "big")})
     assert choose_geometry(tree, slack=0).clusters * 4096 >= 4 << 30
 
 
-def test_names_that_are_not_unicode_are_refused_in_print():
+def test_non_unicode_name_is_refused_with_printable_message():
     with pytest.raises(MediaError, match=r"/\\udcff: its name is not valid Unicode"):
         FatTree({"/" + os.fsdecode(b"\xff"): Data(b"")})
 
 
-def test_short_names_are_unique_and_spare_the_names_that_are_short_already():
+def test_short_names_are_unique_and_keep_existing_8_3_names():
     names = ["Long file name.text", "LONGFI~1.TEX", "longfile name 2.text", ".treeinfo", "a.b.c"]
     shorts = short_names(names)
     assert shorts[1] == b"LONGFI~1TEX"
@@ -211,7 +226,7 @@ def test_short_names_are_unique_and_spare_the_names_that_are_short_already():
 
 
 @pytest.mark.parametrize("label", ["B2CT", "A", "ABCDEFGHIJK", "EL-10_X"])
-def test_labels_that_every_boot_loader_spells_alike_are_taken(label):
+def test_labels_that_are_safe_for_all_boot_loaders_are_accepted(label):
     assert label_problem(label) is None
 
 
@@ -228,7 +243,7 @@ def test_labels_that_every_boot_loader_spells_alike_are_taken(label):
         ("A\n", "only A-Z"),
     ],
 )
-def test_other_labels_are_refused_with_the_reason(label, reason):
+def test_invalid_fat_labels_are_refused_with_the_reason(label, reason):
     assert reason in (label_problem(label) or "")
 
 

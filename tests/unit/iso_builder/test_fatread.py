@@ -12,10 +12,11 @@ from iso_builder.fatedit import replace_files
 from iso_builder.fatread import read_fat, read_fat_file
 from iso_builder.image import Image
 
-OFFSET = 3 * 2048
+VOLUME_OFFSET = 3 * 2048
 
 
-def volume(tmp_path, bits, size_kib):
+def make_fat_image(tmp_path, bits, size_kib):
+    """Create an image with a FAT volume at an offset; return its path and the files in it."""
     image = tmp_path / "volume.img"
     argv = ["mkfs.vfat", "-F", str(bits), "-n", "TESTVOL", "-C", image, str(size_kib)]
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL)
@@ -28,23 +29,23 @@ def volume(tmp_path, bits, size_kib):
         "/ünïcode": b"u",
     }
     subprocess.run(["mmd", "-i", image, "::/EFI", "::/EFI/BOOT"], check=True)
-    # Something deleted in between leaves fragments and 0xE5 entries.
+    # Deleting a file between the writes leaves fragments and deleted (0xE5) entries.
     subprocess.run(["mcopy", "-i", image, "-", "::/hole"], input=bytes(9000), check=True)
-    for number, (path, content) in enumerate(files.items()):
+    for index, (path, content) in enumerate(files.items()):
         argv = ["mcopy", "-i", image, "-", f"::{path}"]
         subprocess.run(argv, input=content, check=True, env={"LC_ALL": "C.UTF-8"})
-        if number == 1:
+        if index == 1:
             subprocess.run(["mdel", "-i", image, "::/hole"], check=True)
-    whole = tmp_path / "whole.img"
-    whole.write_bytes(bytes(OFFSET) + image.read_bytes())
-    return whole, files
+    padded_image = tmp_path / "whole.img"
+    padded_image.write_bytes(bytes(VOLUME_OFFSET) + image.read_bytes())
+    return padded_image, files
 
 
 @pytest.mark.parametrize(("bits", "size_kib"), [(12, 2048), (16, 20 << 10), (32, 64 << 10)])
 def test_reads_what_mtools_wrote(tmp_path, bits, size_kib):
-    path, files = volume(tmp_path, bits, size_kib)
+    path, files = make_fat_image(tmp_path, bits, size_kib)
     with Image(path) as image:
-        fat = read_fat(image, OFFSET)
+        fat = read_fat(image, VOLUME_OFFSET)
         assert fat.bits == bits
         assert fat.label == "TESTVOL"
         assert set(fat.files) == set(files)
@@ -55,84 +56,91 @@ def test_reads_what_mtools_wrote(tmp_path, bits, size_kib):
 
 
 @pytest.mark.parametrize(("bits", "size_kib"), [(12, 2048), (32, 64 << 10)])
-def test_free_bytes_and_replacing(tmp_path, bits, size_kib):
-    path, _ = volume(tmp_path, bits, size_kib)
-    shown = subprocess.run(
-        ["mdir", "-i", f"{path}@@{OFFSET}", "::"], capture_output=True, text=True, check=True
+def test_free_space_matches_mdir_and_replaced_file_reads_back(tmp_path, bits, size_kib):
+    path, _ = make_fat_image(tmp_path, bits, size_kib)
+    mdir_output = subprocess.run(
+        ["mdir", "-i", f"{path}@@{VOLUME_OFFSET}", "::"], capture_output=True, text=True, check=True
     ).stdout
-    free = int("".join(c for c in shown.splitlines()[-2].split("bytes")[0] if c.isdigit()))
+    free = int(
+        "".join(char for char in mdir_output.splitlines()[-2].split("bytes")[0] if char.isdigit())
+    )
     with Image(path) as image:
-        fat = read_fat(image, OFFSET)
+        fat = read_fat(image, VOLUME_OFFSET)
         assert fat.free == free
     with path.open("r+b") as handle:
         replace_files(handle.fileno(), fat, {"/EFI/BOOT/grub.cfg": b"new\n" * 3000}, 0)
     with Image(path) as image:
-        after = read_fat(image, OFFSET)
+        after = read_fat(image, VOLUME_OFFSET)
         assert read_fat_file(image, after.files["/EFI/BOOT/grub.cfg"]) == b"new\n" * 3000
         assert set(after.files) == set(fat.files)
-    subprocess.run(["fsck.vfat", "-n", _alone(path)], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["fsck.vfat", "-n", _extract_volume(path)], check=True, stdout=subprocess.DEVNULL
+    )
 
 
-def _alone(path):
-    alone = path.with_name("alone.img")
-    alone.write_bytes(path.read_bytes()[OFFSET:])
-    return alone
+def _extract_volume(path):
+    """Copy the FAT volume to its own file, without the offset, and return that file."""
+    volume_file = path.with_name("alone.img")
+    volume_file.write_bytes(path.read_bytes()[VOLUME_OFFSET:])
+    return volume_file
 
 
-def test_what_does_not_fit_is_refused_before_anything_changes(tmp_path):
-    path, _ = volume(tmp_path, 12, 2048)
+def test_too_large_replacement_is_refused_and_changes_nothing(tmp_path):
+    path, _ = make_fat_image(tmp_path, 12, 2048)
     before = path.read_bytes()
     with Image(path) as image:
-        fat = read_fat(image, OFFSET)
+        fat = read_fat(image, VOLUME_OFFSET)
     with path.open("r+b") as handle, pytest.raises(MediaError, match="free"):
         replace_files(handle.fileno(), fat, {"/EFI/BOOT/grub.cfg": bytes(4 << 20)}, 0)
     assert path.read_bytes() == before
 
 
-def test_no_fat_is_refused(tmp_path):
+def test_image_without_fat_volume_is_refused(tmp_path):
     path = tmp_path / "x"
     path.write_bytes(bytes(4096))
     with Image(path) as image, pytest.raises(MediaError, match="not a FAT volume"):
         read_fat(image, 0)
 
 
-def test_circles_are_refused(tmp_path):
-    path, _ = volume(tmp_path, 12, 2048)
+def test_directory_loop_is_refused(tmp_path):
+    path, _ = make_fat_image(tmp_path, 12, 2048)
     raw = bytearray(path.read_bytes())
-    # The folder EFI gets the first cluster of its own ".." entry's child: itself.
+    # Point the entry EFI/BOOT at the first cluster of EFI, so that the folder contains itself.
     with Image(path) as image:
-        fat = read_fat(image, OFFSET)
-    entry = raw.index(b"EFI        ", OFFSET)
-    first = raw[entry + 26 : entry + 28]
-    inner = raw.index(b"BOOT       ", entry + 32)
-    raw[inner + 26 : inner + 28] = first
+        fat = read_fat(image, VOLUME_OFFSET)
+    efi_entry = raw.index(b"EFI        ", VOLUME_OFFSET)
+    efi_cluster = raw[efi_entry + 26 : efi_entry + 28]
+    boot_entry = raw.index(b"BOOT       ", efi_entry + 32)
+    raw[boot_entry + 26 : boot_entry + 28] = efi_cluster
     path.write_bytes(raw)
     assert fat.files
     with Image(path) as image, pytest.raises(MediaError, match="circles"):
-        read_fat(image, OFFSET)
+        read_fat(image, VOLUME_OFFSET)
 
 
 @pytest.mark.parametrize(
     ("size", "reason"), [(0xFFFFFFF0, "larger than the whole"), (900_000, "ends before its file")]
 )
-def test_absurd_sizes_are_refused_at_once(tmp_path, size, reason):
-    path, _ = volume(tmp_path, 12, 2048)
+def test_file_size_beyond_volume_or_cluster_chain_is_refused(tmp_path, size, reason):
+    path, _ = make_fat_image(tmp_path, 12, 2048)
     raw = bytearray(path.read_bytes())
-    entry = raw.index(b"GRUB    CFG", OFFSET)
+    entry = raw.index(b"GRUB    CFG", VOLUME_OFFSET)
     raw[entry + 28 : entry + 32] = size.to_bytes(4, "little")
     path.write_bytes(raw)
     with Image(path) as image, pytest.raises(MediaError, match=reason):
-        read_fat(image, OFFSET)
+        read_fat(image, VOLUME_OFFSET)
 
 
-def test_chains_that_never_end_are_refused(tmp_path):
-    path, _ = volume(tmp_path, 16, 20 << 10)
+def test_circular_cluster_chain_is_refused(tmp_path):
+    path, _ = make_fat_image(tmp_path, 16, 20 << 10)
     raw = bytearray(path.read_bytes())
-    entry = raw.index(b"GRUBX64 EFI", OFFSET)
-    first = int.from_bytes(raw[entry + 26 : entry + 28], "little")
-    fat = OFFSET + 512 * int.from_bytes(raw[OFFSET + 14 : OFFSET + 16], "little")
-    raw[fat + 2 * first : fat + 2 * first + 2] = first.to_bytes(2, "little")
+    entry = raw.index(b"GRUBX64 EFI", VOLUME_OFFSET)
+    cluster = int.from_bytes(raw[entry + 26 : entry + 28], "little")
+    fat_offset = VOLUME_OFFSET + 512 * int.from_bytes(
+        raw[VOLUME_OFFSET + 14 : VOLUME_OFFSET + 16], "little"
+    )
+    raw[fat_offset + 2 * cluster : fat_offset + 2 * cluster + 2] = cluster.to_bytes(2, "little")
     raw[entry + 28 : entry + 32] = (20 << 20).to_bytes(4, "little")
     path.write_bytes(raw)
     with Image(path) as image, pytest.raises(MediaError, match="in circles"):
-        read_fat(image, OFFSET)
+        read_fat(image, VOLUME_OFFSET)

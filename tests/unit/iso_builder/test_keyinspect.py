@@ -1,4 +1,4 @@
-"""Inspection of keys: what boots, and every reference that leads nowhere."""
+"""Test inspecting USB key images: how they boot, and which references are broken."""
 
 from __future__ import annotations
 
@@ -21,12 +21,13 @@ from tests.support.media.bases import make_base
 KICKSTART = b"# kickstart\n"
 
 
-def manifest(content: bytes, path: str) -> bytes:
+def manifest_json(content: bytes, path: str) -> bytes:
     return json.dumps({"kickstarts": {path: hashlib.sha256(content).hexdigest()}}).encode()
 
 
 @pytest.fixture(scope="module")
-def key(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def usb_key_image(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return a valid USB key image with one kickstart and a manifest."""
     folder = tmp_path_factory.mktemp("key")
     base = make_base("el9", folder / "base.iso")
     plan = MediaPlan(
@@ -35,23 +36,24 @@ def key(tmp_path_factory: pytest.TempPathFactory) -> Path:
         entries=(BootEntry("b2ct-auto", "Install", "/b2ct/t.ks"),),
         files={
             "/b2ct/t.ks": KICKSTART,
-            "/b2ct/manifest.json": manifest(KICKSTART, "/b2ct/t.ks"),
+            "/b2ct/manifest.json": manifest_json(KICKSTART, "/b2ct/t.ks"),
         },
     )
     build_usb_image(base, folder / "key.img", plan)
     return folder / "key.img"
 
 
-def altered(key: Path, tmp_path: Path, offset: int, data: bytes) -> KeyReport:
+def inspect_patched(usb_key_image: Path, tmp_path: Path, offset: int, data: bytes) -> KeyReport:
+    """Inspect a copy of the image in which ``data`` was written at ``offset``."""
     copy = tmp_path / "altered.img"
-    content = bytearray(key.read_bytes())
+    content = bytearray(usb_key_image.read_bytes())
     content[offset : offset + len(data)] = data
     copy.write_bytes(content)
     return inspect_key(copy)
 
 
-def test_sound_key(key: Path) -> None:
-    report = inspect_key(key)
+def test_valid_usb_key_reports_boot_loaders_menus_and_kickstart(usb_key_image: Path) -> None:
+    report = inspect_key(usb_key_image)
     assert report.problems == ()
     assert report.bios
     assert report.uefi == ("/EFI/BOOT/BOOTX64.EFI",)
@@ -66,7 +68,7 @@ def test_sound_key(key: Path) -> None:
     assert (text.path, text.in_manifest) == ("/b2ct/t.ks", True)
 
 
-def test_oemdrv_stick(tmp_path: Path) -> None:
+def test_oemdrv_usb_key_is_recognized_without_problems(tmp_path: Path) -> None:
     build_oemdrv(tmp_path / "o.img", {"/ks.cfg": KICKSTART}, kind="stick")
     report = inspect_key(tmp_path / "o.img")
     assert report.oemdrv
@@ -75,36 +77,38 @@ def test_oemdrv_stick(tmp_path: Path) -> None:
     assert report.texts[0].in_manifest is None
 
 
-def test_changed_kickstart_is_told(key: Path, tmp_path: Path) -> None:
-    at = key.read_bytes().index(KICKSTART)
-    report = altered(key, tmp_path, at, b"X")
+def test_kickstart_that_differs_from_manifest_is_reported(
+    usb_key_image: Path, tmp_path: Path
+) -> None:
+    offset = usb_key_image.read_bytes().index(KICKSTART)
+    report = inspect_patched(usb_key_image, tmp_path, offset, b"X")
     assert report.problems == ("/b2ct/t.ks differs from the manifest",)
 
 
-def test_wrong_label_is_told(key: Path, tmp_path: Path) -> None:
-    content = key.read_bytes()
-    at = content.index(b"inst.ks=hd:LABEL=B2CT-KEY") + len(b"inst.ks=hd:LABEL=")
-    report = altered(key, tmp_path, at, b"B2CT-KEX")
+def test_wrong_volume_label_in_menu_is_reported(usb_key_image: Path, tmp_path: Path) -> None:
+    content = usb_key_image.read_bytes()
+    offset = content.index(b"inst.ks=hd:LABEL=B2CT-KEY") + len(b"inst.ks=hd:LABEL=")
+    report = inspect_patched(usb_key_image, tmp_path, offset, b"B2CT-KEX")
     assert len(report.problems) == 1
     assert "names a volume 'B2CT-KEX', the USB key is 'B2CT-KEY'" in report.problems[0]
 
 
-def test_missing_kickstart_is_told(key: Path, tmp_path: Path) -> None:
-    content = key.read_bytes()
-    at = content.index(b":/b2ct/t.ks") + len(b":/b2ct/")
-    report = altered(key, tmp_path, at, b"u")
+def test_missing_kickstart_is_reported(usb_key_image: Path, tmp_path: Path) -> None:
+    content = usb_key_image.read_bytes()
+    offset = content.index(b":/b2ct/t.ks") + len(b":/b2ct/")
+    report = inspect_patched(usb_key_image, tmp_path, offset, b"u")
     assert len(report.problems) == 1
     assert "/b2ct/u.ks is not on the USB key" in report.problems[0]
 
 
-def test_labels_of_boot_sector_and_backup_are_compared(key: Path, tmp_path: Path) -> None:
-    report = altered(key, tmp_path, PARTITION_OFFSET + 71, b"OTHER      ")
+def test_labels_of_boot_sector_and_backup_are_compared(usb_key_image: Path, tmp_path: Path) -> None:
+    report = inspect_patched(usb_key_image, tmp_path, PARTITION_OFFSET + 71, b"OTHER      ")
     assert "the boot sector says label 'OTHER', the root folder 'B2CT-KEY'" in report.problems
     assert "the backup boot sector differs from the boot sector" in report.problems
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         (b"", "has no partition table"),
         (b"\0" * 4096, "has no partition table"),
@@ -115,29 +119,31 @@ def test_labels_of_boot_sector_and_backup_are_compared(key: Path, tmp_path: Path
         ),
     ],
 )
-def test_what_is_no_key(content: bytes, said: str, tmp_path: Path) -> None:
+def test_image_without_fat_partition_is_refused(
+    content: bytes, message: str, tmp_path: Path
+) -> None:
     image = tmp_path / "x.img"
     image.write_bytes(content)
-    with pytest.raises(MediaError, match=said):
+    with pytest.raises(MediaError, match=message):
         inspect_key(image)
 
 
-def test_cut_key(key: Path, tmp_path: Path) -> None:
-    cut = tmp_path / "cut.img"
-    cut.write_bytes(key.read_bytes()[: 8 << 20])
-    report = inspect_key(cut)
+def test_truncated_usb_key_image_is_reported(usb_key_image: Path, tmp_path: Path) -> None:
+    truncated = tmp_path / "cut.img"
+    truncated.write_bytes(usb_key_image.read_bytes()[: 8 << 20])
+    report = inspect_key(truncated)
     assert any("after the image" in problem for problem in report.problems)
 
 
-def test_missing_file(tmp_path: Path) -> None:
+def test_missing_image_file_raises_media_error(tmp_path: Path) -> None:
     with pytest.raises(MediaError, match="No such file"):
         inspect_key(tmp_path / "none.img")
 
 
-def test_a_menu_larger_than_any_is_told_and_not_read(key: Path, tmp_path: Path) -> None:
-    """The other menus are told all the same."""
+def test_menu_over_4_mib_is_reported_and_not_read(usb_key_image: Path, tmp_path: Path) -> None:
+    """The other menus are still listed."""
     copy = tmp_path / "copy.img"
-    copy.write_bytes(key.read_bytes())
+    copy.write_bytes(usb_key_image.read_bytes())
     run_program(
         ["mcopy", "-i", f"{copy}@@{PARTITION_OFFSET}", "-", "::/EFI/BOOT/extra.cfg"],
         {"MTOOLS_SKIP_CHECK": "1"},

@@ -1,4 +1,4 @@
-"""Files in memory also work with conda's Python."""
+"""In-memory files also work with conda's Python, which lacks ``os.memfd_create``."""
 
 import os
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 from iso_builder.memory_file import memory_file
 
 
-def test_it_is_private_and_needs_no_support_from_python(monkeypatch):
+def test_memory_file_is_private_and_works_without_os_memfd_create(monkeypatch):
     monkeypatch.delattr(os, "memfd_create", raising=False)
     with memory_file(b"secret") as file:
         path = Path(f"/proc/self/fd/{file.fileno()}")

@@ -1,4 +1,4 @@
-"""OEMDRV media: what Anaconda's rules look at, and equal bytes for equal input."""
+"""Test OEMDRV media: the label and files that Anaconda needs, and reproducible output."""
 
 from __future__ import annotations
 
@@ -20,36 +20,36 @@ FILES = {
 }
 
 
-def test_a_stick_is_seen_by_its_label_and_holds_the_files(tmp_path):
+def test_usb_image_has_oemdrv_label_and_the_files(tmp_path):
     out = tmp_path / "oemdrv.img"
     result = build_oemdrv(out, FILES, kind="stick")
     assert fattools.probe(out, fattools.PARTITION_OFFSET)["LABEL"] == "OEMDRV"
     assert fattools.probe(out)["PTTYPE"] == "dos"
     volume = fattools.cut_partition(out, tmp_path / "volume")
     fattools.fsck(volume)
-    found = fattools.extract(volume, tmp_path / "out")
-    assert found == FILES | {"/b2ct/": b""}
+    extracted = fattools.extract(volume, tmp_path / "out")
+    assert extracted == FILES | {"/b2ct/": b""}
     assert result.size == out.stat().st_size == 4 << 20
     assert result.sha256 == fattools.run("sha256sum", out).split()[0]
 
 
-def test_an_iso_is_seen_by_its_label_and_holds_the_files_under_their_names(tmp_path):
+def test_iso_has_oemdrv_label_and_rock_ridge_and_joliet_names(tmp_path):
     out = tmp_path / "oemdrv.iso"
     build_oemdrv(out, FILES, kind="iso")
-    found = fattools.probe(out)
-    assert (found["TYPE"], found["LABEL"]) == ("iso9660", "OEMDRV")
+    probed = fattools.probe(out)
+    assert (probed["TYPE"], probed["LABEL"]) == ("iso9660", "OEMDRV")
     iso = pycdlib.PyCdlib()
     iso.open(str(out))
     for path, content in FILES.items():
-        for names in ({"rr_path": path}, {"joliet_path": path}):
-            read = io.BytesIO()
-            iso.get_file_from_iso_fp(read, **names)
-            assert read.getvalue() == content
+        for lookup in ({"rr_path": path}, {"joliet_path": path}):
+            buffer = io.BytesIO()
+            iso.get_file_from_iso_fp(buffer, **lookup)
+            assert buffer.getvalue() == content
     iso.close()
 
 
 @pytest.mark.parametrize("kind", ["stick", "iso"])
-def test_equal_input_gives_equal_bytes_at_any_time_and_in_any_zone(tmp_path, monkeypatch, kind):
+def test_output_depends_on_source_date_but_not_time_zone_or_order(tmp_path, monkeypatch, kind):
     build_oemdrv(tmp_path / "a", FILES, kind=kind)
     monkeypatch.setenv("TZ", "Asia/Tokyo")
     (tmp_path / "elsewhere").mkdir()
@@ -61,7 +61,7 @@ def test_equal_input_gives_equal_bytes_at_any_time_and_in_any_zone(tmp_path, mon
     assert (tmp_path / "a").read_bytes() != (tmp_path / "c").read_bytes()
 
 
-def test_no_date_is_that_of_the_build(tmp_path):
+def test_file_dates_are_1980_instead_of_build_time(tmp_path):
     build_oemdrv(tmp_path / "a.iso", FILES, kind="iso")
     iso = pycdlib.PyCdlib()
     iso.open(str(tmp_path / "a.iso"))
@@ -77,7 +77,8 @@ def test_no_date_is_that_of_the_build(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["stick", "iso"])
-def test_only_its_owner_reads_the_password_hashes(tmp_path, kind):
+def test_medium_is_readable_only_by_its_owner(tmp_path, kind):
+    """Kickstarts contain password hashes."""
     build_oemdrv(tmp_path / "a", FILES, kind=kind)
     assert stat.S_IMODE((tmp_path / "a").stat().st_mode) == 0o600
 
@@ -91,7 +92,7 @@ def test_thousands_of_kickstarts_fit(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["stick", "iso"])
-def test_without_the_name_that_anaconda_loads_it_is_refused(tmp_path, kind):
+def test_medium_without_ks_cfg_is_refused(tmp_path, kind):
     with pytest.raises(MediaError, match=r"needs /ks\.cfg"):
         build_oemdrv(tmp_path / "a", {"/kickstart.cfg": b""}, kind=kind)
     assert list(tmp_path.iterdir()) == []
@@ -104,7 +105,7 @@ def test_names_that_differ_by_case_are_refused_on_both_kinds(tmp_path, kind):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_senseless_source_date_is_refused(tmp_path, monkeypatch):
+def test_non_numeric_source_date_epoch_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("SOURCE_DATE_EPOCH", "yesterday")
     with pytest.raises(MediaError, match="SOURCE_DATE_EPOCH is 'yesterday'"):
         build_oemdrv(tmp_path / "a", FILES, kind="stick")

@@ -1,4 +1,4 @@
-"""Programs of other packages: what they are given may be damaged, and they end with b2ct."""
+"""External programs run with limits, as their input may be damaged, and end with b2ct."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.waiting import until
 ROOT = Path(__file__).parents[3]
 
 
-def test_input_output_and_errors() -> None:
+def test_run_program_passes_input_and_reports_each_kind_of_failure() -> None:
     assert run_program(["cat"], content=b"x" * 300_000) == "x" * 300_000
     with pytest.raises(MediaError, match=r"^sh failed: two; three; four$"):
         run_program(["sh", "-c", "printf 'one\ntwo\nthree\nfour\n' >&2; exit 3"])
@@ -29,38 +29,42 @@ def test_input_output_and_errors() -> None:
         run_program(["b2ct-none"])
 
 
-def test_a_program_that_never_ends_is_ended(
+def test_looping_program_is_killed_at_cpu_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(programs, "_CPU_LIMIT_S", 1)
     iso = endless_iso(tmp_path)
-    with pytest.raises(MediaError, match="xorriso did not finish: it was killed after 1 s") as told:
+    with pytest.raises(
+        MediaError, match="xorriso did not finish: it was killed after 1 s"
+    ) as caught:
         run_program(["xorriso", "-no_rc", "-dev", f"stdio:{iso}", "-toc"])
-    assert "damaged" in told.value.hint
+    assert "damaged" in caught.value.hint
 
 
-def test_endless_output_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_output_is_truncated_or_raises_at_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run_limited(["yes"], None, 5) == b"y\ny\ny"
     monkeypatch.setattr(programs, "_MAX_OUTPUT_BYTES", 1 << 20)
     with pytest.raises(MediaError, match="yes did not finish: it wrote more than 1 MiB"):
         run_program(["yes"])
 
 
-def test_a_program_ends_with_b2ct_even_when_that_is_killed(tmp_path: Path) -> None:
-    wait = f"echo $$ > {tmp_path}/part; mv {tmp_path}/part {tmp_path}/pid; exec sleep 1h"
-    script = f"from iso_builder.programs import run_program; run_program(['sh', '-c', {wait!r}])"
+def test_child_program_ends_when_b2ct_is_killed(tmp_path: Path) -> None:
+    sleep_script = f"echo $$ > {tmp_path}/part; mv {tmp_path}/part {tmp_path}/pid; exec sleep 1h"
+    script = (
+        f"from iso_builder.programs import run_program; run_program(['sh', '-c', {sleep_script!r}])"
+    )
     caller = subprocess.Popen([sys.executable, "-c", script], cwd=ROOT, env={**os.environ})
     try:
         until("the program runs", (tmp_path / "pid").exists)
-        running = process(int((tmp_path / "pid").read_text()))
-        assert running is not None
+        child = process(int((tmp_path / "pid").read_text()))
+        assert child is not None
     finally:
         caller.kill()
         caller.wait()
-    until("it ended with its caller", lambda: not running.alive)
+    until("it ended with its caller", lambda: not child.alive)
 
 
-def test_a_limit_on_the_clock() -> None:
+def test_program_is_stopped_at_wall_clock_limit() -> None:
     assert run_program(["echo", "in time"], limit_s=600) == "in time\n"
     for script in ("exec sleep 600", "exec sleep 600 >&-"):
         with pytest.raises(MediaError, match=r"sh did not end within 0\.05 seconds"):

@@ -1,4 +1,4 @@
-"""USB keys from base ISOs and from loose files: what is on them, and what is refused."""
+"""Test USB key images built from base ISOs or loose files: contents and refused inputs."""
 
 from __future__ import annotations
 
@@ -25,28 +25,29 @@ from tests.support.media.usb_plan import LABEL, PLAN
 
 pytestmark = pytest.mark.integration
 
-#: What only a CD is booted from.
-LEFT_OUT = re.compile(
+#: Files that are needed only to boot from a CD.
+CD_ONLY_FILES = re.compile(
     r"/isolinux/.*|/boot/grub2/.*|/images/(efiboot|eltorito)\.img|/boot\.cat|.*/TRANS\.TBL"
 )
 
 
 def iso_files(path: Path) -> dict[str, bytes]:
-    """Read an ISO with a reader of its own: no code is shared with the builder."""
+    """Return an ISO's files by path, using pycdlib, which shares no code with the builder."""
     iso = pycdlib.PyCdlib()
     iso.open(str(path))
-    found = {}
+    contents = {}
     for folder, _, names in iso.walk(rr_path="/"):
         for name in names:
             content = io.BytesIO()
             iso.get_file_from_iso_fp(content, rr_path=f"{folder.rstrip('/')}/{name}")
-            found[f"{folder.rstrip('/')}/{name}"] = content.getvalue()
+            contents[f"{folder.rstrip('/')}/{name}"] = content.getvalue()
     iso.close()
-    return found
+    return contents
 
 
 @pytest.fixture(scope="module", params=STYLES)
-def built(request, tmp_path_factory):
+def built_usb_key(request, tmp_path_factory):
+    """Build a USB key; return style, base ISO, result, FAT volume file and extracted files."""
     folder = tmp_path_factory.mktemp(request.param)
     base = cached_base(request.param)
     result = build_usb_image(base, folder / "key.img", PLAN)
@@ -54,117 +55,126 @@ def built(request, tmp_path_factory):
     return request.param, base, result, volume, fattools.extract(volume, folder / "out")
 
 
-def test_every_file_of_the_base_is_on_the_key_byte_for_byte(built):
-    _, base, result, _, found = built
+def test_base_files_are_copied_to_usb_key_byte_for_byte(built_usb_key):
+    _, base, result, _, extracted = built_usb_key
     expected = {
-        path: data for path, data in iso_files(base).items() if not LEFT_OUT.fullmatch(path)
+        path: data for path, data in iso_files(base).items() if not CD_ONLY_FILES.fullmatch(path)
     }
-    configs = {p for p in expected if p.startswith("/EFI/") and p.endswith((".cfg", ".conf"))}
+    configs = {
+        path for path in expected if path.startswith("/EFI/") and path.endswith((".cfg", ".conf"))
+    }
     for path, content in expected.items():
         if path not in configs:
-            assert found[path] == content, path
-    own = {p for p in found if re.fullmatch("/syslinux/.+", p)} | set(PLAN.files)
-    assert {path for path in found if not path.endswith("/")} == set(expected) | own
-    assert {path: found[path] for path in PLAN.files} == PLAN.files
-    assert result.base_label == INFO[built[0]].label
-    assert result.release == INFO[built[0]].version
-    assert (result.layout is Layout.EL6) == (built[0] == "el6")
+            assert extracted[path] == content, path
+    added_files = {path for path in extracted if re.fullmatch("/syslinux/.+", path)} | set(
+        PLAN.files
+    )
+    assert {path for path in extracted if not path.endswith("/")} == set(expected) | added_files
+    assert {path: extracted[path] for path in PLAN.files} == PLAN.files
+    assert result.base_label == INFO[built_usb_key[0]].label
+    assert result.release == INFO[built_usb_key[0]].version
+    assert (result.layout is Layout.EL6) == (built_usb_key[0] == "el6")
 
 
-def test_the_volume_is_sound_and_carries_the_label_everywhere(built):
-    _, _, result, volume, _ = built
+def test_volume_passes_fsck_and_has_label_in_both_places(built_usb_key):
+    _, _, result, volume, _ = built_usb_key
     fattools.fsck(volume)
-    found = fattools.probe(result.out, fattools.PARTITION_OFFSET)
-    assert (found["TYPE"], found["VERSION"]) == ("vfat", "FAT32")
-    assert found["LABEL"] == found["LABEL_FATBOOT"] == result.label == LABEL
+    probed = fattools.probe(result.out, fattools.PARTITION_OFFSET)
+    assert (probed["TYPE"], probed["VERSION"]) == ("vfat", "FAT32")
+    assert probed["LABEL"] == probed["LABEL_FATBOOT"] == result.label == LABEL
 
 
-def test_bios_finds_an_active_partition_and_syslinux_on_it(built):
-    _, _, result, _, found = built
+def test_bios_finds_an_active_partition_and_syslinux_on_it(built_usb_key):
+    _, _, result, _, extracted = built_usb_key
     head = result.out.read_bytes()[: (1 << 20) + 16 * 512]
-    code = Path("/usr/lib/syslinux/mbr/mbr.bin").read_bytes()
-    assert head[: len(code)] == code
+    mbr_code = Path("/usr/lib/syslinux/mbr/mbr.bin").read_bytes()
+    assert head[: len(mbr_code)] == mbr_code
     active, kind, start, sectors = struct.unpack_from("<B3xB3xII", head, 446)
     assert (active, kind, start) == (0x80, 0x0C, 2048)
     assert (start + sectors) * 512 == result.size == result.out.stat().st_size
     assert head[462:510] == bytes(48)
-    boot = head[1 << 20 :][:512]
-    backup = head[(1 << 20) + 6 * 512 :][:512]
-    assert boot[3:11] == b"SYSLINUX"
-    assert boot == backup
-    assert {"/syslinux/ldlinux.sys", "/syslinux/ldlinux.c32", "/syslinux/menu.c32"} <= set(found)
+    boot_sector = head[1 << 20 :][:512]
+    backup_sector = head[(1 << 20) + 6 * 512 :][:512]
+    assert boot_sector[3:11] == b"SYSLINUX"
+    assert boot_sector == backup_sector
+    assert {"/syslinux/ldlinux.sys", "/syslinux/ldlinux.c32", "/syslinux/menu.c32"} <= set(
+        extracted
+    )
 
 
-def menus(built):
-    _, _, _, _, found = built
+def boot_menus(built_usb_key):
+    """Return the text of each UEFI and syslinux boot menu on the USB key, by path."""
+    _, _, _, _, extracted = built_usb_key
     return {
         path: content.decode()
-        for path, content in found.items()
+        for path, content in extracted.items()
         if path.endswith((".cfg", ".conf")) and path.startswith(("/EFI/", "/syslinux/"))
     }
 
 
-def test_no_menu_names_the_label_of_the_iso_or_checks_the_medium(built):
-    style = built[0]
-    texts = menus(built)
+def test_no_menu_names_the_label_of_the_iso_or_checks_the_medium(built_usb_key):
+    style = built_usb_key[0]
+    texts = boot_menus(built_usb_key)
     assert len(texts) == (3 if style in {"el8", "el9"} else 2)
-    old = INFO[style].label
+    iso_label = INFO[style].label
     for path, text in texts.items():
         assert "rd.live.check" not in text, path
-        assert f"LABEL={old}" not in text.replace("\\x20", " "), path
+        assert f"LABEL={iso_label}" not in text.replace("\\x20", " "), path
         if dialect := dialect_of(text):
             assert {ref.label for ref in label_references(text, dialect)} == {LABEL}
 
 
-def test_bios_and_uefi_offer_the_same_kernels_with_the_same_arguments(built):
-    style = built[0]
-    texts = menus(built)
+def test_bios_and_uefi_offer_the_same_kernels_with_the_same_arguments(built_usb_key):
+    style = built_usb_key[0]
+    texts = boot_menus(built_usb_key)
     uefi = texts["/EFI/BOOT/BOOTX64.conf" if style == "el6" else "/EFI/BOOT/grub.cfg"]
     bios = texts["/syslinux/syslinux.cfg"]
     dialect = dialect_of(uefi)
     assert dialect
-    wanted = [
-        (e.kernel, ",".join(e.initrds), e.command_line)
-        for e in read_entries(uefi, dialect)
-        if e.kernel
+    uefi_entries = [
+        (entry.kernel, ",".join(entry.initrds), entry.command_line)
+        for entry in read_entries(uefi, dialect)
+        if entry.kernel
     ]
-    offered = re.findall(r"  kernel (\S+)\n  initrd (\S+)\n  append (.*)\n", bios)
-    assert offered == wanted
+    bios_entries = re.findall(r"  kernel (\S+)\n  initrd (\S+)\n  append (.*)\n", bios)
+    assert bios_entries == uefi_entries
     assert bios.index("menu default") < bios.index("b2ct-hv1") < bios.index("b2ct-local")
     assert "timeout 70\n" in bios
 
 
-def test_the_installer_is_told_where_kickstart_and_second_stage_are(built):
-    style = built[0]
-    bios = menus(built)["/syslinux/syslinux.cfg"]
-    first = next(line for line in bios.splitlines() if line.startswith("  append"))
+def test_kernel_arguments_point_to_kickstart_and_stage2_on_usb_key(built_usb_key):
+    style = built_usb_key[0]
+    bios = boot_menus(built_usb_key)["/syslinux/syslinux.cfg"]
+    first_append = next(line for line in bios.splitlines() if line.startswith("  append"))
     if style == "el6":
-        assert f"stage2=hd:LABEL={LABEL}:/images/install.img" in first
-        assert f" ks=hd:LABEL={LABEL}:/ks.cfg" in first
+        assert f"stage2=hd:LABEL={LABEL}:/images/install.img" in first_append
+        assert f" ks=hd:LABEL={LABEL}:/ks.cfg" in first_append
     else:
-        assert f"inst.stage2=hd:LABEL={LABEL}" in first
-        assert f"inst.ks=hd:LABEL={LABEL}:/ks.cfg" in first
-    assert "inst.text" in first
-    # The rescue entry of EL 6 looks for its second stage on the key, too.
-    rescue = [x for x in bios.splitlines() if x.startswith("  append") and "rescue" in x]
+        assert f"inst.stage2=hd:LABEL={LABEL}" in first_append
+        assert f"inst.ks=hd:LABEL={LABEL}:/ks.cfg" in first_append
+    assert "inst.text" in first_append
+    # The rescue entry of EL 6 also looks for its stage 2 on the USB key.
+    rescue = [
+        line for line in bios.splitlines() if line.startswith("  append") and "rescue" in line
+    ]
     assert len(rescue) == 1
     assert f"stage2=hd:LABEL={LABEL}" in rescue[0]
 
 
-def test_equal_input_gives_an_equal_key(built, tmp_path, monkeypatch):
-    _, base, result, _, _ = built
+def test_usb_key_image_is_reproducible_in_another_time_zone(built_usb_key, tmp_path, monkeypatch):
+    _, base, result, _, _ = built_usb_key
     monkeypatch.setenv("TZ", "Asia/Tokyo")
-    again = build_usb_image(base, tmp_path / "again.img", PLAN)
-    assert again.out.read_bytes() == result.out.read_bytes()
+    rebuilt = build_usb_image(base, tmp_path / "again.img", PLAN)
+    assert rebuilt.out.read_bytes() == result.out.read_bytes()
 
 
-def test_no_date_on_a_key_is_that_of_the_build(built):
-    listing = fattools.run("mdir", "-/", "-a", "-i", built[3], "::/")
+def test_file_dates_are_1980_instead_of_build_time(built_usb_key):
+    listing = fattools.run("mdir", "-/", "-a", "-i", built_usb_key[3], "::/")
     assert "ldlinux  sys" in listing.lower()
     assert set(re.findall(r"\d{4}-\d\d-\d\d", listing)) == {"1980-01-01"}
 
 
-def test_a_size_can_be_asked_for(tmp_path):
+def test_requested_size_gives_sparse_image_of_that_size(tmp_path):
     result = build_usb_image(cached_base("el9"), tmp_path / "k", PLAN, size=301 * 10**6)
     assert result.size == result.out.stat().st_size == 301 * 10**6
     assert result.out.stat().st_blocks * 512 < 40 << 20
@@ -177,23 +187,25 @@ def test_a_serial_console_reaches_menu_and_kernel(tmp_path):
     text = fattools.read_file(result.out, "/syslinux/syslinux.cfg").decode()
     assert text.startswith("serial 1 9600\n")
     assert all(
-        "console=tty0 console=ttyS1,9600n8" in e.command_line for e in result.entries if e.kernel
+        "console=tty0 console=ttyS1,9600n8" in entry.command_line
+        for entry in result.entries
+        if entry.kernel
     )
 
 
-def test_progress_reaches_the_whole_content(tmp_path):
-    lines = []
+def test_progress_ends_at_total_content_size(tmp_path):
+    reports = []
     result = build_usb_image(
-        cached_base("el9"), tmp_path / "k", PLAN, progress=lambda *line: lines.append(line)
+        cached_base("el9"), tmp_path / "k", PLAN, progress=lambda *report: reports.append(report)
     )
-    assert lines[-1] == ("copying files", result.content, result.content)
+    assert reports[-1] == ("copying files", result.content, result.content)
 
 
-# What is refused.
+# Refused inputs and outputs.
 
 
-def changed(tmp_path, *commands, style="el9") -> Path:
-    """A base of ``style``, changed by xorriso commands; its boot records stay."""
+def modified_base(tmp_path, *commands, style="el9") -> Path:
+    """Return a copy of a base ISO, edited by xorriso commands; its boot records are kept."""
     out = tmp_path / "changed.iso"
     subprocess.run(
         ["xorriso", "-indev", cached_base(style), "-outdev", out, "-boot_image", "any", "replay",
@@ -203,11 +215,12 @@ def changed(tmp_path, *commands, style="el9") -> Path:
     return out
 
 
-def refused(base, tmp_path, match, plan=PLAN, **how):
+def assert_refused(base, tmp_path, match, plan=PLAN, **options):
+    """Assert that the build fails with ``match`` and leaves no file; return the error."""
     out = tmp_path / "out"
     out.mkdir()
     with pytest.raises(MediaError, match=match) as caught:
-        build_usb_image(base, out / "key.img", plan, **how)
+        build_usb_image(base, out / "key.img", plan, **options)
     assert list(out.iterdir()) == []
     return caught.value
 
@@ -221,38 +234,39 @@ def refused(base, tmp_path, match, plan=PLAN, **how):
         ("", "at least one character"),
     ],
 )
-def test_labels_that_fat_or_boot_loaders_cannot_take(tmp_path, label, reason):
+def test_label_unsuitable_for_fat_or_boot_loaders_is_refused(tmp_path, label, reason):
     plan = MediaPlan(label, PLAN.title, PLAN.entries, PLAN.files)
     assert (
-        reason in refused(cached_base("el9"), tmp_path, "cannot be built as planned", plan).message
+        reason
+        in assert_refused(cached_base("el9"), tmp_path, "cannot be built as planned", plan).message
     )
 
 
-def test_all_problems_of_a_plan_at_once(tmp_path):
+def test_all_plan_problems_are_reported_in_one_error(tmp_path):
     plan = MediaPlan("b2ct", "T", (BootEntry("A", "", "/none.cfg"),), {"/.discinfo": b""})
-    message = refused(cached_base("el9"), tmp_path, "as planned", plan).message
+    message = assert_refused(cached_base("el9"), tmp_path, "as planned", plan).message
     for part in ("'b2ct'", "'A'", "title", "/none.cfg", "/.discinfo is already on the base"):
         assert part in message
 
 
-def joined_to_4_gib(base: Path) -> Path:
-    """Make the files BIG.IMG and BIG.IMH of an ISO the two extents of one file over 4 GiB.
+def fake_file_over_4_gib(base: Path) -> Path:
+    """Patch an ISO so that BIG.IMG and BIG.IMH become the two extents of one file over 4 GiB.
 
-    The image becomes a sparse one: writing one with xorriso takes half a minute.
+    The ISO is extended sparsely, because writing such a file with xorriso takes half a minute.
     """
     content = bytearray(base.read_bytes())
     first, second = (content.index(name) - 33 for name in (b"BIG.IMG;1", b"BIG.IMH;1"))
     length = 0xFFFFF800
     content[first + 10 : first + 18] = struct.pack("<I", length) + struct.pack(">I", length)
     content[first + 25] |= 0x80  # more extents follow
-    for at in (second + 33, content.index(b"BIG.IMH", second + 40)):
-        content[at : at + 7] = b"BIG.IMG"
+    for offset in (second + 33, content.index(b"BIG.IMH", second + 40)):
+        content[offset : offset + 7] = b"BIG.IMG"
     base.write_bytes(content)
     os.truncate(base, 5 << 30)
     return base
 
 
-def test_what_fat_cannot_hold_is_named_before_anything_is_written(tmp_path):
+def test_huge_file_and_bad_symlinks_are_reported_before_writing(tmp_path):
     tree = tmp_path / "tree"
     (tree / "sub").mkdir(parents=True)
     (tree / "good").symlink_to("sub/file")
@@ -265,8 +279,8 @@ def test_what_fat_cannot_hold_is_named_before_anything_is_written(tmp_path):
     (tree / "dangling").symlink_to("../none")
     (tree / "BIG.IMG").write_text("first part")
     (tree / "BIG.IMH").write_text("second part")
-    base = joined_to_4_gib(changed(tmp_path, "-map", tree, "/x"))
-    error = refused(base, tmp_path, "cannot go on a USB key")
+    base = fake_file_over_4_gib(modified_base(tmp_path, "-map", tree, "/x"))
+    error = assert_refused(base, tmp_path, "cannot go on a USB key")
     for part in (
         "/x/BIG.IMG: 4.3 GB, but a file on FAT ends below 4 GiB",
         "/x/loop: a loop of symbolic links",
@@ -279,53 +293,53 @@ def test_what_fat_cannot_hold_is_named_before_anything_is_written(tmp_path):
     assert "/x/good" not in error.message
 
 
-def test_links_to_files_become_files(tmp_path):
+def test_symlinks_to_files_are_replaced_by_copies(tmp_path):
     tree = tmp_path / "tree"
     tree.mkdir()
     (tree / "also").symlink_to("../images/pxeboot/../install.img")
     (tree / "chain").symlink_to("also")
-    result = build_usb_image(changed(tmp_path, "-map", tree, "/x"), tmp_path / "k", PLAN)
+    result = build_usb_image(modified_base(tmp_path, "-map", tree, "/x"), tmp_path / "k", PLAN)
     install = fattools.read_file(result.out, "/images/install.img")
     assert fattools.read_file(result.out, "/x/also") == install
     assert fattools.read_file(result.out, "/x/chain") == install
 
 
-def test_names_that_differ_only_by_case(tmp_path):
+def test_names_that_differ_only_by_case_are_refused(tmp_path):
     (tmp_path / "empty").write_text("x")
-    base = changed(tmp_path, "-map", tmp_path / "empty", "/.DiscInfo")
-    message = refused(base, tmp_path, "cannot go on a USB key").message
+    base = modified_base(tmp_path, "-map", tmp_path / "empty", "/.DiscInfo")
+    message = assert_refused(base, tmp_path, "cannot go on a USB key").message
     assert "/.discinfo: differs only by case from .DiscInfo" in message
 
 
 @pytest.mark.parametrize(
-    ("gone", "reason"),
+    ("removed_paths", "reason"),
     [
         (("/EFI/BOOT/grub.cfg", "/EFI/BOOT/BOOT.conf"), "no UEFI boot menu"),
         (("/EFI/BOOT/BOOTX64.EFI",), "no UEFI boot loader"),
         (("/images/pxeboot/vmlinuz",), "names /images/pxeboot/vmlinuz, which is not on it"),
     ],
 )
-def test_an_iso_with_parts_missing(tmp_path, gone, reason):
-    commands = [word for path in gone for word in ("-rm", path, "--")]
-    base = changed(tmp_path, *commands)
-    error = refused(base, tmp_path, f"changed.iso is not a whole boot ISO: .*{reason}")
+def test_iso_without_uefi_menu_loader_or_kernel_is_refused(tmp_path, removed_paths, reason):
+    commands = [argument for path in removed_paths for argument in ("-rm", path, "--")]
+    base = modified_base(tmp_path, *commands)
+    error = assert_refused(base, tmp_path, f"changed.iso is not a whole boot ISO: .*{reason}")
     assert "b2ct oemdrv" in error.hint
 
 
-def test_an_iso_that_boots_nothing(tmp_path):
+def test_non_bootable_iso_is_refused(tmp_path):
     tree = tmp_path / "tree"
     tree.mkdir()
     (tree / "file").write_text("x")
     subprocess.run(["genisoimage", "-quiet", "-R", "-o", tmp_path / "x.iso", tree], check=True)
-    refused(tmp_path / "x.iso", tmp_path, "not laid out as a boot ISO of Enterprise Linux")
+    assert_refused(tmp_path / "x.iso", tmp_path, "not laid out as a boot ISO of Enterprise Linux")
 
 
-def test_what_is_no_iso(tmp_path):
+def test_text_file_as_base_is_refused(tmp_path):
     (tmp_path / "text").write_text("no ISO\n" * 10_000)
-    refused(tmp_path / "text", tmp_path, "text is not an ISO image")
+    assert_refused(tmp_path / "text", tmp_path, "text is not an ISO image")
 
 
-def test_the_base_is_never_the_output(tmp_path):
+def test_output_that_is_the_base_iso_is_refused(tmp_path):
     base = make_base("el9", tmp_path / "base.iso")
     before = base.read_bytes()
     (tmp_path / "link.img").symlink_to(base)
@@ -335,23 +349,23 @@ def test_the_base_is_never_the_output(tmp_path):
     assert base.read_bytes() == before
 
 
-def test_a_missing_base(tmp_path):
-    refused(tmp_path / "none.iso", tmp_path, r"cannot read .*none\.iso: No such file")
+def test_missing_base_iso_is_reported(tmp_path):
+    assert_refused(tmp_path / "none.iso", tmp_path, r"cannot read .*none\.iso: No such file")
 
 
-@pytest.mark.parametrize("keep", [0.3, 0.6, 0.99])
-def test_a_truncated_iso(tmp_path, keep):
+@pytest.mark.parametrize("fraction", [0.3, 0.6, 0.99])
+def test_truncated_base_iso_is_refused(tmp_path, fraction):
     base = make_base("el9", tmp_path / "base.iso")
-    os.truncate(base, int(base.stat().st_size * keep) // 2048 * 2048)
-    refused(base, tmp_path, "cut short")
+    os.truncate(base, int(base.stat().st_size * fraction) // 2048 * 2048)
+    assert_refused(base, tmp_path, "cut short")
 
 
-def test_a_size_that_is_too_small(tmp_path):
-    error = refused(cached_base("el9"), tmp_path, "the content needs", size=20 << 20)
+def test_too_small_requested_size_is_refused(tmp_path):
+    error = assert_refused(cached_base("el9"), tmp_path, "the content needs", size=20 << 20)
     assert "ask for" in error.hint
 
 
-_LIMITED = """
+_SIZE_LIMITED_BUILD = """
 import resource, sys
 from pathlib import Path
 from tests.unit.iso_builder.test_usb import PLAN
@@ -367,10 +381,17 @@ else:
 """
 
 
-def test_an_output_that_may_not_become_so_large(tmp_path):
-    argv = [sys.executable, "-c", _LIMITED, cached_base("el9"), tmp_path / "key.img", str(9 << 20)]
-    done = subprocess.run(argv, check=True, capture_output=True, text=True)
-    assert "key.img: File too large" in done.stdout
+def test_file_size_limit_fails_build_cleanly(tmp_path):
+    argv = [
+        sys.executable,
+        "-c",
+        _SIZE_LIMITED_BUILD,
+        cached_base("el9"),
+        tmp_path / "key.img",
+        str(9 << 20),
+    ]
+    process = subprocess.run(argv, check=True, capture_output=True, text=True)
+    assert "key.img: File too large" in process.stdout
     assert list(tmp_path.iterdir()) == []
 
 
@@ -381,7 +402,7 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small tmpf
 @pytest.mark.parametrize(
     ("options", "reason"), [("size=3m", "No space left"), ("ro", "Read-only file system")]
 )
-def test_a_target_that_is_full_or_read_only(tmp_path, options, reason):
+def test_full_or_read_only_output_folder_fails_build_cleanly(tmp_path, options, reason):
     target = tmp_path / "small"
     target.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", target], check=True)
@@ -395,14 +416,14 @@ def test_a_target_that_is_full_or_read_only(tmp_path, options, reason):
 
 
 @pytest.mark.parametrize("kind", ["no folder", "a folder"])
-def test_a_target_that_cannot_be_a_file(tmp_path, kind):
+def test_output_that_is_a_folder_or_in_missing_folder_is_refused(tmp_path, kind):
     target = tmp_path if kind == "a folder" else tmp_path / "none/key.img"
     with pytest.raises(MediaError, match="cannot write") as caught:
         build_usb_image(cached_base("el9"), target, PLAN)
     assert caught.value.hint
 
 
-_LOOPED = """
+_ENDLESS_BUILDS = """
 import sys
 from pathlib import Path
 from tests.unit.iso_builder.test_usb import PLAN
@@ -415,18 +436,18 @@ while True:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("delay_ms", [1, 5, 13, 29, 47, 71, 97, 130, 170, 230])
-def test_a_killed_build_leaves_a_whole_key_or_none_and_no_litter_that_stays(tmp_path, delay_ms):
+def test_killed_build_leaves_no_partial_image_and_next_build_cleans_up(tmp_path, delay_ms):
     base = make_base("el9", tmp_path / "base.iso", payload_mib=60)
     out = tmp_path / "out"
     out.mkdir()
-    argv = [sys.executable, "-c", _LOOPED, base, out / "key.img"]
-    with subprocess.Popen(argv, stdout=subprocess.PIPE) as running:
-        assert running.stdout
-        running.stdout.readline()
+    argv = [sys.executable, "-c", _ENDLESS_BUILDS, base, out / "key.img"]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE) as builder:
+        assert builder.stdout
+        builder.stdout.readline()
         try:
-            running.wait(timeout=delay_ms / 1000)
+            builder.wait(timeout=delay_ms / 1000)
         except subprocess.TimeoutExpired:
-            running.kill()
+            builder.kill()
     reference = build_usb_image(base, tmp_path / "reference.img", PLAN).out.read_bytes()
     if (out / "key.img").exists():
         assert (out / "key.img").read_bytes() == reference
@@ -435,10 +456,11 @@ def test_a_killed_build_leaves_a_whole_key_or_none_and_no_litter_that_stays(tmp_
     assert (out / "key.img").read_bytes() == reference
 
 
-# Keys from loose files.
+# USB keys built from loose files.
 
 
 def loose_files(tmp_path):
+    """Return a fake kernel, initrd and UEFI boot loaders, by their paths on the USB key."""
     (tmp_path / "vmlinuz").write_bytes(os.urandom(70_001))
     (tmp_path / "initrd").write_bytes(os.urandom(300_000))
     return {
@@ -449,7 +471,7 @@ def loose_files(tmp_path):
     }
 
 
-DEBIAN = MediaPlan(
+DEBIAN_PLAN = MediaPlan(
     "B2CT-DEB",
     "Site 'T'",
     (
@@ -458,53 +480,55 @@ DEBIAN = MediaPlan(
     ),
     {"/b2ct/n1.cpio": b"1" * 600, "/b2ct/n2.cpio": b"2"},
 )
-LOOSE = {
+LOOSE_FILE_OPTIONS = {
     "kernel": "/install/vmlinuz",
     "initrd": "/install/initrd.gz",
     "grub_config": "/EFI/debian/grub.cfg",
 }
 
 
-def test_a_key_from_loose_files_holds_them_and_both_menus(tmp_path):
+def test_usb_key_from_loose_files_has_files_and_grub_and_syslinux_menus(tmp_path):
     files = loose_files(tmp_path)
     result = build_usb_from_files(
-        files, tmp_path / "k", DEBIAN, arguments="vga=788", rescue_arguments="rescue/enable=true",
-        **LOOSE,
+        files, tmp_path / "k", DEBIAN_PLAN, arguments="vga=788", rescue_arguments=(
+"rescue/enable=true"
+),
+        **LOOSE_FILE_OPTIONS,
     )  # fmt: skip
     volume = fattools.cut_partition(result.out, tmp_path / "volume")
     fattools.fsck(volume)
-    found = fattools.extract(volume, tmp_path / "out")
-    assert found["/install/vmlinuz"] == (tmp_path / "vmlinuz").read_bytes()
-    assert found["/install/initrd.gz"] == (tmp_path / "initrd").read_bytes()
-    assert found["/EFI/BOOT/grubx64.efi"] == b"MZ grub"
-    grub = found["/EFI/debian/grub.cfg"].decode()
+    extracted = fattools.extract(volume, tmp_path / "out")
+    assert extracted["/install/vmlinuz"] == (tmp_path / "vmlinuz").read_bytes()
+    assert extracted["/install/initrd.gz"] == (tmp_path / "initrd").read_bytes()
+    assert extracted["/EFI/BOOT/grubx64.efi"] == b"MZ grub"
+    grub = extracted["/EFI/debian/grub.cfg"].decode()
     assert "search --no-floppy --set=root -l 'B2CT-DEB'\n" in grub
     assert 'set default="b2ct-n1"' in grub
     assert "linux /install/vmlinuz vga=788 auto=true file=/preseed.cfg\n" in grub
     assert "initrd /install/initrd.gz /b2ct/n2.cpio\n" in grub
     assert "linux /install/vmlinuz vga=788 rescue/enable=true\n" in grub
-    bios = found["/syslinux/syslinux.cfg"].decode()
+    bios = extracted["/syslinux/syslinux.cfg"].decode()
     assert "  initrd /install/initrd.gz,/b2ct/n1.cpio\n" in bios
     assert "  append vga=788 auto=true file=/preseed.cfg\n" in bios
     assert "  append vga=788 rescue/enable=true\n" in bios
     assert fattools.probe(result.out, fattools.PARTITION_OFFSET)["LABEL"] == "B2CT-DEB"
 
 
-def test_the_menu_of_loose_files_is_one_that_grub_can_read(tmp_path):
+def test_generated_grub_menu_passes_grub_script_check(tmp_path):
     result = build_usb_from_files(
         loose_files(tmp_path),
         tmp_path / "k",
-        DEBIAN,
+        DEBIAN_PLAN,
         rescue_arguments="rescue/enable=true",
-        **LOOSE,
+        **LOOSE_FILE_OPTIONS,
     )
     (tmp_path / "grub.cfg").write_bytes(fattools.read_file(result.out, "/EFI/debian/grub.cfg"))
     fattools.run("grub-script-check", tmp_path / "grub.cfg")
 
 
-def test_the_menu_of_loose_files_can_do_without_the_plain_installer(tmp_path):
+def test_plain_installer_entry_can_be_left_out_of_menu(tmp_path):
     result = build_usb_from_files(
-        loose_files(tmp_path), tmp_path / "k", DEBIAN, plain_entry=False, **LOOSE
+        loose_files(tmp_path), tmp_path / "k", DEBIAN_PLAN, plain_entry=False, **LOOSE_FILE_OPTIONS
     )
     assert [entry.title for entry in result.entries if entry.kernel] == ["Install n1", "Install n2"]
     (tmp_path / "grub.cfg").write_bytes(fattools.read_file(result.out, "/EFI/debian/grub.cfg"))
@@ -512,18 +536,18 @@ def test_the_menu_of_loose_files_can_do_without_the_plain_installer(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("without", "reason"),
+    ("missing_path", "reason"),
     [
         ("/install/vmlinuz", "lack /install/vmlinuz"),
         ("/install/initrd.gz", "lack /install/initrd.gz"),
         ("/EFI/BOOT/BOOTX64.EFI", "no UEFI boot loader"),
     ],
 )
-def test_loose_files_without_a_part_are_refused(tmp_path, without, reason):
+def test_loose_files_without_kernel_initrd_or_loader_are_refused(tmp_path, missing_path, reason):
     files = loose_files(tmp_path)
-    del files[without]
+    del files[missing_path]
     with pytest.raises(MediaError, match=reason):
-        build_usb_from_files(files, tmp_path / "k", DEBIAN, **LOOSE)
+        build_usb_from_files(files, tmp_path / "k", DEBIAN_PLAN, **LOOSE_FILE_OPTIONS)
     assert not (tmp_path / "k").exists()
 
 
@@ -531,11 +555,12 @@ def test_a_command_line_too_long_for_syslinux_is_refused(tmp_path):
     entry = BootEntry("n1", "Install n1", None, "x=" + "y" * 2010)
     plan = MediaPlan("B2CT-DEB", "T", (entry,), {})
     with pytest.raises(MediaError, match="syslinux passes 2047"):
-        build_usb_from_files(loose_files(tmp_path), tmp_path / "k", plan, **LOOSE)
+        build_usb_from_files(loose_files(tmp_path), tmp_path / "k", plan, **LOOSE_FILE_OPTIONS)
 
 
-def test_without_syslinux_the_package_is_named(tmp_path, monkeypatch):
+def test_missing_syslinux_is_reported_with_its_package(tmp_path, monkeypatch):
     monkeypatch.setattr("iso_builder.syslinux._PLACES", ((tmp_path, tmp_path),))
     assert (
-        "syslinux-common" in refused(cached_base("el9"), tmp_path, "syslinux.*not installed").hint
+        "syslinux-common"
+        in assert_refused(cached_base("el9"), tmp_path, "syslinux.*not installed").hint
     )

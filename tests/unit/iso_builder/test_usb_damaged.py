@@ -1,4 +1,4 @@
-"""Damaged base ISOs: a key that is sound, or an error with a reason and nothing left behind."""
+"""A damaged base ISO gives either a valid USB key, or an error and no leftover files."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from tests.support.media.bases import cached_base
 from tests.support.media.places import scratch
 from tests.support.media.usb_plan import PLAN
 
-#: Descriptors, path tables and folders of the test ISOs lie here; El Torito and GPT too.
-_STRUCTURES = 64 * 2048
+#: In the test ISOs, this many bytes hold the descriptors, path tables, folders, El Torito and GPT.
+_METADATA_BYTES = 64 * 2048
 
 _DAMAGE = st.one_of(
     st.tuples(
         st.just("bytes"),
         st.lists(
-            st.tuples(st.integers(0, _STRUCTURES - 1), st.integers(0, 255)),
+            st.tuples(st.integers(0, _METADATA_BYTES - 1), st.integers(0, 255)),
             min_size=1,
             max_size=12,
         ),
@@ -34,26 +34,28 @@ _DAMAGE = st.one_of(
 )
 
 
-def damaged(base: Path, target: Path, damage) -> Path:
+def damaged_copy(base: Path, target: Path, damage) -> Path:
+    """Copy the ISO to ``target``, then truncate it, fill one block or change single bytes."""
     shutil.copyfile(base, target)
-    kind, what = damage
+    kind, details = damage
     if kind == "end":
-        os.truncate(target, min(what, target.stat().st_size))
+        os.truncate(target, min(details, target.stat().st_size))
         return target
     with target.open("r+b") as handle:
         if kind == "block":
-            handle.seek(what[0] * 2048)
-            handle.write(bytes([what[1]]) * 2048)
+            handle.seek(details[0] * 2048)
+            handle.write(bytes([details[1]]) * 2048)
         else:
-            for offset, value in what:
+            for offset, value in details:
                 handle.seek(offset)
                 handle.write(bytes([value]))
     return target
 
 
-def judge(style, damage):
+def assert_valid_or_refused(style, damage):
+    """Build from a damaged ISO; assert a valid FAT volume, or an error and no output."""
     with scratch() as folder:
-        base = damaged(cached_base(style), folder / "base.iso", damage)
+        base = damaged_copy(cached_base(style), folder / "base.iso", damage)
         out = folder / "out"
         out.mkdir()
         try:
@@ -68,12 +70,12 @@ def judge(style, damage):
 
 @settings(max_examples=25)
 @given(style=st.sampled_from(["el6", "el9", "el10"]), damage=_DAMAGE)
-def test_a_damaged_iso_makes_a_sound_key_or_an_error(style, damage):
-    judge(style, damage)
+def test_damaged_iso_gives_valid_usb_key_or_error(style, damage):
+    assert_valid_or_refused(style, damage)
 
 
 @pytest.mark.fuzz
 @settings(max_examples=80)
 @given(style=st.sampled_from(["el6", "el7", "el8", "el9", "el10"]), damage=_DAMAGE)
-def test_a_damaged_iso_makes_a_sound_key_or_an_error_many_times(style, damage):
-    judge(style, damage)
+def test_long_fuzzing_of_damaged_isos_gives_valid_usb_key_or_error(style, damage):
+    assert_valid_or_refused(style, damage)

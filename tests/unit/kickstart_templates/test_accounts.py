@@ -1,4 +1,4 @@
-"""A login with a dot, an apostrophe and a key with options arrive on the node as they are."""
+"""A user name with a dot, a full name with an apostrophe and SSH key options arrive intact."""
 
 from __future__ import annotations
 
@@ -20,59 +20,73 @@ from tests.support.installers.debian_installer import (
 from tests.support.installers.scratch import ScratchRoot, copy_programs
 from tests.support.sites.site_texts import SSH_KEY
 
-KEY = f'from="10.0.0.0/8",command="echo \\"$USER\'s #1\\"" {SSH_KEY} D\'Example'
-ADMIN = {"name": "ada.example", "full_name": "Ada D'Example", "ssh_keys": [KEY]}
-RULE = "ada.example ALL=(ALL) NOPASSWD: ALL\n"
+KEY_WITH_OPTIONS = f'from="10.0.0.0/8",command="echo \\"$USER\'s #1\\"" {SSH_KEY} D\'Example'
+ADMIN = {"name": "ada.example", "full_name": "Ada D'Example", "ssh_keys": [KEY_WITH_OPTIONS]}
+SUDO_RULE = "ada.example ALL=(ALL) NOPASSWD: ALL\n"
 
 
-def kickstart(release):
+def render_with_admin(release):
+    """Render control1's kickstart for this release, with the test admin as the only admin."""
     site = example_site_on(release.value)
     admins = (Admin.model_validate(ADMIN),)
     site = site.with_sections(site=site.site.model_copy(update={"admins": admins}))
     return render_node(site, site.resolved["control1"], RootAndAdminHashes())
 
 
-def sudo_reads(folder, tmp_path):
+def parsed_sudo_rules(folder, tmp_path):
     """Return the rules that sudo's own parser finds in a sudoers.d."""
     (tmp_path / "sudoers").write_text(f"#includedir {folder}\n")
-    words = ["cvtsudoers", "-f", "sudoers", str(tmp_path / "sudoers")]
-    return subprocess.run(words, capture_output=True, text=True, check=True).stdout
+    argv = ["cvtsudoers", "-f", "sudoers", str(tmp_path / "sudoers")]
+    return subprocess.run(argv, capture_output=True, text=True, check=True).stdout
 
 
-def test_anaconda_gets_them():
+def test_kickstart_parser_reads_admin_name_and_ssh_key_intact():
     handler = makeVersion("RHEL9")
     parser = KickstartParser(handler, missingIncludeIsFatal=False)
-    parser.readKickstartFromString(kickstart(ReleaseId.ALMALINUX_9).text)
+    parser.readKickstartFromString(render_with_admin(ReleaseId.ALMALINUX_9).text)
     (user,) = handler.user.userList
     assert (user.name, user.gecos) == (ADMIN["name"], ADMIN["full_name"])
-    assert [(key.username, key.key) for key in handler.sshkey.sshUserList] == [(user.name, KEY)]
+    assert [(key.username, key.key) for key in handler.sshkey.sshUserList] == [
+        (user.name, KEY_WITH_OPTIONS)
+    ]
 
 
-def test_post_writes_keys_and_a_file_that_sudo_reads(tmp_path):
-    new = ScratchRoot(tmp_path / "root")
-    new.fill(copy_programs(tmp_path / "programs"))
-    new.write("etc/passwd", new.read("etc/passwd").replace("ada:", "ada.example:", 1))
-    new.write("etc/ssh/sshd_config", "Port 22\n")
-    new.write("tmp/post", script(kickstart(ReleaseId.CENTOS_7), "%post", 1))
-    done = new.run("/bin/sh", "/tmp/post")
-    assert done.returncode == 0, done.stderr
-    assert new.read("home/ada/.ssh/authorized_keys") == f"{KEY}\n"
-    assert new.read("etc/sudoers.d/b2ct-ada+example") == RULE
-    assert "ada.example ALL" in sudo_reads(new.path("etc/sudoers.d"), tmp_path)
+def test_post_script_writes_authorized_keys_and_valid_sudoers_file(tmp_path):
+    target_root = ScratchRoot(tmp_path / "root")
+    target_root.fill(copy_programs(tmp_path / "programs"))
+    target_root.write(
+        "etc/passwd", target_root.read("etc/passwd").replace("ada:", "ada.example:", 1)
+    )
+    target_root.write("etc/ssh/sshd_config", "Port 22\n")
+    target_root.write("tmp/post", script(render_with_admin(ReleaseId.CENTOS_7), "%post", 1))
+    result = target_root.run("/bin/sh", "/tmp/post")
+    assert result.returncode == 0, result.stderr
+    assert target_root.read("home/ada/.ssh/authorized_keys") == f"{KEY_WITH_OPTIONS}\n"
+    assert target_root.read("etc/sudoers.d/b2ct-ada+example") == SUDO_RULE
+    assert "ada.example ALL" in parsed_sudo_rules(target_root.path("etc/sudoers.d"), tmp_path)
 
 
-def test_debian_s_installer_gets_them(fake_server):
+def test_debian_installer_gets_admin_name_and_ssh_key_intact(fake_server):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, render_preseed(site__admins=[ADMIN]), "busybox")
     installer.run_step("early")
     fake_server.disk("nvme0n1", 894)
     installer.run_step("disk")
     installer.run_step("late")
-    assert (fake_server.root / "target/etc/sudoers.d/b2ct-ada+example").read_text() == RULE
-    inside = (fake_server.root / "inside").read_text().splitlines()
-    calls = [line for line in inside if line.lstrip().startswith(("useradd ", "ssh_keys "))]
-    show = "".join(f'{name}() {{ printf "%s\\n" "$@"; }}\n' for name in ("useradd", "ssh_keys"))
-    done = subprocess.run(
-        ["dash", "-c", show + "\n".join(calls)], capture_output=True, text=True, check=True
+    assert (fake_server.root / "target/etc/sudoers.d/b2ct-ada+example").read_text() == SUDO_RULE
+    chroot_script = (fake_server.root / "inside").read_text().splitlines()
+    calls = [line for line in chroot_script if line.lstrip().startswith(("useradd ", "ssh_keys "))]
+    echo_functions = "".join(
+        f'{name}() {{ printf "%s\\n" "$@"; }}\n' for name in ("useradd", "ssh_keys")
     )
-    assert done.stdout.splitlines()[-4:] == [ADMIN["full_name"], *[ADMIN["name"]] * 2, KEY]
+    result = subprocess.run(
+        ["dash", "-c", echo_functions + "\n".join(calls)],
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert result.stdout.splitlines()[-4:] == [
+        ADMIN["full_name"],
+        *[ADMIN["name"]] * 2,
+        KEY_WITH_OPTIONS,
+    ]

@@ -1,7 +1,7 @@
-"""Volumes that keep their data, installed again from a system image on a group of the real LVM.
+"""Test reinstalling from a system image while volumes keep their data, with the real LVM.
 
-A loop device holds the volume group. The kernel need not know the device mapper: a file stands for
-each logical volume, as long as LVM lists it.
+A loop device holds the volume group. The kernel does not need the device mapper: a file stands in
+for each logical volume for as long as LVM lists it.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ __all__ = ["pytestmark", "server"]  # for pytest
 MIB = 1 << 20
 
 
-def test_the_power_fails_before_every_change(server):
-    """Each next start goes on without a question, and the file on the kept volume stays."""
+def test_kept_volume_survives_power_cut_before_each_disk_change(server):
+    """The file ``left`` counts down to a power cut. Each restart continues without asking."""
     server.insert(preseed_keeping_images())
     server.create_volume_group("b2ct-kickstart-old", root=600, swap=64, images=128)
-    again = server.insert(preseed_keeping_images())
+    installer = server.insert(preseed_keeping_images())
     cuts = 0
     while True:
         server.fake_server.write("left", f"{cuts}\n")
-        again.start("image")
+        installer.start("image")
         status = server.fake_server.finish()
         assert server.read_marker_file() == "the data of a year", f"lost after {cuts} changes"
         if status == 0:
@@ -45,8 +45,8 @@ def test_the_power_fails_before_every_change(server):
     calls = server.fake_server.calls()
     assert "sfdisk --quiet" not in calls, "the partition table was written"
     tags, volumes = server.lvm_state()
-    key = f"b2ct-kickstart-{again.rendered.sha256[:16]}"
-    assert tags == {"b2ct-site-example", "b2ct-keep-images", key}
+    kickstart_tag = f"b2ct-kickstart-{installer.rendered.sha256[:16]}"
+    assert tags == {"b2ct-site-example", "b2ct-keep-images", kickstart_tag}
     assert volumes["images"] == (256, ""), "it has the size of site.yml"
     assert volumes["root"] == (512, "") and volumes["scratch"][0] > 2000
     fstab = (server.root / "target/etc/fstab").read_text()
@@ -54,14 +54,14 @@ def test_the_power_fails_before_every_change(server):
     assert "target/var/lib/one" not in calls, "the image was copied over the kept volume"
 
 
-def test_a_new_disk_and_then_the_same_key(server):
-    """On a blank disk the volume is created as any other; from then on it stays."""
-    key = server.insert(preseed_keeping_images())
+def test_volume_created_on_blank_disk_is_kept_on_reinstall(server):
+    """The first installation is interrupted once; later the same USB key reinstalls the node."""
+    installer = server.insert(preseed_keeping_images())
     server.fake_server.write("left", "12\n")
-    key.start("image")
+    installer.start("image")
     assert server.fake_server.finish() == -signal.SIGKILL
     (server.root / "left").unlink()
-    key.run_step("image")
+    installer.run_step("image")
     assert "target/var/lib/one" in server.fake_server.calls(), (
         "it has no data: the image's are copied"
     )
@@ -69,70 +69,82 @@ def test_a_new_disk_and_then_the_same_key(server):
     assert "b2ct-keep-images" in tags and "b2ct-unfinished" not in tags
     server.write_marker_file()
     server.fake_server.cmdline("b2ct.reinstall=1")
-    key.run_step("image")
+    installer.run_step("image")
     assert server.read_marker_file() == "the data of a year"
 
 
-OLD = {"root": 512, "swap": 64, "images": 256}
+OLD_VOLUMES_MIB = {"root": 512, "swap": 64, "images": 256}
 
 
 @pytest.mark.parametrize(
-    ("old", "tags", "changes", "expected"),
+    ("old_volumes", "tags", "site_changes", "expected"),
     [
         (
-            OLD,
+            OLD_VOLUMES_MIB,
             (),
             {"erase": "blank"},
             ("does not allow erasing it", "No value erases volumes with keep: true: images"),
         ),
-        (OLD | {"images": 300}, (), {}, ("has 300 MiB, but site.yml says 256", "size: 300MiB")),
-        (OLD | {"archive": 64}, (), {}, ("Volume archive may have data", "lvremove b2ct/archive")),
         (
-            OLD | {"scratch": 64},
+            OLD_VOLUMES_MIB | {"images": 300},
+            (),
+            {},
+            ("has 300 MiB, but site.yml says 256", "size: 300MiB"),
+        ),
+        (
+            OLD_VOLUMES_MIB | {"archive": 64},
+            (),
+            {},
+            ("Volume archive may have data", "lvremove b2ct/archive"),
+        ),
+        (
+            OLD_VOLUMES_MIB | {"scratch": 64},
             ("b2ct-keep-scratch",),
             {"erase": "anything"},
             ("Volume scratch has data to keep", "--deltag b2ct-keep-scratch"),
         ),
         (
-            OLD,
+            OLD_VOLUMES_MIB,
             (),
             {"volumes": {"root": {"size": "5GiB", "mount": "/"}}},
             ("The volumes need 6464 MiB", "images keep their size"),
         ),
         (
-            OLD,
+            OLD_VOLUMES_MIB,
             (),
             {"volumes": {"images": VOLUMES["images"] | {"filesystem": "xfs"}}},
             ("Volume images has ext4, but site.yml says xfs",),
         ),
     ],
 )
-def test_it_is_refused_before_the_first_change(server, old, tags, changes, expected):
+def test_layout_that_endangers_kept_data_is_refused_before_any_change(
+    server, old_volumes, tags, site_changes, expected
+):
     server.insert(preseed_keeping_images())
-    server.create_volume_group(*tags, **old)
-    assert_install_refused(server, preseed_keeping_images(**changes), *expected)
+    server.create_volume_group(*tags, **old_volumes)
+    assert_install_refused(server, preseed_keeping_images(**site_changes), *expected)
     assert server.read_marker_file() == "the data of a year"
 
 
-def test_a_damaged_file_system(server):
+def test_kept_volume_with_damaged_file_system_is_refused(server):
     server.insert(preseed_keeping_images())
-    server.create_volume_group(**OLD)
+    server.create_volume_group(**OLD_VOLUMES_MIB)
     with server.volume("images").open("r+b") as volume:
         volume.seek(1024 + 24)
-        volume.write(b"\xff" * 4)  # its size of a block
+        volume.write(b"\xff" * 4)  # the block size field of the ext4 superblock
     assert_install_refused(server, preseed_keeping_images(), "images")
 
 
-def test_a_group_on_two_disks(server):
+def test_volume_group_spanning_two_disks_is_refused(server):
     server.insert(preseed_keeping_images())
-    server.create_volume_group(**OLD)
+    server.create_volume_group(**OLD_VOLUMES_MIB)
     server.lvm("vgextend", "b2ct", server.other)
     assert_install_refused(server, preseed_keeping_images("anything"), "lies on 2 disks")
 
 
-def test_the_other_firmware(server):
+def test_bios_partitioned_disk_is_refused_when_booted_with_uefi(server):
     server.insert(preseed_keeping_images())
-    server.create_volume_group(**OLD)
+    server.create_volume_group(**OLD_VOLUMES_MIB)
     (server.root / "sys/firmware/efi").mkdir(parents=True)
     assert_install_refused(
         server,
@@ -143,21 +155,21 @@ def test_the_other_firmware(server):
 
 
 @pytest.mark.parametrize(
-    ("place", "content", "expected"),
+    ("offset", "content", "expected"),
     [(4096, bytes(MIB - 4096), "damaged"), (0, b"LUKS\xba\xbe\0\1".ljust(MIB, b"\0"), "encrypted")],
 )
-def test_what_cannot_be_read_is_not_erased(server, place, content, expected):
-    """Not even if site.yml allows to erase anything."""
+def test_damaged_or_encrypted_physical_volume_is_not_erased(server, offset, content, expected):
+    """This holds even with ``erase: anything`` in site.yml."""
     server.insert(preseed_keeping_images())
-    server.create_volume_group(**OLD)
+    server.create_volume_group(**OLD_VOLUMES_MIB)
     with Path(server.device).open("r+b") as device:
-        device.seek(place)
+        device.seek(offset)
         device.write(content)
-    key = server.insert(preseed_keeping_images("anything"))
+    installer = server.insert(preseed_keeping_images("anything"))
     server.fake_server.write("left", "0\n")
     console = server.fake_server.console("tty1")
     server.fake_server.cmdline("console=tty0")
-    key.start("image")
+    installer.start("image")
     console.expect.expect_exact("No disk has been changed")
     console.expect.expect_exact(f"is {expected}")
     console.expect.send("\n")
@@ -165,15 +177,15 @@ def test_what_cannot_be_read_is_not_erased(server, place, content, expected):
     assert server.read_marker_file() == "the data of a year"
 
 
-def test_an_unknown_server_keeps_the_volume_too(server):
-    """Somebody types yes to erase the disk of a server whose mainboard was replaced."""
+def test_confirmed_erase_on_unknown_server_still_keeps_volume(server):
+    """The mainboard was replaced, so the server is unknown and the admin confirms the erase."""
     server.insert(preseed_keeping_images())
-    server.create_volume_group(**OLD)
-    key = server.insert(preseed_keeping_images("blank", install__ask=["disk"]))
+    server.create_volume_group(**OLD_VOLUMES_MIB)
+    installer = server.insert(preseed_keeping_images("blank", install__ask=["disk"]))
     server.fake_server.write("sys/class/net/eno1/address", "52:54:00:00:00:99\n")
     console = server.fake_server.console("tty1")
     server.fake_server.cmdline("console=tty0")
-    key.start("image")
+    installer.start("image")
     console.expect.expect(r"Number \[\d\]: ")
     console.expect.send("\n")
     console.expect.expect_exact("Type yes to ERASE")
@@ -184,8 +196,8 @@ def test_an_unknown_server_keeps_the_volume_too(server):
 
 @pytest.mark.parametrize("erase", ["blank", "anything"])
 @pytest.mark.parametrize("content", ["another group", "a file system"])
-def test_a_kept_volume_that_could_be_elsewhere_stops_the_installation(server, content, erase):
-    key = server.insert(preseed_keeping_images(erase))
+def test_install_stops_if_kept_data_could_be_outside_b2ct_volume_group(server, content, erase):
+    installer = server.insert(preseed_keeping_images(erase))
     subprocess.run([server.root / "bin/sfdisk"], input="name=linux\n", text=True, check=True)
     if content == "another group":
         server.lvm("vgcreate", "vg0", server.device)
@@ -195,7 +207,7 @@ def test_a_kept_volume_that_could_be_elsewhere_stops_the_installation(server, co
     (server.root / "calls").unlink(missing_ok=True)
     console = server.fake_server.console("tty1")
     server.fake_server.cmdline("console=tty0 b2ct.node=node1")
-    key.start("image")
+    installer.start("image")
     console.expect.expect_exact("b2ct can keep volumes only in its volume group b2ct")
     console.expect.send("\n")
     assert server.fake_server.finish() == 1

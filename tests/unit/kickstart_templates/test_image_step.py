@@ -1,4 +1,4 @@
-"""The installation from a system image, on a machine made of files."""
+"""Test the installation from a system image, on a fake server that consists of files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ __all__ = ["installer", "preseed"]  # for pytest
 pytestmark = pytest.mark.integration
 
 
-def test_a_known_server_is_installed(fake_server, installer):
+def test_known_server_is_installed_offline_without_touching_other_disk(fake_server, installer):
     fake_server.disk("nvme0n1", 894, model="KIOXIA", serial="K1")
     fake_server.disk("sda", 447, content=b"data of others")
     before = disk_ends_digest(fake_server.root / "dev/sda")
@@ -55,37 +55,40 @@ def test_a_known_server_is_installed(fake_server, installer):
     assert "ip addr" not in calls, "it needs no network"
 
 
-def test_the_node_s_kernel_arguments_are_there_when_grub_s_menu_is_written(fake_server, installer):
-    own = FakeDebianInstaller(
+def test_kernel_arguments_are_configured_before_update_grub_runs(fake_server, installer):
+    custom_installer = FakeDebianInstaller(
         fake_server, render_preseed(hardware__hypervisor__kernel_arguments=["a=1"]), "bash"
     )
-    fake_server.write("tmp/b2ct/script", own.script)
+    fake_server.write("tmp/b2ct/script", custom_installer.script)
     fake_server.disk("nvme0n1", 894)
-    copy = f'cp "$1/etc/default/grub.d/zz-b2ct.cfg" {fake_server.root}/seen'
-    fake_server.program("chroot", f"case $* in *update-grub*) {copy} ;; *) cat >/dev/null ;; esac")
-    own.run_step("image")
+    copy_command = f'cp "$1/etc/default/grub.d/zz-b2ct.cfg" {fake_server.root}/seen'
+    fake_server.program(
+        "chroot", f"case $* in *update-grub*) {copy_command} ;; *) cat >/dev/null ;; esac"
+    )
+    custom_installer.run_step("image")
     assert '"a=1"' in (fake_server.root / "seen").read_text()
 
 
-def add_marked_partition(machine, signature, content):
-    machine.program("blkid", f"case $* in *UUID*) echo 12 ;; *p1) echo ': {signature}' ;; esac")
-    machine.disk("nvme0n1", 894, content=b"half of a system")
-    machine.partition("nvme0n1", 1, 500, content=content)
-    machine.write("sys/block/nvme0n1/nvme0n1p1/uevent", "PARTN=1\nPARTNAME=b2ct-unfinished\n")
+def add_marked_partition(fake_server, signature, content):
+    """Add a disk with a partition named b2ct-unfinished, which has this blkid signature."""
+    fake_server.program("blkid", f"case $* in *UUID*) echo 12 ;; *p1) echo ': {signature}' ;; esac")
+    fake_server.disk("nvme0n1", 894, content=b"half of a system")
+    fake_server.partition("nvme0n1", 1, 500, content=content)
+    fake_server.write("sys/block/nvme0n1/nvme0n1p1/uevent", "PARTN=1\nPARTNAME=b2ct-unfinished\n")
 
 
 @pytest.mark.parametrize(
     "signature", ["", 'TYPE="LVM2_member"', 'LABEL="b2ct:b2ct" TYPE="linux_raid_member"']
 )
-def test_an_interrupted_installation_begins_again(fake_server, installer, signature):
-    """Its disk is not blank, and erase: allows nothing; but nothing of value can be on it."""
+def test_interrupted_installation_restarts_without_consent(fake_server, installer, signature):
+    """The disk is not blank and ``erase`` allows nothing, but it cannot hold valuable data."""
     add_marked_partition(fake_server, signature, b"old bytes")
     installer.run_step("image")
     assert "--deltag b2ct-unfinished" in fake_server.calls()
 
 
 @pytest.mark.parametrize(
-    ("disk_count", "number", "mib", "content", "message"),
+    ("disk_count", "partition_number", "mib", "content", "message"),
     [
         (1, 1, 4000, physical_volume("thesis"), "is not blank"),
         (1, 1, 40000, b"added later", "is not blank"),
@@ -95,7 +98,7 @@ def test_an_interrupted_installation_begins_again(fake_server, installer, signat
     ids=["another volume group", "a large partition", "a later partition", "an unseen disk"],
 )
 def test_a_retry_erases_nothing_that_was_added_since(
-    fake_server, installer, disk_count, number, mib, content, message
+    fake_server, installer, disk_count, partition_number, mib, content, message
 ):
     fake_server.program(
         "pvs",
@@ -104,7 +107,7 @@ def test_a_retry_erases_nothing_that_was_added_since(
     )
     fake_server.disk("nvme0n1", 894, content=b"half of a system")
     fake_server.partition("nvme0n1", 2, 400000, content=physical_volume("b2ct"))
-    fake_server.partition("nvme0n1", number, mib, content=content)
+    fake_server.partition("nvme0n1", partition_number, mib, content=content)
     assert_refused(fake_server, installer, message)
 
 
@@ -126,20 +129,23 @@ def test_a_marked_partition_that_was_used_since_is_not_erased(
     assert_refused(fake_server, installer, "is not blank")
 
 
-def assert_refused(machine, installer, message):
-    machine.program("sfdisk", "exit 1")
-    console = machine.console("tty1")
-    machine.cmdline("console=tty0 b2ct.node=node1")
+def assert_refused(fake_server, installer, message):
+    """Assert that the installer shows ``message`` and does not partition any disk."""
+    fake_server.program("sfdisk", "exit 1")
+    console = fake_server.console("tty1")
+    fake_server.cmdline("console=tty0 b2ct.node=node1")
     installer.start("image")
     assert console.expect.expect_exact([message, "could not be partitioned"]) == 0
-    assert "sfdisk" not in machine.calls()
+    assert "sfdisk" not in fake_server.calls()
 
 
 @pytest.mark.parametrize(
     ("gib", "content", "message"),
     [(894, b"precious", "is not blank"), (20, b"", "was not found: type nvme, at least")],
 )
-def test_a_disk_is_refused_before_it_is_touched(fake_server, installer, gib, content, message):
+def test_non_blank_or_too_small_disk_is_refused_untouched(
+    fake_server, installer, gib, content, message
+):
     fake_server.disk("nvme0n1", gib, content=content)
     before = disk_ends_digest(fake_server.root / "dev/nvme0n1")
     console = fake_server.console("tty1")
@@ -153,7 +159,7 @@ def test_a_disk_is_refused_before_it_is_touched(fake_server, installer, gib, con
     assert disk_ends_digest(fake_server.root / "dev/nvme0n1") == before
 
 
-def test_a_failure_stays_on_the_screen_and_its_log_on_the_key(fake_server, installer):
+def test_failure_is_shown_on_console_and_logged_on_usb_key(fake_server, installer):
     fake_server.disk("nvme0n1", 894)
     fake_server.program("lvcreate", "echo 'no free extents'; exit 5")
     fake_server.write("tmp/b2ct/output", "no free extents\n")
@@ -171,23 +177,23 @@ def test_a_failure_stays_on_the_screen_and_its_log_on_the_key(fake_server, insta
 
 
 @pytest.fixture(scope="module")
-def mixed():
-    """The preseeds of a site whose node1 has Debian 12 and whose other nodes have Debian 13."""
+def mixed_preseeds():
+    """Return the preseeds of a site with Debian 12 on node1 and Debian 13 on the others."""
     site = debian_site(ReleaseId.DEBIAN_13, nodes__node1__release="debian-12")
     return [
-        render_site(site, RELEASES[ident], NoHashes())
-        for ident in (ReleaseId.DEBIAN_12, ReleaseId.DEBIAN_13)
+        render_site(site, RELEASES[release_id], NoHashes())
+        for release_id in (ReleaseId.DEBIAN_12, ReleaseId.DEBIAN_13)
     ]
 
 
 @pytest.mark.parametrize(
-    ("cards", "arguments", "expected"),
+    ("macs", "arguments", "expected"),
     [
         (["52:54:00:20:01:11"], "", "chosen debian-12"),
         (["52:54:00:20:01:31"], "", "chosen debian-13"),
         (["52:54:00:20:01:11"], "b2ct.node=node3", "chosen debian-13"),
         (["52:54:00:20:01:31"], "b2ct.node=node1", "chosen debian-12"),
-        # These get the release for unknown servers.
+        # These cases get the default release, which is meant for unknown servers.
         (["aa:00:00:00:00:01"], "", "chosen the usual"),
         (["52:54:00:20:01:11"], "b2ct.ask=1", "chosen the usual"),
         (["52:54:00:20:01:11"], "b2ct.node=stranger", "chosen the usual"),
@@ -198,13 +204,15 @@ def mixed():
         ),
     ],
 )
-def test_the_initrd_chooses_the_release_of_the_node(fake_server, mixed, cards, arguments, expected):
-    for rendered in mixed:
+def test_the_initrd_chooses_the_release_of_the_node(
+    fake_server, mixed_preseeds, macs, arguments, expected
+):
+    for rendered in mixed_preseeds:
         fake_server.write(f"b2ct/{rendered.release.id}/preseed.cfg", rendered.text)
-    for number, mac in enumerate(cards):
-        fake_server.nic(f"eno{number}", mac)
+    for index, mac in enumerate(macs):
+        fake_server.nic(f"eno{index}", mac)
     fake_server.cmdline(f"boot=b2ct {arguments}")
-    # The folder tmp/b2ct has a name of its own for a moment, so that each path is replaced once.
+    # Replace /tmp/b2ct with a placeholder first, so that each path is rewritten only once.
     functions = raw("partials/image/initrd.sh").replace("/tmp/b2ct", "@")
     functions = functions.replace("/b2ct", f"{fake_server.root}/b2ct")
     functions = functions.replace("@", f"{fake_server.root}/tmp/b2ct")
@@ -222,8 +230,8 @@ echo "chosen $release"
     assert fake_server.log().strip() == expected
 
 
-def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(fake_server, installer):
-    """If it is started all the same, it removes the mark itself."""
+def test_server_is_not_reported_ready_if_final_unmount_fails(fake_server, installer):
+    """If the server is booted anyway, it removes the b2ct-unfinished tag itself."""
     fake_server.disk("nvme0n1", 894)
     fake_server.program("umount", '[ "$1" != -R ]')
     console = fake_server.console("tty1")
@@ -237,8 +245,8 @@ def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(fake_server,
     assert "ExecCondition=/usr/sbin/vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
 
 
-#: A mirror, a RAID 5, and a single disk.
-SEVERAL = {
+#: Hardware settings for a RAID 1, a RAID 5 and a single disk.
+MULTI_DISK_SETTINGS = {
     "hardware__hypervisor__disk": {"raid": 1, "rule": {"type": "nvme"}, "count": 2},
     "hardware__hypervisor__disks": {
         "data": {"raid": 5, "rule": {"type": "hdd"}, "count": 3},
@@ -253,8 +261,8 @@ SEVERAL = {
 
 
 @pytest.fixture
-def several(fake_server, installer):
-    """The installer of a node with several disks, and one that site.yml does not choose."""
+def multi_disk_installer(fake_server, installer):
+    """Return the installer of a node with several disks, one of which site.yml does not use."""
     for name in ("nvme0n1", "nvme1n1"):
         fake_server.disk(name, 894, by_id=f"id-{name}")
     for name in ("sda", "sdb", "sdc"):
@@ -285,17 +293,19 @@ done""",
     )
     fake_server.write("proc/sys/dev/raid/speed_limit_max", "")
     fake_server.write("run/b2ct/system/etc/mdadm/mdadm.conf", "HOMEHOST b2ct\nARRAY <ignore>\n")
-    several = FakeDebianInstaller(fake_server, render_preseed(**SEVERAL), "bash")
-    fake_server.write("tmp/b2ct/script", several.script)
-    return several
+    new_installer = FakeDebianInstaller(fake_server, render_preseed(**MULTI_DISK_SETTINGS), "bash")
+    fake_server.write("tmp/b2ct/script", new_installer.script)
+    return new_installer
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("firmware", ["bios", "uefi"])
-def test_a_mirror_and_further_disks(fake_server, several, firmware):
+def test_node_is_installed_on_raid1_with_raid5_and_single_data_disk(
+    fake_server, multi_disk_installer, firmware
+):
     if firmware == "uefi":
         (fake_server.root / "sys/firmware/efi").mkdir(parents=True)
-    several.run_step("image")
+    multi_disk_installer.run_step("image")
     calls = fake_server.calls().replace(str(fake_server.root), "")
     assert not re.search("(sfdisk|mdadm|pvcreate).*sde", calls)
     assert calls.rindex("sfdisk --quiet --wipe") < calls.index("mdadm --create")
@@ -309,8 +319,8 @@ def test_a_mirror_and_further_disks(fake_server, several, firmware):
     assert re.search("ExecCondition=.* b2ct-unfinished b2ct b2ct_data b2ct_work\n", unit)
     fstab = (fake_server.root / "target/etc/fstab").read_text()
     assert fstab.index("work /srv/a ext4 defaults,noexec 0 2") < fstab.index("images /srv/a/b")
-    arrays = (fake_server.root / "target/etc/mdadm/mdadm.conf").read_text()
-    assert "ARRAY /dev/md/b2ct_data UUID=of-md1\n" in arrays and "b2ct_work" not in arrays
+    mdadm_conf = (fake_server.root / "target/etc/mdadm/mdadm.conf").read_text()
+    assert "ARRAY /dev/md/b2ct_data UUID=of-md1\n" in mdadm_conf and "b2ct_work" not in mdadm_conf
     if firmware == "uefi":
         assert re.search("--name=efi .*--metadata=1.0 .* /dev/nvme0n1-2 /dev/nvme1n1-2", calls)
         assert re.findall(r"--bootnum (\w+)", calls) == ["000A"]
@@ -320,11 +330,11 @@ def test_a_mirror_and_further_disks(fake_server, several, firmware):
 
 
 @pytest.mark.slow
-def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(fake_server, several):
+def test_data_on_last_disk_stops_install_before_any_disk_changes(fake_server, multi_disk_installer):
     fake_server.partition("sdd", 1, 300000, content=b"precious")
     console = fake_server.console("tty1")
     fake_server.cmdline("console=tty0")
-    several.start("image")
+    multi_disk_installer.start("image")
     console.expect.expect_exact("Disk sdd of node1 is not blank")
     console.expect.send("\n")
     assert fake_server.finish() == 1
@@ -333,7 +343,7 @@ def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(fake_server,
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("level", "last", "refusal"),
+    ("level", "last_disk_state", "refusal"),
     [
         (5, "member", ""),
         (5, "blank", ""),
@@ -345,35 +355,39 @@ def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(fake_server,
         ),
     ],
 )
-def test_a_raid_with_a_kept_volume_is_not_made_again(fake_server, several, level, last, refusal):
-    """Whatever erase: says. LVM and mdadm only answer here; they are real in tests/boot."""
+def test_raid_with_kept_volume_is_never_recreated(
+    fake_server, multi_disk_installer, level, last_disk_state, refusal
+):
+    """This holds for any ``erase`` value. LVM and mdadm are faked; tests/boot uses real ones."""
     fake_server.disk("sdf", 2000, rotational=True)
-    old = raid_members("b2ct_data", 5, physical_volume("b2ct_data", "b2ct-keep-images"))
-    for name, content in zip(("sda", "sdb", "sdc", "sdf"), old, strict=True):
-        if (name, last) != ("sdf", "blank"):
+    old_members = raid_members("b2ct_data", 5, physical_volume("b2ct_data", "b2ct-keep-images"))
+    for name, content in zip(("sda", "sdb", "sdc", "sdf"), old_members, strict=True):
+        if (name, last_disk_state) != ("sdf", "blank"):
             fake_server.partition(name, 1, 300000, content=content)
     md = f"{fake_server.root}/sys/block/${{4##*/}}/md"
     fake_server.program(
         "mdadm",
         f"""case $1 in
 --assemble) mkdir -p {md}/dev-sda1 {md}/dev-sdb1 {md}/dev-sdc1
-    [ {last} != member ] || mkdir {md}/dev-sdf1 ;;
+    [ {last_disk_state} != member ] || mkdir {md}/dev-sdf1 ;;
 --create) mkdir -p {fake_server.root}/sys/block/${{2##*/}}/md ;;
 *) echo MD_UUID=1 ;;
 esac""",
     )
-    for name, answer in (("lvs", "images 900.00"), ("vgs", "9000.00")):
-        fake_server.program(name, f"echo {answer}")
+    for name, output in (("lvs", "images 900.00"), ("vgs", "9000.00")):
+        fake_server.program(name, f"echo {output}")
     for name in ("vgck", "lvextend", "resize2fs"):
         fake_server.program(name, "exit 0")
     fake_server.program("blkid", 'case "$*" in *TYPE*) echo ext4 ;; esac')
     data = {"raid": level, "rule": {"type": "hdd"}, "count": 4, "erase": "anything"}
     disks = {"hardware__hypervisor__disks": {"data": data, "work": {"serial": "W"}}}
-    key = FakeDebianInstaller(fake_server, render_preseed(**SEVERAL | disks), "bash")
-    fake_server.write("tmp/b2ct/script", key.script)
+    raid_installer = FakeDebianInstaller(
+        fake_server, render_preseed(**MULTI_DISK_SETTINGS | disks), "bash"
+    )
+    fake_server.write("tmp/b2ct/script", raid_installer.script)
     console = fake_server.console("tty1")
     fake_server.cmdline("console=tty0")
-    key.start("image")
+    raid_installer.start("image")
     if refusal:
         console.expect.expect_exact(refusal)
         console.expect.send("\n")
@@ -382,4 +396,4 @@ esac""",
     calls = fake_server.calls()
     assert not re.search("sfdisk.*/sd[abcf]|--name=b2ct_data|lvcreate.* images", calls)
     assert ("sfdisk" in calls) != bool(refusal)
-    assert ("stays degraded" in fake_server.log()) == (last == "blank")
+    assert ("stays degraded" in fake_server.log()) == (last_disk_state == "blank")
