@@ -41,13 +41,13 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
 	tests/unit/bmc/test_makes.py tests/unit/maintain/test_move_front_end.py \
 	tests/unit/maintain/test_remove.py tests/unit/maintain/test_upgrade.py \
-	tests/unit/maintain/test_unfinished.py::test_an_update_of_the_last_release_is_finished \
+	tests/unit/maintain/test_unfinished.py::test_update_started_by_old_release_is_finished \
 	tests/unit/maintain/test_released_state.py \
-	tests/unit/maintain/test_backup_homes.py::test_a_sparse_file_that_shrinks_costs_no_other_file \
+	tests/unit/maintain/test_backup_homes.py::test_sparse_file_shrinking_during_backup_loses_no_other_file \
 	tests/unit/deploy/test_commands_lock.py tests/unit/roles/test_san_multipath.py \
 	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
 	tests/unit/deploy/test_role_guards.py::test_disk_missing_on_one_member_stops_all_members \
-	tests/unit/maintain/test_backup_san.py::test_a_stored_vm_is_saved_with_its_backing_and_persistent_images \
+	tests/unit/maintain/test_backup_san.py::test_undeployed_vm_is_saved_with_backing_and_persistent_images \
 	tests/unit/opennebula/test_desktop_vms.py::test_there_and_back_and_there_again \
 	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
 	tests/unit/plugins/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \

@@ -64,10 +64,10 @@ TESTED_OPTIONS = {
             HostName Port ProxyCommand ServerAliveInterval ServerAliveCountMax""",
     },
     "restic": {
-        "unit/maintain/test_backup.py::test_from_the_first_backup_to_its_files": """
+        "unit/maintain/test_backup.py::test_first_backup_needs_init_and_is_readable_with_restic": """
             --repo --password-file --host --tag --stdin --stdin-filename --time --json --quiet --add
             --no-lock""",
-        "unit/maintain/test_backup_days.py::test_reading_writes_nothing": "--no-cache",
+        "unit/maintain/test_backup_days.py::test_reading_a_backup_needs_no_repository_lock": "--no-cache",
     },
     "installer": {
         "boot/test_debian_installer.py::test_known_server": "DEBIAN_FRONTEND TERM",

@@ -1,4 +1,4 @@
-"""The script of a site's own, from the file that an editor saved to its run in the new system."""
+"""Test the site's custom ``install.script``, from the saved file to its run in the new system."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
-#: Its lines would end the sections and here-documents that carry it.
+#: A script with lines that could end the kickstart section or here-document that embeds it.
 SCRIPT = """#!/bin/sh -e
 cat >/root/made <<END
 %end
@@ -28,12 +28,13 @@ B2CT_OWN_SCRIPT_END
 \t$B2CT_NODE of $B2CT_SITE: città
 END
 read -r line || echo no input"""
-MADE = "%end\nB2CT_END\nB2CT_OWN_SCRIPT_END\n\tnode1 of unit: città\n"
-WINDOWS = SCRIPT.replace("\n", "\r\n")
-UNFINISHED = "etc/b2ct/script-unfinished"
+EXPECTED_OUTPUT = "%end\nB2CT_END\nB2CT_OWN_SCRIPT_END\n\tnode1 of unit: città\n"
+CRLF_SCRIPT = SCRIPT.replace("\n", "\r\n")
+UNFINISHED_MARKER = "etc/b2ct/script-unfinished"
 
 
-def site_with(folder: Path, content: bytes | None, release: str = "almalinux-9") -> Path:
+def site_with_script(folder: Path, content: bytes | None, release: str = "almalinux-9") -> Path:
+    """Create a site whose script has this content (None: no file), and return its folder."""
     folder = folder / "site"
     folder.mkdir()
     text = BASE.replace("release: almalinux-9", f"release: {release}\n  script: enrol.sh")
@@ -46,52 +47,59 @@ def site_with(folder: Path, content: bytes | None, release: str = "almalinux-9")
 
 
 @pytest.fixture(scope="module")
-def programs(tmp_path_factory):
+def chroot_programs(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(scratch, "PROGRAMS", (*scratch.PROGRAMS, "base64", "tail", "timeout"))
         return scratch.copy_programs(tmp_path_factory.mktemp("programs"))
 
 
 @pytest.fixture
-def new(tmp_path, programs):
+def new_system(tmp_path, chroot_programs):
+    """Return a minimal root file system that stands for the freshly installed node1."""
     system = scratch.ScratchRoot(tmp_path / "new")
-    system.fill(programs)
+    system.fill(chroot_programs)
     system.write("usr/bin/sync", "#!/bin/sh\n", 0o755)
     system.write("etc/b2ct/installed.json", '{\n  "site": "unit",\n  "node": "node1",\n}\n')
     return system
 
 
-def last_post(folder: Path, new: scratch.ScratchRoot):
+def run_script_post(folder: Path, new_system: scratch.ScratchRoot):
+    """Run the ``%post`` section that contains node1's custom script in the new system."""
     (kickstart,) = render_all(load_site(folder), NoHashes(), ["node1"])
-    # Only the removal of the mark of an unfinished installation comes later.
+    # The script's section is second to last: the last only removes the unfinished-install marker.
     assert kickstart.text.split("\n%post")[-2].startswith(" --erroronfail\n")
-    new.write("tmp/post", script(kickstart, "%post", -2))
-    return new.run("/bin/sh", "/tmp/post")
+    new_system.write("tmp/post", script(kickstart, "%post", -2))
+    return new_system.run("/bin/sh", "/tmp/post")
 
 
 @pytest.mark.parametrize(
     "content",
-    [SCRIPT.encode(), WINDOWS.encode("utf-8-sig"), WINDOWS.encode("utf-16")],
+    [SCRIPT.encode(), CRLF_SCRIPT.encode("utf-8-sig"), CRLF_SCRIPT.encode("utf-16")],
     ids=["linux", "notepad", "powershell"],
 )
-def test_it_runs_as_it_was_meant(tmp_path, new, content):
-    done = last_post(site_with(tmp_path, content), new)
-    assert done.returncode == 0, done.stderr
-    assert new.read("root/made") == MADE
-    assert new.read("var/log/b2ct/script.log") == "no input\n"
-    assert not new.path(UNFINISHED).exists()
+def test_script_runs_the_same_in_any_encoding_and_line_ending(tmp_path, new_system, content):
+    result = run_script_post(site_with_script(tmp_path, content), new_system)
+    assert result.returncode == 0, result.stderr
+    assert new_system.read("root/made") == EXPECTED_OUTPUT
+    assert new_system.read("var/log/b2ct/script.log") == "no input\n"
+    assert not new_system.path(UNFINISHED_MARKER).exists()
 
 
-def test_a_failure_ends_the_installation_and_stays_known(tmp_path, new):
-    done = last_post(site_with(tmp_path, b"#!/bin/sh\necho no licence >&2\nexit 7\n"), new)
-    assert done.returncode == 1
-    assert "no licence" in done.stderr and "has failed with status 7" in done.stderr
-    assert new.path(UNFINISHED).exists()
+def test_failed_script_aborts_installation_and_leaves_marker(tmp_path, new_system):
+    result = run_script_post(
+        site_with_script(tmp_path, b"#!/bin/sh\necho no licence >&2\nexit 7\n"), new_system
+    )
+    assert result.returncode == 1
+    assert "no licence" in result.stderr and "has failed with status 7" in result.stderr
+    assert new_system.path(UNFINISHED_MARKER).exists()
 
 
 @pytest.mark.parametrize("status", [0, 1])
-def test_debian_runs_it_in_the_new_system(tmp_path, fake_server, new, status):
-    folder = site_with(tmp_path, SCRIPT.encode(), "debian-12")
+def test_debian_runs_script_in_chroot_and_returns_its_status(
+    tmp_path, fake_server, new_system, status
+):
+    """A fake ``chroot`` saves the script and exits with ``status``; the test then runs it."""
+    folder = site_with_script(tmp_path, SCRIPT.encode(), "debian-12")
     (preseed,) = render_all(load_site(folder), NoHashes(), ["node1"])
     set_up_node1(fake_server)
     fake_server.nic("ens1f0x", "52:54:00:20:01:12")
@@ -104,15 +112,20 @@ def test_debian_runs_it_in_the_new_system(tmp_path, fake_server, new, status):
     assert '"a=1"' in (fake_server.root / "target/etc/default/grub.d/zz-b2ct.cfg").read_text()
     for name in ("mount", "umount"):
         fake_server.program(name, "exit 0")
-    fake_server.program("chroot", f'cat >{new.root}/tmp/post; [ "$3" = -eu ] || exit {status}')
+    fake_server.program(
+        "chroot", f'cat >{new_system.root}/tmp/post; [ "$3" = -eu ] || exit {status}'
+    )
     installer.start("late")
     assert fake_server.finish() == status
     assert fake_server.calls().count(f"umount {fake_server.root}/target/") == 3
-    assert new.run("/bin/sh", "/tmp/post").returncode == 0 and new.read("root/made") == MADE
+    assert (
+        new_system.run("/bin/sh", "/tmp/post").returncode == 0
+        and new_system.read("root/made") == EXPECTED_OUTPUT
+    )
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         (None, "site.yml:30: install.script: cannot read"),
         (b"echo hello\n", "begin it with #!/bin/sh -e"),
@@ -125,12 +138,18 @@ def test_debian_runs_it_in_the_new_system(tmp_path, fake_server, new, status):
         ),
     ],
 )
-def test_check_and_media_refuse_it(tmp_path, content, said):
-    folder = site_with(tmp_path, content)
+def test_check_and_kickstart_commands_reject_bad_script(tmp_path, content, message):
+    folder = site_with_script(tmp_path, content)
     shutil.copy(EXAMPLE / "vault.yml", folder)
-    vault = [str(folder), "--vault-password-file", PASSWORD]
-    checked = CliRunner().invoke(main, ["check", *vault])
-    assert checked.exit_code == 2 and said in checked.output and SECRET not in checked.output
-    written = CliRunner().invoke(main, ["kickstart", *vault, "-o", str(tmp_path / "out")])
-    assert written.exit_code == 2 and "enrol.sh" in written.output
+    site_args = [str(folder), "--vault-password-file", PASSWORD]
+    check_result = CliRunner().invoke(main, ["check", *site_args])
+    assert (
+        check_result.exit_code == 2
+        and message in check_result.output
+        and SECRET not in check_result.output
+    )
+    kickstart_result = CliRunner().invoke(
+        main, ["kickstart", *site_args, "-o", str(tmp_path / "out")]
+    )
+    assert kickstart_result.exit_code == 2 and "enrol.sh" in kickstart_result.output
     assert not list(tmp_path.glob("out/*"))

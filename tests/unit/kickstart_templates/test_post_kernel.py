@@ -1,4 +1,4 @@
-"""%post gives the kernel the arguments of site.yml, whatever Anaconda has made of them."""
+"""Test that %post sets the kernel arguments of site.yml, however Anaconda has altered them."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from b2ct.render import NoHashes, kernel, render_node
 from tests.support.doubles.fake_server import script
 from tests.support.installers.scratch import ScratchRoot, copy_programs
 
-#: Follows update_args of grubby-bls: it removes arguments by name, and appends the new ones.
-GRUBBY = """\
+#: Imitates ``update_args`` of grubby-bls: removes arguments by name, and appends the new ones.
+FAKE_GRUBBY = """\
 #!/bin/sh
 [ "$1" != --info=DEFAULT ] || { echo "args=\\"$(cat /entry)\\""; exit; }
 [ "$1" = --update-kernel=ALL ] || exit 1
@@ -20,18 +20,18 @@ for word in $(cat /entry); do
 done
 echo "$kept${3#--args=}" >/entry
 """
-PAGES = "hugepagesz=1G hugepages=0 hugepagesz=2M hugepages=0"
+HUGEPAGE_ARGS = "hugepagesz=1G hugepages=0 hugepagesz=2M hugepages=0"
 SITE_CONSOLES = "console=tty0 console=ttyS0,115200n8"
 
 
 @pytest.mark.parametrize(
-    ("settings", "of_anaconda", "expected", "replaced"),
+    ("settings", "anaconda_args", "expected", "replaced"),
     [
         ({}, "console=ttyS0,115200n8 console=tty0", SITE_CONSOLES, None),
         (
-            {"kernel_arguments": f"{PAGES} crashkernel=512M"},
+            {"kernel_arguments": f"{HUGEPAGE_ARGS} crashkernel=512M"},
             f"hugepagesz=1G hugepagesz=2M hugepages=0 {SITE_CONSOLES} crashkernel=1G-4G:192M",
-            f"{SITE_CONSOLES} {PAGES} crashkernel=512M",
+            f"{SITE_CONSOLES} {HUGEPAGE_ARGS} crashkernel=512M",
             "crashkernel=1G-4G:192M",
         ),
         (
@@ -43,19 +43,22 @@ SITE_CONSOLES = "console=tty0 console=ttyS0,115200n8"
         ({"serial_console": "none"}, SITE_CONSOLES, "console=tty0", SITE_CONSOLES),
     ],
 )
-def test_the_arguments_are_exact(site_data, tmp_path, settings, of_anaconda, expected, replaced):
+def test_post_restores_exact_kernel_arguments_of_site_file(
+    site_data, tmp_path, settings, anaconda_args, expected, replaced
+):
+    """Anaconda has reordered, merged or added arguments; %post records those it replaces."""
     site_data["nodes"]["control1"] |= settings
     site = Site.model_validate(site_data)
     node = site.resolved["control1"]
-    new = ScratchRoot(tmp_path / "new")
-    new.fill(copy_programs(tmp_path / "programs"))
-    new.write("usr/bin/grubby", GRUBBY, 0o755)
-    new.write("entry", f"ro {of_anaconda} rd.lvm.lv=b2ct/root\n")
+    new_system = ScratchRoot(tmp_path / "new")
+    new_system.fill(copy_programs(tmp_path / "programs"))
+    new_system.write("usr/bin/grubby", FAKE_GRUBBY, 0o755)
+    new_system.write("entry", f"ro {anaconda_args} rd.lvm.lv=b2ct/root\n")
     for file in kernel.el_arguments_files(site, node):
-        new.write(file.path, file.text({}))
-    new.write("tmp/post", script(render_node(site, node, NoHashes()), "%post", 1))
-    done = new.run("/bin/sh", "/tmp/post")
-    assert (done.returncode, done.stderr) == (0, "")
-    assert new.read("entry") == f"ro rd.lvm.lv=b2ct/root {expected}\n"
+        new_system.write(file.path, file.text({}))
+    new_system.write("tmp/post", script(render_node(site, node, NoHashes()), "%post", 1))
+    result = new_system.run("/bin/sh", "/tmp/post")
+    assert (result.returncode, result.stderr) == (0, "")
+    assert new_system.read("entry") == f"ro rd.lvm.lv=b2ct/root {expected}\n"
     if replaced:
-        assert new.read("etc/b2ct/kernel-arguments").endswith(f"\nreplaced: {replaced}\n")
+        assert new_system.read("etc/b2ct/kernel-arguments").endswith(f"\nreplaced: {replaced}\n")

@@ -1,4 +1,4 @@
-"""A mirror and further disks: all are chosen and judged before the installer gets one."""
+"""Test %pre with a RAID system disk and data disks: it validates all before it erases any."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ pytestmark = pytest.mark.slow
 SSD = {"type": "ssd"}
 HDD = {"type": "hdd"}
 MIRROR = {"raid": 1, "members": [{"serial": "SDA"}, {"serial": "SDB"}]}
-DATA = {"raid": 5, "rule": HDD, "count": 4}
-OWN = {"erase": "b2ct"}
-ANYTHING = {"erase": "anything"}
+DATA_RAID5 = {"raid": 5, "rule": HDD, "count": 4}
+ERASE_B2CT = {"erase": "b2ct"}
+ERASE_ANYTHING = {"erase": "anything"}
 SYSTEM_DISKS = ("sda", "sdb")
 DATA_DISKS = ("sdc", "sdd", "sde", "sdf")
-KEPT = physical_volume("b2ct_data", "b2ct-keep-images")
+KEPT_VOLUME = physical_volume("b2ct_data", "b2ct-keep-images")
 
 
 @pytest.fixture
@@ -34,10 +34,10 @@ def console(fake_server):
 
 
 @pytest.fixture
-def begin(fake_server, site_data, console):
-    """Start %pre of a node with these disks; return its kickstart."""
+def start_pre(fake_server, site_data, console):
+    """Return a function that starts control1's %pre with these disks and returns the kickstart."""
 
-    def begin(disk=MIRROR, data=DATA, *, keep=False, shell="dash"):
+    def start(disk=MIRROR, data=DATA_RAID5, *, keep=False, shell="dash"):
         site_data["nodes"]["control1"].pop("disk", None)
         images = {"size": "rest", "mount": "/srv", "disk": "data", "options": ["noatime"]}
         site_data["hardware"]["control"] |= {
@@ -50,58 +50,59 @@ def begin(fake_server, site_data, console):
         fake_server.start(script(rendered, "%pre"), shell)
         return rendered
 
-    return begin
+    return start
 
 
-def add(machine, names, contents=(), gib=400):
-    """Add disks: blank, or each with one partition that has its content."""
+def add_disks(server, names, contents=(), gib=400):
+    """Add disks; each gets one partition with its entry of ``contents``, or else stays blank."""
     for index, name in enumerate(names):
-        machine.disk(name, gib, serial=name.upper(), rotational=name not in SYSTEM_DISKS,
+        server.disk(name, gib, serial=name.upper(), rotational=name not in SYSTEM_DISKS,
                      by_path=f"path-{name}")  # fmt: skip
         if contents and contents[index]:
-            machine.partition(name, 1, 300000, content=contents[index])
+            server.partition(name, 1, 300000, content=contents[index])
 
 
-def erased(machine):
-    ends = ["installing on", "Press Enter to leave"]
-    assert machine.consoles["ttyS0"].expect.expect_exact(ends) == 0, machine.log()
-    assert machine.finish() == 0, machine.log()
-    return machine.written("storage.ks").split()[1].removeprefix("--only-use=")
+def disks_to_erase(server):
+    """Wait for %pre to succeed, and return the comma-separated disks that Anaconda may erase."""
+    outcomes = ["installing on", "Press Enter to leave"]
+    assert server.consoles["ttyS0"].expect.expect_exact(outcomes) == 0, server.log()
+    assert server.finish() == 0, server.log()
+    return server.written("storage.ks").split()[1].removeprefix("--only-use=")
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_blank_disks(fake_server, begin, shell):
-    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
+def test_blank_disks_become_system_mirror_and_data_array(fake_server, start_pre, shell):
+    add_disks(fake_server, SYSTEM_DISKS + DATA_DISKS)
     fake_server.disk("nvme0n1", 900, content=b"not ours")
-    rendered = begin(shell=shell)
-    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    rendered = start_pre(shell=shell)
+    assert disks_to_erase(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
     assert fake_server.written("groups") == "b2ct 1 sda sdb\nb2ct_data 5 sdc sdd sde sdf\n"
     assert "--fsoptions=noatime" in fake_server.written("storage.ks")
     assert "\nmdadm\n" in rendered.text and not el.problems(rendered)
 
 
-def test_the_last_member_has_data(fake_server, console, begin):
-    """The system's consent is not the data disks', and no array is stopped before."""
-    add(fake_server, SYSTEM_DISKS, [b"old", b"old"])
-    add(fake_server, DATA_DISKS, [b"", b"", b"", b"a thesis"])
+def test_data_on_last_member_aborts_before_any_array_is_stopped(fake_server, console, start_pre):
+    """``erase: anything`` on the system disks does not extend to the data disks."""
+    add_disks(fake_server, SYSTEM_DISKS, [b"old", b"old"])
+    add_disks(fake_server, DATA_DISKS, [b"", b"", b"", b"a thesis"])
     fake_server.write("sys/block/sda/sda1/holders/md127", "")
     fake_server.program("mdadm", "")
-    begin(MIRROR | ANYTHING)
+    start_pre(MIRROR | ERASE_ANYTHING)
     assert_script_stops(fake_server, console, "Disk sdf of control1 is not blank", "erase: blank")
     assert "mdadm" not in fake_server.calls()
 
 
-@pytest.mark.parametrize("number", [3, 5])
-def test_a_rule_matches_exactly_its_count(fake_server, console, begin, number):
-    add(fake_server, (*SYSTEM_DISKS, *(*DATA_DISKS, "sdg")[:number]))
-    begin()
+@pytest.mark.parametrize("disk_count", [3, 5])
+def test_rule_must_match_exactly_count_disks(fake_server, console, start_pre, disk_count):
+    add_disks(fake_server, (*SYSTEM_DISKS, *(*DATA_DISKS, "sdg")[:disk_count]))
+    start_pre()
     assert_script_stops(
-        fake_server, console, f"disks.data of control1 must match 4, but matches {number}: sdc"
+        fake_server, console, f"disks.data of control1 must match 4, but matches {disk_count}: sdc"
     )
 
 
 @pytest.mark.parametrize(
-    ("disk", "data", "said"),
+    ("disk", "data", "message"),
     [
         ({"raid": 1, "members": [{"serial": "SDA"}, {"by_path": "path-sda"}]}, {"serial": "SDB"},
          "by disk and by disk."),
@@ -110,30 +111,30 @@ def test_a_rule_matches_exactly_its_count(fake_server, console, begin, number):
          "by disk and by disks.data."),
     ],
 )  # fmt: skip
-def test_no_disk_is_chosen_twice(fake_server, console, begin, disk, data, said):
-    add(fake_server, SYSTEM_DISKS)
-    begin(disk, data)
-    assert_script_stops(fake_server, console, "Disk sda of control1 is chosen twice", said)
+def test_disk_selected_twice_is_refused(fake_server, console, start_pre, disk, data, message):
+    add_disks(fake_server, SYSTEM_DISKS)
+    start_pre(disk, data)
+    assert_script_stops(fake_server, console, "Disk sda of control1 is chosen twice", message)
 
 
-def test_a_rule_leaves_out_named_disks(fake_server, begin):
-    add(fake_server, SYSTEM_DISKS)
-    begin({"rule": SSD}, {"serial": "SDA"})
-    assert erased(fake_server) == "sdb,sda"
+def test_rule_skips_disk_that_another_selector_names(fake_server, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS)
+    start_pre({"rule": SSD}, {"serial": "SDA"})
+    assert disks_to_erase(fake_server) == "sdb,sda"
     assert "--boot-drive=sdb " in fake_server.written("storage.ks")
 
 
-def test_a_member_is_too_small(fake_server, console, begin):
-    add(fake_server, ("sda", *DATA_DISKS))
-    add(fake_server, ["sdb"], gib=20)
-    begin()
+def test_too_small_mirror_member_is_refused(fake_server, console, start_pre):
+    add_disks(fake_server, ("sda", *DATA_DISKS))
+    add_disks(fake_server, ["sdb"], gib=20)
+    start_pre()
     assert_script_stops(fake_server, console, "Disk sdb ", "the volumes need")
 
 
 @pytest.mark.parametrize("level", [0, 5, 6, 10])
-def test_a_second_installation_knows_its_arrays_and_stops_them(fake_server, begin, level):
-    add(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
-    add(
+def test_reinstall_recognizes_and_stops_own_arrays(fake_server, start_pre, level):
+    add_disks(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
+    add_disks(
         fake_server,
         DATA_DISKS,
         raid_members("b2ct_data", level, physical_volume("b2ct_data"))[::-1],
@@ -143,79 +144,83 @@ def test_a_second_installation_knows_its_arrays_and_stops_them(fake_server, begi
     fake_server.write("sys/block/dm-3/dm/name", "b2ct_data-images\n")
     fake_server.program("mdadm", "")
     fake_server.program("dmsetup", "")
-    begin(MIRROR | OWN, DATA | OWN)
-    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    start_pre(MIRROR | ERASE_B2CT, DATA_RAID5 | ERASE_B2CT)
+    assert disks_to_erase(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
     assert f"b2ct_data-images\nmdadm --stop {fake_server.root}/dev/md127\n" in fake_server.calls()
 
 
-def test_the_array_of_another_site(fake_server, console, begin):
-    add(fake_server, SYSTEM_DISKS)
-    add(
+def test_erase_b2ct_refuses_array_of_another_site(fake_server, console, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS)
+    add_disks(
         fake_server,
         DATA_DISKS,
         raid_members("b2ct_data", 5, physical_volume("b2ct_data", site="another")),
     )
-    begin(data=DATA | OWN)
+    start_pre(data=DATA_RAID5 | ERASE_B2CT)
     assert_script_stops(
         fake_server, console, "Disk sdc of control1 is not blank", "part of a RAID 5 with LVM"
     )
 
 
-def test_half_of_the_old_mirror_is_not_chosen(fake_server, console, begin):
-    add(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
-    add(fake_server, DATA_DISKS)
-    begin({"serial": "SDA"} | OWN)
+def test_unselected_half_of_old_mirror_blocks_installation(fake_server, console, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
+    add_disks(fake_server, DATA_DISKS)
+    start_pre({"serial": "SDA"} | ERASE_B2CT)
     assert_script_stops(
         fake_server, console, "Another disk, sdb, holds a volume group b2ct already"
     )
 
 
-def test_kept_data_on_a_disk_that_has_changed_places(fake_server, console, begin):
-    add(fake_server, SYSTEM_DISKS, [KEPT, physical_volume("b2ct")])
-    begin({"serial": "SDA"} | ANYTHING, {"serial": "SDB"} | ANYTHING, keep=True)
+def test_kept_data_is_not_erased_if_disks_were_swapped(fake_server, console, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS, [KEPT_VOLUME, physical_volume("b2ct")])
+    start_pre({"serial": "SDA"} | ERASE_ANYTHING, {"serial": "SDB"} | ERASE_ANYTHING, keep=True)
     assert_script_stops(fake_server, console, "it holds b2ct_data, with data to keep on: images")
 
 
-def test_kept_data_that_site_yml_has_forgotten(fake_server, console, begin):
-    add(fake_server, SYSTEM_DISKS)
-    add(fake_server, DATA_DISKS, raid_members("b2ct_data", 6, KEPT))
-    begin(data=DATA | ANYTHING)
+def test_data_tagged_keep_is_not_erased_if_site_yml_lacks_keep(fake_server, console, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS)
+    add_disks(fake_server, DATA_DISKS, raid_members("b2ct_data", 6, KEPT_VOLUME))
+    start_pre(data=DATA_RAID5 | ERASE_ANYTHING)
     assert_script_stops(fake_server, console, "Disk sdc has data to keep on: images")
 
 
-@pytest.mark.parametrize("single", [False, True])
-def test_a_kept_group_is_left_out_and_mounted(fake_server, begin, single):
-    add(fake_server, SYSTEM_DISKS)
-    add(
+@pytest.mark.parametrize("single_disk", [False, True])
+def test_kept_volume_group_is_mounted_instead_of_erased(fake_server, start_pre, single_disk):
+    add_disks(fake_server, SYSTEM_DISKS)
+    add_disks(
         fake_server,
-        *((["sdc"], [KEPT]) if single else (DATA_DISKS, raid_members("b2ct_data", 5, KEPT))),
+        *(
+            (["sdc"], [KEPT_VOLUME])
+            if single_disk
+            else (DATA_DISKS, raid_members("b2ct_data", 5, KEPT_VOLUME))
+        ),
     )
     fake_server.write("sys/block/sdc/sdc1/holders/md127", "")
-    rendered = begin(data={"rule": HDD} if single else DATA, keep=True)
-    assert erased(fake_server) == "sda,sdb"
+    rendered = start_pre(data={"rule": HDD} if single_disk else DATA_RAID5, keep=True)
+    assert disks_to_erase(fake_server) == "sda,sdb"
     assert "b2ct_data" not in fake_server.written("storage.ks")
-    calls = post(fake_server, rendered)
+    calls = run_first_post(fake_server, rendered)
     assert (fake_server.root / "mnt/sysroot/etc/fstab").read_text() == (
         "/dev/mapper/b2ct_data-images /srv auto noatime 0 0\n"
     )
     assert "lvm vgimportdevices b2ct_data" in calls
-    assert ("--uuid=000a20275c80ff623263745f64617461" in calls) != single
+    assert ("--uuid=000a20275c80ff623263745f64617461" in calls) != single_disk
 
 
-def test_a_kept_group_is_created_on_blank_disks(fake_server, begin):
-    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
-    rendered = begin(keep=True)
-    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+def test_kept_volume_group_is_created_and_tagged_on_blank_disks(fake_server, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS + DATA_DISKS)
+    rendered = start_pre(keep=True)
+    assert disks_to_erase(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
     assert "logvol /srv --vgname=b2ct_data" in fake_server.written("storage.ks")
-    calls = post(fake_server, rendered)
+    calls = run_first_post(fake_server, rendered)
     assert "--addtag b2ct-site-example b2ct_data\n" in calls
     assert "--addtag b2ct-keep-images b2ct_data\n" in calls
     assert not (fake_server.root / "mnt/sysroot/etc/fstab").exists()
 
 
-def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, begin):
-    add(fake_server, SYSTEM_DISKS + DATA_DISKS)
-    rendered = begin(keep=True)
+def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, start_pre):
+    add_disks(fake_server, SYSTEM_DISKS + DATA_DISKS)
+    rendered = start_pre(keep=True)
     assert fake_server.finish() == 0, fake_server.log()
     fake_server.program("lvm", "")
     for section in (script(rendered, "%pre-install"), script(rendered, "%post", -1)):
@@ -228,73 +233,76 @@ def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, 
     ]
 
 
-def test_interrupted_arrays_are_installed_again(fake_server, begin):
-    add(
+def test_arrays_of_interrupted_installation_may_be_erased(fake_server, start_pre):
+    add_disks(
         fake_server,
         SYSTEM_DISKS,
         raid_members("pv_b2ct", 1, physical_volume("b2ct", "b2ct-unfinished")),
     )
-    add(
+    add_disks(
         fake_server,
         DATA_DISKS,
         raid_members("b2ct_data", 5, physical_volume("b2ct_data", "b2ct-unfinished")),
     )
-    begin()
-    assert erased(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
+    start_pre()
+    assert disks_to_erase(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
 
 
-def test_a_data_disk_has_no_boot_partitions(fake_server, console, begin):
-    add(fake_server, (*SYSTEM_DISKS, "sdc"))
+def test_small_partition_on_data_disk_counts_as_foreign_data(fake_server, console, start_pre):
+    """On a system disk, the 600 MiB partition before the volume group would be for booting."""
+    add_disks(fake_server, (*SYSTEM_DISKS, "sdc"))
     fake_server.partition("sdc", 1, 600)
     fake_server.partition("sdc", 2, 300000, content=physical_volume("b2ct_data", "b2ct-unfinished"))
-    begin(data={"serial": "SDC"})
+    start_pre(data={"serial": "SDC"})
     assert console.expect.expect_exact(["is not blank", "installing on"]) == 0
 
 
-def post(machine, rendered):
-    """Run the first %post; return the programs that it has called."""
-    (machine.root / "mnt/sysroot/etc").mkdir(parents=True)
-    machine.program("lvm", "")
-    machine.program("mdadm", "")
-    machine.program("chroot", '[ "$3" != vgs ]')
-    machine.start(script(rendered, "%post"), "dash")
-    assert machine.finish() == 0, machine.log()
-    return machine.calls()
+def run_first_post(server, rendered):
+    """Run the first %post, and return the log of the commands that were called."""
+    (server.root / "mnt/sysroot/etc").mkdir(parents=True)
+    server.program("lvm", "")
+    server.program("mdadm", "")
+    server.program("chroot", '[ "$3" != vgs ]')
+    server.start(script(rendered, "%post"), "dash")
+    assert server.finish() == 0, server.log()
+    return server.calls()
 
 
-_KEPT_ARRAY = raid_members("b2ct_data", 5, KEPT)
+_KEPT_ARRAY = raid_members("b2ct_data", 5, KEPT_VOLUME)
 
 
 @pytest.mark.parametrize(
     "contents",
     [
         pytest.param([*_KEPT_ARRAY[:3], b""], id="a new member"),
-        pytest.param(raid_members("b2ct_data", 5, KEPT, events=(2, 9, 9, 9)), id="a stale member"),
-        pytest.param(raid_members("b2ct_data", 6, KEPT), id="another level"),
+        pytest.param(
+            raid_members("b2ct_data", 5, KEPT_VOLUME, events=(2, 9, 9, 9)), id="a stale member"
+        ),
+        pytest.param(raid_members("b2ct_data", 6, KEPT_VOLUME), id="another level"),
         pytest.param(
             raid_members("b2ct_data", 5, physical_volume("b2ct_data")), id="not marked yet"
         ),
         pytest.param([b"somebody's data"] * 4, id="other content"),
     ],
 )
-def test_what_may_be_kept_data_is_never_erased(fake_server, console, begin, contents):
-    add(fake_server, SYSTEM_DISKS)
-    add(fake_server, DATA_DISKS, contents)
-    begin(data=DATA | ANYTHING, keep=True)
+def test_disks_that_may_hold_kept_data_are_never_erased(fake_server, console, start_pre, contents):
+    add_disks(fake_server, SYSTEM_DISKS)
+    add_disks(fake_server, DATA_DISKS, contents)
+    start_pre(data=DATA_RAID5 | ERASE_ANYTHING, keep=True)
     assert_script_stops(
         fake_server, console, "keeps the volumes of disks.data, but its disks are neither blank"
     )
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_an_installer_without_od_reads_the_same(tmp_path, shell):
+def test_print_bytes_reads_all_byte_values_without_od(tmp_path, shell):
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
-    text = (
+    shell_code = (
         f". {data_folder('kickstart_templates')}/partials/pre/arrays.sh\n"
         f"command() {{ return 1; }}; print_bytes {tmp_path}/bytes 0 256"
     )
-    done = subprocess.run(
-        [shell, *(["sh"] if shell == "busybox" else []), "-c", text],
+    result = subprocess.run(
+        [shell, *(["sh"] if shell == "busybox" else []), "-c", shell_code],
         env={"LC_ALL": "C", "PATH": "/usr/bin:/bin"}, capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert (done.stdout.split(), done.stderr) == ([str(byte) for byte in range(256)], "")
+    assert (result.stdout.split(), result.stderr) == ([str(byte) for byte in range(256)], "")

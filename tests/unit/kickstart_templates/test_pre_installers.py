@@ -1,4 +1,4 @@
-"""%pre with the programs that each release's installer has: no disk is lost for want of one."""
+"""Test that %pre protects data with only the programs that each release's installer has."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ EVERY_RELEASE = pytest.mark.parametrize("release", EL_RELEASES)
 
 @pytest.fixture
 def console(fake_server, release):
+    """Give the fake server the programs of this release's installer; return its serial console."""
     fake_server.installer = f"el{RELEASES[ReleaseId(release)].major}"
     fake_server.cmdline("console=ttyS0,115200n8")
     return fake_server.console("ttyS0")
@@ -33,7 +34,7 @@ def test_data_without_partitions_is_not_blank(fake_server, console, release):
 
 
 @EVERY_RELEASE
-def test_own_installation_is_known_by_its_tags(fake_server, console, release):
+def test_own_installation_is_recognized_by_its_lvm_tags(fake_server, console, release):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     fake_server.partition("sda", 1, 450000, content=real_pv())
@@ -45,7 +46,7 @@ def test_own_installation_is_known_by_its_tags(fake_server, console, release):
 
 
 @EVERY_RELEASE
-def test_another_disk_has_the_group(fake_server, console, release):
+def test_b2ct_volume_group_on_another_disk_blocks_installation(fake_server, console, release):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     fake_server.disk_of_other_server()
@@ -58,34 +59,35 @@ def test_another_disk_has_the_group(fake_server, console, release):
 
 
 @EVERY_RELEASE
-def test_what_was_typed_too_early_is_no_consent(fake_server, console, release):
+def test_yes_typed_ahead_does_not_confirm_erasing(fake_server, console, release):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.disk("sda", 894)
     fake_server.partition("sda", 1, 900000)
-    talk = InstallerDialog(console)
+    dialog = InstallerDialog(console)
     fake_server.start(script(rendered_kickstart(release, None), "%pre"))
-    talk.expect_output("Which role should this server have?")
-    # Role, name, card, method and disk as suggested; the next answer would be the consent.
-    talk.console.send("\n" * 5 + "yes\n")
-    talk("Type yes to ERASE this disk, anything else to begin again: ", "no")
-    talk.expect_output("Which role should this server have?")
+    dialog.expect_output("Which role should this server have?")
+    # Accept the defaults for role, name, NIC, method and disk; the next answer would confirm
+    # erasing.
+    dialog.console.send("\n" * 5 + "yes\n")
+    dialog("Type yes to ERASE this disk, anything else to begin again: ", "no")
+    dialog.expect_output("Which role should this server have?")
     assert not (fake_server.root / "tmp/b2ct/storage.ks").exists()
 
 
-def test_no_consent_where_typing_cannot_be_dropped(fake_server, site_ks):
+def test_refuses_to_erase_if_typed_ahead_input_cannot_be_flushed(fake_server, site_ks):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.disk("sda", 894, content=b"precious")
     fake_server.program("python3", "exit 1")
     fake_server.cmdline("console=ttyS0,115200n8")
-    talk = InstallerDialog(fake_server.console("ttyS0"))
+    dialog = InstallerDialog(fake_server.console("ttyS0"))
     fake_server.start(script(site_ks, "%pre"))
-    talk.expect_output("Which role should this server have?")
-    talk.console.send("\n" * 5)
-    talk.expect_output(
+    dialog.expect_output("Which role should this server have?")
+    dialog.console.send("\n" * 5)
+    dialog.expect_output(
         "Keys that were typed before the question cannot be discarded on this console."
     )
-    talk("Press Enter to leave the installer.")
+    dialog("Press Enter to leave the installer.")
     assert fake_server.finish() == 1
     assert not (fake_server.root / "tmp/b2ct/storage.ks").exists()

@@ -1,4 +1,4 @@
-"""A medium that erases the whole disk finds the mark of a volume that keeps its data."""
+"""Test that an installer that erases whole disks respects the LVM tag of a kept volume."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ from tests.support.installers.shared_disks import EVERY_FAMILY, DiskSelection
 pytestmark = pytest.mark.integration
 
 
-def disk_with_data(machine):
-    kept = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-keep-images" ')
-    machine.disk("sda", 447)
-    machine.partition("sda", 1, 1024)
-    machine.partition("sda", 2, 400000, content=kept)
+def add_disk_with_kept_volume(server):
+    kept_pv = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-keep-images" ')
+    server.disk("sda", 447)
+    server.partition("sda", 1, 1024)
+    server.partition("sda", 2, 400000, content=kept_pv)
 
 
 @EVERY_FAMILY
 @pytest.mark.parametrize("erase", ["b2ct", "anything"])
-def test_a_known_server(fake_server, site_data, release, erase):
+def test_known_server_with_kept_volume_is_not_erased(fake_server, site_data, release, erase):
     set_up_control1(fake_server)
     fake_server.cmdline("console=ttyS0,115200n8")
     console = fake_server.console("ttyS0")
-    disk_with_data(fake_server)
+    add_disk_with_kept_volume(fake_server)
     DiskSelection(fake_server, site_data)(release, {"rule": {"min_size": "400GB"}, "erase": erase})
     assert_script_stops(fake_server, console,
             "Disk sda has data to keep on: images. This installer would erase them.",
@@ -33,26 +33,26 @@ def test_a_known_server(fake_server, site_data, release, erase):
             "vgchange --deltag b2ct-keep-VOLUME b2ct")  # fmt: skip
 
 
-def test_an_unknown_server(fake_server, site_ks):
+def test_unknown_server_with_kept_volume_is_not_erased(fake_server, site_ks):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.cmdline("console=ttyS0")
-    talk = InstallerDialog(fake_server.console("ttyS0"))
-    disk_with_data(fake_server)
+    dialog = InstallerDialog(fake_server.console("ttyS0"))
+    add_disk_with_kept_volume(fake_server)
     text = script(site_ks, "%pre").replace("ASK='role hostname network disk'", "ASK=disk")
     fake_server.start(text)
-    talk.disk("1")
-    talk.expect_output("Disk sda has data to keep on: images.")
+    dialog.disk("1")
+    dialog.expect_output("Disk sda has data to keep on: images.")
 
 
 @EVERY_FAMILY
-def test_the_mark_of_an_unfinished_image_is_no_consent_here(fake_server, site_data, release):
+def test_unfinished_tag_without_site_tag_does_not_allow_erasing(fake_server, site_data, release):
     set_up_control1(fake_server)
     fake_server.cmdline("console=ttyS0,115200n8")
     console = fake_server.console("ttyS0")
     fake_server.disk("sda", 447)
-    marked = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-unfinished"  ')
-    fake_server.partition("sda", 1, 400000, content=marked)
+    unfinished_pv = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-unfinished"  ')
+    fake_server.partition("sda", 1, 400000, content=unfinished_pv)
     DiskSelection(fake_server, site_data)(
         release, {"rule": {"min_size": "400GB"}, "erase": "blank"}
     )

@@ -1,4 +1,4 @@
-"""%pre on machines that the site file knows: nothing is typed, and nothing is guessed."""
+"""Test %pre on servers that are in the site file: it neither asks nor guesses."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_known_node_needs_no_typing(fake_server, site_ks, shell):
     )
 
 
-def test_card_is_found_by_mac_whatever_its_name(fake_server, site_ks):
+def test_nic_is_found_by_mac_whatever_its_name(fake_server, site_ks):
     fake_server.nic("ens3", "52:54:00:20:01:11")
     for name, mac in (("ens1f0", "aa:00:00:00:00:01"), ("ens1f1", "aa:00:00:00:00:02")):
         fake_server.nic(name, mac)
@@ -58,7 +58,7 @@ def test_card_is_found_by_mac_whatever_its_name(fake_server, site_ks):
 
 
 @pytest.mark.parametrize("efi", [True, False])
-def test_el6_makes_its_own_efi_partition(fake_server, efi):
+def test_el6_gets_explicit_efi_partition_only_under_uefi(fake_server, efi):
     set_up_control1(fake_server)
     if efi:
         (fake_server.root / "sys/firmware/efi").mkdir(parents=True)
@@ -70,7 +70,7 @@ def test_el6_makes_its_own_efi_partition(fake_server, efi):
     assert (line in fake_server.written("storage.ks")) == efi
 
 
-def test_missing_card_stops(fake_server, site_ks):
+def test_missing_nic_aborts_installation(fake_server, site_ks):
     fake_server.nic("ens3", "52:54:00:20:01:11")
     fake_server.key()
     fake_server.disk("nvme0n1", 894)
@@ -83,8 +83,8 @@ def test_missing_card_stops(fake_server, site_ks):
     )
 
 
-class TestDisk:
-    """Exactly one disk, and never the key."""
+class TestDiskSelection:
+    """%pre must find exactly one install disk, and never takes the USB key."""
 
     @pytest.fixture
     def console(self, fake_server):
@@ -92,7 +92,7 @@ class TestDisk:
         return fake_server.console("ttyS0")
 
     @EVERY_SHELL
-    def test_two_disks_match(self, fake_server, console, site_ks, shell):
+    def test_rule_that_matches_two_disks_is_refused(self, fake_server, console, site_ks, shell):
         set_up_control1(fake_server)
         fake_server.disk("sda", 447, serial="ONE")
         fake_server.disk("sdb", 447, serial="TWO")
@@ -103,7 +103,7 @@ class TestDisk:
                 "serial TWO", "never: this installer runs from it",
                 "Name one of them in site.yml")  # fmt: skip
 
-    def test_the_key_is_the_only_disk(self, fake_server, console, site_ks):
+    def test_usb_key_is_not_used_even_if_it_is_the_only_disk(self, fake_server, console, site_ks):
         set_up_control1(fake_server)
         fake_server.start(script(site_ks, "%pre"))
         assert_script_stops(
@@ -114,15 +114,17 @@ class TestDisk:
         )
 
     @pytest.mark.parametrize(
-        ("how", "reason"),
+        ("disk_options", "reason"),
         [
             ({"read_only": True}, "it is read-only"),
             ({"bus": "pci0/usb2/2-1/host4"}, "it is a USB device"),
         ],
     )
-    def test_such_a_disk_is_never_taken(self, fake_server, console, site_ks, how, reason):
+    def test_read_only_or_usb_disk_is_never_selected(
+        self, fake_server, console, site_ks, disk_options, reason
+    ):
         set_up_control1(fake_server)
-        fake_server.disk("sda", 447, **how)
+        fake_server.disk("sda", 447, **disk_options)
         fake_server.start(script(site_ks, "%pre"))
         assert_script_stops(
             fake_server,
@@ -136,7 +138,7 @@ class TestDisk:
         ["inst.ks=hd:LABEL=OTHER:/ks.cfg", "inst.repo=hd:/dev/sda1:/", "root=live:CDLABEL=OTHER",
          "ks=hd:sda1:/ks.cfg", "inst.stage2=hd:UUID=12-34"],
     )  # fmt: skip
-    def test_what_the_command_line_names_is_the_medium(
+    def test_install_source_on_kernel_command_line_is_not_selected(
         self, fake_server, console, site_ks, argument
     ):
         set_up_control1(fake_server)
@@ -147,7 +149,7 @@ class TestDisk:
         fake_server.start(script(site_ks, "%pre"))
         assert_script_stops(fake_server, console, "sda: ssd", "never: this installer runs from it")
 
-    def test_what_is_mounted_is_the_medium(self, fake_server, console, site_ks):
+    def test_mounted_install_source_is_not_selected(self, fake_server, console, site_ks):
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.partition("sda", 1, 9000)
@@ -155,18 +157,18 @@ class TestDisk:
         fake_server.start(script(site_ks, "%pre"))
         assert_script_stops(fake_server, console, "sda: ssd", "never: this installer runs from it")
 
-    def test_too_small(self, fake_server, console, site_data):
-        ks = kickstart_with_disk(site_data, {"by_id": "wwn-1"})
+    def test_disk_too_small_for_the_volumes_is_refused(self, fake_server, console, site_data):
+        kickstart = kickstart_with_disk(site_data, {"by_id": "wwn-1"})
         set_up_control1(fake_server)
         fake_server.disk("sda", 100, by_id="wwn-1", model="TINY")
-        fake_server.start(script(ks, "%pre"))
+        fake_server.start(script(kickstart, "%pre"))
         assert_script_stops(
             fake_server, console, "Disk sda (TINY", "has 100.0 GiB (107 GB); the volumes need 359.6"
         )
 
 
 @pytest.mark.parametrize(
-    ("selector", "how"),
+    ("selector", "disk_options"),
     [
         ({"by_id": "wwn-0x5000"}, {"by_id": "wwn-0x5000"}),
         ({"by_path": "pci-0000:3b:00.0-ata-1"}, {"by_path": "pci-0000:3b:00.0-ata-1"}),
@@ -174,16 +176,18 @@ class TestDisk:
         ({"device": "sdb", "consent_to_unstable_name": True}, {}),
     ],
 )
-def test_selectors(fake_server, site_data, selector, how):
+def test_each_kind_of_selector_picks_the_matching_disk(
+    fake_server, site_data, selector, disk_options
+):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447, serial="OTHER")
-    fake_server.disk("sdb", 447, **how)
+    fake_server.disk("sdb", 447, **disk_options)
     fake_server.start(script(kickstart_with_disk(site_data, selector), "%pre"))
     assert fake_server.finish() == 0, fake_server.log()
     assert "ignoredisk --only-use=sdb\n" in fake_server.written("storage.ks")
 
 
-def test_serial_from_vital_product_data(fake_server, site_data):
+def test_disk_serial_is_read_from_scsi_vital_product_data(fake_server, site_data):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     page = fake_server.root / "sys/block/sda/device/vpd_pg80"
@@ -192,7 +196,7 @@ def test_serial_from_vital_product_data(fake_server, site_data):
     assert fake_server.finish() == 0, fake_server.log()
 
 
-def test_selector_names_a_usb_disk(fake_server, site_data):
+def test_selector_naming_a_usb_disk_is_refused(fake_server, site_data):
     set_up_control1(fake_server)
     fake_server.disk(
         "sda", 447, by_id="usb-1", bus="pci0/usb3/3-1", serial="US1", model="STORE N GO"
@@ -205,7 +209,7 @@ def test_selector_names_a_usb_disk(fake_server, site_data):
     )
 
 
-def test_selector_names_a_partition(fake_server, site_data):
+def test_selector_naming_a_partition_finds_no_disk(fake_server, site_data):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     fake_server.partition("sda", 1, 9000)
@@ -221,7 +225,7 @@ def test_selector_names_a_partition(fake_server, site_data):
 
 
 class TestErase:
-    """Nothing is erased without the consent that site.yml gives."""
+    """%pre erases a disk only if ``erase:`` in site.yml allows it."""
 
     @pytest.fixture
     def console(self, fake_server):
@@ -229,41 +233,46 @@ class TestErase:
         fake_server.cmdline("console=ttyS0,115200n8")
         return fake_server.console("ttyS0")
 
-    def own(self, machine, pv=None):
-        machine.disk("sda", 447, serial="DISK1", model="SAMSUNG")
-        machine.partition("sda", 1, 600)
-        machine.partition("sda", 2, 1024)
-        machine.partition("sda", 3, 450000, content=real_pv() if pv is None else pv)
+    def add_installed_disk(self, server, pv=None):
+        """Add a disk installed by this site, or with ``pv`` as its LVM physical volume."""
+        server.disk("sda", 447, serial="DISK1", model="SAMSUNG")
+        server.partition("sda", 1, 600)
+        server.partition("sda", 2, 1024)
+        server.partition("sda", 3, 450000, content=real_pv() if pv is None else pv)
 
     @pytest.mark.parametrize(("erase", "shell"), [("blank", "dash"), ("b2ct", "busybox")])
-    def test_data_without_consent(self, fake_server, console, site_data, shell, erase):
+    def test_foreign_data_is_not_erased_under_erase_blank_or_b2ct(
+        self, fake_server, console, site_data, shell, erase
+    ):
         fake_server.disk("sda", 447, serial="DISK1", model="SAMSUNG")
         fake_server.partition("sda", 1, 450000)
         fake_server.program("blkid", 'echo "$1: LABEL=\\"data\\" UUID=\\"1\\" TYPE=\\"xfs\\""')
-        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": erase})
-        fake_server.start(script(ks, "%pre"), shell)
+        kickstart = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": erase})
+        fake_server.start(script(kickstart, "%pre"), shell)
         assert_script_stops(fake_server, console, "Disk sda of control1 is not blank",
                 "SAMSUNG, serial DISK1, 447.0 GiB (479 GB)",
                 "On it: sda1 xfs labelled data, 439.4 GiB",
                 f"erase: {erase}")  # fmt: skip
 
     @EVERY_SHELL
-    def test_own_installation_may_be_erased(self, fake_server, console, site_data, shell):
-        self.own(fake_server)
-        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"})
-        fake_server.start(script(ks, "%pre"), shell)
+    def test_erase_b2ct_allows_erasing_own_installation(
+        self, fake_server, console, site_data, shell
+    ):
+        self.add_installed_disk(fake_server)
+        kickstart = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"})
+        fake_server.start(script(kickstart, "%pre"), shell)
         assert fake_server.finish() == 0, fake_server.log()
         assert "an installation of site example" in fake_server.log()
 
-    def test_own_installation_is_kept_without_consent(self, fake_server, console, site_data):
-        self.own(fake_server)
+    def test_own_installation_is_not_erased_by_default(self, fake_server, console, site_data):
+        self.add_installed_disk(fake_server)
         fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
         assert_script_stops(
             fake_server, console, "is not blank", "an installation of site example: sda1"
         )
 
     @pytest.mark.parametrize(
-        "change",
+        "replacement",
         [
             (b"b2ct-site-example", b"b2ct-site-examplf"),
             (b"b2ct {", b"b2cu {"),
@@ -271,33 +280,39 @@ class TestErase:
             (b'tags = ["b2ct-site', b'tags = ["b3ct-site'),
         ],
     )
-    def test_another_sites_installation_is_kept(self, fake_server, console, site_data, change):
-        self.own(fake_server, real_pv().replace(*change))
+    def test_erase_b2ct_refuses_lvm_metadata_not_of_this_site(
+        self, fake_server, console, site_data, replacement
+    ):
+        self.add_installed_disk(fake_server, real_pv().replace(*replacement))
         fake_server.start(
             script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"}), "%pre")
         )
         assert_script_stops(fake_server, console, "is not blank")
 
-    def test_a_large_foreign_partition_beside_ours_is_kept(self, fake_server, console, site_data):
-        self.own(fake_server)
+    def test_erase_b2ct_refuses_disk_with_large_foreign_partition(
+        self, fake_server, console, site_data
+    ):
+        self.add_installed_disk(fake_server)
         fake_server.partition("sda", 4, 5000)
         fake_server.start(
             script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"}), "%pre")
         )
         assert_script_stops(fake_server, console, "is not blank")
 
-    def test_anything(self, fake_server, console, site_data):
+    def test_erase_anything_accepts_unknown_content(self, fake_server, console, site_data):
         fake_server.disk("sda", 447, serial="DISK1", content=b"\x55" * 4096)
         fake_server.start(
             script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"}), "%pre")
         )
         assert fake_server.finish() == 0, fake_server.log()
 
-    @pytest.mark.parametrize("where", [0, 447 * (1 << 30) - 512])
-    def test_unknown_bytes_are_not_blank(self, fake_server, console, site_data, where):
+    @pytest.mark.parametrize("offset", [0, 447 * (1 << 30) - 512])
+    def test_disk_with_bytes_at_start_or_end_is_not_blank(
+        self, fake_server, console, site_data, offset
+    ):
         fake_server.disk("sda", 447, serial="DISK1")
         with (fake_server.root / "dev/sda").open("r+b") as device:
-            device.seek(where)
+            device.seek(offset)
             device.write(b"EFI PART")
         fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
         assert_script_stops(
@@ -310,7 +325,7 @@ class TestErase:
         fake_server.start(script(kickstart_with_disk(site_data, {"serial": "DISK1"}), "%pre"))
         assert_script_stops(fake_server, console, "is not blank")
 
-    def test_ones_are_blank(self, fake_server, console, site_data):
+    def test_disk_filled_with_0xff_counts_as_blank(self, fake_server, console, site_data):
         fake_server.disk("sda", 447, serial="DISK1")
         with (fake_server.root / "dev/sda").open("r+b") as device:
             device.write(b"\xff" * (1 << 20))
@@ -320,40 +335,44 @@ class TestErase:
         assert fake_server.finish() == 0, fake_server.log()
 
     @pytest.fixture
-    def twice(self, fake_server, console, site_data):
-        """A disk that this very kickstart has installed."""
-        ks = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"})
-        fake_server.write("run/install/ks.cfg", ks.text)
-        self.own(fake_server, real_pv().replace(b"0123456789abcdef", ks.sha256[:16].encode()))
-        return ks
+    def applied_kickstart(self, fake_server, console, site_data):
+        """Add a disk that a kickstart has already installed, and return that kickstart."""
+        kickstart = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"})
+        fake_server.write("run/install/ks.cfg", kickstart.text)
+        self.add_installed_disk(
+            fake_server, real_pv().replace(b"0123456789abcdef", kickstart.sha256[:16].encode())
+        )
+        return kickstart
 
-    def test_a_forgotten_key_does_not_install_again(self, fake_server, console, twice):
-        fake_server.start(script(twice, "%pre"))
+    def test_forgotten_usb_key_does_not_reinstall(self, fake_server, console, applied_kickstart):
+        fake_server.start(script(applied_kickstart, "%pre"))
         console.expect.expect_exact("has already installed control1 on disk sda")
         console.expect.expect_exact("Your answer: ")
         console.expect.send("no\n")
         assert_script_stops(fake_server, console, "control1 is installed already.")
 
-    def test_reinstall_on_request(self, fake_server, console, twice):
-        fake_server.start(script(twice, "%pre"))
+    def test_answering_reinstall_installs_again(self, fake_server, console, applied_kickstart):
+        fake_server.start(script(applied_kickstart, "%pre"))
         console.expect.expect_exact("Your answer: ")
         console.expect.send("reinstall\n")
         assert fake_server.finish() == 0, fake_server.log()
 
-    def test_reinstall_by_kernel_argument(self, fake_server, console, twice):
+    def test_reinstall_kernel_argument_skips_the_question(
+        self, fake_server, console, applied_kickstart
+    ):
         fake_server.cmdline("b2ct.reinstall=1 console=ttyS0,115200n8")
-        fake_server.start(script(twice, "%pre"))
+        fake_server.start(script(applied_kickstart, "%pre"))
         assert fake_server.finish() == 0, fake_server.log()
 
 
-class TestWhichNode:
-    """The boot menu may say which node this is; the machine may contradict."""
+class TestNodeSelection:
+    """``b2ct.node=`` or the installer itself selects a node; the hardware may not match it."""
 
     @pytest.fixture
     def console(self, fake_server):
         return fake_server.console("ttyS0")
 
-    def test_unknown_node_argument(self, fake_server, console, site_ks):
+    def test_node_argument_with_unknown_name_is_refused(self, fake_server, console, site_ks):
         set_up_control1(fake_server)
         fake_server.cmdline("b2ct.node=control9 console=ttyS0")
         fake_server.start(script(site_ks, "%pre"))
@@ -362,7 +381,9 @@ class TestWhichNode:
 ),
                 "Nodes on it: control1 control2 node1 node2")  # fmt: skip
 
-    def test_node_argument_that_fits(self, fake_server, console, site_ks):
+    def test_node_argument_matching_hardware_needs_no_confirmation(
+        self, fake_server, console, site_ks
+    ):
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.cmdline("b2ct.node=control1 console=ttyS0")
@@ -370,7 +391,9 @@ class TestWhichNode:
         assert fake_server.finish() == 0, fake_server.log()
 
     @EVERY_SHELL
-    def test_node_argument_that_contradicts(self, fake_server, console, site_ks, shell):
+    def test_node_argument_overrides_hardware_after_confirmation(
+        self, fake_server, console, site_ks, shell
+    ):
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.cmdline("b2ct.node=control2 console=ttyS0")
@@ -383,14 +406,16 @@ class TestWhichNode:
         console.expect.send("yes\n")
         assert fake_server.finish() == 0, fake_server.log()
         assert "--ip=10.20.0.12" in fake_server.written("network.ks")
-        # The cards are this machine's own: by name, with the addresses that they have.
+        # The NICs are matched by name, and keep this server's real MAC addresses.
         keyfile = fake_server.written(
             "root/etc/NetworkManager/system-connections/b2ct-eno1.nmconnection"
         )
         assert "mac-address=52:54:00:20:00:11" in keyfile
 
     @pytest.mark.parametrize("answer", ["no\n", "y\n", "\n", None])
-    def test_contradiction_without_a_yes(self, fake_server, console, site_ks, answer):
+    def test_mismatching_node_argument_is_refused_without_yes(
+        self, fake_server, console, site_ks, answer
+    ):
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.cmdline("b2ct.node=control2 console=ttyS0")
@@ -400,7 +425,9 @@ class TestWhichNode:
             console.expect.send(answer)
         assert_script_stops(fake_server, console, "This server is not control2.")
 
-    def test_a_nodes_own_medium_in_another_machine(self, fake_server, console, node_ks):
+    def test_single_node_installer_asks_before_using_other_server(
+        self, fake_server, console, node_ks
+    ):
         fake_server.nic("eno1", "52:54:00:99:99:99")
         fake_server.cmdline("console=ttyS0")
         fake_server.start(script(node_ks, "%pre"))
@@ -409,7 +436,7 @@ class TestWhichNode:
         console.expect.send("no\n")
         assert_script_stops(fake_server, console, "This server is not control1.")
 
-    def test_a_nodes_own_medium_has_no_questions(self, fake_server, console, node_ks):
+    def test_single_node_installer_refuses_ask_argument(self, fake_server, console, node_ks):
         set_up_control1(fake_server)
         fake_server.cmdline("console=ttyS0 b2ct.ask=1")
         fake_server.start(script(node_ks, "%pre"))
@@ -417,7 +444,7 @@ class TestWhichNode:
             fake_server, console, "This installer is only for control1", "with --all"
         )
 
-    def test_two_nodes_at_once(self, fake_server, console, site_ks):
+    def test_server_that_matches_two_nodes_is_refused(self, fake_server, console, site_ks):
         fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
         fake_server.nic("eno1", "52:54:00:20:00:21")
         fake_server.cmdline("console=ttyS0")
@@ -425,7 +452,7 @@ class TestWhichNode:
         assert_script_stops(fake_server, console, "several nodes of site.yml: control1 control2")
 
 
-def test_a_bug_is_said_and_not_installed(fake_server, site_ks):
+def test_unexpected_exit_of_pre_is_reported_and_aborts(fake_server, site_ks):
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     fake_server.cmdline("console=ttyS0")
@@ -436,13 +463,13 @@ def test_a_bug_is_said_and_not_installed(fake_server, site_ks):
     assert_script_stops(fake_server, console, "The script of b2ct ended unexpectedly.")
 
 
-def test_members_of_a_bond_that_is_up_are_known_by_their_own_address(fake_server, site_ks):
-    """They take the address of the bond: Documentation/networking/bonding.rst of Linux."""
+def test_members_of_active_bond_are_matched_by_permanent_mac(fake_server, site_ks):
+    """Members take the bond's MAC address; see Linux's Documentation/networking/bonding.rst."""
     set_up_control1(fake_server, serial=False)
-    for card, own in (("eno1", "11"), ("eno2", "12")):
-        fake_server.write(f"sys/class/net/{card}/address", "52:54:00:20:00:11\n")
+    for nic, last_octet in (("eno1", "11"), ("eno2", "12")):
+        fake_server.write(f"sys/class/net/{nic}/address", "52:54:00:20:00:11\n")
         fake_server.write(
-            f"sys/class/net/{card}/bonding_slave/perm_hwaddr", f"52:54:00:20:00:{own}\n"
+            f"sys/class/net/{nic}/bonding_slave/perm_hwaddr", f"52:54:00:20:00:{last_octet}\n"
         )
     fake_server.disk("sda", 447, serial="S4EVNX0M1")
     fake_server.start(script(site_ks, "%pre"))

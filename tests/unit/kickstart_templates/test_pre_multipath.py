@@ -1,4 +1,8 @@
-"""A disk on several paths: one disk, taken only by its own name, and named as Anaconda does."""
+"""Test %pre with multipath disks.
+
+All paths count as one disk, which only ``by_id`` or ``serial`` selects, and which the kickstart
+calls by Anaconda's name for it.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,8 @@ from tests.support.installers.shared_disks import LUN_WWID
 pytestmark = pytest.mark.integration
 
 BY_ID = {"by_id": "wwn-0x5000c500a1b2c3d0"}
-#: Everything by which a kickstart names a disk.
-NAMED = re.compile(r"--(?:only-use|drives|ondisk|boot-drive)=(\S+)")
+#: Matches every kickstart option that names a disk.
+DISK_OPTION_RE = re.compile(r"--(?:only-use|drives|ondisk|boot-drive)=(\S+)")
 
 
 @pytest.fixture
@@ -31,19 +35,23 @@ def console(fake_server):
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "busybox"])
 @pytest.mark.parametrize("selector", [BY_ID, {"serial": "Z1"}])
-def test_anaconda_plans_on_the_joined_device(fake_server, console, site_data, selector, shell):
+def test_kickstart_uses_multipath_device_instead_of_a_path(
+    fake_server, console, site_data, selector, shell
+):
     fake_server.multipath_disk("sda", "sdb", serial="Z1")
     fake_server.disk("sdc", 447)
     fake_server.start(script(kickstart_with_disk(site_data, selector), "%pre"), shell)
     assert fake_server.finish() == 0, fake_server.log()
-    assert set(NAMED.findall(fake_server.written("storage.ks"))) == {"mpatha"}
+    assert set(DISK_OPTION_RE.findall(fake_server.written("storage.ks"))) == {"mpatha"}
     assert "installing on mpatha (MODEL X, serial Z1" in fake_server.log()
 
 
 @pytest.mark.parametrize("release", ["almalinux-8", "almalinux-9", "almalinux-10"])
 @pytest.mark.parametrize("joined_by", ["the kernel", "multipathd"])
-def test_an_nvme_disk_on_two_controllers(fake_server, console, site_data, release, joined_by):
-    """The kernel of EL 8 leaves it to multipathd, later ones only with nvme_core.multipath=N."""
+def test_dual_controller_nvme_uses_native_or_dm_multipath_name(
+    fake_server, console, site_data, release, joined_by
+):
+    """EL 8 leaves NVMe to multipathd; later kernels do so only with nvme_core.multipath=N."""
     site_data["install"]["release"] = release
     fake_server.installer = f"el{release.partition('-')[2]}"
     if joined_by == "the kernel":
@@ -56,20 +64,20 @@ def test_an_nvme_disk_on_two_controllers(fake_server, console, site_data, releas
     )
     assert fake_server.finish() == 0, fake_server.log()
     name = {"the kernel": "nvme0n1", "multipathd": "mpatha"}[joined_by]
-    assert set(NAMED.findall(fake_server.written("storage.ks"))) == {name}
+    assert set(DISK_OPTION_RE.findall(fake_server.written("storage.ks"))) == {name}
 
 
-def test_a_rule_takes_the_nvme_disk_with_one_controller(fake_server, console, site_data):
+def test_rule_selects_only_the_nvme_disk_with_one_controller(fake_server, console, site_data):
     fake_server.dual_controller_nvme()
     fake_server.multipath_disk("nvme1n1", "nvme2n1", number=1)
     fake_server.disk("nvme3n1", 447)
     rule = {"rule": {"type": "nvme", "min_size": "400GB"}}
     fake_server.start(script(kickstart_with_disk(site_data, rule), "%pre"))
     assert fake_server.finish() == 0, fake_server.log()
-    assert set(NAMED.findall(fake_server.written("storage.ks"))) == {"nvme3n1"}
+    assert set(DISK_OPTION_RE.findall(fake_server.written("storage.ks"))) == {"nvme3n1"}
 
 
-def test_a_rule_does_not_mean_it(fake_server, console, site_ks):
+def test_rule_does_not_select_multipath_disk(fake_server, console, site_ks):
     fake_server.multipath_disk("sda", "sdb", serial="Z1")
     fake_server.start(script(site_ks, "%pre"))
     assert_script_stops(fake_server, console, (
@@ -79,26 +87,28 @@ def test_a_rule_does_not_mean_it(fake_server, console, site_ks):
     assert "sdb: " not in fake_server.log(), "two paths are one disk"
 
 
-def test_what_is_on_it_is_found(fake_server, console, site_data):
+def test_own_installation_is_recognized_on_multipath_disk(fake_server, console, site_data):
     fake_server.multipath_disk("sda", "sdb", volumes=[real_pv()], content=b"a partition table")
     fake_server.start(script(kickstart_with_disk(site_data, {**BY_ID, "erase": "b2ct"}), "%pre"))
     assert fake_server.finish() == 0, fake_server.log()
     assert "an installation of site example: dm-11 LVM volume group b2ct" in fake_server.log()
 
 
-@pytest.mark.parametrize(("small", "outcome"), [(1, "installing on"), (2, "is not blank")])
-def test_only_a_partition_before_the_group_is_for_booting(
-    fake_server, console, site_data, small, outcome
+@pytest.mark.parametrize(
+    ("small_partition", "outcome"), [(1, "installing on"), (2, "is not blank")]
+)
+def test_small_partition_counts_as_boot_only_before_lvm(
+    fake_server, console, site_data, small_partition, outcome
 ):
-    volumes = [b"" if number == small else real_pv() for number in (1, 2)]
+    volumes = [b"" if partition == small_partition else real_pv() for partition in (1, 2)]
     fake_server.multipath_disk("sda", "sdb", volumes=volumes, content=b"a partition table")
-    fake_server.write(f"sys/block/dm-1{small}/size", "2048\n")
+    fake_server.write(f"sys/block/dm-1{small_partition}/size", "2048\n")
     fake_server.start(script(kickstart_with_disk(site_data, {**BY_ID, "erase": "b2ct"}), "%pre"))
     console.expect.expect_exact(["installing on", "is not blank"])
     assert console.expect.after == outcome
 
 
-def test_it_is_not_erased_without_consent(fake_server, console, site_data):
+def test_erase_b2ct_refuses_multipath_disk_with_foreign_data(fake_server, console, site_data):
     fake_server.multipath_disk("sda", "sdb", volumes=[b"data"], content=b"a partition table")
     fake_server.start(script(kickstart_with_disk(site_data, {**BY_ID, "erase": "b2ct"}), "%pre"))
     assert_script_stops(
@@ -106,7 +116,7 @@ def test_it_is_not_erased_without_consent(fake_server, console, site_data):
     )
 
 
-def test_another_disk_on_two_paths_has_the_group(fake_server, console, site_ks):
+def test_b2ct_group_on_other_multipath_disk_blocks_installation(fake_server, console, site_ks):
     fake_server.disk("sda", 447)
     fake_server.multipath_disk("sdb", "sdc", volumes=[real_pv()], content=b"a partition table")
     fake_server.start(script(site_ks, "%pre"))
@@ -115,7 +125,7 @@ def test_another_disk_on_two_paths_has_the_group(fake_server, console, site_ks):
     )
 
 
-def test_a_partition_is_no_disk(fake_server, console, site_data):
+def test_selector_naming_a_multipath_partition_finds_no_disk(fake_server, console, site_data):
     fake_server.multipath_disk("sda", "sdb", volumes=[b""])
     fake_server.link("by-id", "wwn-part1", "dm-11")
     fake_server.start(script(kickstart_with_disk(site_data, {"by_id": "wwn-part1"}), "%pre"))
@@ -126,7 +136,7 @@ def test_a_partition_is_no_disk(fake_server, console, site_data):
     )
 
 
-def test_a_lun_of_the_site_is_refused(fake_server, console, site_data):
+def test_san_lun_listed_in_site_yml_is_refused(fake_server, console, site_data):
     site_data["san"]["luns"]["disk1"]["wwid"] = "35000c500a1b2c3d0"
     fake_server.multipath_disk("sda", "sdb")
     fake_server.start(
@@ -138,16 +148,18 @@ def test_a_lun_of_the_site_is_refused(fake_server, console, site_data):
 
 
 @pytest.mark.parametrize("installer", ["el6", "el9"])
-def test_paths_that_nobody_has_joined(fake_server, console, site_data, installer):
-    """The Anaconda of EL 6 joins them itself, after %pre; later ones expect it to be done."""
-    same = {"attributes": {"device/wwid": f"naa.{LUN_WWID[:-1]}f"}, "serial": "Z1"}
-    fake_server.disk("sda", 447, **same)
-    fake_server.disk("sdb", 447, **same)
+def test_paths_without_multipath_device_are_accepted_only_on_el6(
+    fake_server, console, site_data, installer
+):
+    """EL 6's Anaconda sets up multipath itself after %pre; later ones expect it to be set up."""
+    same_identity = {"attributes": {"device/wwid": f"naa.{LUN_WWID[:-1]}f"}, "serial": "Z1"}
+    fake_server.disk("sda", 447, **same_identity)
+    fake_server.disk("sdb", 447, **same_identity)
     fake_server.installer = installer
     fake_server.start(script(kickstart_with_disk(site_data, {"serial": "Z1"}), "%pre"))
     if installer == "el6":
         assert fake_server.finish() == 0, fake_server.log()
-        assert set(NAMED.findall(fake_server.written("storage.ks"))) == {"sda"}
+        assert set(DISK_OPTION_RE.findall(fake_server.written("storage.ks"))) == {"sda"}
     else:
         assert_script_stops(
             fake_server,
@@ -156,23 +168,23 @@ def test_paths_that_nobody_has_joined(fake_server, console, site_data, installer
         )
 
 
-def test_the_dialog_offers_it_once(fake_server, site_data, site_ks):
+def test_dialog_lists_multipath_disk_once(fake_server, site_data, site_ks):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.multipath_disk("sda", "sdb", serial="Z1")
     fake_server.disk("sdc", 447)
     fake_server.cmdline("console=ttyS0")
-    talk = InstallerDialog(fake_server.console("ttyS0"))
+    dialog = InstallerDialog(fake_server.console("ttyS0"))
     fake_server.start(script(site_ks, "%pre"))
-    talk.role()
-    talk.name()
-    talk("Number [1]: ")
-    talk("Number [1]: ")
-    talk.expect_output(
+    dialog.role()
+    dialog.name()
+    dialog("Number [1]: ")
+    dialog("Number [1]: ")
+    dialog.expect_output(
         "1) sda: MODEL X, serial Z1", "[OTHER SERVERS MAY USE IT: it is seen on several"
     )
-    talk.expect_output("2) sdc: ")
-    talk("Number [2]: ", "1")
-    talk("anything else to begin again: ", "yes")
+    dialog.expect_output("2) sdc: ")
+    dialog("Number [2]: ", "1")
+    dialog("anything else to begin again: ", "yes")
     assert fake_server.finish() == 0, fake_server.log()
-    assert set(NAMED.findall(fake_server.written("storage.ks"))) == {"mpatha"}
+    assert set(DISK_OPTION_RE.findall(fake_server.written("storage.ks"))) == {"mpatha"}

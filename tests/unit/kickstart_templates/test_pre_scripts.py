@@ -1,4 +1,4 @@
-"""Every script of every kickstart: shellcheck finds nothing, three shells can read it."""
+"""Test that every kickstart script passes shellcheck and parses in bash, dash and BusyBox."""
 
 from __future__ import annotations
 
@@ -14,27 +14,27 @@ from tests.support.installers.script_lint import extract_scripts, shellcheck
 pytestmark = pytest.mark.integration
 
 
-def test_whole_scripts_are_clean(tmp_path, site_data):
-    """With the parts for unknown machines and for several disks."""
+def test_complete_scripts_pass_shellcheck(tmp_path, site_data):
+    """This kickstart includes the optional code for unknown servers and for several disks."""
     site_data["hardware"]["control"]["disk"] = {"raid": 1, "rule": {"type": "ssd"}, "count": 2}
     site = Site.model_validate(site_data)
-    whole = render_site(site, site.resolved["control1"].release, NoHashes())
-    assert "\nis_group_kept() {" in whole.text
-    shellcheck(*extract_scripts(whole, tmp_path))
+    kickstart = render_site(site, site.resolved["control1"].release, NoHashes())
+    assert "\nis_group_kept() {" in kickstart.text
+    shellcheck(*extract_scripts(kickstart, tmp_path))
 
 
 @pytest.mark.parametrize("release", EL_RELEASES)
 @pytest.mark.parametrize("kind", [*Kind, None])
-def test_what_differs_is_clean(release, kind, tmp_path):
-    """The program of %pre is the same in all; its data and the other scripts are not."""
-    pre, *others = extract_scripts(rendered_kickstart(release, kind), tmp_path)
+def test_scripts_of_each_release_pass_shellcheck_and_parse(release, kind, tmp_path):
+    """The code of %pre is the same everywhere, so shellcheck gets only its data section."""
+    pre, *other_scripts = extract_scripts(rendered_kickstart(release, kind), tmp_path)
     text = pre.read_text()
-    data = tmp_path / "data.sh"
-    data.write_text(
+    pre_data = tmp_path / "data.sh"
+    pre_data.write_text(
         "# shellcheck disable=SC2034\n"
         + text[text.index("VERSION=") : text.index("# --- Paths, messages")]
     )
-    shellcheck(data, *others)
+    shellcheck(pre_data, *other_scripts)
     for shell in (["bash"], ["dash"], ["busybox", "sh"]):
-        for path in (pre, *others):
+        for path in (pre, *other_scripts):
             subprocess.run([*shell, "-n", path], check=True)

@@ -1,4 +1,4 @@
-"""Last year's disk is still in the server: found before anything is erased."""
+"""Test that conflicting volume groups on other disks are found before anything is erased."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from tests.support.installers.shared_disks import (
 
 pytestmark = pytest.mark.integration
 
-#: What reads the metadata of LVM, by the family of the installer.
-READERS = {EL: "pre/anaconda.sh", DEBIAN: "debian/installer.sh"}
+#: The script that defines ``read_lvm``, by installer family.
+LVM_READERS = {EL: "pre/anaconda.sh", DEBIAN: "debian/installer.sh"}
 
 
 @pytest.fixture
-def begin(fake_server, site_data):
+def start_install(fake_server, site_data):
     return DiskSelection(fake_server, site_data)
 
 
@@ -44,10 +44,12 @@ def console(fake_server):
 
 @EVERY_FAMILY
 @EVERY_SHELL
-def test_another_disk_has_the_group(fake_server, console, begin, release, shell):
+def test_b2ct_volume_group_on_another_disk_blocks_installation(
+    fake_server, console, start_install, release, shell
+):
     fake_server.disk("sda", 447, content=b"to be erased")
     fake_server.disk_of_other_server()
-    begin(release, shell=shell)
+    start_install(release, shell=shell)
     assert_script_stops(fake_server, console,
             "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
             "It is OLD, serial LASTYEAR, 365.0 GiB",
@@ -58,108 +60,115 @@ def test_another_disk_has_the_group(fake_server, console, begin, release, shell)
 
 
 @EVERY_FAMILY
-def test_other_groups_may_stay(fake_server, console, begin, release):
+def test_unrelated_volume_group_on_another_disk_is_ignored(
+    fake_server, console, start_install, release
+):
     fake_server.disk("sda", 447)
     fake_server.disk("sdb", 200, content=real_pv().replace(b"b2ct {", b"data {"))
-    begin(release)
-    assert begin.chosen_disk(release) == "sda"
+    start_install(release)
+    assert start_install.chosen_disk(release) == "sda"
 
 
-RHEL = real_pv().replace(b"b2ct {", b"rhel {")
+RHEL_PV = real_pv().replace(b"b2ct {", b"rhel {")
 
 
-def old_system(machine, second):
-    """A disk with the group rhel that site.yml allows erasing, and one that it does not name."""
-    machine.disk("sda", 447, serial="DISK0001")
-    machine.partition("sda", 1, 1024)
-    machine.partition("sda", 2, 400000, content=RHEL)
-    machine.disk("sdb", 200, serial="DISK0002")
-    machine.partition("sdb", 1, 200000, content=second)
+def add_old_system(server, sdb_content):
+    """Add sda, which has the volume group rhel and may be erased, and sdb, which may not.
+
+    ``sdb_content`` is the content of sdb's partition.
+    """
+    server.disk("sda", 447, serial="DISK0001")
+    server.partition("sda", 1, 1024)
+    server.partition("sda", 2, 400000, content=RHEL_PV)
+    server.disk("sdb", 200, serial="DISK0002")
+    server.partition("sdb", 1, 200000, content=sdb_content)
 
 
 @EVERY_FAMILY
-def test_a_group_that_spans_another_disk_is_not_erased(fake_server, console, begin, release):
-    old_system(fake_server, RHEL)
-    begin(release)
+def test_volume_group_spanning_another_disk_is_not_erased(
+    fake_server, console, start_install, release
+):
+    add_old_system(fake_server, RHEL_PV)
+    start_install(release)
     assert_script_stops(fake_server, console, "No disk has been changed.",
             "The volume group rhel on disk sda also lies on sdb, which may not be erased.",
             "serial DISK0002", "vgremove rhel")  # fmt: skip
     assert not (fake_server.root / "given").exists()
 
 
-def test_a_group_on_an_array_that_spans_another_disk(fake_server, console, begin):
+def test_volume_group_on_raid_spanning_another_disk_is_refused(fake_server, console, start_install):
     fake_server.disk("sda", 447, content=raid_members("old", 1, physical_volume("rhel"))[0])
-    fake_server.disk("sdb", 200, content=RHEL)
-    begin(EL)
+    fake_server.disk("sdb", 200, content=RHEL_PV)
+    start_install(EL)
     assert_script_stops(fake_server, console, "The volume group rhel on disk sda also lies on sdb")
 
 
-def test_the_other_half_of_a_mirror_is_no_further_part_of_its_group(fake_server, console, begin):
+def test_other_half_of_mirror_does_not_count_as_spanning(fake_server, console, start_install):
     first, second = raid_members("old", 1, physical_volume("rhel"))
     fake_server.disk("sda", 447, content=first)
     fake_server.disk("sdb", 200, content=second)
-    begin(EL)
-    assert begin.chosen_disk(EL) == "sda"
+    start_install(EL)
+    assert start_install.chosen_disk(EL) == "sda"
 
 
-def test_another_group_of_the_same_name_is_not_affected(fake_server, console, begin):
-    old_system(fake_server, RHEL.replace(b"xDbebr-", b"other0-"))
-    begin(EL)
-    assert begin.chosen_disk(EL) == "sda"
+def test_group_with_same_name_but_other_uuid_is_not_spanning(fake_server, console, start_install):
+    add_old_system(fake_server, RHEL_PV.replace(b"xDbebr-", b"other0-"))
+    start_install(EL)
+    assert start_install.chosen_disk(EL) == "sda"
 
 
-def test_an_unknown_machine_with_a_spanning_group(fake_server, site_ks):
+def test_dialog_refuses_disk_whose_group_spans_another_disk(fake_server, site_ks):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.cmdline("console=ttyS0")
-    talk = InstallerDialog(fake_server.console("ttyS0"))
-    old_system(fake_server, RHEL)
+    dialog = InstallerDialog(fake_server.console("ttyS0"))
+    add_old_system(fake_server, RHEL_PV)
     fake_server.start(
         script(site_ks, "%pre").replace("ASK='role hostname network disk'", "ASK=disk")
     )
-    talk.disk("1")
-    talk.expect_output("The volume group rhel on disk sda also lies on sdb")
+    dialog.disk("1")
+    dialog.expect_output("The volume group rhel on disk sda also lies on sdb")
 
 
-def test_a_second_path_is_no_second_disk(fake_server, console, begin):
-    same = {"attributes": {"device/wwid": "naa.5000c500a1b2c3d4"}}
-    fake_server.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same)
-    fake_server.disk_of_other_server("sdb", **same)
-    begin(DEBIAN, {"by_id": "wwn-0x5000c500a1b2c3d4", "erase": "anything"})
-    assert begin.chosen_disk(DEBIAN) == "sda"
+def test_second_path_to_install_disk_is_not_a_conflict(fake_server, console, start_install):
+    same_wwid = {"attributes": {"device/wwid": "naa.5000c500a1b2c3d4"}}
+    fake_server.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same_wwid)
+    fake_server.disk_of_other_server("sdb", **same_wwid)
+    start_install(DEBIAN, {"by_id": "wwn-0x5000c500a1b2c3d4", "erase": "anything"})
+    assert start_install.chosen_disk(DEBIAN) == "sda"
 
 
-def test_an_unknown_machine(fake_server, site_data, site_ks):
+def test_dialog_refuses_if_another_disk_has_b2ct_volume_group(fake_server, site_data, site_ks):
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.cmdline("console=ttyS0")
-    talk = InstallerDialog(fake_server.console("ttyS0"))
+    dialog = InstallerDialog(fake_server.console("ttyS0"))
     fake_server.disk("sda", 447)
     fake_server.disk_of_other_server()
     text = script(site_ks, "%pre")
     text = text.replace("ASK='role hostname network disk'", "ASK=disk")
     assert "ASK=disk" in text
     fake_server.start(text)
-    talk.disk("1")
-    talk.expect_output("Another disk, sdb, holds a volume group b2ct already, on sdb2.")
+    dialog.disk("1")
+    dialog.expect_output("Another disk, sdb, holds a volume group b2ct already, on sdb2.")
 
 
 @pytest.fixture
-def two_groups(tmp_path, monkeypatch):
-    """Two disks, each with a group b2ct that the real LVM made, as two servers would."""
+def two_b2ct_disks(tmp_path, monkeypatch):
+    """Yield two loop devices, each with its own real volume group b2ct, as from two servers."""
     if os.geteuid() != 0:
         pytest.skip("loop devices need root")
-    settings = tmp_path / "settings"
-    settings.mkdir()
-    monkeypatch.setenv("LVM_SYSTEM_DIR", str(settings))
+    lvm_dir = tmp_path / "settings"
+    lvm_dir.mkdir()
+    monkeypatch.setenv("LVM_SYSTEM_DIR", str(lvm_dir))
     monkeypatch.setenv("LVM_SUPPRESS_FD_WARNINGS", "1")
     devices = []
 
-    def look_at(*seen):
-        accepted = "".join(f'"a|^{device}$|", ' for device in seen)
-        (settings / "lvm.conf").write_text(
+    def restrict_lvm_to(*visible_devices):
+        accepted = "".join(f'"a|^{device}$|", ' for device in visible_devices)
+        (lvm_dir / "lvm.conf").write_text(
             f'devices {{ global_filter = [ {accepted}"r|.*|" ] use_devicesfile = 0 }}\n'
-            f'global {{ locking_dir = "{settings}" }}\nbackup {{ backup = 0 archive = 0 }}\n'
+            f'global {{ locking_dir = "{lvm_dir}" }}\nbackup {{ backup = 0 archive = 0 }}\n'
         )
 
     try:
@@ -167,15 +176,15 @@ def two_groups(tmp_path, monkeypatch):
             image = tmp_path / site
             with image.open("wb") as file:
                 file.truncate(64 << 20)
-            attached = subprocess.run(
+            losetup_result = subprocess.run(
                 ["losetup", "--find", "--show", str(image)],
                 check=True, capture_output=True, text=True,
             )  # fmt: skip
-            devices.append(attached.stdout.strip())
-            look_at(devices[-1])
+            devices.append(losetup_result.stdout.strip())
+            restrict_lvm_to(devices[-1])
             tag = ["--addtag", f"b2ct-site-{site}"]
             subprocess.run(["vgcreate", "--quiet", *tag, "b2ct", devices[-1]], check=True)
-        look_at(*devices)
+        restrict_lvm_to(*devices)
         yield devices
     finally:
         for device in devices:
@@ -183,15 +192,18 @@ def two_groups(tmp_path, monkeypatch):
 
 
 @EVERY_FAMILY
-def test_groups_of_one_name_are_told_apart(two_groups, tmp_path, release):
+def test_read_lvm_distinguishes_groups_with_the_same_name(two_b2ct_disks, tmp_path, release):
     """Each disk's own tags decide whether it may be erased."""
     partials = data_folder("kickstart_templates") / "partials"
-    text = f"W={tmp_path}; python=python3; . {partials / READERS[release]}\n" + (
+    shell_code = f"W={tmp_path}; python=python3; . {partials / LVM_READERS[release]}\n" + (
         f". {partials}/pre/arrays.sh\n"
         'for device; do read_lvm "$device"; echo "$lvm_group $lvm_tags"; echo $lvm_id >&2; done\n'
     )
-    done = subprocess.run(
-        ["dash", "-c", text, "sh", *two_groups], check=True, capture_output=True, text=True
+    result = subprocess.run(
+        ["dash", "-c", shell_code, "sh", *two_b2ct_disks],
+        check=True,
+        capture_output=True,
+        text=True,
     )
-    assert done.stdout.splitlines() == ["b2ct b2ct-site-one", "b2ct b2ct-site-two"]
-    assert len(set(re.findall(r"(?m)^[\w-]{38}$", done.stderr))) == 2, "each has its own UUID"
+    assert result.stdout.splitlines() == ["b2ct b2ct-site-one", "b2ct b2ct-site-two"]
+    assert len(set(re.findall(r"(?m)^[\w-]{38}$", result.stderr))) == 2, "each has its own UUID"

@@ -1,4 +1,4 @@
-"""The script of a preseed, act by act, on a machine made of files, under real shells."""
+"""Test each step of the Debian preseed's script on a fake server, under real shells."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.installers.debian_installer import (
 
 pytestmark = pytest.mark.integration
 
-#: The installer's is busybox; the others find what only one of them forgives.
+#: The installer uses BusyBox; dash and bash reveal mistakes that only one shell tolerates.
 EVERY_SHELL = pytest.mark.parametrize("shell", ["busybox", "dash", "bash"])
 BUSYBOX = pytest.mark.parametrize("shell", ["busybox"])
 
@@ -31,15 +31,15 @@ def preseed():
 
 
 @pytest.fixture(scope="module")
-def consenting():
-    """A site whose hypervisors may lose whatever is on their disk."""
+def erasing_preseed():
+    """Return a preseed whose hypervisor disk has ``erase: anything``."""
     rule = {"type": "nvme", "min_size": "900GB"}
     return render_preseed(hardware__hypervisor__disk={"rule": rule, "erase": "anything"})
 
 
 @pytest.mark.main_path
 @EVERY_SHELL
-def test_known_server_in_two_acts(fake_server, preseed, shell):
+def test_known_server_gets_network_early_and_disk_in_later_step(fake_server, preseed, shell):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
@@ -55,7 +55,7 @@ def test_known_server_in_two_acts(fake_server, preseed, shell):
     assert "exit 0" in (root / "var/lib/dpkg/info/netcfg.postinst").read_text()
     assert installer.debconf_selections() is None, "no answer about disks before a disk was seen"
 
-    # The disks come later: their drivers are fetched over that network.
+    # Disks appear only now, because the installer downloads their drivers over that network.
     fake_server.disk("nvme0n1", 894, model="KIOXIA", serial="K1")
     fake_server.disk("sda", 447, model="SAMSUNG")
     installer.run_step("disk")
@@ -72,8 +72,8 @@ def test_known_server_in_two_acts(fake_server, preseed, shell):
 
 
 @BUSYBOX
-def test_debconf_is_spoken_to_on_its_own_descriptors(fake_server, preseed, shell):
-    """Ours are put aside: answers come in by 0, questions go out by 3, whatever the dialog does."""
+def test_disk_step_talks_to_debconf_on_its_original_descriptors(fake_server, preseed, shell):
+    """Despite the dialog's redirections, debconf answers on fd 0 and is asked on fd 3."""
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
@@ -87,7 +87,7 @@ def test_debconf_is_spoken_to_on_its_own_descriptors(fake_server, preseed, shell
     assert "0 ok" in fake_server.log()
 
 
-def test_efi_machine_gets_an_efi_partition(fake_server, preseed):
+def test_uefi_server_gets_an_efi_partition(fake_server, preseed):
     set_up_node1(fake_server)
     (fake_server.root / "sys/firmware/efi").mkdir(parents=True)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
@@ -101,25 +101,25 @@ def test_efi_machine_gets_an_efi_partition(fake_server, preseed):
 
 
 @BUSYBOX
-def test_bond_for_the_installation(fake_server, preseed, shell):
+def test_early_step_sets_up_bond_through_sysfs(fake_server, preseed, shell):
     fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
     fake_server.nic("eno1", "52:54:00:20:00:11")
     fake_server.nic("eno2", "52:54:00:20:00:12")
     fake_server.key()
-    bonding = fake_server.root / "sys/class/net"
+    sys_net = fake_server.root / "sys/class/net"
     fake_server.write("sys/class/net/bonding_masters", "\n")
     for name in ("mode", "miimon", "slaves"):
         fake_server.write(f"sys/class/net/bond0/bonding/{name}", "")
     fake_server.write("sys/class/net/bond0/carrier", "1\n")
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
-    assert (bonding / "bonding_masters").read_text() == "+bond0\n"
-    assert (bonding / "bond0/bonding/mode").read_text() == "active-backup\n"
-    assert (bonding / "bond0/bonding/slaves").read_text() == "+eno2\n", "each card is written alone"
+    assert (sys_net / "bonding_masters").read_text() == "+bond0\n"
+    assert (sys_net / "bond0/bonding/mode").read_text() == "active-backup\n"
+    assert (sys_net / "bond0/bonding/slaves").read_text() == "+eno2\n", "each card is written alone"
     assert "ip addr add 10.20.0.11/24 dev bond0" in fake_server.calls()
 
 
-def test_tagged_service_network(fake_server):
+def test_early_step_creates_vlan_for_tagged_service_network(fake_server):
     set_up_node1(fake_server)
     fake_server.write("sys/class/net/eno1.20/carrier", "1\n")
     rendered = render_preseed(networks__service__vlan=20)
@@ -131,18 +131,18 @@ def test_tagged_service_network(fake_server):
     assert "ip addr add 10.20.0.21/24 dev eno1.20" in fake_server.calls()
 
 
-def test_dhcp_runs_on_without_the_installer_s_pipes(fake_server):
+def test_dhcp_client_does_not_inherit_installers_pipes(fake_server):
     set_up_node1(fake_server)
     rendered = render_preseed(nodes__node1__addresses={"service": "dhcp"})
     installer = FakeDebianInstaller(fake_server, rendered, "dash")
     fake_server.program("udhcpc", f'ls /proc/self/fd >"{fake_server.root}/held"')
     installer.run_step("early")
     assert "udhcpc -i eno1" in fake_server.calls()
-    # 0 to 2, and the one by which ls reads the folder.
+    # Descriptors 0 to 2, plus the one that ls opens to read the folder.
     assert len((fake_server.root / "held").read_text().split()) == 4
 
 
-def test_network_that_does_not_come_up_is_told(fake_server, preseed):
+def test_failure_to_set_gateway_is_shown_on_console(fake_server, preseed):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     fake_server.program("ip", 'case "$*" in "route "*) exit 2 ;; esac')
@@ -155,7 +155,7 @@ def test_network_that_does_not_come_up_is_told(fake_server, preseed):
     assert fake_server.finish() == 1
 
 
-def test_disk_act_without_the_first_is_refused(fake_server, preseed):
+def test_disk_step_is_refused_if_early_step_has_not_run(fake_server, preseed):
     set_up_node1(fake_server)
     fake_server.disk("nvme0n1", 894)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
@@ -169,12 +169,12 @@ def test_disk_act_without_the_first_is_refused(fake_server, preseed):
 
 
 @BUSYBOX
-def test_a_used_disk_is_refused_without_consent(fake_server, preseed, shell):
+def test_disk_with_data_is_refused_and_left_unchanged(fake_server, preseed, shell):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
     fake_server.disk("nvme0n1", 894, content=b"precious" * 1000)
-    before = disk_ends_digest(fake_server.root / "dev/nvme0n1")
+    digest_before = disk_ends_digest(fake_server.root / "dev/nvme0n1")
     console = fake_server.console("tty1")
     fake_server.cmdline("console=tty0")
     installer.start("disk")
@@ -182,58 +182,58 @@ def test_a_used_disk_is_refused_without_consent(fake_server, preseed, shell):
     console.expect.send("\n")
     assert fake_server.finish() == 1
     assert installer.debconf_selections() is None
-    assert disk_ends_digest(fake_server.root / "dev/nvme0n1") == before
+    assert disk_ends_digest(fake_server.root / "dev/nvme0n1") == digest_before
 
 
 @EVERY_SHELL
-def test_a_used_disk_is_cleared_with_consent(fake_server, consenting, shell):
+def test_erase_anything_wipes_both_ends_of_disk_and_partitions(fake_server, erasing_preseed, shell):
     set_up_node1(fake_server)
-    installer = FakeDebianInstaller(fake_server, consenting, shell)
+    installer = FakeDebianInstaller(fake_server, erasing_preseed, shell)
     installer.run_step("early")
     fake_server.disk("nvme0n1", 894, content=b"old partition table")
     fake_server.partition("nvme0n1", 1, 500, content=b"old file system")
     fake_server.partition("nvme0n1", 2, 6000, content=real_pv())
     fake_server.disk("sda", 447, content=real_pv().replace(b"b2ct {", b"data {"))
-    tail = fake_server.root / "dev/nvme0n1p1"
-    with tail.open("r+b") as partition:
+    first_partition = fake_server.root / "dev/nvme0n1p1"
+    with first_partition.open("r+b") as partition:
         partition.seek(500 * MIB - 4096)
         partition.write(b"an old RAID superblock")
-    other = disk_ends_digest(fake_server.root / "dev/sda")
+    other_disk_digest = disk_ends_digest(fake_server.root / "dev/sda")
     installer.run_step("disk")
     for name in ("nvme0n1", "nvme0n1p1", "nvme0n1p2"):
         device = fake_server.root / "dev" / name
         assert not any(read_device(device, 0, 4 * MIB)), name
         assert not any(read_device(device, -4 * MIB, 4 * MIB)), name
-    assert tail.stat().st_size == 500 * MIB
+    assert first_partition.stat().st_size == 500 * MIB
     assert (fake_server.root / "dev/nvme0n1").stat().st_size == 894 * GIB
     assert "blockdev --rereadpt" in fake_server.calls()
-    assert disk_ends_digest(fake_server.root / "dev/sda") == other
+    assert disk_ends_digest(fake_server.root / "dev/sda") == other_disk_digest
     assert "d-i partman-lvm/device_remove_lvm boolean false" in installer.debconf_selections()
 
 
-def test_unknown_server_answers_in_two_acts(fake_server, preseed):
+def test_unknown_server_is_asked_for_network_early_and_disk_later(fake_server, preseed):
     fake_server.nic("ens9", "aa:bb:cc:dd:ee:ff")
     fake_server.key()
     console = fake_server.console("ttyS0")
     fake_server.cmdline("console=ttyS0")
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
-    say = console.expect
+    terminal = console.expect
     installer.start("early")
-    say.expect_exact("2) hypervisor")
-    say.expect_exact("Number [2]: ")
-    say.send("1\n")
-    say.expect_exact("[control-ddeeff]: ")
-    say.send("rack7\n")
-    say.expect_exact("Number [1]: ")
-    say.send("\n")
-    say.expect_exact("Number [1]: ")
-    say.send("2\n")
-    say.expect_exact("Address [10.20.0.")
-    say.send("10.20.0.77\n")
-    say.expect_exact("Gateway")
-    say.send("\n")
-    say.expect_exact("Name servers")
-    say.send("\n")
+    terminal.expect_exact("2) hypervisor")
+    terminal.expect_exact("Number [2]: ")
+    terminal.send("1\n")
+    terminal.expect_exact("[control-ddeeff]: ")
+    terminal.send("rack7\n")
+    terminal.expect_exact("Number [1]: ")
+    terminal.send("\n")
+    terminal.expect_exact("Number [1]: ")
+    terminal.send("2\n")
+    terminal.expect_exact("Address [10.20.0.")
+    terminal.send("10.20.0.77\n")
+    terminal.expect_exact("Gateway")
+    terminal.send("\n")
+    terminal.expect_exact("Name servers")
+    terminal.send("\n")
     assert fake_server.finish() == 0, fake_server.log()
     assert "ip addr add 10.20.0.77/24 dev ens9" in fake_server.calls()
     assert installer.debconf_selections() is None
@@ -241,34 +241,37 @@ def test_unknown_server_answers_in_two_acts(fake_server, preseed):
     fake_server.disk("sda", 447, model="FIRST", serial="S1")
     fake_server.disk("sdb", 447, model="SECOND", serial="S2", content=b"something")
     installer.start("disk")
-    say.expect_exact("Disk to install on:")
-    say.expect_exact("2) sdb: SECOND")
-    say.expect_exact("]: ")
-    say.send("2\n")
-    say.expect_exact("AND ERASE DISK sdb")
-    say.expect_exact("Type yes to ERASE")
-    say.send("no\n")
-    say.expect_exact("Disk to install on:")
-    say.expect_exact("]: ")
+    terminal.expect_exact("Disk to install on:")
+    terminal.expect_exact("2) sdb: SECOND")
+    terminal.expect_exact("]: ")
+    terminal.send("2\n")
+    terminal.expect_exact("AND ERASE DISK sdb")
+    terminal.expect_exact("Type yes to ERASE")
+    terminal.send("no\n")
+    terminal.expect_exact("Disk to install on:")
+    terminal.expect_exact("]: ")
     assert installer.debconf_selections() is None
-    say.send("2\n")
-    say.expect_exact("Type yes to ERASE")
-    say.send("yes\n")
+    terminal.send("2\n")
+    terminal.expect_exact("Type yes to ERASE")
+    terminal.send("yes\n")
     assert fake_server.finish() == 0, fake_server.log()
     assert "d-i partman-auto/disk string /dev/sdb\n" in installer.debconf_selections()
-    written = fake_server.written("root/etc/systemd/network/30-b2ct-ens9.network")
-    assert "PermanentMACAddress=aa:bb:cc:dd:ee:ff" in written and "10.20.0.77/24" in written
+    network_unit = fake_server.written("root/etc/systemd/network/30-b2ct-ens9.network")
+    assert (
+        "PermanentMACAddress=aa:bb:cc:dd:ee:ff" in network_unit and "10.20.0.77/24" in network_unit
+    )
     assert "10.20.0.77 rack7.cloud.example.org rack7" in fake_server.written("root/etc/hosts")
 
 
 @BUSYBOX
-def test_late_puts_everything_in_its_place(fake_server, preseed, shell):
+def test_late_step_installs_files_tags_and_accounts(fake_server, preseed, shell):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
     fake_server.disk("nvme0n1", 894)
     installer.run_step("disk")
-    # Late commands come too late for this: the installer has listed its last scripts by then.
+    # The disk step must add this hook: before the late commands run, the installer has already
+    # listed its finish scripts.
     hook = fake_server.root / "usr/lib/finish-install.d/94zz-b2ct"
     assert hook.stat().st_mode & 0o111
     assert "script' last" in hook.read_text()
@@ -282,11 +285,11 @@ def test_late_puts_everything_in_its_place(fake_server, preseed, shell):
     assert sources.startswith("Enabled: no\n"), "its key could not be had"
     tags = f"--addtag b2ct-site-example --addtag b2ct-kickstart-{preseed.sha256[:16]} b2ct"
     assert f"vgchange {tags}" in fake_server.calls()
-    inside = (fake_server.root / "inside").read_text()
-    assert "useradd" in inside and "chpasswd --encrypted" in inside
+    chroot_script = (fake_server.root / "inside").read_text()
+    assert "useradd" in chroot_script and "chpasswd --encrypted" in chroot_script
 
 
-def test_the_key_is_made_read_only_whenever_it_appears(fake_server, preseed):
+def test_early_step_adds_udev_rule_that_makes_usb_key_read_only(fake_server, preseed):
     set_up_node1(fake_server)
     FakeDebianInstaller(fake_server, preseed, "busybox").run_step("early")
     rule = (fake_server.root / "etc/udev/rules.d/99-b2ct.rules").read_text()
@@ -295,15 +298,15 @@ def test_the_key_is_made_read_only_whenever_it_appears(fake_server, preseed):
     assert "umount" not in fake_server.calls()
 
 
-def test_a_key_that_is_mounted_already_is_unmounted(fake_server, preseed):
+def test_early_step_unmounts_already_mounted_usb_key(fake_server, preseed):
     set_up_node1(fake_server)
     fake_server.write("proc/mounts", "/dev/sda1 /media vfat rw,relatime 0 0\n")
     FakeDebianInstaller(fake_server, preseed, "busybox").run_step("early")
     assert f"umount {fake_server.root}/media" in fake_server.calls()
 
 
-@pytest.mark.parametrize("own", [True, False])
-def test_base_hands_over_the_authorities_of_the_initrd(fake_server, preseed, own):
+@pytest.mark.parametrize("has_site_ca", [True, False])
+def test_base_step_copies_only_site_ca_certificates_to_target(fake_server, preseed, has_site_ca):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     installer.run_step("early")
@@ -312,34 +315,34 @@ def test_base_hands_over_the_authorities_of_the_initrd(fake_server, preseed, own
     hook = fake_server.root / "usr/lib/post-base-installer.d/02b2ct"
     assert "script' base" in hook.read_text() and hook.stat().st_mode & 0o111
     fake_server.write("etc/ssl/certs/ca.pem", "of Debian")
-    if own:
+    if has_site_ca:
         fake_server.write("etc/ssl/certs/site.crt", "of the site")
     installer.run_step("base")
-    copied = fake_server.root / "target/usr/local/share/ca-certificates"
-    assert ([path.name for path in copied.glob("*")] == ["site.crt"]) is own
-    assert ("chroot" in fake_server.calls()) is own
+    target_ca_dir = fake_server.root / "target/usr/local/share/ca-certificates"
+    assert ([path.name for path in target_ca_dir.glob("*")] == ["site.crt"]) is has_site_ca
+    assert ("chroot" in fake_server.calls()) is has_site_ca
 
 
 @pytest.mark.parametrize("armoured", [True, False])
-def test_key_of_a_repository_is_kept_as_apt_reads_it(fake_server, preseed, armoured):
+def test_repository_key_is_saved_as_asc_or_gpg_by_its_format(fake_server, preseed, armoured):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     installer.run_step("early")
     fake_server.disk("nvme0n1", 894)
     installer.run_step("disk")
     key = "-----BEGIN PGP PUBLIC KEY BLOCK-----" if armoured else "\\0231\\0001"
-    body = 'while [ "$1" != -O ]; do shift; done\n'
-    fake_server.program("wget", f"{body}printf '%b' '{key}' >\"$2\"")
+    skip_to_output = 'while [ "$1" != -O ]; do shift; done\n'
+    fake_server.program("wget", f"{skip_to_output}printf '%b' '{key}' >\"$2\"")
     installer.run_step("late")
-    ending = "asc" if armoured else "gpg"
-    assert (fake_server.root / f"target/etc/apt/keyrings/own.{ending}").is_file()
+    suffix = "asc" if armoured else "gpg"
+    assert (fake_server.root / f"target/etc/apt/keyrings/own.{suffix}").is_file()
     sources = (fake_server.root / "target/etc/apt/sources.list.d/own.sources").read_text()
     assert "Enabled: yes\n" in sources
-    assert f"Signed-By: /etc/apt/keyrings/own.{ending}\n" in sources
+    assert f"Signed-By: /etc/apt/keyrings/own.{suffix}\n" in sources
 
 
 @pytest.mark.parametrize("clean", [True, False])
-def test_last_says_whether_a_copy_is_left(fake_server, preseed, clean):
+def test_last_step_records_whether_scrub_check_passed(fake_server, preseed, clean):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     installer.run_step("early")
@@ -355,13 +358,13 @@ def test_last_says_whether_a_copy_is_left(fake_server, preseed, clean):
     assert installed["scrubbed"] is clean
 
 
-def test_no_hash_reaches_the_installer_s_log(fake_server, preseed):
+def test_no_password_hash_reaches_installer_log_or_state(fake_server, preseed):
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
-    for act in ("early", "disk", "late"):
-        if act == "disk":
+    for step in ("early", "disk", "late"):
+        if step == "disk":
             fake_server.disk("nvme0n1", 894)
-        installer.run_step(act)
+        installer.run_step(step)
         assert "$6$" not in fake_server.log()
     assert "$6$" not in fake_server.written("log") and "$6$" not in fake_server.written("state")
     assert NoHashes().hashed("root") is None

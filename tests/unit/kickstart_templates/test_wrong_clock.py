@@ -1,4 +1,4 @@
-"""An installer whose clock is outside the dates of the mirror's certificate names the clock."""
+"""Test that installers blame the clock if the mirror's certificate is not valid at that time."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ from tests.support.installers.outcome import (  # noqa: F401 - a fixture
     consoles,
 )
 
-CLOCK = "This server's clock shows"
+CLOCK_MESSAGE = "This server's clock shows"
 #: What GNU wget prints with OpenSSL (src/openssl.c) and with GnuTLS (src/gnutls.c).
 WGET_ERRORS = ("  Issued certificate not yet valid.", "The certificate has not yet been activated")
 
 
 @pytest.fixture(params=[400, -400], ids=["clock behind", "clock ahead"])
 def mirror_url(request, tmp_path) -> Iterator[str]:
-    """A mirror whose certificate, ca.pem, is valid for 90 days from another day."""
+    """Yield the URL of a mirror whose certificate (ca.pem) is expired or not yet valid."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name.from_rfc4514_string("CN=localhost")
-    begin = datetime.now(UTC) + timedelta(days=request.param)
+    valid_from = datetime.now(UTC) + timedelta(days=request.param)
     builder = x509.CertificateBuilder(name, name, key.public_key(), 1)
-    builder = builder.not_valid_before(begin).not_valid_after(begin + timedelta(days=90))
+    builder = builder.not_valid_before(valid_from).not_valid_after(valid_from + timedelta(days=90))
     pem = serialization.Encoding.PEM
     (tmp_path / "ca.pem").write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(pem))
     (tmp_path / "key.pem").write_bytes(
@@ -52,18 +52,18 @@ def mirror_url(request, tmp_path) -> Iterator[str]:
         yield server.url
 
 
-def test_anaconda_s_failure(fake_server, consoles, mirror_url, tmp_path):  # noqa: F811 - a fixture
+def test_anaconda_error_report_blames_the_clock(fake_server, consoles, mirror_url, tmp_path):  # noqa: F811 - a fixture
     fake_server.start(script(KICKSTART, "%pre").replace(MIRROR, mirror_url))
     assert fake_server.finish() == 0, fake_server.log()
     (fake_server.root / "bin/curl").symlink_to(shutil.which("curl"))
     fake_server.write("tmp/anaconda.log", NO_SOURCE_LOG)
     fake_server.start(script(KICKSTART, "%onerror"), CURL_CA_BUNDLE=str(tmp_path / "ca.pem"))
-    assert_failure_shown(fake_server, consoles, "does not answer", CLOCK, "firmware")
-    assert fake_server.written("cause").count(CLOCK) == 1
+    assert_failure_shown(fake_server, consoles, "does not answer", CLOCK_MESSAGE, "firmware")
+    assert fake_server.written("cause").count(CLOCK_MESSAGE) == 1
 
 
 @pytest.mark.parametrize("error", WGET_ERRORS)
-def test_debian_s_installer_warns_at_once_and_stops_before_it_erases(fake_server, error):
+def test_debian_warns_of_clock_early_and_stops_before_erasing(fake_server, error):
     set_up_node1(fake_server)
     fake_server.disk("nvme0n1", 894)
     fake_server.cmdline("console=ttyS0")
@@ -71,10 +71,10 @@ def test_debian_s_installer_warns_at_once_and_stops_before_it_erases(fake_server
     installer = FakeDebianInstaller(fake_server, render_preseed(), "busybox")
     fake_server.program("wget", f"echo '{error}' >&2; exit 5")
     installer.start("early")
-    console.expect.expect_exact(CLOCK)
+    console.expect.expect_exact(CLOCK_MESSAGE)
     console.expect.expect_exact("Press Enter")
     console.expect.send("\n")
     assert fake_server.finish() == 0, "a time server may still correct the clock"
     installer.start("disk")
-    assert_script_stops(fake_server, console, "No disk has been changed", CLOCK)
+    assert_script_stops(fake_server, console, "No disk has been changed", CLOCK_MESSAGE)
     assert installer.debconf_selections() is None

@@ -1,4 +1,4 @@
-"""The time limits of a lab do not run while a machine waits for a processor of the host."""
+"""Test that lab timeouts do not count the time that a VM waits for a CPU of the host."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from tests.support.sites.lab_layout import create_fake_lab
 from tests.support.waiting import until
 
 
-class SlowServer:
-    """Its sshd answers after three times the limit. Each attempt takes a minute of a test clock."""
+class SlowBootingVm:
+    """A fake VM whose sshd answers after three boot timeouts; each try takes a fake minute."""
 
-    def __init__(self, share: float) -> None:
-        self.share = share  #: of the time, in which it has a processor
+    def __init__(self, cpu_share: float) -> None:
+        self.cpu_share = cpu_share  #: fraction of the time in which the VM gets a CPU
         self.now = 0.0
 
     @property
     def waited_s(self) -> float:
-        return self.now * (1 - self.share)
+        return self.now * (1 - self.cpu_share)
 
     def run(self, argv: list[str], **_: object) -> subprocess.CompletedProcess[str]:
         self.now += 60
@@ -39,50 +39,56 @@ class SlowServer:
 
 
 @pytest.mark.parametrize("key_is_known", [False, True])
-def test_a_rehearsal_waits_for_ssh_only_as_long_as_the_host_is_the_cause(
+def test_ssh_timeout_is_extended_only_while_host_is_busy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, key_is_known: bool
 ) -> None:
+    """A VM that gets 10 % of a CPU may boot slowly; a VM that gets all of it times out."""
     lab = create_fake_lab(tmp_path / "lab")
     guest = lab.running.guests[0]
     known_hosts = lab.folder / "known_hosts"
 
-    def boot(server: SlowServer) -> None:
+    def boot(vm: SlowBootingVm) -> None:
         known_hosts.write_text(f"{guest.name} ssh-ed25519 AAAA\n" if key_is_known else "")
-        clock = SimpleNamespace(monotonic=lambda: server.now, sleep=lambda _: None)
+        clock = SimpleNamespace(monotonic=lambda: vm.now, sleep=lambda _: None)
         with monkeypatch.context() as patch:
             patch.setattr("b2ct.system.process.time", clock)
             patch.setattr("b2ct.lab.lab.time", clock)
-            patch.setattr(subprocess, "run", server.run)
-            patch.setattr(Lab, "process", lambda *_: server)
+            patch.setattr(subprocess, "run", vm.run)
+            patch.setattr(Lab, "process", lambda *_: vm)
             lab._await_installed(guest)
 
     try:
-        boot(SlowServer(share=0.1))
+        boot(SlowBootingVm(cpu_share=0.1))
         assert known_hosts.read_text() == f"{guest.name} ssh-ed25519 AAAA\n"
         with pytest.raises(B2ctError, match="does not answer over ssh"):
-            boot(SlowServer(share=1))
+            boot(SlowBootingVm(cpu_share=1))
     finally:
         lab.down()
 
 
-def test_the_kernel_tells_how_long_a_process_waited() -> None:
-    processor = min(os.sched_getaffinity(0))
-    spin = f"import os; os.sched_setaffinity(0, [{processor}])\nwhile True: pass"
-    rivals = [subprocess.Popen([sys.executable, "-c", spin]) for _ in range(2)]
+def test_waited_s_reports_cpu_wait_of_process_in_seconds() -> None:
+    """Two busy loops are pinned to the same CPU, so each has to wait for the other."""
+    cpu = min(os.sched_getaffinity(0))
+    busy_loop = f"import os; os.sched_setaffinity(0, [{cpu}])\nwhile True: pass"
+    children = [subprocess.Popen([sys.executable, "-c", busy_loop]) for _ in range(2)]
     try:
-        rival = process(rivals[0].pid)
-        assert rival is not None
-        before, begun = rival.waited_s, time.monotonic()
-        until("one of two waits for their processor", lambda: rival.waited_s > before + 0.1)
-        assert rival.waited_s - before < time.monotonic() - begun + 1, "the unit is seconds"
+        observed = process(children[0].pid)
+        assert observed is not None
+        waited_before, started_at = observed.waited_s, time.monotonic()
+        until(
+            "one of two waits for their processor", lambda: observed.waited_s > waited_before + 0.1
+        )
+        assert observed.waited_s - waited_before < time.monotonic() - started_at + 1, (
+            "the unit is seconds"
+        )
     finally:
-        for one in rivals:
-            one.kill()
-            one.wait()
-    assert rival.waited_s == 0
+        for child in children:
+            child.kill()
+            child.wait()
+    assert observed.waited_s == 0
 
 
-def test_a_request_to_a_silent_guest_ends(tmp_path: Path) -> None:
+def test_request_to_unresponsive_guest_times_out(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as port:
         port.bind(str(tmp_path / "port"))
         port.listen()

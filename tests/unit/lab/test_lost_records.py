@@ -1,4 +1,4 @@
-"""How the lab's SAN tests decide that an acknowledged record is lost."""
+"""Test how the lab's SAN tests detect the loss of an acknowledged record."""
 
 from pathlib import Path
 from unittest.mock import Mock

@@ -1,4 +1,4 @@
-"""The rehearsal of a site, with shell commands in place of QEMU."""
+"""Test the rehearsal of a site, with shell commands in place of QEMU."""
 
 from __future__ import annotations
 
@@ -76,33 +76,33 @@ def site(tmp_path: Path) -> Site:
     return check_text(SITE, tmp_path / "site.yml")
 
 
-def test_the_key_knows_the_virtual_hardware(site: Site) -> None:
+def test_rehearsed_site_uses_macs_and_disks_of_the_vms(site: Site) -> None:
     guests = plan_lab(site, Settings.model_validate({}), DEBIAN_RELEASE_IDS).guests
-    changed = as_rehearsed(site, guests, "ssh-ed25519 AAAA lab")
-    one, two = changed.resolved.values()
-    assert one.macs == {"eno1": guests[0].nics[0].mac}
-    assert two.macs == {"eno1": "52:54:00:00:00:02"}
-    assert one.disk is not None and two.disk is not None
-    assert (one.disk.by_id, one.disk.serial) == (None, "b2ct-cache1")
-    assert one.disk.erase == "anything", "the consent is the site's own"
-    assert two.disk.rule is not None, "a rule is rehearsed as it is"
-    assert changed.site.admins[0].ssh_keys[-1] == "ssh-ed25519 AAAA lab"
-    assert changed.install.serial_console == "ttyS0"
+    rehearsed = as_rehearsed(site, guests, "ssh-ed25519 AAAA lab")
+    cache1, cache2 = rehearsed.resolved.values()
+    assert cache1.macs == {"eno1": guests[0].nics[0].mac}
+    assert cache2.macs == {"eno1": "52:54:00:00:00:02"}
+    assert cache1.disk is not None and cache2.disk is not None
+    assert (cache1.disk.by_id, cache1.disk.serial) == (None, "b2ct-cache1")
+    assert cache1.disk.erase == "anything", "the consent is the site's own"
+    assert cache2.disk.rule is not None, "a rule is rehearsed as it is"
+    assert rehearsed.site.admins[0].ssh_keys[-1] == "ssh-ed25519 AAAA lab"
+    assert rehearsed.install.serial_console == "ttyS0"
     assert site.resolved["cache1"].macs == {} and len(site.site.admins[0].ssh_keys) == 1
 
 
-def test_the_gateway_has_the_addresses_of_the_site(site: Site) -> None:
-    """Here the router is the name server, too, but QEMU needs an address for each."""
+def test_gateway_uses_subnet_and_name_server_of_the_site(site: Site) -> None:
+    """The site's router is also its name server, but QEMU needs a separate address for each."""
     cables = (Cable(Path("/s/a"), Path("/s/b")),)
-    own = _gateway_addresses(site, {next(iter(site.nodes)): ip_address("192.0.2.14")})
-    words = _gateway_command(own, {"192.0.2.14": 4022}, cables, Path("/s"))
-    network = next(word for word in words if word.startswith("user,"))
-    assert "net=192.0.2.0/28,host=192.0.2.13,dns=192.0.2.1," in network
-    assert ",hostfwd=tcp:127.0.0.1:4022-192.0.2.14:22," in network
-    assert any("local.path=/s/b,remote.type=unix,remote.path=/s/a" in word for word in words)
+    gateway_addresses = _gateway_addresses(site, {next(iter(site.nodes)): ip_address("192.0.2.14")})
+    argv = _gateway_command(gateway_addresses, {"192.0.2.14": 4022}, cables, Path("/s"))
+    netdev_arg = next(arg for arg in argv if arg.startswith("user,"))
+    assert "net=192.0.2.0/28,host=192.0.2.13,dns=192.0.2.1," in netdev_arg
+    assert ",hostfwd=tcp:127.0.0.1:4022-192.0.2.14:22," in netdev_arg
+    assert any("local.path=/s/b,remote.type=unix,remote.path=/s/a" in arg for arg in argv)
 
 
-def test_uefi_that_is_not_installed_is_named_before_anything_is_made(
+def test_missing_ovmf_is_reported_before_lab_is_created(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "site.yml").write_text(SITE)
@@ -119,24 +119,28 @@ def test_uefi_that_is_not_installed_is_named_before_anything_is_made(
 
 @pytest.fixture
 def rehearsal(tmp_path: Path) -> Iterator[Lab]:
-    """A lab of two servers: the first installs itself, the second depends on the test."""
+    """Yield a lab of two fake servers: node1's installer succeeds and node2's refuses."""
     lab = create_fake_lab(tmp_path / "lab")
 
-    def command(name: str, text: str) -> tuple[str, ...]:
+    def print_to_console(name: str, text: str) -> tuple[str, ...]:
         console = lab.running.guest(name).folder / "console.log"
         return ("sh", "-c", f"printf '%b' '{text}' >>{console}; exec \"$@\"", "sh")
 
-    ready = "b2ct: 92 % done\\nb2ct: node1 is ready; remove the medium\\n"
-    refused = "b2ct: *** No disk has been changed. ***\\nvda is not blank\\n"
+    success_output = "b2ct: 92 % done\\nb2ct: node1 is ready; remove the medium\\n"
+    refusal_output = "b2ct: *** No disk has been changed. ***\\nvda is not blank\\n"
     guests = (
-        dataclasses.replace(lab.running.guests[0], argv=command("node1", ready), install=("true",)),
         dataclasses.replace(
-            lab.running.guests[1], argv=command("node2", refused), install=("sleep", "1000")
+            lab.running.guests[0], argv=print_to_console("node1", success_output), install=("true",)
+        ),
+        dataclasses.replace(
+            lab.running.guests[1],
+            argv=print_to_console("node2", refusal_output),
+            install=("sleep", "1000"),
         ),
     )
-    made = dataclasses.replace(lab.running, guests=guests, gateway=("sleep", "1000"))
-    running.write_description(lab.folder, made)
-    lab = Lab(lab.folder, made)
+    lab_state = dataclasses.replace(lab.running, guests=guests, gateway=("sleep", "1000"))
+    running.write_description(lab.folder, lab_state)
+    lab = Lab(lab.folder, lab_state)
     lab.start_supervisor(end_with_caller=True)
     try:
         yield lab
@@ -144,68 +148,70 @@ def rehearsal(tmp_path: Path) -> Iterator[Lab]:
         lab.down()
 
 
-def test_a_refusal_is_shown_and_only_that_server_begins_again(rehearsal: Lab) -> None:
+def test_installer_refusal_leaves_only_that_server_uninstalled(rehearsal: Lab) -> None:
     with pytest.raises(B2ctError, match="node2 was not installed") as caught:
         install_servers(rehearsal, silent)
     assert "vda is not blank" in str(caught.value) and "node1" not in str(caught.value)
-    one, two = rehearsal.running.guests
-    assert (one.folder / INSTALLED_MARKER).exists() and not (two.folder / INSTALLED_MARKER).exists()
+    node1, node2 = rehearsal.running.guests
+    assert (node1.folder / INSTALLED_MARKER).exists() and not (
+        node2.folder / INSTALLED_MARKER
+    ).exists()
     assert rehearsal.power("node2", "status") == "off"
     with pytest.raises(B2ctError, match="node2 is not installed yet"):
         rehearsal.start_guests(silent)
 
 
-def test_ctrl_c_switches_the_unfinished_servers_off(rehearsal: Lab) -> None:
-    one, two = rehearsal.running.guests
-    (one.folder / INSTALLED_MARKER).touch()
-    silent_server = dataclasses.replace(two, argv=("sh", "-c", "exec sleep 1000", "sh"))
-    made = dataclasses.replace(rehearsal.running, guests=(one, silent_server))
-    running.write_description(rehearsal.folder, made)
+def test_ctrl_c_powers_off_unfinished_servers(rehearsal: Lab) -> None:
+    node1, node2 = rehearsal.running.guests
+    (node1.folder / INSTALLED_MARKER).touch()
+    hanging_server = dataclasses.replace(node2, argv=("sh", "-c", "exec sleep 1000", "sh"))
+    lab_state = dataclasses.replace(rehearsal.running, guests=(node1, hanging_server))
+    running.write_description(rehearsal.folder, lab_state)
     rehearsal.supervisor.kill()
-    lab = Lab(rehearsal.folder, made)
+    lab = Lab(rehearsal.folder, lab_state)
     lab.start_supervisor(end_with_caller=True)
 
-    def interrupted(*_: object) -> None:
+    def press_ctrl_c(*_: object) -> None:
         if lab.power("node2", "status") == "on":
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        install_servers(lab, interrupted)
+        install_servers(lab, press_ctrl_c)
     assert lab.power("node2", "status") == "off"
 
 
 def test_lab_up_does_not_delete_installed_servers(
     rehearsal: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The host was restarted: the keeper is gone, the disks are there."""
+    """After a reboot of the host, the supervisor is gone but the disks still exist."""
     (tmp_path / "site.yml").write_text(SITE.replace("debian-13", "debian-12"))
     monkeypatch.setattr(open_module, "lab_folder", lambda *_: rehearsal.folder)
-    keeper = rehearsal.supervisor
-    assert keeper is not None
-    keeper.kill()
-    done = CliRunner().invoke(main, ["lab", "up", str(tmp_path)])
-    assert done.exit_code == 2
-    assert "continue it: b2ct rehearse" in done.output
+    supervisor = rehearsal.supervisor
+    assert supervisor is not None
+    supervisor.kill()
+    result = CliRunner().invoke(main, ["lab", "up", str(tmp_path)])
+    assert result.exit_code == 2
+    assert "continue it: b2ct rehearse" in result.output
     assert rehearsal.running.guests[0].folder.is_dir()
 
 
 def test_a_site_without_debian_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     (tmp_path / "site.yml").write_text(SITE.replace("debian-13", "almalinux-9"))
-    done = CliRunner().invoke(main, ["rehearse", str(tmp_path)])
-    assert done.exit_code == 2
-    assert "no node of site lab has Debian" in done.output
+    result = CliRunner().invoke(main, ["rehearse", str(tmp_path)])
+    assert result.exit_code == 2
+    assert "no node of site lab has Debian" in result.output
 
 
-def test_a_server_gets_every_disk_that_its_key_looks_for(tmp_path: Path) -> None:
-    several = """\
+def test_vm_gets_every_disk_that_its_installer_expects(tmp_path: Path) -> None:
+    several_disks = """\
     disk: {raid: 1, rule: {type: ssd}, count: 2}
     disks: {data: {raid: 5, rule: {type: hdd}, count: 3}, work: {by_path: a, size: 9GiB}}
     volumes:
       data: {disk: data, purpose: data, size: 20GiB, mount: /srv/data}
       work: {disk: work, purpose: data, size: rest, mount: /srv/work}
 """
-    text = SITE.replace("    disk: {rule: {type: nvme, min_size: 100GB}}\n", several)
+    text = SITE.replace("    disk: {rule: {type: nvme, min_size: 100GB}}\n", several_disks)
     site = check_text(text, tmp_path / "site.yml")
     guests = plan_lab(site, Settings.model_validate({}), DEBIAN_RELEASE_IDS).guests
     node = as_rehearsed(site, guests, SSH_KEY).resolved["cache2"]

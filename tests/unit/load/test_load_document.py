@@ -1,4 +1,4 @@
-"""The reader of raw YAML: data as PyYAML gives it, with lines, and within bounds."""
+"""Test the raw YAML parser: same data as PyYAML, plus line numbers and size limits."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from b2ct.load.document import parse
 from b2ct.load.text import MAX_DEPTH, decode
 
 
-def problems(text: str) -> list[str]:
+def parse_problems(text: str) -> list[str]:
+    """Parse YAML text as the file ``f``, and return its problems, whether raised or collected."""
     try:
         return [str(problem) for problem in parse(text, "f").problems]
     except ProblemsError as error:
@@ -32,15 +33,15 @@ def problems(text: str) -> list[str]:
         "a: &n ~\nb: *n\n",
     ],
 )
-def test_data_is_what_pyyaml_gives(text: str) -> None:
+def test_parsed_data_equals_that_of_pyyaml(text: str) -> None:
     assert parse(text, "f").data == yaml.safe_load(text)
 
 
-def test_keys_stay_text() -> None:
+def test_mapping_keys_are_always_strings() -> None:
     assert parse("no: 1\n6.10: 2\n1: 3\n~: 4\n", "f").data == {"no": 1, "6.10": 2, "1": 3, "~": 4}
 
 
-def test_lines() -> None:
+def test_line_of_path_falls_back_to_its_nearest_parent() -> None:
     document = parse("a:\n  b:\n    - x\n    - {c: 1,\n       d: 2}\n\ne: f\n", "f")
     assert document.line(("a",)) == 1
     assert document.line(("a", "b", 0)) == 3
@@ -51,7 +52,7 @@ def test_lines() -> None:
     assert document.line(()) == 1
 
 
-def test_lines_of_merged_keys_are_those_of_their_origin() -> None:
+def test_merged_key_has_line_and_raw_text_of_its_anchor() -> None:
     document = parse("base: &b\n  x: 010\nnode:\n  <<: *b\n  y: 2\n", "f")
     assert document.data["node"] == {"x": 8, "y": 2}
     assert document.line(("node", "x")) == 2
@@ -84,26 +85,30 @@ def test_lines_of_merged_keys_are_those_of_their_origin() -> None:
         ("- " * 5000 + "a", f"f:1: nested more than {MAX_DEPTH} levels deep"),
     ],
 )
-def test_faults_are_told_with_their_line(text: str, expected: str) -> None:
-    assert any(told.startswith(expected) for told in problems(text)), problems(text)
-
-
-def test_every_tab_is_told() -> None:
-    assert [told.split(":")[1] for told in problems("a:\n\tb: 1\n\tc: 2\n  \td: 3\n")] == list(
-        "234"
+def test_yaml_errors_are_reported_with_their_line(text: str, expected: str) -> None:
+    assert any(message.startswith(expected) for message in parse_problems(text)), parse_problems(
+        text
     )
+
+
+def test_every_tab_indented_line_is_reported() -> None:
+    assert [
+        message.split(":")[1] for message in parse_problems("a:\n\tb: 1\n\tc: 2\n  \td: 3\n")
+    ] == list("234")
 
 
 def test_an_alias_bomb_is_refused() -> None:
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 30)]
-    assert any("aliases expand to more than" in told for told in problems("\n".join(lines)))
+    assert any(
+        "aliases expand to more than" in message for message in parse_problems("\n".join(lines))
+    )
 
 
 def test_a_merge_bomb_is_refused() -> None:
     keys = ", ".join(f"k{n}: 1" for n in range(2000))
     text = f"a: &a {{{keys}}}\n" + "\n".join(f"b{n}: {{<<: *a}}" for n in range(2000))
-    assert any("aliases expand to more than" in told for told in problems(text))
+    assert any("aliases expand to more than" in message for message in parse_problems(text))
 
 
 @pytest.mark.parametrize(
@@ -121,11 +126,11 @@ def test_a_merge_bomb_is_refused() -> None:
         ),
     ],
 )
-def test_what_is_no_text_is_told(raw: bytes, expected: str) -> None:
+def test_non_utf8_bytes_and_control_characters_are_reported(raw: bytes, expected: str) -> None:
     with pytest.raises(ProblemsError) as caught:
         decode(raw, "f")
     assert [str(problem) for problem in caught.value.problems] == [expected]
 
 
-def test_a_byte_order_mark_is_no_fault() -> None:
+def test_utf8_byte_order_mark_is_stripped() -> None:
     assert decode(b"\xef\xbb\xbfa: 1", "f") == "a: 1"

@@ -1,4 +1,4 @@
-"""Changes in the text of a site file: what is not meant to change stays, byte for byte."""
+"""Test that edits to a site file keep all other text unchanged, byte for byte."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.load.edit import add_entries, replace_value
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 NODE = {"roles": ["hypervisor"], "macs": {"eno1": "52:54:00:00:00:01"}}
 
-#: What a section looks like before and after an entry c: {d: 1} has been added to it.
+#: Pairs of YAML text, before and after adding the entry ``c: {d: 1}`` to the section ``s``.
 SECTIONS = {
     "comments of the next section stay with it": (
         "s:\n  a: 1  # one\n  # the end of s\n\n# What follows.\nt: 2\n",
@@ -58,21 +58,21 @@ SECTIONS = {
 def test_an_entry_is_added_at_the_end_of_its_section(case: str) -> None:
     before, after = SECTIONS[case]
     assert add_entries(before, ("s",), {"c": {"d": 1}}) == after
-    wanted = yaml.safe_load(before)
-    wanted["s"] = {**wanted.get("s", {}), "c": {"d": 1}}
-    assert yaml.safe_load(after) == wanted
+    expected = yaml.safe_load(before)
+    expected["s"] = {**expected.get("s", {}), "c": {"d": 1}}
+    assert yaml.safe_load(after) == expected
 
 
-def test_only_lines_are_added_to_the_example() -> None:
+def test_adding_entries_to_example_changes_no_existing_line() -> None:
     text = EXAMPLE.read_text()
     after = add_entries(text, ("nodes",), {"node4": NODE}, {"node4": "in rack 3"})
     after = add_entries(
         after, ("hardware",), {"new": {"nics": ["eno1"], "attach": {"service": {"device": "eno1"}}}}
     )
-    changed = [
+    diff_lines = [
         line for line in difflib.ndiff(text.splitlines(), after.splitlines()) if line[0] != " "
     ]
-    assert changed == [
+    assert diff_lines == [
         "+   new:",
         "+     nics: [eno1]",
         "+     attach:",
@@ -102,13 +102,13 @@ def test_only_lines_are_added_to_the_example() -> None:
         "-",
     ],
 )
-def test_text_is_read_as_it_was(value: str) -> None:
+def test_added_string_is_quoted_so_that_it_round_trips(value: str) -> None:
     for before in ("s:\n  a: 1\n", "s: {a: 1}\n"):
         after = add_entries(before, ("s",), {"b": value, "c": [value], "d": {"e": value}})
         assert yaml.safe_load(after)["s"] == {"a": 1, "b": value, "c": [value], "d": {"e": value}}
 
 
-def test_a_value_is_replaced_in_its_place() -> None:
+def test_replace_value_changes_only_an_existing_scalar() -> None:
     text = 's:\n  macs: {eno1: "52:54:00:00:00:01", eno2: x}  # two\n  at: &at {y: 1}\nt: *at\n'
     after = replace_value(text, ("s", "macs", "eno1"), "52:54:00:00:00:02")
     assert after == text.replace("00:01", "00:02")

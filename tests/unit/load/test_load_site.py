@@ -1,4 +1,4 @@
-"""site.yml: each fault of form, with its line and what to do."""
+"""Test that each syntax or schema error in site.yml is reported with its line and a remedy."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE, SSH_KEY, InvalidCase, alter_site_text, problems_of
 
-APPLES = [
+ERROR_CASES = [
     InvalidCase(
         "missing_plugin",
         "plugin: b2ct.cloud.site\nsite:",
@@ -337,65 +337,65 @@ APPLES = [
 
 
 @pytest.mark.parametrize(
-    "nodes",
+    "nodes_yaml",
     [
         "  - control1:\n      roles: [control]\n",
         "  - name: control1\n    roles: [control]\n",
         "  - control1\n  - node1\n",
     ],
 )
-def test_nodes_are_no_list(nodes: str, tmp_path: Path) -> None:
-    text = BASE[: BASE.index("nodes:\n")] + "nodes:\n" + nodes
-    (found,) = problems_of(tmp_path, text)
-    assert found.endswith(
+def test_nodes_written_as_a_list_are_rejected_with_hint(nodes_yaml: str, tmp_path: Path) -> None:
+    text = BASE[: BASE.index("nodes:\n")] + "nodes:\n" + nodes_yaml
+    (message,) = problems_of(tmp_path, text)
+    assert message.endswith(
         " nodes: this must not be a list: each entry has a name;"
         " write 'control1:' without '- ', and indent what belongs to it"
     )
 
 
-def test_a_non_breaking_blank_in_a_value_does_no_harm(tmp_path: Path) -> None:
+def test_non_breaking_space_inside_a_value_is_kept(tmp_path: Path) -> None:
     text = BASE.replace("    - name: ada", "    - name: ada\n      full_name: Ada\u00a0Example")
     (tmp_path / "site.yml").write_text(text)
     assert load_site(tmp_path).site.admins[0].full_name == "Ada\u00a0Example"
 
 
-def test_a_key_may_come_with_tabs(tmp_path: Path) -> None:
-    tabs = SSH_KEY.replace(" ", "\\t")
-    (tmp_path / "site.yml").write_text(BASE.replace(f"[{SSH_KEY}]", f'["{tabs}"]'))
+def test_tabs_in_ssh_key_are_normalized_to_spaces(tmp_path: Path) -> None:
+    key_with_tabs = SSH_KEY.replace(" ", "\\t")
+    (tmp_path / "site.yml").write_text(BASE.replace(f"[{SSH_KEY}]", f'["{key_with_tabs}"]'))
     assert load_site(tmp_path).site.admins[0].ssh_keys == (SSH_KEY,)
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    expected = f"{line}: {apple.message}"
-    found = problems_of(tmp_path, text)
-    if not line:  # the line of the section in which something is missing
-        found = [entry.partition(": ")[2] for entry in found]
-        expected = apple.message
-    assert expected in found
-    # A fault of form draws no second message after it; one row of the table has two faults.
-    assert len(found) == (2 if apple.name == "secret_in_the_site_file" else 1), found
+@pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
+def test_each_error_is_reported_once_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    expected = f"{line}: {case.message}"
+    messages = problems_of(tmp_path, text)
+    if not line:  # a missing setting is reported at the line of its section, so ignore the line
+        messages = [message.partition(": ")[2] for message in messages]
+        expected = case.message
+    assert expected in messages
+    # One error must not cause follow-up messages; only one case really contains two errors.
+    assert len(messages) == (2 if case.name == "secret_in_the_site_file" else 1), messages
 
 
-def test_the_base_of_the_table_is_sound(tmp_path: Path) -> None:
+def test_unaltered_base_site_loads_from_folder_or_file(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE)
     site = load_site(tmp_path)
     assert list(site.nodes) == ["control1", "node1"]
     assert load_site(tmp_path / "site.yml") == site
 
 
-def test_the_example_is_sound() -> None:
+def test_example_site_loads() -> None:
     assert load_site(Path(__file__).parents[3] / "inventories" / "example").site.name == "example"
 
 
-def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
+def test_all_errors_are_reported_in_one_run(tmp_path: Path) -> None:
     text = BASE
-    apples = {apple.name: apple for apple in APPLES}
+    cases_by_name = {case.name: case for case in ERROR_CASES}
     names = ("role_misspelt", "label_not_fat", "number_too_large", "address_as_number")
     for name in names:
-        assert apples[name].old in text
-        text = text.replace(apples[name].old, apples[name].new)
+        assert cases_by_name[name].old in text
+        text = text.replace(cases_by_name[name].old, cases_by_name[name].new)
     assert len(problems_of(tmp_path, text)) == len(names)
 
 
@@ -424,12 +424,14 @@ def test_anchors_and_merge_keys_work(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_no_site_at_all(text: str, expected: str, tmp_path: Path) -> None:
-    assert [entry.strip() for entry in problems_of(tmp_path, text)] == [expected]
+def test_empty_or_non_mapping_file_is_rejected_with_hint(
+    text: str, expected: str, tmp_path: Path
+) -> None:
+    assert [message.strip() for message in problems_of(tmp_path, text)] == [expected]
 
 
 @pytest.mark.parametrize(
-    ("make", "message", "hint"),
+    ("make_path", "message", "hint"),
     [
         (lambda path: path / "nowhere", "does not exist", "b2ct new nowhere"),
         (lambda path: path, "does not exist", "b2ct new"),
@@ -437,11 +439,13 @@ def test_no_site_at_all(text: str, expected: str, tmp_path: Path) -> None:
         (lambda _path: Path("/dev/zero"), "is not a regular file", "site.yml"),
     ],
 )
-def test_no_such_file(make, message: str, hint: str, tmp_path: Path) -> None:
+def test_missing_or_irregular_site_file_is_reported_with_hint(
+    make_path, message: str, hint: str, tmp_path: Path
+) -> None:
     (tmp_path / "torino").mkdir()
     (tmp_path / "torino" / "site.yml").write_text(BASE)
     with pytest.raises(B2ctError) as caught:
-        load_site(make(tmp_path))
+        load_site(make_path(tmp_path))
     assert message in caught.value.message
     assert hint in caught.value.hint
     assert not isinstance(caught.value, ProblemsError)

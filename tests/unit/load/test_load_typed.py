@@ -1,4 +1,4 @@
-"""What people type into site.yml and lab.yml is read as they meant it."""
+"""Test that values in site.yml and lab.yml are read according to their setting's type."""
 
 from __future__ import annotations
 
@@ -31,23 +31,25 @@ from tests.support.sites.typed_values import (
 )
 
 RANGE = "{first: 10.30.1.0, last: 10.30.250.255}"
-ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
-KEYS = f"ssh_keys: [{SSH_KEY}]"
-TCP = "protocol: tcp, direction: inbound"
-BODY = SSH_KEY.split()[1]
-PUTTY = (
+RANGE_ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
+SSH_KEYS_LINE = f"ssh_keys: [{SSH_KEY}]"
+TCP_RULE = "protocol: tcp, direction: inbound"
+KEY_BASE64 = SSH_KEY.split()[1]
+PUTTY_KEY = (
     '---- BEGIN SSH2 PUBLIC KEY ----\nComment: "ada"\n'
-    f"{BODY[:64]}\n{BODY[64:]}\n---- END SSH2 PUBLIC KEY ----\n"
+    f"{KEY_BASE64[:64]}\n{KEY_BASE64[64:]}\n---- END SSH2 PUBLIC KEY ----\n"
 )
-RESTRICTED = f'from="10.0.0.0/8,::1",command="echo \\"it\'s ssh-rsa #1\\"",no-pty {SSH_KEY}'
+RESTRICTED_KEY = f'from="10.0.0.0/8,::1",command="echo \\"it\'s ssh-rsa #1\\"",no-pty {SSH_KEY}'
 
 
-def attributes(text: str) -> str:
+def site_with_attributes(text: str) -> str:
     return base_with_opennebula(f"clusters: {{one: {{attributes: {{{text}}}}}}}")
 
 
-def with_key(text: str) -> str:
-    return base_with(KEYS, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          "))
+def site_with_ssh_key(text: str) -> str:
+    return base_with(
+        SSH_KEYS_LINE, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          ")
+    )
 
 
 ACCEPTED = [
@@ -80,39 +82,45 @@ ACCEPTED = [
     (BASE + "mariadb: {backup: {time: 12:30}}", "mariadb.backup.time", "12:30"),
     (base_with("name: ada", "name: ada.example"), "site.admins.0.name", "ada.example"),
     (
-        base_with(KEYS, f"{KEYS}\n      full_name: Ada D'Example"),
+        base_with(SSH_KEYS_LINE, f"{SSH_KEYS_LINE}\n      full_name: Ada D'Example"),
         "site.admins.0.full_name",
         "Ada D'Example",
     ),
-    (base_with(RANGE, "10.30.1.0-10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
-    (base_with(RANGE, "10.30.1.0 \u2013 10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
+    (base_with(RANGE, "10.30.1.0-10.30.250.255"), "networks.private.ipv4.vm_ranges.0", RANGE_ENDS),
+    (
+        base_with(RANGE, "10.30.1.0 \u2013 10.30.250.255"),
+        "networks.private.ipv4.vm_ranges.0",
+        RANGE_ENDS,
+    ),
     (base_with(RANGE, "10.30.1.0-99"), "networks.private.ipv4.vm_ranges.0.last", "10.30.1.99"),
     *(
         (
-            base_with_opennebula(f"security_groups: {{s: {{rules: [{{{TCP}, ports: {typed}}}]}}}}"),
+            base_with_opennebula(
+                f"security_groups: {{s: {{rules: [{{{TCP_RULE}, ports: {spelling}}}]}}}}"
+            ),
             "opennebula.security_groups.s.rules.0.ports",
             ports,
         )
-        for typed, ports in (("22", "22"), ("20:21", "20:21"), ("'22, 80-89'", "22,80:89"))
+        for spelling, ports in (("22", "22"), ("20:21", "20:21"), ("'22, 80-89'", "22,80:89"))
     ),
     (
-        with_key(RESTRICTED.replace(" #1", "")),
+        site_with_ssh_key(RESTRICTED_KEY.replace(" #1", "")),
         "site.admins.0.ssh_keys.0",
-        RESTRICTED.replace(" #1", ""),
+        RESTRICTED_KEY.replace(" #1", ""),
     ),
-    (with_key(f'"\\ufeff{SSH_KEY}"'), "site.admins.0.ssh_keys.0", SSH_KEY),
-    (with_key(f"|\n{PUTTY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
-    (with_key(f">\n{PUTTY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (site_with_ssh_key(f'"\\ufeff{SSH_KEY}"'), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (site_with_ssh_key(f"|\n{PUTTY_KEY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (site_with_ssh_key(f">\n{PUTTY_KEY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
     (BASE + "format: 1", "format", 1),
 ]
 
 
 @pytest.mark.parametrize(("text", "path", "expected"), ACCEPTED, ids=[case[1] for case in ACCEPTED])
-def test_the_key_decides_how_a_value_is_read(text: str, path: str, expected: Any) -> None:
+def test_value_is_read_by_type_of_its_setting(text: str, path: str, expected: Any) -> None:
     assert parsed_value(text, path) == expected
 
 
-def test_editors_accept_the_same() -> None:
+def test_json_schema_for_editors_accepts_the_same_spellings() -> None:
     from ruamel.yaml import YAML
 
     validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
@@ -120,12 +128,13 @@ def test_editors_accept_the_same() -> None:
         case[0] for case in ACCEPTED if "2024-01-01" not in case[0] and "2001:0" not in case[0]
     ]
     for text in (*texts, base_with_opennebula("users: {ada.example: {enabled: no}}")):
-        for data in (yaml.safe_load(text), YAML(typ="safe", pure=True).load(text)):  # 1.1 and 1.2
+        # YAML 1.1 and 1.2
+        for data in (yaml.safe_load(text), YAML(typ="safe", pure=True).load(text)):
             assert [error.message for error in validator.iter_errors(data)] == []
 
 
 @pytest.mark.parametrize(
-    ("key", "typed", "expected"),
+    ("key", "spelling", "expected"),
     [
         *(
             ("NOTE", text, text)
@@ -140,13 +149,18 @@ def test_editors_accept_the_same() -> None:
         ("ACPI", "off", False),
     ],
 )
-def test_attributes_keep_their_text(key: str, typed: str, expected: Any) -> None:
-    text = attributes(f"{key}: {typed}, V: {{{key}: {typed}}}, L: [{{{key}: {typed}}}]")
-    found = parsed_value(text, "opennebula.clusters.one.attributes")
-    assert repr(found) == repr({key: expected, "V": {key: expected}, "L": [{key: expected}]})
+def test_attributes_stay_text_unless_clearly_number_or_boolean(
+    key: str, spelling: str, expected: Any
+) -> None:
+    """The value is read the same way at the top level, in a vector, and in a list of vectors."""
+    text = site_with_attributes(
+        f"{key}: {spelling}, V: {{{key}: {spelling}}}, L: [{{{key}: {spelling}}}]"
+    )
+    parsed = parsed_value(text, "opennebula.clusters.one.attributes")
+    assert repr(parsed) == repr({key: expected, "V": {key: expected}, "L": [{key: expected}]})
 
 
-def test_settings_keep_their_text(tmp_path: Path) -> None:
+def test_oned_settings_keep_their_text_and_true_is_flagged(tmp_path: Path) -> None:
     text = base_with_opennebula(
         "settings: {DEFAULT_UMASK: 077, MAC_PREFIX: 12:00, VM_SUBMIT_ON_HOLD: yes, MAX_CONN: 1_000,"
         " LOG: {USE_VMS_LOCATION: true}}"
@@ -162,23 +176,27 @@ def test_settings_keep_their_text(tmp_path: Path) -> None:
     assert problem.endswith("as 1, which oned reads as NO; write YES")
 
 
-def test_a_number_that_was_octal_gets_a_note(tmp_path: Path) -> None:
-    found = check_report(tmp_path, base_with("vlan: 30", "vlan: 030"))
-    assert not found["problems"]
-    assert any("030 is read as 30; b2ct 0.2.0 and older read it as 24" in n for n in found["notes"])
+def test_leading_zero_once_read_as_octal_gets_a_note(tmp_path: Path) -> None:
+    report = check_report(tmp_path, base_with("vlan: 30", "vlan: 030"))
+    assert not report["problems"]
+    assert any(
+        "030 is read as 30; b2ct 0.2.0 and older read it as 24" in note for note in report["notes"]
+    )
 
 
-@pytest.mark.parametrize(("typed", "told"), [("1:30", "write 90"), ("1.000", "can mean 1 or 1000")])
+@pytest.mark.parametrize(
+    ("spelling", "message"), [("1:30", "write 90"), ("1.000", "can mean 1 or 1000")]
+)
 def test_an_ambiguous_number_loads_but_fails_the_check(
-    tmp_path: Path, typed: str, told: str
+    tmp_path: Path, spelling: str, message: str
 ) -> None:
-    (problem,) = check_report(tmp_path, base_with("vlan: 30", f"vlan: {typed}"))["problems"]
-    assert told in problem
+    (problem,) = check_report(tmp_path, base_with("vlan: 30", f"vlan: {spelling}"))["problems"]
+    assert message in problem
     read_site(tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         (
             base_with("min_size: 900GB", "min_size: 1,5 TB"),
@@ -187,38 +205,47 @@ def test_an_ambiguous_number_loads_but_fails_the_check(
         (base_with("size: 960GB", "size: 1,5 TB"), "size: '1,5 TB' has a comma; write 1.5TB"),
         (base_with("size: 960GB", "size: 1,500GB"), "write 1.500GB or 1500GB, whichever you mean"),
         (
-            attributes("CPU: 0,5, VCPU: 1"),
+            site_with_attributes("CPU: 0,5, VCPU: 1"),
             'write 0.5, or put a value with a comma in quotes: "0,5"',
         ),
-        (attributes("C: {DNS: 192.0.2.53,192.0.2.54, A: b}"), 'in quotes: "192.0.2.53,192.0.2.54"'),
-        (attributes("DNS: fd00::1,fd00::2"), 'in quotes: "fd00::1,fd00::2"'),
-        (attributes("A: X,Y,Y"), 'in quotes: "X,Y,Y"'),
-        (attributes("<<: {A: X,Y}"), 'in quotes: "X,Y"'),
+        (
+            site_with_attributes("C: {DNS: 192.0.2.53,192.0.2.54, A: b}"),
+            'in quotes: "192.0.2.53,192.0.2.54"',
+        ),
+        (site_with_attributes("DNS: fd00::1,fd00::2"), 'in quotes: "fd00::1,fd00::2"'),
+        (site_with_attributes("A: X,Y,Y"), 'in quotes: "X,Y,Y"'),
+        (site_with_attributes("<<: {A: X,Y}"), 'in quotes: "X,Y"'),
         (f"```yaml\n{BASE}", "Markdown's mark around code; remove it"),
         (base_with("purpose: service", "purpose: \uff53\uff45\uff52\uff56ice"), "mean 'service'?"),
-        (attributes("A: X, Y: "), "Y: is empty; give a value"),
-        (attributes("A: null"), 'for the word, write "null"'),
+        (site_with_attributes("A: X, Y: "), "Y: is empty; give a value"),
+        (site_with_attributes("A: null"), 'for the word, write "null"'),
         (base_with(RANGE, "10.30.1.0"), "is not a range; write it like 10.20.0.200-10.20.0.249"),
         (
             base_with(RANGE, "10.30.1.0-300"),
             "'10.30.1.300' is not an IPv4 address; write it like 10.20.0.11",
         ),
         (
-            with_key(f'form="::1" {SSH_KEY}'),
+            site_with_ssh_key(f'form="::1" {SSH_KEY}'),
             'not an option that sshd knows; remove it, or write it like from="10.0.0.0/8"',
         ),
-        (with_key("'PuTTY-User-Key-File-3: ssh-ed25519'"), "give what 'Save public key' writes"),
-        (with_key(f"ssh-dss {BODY}"), "not supported; create one with: ssh-keygen -t ed25519"),
+        (
+            site_with_ssh_key("'PuTTY-User-Key-File-3: ssh-ed25519'"),
+            "give what 'Save public key' writes",
+        ),
+        (
+            site_with_ssh_key(f"ssh-dss {KEY_BASE64}"),
+            "not supported; create one with: ssh-keygen -t ed25519",
+        ),
     ],
     ids=lambda text: text[-30:],
 )
-def test_one_message_names_the_cause(text: str, told: str) -> None:
+def test_mistyped_value_gets_one_message_with_its_cause(text: str, message: str) -> None:
     (problem,) = problems_in(text)
-    assert problem.endswith(told)
+    assert problem.endswith(message)
 
 
 @pytest.mark.parametrize(
-    ("before", "key", "hint"),
+    ("next_line", "unknown_setting", "hint"),
     [
         ("    vlan: 30", "vlan_id", "did you mean 'vlan'?"),
         ("    vlan: 30", "gateway", "write it as networks.<name>.ipv4.gateway or"),
@@ -239,30 +266,34 @@ def test_one_message_names_the_cause(text: str, told: str) -> None:
         ("install:", "timezone", "write it as site.timezone"),
     ],
 )
-def test_no_hint_points_to_an_unrelated_key(before: str, key: str, hint: str) -> None:
-    indent = before.removesuffix(before.lstrip())
-    (problem,) = problems_in(base_with(f"\n{before}", f"\n{indent}{key}: x\n{before}"))
+def test_unknown_setting_is_never_matched_to_unrelated_one(
+    next_line: str, unknown_setting: str, hint: str
+) -> None:
+    indent = next_line.removesuffix(next_line.lstrip())
+    (problem,) = problems_in(
+        base_with(f"\n{next_line}", f"\n{indent}{unknown_setting}: x\n{next_line}")
+    )
     assert problem.partition("; ")[2].startswith(hint)
 
 
-def test_a_lab_gets_the_same_values(tmp_path: Path) -> None:
+def test_lab_copy_of_site_keeps_number_like_strings(tmp_path: Path) -> None:
     text = base_with_opennebula("version: 6.10").replace("SN0001", "0012")
     (tmp_path / "site.yml").write_text(text)
-    copy = lab_site(read_site(tmp_path), ["control1", "node1"], rehearsal=True).text
-    assert copy != text
-    assert parsed_value(copy, "opennebula.version") == "6.10"
-    assert parsed_value(copy, "nodes.control1.serial") == "0012"
+    lab_text = lab_site(read_site(tmp_path), ["control1", "node1"], rehearsal=True).text
+    assert lab_text != text
+    assert parsed_value(lab_text, "opennebula.version") == "6.10"
+    assert parsed_value(lab_text, "nodes.control1.serial") == "0012"
 
 
 def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
-    lab = "memory: 01000\nluns:\n  a: {size: 1GiB, wwid: 35000000000000001}\n"
-    assert check_report(tmp_path, lab_text=lab)["problems"] == []
+    lab_yaml = "memory: 01000\nluns:\n  a: {size: 1GiB, wwid: 35000000000000001}\n"
+    assert check_report(tmp_path, lab_text=lab_yaml)["problems"] == []
     settings = read_settings(tmp_path / "site.yml")
     assert (settings.memory, settings.luns["a"].wwid) == (1000, "35000000000000001")
 
 
 @pytest.mark.parametrize(
-    ("lab", "told"),
+    ("lab_yaml", "expected"),
     [
         ("# nothing yet\n", []),
         ("memroy: 768\n", ["lab.yml:1: memroy: unknown setting 'memroy'; did you mean 'memory'?"]),
@@ -272,31 +303,35 @@ def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_check_checks_lab_yml(tmp_path: Path, lab: str, told: list[str]) -> None:
-    assert check_report(tmp_path, lab_text=lab)["problems"] == told
+def test_check_command_also_validates_lab_yml(
+    tmp_path: Path, lab_yaml: str, expected: list[str]
+) -> None:
+    assert check_report(tmp_path, lab_text=lab_yaml)["problems"] == expected
 
 
-def test_lab_yml_does_not_stop_the_check_of_a_draft(tmp_path: Path) -> None:
+def test_bad_lab_yml_is_ignored_when_checking_a_draft_file(tmp_path: Path) -> None:
     assert check_report(tmp_path, lab_text="memroy: 1")["problems"]
     draft = (tmp_path / "site.yml").rename(tmp_path / "draft.yml")
     assert CliRunner().invoke(main, ["check", str(draft)]).exit_code == 0
 
 
-def test_a_newer_format_is_the_only_problem(tmp_path: Path) -> None:
-    newer = "this file has format 2, and this b2ct reads only format 1; install a newer b2ct"
-    found = check_report(tmp_path, "a: !new [\nformat: 2\n", lab_text="memroy: 1")
-    assert found["problems"] == [f"site.yml:2: {newer}"]
+def test_newer_format_is_reported_instead_of_all_other_errors(tmp_path: Path) -> None:
+    message = "this file has format 2, and this b2ct reads only format 1; install a newer b2ct"
+    report = check_report(tmp_path, "a: !new [\nformat: 2\n", lab_text="memroy: 1")
+    assert report["problems"] == [f"site.yml:2: {message}"]
     assert check_report(tmp_path, lab_text="new: 1\nformat: 2")["problems"] == [
-        f"lab.yml:2: {newer}"
+        f"lab.yml:2: {message}"
     ]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("content", [f"{SSH_KEY}\n", PUTTY], ids=["openssh", "putty"])
-def test_new_reads_key_files_of_windows(tmp_path: Path, content: str, encoding: str) -> None:
-    key = tmp_path / "my key.pub"
-    key.write_text(content, encoding=encoding, newline="\r\n")
-    words = [
+@pytest.mark.parametrize("content", [f"{SSH_KEY}\n", PUTTY_KEY], ids=["openssh", "putty"])
+def test_new_command_reads_ssh_key_files_saved_on_windows(
+    tmp_path: Path, content: str, encoding: str
+) -> None:
+    key_file = tmp_path / "my key.pub"
+    key_file.write_text(content, encoding=encoding, newline="\r\n")
+    options = [
         "--domain",
         "example.org",
         "--admin",
@@ -307,24 +342,26 @@ def test_new_reads_key_files_of_windows(tmp_path: Path, content: str, encoding: 
         "only",
         "--yes",
     ]
-    done = CliRunner().invoke(main, ["new", str(tmp_path / "x"), *words, "--ssh-key", str(key)])
-    assert done.exit_code == 0, done.output
+    result = CliRunner().invoke(
+        main, ["new", str(tmp_path / "x"), *options, "--ssh-key", str(key_file)]
+    )
+    assert result.exit_code == 0, result.output
     assert read_site(tmp_path / "x").site.site.admins[0].ssh_keys == (SSH_KEY,)
 
 
-def test_openssh_agrees_about_options_and_blocks(tmp_path: Path) -> None:
+def test_ssh_keygen_agrees_on_key_with_options_and_putty_key(tmp_path: Path) -> None:
     def keygen(option: str, text: str) -> str:
         (tmp_path / "key").write_text(text)
-        words = ["ssh-keygen", option, "-f", str(tmp_path / "key")]
-        return subprocess.run(words, capture_output=True, text=True, check=True).stdout
+        argv = ["ssh-keygen", option, "-f", str(tmp_path / "key")]
+        return subprocess.run(argv, capture_output=True, text=True, check=True).stdout
 
-    line = parsed_value(with_key(json.dumps(RESTRICTED)), "site.admins.0.ssh_keys.0")
-    assert line == RESTRICTED
+    line = parsed_value(site_with_ssh_key(json.dumps(RESTRICTED_KEY)), "site.admins.0.ssh_keys.0")
+    assert line == RESTRICTED_KEY
     assert keygen("-l", line) == keygen("-l", SSH_KEY)
-    assert keygen("-i", PUTTY).split()[:2] == SSH_KEY.split()[:2]
+    assert keygen("-i", PUTTY_KEY).split()[:2] == SSH_KEY.split()[:2]
 
 
-def test_the_reference_has_the_limits() -> None:
+def test_reference_page_documents_the_parser_limits() -> None:
     page = (Path(__file__).parents[3] / "docs/reference/the-site-file.md").read_text()
     for limit in (f"{MAX_BYTES >> 20} MiB", f"{MAX_DEPTH} levels", f"{MAX_VALUES:,}"):
         assert re.search(rf"\| {limit} \|", page)

@@ -1,4 +1,4 @@
-"""Whatever is done to a site file: it loads, or its problems are told with file and line."""
+"""Fuzz site files: each one either loads, or gets problems reported with file and line."""
 
 from __future__ import annotations
 
@@ -26,35 +26,37 @@ from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
-EXAMPLE = (Path(__file__).parents[3] / "inventories" / "example" / "site.yml").read_text()
+EXAMPLE_TEXT = (Path(__file__).parents[3] / "inventories" / "example" / "site.yml").read_text()
 FILE = Path("site.yml")
 
-fast = settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))
-thorough = settings(max_examples=1000, deadline=None, suppress_health_check=list(HealthCheck))
+fast_settings = settings(max_examples=80, deadline=None, suppress_health_check=list(HealthCheck))
+thorough_settings = settings(
+    max_examples=1000, deadline=None, suppress_health_check=list(HealthCheck)
+)
 
 
-def load(raw: bytes) -> Site | None:
-    """Load a site; with problems check that they are told well, and give None."""
+def load_or_check_errors(raw: bytes) -> Site | None:
+    """Return the loaded site; if it is invalid, assert well-formed problems and return None."""
     try:
         site = check_document(parse(decode(raw, "site.yml"), "site.yml"), FILE).site
     except ProblemsError as error:
         assert error.problems
         # YAML 1.1 breaks lines at NEL and U+2028 too.
-        breaks = (b"\n", b"\r", b"\xc2\x85", "\u2028".encode(), "\u2029".encode())
-        lines = sum(raw.count(found) for found in breaks) + 2
+        line_breaks = (b"\n", b"\r", b"\xc2\x85", "\u2028".encode(), "\u2029".encode())
+        max_line = sum(raw.count(line_break) for line_break in line_breaks) + 2
         for problem in error.problems:
             assert problem.file == "site.yml"
-            assert 0 <= problem.line <= lines
+            assert 0 <= problem.line <= max_line
             assert problem.message.strip()
             assert "\n" not in str(problem)
             assert len(str(problem)) < 1500
         return None
-    use(site)
+    derive_outputs(site)
     return site
 
 
-def use(site: Site) -> None:
-    """Do what is done with any site that passes."""
+def derive_outputs(site: Site) -> None:
+    """Build the inventory and every ``b2ct show`` format, to check that none of them crashes."""
     inventory(site)
     picture = show.picture(site)
     show.text(picture)
@@ -65,7 +67,7 @@ def use(site: Site) -> None:
 
 # -- mutations of the data
 
-junk = st.one_of(
+junk_values = st.one_of(
     st.none(),
     st.booleans(),
     st.integers(),
@@ -95,47 +97,49 @@ junk = st.one_of(
 )
 
 
-DATA = yaml.safe_load(BASE)
-PLACES = value_paths(DATA)
+BASE_DATA = yaml.safe_load(BASE)
+VALUE_PATHS = value_paths(BASE_DATA)
 
 
 @st.composite
 def mutated_data(draw: st.DrawFn) -> Any:
-    data = copy.deepcopy(DATA)
+    """Draw the base site's data with up to four values replaced, removed, renamed or copied."""
+    data = copy.deepcopy(BASE_DATA)
     for _ in range(draw(st.integers(1, 4))):
-        path = draw(st.sampled_from(PLACES))
-        here = data
+        path = draw(st.sampled_from(VALUE_PATHS))
+        parent = data
         try:
-            for step in path[:-1]:
-                here = here[step]
-            here[path[-1]]
+            for key in path[:-1]:
+                parent = parent[key]
+            parent[path[-1]]
         except (KeyError, IndexError, TypeError):
             continue
-        if isinstance(here, str):  # An earlier change put a text where a list was.
+        if isinstance(parent, str):  # An earlier mutation replaced a list with a string.
             continue
-        kind = draw(st.sampled_from(["replace", "remove", "rename", "move", "repeat"]))
-        if kind == "replace":
-            here[path[-1]] = draw(junk)
-        elif kind == "remove":
-            del here[path[-1]]
-        elif kind == "rename" and isinstance(here, dict):
-            here[draw(st.text(max_size=12))] = here.pop(path[-1])
-        elif kind == "move" and isinstance(here, dict):
-            source = draw(st.sampled_from(PLACES))
-            here[path[-1]] = value_at(source)
-        elif kind == "repeat" and isinstance(here, dict):
-            here[f"{path[-1]}2"] = copy.deepcopy(here[path[-1]])
+        mutation = draw(st.sampled_from(["replace", "remove", "rename", "move", "repeat"]))
+        if mutation == "replace":
+            parent[path[-1]] = draw(junk_values)
+        elif mutation == "remove":
+            del parent[path[-1]]
+        elif mutation == "rename" and isinstance(parent, dict):
+            parent[draw(st.text(max_size=12))] = parent.pop(path[-1])
+        elif mutation == "move" and isinstance(parent, dict):
+            source = draw(st.sampled_from(VALUE_PATHS))
+            parent[path[-1]] = value_at(source)
+        elif mutation == "repeat" and isinstance(parent, dict):
+            parent[f"{path[-1]}2"] = copy.deepcopy(parent[path[-1]])
     return data
 
 
 def value_at(path: tuple[Any, ...]) -> Any:
-    here = DATA
-    for step in path:
-        here = here[step]
-    return copy.deepcopy(here)
+    """Return a copy of the base site's value at this path."""
+    value = BASE_DATA
+    for key in path:
+        value = value[key]
+    return copy.deepcopy(value)
 
 
-def dumped(data: Any) -> bytes:
+def to_yaml_bytes(data: Any) -> bytes:
     return yaml.safe_dump(data, allow_unicode=True, sort_keys=False).encode("utf-8", "replace")
 
 
@@ -144,13 +148,14 @@ def dumped(data: Any) -> bytes:
 
 @st.composite
 def mutated_text(draw: st.DrawFn) -> bytes:
-    text = draw(st.sampled_from([BASE, EXAMPLE]))
+    """Draw a site file with up to five spans replaced by random text or YAML syntax."""
+    text = draw(st.sampled_from([BASE, EXAMPLE_TEXT]))
     for _ in range(draw(st.integers(1, 5))):
         if not text:
             break
         start = draw(st.integers(0, len(text) - 1))
         length = draw(st.integers(0, 30))
-        piece = draw(
+        replacement = draw(
             st.one_of(
                 st.text(max_size=10),
                 st.sampled_from(
@@ -162,74 +167,79 @@ def mutated_text(draw: st.DrawFn) -> bytes:
                 ),
             )
         )
-        text = text[:start] + piece + text[start + length :]
+        text = text[:start] + replacement + text[start + length :]
     return text.encode("utf-8", "surrogatepass")
 
 
 @given(mutated_data())
-@fast
-def test_mutated_data(data: Any) -> None:
-    load(dumped(data))
+@fast_settings
+def test_mutated_data_loads_or_is_rejected_cleanly(data: Any) -> None:
+    load_or_check_errors(to_yaml_bytes(data))
 
 
 @given(mutated_text())
-@fast
-def test_mutated_text(raw: bytes) -> None:
-    load(raw)
+@fast_settings
+def test_mutated_text_loads_or_is_rejected_cleanly(raw: bytes) -> None:
+    load_or_check_errors(raw)
 
 
 @given(st.binary(max_size=300))
-@fast
-def test_any_bytes(raw: bytes) -> None:
-    load(raw)
+@fast_settings
+def test_random_bytes_load_or_are_rejected_cleanly(raw: bytes) -> None:
+    load_or_check_errors(raw)
 
 
-@given(st.one_of(mutated_text(), mutated_data().map(dumped)))
-@settings(fast, max_examples=25)
-def test_the_commands_exit_with_0_or_2(raw: bytes) -> None:
+@given(st.one_of(mutated_text(), mutated_data().map(to_yaml_bytes)))
+@settings(fast_settings, max_examples=25)
+def test_check_and_show_exit_with_0_or_2_on_any_mutation(raw: bytes) -> None:
     with tempfile.TemporaryDirectory() as folder:
         (Path(folder) / "site.yml").write_bytes(raw)
         for arguments in (["check", folder], ["show", folder, "-o", f"{folder}/out.svg"]):
-            done = CliRunner().invoke(main, arguments)
-            assert done.exit_code in (0, 2)
-            assert done.exception is None or isinstance(done.exception, SystemExit)
-            assert "Traceback" not in done.output
-        assert (Path(folder) / "out.svg").exists() == (done.exit_code == 0)
+            result = CliRunner().invoke(main, arguments)
+            assert result.exit_code in (0, 2)
+            assert result.exception is None or isinstance(result.exception, SystemExit)
+            assert "Traceback" not in result.output
+        assert (Path(folder) / "out.svg").exists() == (result.exit_code == 0)
 
 
 @pytest.mark.fuzz
 @given(mutated_data())
-@thorough
-def test_mutated_data_thoroughly(data: Any) -> None:
-    load(dumped(data))
+@thorough_settings
+def test_long_fuzz_of_mutated_data_never_crashes(data: Any) -> None:
+    load_or_check_errors(to_yaml_bytes(data))
 
 
 @pytest.mark.fuzz
 @given(mutated_text())
-@thorough
-def test_mutated_text_thoroughly(raw: bytes) -> None:
-    load(raw)
+@thorough_settings
+def test_long_fuzz_of_mutated_text_never_crashes(raw: bytes) -> None:
+    load_or_check_errors(raw)
 
 
 @pytest.mark.fuzz
 @given(st.binary(max_size=2000))
-@thorough
-def test_any_bytes_thoroughly(raw: bytes) -> None:
-    load(raw)
+@thorough_settings
+def test_long_fuzz_of_random_bytes_never_crashes(raw: bytes) -> None:
+    load_or_check_errors(raw)
 
 
-@pytest.mark.parametrize("passes", [True, False])
-def test_the_mutations_reach_both_outcomes(passes: bool) -> None:
-    """A property that only ever sees refusals would prove little."""
-    # Raises NoSuchExample where no mutation of thousands has this outcome.
+@pytest.mark.parametrize("is_valid", [True, False])
+def test_mutations_produce_both_valid_and_invalid_sites(is_valid: bool) -> None:
+    """The fuzz tests would prove little if every mutation were rejected."""
+    # find() raises NoSuchExample if none of thousands of mutations has this outcome.
     find(
         mutated_data(),
-        lambda data: data != DATA and (load(dumped(data)) is not None) is passes,
-        settings=settings(thorough, derandomize=True, database=None, phases=[Phase.generate]),
+        lambda data: (
+            data != BASE_DATA
+            and (load_or_check_errors(to_yaml_bytes(data)) is not None) is is_valid
+        ),
+        settings=settings(
+            thorough_settings, derandomize=True, database=None, phases=[Phase.generate]
+        ),
     )
 
 
 @pytest.mark.parametrize("raw", [b"", b"\xff\xfe", b"a" * 100_000, b"[" * 100_000, b"- " * 50_000])
-def test_odd_files(raw: bytes) -> None:
+def test_empty_binary_or_deeply_nested_file_is_rejected(raw: bytes) -> None:
     with pytest.raises(B2ctError):
         check_document(parse(decode(raw, "site.yml"), "site.yml"), FILE)

@@ -1,4 +1,4 @@
-"""group_vars and host_vars beside a site file: what they override, and what `b2ct check` notes."""
+"""Test what group_vars and host_vars override, and the notes of ``b2ct check`` about them."""
 
 from __future__ import annotations
 
@@ -26,14 +26,15 @@ from tests.support.sites.variable_files import (
 pytestmark = pytest.mark.integration
 
 
-def notes(
+def notes_for_files(
     folder: Path, files: Mapping[str, str], options: VaultOptions = WITH_VAULT_PASSWORD
 ) -> list[str]:
-    found = variable_notes(folder, load_site(example_site_with(folder, files)), options)
-    return [str(note).replace(f"{folder}/", "") for note in sorted(found)]
+    """Create a site with these variable files, and return its notes with relative paths."""
+    notes = variable_notes(folder, load_site(example_site_with(folder, files)), options)
+    return [str(note).replace(f"{folder}/", "") for note in sorted(notes)]
 
 
-def test_group_vars_override_in_the_order_of_ansible(tmp_path: Path) -> None:
+def test_variable_files_override_with_ansible_precedence(tmp_path: Path) -> None:
     files = {
         "group_vars/el.yml": "precheck_memory_mb: 1",
         "group_vars/el9/deep/limits.yaml": "precheck_memory_mb: 2",
@@ -43,7 +44,7 @@ def test_group_vars_override_in_the_order_of_ansible(tmp_path: Path) -> None:
     assert variable_by_node(example_site_with(tmp_path, files), "precheck_memory_mb") == {
         **dict.fromkeys(("control1", "control2", "node1"), 2),
         "node2": 4,
-        "node3": 3500,  # no file is about it
+        "node3": 3500,  # the default, as no file applies to node3
         "cache1": 3,
     }
 
@@ -76,25 +77,33 @@ def test_group_vars_override_in_the_order_of_ansible(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_old_names_override(
+def test_renamed_variables_and_groups_work_under_old_names(
     tmp_path: Path, files: dict[str, str], expected: tuple[int, int]
 ) -> None:
-    found = variable_by_node(example_site_with(tmp_path, files), "pair_pacemaker_fence_delay")
-    assert (found["control1"], found["control2"]) == expected
+    delay_by_node = variable_by_node(
+        example_site_with(tmp_path, files), "pair_pacemaker_fence_delay"
+    )
+    assert (delay_by_node["control1"], delay_by_node["control2"]) == expected
 
 
-def test_an_old_group_selects_its_hosts(tmp_path: Path) -> None:
+def test_old_group_name_still_selects_its_hosts(tmp_path: Path) -> None:
     selected = select_hosts(example_site_with(tmp_path, {}), "ha_pacemaker", WITH_VAULT_PASSWORD)
     assert selected.hosts == ("control1", "control2")
 
 
 @pytest.mark.slow
 def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) -> None:
-    that = [
+    assertions = [
         "opennebula_objects_user_passwords == {'belle': 'own'}",
         "pair_pacemaker_fence_delay == 45",
     ]
-    play = [{"hosts": "ha_pacemaker", "gather_facts": False, "tasks": [{"assert": {"that": that}}]}]
+    play = [
+        {
+            "hosts": "ha_pacemaker",
+            "gather_facts": False,
+            "tasks": [{"assert": {"that": assertions}}],
+        }
+    ]
     files = {
         "group_vars/all/secret.yml": vault_encrypted(
             "opennebula_objects_user_passwords: {belle: own}"
@@ -103,12 +112,12 @@ def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) ->
         "play.yml": json.dumps(play),
     }
     example_site_with(tmp_path, files)
-    unlock = f"--vault-password-file={PASSWORD_FILE}"
-    done = ansible("ansible-playbook", "-i", "site.yml", unlock, "play.yml", cwd=tmp_path)
-    assert (done.returncode, done.stdout.count("ok=1")) == (0, 2), done.stdout + done.stderr
+    vault_option = f"--vault-password-file={PASSWORD_FILE}"
+    result = ansible("ansible-playbook", "-i", "site.yml", vault_option, "play.yml", cwd=tmp_path)
+    assert (result.returncode, result.stdout.count("ok=1")) == (0, 2), result.stdout + result.stderr
 
 
-def test_a_locked_file_stops_only_those_who_need_it(tmp_path: Path) -> None:
+def test_encrypted_group_vars_need_password_only_for_that_group(tmp_path: Path) -> None:
     file = example_site_with(
         tmp_path, {"group_vars/control.yml": vault_encrypted("precheck_memory_mb: 1")}
     )
@@ -155,22 +164,28 @@ def test_a_locked_file_stops_only_those_who_need_it(tmp_path: Path) -> None:
             "replaces the value that site.yml gives for control1 and control2",
         ),
     ],
-    ids=lambda value: value[:24],  # the salt of an encrypted text follows
+    ids=lambda value: value[:24],  # keep the random salt of an encrypted text out of the test ID
 )
-def test_note(tmp_path: Path, name: str, text: str, expected: str) -> None:
-    (note,) = notes(tmp_path, {name: text})
+def test_suspicious_variable_file_gets_note_without_its_values(
+    tmp_path: Path, name: str, text: str, expected: str
+) -> None:
+    (note,) = notes_for_files(tmp_path, {name: text})
     assert note.startswith(name)
     assert expected in note
     assert "secret" not in note
 
 
-def test_a_file_that_another_one_hides_is_noted(tmp_path: Path) -> None:
-    (note,) = notes(tmp_path, {"group_vars/all/a.yml": "a: 1", "group_vars/all.yml": "b: 1"})
+def test_file_shadowed_by_folder_of_same_name_gets_note(tmp_path: Path) -> None:
+    (note,) = notes_for_files(
+        tmp_path, {"group_vars/all/a.yml": "a: 1", "group_vars/all.yml": "b: 1"}
+    )
     assert note.startswith("group_vars/all.yml: note: is ignored: Ansible reads only all;")
 
 
-def test_a_locked_file_is_noted_as_not_checked(tmp_path: Path) -> None:
-    (note,) = notes(tmp_path, {"group_vars/all.yml": vault_encrypted("a: 1")}, VaultOptions())
+def test_encrypted_file_without_password_is_noted_as_unchecked(tmp_path: Path) -> None:
+    (note,) = notes_for_files(
+        tmp_path, {"group_vars/all.yml": vault_encrypted("a: 1")}, VaultOptions()
+    )
     assert "no vault password is given, so it is not checked" in note
 
 
@@ -186,11 +201,11 @@ def test_ordinary_files_get_no_note(tmp_path: Path) -> None:
         "group_vars/all.yml~": "base_update: 1",
         "checks/test_own.py": "variables['network_switch']",
     }
-    assert notes(tmp_path, files) == []
+    assert notes_for_files(tmp_path, files) == []
 
 
 def test_check_shows_the_notes_and_still_accepts_the_site(tmp_path: Path) -> None:
     file = example_site_with(tmp_path, {"group_vars/all.yml": "base_update: false"})
-    done = CliRunner().invoke(command, [str(file)])
-    assert done.exit_code == 0
-    assert "all.yml:1: note: no role reads base_update" in done.output
+    result = CliRunner().invoke(command, [str(file)])
+    assert result.exit_code == 0
+    assert "all.yml:1: note: no role reads base_update" in result.output

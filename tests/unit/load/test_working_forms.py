@@ -1,4 +1,4 @@
-"""A hint shows the working form of a setting, a file or a command."""
+"""Test that error hints show a setting, file or command in a form that works."""
 
 from __future__ import annotations
 
@@ -14,20 +14,21 @@ from b2ct.errors import ProblemsError
 from b2ct.load import check_text
 from tests.support.sites.san_site import IPMI, WWID, san_site
 
-PLAIN = Path(__file__).resolve().parents[3] / "inventories/plain"
+PLAIN_INVENTORY = Path(__file__).resolve().parents[3] / "inventories/plain"
 MACS = '{eno1: "52:54:00:20:00:11"}'
 DISK = "{rule: {type: nvme, min_size: 900GB}}"
-ROOT = "root: {size: 40GiB, mount: /}"
+ROOT_VOLUME = "root: {size: 40GiB, mount: /}"
 
 
-def hints(text: str) -> list[str]:
+def error_hints(text: str) -> list[str]:
+    """Return the hints of all problems in an invalid site text."""
     with pytest.raises(ProblemsError) as caught:
         check_text(text, Path("site.yml"))
     return [problem.hint for problem in caught.value.problems]
 
 
 @pytest.mark.parametrize(
-    ("right", "typed"),
+    ("correct", "mistyped"),
     [
         (MACS, '["52:54:00:20:00:11"]'),
         (MACS, "52:54:00:20:00:11"),
@@ -48,65 +49,69 @@ def hints(text: str) -> list[str]:
         (IPMI.replace("N", "1"), "10.30.0.21"),
     ],
 )
-def test_the_hint_can_be_pasted(right: str, typed: str) -> None:
-    assert right in san_site()
-    (hint,) = hints(san_site().replace(right, typed))
-    form = hint.removeprefix("write ").removeprefix("it as ")
-    check_text(san_site().replace(right, form), Path("site.yml"))
+def test_pasting_the_hint_makes_the_site_valid(correct: str, mistyped: str) -> None:
+    assert correct in san_site()
+    (hint,) = error_hints(san_site().replace(correct, mistyped))
+    suggestion = hint.removeprefix("write ").removeprefix("it as ")
+    check_text(san_site().replace(correct, suggestion), Path("site.yml"))
 
 
 @pytest.mark.parametrize(
-    ("right", "typed", "hint"),
+    ("correct", "mistyped", "hint"),
     [
-        (ROOT, f"{ROOT}, swap: {{size: 8GiB}}", "for swap space, add purpose: swap"),
-        (ROOT, f"{ROOT}, swap: 8GiB", "write {size: 8GiB, purpose: swap}"),
-        (ROOT, f"{ROOT}, swap: {{size: 8GiB, mount: swap}}", "write purpose: swap"),
-        (ROOT, f"{ROOT}, swap: {{size: 8GiB, filesystem: swap}}", "write purpose: swap"),
-        (ROOT, f"{ROOT}, home: {{size: 8GiB}}", "add mount: /home"),
+        (ROOT_VOLUME, f"{ROOT_VOLUME}, swap: {{size: 8GiB}}", "for swap space, add purpose: swap"),
+        (ROOT_VOLUME, f"{ROOT_VOLUME}, swap: 8GiB", "write {size: 8GiB, purpose: swap}"),
+        (ROOT_VOLUME, f"{ROOT_VOLUME}, swap: {{size: 8GiB, mount: swap}}", "write purpose: swap"),
+        (
+            ROOT_VOLUME,
+            f"{ROOT_VOLUME}, swap: {{size: 8GiB, filesystem: swap}}",
+            "write purpose: swap",
+        ),
+        (ROOT_VOLUME, f"{ROOT_VOLUME}, home: {{size: 8GiB}}", "add mount: /home"),
         ("nics: [eno1]", "bonds: [eno1, eno2]", "write {bond0: {members: [eno1, eno2]}}"),
         ("nics: [eno1]", "board: 10.30.0.5", 'write {url: "https://10.30.0.5"}'),
         ("{device: eno1}", "[eno1, eno2]", "list them under bonds:"),
         ("{name: case}", "[node1, node2]", "write {name: …, nodes: [node1, node2]}"),
     ],
 )
-def test_the_hint_leads_to_the_fix(right: str, typed: str, hint: str) -> None:
-    assert hint in "\n".join(hints(san_site().replace(right, typed)))
+def test_hint_for_common_mistake_names_the_fix(correct: str, mistyped: str, hint: str) -> None:
+    assert hint in "\n".join(error_hints(san_site().replace(correct, mistyped)))
 
 
-def test_the_hint_has_the_site_s_own_names() -> None:
+def test_hint_uses_the_sites_own_nic_name() -> None:
     text = san_site().replace(MACS, "52:54:00:20:00:11").replace("eno1", "enp1s0")
-    assert hints(text) == ['write {enp1s0: "52:54:00:20:00:11"}']
+    assert error_hints(text) == ['write {enp1s0: "52:54:00:20:00:11"}']
 
 
 @pytest.mark.parametrize(
     ("name", "text", "remedy"),
     [
-        ("hosts.ini", (PLAIN / "hosts.ini").read_text(), "ansible-playbook -i hosts.ini"),
+        ("hosts.ini", (PLAIN_INVENTORY / "hosts.ini").read_text(), "ansible-playbook -i hosts.ini"),
         ("hosts", "[hypervisor]\nnode1\n", "ansible-playbook -i hosts"),
         ("hosts.yml", "all:\n  hosts:\n    node1:\n", "ansible-playbook -i hosts.yml"),
-        ("cloud.yml", (PLAIN / "cloud.yml").read_text(), "-i SITE/site.yml cloud.yml"),
+        ("cloud.yml", (PLAIN_INVENTORY / "cloud.yml").read_text(), "-i SITE/site.yml cloud.yml"),
         ("servers.csv", "node,eno1\n", "b2ct discover servers.csv SITE"),
         ("secrets.yml", "$ANSIBLE_VAULT;1.1;AES256\n3030\n", "b2ct vault view secrets.yml"),
         ("ks.cfg", "lang en_US\n%packages\n%end\n", "b2ct kickstart SITE"),
     ],
     ids=lambda value: value[:12],
 )
-def test_another_kind_of_file_is_named(
+def test_check_of_non_site_file_suggests_the_right_command(
     name: str, text: str, remedy: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     Path(name).write_text(text)
-    done = CliRunner().invoke(main, ["check", name])
-    assert (done.exit_code, remedy in done.stderr) == (2, True), done.output
-    assert "not valid YAML" not in done.stderr
+    result = CliRunner().invoke(main, ["check", name])
+    assert (result.exit_code, remedy in result.stderr) == (2, True), result.output
+    assert "not valid YAML" not in result.stderr
 
 
-def test_a_folder_with_a_plain_inventory_is_named() -> None:
-    assert "ansible-playbook -i" in CliRunner().invoke(main, ["check", str(PLAIN)]).stderr
+def test_check_of_plain_inventory_suggests_ansible_playbook() -> None:
+    assert "ansible-playbook -i" in CliRunner().invoke(main, ["check", str(PLAIN_INVENTORY)]).stderr
 
 
 @pytest.mark.parametrize(
-    ("typed", "form"),
+    ("mistyped", "suggestion"),
     [
         ("validate torino", "Run: b2ct check SITE"),
         ("drain torino node1", "Run: b2ct node drain SITE NODE"),
@@ -122,13 +127,13 @@ def test_a_folder_with_a_plain_inventory_is_named() -> None:
         ("reference check", "The command comes before the site: b2ct COMMAND reference."),
     ],
 )
-def test_another_tool_s_word_leads_to_the_command(
-    typed: str, form: str, monkeypatch: pytest.MonkeyPatch
+def test_unknown_command_suggests_its_b2ct_equivalent(
+    mistyped: str, suggestion: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.chdir(PLAIN.parents[1])
-    done = CliRunner().invoke(main, typed.split())
-    assert (done.exit_code, form in done.stderr) == (2, True), done.output
-    assert "evacuate" not in done.stderr
+    monkeypatch.chdir(PLAIN_INVENTORY.parents[1])
+    result = CliRunner().invoke(main, mistyped.split())
+    assert (result.exit_code, suggestion in result.stderr) == (2, True), result.output
+    assert "evacuate" not in result.stderr
 
 
 def test_each_suggested_command_exists() -> None:
@@ -136,8 +141,8 @@ def test_each_suggested_command_exists() -> None:
         assert CliRunner().invoke(main, [*command.split(), "--help"]).exit_code == 0, command
 
 
-def test_an_undefined_bond_is_not_to_be_listed_as_a_nic() -> None:
-    (hint,) = set(hints(san_site().replace("{device: eno1", "{device: bond0")))
+def test_hint_for_undefined_bond_shows_how_to_define_it() -> None:
+    (hint,) = set(error_hints(san_site().replace("{device: eno1", "{device: bond0")))
     assert "bonds: {bond0: {members: [eno1, eno2]}}" in hint
 
 
@@ -146,5 +151,5 @@ def test_a_suggested_command_quotes_a_path_with_a_space(command: str, tmp_path: 
     folder = tmp_path / "my site"
     folder.mkdir()
     (folder / "site.yml").write_text(san_site())
-    errors = CliRunner().invoke(main, [*command.split(), str(folder)]).stderr
-    assert shlex.split(errors.partition("with: b2ct")[2])[-1].startswith(str(folder))
+    stderr = CliRunner().invoke(main, [*command.split(), str(folder)]).stderr
+    assert shlex.split(stderr.partition("with: b2ct")[2])[-1].startswith(str(folder))

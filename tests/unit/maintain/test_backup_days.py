@@ -1,4 +1,4 @@
-"""`b2ct backup` on bad days, with the real restic and tar."""
+"""Test ``b2ct backup`` under failures and concurrent changes, with the real restic and tar."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.maintain.backups import backup
 from b2ct.maintain.backups.restic import Restic
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 from tests.support.maintain.backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
 from tests.support.maintain.control import make_ha_pair
 from tests.support.maintain.nightly_backups import (
@@ -29,7 +29,7 @@ __all__ = ["backup_site"]  # for pytest
 pytestmark = pytest.mark.slow
 
 
-def test_another_cloud_needs_a_consent_and_does_not_displace_the_first(backup_site, bench):
+def test_backup_of_new_cloud_needs_consent_and_keeps_old_backup(backup_site, bench):
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0}, images=False)
     backup_site.add_image("os")
     bench.stage.add_vm("node1")
@@ -44,20 +44,27 @@ def test_another_cloud_needs_a_consent_and_does_not_displace_the_first(backup_si
     backup_site.backup("--consent")
     backup_site.backup()
     backup_site.backup()
-    assert [one.about.machines for one in backup_site.complete_backups()] == [1, 0, 0]
+    assert [saved_backup.about.machines for saved_backup in backup_site.complete_backups()] == [
+        1,
+        0,
+        0,
+    ]
     assert backup_site.complete_backups()[0].name == first["name"] and first["about"]["cloud"]
 
 
-def test_a_new_authority_and_terminated_machines_make_no_other_cloud(backup_site, bench):
-    number = bench.stage.add_vm("node1")
+def test_rotated_ca_and_terminated_vms_are_still_the_same_cloud(backup_site, bench):
+    vm_id = bench.stage.add_vm("node1")
     backup_site.backup()
     bench.put("control1", "etc/b2ct/ca/key.pem", "rotated")
-    bench.oned.world.get("vm", number).update(state=6, lcm=0)
+    bench.oned.world.get("vm", vm_id).update(state=6, lcm=0)
     backup_site.backup()
-    assert [one.about.machines for one in backup_site.complete_backups()] == [1, 0]
+    assert [saved_backup.about.machines for saved_backup in backup_site.complete_backups()] == [
+        1,
+        0,
+    ]
 
 
-def test_the_backups_of_earlier_releases_count(backup_site, bench):
+def test_backup_by_older_b2ct_is_listed_reused_and_retained(backup_site, bench):
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     backup_site.add_image("os")
     bench.put("control1", VERSION_FILE, "7.0.2\n")
@@ -79,53 +86,59 @@ def test_the_backups_of_earlier_releases_count(backup_site, bench):
     assert backup_site.complete_backups()[0].name == "0ld", "it is the last one before the upgrade"
 
 
-def test_a_missing_file_is_named_and_comes_from_the_backup_before(backup_site, bench):
-    long = "l" * 120
-    lost, _, never = map(backup_site.add_image, (long, "stays", "never"))
-    bench.put("control1", f"{DATASTORES}/1/{long}.snap/0", "a snapshot")
-    with (backup_site.control / DATASTORES / "1" / long).open("ab") as file:
-        for place in range(1, 40):  # more holes than one header can list
-            file.truncate(place << 16)
+def test_missing_image_is_reported_and_taken_from_last_backup(backup_site, bench):
+    """The lost image is sparse and has a long name; the image ``never`` is in no backup."""
+    long_name = "l" * 120
+    lost_id, _, never_saved_id = map(backup_site.add_image, (long_name, "stays", "never"))
+    bench.put("control1", f"{DATASTORES}/1/{long_name}.snap/0", "a snapshot")
+    with (backup_site.control / DATASTORES / "1" / long_name).open("ab") as file:
+        for index in range(1, 40):  # more holes than one tar header can list
+            file.truncate(index << 16)
             file.write(b"x")
             file.flush()
     (backup_site.control / DATASTORES / "1/never").unlink()
-    assert f"image {never} is not saved" in backup_site.backup()
-    before = backup_site.saved_files("images")
-    (backup_site.control / DATASTORES / "1" / long).unlink()
+    assert f"image {never_saved_id} is not saved" in backup_site.backup()
+    files_before = backup_site.saved_files("images")
+    (backup_site.control / DATASTORES / "1" / long_name).unlink()
     bench.put("control1", f"{DATASTORES}/1/stays", "newer")
-    assert f"image {lost} is not saved" in backup_site.backup()
-    assert backup_site.saved_files("images") == before | {"1/stays": "newer"} and len(before) == 3
-    first, second = sorted(backup_site.complete_backups()[-1].about.missing)
-    assert "has the copy of" in first and "copy" not in second
+    assert f"image {lost_id} is not saved" in backup_site.backup()
+    assert (
+        backup_site.saved_files("images") == files_before | {"1/stays": "newer"}
+        and len(files_before) == 3
+    )
+    lost_message, never_saved_message = sorted(backup_site.complete_backups()[-1].about.missing)
+    assert "has the copy of" in lost_message and "copy" not in never_saved_message
 
 
-def test_users_go_on_while_the_images_are_read(backup_site, bench, monkeypatch):
-    deleted = backup_site.add_image("deleted")
+def test_image_deleted_and_vm_resumed_during_backup_are_skipped(backup_site, bench, monkeypatch):
+    deleted_image = backup_site.add_image("deleted")
     _ = backup_site.add_image("stays")
-    woken = bench.stage.add_vm("node1", state="undeployed")
-    bench.put("control1", f"{DATASTORES}/0/{woken}/disk.0")
-    backup_site.before_tar(f"rm -r /{DATASTORES}/1/deleted /{DATASTORES}/0/{woken}")
+    resumed_vm = bench.stage.add_vm("node1", state="undeployed")
+    bench.put("control1", f"{DATASTORES}/0/{resumed_vm}/disk.0")
+    backup_site.before_tar(f"rm -r /{DATASTORES}/1/deleted /{DATASTORES}/0/{resumed_vm}")
 
-    def progress(what, *_):
-        if what == "saving images":
-            bench.oned.world.pool("image").pop(str(deleted), None)
-            bench.oned.world.get("vm", woken).update(state=3, lcm=3)
+    def progress(phase, *_):
+        if phase == "saving images":
+            bench.oned.world.pool("image").pop(str(deleted_image), None)
+            bench.oned.world.get("vm", resumed_vm).update(state=3, lcm=3)
 
     with bench.running() as running:
-        work = backup.backup(running, backup_site.restic, progress, create=False)
-        work.perform()
-    assert work.good and len(work.notes) == 2
+        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+        backup_run.perform()
+    assert backup_run.good and len(backup_run.notes) == 2
     assert backup_site.saved_files("images") == {"1/stays": "data of stays"}
     assert backup_site.complete_backups()[-1].about.missing == ()
 
 
-def test_a_file_that_changes_while_it_is_read_is_not_kept(backup_site, bench):
+def test_image_that_changes_while_read_keeps_its_previous_copy(backup_site, bench):
     backup_site.add_image("torn")
     backup_site.add_image("stays")
     backup_site.backup()
-    torn = f"/{DATASTORES}/1/torn"
-    bench.put("control1", torn[1:], "x" * 100_000)
-    backup_site.before_tar(f"set -- \"$@\" --checkpoint=2 '--checkpoint-action=exec=echo >>{torn}'")
+    changing_file = f"/{DATASTORES}/1/torn"
+    bench.put("control1", changing_file[1:], "x" * 100_000)
+    backup_site.before_tar(
+        f"set -- \"$@\" --checkpoint=2 '--checkpoint-action=exec=echo >>{changing_file}'"
+    )
     assert "changed as we read it" in backup_site.backup()
     assert backup_site.saved_files("images") == {
         "1/torn": "data of torn",
@@ -133,7 +146,7 @@ def test_a_file_that_changes_while_it_is_read_is_not_kept(backup_site, bench):
     }
 
 
-def test_a_pair_without_its_first_node_is_saved(backup_site, bench):
+def test_ha_pair_with_first_node_down_reuses_ca_of_older_backup(backup_site, bench):
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     make_ha_pair(bench, "pacemaker")
     bench.data["mariadb"] = {"mode": "galera", "arbitrator": "node1"}
@@ -146,36 +159,36 @@ def test_a_pair_without_its_first_node_is_saved(backup_site, bench):
     for night in range(3):
         bench.put("control2", "etc/one/oned.conf", f"night {night}")
         assert "it is taken from the backup" in backup_site.backup(code=1)
-    lender, _, last = backup_site.complete_backups()
+    backup_with_ca, _, last = backup_site.complete_backups()
     assert backup_site.saved_files("opennebula", last)["etc/one/oned.conf"] == "night 2"
     assert (
         backup_site.saved_files("authority", last)["etc/b2ct/ca/key.pem"]
         == FILES["etc/b2ct/ca/key.pem"]
     )
-    assert last.snapshots["authority"] == lender.snapshots["authority"]
+    assert last.snapshots["authority"] == backup_with_ca.snapshots["authority"]
     assert "authority" in last.about.missing[0]
 
 
-def test_another_member_of_the_database_stands_in(backup_site, bench):
+def test_failed_dump_is_taken_from_another_galera_member(backup_site, bench):
     bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node2", "node3"]}
     bench.save()
     bench.program(backup_site.control / "bin/b2ct-database-backup", "#!/bin/sh\nexit 1\n")
     assert "it is saved from node2" in backup_site.backup()
 
 
-@pytest.mark.parametrize("has_ended", [False, True])
-def test_no_backup_is_marked_if_an_upgrade_began_meanwhile(backup_site, bench, has_ended):
-    def progress(what, *_):
-        if what == "reading database" and has_ended:
+@pytest.mark.parametrize("upgrade_finished", [False, True])
+def test_backup_is_not_marked_complete_if_upgrade_overlaps_it(backup_site, bench, upgrade_finished):
+    def progress(phase, *_):
+        if phase == "reading database" and upgrade_finished:
             bench.put("control1", VERSION_FILE, "7.6.0\n")
-        elif what == "reading database":
-            with bench.running() as other:
-                other.job("upgrade").at("Migrate the database")
+        elif phase == "reading database":
+            with bench.running() as other_session:
+                other_session.job("upgrade").at("Migrate the database")
 
     with bench.running() as running:
-        work = backup.backup(running, backup_site.restic, progress, create=False)
-        work.perform()
-    assert not work.good and not backup_site.complete_backups()
+        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+        backup_run.perform()
+    assert not backup_run.good and not backup_site.complete_backups()
 
 
 def test_database_and_keys_are_saved_without_oned(backup_site, bench):
@@ -186,34 +199,35 @@ def test_database_and_keys_are_saved_without_oned(backup_site, bench):
     assert saved.about.machines is None and "images" in saved.about.missing[0]
 
 
-def test_without_a_new_database_the_backup_is_overdue(backup_site, bench):
-    note = backup_site.control / "var/lib/b2ct/backup"
-    dump = bench.nodes / "bin/b2ct-database-backup"
-    works = dump.read_text()
-    bench.program(dump, "#!/bin/sh\nexit 1\n")
+def test_failed_dump_reuses_older_database_and_records_its_age(backup_site, bench):
+    status_file = backup_site.control / "var/lib/b2ct/backup"
+    dump_program = bench.nodes / "bin/b2ct-database-backup"
+    working_script = dump_program.read_text()
+    bench.program(dump_program, "#!/bin/sh\nexit 1\n")
     backup_site.backup(code=1)
     assert not backup_site.complete_backups()
-    bench.program(dump, works)
+    bench.program(dump_program, working_script)
     backup_site.backup()
-    bench.program(dump, "#!/bin/sh\nexit 1\n")
+    bench.program(dump_program, "#!/bin/sh\nexit 1\n")
     bench.stage.add_vm("node1")
     backup_site.backup(code=1)
     first, second = backup_site.complete_backups()
     assert first.about.machines == second.about.machines == 0
     assert second.older == {"database": first.time}
-    assert json.loads(note.read_text())["oldest"] == "database"
+    assert json.loads(status_file.read_text())["oldest"] == "database"
 
 
-def test_any_number_of_names_and_any_driver(backup_site, bench):
+def test_backup_handles_many_odd_file_names_and_ceph_datastore(backup_site, bench):
+    """700 names of 200 characters, one with a newline, and a VM's folder on Ceph are saved."""
     names = [f"{number:0200}" for number in range(700)] + ["a line\nbreak"]
     for number, name in enumerate(names):
         bench.oned.world.get("image", backup_site.add_image(f"i{number}"))["source"] = (
             f"/{DATASTORES}/1/{name}"
         )
         bench.put("control1", f"{DATASTORES}/1/{name}")
-    store = bench.oned.world.get("datastore", 0)
-    store["tm_mad"] = "ceph"
-    at.put(store["template"], "TM_MAD", "ceph")
+    datastore = bench.oned.world.get("datastore", 0)
+    datastore["tm_mad"] = "ceph"
+    attrs.put(datastore["template"], "TM_MAD", "ceph")
     number = bench.stage.add_vm("node1", state="undeployed")
     bench.put("control1", f"{DATASTORES}/0/{number}/deployment.0")
     assert "only the folders" in backup_site.backup()
@@ -221,33 +235,34 @@ def test_any_number_of_names_and_any_driver(backup_site, bench):
     assert backup_site.saved_files("images").keys() == expected
 
 
-def test_the_lock_of_a_killed_restic_stops_nothing(backup_site, tmp_path):
+def test_stale_lock_of_killed_restic_does_not_block_backup(backup_site, tmp_path):
     argv = ["restic", "-r", backup_site.restic.repository, "backup", "--stdin"]
     environment = os.environ | {"RESTIC_PASSWORD": PASSWORD}
-    with subprocess.Popen(argv, stdin=subprocess.PIPE, env=environment) as killed:
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, env=environment) as restic_process:
         while not list((tmp_path / "repository/locks").glob("?" * 64)):
-            assert killed.poll() is None
+            assert restic_process.poll() is None
             time.sleep(0.05)
-        killed.kill()
+        restic_process.kill()
     backup_site.backup()
     assert len(backup_site.complete_backups()) == 1
 
 
-def test_a_repository_that_only_appends(backup_site, bench, tmp_path):
-    def files():
-        return {one for one in (tmp_path / "repository").rglob("*") if one.is_file()}
+def test_append_only_repository_loses_no_file_until_prune(backup_site, bench, tmp_path):
+    def repository_files():
+        return {path for path in (tmp_path / "repository").rglob("*") if path.is_file()}
 
     backup_site.configure(prune=False, keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     for _ in range(2):
-        before = files()
+        before = repository_files()
         backup_site.backup()
-        assert before < files()
+        assert before < repository_files()
     backup_site.backup("--prune")
     assert len(backup_site.complete_backups()) == 2
-    assert all("whole" in one["tags"] for one in backup_site.restic.snapshots())
+    assert all("whole" in snapshot["tags"] for snapshot in backup_site.restic.snapshots())
 
 
-def test_reading_writes_nothing(backup_site, tmp_path):
+def test_reading_a_backup_needs_no_repository_lock(backup_site, tmp_path):
+    """The locks folder is replaced by a file, so restic could not create a lock."""
     backup_site.save_legacy_backup("0ld", {"database": ["etc/one"]})
     locks = tmp_path / "repository/locks"
     locks.rmdir()
@@ -255,22 +270,25 @@ def test_reading_writes_nothing(backup_site, tmp_path):
     assert backup_site.saved_files("database")
 
 
-def test_a_backup_that_took_from_earlier_ones_is_restored(bench, failing_checks, monkeypatch):
-    day = RestoreSite(bench, monkeypatch)
+def test_restore_includes_data_reused_from_earlier_backups(bench, failing_checks, monkeypatch):
+    restore_site = RestoreSite(bench, monkeypatch)
     repository = Restic(bench.data["backup"]["repository"], PASSWORD)
-    nights = BackupSite(bench, repository, monkeypatch)
-    lost = {file: (day.control / file).read_text() for file in (IMAGE_FILE, "etc/b2ct/ca/key.pem")}
-    day.save()
-    nights.backup()
-    (day.control / IMAGE_FILE).unlink()
-    shutil.rmtree(day.control / "etc/b2ct/ca")
-    nights.backup(code=1)
-    day.lose_control_node()
+    backup_site = BackupSite(bench, repository, monkeypatch)
+    lost_files = {
+        file: (restore_site.control / file).read_text()
+        for file in (IMAGE_FILE, "etc/b2ct/ca/key.pem")
+    }
+    restore_site.save()
+    backup_site.backup()
+    (restore_site.control / IMAGE_FILE).unlink()
+    shutil.rmtree(restore_site.control / "etc/b2ct/ca")
+    backup_site.backup(code=1)
+    restore_site.lose_control_node()
     assert "it is taken from the backup" in bench.b2ct("restore").output
-    assert {file: (day.control / file).read_text() for file in lost} == lost
+    assert {file: (restore_site.control / file).read_text() for file in lost_files} == lost_files
 
 
-def test_images_are_saved_from_a_file_server_that_refuses_root(backup_site, bench):
+def test_images_are_saved_from_file_server_with_root_squash(backup_site, bench):
     backup_site.add_image("os")
     file = backup_site.control / DATASTORES / "1/os"
     os.chown(file, 9869, 9869)
@@ -286,13 +304,15 @@ def test_images_are_saved_from_a_file_server_that_refuses_root(backup_site, benc
     assert backup_site.saved_files("images") == {"1/os": "data of os"}
 
 
-def test_backups_made_without_oned_displace_no_sound_one(backup_site, bench):
-    """With its old keys and a new database, oned does not start (src/um/UserPool.cc)."""
+def test_retention_keeps_good_backup_over_those_without_oned(backup_site, bench):
+    """oned does not start with its old keys and a new database (src/um/UserPool.cc)."""
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0}, images=False)
     bench.stage.add_vm("node1")
     backup_site.backup()
     bench.put("control1", "var/lib/one/.one/one_auth", "oneadmin:wrong\n")
     backup_site.backup()
     backup_site.backup()
-    assert [one.about.machines for one in backup_site.complete_backups()][:1] == [1]
+    assert [saved_backup.about.machines for saved_backup in backup_site.complete_backups()][:1] == [
+        1
+    ]
     assert "oned did not answer" in bench.b2ct("restore", "--replace", "--dry-run", code=1).output

@@ -1,4 +1,4 @@
-"""`b2ct node drain` and `resume`, against the double of oned."""
+"""Test ``b2ct node drain`` and ``resume`` against the mock oned."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from b2ct.maintain.evacuation import drain
 from b2ct.opennebula.vms import placement
 from b2ct.opennebula.vms.placement import Consents
 from tests.support.doubles.oned import Fault
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 from tests.support.maintain.fixtures import (
     MIGRATION_OPTIONS,
     kill_at_each_change,
@@ -23,18 +23,20 @@ pytestmark = pytest.mark.integration
 
 GPU = {"VENDOR": "10de", "DEVICE": "20b5"}
 WITH_GPU = 'PCI=[VENDOR="10de", DEVICE="20b5"]'
-LOGIN = "oneadmin:correct-horse"
+ADMIN_AUTH = "oneadmin:correct-horse"
 WORKER = "B2CT_EPHEMERAL=YES"
 
 
 @pytest.fixture
-def planned(bench, failing_checks):
-    """Return a function that plans a drain of node1."""
+def plan_drain(bench, failing_checks):
+    """Yield a function that plans a drain of node1 or others; its ``resume`` plans the undo."""
     with bench.running() as running:
 
         def plan(*names, partly=False, limit_s=60, **consents):
-            moving = replace(MIGRATION_OPTIONS, consents=Consents(**consents), limit_s=limit_s)
-            return drain.drain(running, names or ["node1"], moving, partly=partly)
+            migration_options = replace(
+                MIGRATION_OPTIONS, consents=Consents(**consents), limit_s=limit_s
+            )
+            return drain.drain(running, names or ["node1"], migration_options, partly=partly)
 
         plan.resume = lambda bring_back=True: drain.resume(
             running, ["node1"], MIGRATION_OPTIONS, bring_back=bring_back, checked=True
@@ -42,52 +44,53 @@ def planned(bench, failing_checks):
         yield plan
 
 
-def moves(work):
-    found = [one for step in work.as_json()["steps"] for one in step["moves"]]
-    return {one["machine"]: (one["to"], one["how"]) for one in found}
+def planned_moves(operation):
+    """Return {VM ID: (target host, kind of move)} for all steps of an operation."""
+    all_moves = [move for step in operation.as_json()["steps"] for move in step["moves"]]
+    return {move["machine"]: (move["to"], move["how"]) for move in all_moves}
 
 
 @pytest.mark.slow
-def test_a_kill_after_each_change_loses_no_machine(bench, planned):
+def test_drain_and_resume_killed_at_any_step_lose_no_vm(bench, plan_drain):
     stage = bench.stage
     for state in ("running", "off", "suspended"):
         stage.add_vm("node1", 5, state=state, moved=0.03)
     before = stage.vm_placements()
 
-    def back():
-        perform_successfully(planned.resume())
+    def undo_drain():
+        perform_successfully(plan_drain.resume())
         assert (stage.vm_placements(), stage.host_statuses()) == (before, {})
 
-    for _ in kill_at_each_change(planned, back):
+    for _ in kill_at_each_change(plan_drain, undo_drain):
         after = stage.vm_placements()
         assert all(host != "node1" for host, _ in after.values())
         assert [state for _, state in after.values()] == ["RUNNING", "POWEROFF", "SUSPENDED"]
         assert stage.host_statuses() == {"node1": 1}
-    for _ in kill_at_each_change(planned.resume, lambda: perform_successfully(planned())):
+    for _ in kill_at_each_change(plan_drain.resume, lambda: perform_successfully(plan_drain())):
         assert (stage.vm_placements(), stage.host_statuses()) == (before, {})
-        assert at.get(stage.host("node1")["template"], "B2CT_DRAINED") == ""
+        assert attrs.get(stage.host("node1")["template"], "B2CT_DRAINED") == ""
 
 
 @pytest.mark.slow
-def test_the_command_from_its_plan_to_the_real_checks(bench):
-    number = bench.stage.add_vm("node1")
-    shown = bench.b2ct("node drain", "node1", "--dry-run").stdout
-    assert f"VM {number} (one-0, of oneadmin): node1 -> node2, live" in shown
+def test_dry_run_drain_verify_and_resume_through_the_cli(bench):
+    vm_id = bench.stage.add_vm("node1")
+    plan_output = bench.b2ct("node drain", "node1", "--dry-run").stdout
+    assert f"VM {vm_id} (one-0, of oneadmin): node1 -> node2, live" in plan_output
     assert not bench.oned.changes()
     report = json.loads(bench.b2ct("node drain", "node1", "--json").stdout)
     assert [step["done"] for step in report["steps"]] == [True] * 3
-    assert bench.stage.vm_placements() == {number: ("node2", "RUNNING")}
+    assert bench.stage.vm_placements() == {vm_id: ("node2", "RUNNING")}
     bench.put("node1", "guests", "one-99\n")
     assert "node1 still runs one-99" in bench.b2ct("node drain", "node1", code=1).stdout
-    verified = bench.b2ct("verify", "control1", "--only", "opennebula_objects", code=1).stdout
-    assert "node1 is drained; b2ct node resume puts it back" in verified
-    refused = bench.b2ct("node resume", "node1", code=1).stdout
-    assert "Stopped at step 1: Check node1" in refused and bench.stage.host_statuses() == {
+    verify_output = bench.b2ct("verify", "control1", "--only", "opennebula_objects", code=1).stdout
+    assert "node1 is drained; b2ct node resume puts it back" in verify_output
+    resume_output = bench.b2ct("node resume", "node1", code=1).stdout
+    assert "Stopped at step 1: Check node1" in resume_output and bench.stage.host_statuses() == {
         "node1": 1
     }
     bench.b2ct("node resume", "node1", "--force")
     assert (
-        bench.stage.vm_placements() == {number: ("node2", "RUNNING")}
+        bench.stage.vm_placements() == {vm_id: ("node2", "RUNNING")}
         and not bench.stage.host_statuses()
     )
 
@@ -104,7 +107,7 @@ def test_bad_input_and_obstacles_change_nothing(bench):
 
 
 @pytest.mark.parametrize(
-    ("gib", "more", "state", "why"),
+    ("memory_gib", "attributes", "state", "reason"),
     [
         (9, "", "running", "too little memory on node2 and node3"),
         (1, 'SCHED_REQUIREMENTS="ID=\\"0\\""', "running", "SCHED_REQUIREMENTS exclude node2 and"),
@@ -116,95 +119,106 @@ def test_bad_input_and_obstacles_change_nothing(bench):
         (1, "", "failed", "it has failed"),
     ],
 )
-def test_what_cannot_move_is_named(bench, planned, gib, more, state, why):
+def test_immovable_vm_is_reported_with_the_reason(
+    bench, plan_drain, memory_gib, attributes, state, reason
+):
     for host in ("node2", "node3"):
         bench.stage.add_vm(host, 8)
-    bench.stage.add_vm("node1", gib, more, state)
-    (obstacle,) = planned().obstacles
-    assert obstacle.startswith("VM 2 (one-2, of oneadmin): ") and why in obstacle
+    bench.stage.add_vm("node1", memory_gib, attributes, state)
+    (obstacle,) = plan_drain().obstacles
+    assert obstacle.startswith("VM 2 (one-2, of oneadmin): ") and reason in obstacle
 
 
-def test_hosts_that_oned_would_accept_are_no_targets(bench, planned):
+def test_disabled_or_other_cluster_hosts_are_not_migration_targets(bench, plan_drain):
+    """oned would accept these targets, but the drain does not; a locked VM also blocks it."""
     stage = bench.stage
-    number = stage.add_vm("node1")
+    vm_id = stage.add_vm("node1")
     stage.host("node2")["status"] = 1
-    assert moves(planned()) == {number: ("node3", "live")}
-    assert "no other host is enabled" in planned("node1", "node3").obstacles[0]
+    assert planned_moves(plan_drain()) == {vm_id: ("node3", "live")}
+    assert "no other host is enabled" in plan_drain("node1", "node3").obstacles[0]
     stage.host("node3")["clusters"] = [stage.world.insert("cluster", None, "other")]
-    assert "system datastore is not in the cluster of node3" in planned().obstacles[0]
-    stage.world.get("vm", number)["lock"] = 1
-    assert "onevm unlock 0" in planned().obstacles[0]
+    assert "system datastore is not in the cluster of node3" in plan_drain().obstacles[0]
+    stage.world.get("vm", vm_id)["lock"] = 1
+    assert "onevm unlock 0" in plan_drain().obstacles[0]
 
 
-def test_requirements_groups_and_devices_choose_the_host(bench, planned):
+def test_target_host_honours_requirements_affinity_and_pci(bench, plan_drain):
     stage = bench.stage
-    stage.add_vm("node3", 4)  # without a rule, node2 would be the choice
+    stage.add_vm("node3", 4)  # so that node2, the emptier host, is the default target
     stage.host("node3")["pci"] = [GPU]
-    at.put(stage.host("node3")["template"], "HALL", "b")
-    wishes = stage.add_vm("node1", 1, 'SCHED_REQUIREMENTS="HALL = b & FREE_CPU > 100"')
-    card = stage.add_vm("node1", 1, WITH_GPU)
-    apart, other, never, friend = (stage.add_vm(f"node{n}", 1) for n in (1, 2, 1, 1))
-    stage.group({"NAME": "a", "VMS": [apart]}, {"NAME": "b", "VMS": [other]}, ANTI_AFFINED="a, b")
+    attrs.put(stage.host("node3")["template"], "HALL", "b")
+    hall_b_vm = stage.add_vm("node1", 1, 'SCHED_REQUIREMENTS="HALL = b & FREE_CPU > 100"')
+    gpu_vm = stage.add_vm("node1", 1, WITH_GPU)
+    anti_affined, vm_on_node2, avoids_node2, affined = (
+        stage.add_vm(f"node{n}", 1) for n in (1, 2, 1, 1)
+    )
     stage.group(
-        {"NAME": "a", "VMS": [never], "HOST_ANTI_AFFINED": [stage.host("node2")["id"]]},
-        {"NAME": "b", "VMS": [friend]},
+        {"NAME": "a", "VMS": [anti_affined]},
+        {"NAME": "b", "VMS": [vm_on_node2]},
+        ANTI_AFFINED="a, b",
+    )
+    stage.group(
+        {"NAME": "a", "VMS": [avoids_node2], "HOST_ANTI_AFFINED": [stage.host("node2")["id"]]},
+        {"NAME": "b", "VMS": [affined]},
         AFFINED="a,b",
     )
-    work = perform_successfully(planned(interrupt=True))
-    expected = dict.fromkeys((wishes, apart, never, friend), ("node3", "live"))
-    assert moves(work) == expected | {card: ("node3", "restarted")}
-    assert all(stage.vm_placements()[number] == ("node3", "RUNNING") for number in moves(work))
+    operation = perform_successfully(plan_drain(interrupt=True))
+    expected = dict.fromkeys((hall_b_vm, anti_affined, avoids_node2, affined), ("node3", "live"))
+    assert planned_moves(operation) == expected | {gpu_vm: ("node3", "restarted")}
+    assert all(
+        stage.vm_placements()[vm_id] == ("node3", "RUNNING") for vm_id in planned_moves(operation)
+    )
 
 
-def test_a_machine_that_may_have_secrets_is_not_saved_for_a_move(bench, planned, monkeypatch):
+def test_vm_that_may_hold_secrets_is_not_cold_migrated(bench, plan_drain, monkeypatch):
     monkeypatch.setattr(placement, "_move_kind", lambda _: placement.MoveKind.PAUSED)
-    at.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
-    number = bench.stage.add_vm("node1")
-    work = planned(interrupt=True)
-    work.perform()
-    assert "may have secrets in its memory" in " ".join(work.problems)
-    assert bench.stage.vm_placements()[number] == ("node1", "RUNNING")
+    attrs.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
+    vm_id = bench.stage.add_vm("node1")
+    operation = plan_drain(interrupt=True)
+    operation.perform()
+    assert "may have secrets in its memory" in " ".join(operation.problems)
+    assert bench.stage.vm_placements()[vm_id] == ("node1", "RUNNING")
 
 
-def test_machines_are_packed_if_spreading_them_leaves_one_behind(bench, planned):
+def test_vms_are_packed_if_spreading_would_not_fit_them_all(bench, plan_drain):
     bench.stage.add_vm("node2", 10)
     bench.stage.add_vm("node3", 9)
     for gib in (5, 4, 3, 1):
         bench.stage.add_vm("node1", gib)
-    perform_successfully(planned())
+    perform_successfully(plan_drain())
     assert "node1" not in dict(bench.stage.vm_placements().values())
 
 
-def test_workers_make_room_only_with_consent_and_the_youngest_first(bench, planned):
+def test_workers_are_removed_only_with_consent_youngest_first(bench, plan_drain):
     stage = bench.stage
     stage.add_vm("node3", 16)
-    old, young = (stage.add_vm("node2", 8, WORKER) for _ in range(2))
-    server = stage.add_vm("node1", 8)
+    old_worker, young_worker = (stage.add_vm("node2", 8, WORKER) for _ in range(2))
+    service_vm = stage.add_vm("node1", 8)
     worker = stage.add_vm("node1", 8, WORKER)
-    assert len(planned().obstacles) == 2 and planned().remedy.startswith("add --remove-workers")
-    work = perform_successfully(planned(remove_workers=True))
-    assert moves(work) == {server: ("node2", "live"), worker: (None, "removed")}
-    assert stage.vm_placements().keys() == {0, old, server}, (
-        f"only {young} and {worker} are removed"
+    assert len(plan_drain().obstacles) == 2 and plan_drain().remedy.startswith(
+        "add --remove-workers"
+    )
+    operation = perform_successfully(plan_drain(remove_workers=True))
+    assert planned_moves(operation) == {service_vm: ("node2", "live"), worker: (None, "removed")}
+    assert stage.vm_placements().keys() == {0, old_worker, service_vm}, (
+        f"only {young_worker} and {worker} are removed"
     )
 
 
-def test_opportunistic_workers_give_way_unasked_even_if_the_plan_lacks_them(
-    bench, planned, monkeypatch
-):
+def test_backfill_workers_started_after_planning_are_preempted(bench, plan_drain, monkeypatch):
     stage = bench.stage
     monkeypatch.setattr(drain, "opportunistic_workers", lambda _: ["fill"])
-    bench.oned.call("one.user.allocate", [LOGIN, "fill", "a-long-password", "core", [1]])
-    server = stage.add_vm("node1", 8)
-    regular = stage.add_vm("node2", 16, WORKER)
-    work = planned(remove_workers=True)
-    # The dispatcher fills the room that the plan has counted on.
-    for number in (stage.add_vm("node1", 8, WORKER), stage.add_vm("node3", 16, WORKER)):
-        stage.world.get("vm", number)["uid"] = stage.world.named("user", "fill")["id"]
-    assert not planned().obstacles
-    perform_successfully(work)
+    bench.oned.call("one.user.allocate", [ADMIN_AUTH, "fill", "a-long-password", "core", [1]])
+    service_vm = stage.add_vm("node1", 8)
+    regular_worker = stage.add_vm("node2", 16, WORKER)
+    operation = plan_drain(remove_workers=True)
+    # After the planning, the dispatcher backfills the capacity that the plan relies on.
+    for vm_id in (stage.add_vm("node1", 8, WORKER), stage.add_vm("node3", 16, WORKER)):
+        stage.world.get("vm", vm_id)["uid"] = stage.world.named("user", "fill")["id"]
+    assert not plan_drain().obstacles
+    perform_successfully(operation)
     places = stage.vm_placements()
-    assert (places[server][0], places[regular][0]) == ("node3", "node2")
+    assert (places[service_vm][0], places[regular_worker][0]) == ("node3", "node2")
 
 
 def test_keep_workers_also_keeps_opportunistic_ones(bench, failing_checks, monkeypatch):
@@ -218,111 +232,118 @@ def test_keep_workers_also_keeps_opportunistic_ones(bench, failing_checks, monke
     assert "too little memory" in bench.b2ct("evacuate", "a", "--keep-workers", "--dry-run").stdout
 
 
-def test_a_new_regular_worker_in_the_way_is_named_as_the_cause(bench, planned):
+def test_regular_worker_started_after_planning_is_reported(bench, plan_drain):
     bench.stage.add_vm("node1", 8)
-    work = planned(remove_workers=True)
+    operation = plan_drain(remove_workers=True)
     workers = {bench.stage.add_vm(host, 16, WORKER) for host in ("node2", "node3")}
-    work.perform()
-    assert "--remove-workers" in work.problems[-1] and workers < bench.stage.vm_placements().keys()
+    operation.perform()
+    assert (
+        "--remove-workers" in operation.problems[-1]
+        and workers < bench.stage.vm_placements().keys()
+    )
 
 
-def test_a_failed_live_migration_is_no_success(bench, planned):
-    once = bench.stage.add_vm("node1", failing_moves=1)
-    always = bench.stage.add_vm("node1", failing_moves=9)
-    work = planned()
-    work.perform()
-    (problem,) = work.problems
-    assert f"VM {always} " in problem and problem.count("has failed") == 2
+def test_failed_live_migration_is_retried_once_then_reported(bench, plan_drain):
+    fails_once = bench.stage.add_vm("node1", failing_moves=1)
+    fails_always = bench.stage.add_vm("node1", failing_moves=9)
+    operation = plan_drain()
+    operation.perform()
+    (problem,) = operation.problems
+    assert f"VM {fails_always} " in problem and problem.count("has failed") == 2
     places = bench.stage.vm_placements()
-    assert places[always] == ("node1", "RUNNING") and places[once][0] != "node1"
+    assert places[fails_always] == ("node1", "RUNNING") and places[fails_once][0] != "node1"
 
 
-def test_a_host_is_not_empty_while_disks_are_copied_from_it(bench, planned):
+def test_failed_disk_copy_is_recovered_once_then_blocks_drain(bench, plan_drain):
     bench.stage.add_vm("node1", state="off", failing_moves=2)
-    work = planned()
-    work.perform()
-    assert "it has failed" in work.problems[0] and "it has failed" in planned().obstacles[0]
+    operation = plan_drain()
+    operation.perform()
+    assert "it has failed" in operation.problems[0] and "it has failed" in plan_drain().obstacles[0]
     assert bench.oned.changes().count("one.vm.recover") == 1
 
 
-def test_a_busy_machine_is_awaited_but_not_for_ever(bench, planned):
-    number = bench.stage.add_vm("node1", state="backup")
-    work = planned(limit_s=0.05)
-    work.perform()
-    assert f"look at: onevm show {number}" in work.problems[0]
+def test_waiting_for_a_busy_vm_times_out(bench, plan_drain):
+    vm_id = bench.stage.add_vm("node1", state="backup")
+    operation = plan_drain(limit_s=0.05)
+    operation.perform()
+    assert f"look at: onevm show {vm_id}" in operation.problems[0]
 
 
 @pytest.mark.main_path
-def test_a_lost_answer_does_not_move_a_machine_twice(bench, planned):
+def test_lost_oned_response_does_not_migrate_vm_twice(bench, plan_drain):
     bench.stage.add_vm("node1", moved=0.1)
     bench.oned.faults.append(Fault("one.vm.migrate", "drop-after"))
-    work = planned()
-    work.perform()
-    assert "broke during one.vm.migrate" in work.problems[0]
-    perform_successfully(planned())
+    operation = plan_drain()
+    operation.perform()
+    assert "broke during one.vm.migrate" in operation.problems[0]
+    perform_successfully(plan_drain())
     assert bench.oned.changes().count("one.vm.migrate") == 1
     assert bench.stage.vm_placements() == {0: ("node2", "RUNNING")}
 
 
-def test_a_host_that_was_disabled_before_stays_so(bench, planned):
+def test_host_disabled_before_drain_stays_disabled_after_resume(bench, plan_drain):
     bench.stage.host("node1")["status"] = 1
-    assert "b2ct has not drained it" in planned.resume().notes[0]
-    perform_successfully(planned())
-    assert "stays disabled" in perform_successfully(planned.resume()).notes[0]
+    assert "b2ct has not drained it" in plan_drain.resume().notes[0]
+    perform_successfully(plan_drain())
+    assert "stays disabled" in perform_successfully(plan_drain.resume()).notes[0]
     assert bench.stage.host_statuses() == {"node1": 1}
 
 
-def test_a_machine_that_cannot_come_back_does_not_keep_its_host_away(bench, planned):
-    number = bench.stage.add_vm("node1")
-    perform_successfully(planned())
-    bench.stage.world.get("vm", number)["lock"] = 1
-    (note,) = perform_successfully(planned.resume()).notes
+def test_resume_enables_host_even_if_a_vm_cannot_move_back(bench, plan_drain):
+    vm_id = bench.stage.add_vm("node1")
+    perform_successfully(plan_drain())
+    bench.stage.world.get("vm", vm_id)["lock"] = 1
+    (note,) = perform_successfully(plan_drain.resume()).notes
     assert "it stays away: VM 0" in note and not bench.stage.host_statuses()
 
 
-def test_a_deployment_does_not_enable_a_drained_host(bench, planned, tmp_path):
-    perform_successfully(planned())
+def test_a_deployment_does_not_enable_a_drained_host(bench, plan_drain, tmp_path):
+    perform_successfully(plan_drain())
     cloud = ModuleCloud(bench.oned, tmp_path / "one_auth")
     assert cloud.run_ok("host", name="node1", status="enabled", template={"A": "b"})["changed"]
     assert bench.stage.host_statuses() == {"node1": 1}
-    perform_successfully(planned.resume())
+    perform_successfully(plan_drain.resume())
     assert not bench.stage.host_statuses()
 
 
 @pytest.mark.slow
-def test_a_host_that_was_offline_for_its_repair_gets_its_machines_back(bench, failing_checks):
-    machine = bench.stage.add_vm("node1")
+def test_resume_returns_vms_to_host_set_offline_meanwhile(bench, failing_checks):
+    vm_id = bench.stage.add_vm("node1")
     with bench.running() as running:
         perform_successfully(drain.drain(running, ["node1"], MIGRATION_OPTIONS, partly=False))
         bench.stage.host("node1")["status"] = 2
-        work = perform_successfully(
+        operation = perform_successfully(
             drain.resume(running, ["node1"], MIGRATION_OPTIONS, bring_back=True, checked=True)
         )
-    assert (bench.stage.vm_placements()[machine], work.notes) == (("node1", "RUNNING"), [])
+    assert (bench.stage.vm_placements()[vm_id], operation.notes) == (("node1", "RUNNING"), [])
     assert not bench.stage.host_statuses()
 
 
 @pytest.mark.main_path
 @pytest.mark.parametrize(
-    ("system", "disk", "cause"),
+    ("system_driver", "disk_driver", "cause"),
     [
         ("lvm", "lvm", "thin LVM volumes"),
         ("qcow2", "local", "a disk with the driver local on a shared file system"),
     ],
 )
-def test_a_vm_that_must_not_migrate_live_is_offered_a_cold_migration(bench, system, disk, cause):
-    number = bench.stage.add_vm("node1", extra_template=f"DISK=[TYPE=FS,SIZE=1,TM_MAD={disk}]")
-    bench.stage.world.get("vm", number)["history"][-1]["TM_MAD"] = system
-    refused = bench.b2ct("node drain", "node1", "--dry-run", code=1)
-    assert f"it has {cause}, and would be paused; allow that with --interrupt" in refused.output
+def test_vm_unsafe_for_live_migration_needs_interrupt_option(
+    bench, system_driver, disk_driver, cause
+):
+    vm_id = bench.stage.add_vm(
+        "node1", extra_template=f"DISK=[TYPE=FS,SIZE=1,TM_MAD={disk_driver}]"
+    )
+    bench.stage.world.get("vm", vm_id)["history"][-1]["TM_MAD"] = system_driver
+    result = bench.b2ct("node drain", "node1", "--dry-run", code=1)
+    assert f"it has {cause}, and would be paused; allow that with --interrupt" in result.output
     assert ", paused" in bench.b2ct("node drain", "node1", "--dry-run", "--interrupt").stdout
 
 
 @pytest.mark.parametrize("interrupt", [False, True])
-def test_a_live_migration_that_the_guard_refuses_becomes_a_cold_one(bench, planned, interrupt):
+def test_refused_live_migration_turns_cold_only_with_interrupt(bench, plan_drain, interrupt):
     refusal = "b2ct: live migration is refused: node1 and node2 share its folder"
-    number = bench.stage.add_vm("node1", failing_moves=1, words=refusal)
-    work = planned(interrupt=interrupt)
-    work.perform()
-    assert (bench.stage.vm_placements()[number][0] != "node1") == interrupt
-    assert ("allow that with --interrupt" in " ".join(work.problems)) != interrupt
+    vm_id = bench.stage.add_vm("node1", failing_moves=1, words=refusal)
+    operation = plan_drain(interrupt=interrupt)
+    operation.perform()
+    assert (bench.stage.vm_placements()[vm_id][0] != "node1") == interrupt
+    assert ("allow that with --interrupt" in " ".join(operation.problems)) != interrupt

@@ -1,4 +1,4 @@
-"""Maintenance with the real engine of the checks, and a final check that fails."""
+"""Test how failing checks stop maintenance commands, before the work and in the final check."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.maintain.keys import add_cluster, make_etc_writable
 
 pytestmark = pytest.mark.integration
 
-CHECKS = '''\
+CUSTOM_CHECKS = '''\
 from b2ct.verify import companions
 GROUPS = ("all",)
 LIMIT = ("test_licences",)
@@ -39,44 +39,54 @@ def test_fan(host):
 
 
 @pytest.mark.slow
-def test_only_the_sites_own_faults_stop_an_update(bench, monkeypatch, tmp_path):
+def test_site_faults_stop_an_update_but_limits_and_partners_do_not(bench, monkeypatch, tmp_path):
     monkeypatch.setattr(engine, "BUILTIN_CHECKS", tmp_path / "none")
-    bench.write(bench.folder / "checks/test_own.py", CHECKS)
-    state = {"problems": ["the tunnel to milano is down"], "due": 2**40}
-    bench.put("control1", "run/b2ct-vpn/state.json", json.dumps(state))
+    bench.write(bench.folder / "checks/test_own.py", CUSTOM_CHECKS)
+    vpn_state = {"problems": ["the tunnel to milano is down"], "due": 2**40}
+    bench.put("control1", "run/b2ct-vpn/state.json", json.dumps(vpn_state))
     bench.put("node1", "pending", "openssl\n")
     bench.put("node3", "run/fan")
 
-    file = tmp_path / "verify.json"
-    junit = tmp_path / "verify.xml"
-    page = tmp_path / "verify.html"
-    reports = "--json", str(file), "--junit", str(junit), "--html", str(page)
-    said = bench.b2ct("verify", *reports, code=1).stdout
-    assert "cause: a configured limit is reached" in page.read_text()
-    assert "cause: an outside party has failed" in said and 'type="limit"' in junit.read_text()
-    hosts = json.loads(file.read_text())["hosts"]
+    json_report = tmp_path / "verify.json"
+    junit_report = tmp_path / "verify.xml"
+    html_report = tmp_path / "verify.html"
+    report_options = (
+        "--json",
+        str(json_report),
+        "--junit",
+        str(junit_report),
+        "--html",
+        str(html_report),
+    )
+    output = bench.b2ct("verify", *report_options, code=1).stdout
+    assert "cause: a configured limit is reached" in html_report.read_text()
+    assert (
+        "cause: an outside party has failed" in output
+        and 'type="limit"' in junit_report.read_text()
+    )
+    hosts = json.loads(json_report.read_text())["hosts"]
     assert {
         (row["name"], row["cause"]) for host in hosts for row in host["checks"] if row["cause"]
     } == {*(("test_partner", "outside"), ("test_licences", "limit"), ("test_fan", "site"))}
 
-    stopped = bench.b2ct("update", "node1", code=1).stdout.partition("Stopped at")[2]
-    assert "node3: The fan turns: it stands" in stopped and "milano" not in stopped
-    assert "add: --ignore-check own.test_fan\n" in stopped and not bench.log()
+    stop_message = bench.b2ct("update", "node1", code=1).stdout.partition("Stopped at")[2]
+    assert "node3: The fan turns: it stands" in stop_message and "milano" not in stop_message
+    assert "add: --ignore-check own.test_fan\n" in stop_message and not bench.log()
     assert "did you mean" in bench.b2ct("update", "--ignore-check", "own.test_fun", code=2).output
-    said = bench.b2ct("update", "node1", "--ignore-check", "own.test_fan").stdout
+    output = bench.b2ct("update", "node1", "--ignore-check", "own.test_fan").stdout
     assert bench.log() == ["node1 updates", "node1 restarts"]
-    assert "milano is down (an outside party has failed)" in said and "(ignored" in said
-    assert said.count("none is left (a configured limit is reached)") == 1
+    assert "milano is down (an outside party has failed)" in output and "(ignored" in output
+    assert output.count("none is left (a configured limit is reached)") == 1
 
 
-def test_rotations_need_areas_that_exist():
+def test_check_areas_required_by_rotations_exist():
     needed = {area for names in rotate._CHECK_AREAS_BY_KEY.values() for area in names}
     assert [area for area in needed if not (BUILTIN_CHECKS / f"test_{area}.py").exists()] == []
 
 
 @pytest.fixture
-def keys(bench):
-    """Return a function that reads the members' keys of Corosync."""
+def corosync_keys(bench):
+    """Set up a cluster; return a function that reads the set of its members' Corosync keys."""
     make_etc_writable(bench)
     add_cluster(bench)
     for name in ("corosync", "corosync-cmapctl", "corosync-cfgtool"):
@@ -88,21 +98,23 @@ def keys(bench):
 
 
 @pytest.mark.slow
-def test_after_a_failed_final_check_only_the_check_is_repeated(bench, keys, failing_checks):
+def test_after_a_failed_final_check_only_the_check_is_repeated(
+    bench, corosync_keys, failing_checks
+):
     failing_checks.add("node2")
     assert "the rotation is complete" in bench.b2ct("rotate", "cluster", code=1).stdout
-    new = keys()
-    assert new != {"old"} and bench.unfinished() == ["rotate cluster check"]
-    bench.b2ct("update", "--dry-run")  # it blocks nothing
+    new_keys = corosync_keys()
+    assert new_keys != {"old"} and bench.unfinished() == ["rotate cluster check"]
+    bench.b2ct("update", "--dry-run")  # the pending check does not block other commands
     bench.b2ct("rotate", "cluster", code=1)
     failing_checks.clear()
-    said = bench.b2ct("rotate", "cluster").stdout
-    assert "only its check is repeated" in said and "Done" not in said
-    assert keys() == new and not bench.unfinished()
+    output = bench.b2ct("rotate", "cluster").stdout
+    assert "only its check is repeated" in output and "Done" not in output
+    assert corosync_keys() == new_keys and not bench.unfinished()
 
 
-def test_a_reinstalled_node_voids_the_final_check(bench, keys, failing_checks):
-    """Its advice would otherwise name the options of work that has to be done anew."""
+def test_reinstalled_node_cancels_pending_final_check(bench, corosync_keys, failing_checks):
+    """Otherwise the advice would be to repeat only the check of work that must be redone."""
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     assert bench.unfinished() == ["rotate cluster check"]
@@ -115,25 +127,27 @@ def hours_ago(hours):
 
 
 @pytest.mark.slow
-def test_a_much_later_rotation_is_neither_faked_nor_repeated(bench, keys, failing_checks):
+def test_month_old_pending_check_blocks_rotation_until_give_up(
+    bench, corosync_keys, failing_checks
+):
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     failing_checks.clear()
-    rotated = keys()
+    rotated_keys = corosync_keys()
     with bench.running() as running:
         running.job("rotate", "cluster check").entry.since = hours_ago(30 * 24)
         running.record.write()
     for _ in range(2):
         assert "b2ct give-up" in bench.b2ct("rotate", "cluster", code=2).stderr
-    assert keys() == rotated
+    assert corosync_keys() == rotated_keys
     bench.b2ct("give-up", "rotate", "cluster", "check")
     assert bench.b2ct("rotate", "cluster").stdout.endswith("Done.\n")
-    assert keys().isdisjoint(rotated)
+    assert corosync_keys().isdisjoint(rotated_keys)
 
 
-@pytest.mark.parametrize(("hours", "is_rerun"), [(11, True), (13, False), (-13, False)])
-@pytest.mark.parametrize("name", ["rotate:batch", "restore:", "node remove:node2"])
-def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
+@pytest.mark.parametrize(("age_hours", "is_rerun"), [(11, True), (13, False), (-13, False)])
+@pytest.mark.parametrize("job_name", ["rotate:batch", "restore:", "node remove:node2"])
+def test_rerun_repeats_only_the_check_within_12_hours(job_name, age_hours, is_rerun):
     running = Mock()
     record = Record(Mock())
     running.site.nodes = ["node1"]
@@ -141,29 +155,33 @@ def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
     record.write = Mock()
     record.write_step = Mock()
     running.check = lambda *_: []
-    job = Job(record, *name.split(":"))
+    job = Job(record, *job_name.split(":"))
     job.at("the work")
     job.end(final_check(running, job, "Check", ["node1"]).job, "Check")
     (entry,) = record.entries.values()
-    entry.since = hours_ago(hours)
+    entry.since = hours_ago(age_hours)
 
-    work = pending_final_check(running, job)
-    assert work.good == is_rerun
+    operation = pending_final_check(running, job)
+    assert operation.good == is_rerun
     if is_rerun:
         assert entry.finishing_command("site").startswith(f"b2ct {job.command} site")
-        work.perform()
-        assert work.as_text().endswith("The check passes. Nothing else was done in this run.\n")
+        operation.perform()
+        assert operation.as_text().endswith(
+            "The check passes. Nothing else was done in this run.\n"
+        )
     else:
         assert entry.finishing_command("site") == f"b2ct give-up site {entry.name}"
-        assert entry.name in work.remedy
+        assert entry.name in operation.remedy
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", ["give-up", "installed again"])
-def test_the_work_can_be_done_anew_although_its_check_fails(bench, keys, failing_checks, way):
+@pytest.mark.parametrize("reset_by", ["give-up", "installed again"])
+def test_rotation_can_restart_after_give_up_or_reinstall(
+    bench, corosync_keys, failing_checks, reset_by
+):
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
-    if way == "give-up":
+    if reset_by == "give-up":
         bench.b2ct("give-up", "rotate", "cluster", "check")
     else:
         (bench.nodes / "node2" / FILE.lstrip("/")).unlink()
@@ -171,16 +189,16 @@ def test_the_work_can_be_done_anew_although_its_check_fails(bench, keys, failing
 
 
 @pytest.mark.slow
-def test_give_up_is_offered_only_where_it_would_run(bench, keys):
+def test_give_up_is_suggested_only_if_it_would_succeed(bench, corosync_keys):
     with bench.running() as running:
-        for what, is_offered in (("cluster", False), ("oneadmin", True), ("serveradmin", False)):
-            running.job("rotate", what).at("a step")
+        for secret, is_offered in (("cluster", False), ("oneadmin", True), ("serveradmin", False)):
+            running.job("rotate", secret).at("a step")
             assert ("give-up" in bench.b2ct("update", code=2).output) == is_offered
             bench.b2ct("give-up", "--dry-run", code=0 if is_offered else 1)
-            running.job("rotate", what).end()
+            running.job("rotate", secret).end()
 
 
-UPDATE_BREAKS_THE_FAN = '''\
+FAN_CHECK = '''\
 GROUPS = ("hypervisor",)
 
 def test_fan(host):
@@ -190,11 +208,10 @@ def test_fan(host):
 '''
 
 
-def test_an_ignored_check_stops_an_update_that_breaks_it_on_another_node(
-    bench, monkeypatch, tmp_path
-):
+def test_ignored_check_stops_update_if_it_newly_fails_elsewhere(bench, monkeypatch, tmp_path):
+    """The check already fails on node1; the update then breaks it on node2 as well."""
     monkeypatch.setattr(engine, "BUILTIN_CHECKS", tmp_path / "none")
-    bench.write(bench.folder / "checks/test_own.py", UPDATE_BREAKS_THE_FAN)
+    bench.write(bench.folder / "checks/test_own.py", FAN_CHECK)
     bench.put("node1", "run/fan")
     for name in HYPERVISORS:
         bench.put(name, "pending", "openssl\n")

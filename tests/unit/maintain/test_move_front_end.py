@@ -1,6 +1,6 @@
-"""Follow docs/guides/replace-and-remove-nodes.md, Move the front-end to another server.
+"""Test the procedure "Move the front-end to another server" of replace-and-remove-nodes.md.
 
-With the real tar and SQLite, and without Ansible.
+The guide is in docs/guides. The test uses the real tar and SQLite, but no Ansible.
 """
 
 from __future__ import annotations
@@ -29,46 +29,46 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     assert re.findall(r"(?m)^ +b2ct (.*)", HOW_TO) == ["backup torino", "restore torino"]
     real_deploy = RunningSite.deploy
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
-    day = RestoreSite(bench, monkeypatch)
-    # The restore's deployments go through the comparison of changed settings.
+    restore_site = RestoreSite(bench, monkeypatch)
+    # Keep the real deploy, so that the restore's deployments still check for changed settings.
     monkeypatch.setattr(RunningSite, "deploy", real_deploy)
     monkeypatch.setattr(Session, "_read_receipts", lambda *_, **__: None)
     monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
-    for name in ("control2", "node1"):  # all nodes have the host name of this machine
+    for name in ("control2", "node1"):  # all fake nodes share the test host's name
         bench.write(bench.folder / f"host_vars/{name}.yml", 'base_hostname: ""\n')
-    vm = day.add_vm("node1")
+    vm = restore_site.add_vm("node1")
     disk = bench.put("node1", f"{DATASTORES}/0/{vm}/disk.0", "a thesis")
-    day.save()
+    restore_site.save()
 
     bench._add_node("control2", "10.20.0.12")
-    new = bench.nodes / "control2"
+    new_front_end = bench.nodes / "control2"
     for folder in ("domains", "var/log", "etc/alternatives"):
-        shutil.copytree(day.control / folder, new / folder, symlinks=True)
+        shutil.copytree(restore_site.control / folder, new_front_end / folder, symlinks=True)
     for file in ("passwd", "group", "ld.so.cache"):
-        shutil.copy(day.control / "etc" / file, new / "etc")
+        shutil.copy(restore_site.control / "etc" / file, new_front_end / "etc")
 
     with bench.running() as running:
-        shelf = InMemoryBackup(running)
-    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
+        fake_repository = InMemoryBackup(running)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: fake_repository)
 
     bench.put("control1", "down")
-    day.oned.world.pool("vm").clear()
+    restore_site.oned.world.pool("vm").clear()
 
-    entry = bench.data["nodes"].pop("control1")
-    bench.data["nodes"]["control2"] = entry | {"addresses": {"service": "10.20.0.12"}}
+    control_settings = bench.data["nodes"].pop("control1")
+    bench.data["nodes"]["control2"] = control_settings | {"addresses": {"service": "10.20.0.12"}}
     bench.save()
     assert f"in use by VM {vm} on node1" in bench.b2ct("deploy", code=2).output
 
-    day.control = new
-    day.file = new / "var/lib/one/one.db"
+    restore_site.control = new_front_end
+    restore_site.file = new_front_end / "var/lib/one/one.db"
     bench.put("control2", "var/lib/one/remotes/VERSION", "7.4.1\n")
-    (new / DATASTORES).mkdir()
+    (new_front_end / DATASTORES).mkdir()
     bench.b2ct("restore")
 
-    assert_files_restored(day)
-    assert day.stage.vm_placements() == {vm: ("node1", "RUNNING")}
-    assert not day.locked_vm_ids()
-    assert day.allocate_held_vm() > vm
+    assert_files_restored(restore_site)
+    assert restore_site.stage.vm_placements() == {vm: ("node1", "RUNNING")}
+    assert not restore_site.locked_vm_ids()
+    assert restore_site.allocate_held_vm() > vm
     assert disk.read_text() == "a thesis"
     bench.b2ct("deploy")

@@ -1,6 +1,6 @@
-"""No update leaves a node with a kernel that lacks one of its modules.
+"""Test that no update makes a node boot a kernel that lacks one of its modules.
 
-depmod and modprobe are real, and see the test's kernels. dnf and grubby are test doubles.
+depmod and modprobe are real and see the test's kernels; dnf and grubby are test doubles.
 """
 
 from __future__ import annotations
@@ -29,65 +29,67 @@ pytestmark = [
 ]
 
 ROOT = Path(__file__).parents[3]
-OLD = "5.14.0-503.9.1.el9_5.x86_64"
-NEW = "5.14.0-570.12.1.el9_6.x86_64"
-PROGRAMS = {
+OLD_KERNEL = "5.14.0-503.9.1.el9_5.x86_64"
+NEW_KERNEL = "5.14.0-570.12.1.el9_6.x86_64"
+FAKE_PROGRAMS = {
     "dnf": "",
     "rpm": "",
-    "uname": f"echo {OLD}",
+    "uname": f"echo {OLD_KERNEL}",
     "grubby": '[ "$1" != --set-default ] || echo "$2" >/boot/default; cat /boot/default',
 }
-ENTER = """for folder in boot lib/modules var/lib etc; do
+ENTER_NAMESPACE = """for folder in boot lib/modules var/lib etc; do
     mount -n --bind $folder /$folder || exit
 done
 mount -n -t tmpfs run /run && mount -n --bind proc /proc && PATH=$PWD/bin:$PATH eval "$0"
 """
 
 
-class Node:
+class FakeElNode:
     """An EL node that runs the old kernel, with DRBD from another repository."""
 
     def __init__(self, folder):
         self.folder = folder
-        self.put("var/lib/.keep")
-        self.put("proc/stat", "btime 1\n")
-        self.put("etc/modules-load.d/b2ct-drbd.conf", "# A comment\ndrbd\n")
-        self.put("proc/modules", "ext4 1 0 - Live 0x0\n")
+        self.write_file("var/lib/.keep")
+        self.write_file("proc/stat", "btime 1\n")
+        self.write_file("etc/modules-load.d/b2ct-drbd.conf", "# A comment\ndrbd\n")
+        self.write_file("proc/modules", "ext4 1 0 - Live 0x0\n")
         (folder / "etc/alternatives").mkdir()
         (folder / "etc/alternatives/awk").symlink_to(Path("/usr/bin/awk").resolve())
-        for name, script in PROGRAMS.items():
-            self.put(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
-        self.install_kernel(OLD, "drbd", "gfs2", "megaraid_sas")
+        for name, script in FAKE_PROGRAMS.items():
+            self.write_file(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
+        self.install_kernel(OLD_KERNEL, "drbd", "gfs2", "megaraid_sas")
 
-    def put(self, name, text=""):
+    def write_file(self, name, text=""):
         file = self.folder / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
         return file
 
     def install_kernel(self, version, *modules):
-        self.put(f"boot/vmlinuz-{version}")
-        self.put("boot/default", f"/boot/vmlinuz-{version}\n")
+        self.write_file(f"boot/vmlinuz-{version}")
+        self.write_file("boot/default", f"/boot/vmlinuz-{version}\n")
         self.install_modules(version, *modules)
 
     def install_modules(self, version, *modules):
-        self.put(f"lib/modules/{version}/extra/.keep")
+        self.write_file(f"lib/modules/{version}/extra/.keep")
         for name in modules:
             file = self.folder / f"lib/modules/{version}/extra/{name}.ko"
             subprocess.run(["as", "-o", file, os.devnull], check=True)
         subprocess.run(["depmod", "-b", self.folder, version], check=True, capture_output=True)
 
     def check_output(self, command):
-        argv = ["unshare", "--mount", "sh", "-c", ENTER, command]
+        """Run a shell command with this node's folders mounted over the system's; return stdout."""
+        argv = ["unshare", "--mount", "sh", "-c", ENTER_NAMESPACE, command]
         return subprocess.check_output(argv, cwd=self.folder, text=True).strip()
 
-    def updates(self, action):
+    def run_updates_script(self, action):
         return self.check_output(role_script_command("base", "updates.sh", action))
 
-    def boots(self):
+    def default_kernel(self):
         return (self.folder / "boot/default").read_text().strip().removeprefix("/boot/vmlinuz-")
 
-    def verify(self):
+    def check_next_kernel(self):
+        """Run the ``test_next_kernel`` check against this node, and return its warnings."""
         warnings = []
         test_base.test_next_kernel(self, warnings.append)
         return warnings
@@ -95,98 +97,109 @@ class Node:
 
 @pytest.fixture
 def node(tmp_path):
-    return Node(tmp_path)
+    return FakeElNode(tmp_path)
 
 
 def test_a_new_kernel_is_skipped_until_its_module_arrives(node):
-    assert node.verify() == []
-    node.install_kernel(NEW)
-    with pytest.raises(AssertionError, match=f"{NEW} lacks the module drbd: run b2ct update"):
-        node.verify()
-    node.updates("install")
-    assert node.boots() == OLD
-    (warning,) = node.verify()
-    assert f"{NEW} lacks the module drbd" in warning
-    assert node.updates("restart-needed") == ""
-    node.install_modules(NEW, "drbd")
-    assert node.updates("restart-needed") == "a new kernel"
-    node.updates("install")
-    assert node.boots() == NEW
-    assert node.verify() == []
+    assert node.check_next_kernel() == []
+    node.install_kernel(NEW_KERNEL)
+    with pytest.raises(
+        AssertionError, match=f"{NEW_KERNEL} lacks the module drbd: run b2ct update"
+    ):
+        node.check_next_kernel()
+    node.run_updates_script("install")
+    assert node.default_kernel() == OLD_KERNEL
+    (warning,) = node.check_next_kernel()
+    assert f"{NEW_KERNEL} lacks the module drbd" in warning
+    assert node.run_updates_script("restart-needed") == ""
+    node.install_modules(NEW_KERNEL, "drbd")
+    assert node.run_updates_script("restart-needed") == "a new kernel"
+    node.run_updates_script("install")
+    assert node.default_kernel() == NEW_KERNEL
+    assert node.check_next_kernel() == []
 
 
 @pytest.mark.parametrize(
-    ("loaded", "boots"),
+    ("proc_modules_line", "expected_kernel"),
     [
-        ("gfs2 1 0 - Live 0x0", OLD),
-        ("megaraid_sas 1 0 - Live 0x0 (OE)", OLD),
-        # The kernel's own helpers come and go between releases.
-        ("crc32c_intel 1 0 - Live 0x0", NEW),
+        ("gfs2 1 0 - Live 0x0", OLD_KERNEL),
+        ("megaraid_sas 1 0 - Live 0x0 (OE)", OLD_KERNEL),
+        # In-tree helper modules come and go between releases, so they do not count.
+        ("crc32c_intel 1 0 - Live 0x0", NEW_KERNEL),
     ],
 )
-def test_other_modules_that_the_node_needs(node, loaded, boots):
-    node.put("proc/modules", f"{loaded}\n")
-    node.install_kernel(NEW, "drbd")
-    node.updates("install")
-    assert node.boots() == boots
+def test_loaded_gfs2_or_out_of_tree_module_holds_kernel_back(
+    node, proc_modules_line, expected_kernel
+):
+    node.write_file("proc/modules", f"{proc_modules_line}\n")
+    node.install_kernel(NEW_KERNEL, "drbd")
+    node.run_updates_script("install")
+    assert node.default_kernel() == expected_kernel
 
 
-def test_loaded_modules_count_on_a_node_where_b2ct_loads_none_at_boot(node):
+def test_loaded_module_counts_without_a_modules_load_file(node):
     (node.folder / "etc/modules-load.d/b2ct-drbd.conf").unlink()
-    node.put("proc/modules", "gfs2 1 0 - Live 0x0\n")
-    node.install_kernel(NEW)
-    node.updates("install")
-    assert node.boots() == OLD
+    node.write_file("proc/modules", "gfs2 1 0 - Live 0x0\n")
+    node.install_kernel(NEW_KERNEL)
+    node.run_updates_script("install")
+    assert node.default_kernel() == OLD_KERNEL
 
 
-@pytest.mark.parametrize("loaded", ["sensor 1 0 - Live 0x0 (POE)", "kpatch_1 1 0 - Live 0x0 (OEK)"])
-def test_a_module_that_a_program_loads_from_its_own_folder_blocks_nothing(node, loaded):
-    node.put("proc/modules", f"{loaded}\n")
-    assert node.verify() == []
-    node.install_kernel(NEW, "drbd")
-    node.updates("install")
-    assert node.boots() == NEW
+@pytest.mark.parametrize(
+    "proc_modules_line", ["sensor 1 0 - Live 0x0 (POE)", "kpatch_1 1 0 - Live 0x0 (OEK)"]
+)
+def test_module_from_outside_lib_modules_does_not_block_kernel(node, proc_modules_line):
+    node.write_file("proc/modules", f"{proc_modules_line}\n")
+    assert node.check_next_kernel() == []
+    node.install_kernel(NEW_KERNEL, "drbd")
+    node.run_updates_script("install")
+    assert node.default_kernel() == NEW_KERNEL
 
 
-def test_a_module_that_an_update_has_removed_from_every_kernel_is_missed(node):
-    node.put("proc/modules", "megaraid_sas 1 0 - Live 0x0 (OE)\n")
-    (node.folder / f"lib/modules/{OLD}/extra/megaraid_sas.ko").unlink()
-    node.put("bin/dnf", f"#!/bin/sh\ndepmod {OLD}\n")
+def test_update_fails_if_it_removed_a_loaded_module_everywhere(node):
+    node.write_file("proc/modules", "megaraid_sas 1 0 - Live 0x0 (OE)\n")
+    (node.folder / f"lib/modules/{OLD_KERNEL}/extra/megaraid_sas.ko").unlink()
+    node.write_file("bin/dnf", f"#!/bin/sh\ndepmod {OLD_KERNEL}\n")
     with pytest.raises(subprocess.CalledProcessError) as caught:
-        node.updates("install")
+        node.run_updates_script("install")
     assert "lacks the module megaraid_sas" in caught.value.output
 
 
-def test_an_older_default_of_the_admin_stays(node):
-    node.install_kernel(NEW, "drbd")
-    node.put("boot/default", f"/boot/vmlinuz-{OLD}\n")
-    node.updates("install")
-    assert node.boots() == OLD
+def test_older_default_kernel_chosen_by_admin_is_kept(node):
+    node.install_kernel(NEW_KERNEL, "drbd")
+    node.write_file("boot/default", f"/boot/vmlinuz-{OLD_KERNEL}\n")
+    node.run_updates_script("install")
+    assert node.default_kernel() == OLD_KERNEL
 
 
 def test_without_grubby_the_update_fails_before_the_reboot(node):
     (node.folder / "bin/grubby").unlink()
-    node.install_kernel(NEW)
+    node.install_kernel(NEW_KERNEL)
     with pytest.raises(subprocess.CalledProcessError) as caught:
-        node.updates("install")
-    assert f"{NEW} lacks the module drbd; install the module, or remove" in caught.value.output
+        node.run_updates_script("install")
+    assert (
+        f"{NEW_KERNEL} lacks the module drbd; install the module, or remove" in caught.value.output
+    )
 
 
-def test_the_failing_check_does_not_block_the_update(bench, monkeypatch):
+def test_failing_next_kernel_check_does_not_block_the_update(bench, monkeypatch):
     name = test_base.test_next_kernel.__name__
-    failed = Check("control1", "base", name, "Kernel", Outcome.FAILED, begun=0, seconds=0)
-    report = SimpleNamespace(checks=[failed], failed=[failed])
+    failed_check = Check("control1", "base", name, "Kernel", Outcome.FAILED, begun=0, seconds=0)
+    report = SimpleNamespace(checks=[failed_check], failed=[failed_check])
     monkeypatch.setattr(verify, "verify", lambda *_, **__: report)
     bench.put("control1", "pending", "kernel\n")
-    bench.put("control1", "var/lib/b2ct/skipped-kernel", f"{NEW} lacks the module drbd\n")
+    bench.put("control1", "var/lib/b2ct/skipped-kernel", f"{NEW_KERNEL} lacks the module drbd\n")
     with bench.running() as running:
-        work = update(running, ["control1"], MIGRATION_OPTIONS)
-        perform_successfully(work)
+        operation = update(running, ["control1"], MIGRATION_OPTIONS)
+        perform_successfully(operation)
     assert bench.log() == ["control1 updates", "control1 restarts"]
-    assert f"control1 boots an older kernel, because {NEW} lacks the module drbd" in work.notes
+    assert (
+        f"control1 boots an older kernel, because {NEW_KERNEL} lacks the module drbd"
+        in operation.notes
+    )
 
 
-def test_nightly_updates_leave_the_kernel_of_an_el_pair_alone(tmp_path):
+def test_nightly_updates_exclude_kernel_and_drbd_on_el_ha_pair(tmp_path):
     site = (ROOT / "tests/lab/sites/ha2p/site.yml").read_text()
     (tmp_path / "site.yml").write_text(site.replace("debian-12", "almalinux-9"))
     defaults = yaml.safe_load((ROOT / "roles/base/defaults/main.yml").read_text())

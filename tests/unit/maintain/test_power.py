@@ -1,4 +1,4 @@
-"""`b2ct shutdown` and `b2ct startup`, with stand-ins that say what the real services would mind."""
+"""Test ``b2ct shutdown`` and ``startup``; the fake services log any harmful order of steps."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions
 from b2ct.maintain.site import BOOT_ID
 from b2ct.maintain.spare import reasons_node_is_needed
-from b2ct.maintain.switching import power_vms as machines
+from b2ct.maintain.switching import power_vms
 from b2ct.maintain.switching.power import BEFORE_VMS, PowerControl
 from b2ct.maintain.switching.power_vms import ShutdownPolicy, VmShutdown
 from b2ct.maintain.switching.shutdown import shutdown
@@ -36,10 +36,11 @@ from tests.support.maintain.power import press_power_button
 
 pytestmark = pytest.mark.integration
 
-PATIENT = ShutdownPolicy(60, ())
+DEFAULT_POLICY = ShutdownPolicy(60, ())
 UNITS = ("corosync", "pacemaker", "heartbeat", "mariadb", "garb", "opennebula")
-#: A service runs while its node has the file on.UNIT. Lines of the log with ! are accidents.
-PROGRAMS = {
+#: A fake service runs while its node has the file on.UNIT. Log lines with ``!`` mark harmful
+#: events.
+FAKE_PROGRAMS = {
     "systemctl": r"""for unit; do :; done; anywhere() { ls $NODES/*/on.$1 >/dev/null 2>&1; }
         case $1:$unit in start:*) [ ! -e /etc/systemd/system/$unit.service.d/b2ct-hold.conf ] &&
             [ ! -e $NODE/on.$unit ] || exit 0 ;; stop:*) [ -e $NODE/on.$unit ] || exit 0 ;; esac
@@ -78,168 +79,201 @@ PROGRAMS = {
 
 
 @pytest.fixture
-def cloud(bench, monkeypatch):
+def oned_client(bench, monkeypatch):
+    """Return an oned client that calls the mock oned directly."""
     monkeypatch.setattr(Oned, "call", DirectOned.call)
     return Oned("control1", bench.oned)
 
 
-def close(bench, cloud, patience=PATIENT):
-    def buttons(guests):
-        press_power_button(bench, [guest for own in guests.values() for guest in own])
+def shut_down_vms(bench, oned, policy=DEFAULT_POLICY):
+    """Shut down all VMs as ``b2ct shutdown`` does, and return the problems."""
 
-    return VmShutdown(cloud, buttons, patience).run(60)
+    def press_power_buttons(guests_by_host):
+        press_power_button(
+            bench, [guest for host_guests in guests_by_host.values() for guest in host_guests]
+        )
 
-
-def reopen(cloud, without=()):
-    machines.reenable_zone(cloud)
-    return machines.start_noted_vms(cloud, without, 60, HYPERVISORS)
-
-
-def states(bench):
-    return {number: state for number, (_, state) in bench.stage.vm_placements().items()}
+    return VmShutdown(oned, press_power_buttons, policy).run(60)
 
 
-def notes(cloud):
-    found = {
-        one.name: machines.shutdown_note(one)
-        for one in machines.read_hosts_and_vms(cloud)[0].values()
+def start_vms_again(oned, skipped_hosts=()):
+    """Enable the zone and start the VMs as ``b2ct startup`` does; return the problems."""
+    power_vms.reenable_zone(oned)
+    return power_vms.start_noted_vms(oned, skipped_hosts, 60, HYPERVISORS)
+
+
+def vm_states(bench):
+    return {vm_id: state for vm_id, (_, state) in bench.stage.vm_placements().items()}
+
+
+def restart_notes(oned):
+    """Return, by host name, the shutdown's notes of what to enable and start again."""
+    notes_by_host = {
+        host.name: power_vms.shutdown_note(host)
+        for host in power_vms.read_hosts_and_vms(oned)[0].values()
     }
-    return {name: note for name, note in found.items() if note[0]}
+    return {name: note for name, note in notes_by_host.items() if note[0]}
 
 
-def once(function):
-    """Make work of a function, for `with_kills`."""
+def as_single_step(function):
+    """Return a planner whose only step is ``function``, for ``with_kills``."""
     return lambda: Work([Step("all", function)])
 
 
-def test_the_same_machines_run_afterwards_wherever_it_is_killed(bench, cloud):
+def test_vm_states_are_restored_despite_a_kill_at_any_change(bench, oned_client):
     for host, state in (("node1", "running"), ("node1", "off"), ("node2", "running")):
         bench.stage.add_vm(host, state=state)
     bench.stage.add_vm("node3", state="suspended")
-    cloud.call("one.host.status", 1, 1)
-    before = bench.stage.vm_placements()
+    oned_client.call("one.host.status", 1, 1)
+    places_before = bench.stage.vm_placements()
 
-    def is_down():
-        assert states(bench) == {0: "POWEROFF", 1: "POWEROFF", 2: "POWEROFF", 3: "SUSPENDED"}
+    def assert_shut_down():
+        assert vm_states(bench) == {0: "POWEROFF", 1: "POWEROFF", 2: "POWEROFF", 3: "SUSPENDED"}
         assert bench.stage.host_statuses() == {"node1": 1, "node2": 1, "node3": 1}
         with pytest.raises(RefusedError, match="zone disabled"):
-            cloud.call("one.vm.action", "resume", 1)
+            oned_client.call("one.vm.action", "resume", 1)
 
-    def is_up():
-        assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (before, {"node2": 1})
-        assert not notes(cloud) and not machines.is_zone_disabled(cloud)
+    def assert_started():
+        assert (bench.stage.vm_placements(), bench.stage.host_statuses()) == (
+            places_before,
+            {"node2": 1},
+        )
+        assert not restart_notes(oned_client) and not power_vms.is_zone_disabled(oned_client)
 
-    for _ in kill_at_each_change(once(lambda: close(bench, cloud)), lambda: reopen(cloud)):
-        is_down()
-        assert not reopen(cloud)
-        is_up()
-    for _ in kill_at_each_change(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
-        is_up()
+    for _ in kill_at_each_change(
+        as_single_step(lambda: shut_down_vms(bench, oned_client)),
+        lambda: start_vms_again(oned_client),
+    ):
+        assert_shut_down()
+        assert not start_vms_again(oned_client)
+        assert_started()
+    for _ in kill_at_each_change(
+        as_single_step(lambda: start_vms_again(oned_client)),
+        lambda: shut_down_vms(bench, oned_client),
+    ):
+        assert_started()
 
 
-def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cloud, monkeypatch):
-    late = bench.stage.add_vm("node1", state="off")
-    ended = []
+def test_vm_started_just_before_zone_closes_is_shut_down_too(bench, oned_client, monkeypatch):
+    late_vm = bench.stage.add_vm("node1", state="off")
+    resume_results = []
 
-    def call(oned, method, *arguments):
-        if (method, arguments) == ("one.zone.enable", (0, False)) and not ended:
-            ended.append(DirectOned.call(oned, "one.vm.action", "resume", late))
+    def call_with_late_resume(oned, method, *arguments):
+        if (method, arguments) == ("one.zone.enable", (0, False)) and not resume_results:
+            resume_results.append(DirectOned.call(oned, "one.vm.action", "resume", late_vm))
         return DirectOned.call(oned, method, *arguments)
 
-    monkeypatch.setattr(Oned, "call", call)
-    assert not close(bench, cloud) and states(bench) == {late: "POWEROFF"}
-    assert machines.is_zone_disabled(cloud) and notes(cloud)["node1"] == ("enable", {late})
+    monkeypatch.setattr(Oned, "call", call_with_late_resume)
+    assert not shut_down_vms(bench, oned_client) and vm_states(bench) == {late_vm: "POWEROFF"}
+    assert power_vms.is_zone_disabled(oned_client) and restart_notes(oned_client)["node1"] == (
+        "enable",
+        {late_vm},
+    )
 
 
-def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
+def test_workers_are_terminated_unless_they_are_locked(bench, oned_client):
     for _ in range(2):
         bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
-    cloud.call("one.vm.lock", 1, 3)
-    assert not close(bench, cloud) and not reopen(cloud)
-    assert states(bench) == {1: "RUNNING"}
+    oned_client.call("one.vm.lock", 1, 3)
+    assert not shut_down_vms(bench, oned_client) and not start_vms_again(oned_client)
+    assert vm_states(bench) == {1: "RUNNING"}
 
 
-def test_a_machine_with_a_tpm_is_shut_down_by_opennebula(bench, cloud):
+def test_vm_with_tpm_is_shut_down_by_opennebula_not_by_button(bench, oned_client):
     bench.stage.add_vm("node1", 1, 'TPM=[MODEL="tpm-crb"]')
-    pressed = []
-    assert not VmShutdown(cloud, lambda guests: pressed.extend(guests.values()), PATIENT).run(60)
-    assert states(bench) == {0: "POWEROFF"} and not any(pressed)
+    pressed_guests = []
+    assert not VmShutdown(
+        oned_client, lambda guests: pressed_guests.extend(guests.values()), DEFAULT_POLICY
+    ).run(60)
+    assert vm_states(bench) == {0: "POWEROFF"} and not any(pressed_guests)
 
 
-def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
+def test_guest_ignoring_power_button_is_forced_only_with_consent(bench, oned_client):
     bench.stage.add_vm("node1")
     bench.stage.add_vm("node1", shutdown=None)
     bench.stage.add_vm("node2", shutdown=None, fails="save")
     with pytest.raises(B2ctError, match=r"still running after .*VM 2 .*VM 1"):
-        close(bench, cloud, ShutdownPolicy(0.1, ()))
-    # OpenNebula's poweroff would have destroyed them.
+        shut_down_vms(bench, oned_client, ShutdownPolicy(0.1, ()))
+    # OpenNebula's poweroff action would have destroyed these guests.
     assert "one.vm.action" not in bench.oned.changes()
-    assert not close(bench, cloud, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
-    assert states(bench) == {0: "POWEROFF", 1: "SUSPENDED", 2: "POWEROFF"}
-    assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"}
+    assert not shut_down_vms(bench, oned_client, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
+    assert vm_states(bench) == {0: "POWEROFF", 1: "SUSPENDED", 2: "POWEROFF"}
+    assert not start_vms_again(oned_client) and set(vm_states(bench).values()) == {"RUNNING"}
 
 
-def test_a_machine_that_may_have_secrets_is_never_suspended(bench, cloud):
-    cloud.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
+def test_vm_that_may_hold_secrets_is_never_suspended(bench, oned_client):
+    oned_client.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
     bench.stage.add_vm("node1", shutdown=None)
     with pytest.raises(B2ctError, match="still running") as caught:
-        close(bench, cloud, ShutdownPolicy(0.01, ("suspend",)))
-    assert caught.value.hint.endswith("add --force-off") and states(bench) == {0: "RUNNING"}
-    assert not close(bench, cloud, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
-    assert states(bench) == {0: "POWEROFF"}
+        shut_down_vms(bench, oned_client, ShutdownPolicy(0.01, ("suspend",)))
+    assert caught.value.hint.endswith("add --force-off") and vm_states(bench) == {0: "RUNNING"}
+    assert not shut_down_vms(bench, oned_client, ShutdownPolicy(0.01, ("suspend", "poweroff-hard")))
+    assert vm_states(bench) == {0: "POWEROFF"}
 
 
-def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
+def test_next_startup_retries_failed_vm_and_skipped_host(bench, oned_client):
     bench.stage.add_vm("node1")
-    broken = bench.stage.add_vm("node1", fails="boot")
+    broken_vm = bench.stage.add_vm("node1", fails="boot")
     bench.stage.add_vm("node2")
-    close(bench, cloud)
-    failed = reopen(cloud, ["node2"])
-    assert "VM 1 " in failed[0] and "no space left" in failed[0] and len(failed) == 1
+    shut_down_vms(bench, oned_client)
+    problems = start_vms_again(oned_client, ["node2"])
+    assert "VM 1 " in problems[0] and "no space left" in problems[0] and len(problems) == 1
     assert bench.stage.host_statuses() == {"node2": 1}, "the hook would fence it"
-    cloud.call("one.vm.action", "poweroff", 0)
-    bench.oned.world.get("vm", broken)["fate"]["fails"] = ""
-    assert not reopen(cloud) and not notes(cloud)
-    assert states(bench) == {0: "POWEROFF", 1: "RUNNING", 2: "RUNNING"}
+    oned_client.call("one.vm.action", "poweroff", 0)
+    bench.oned.world.get("vm", broken_vm)["fate"]["fails"] = ""
+    assert not start_vms_again(oned_client) and not restart_notes(oned_client)
+    assert vm_states(bench) == {0: "POWEROFF", 1: "RUNNING", 2: "RUNNING"}
 
 
-def test_an_owners_lock_is_lifted_for_the_start_and_that_of_a_restore_is_not(bench, cloud):
-    own, held = (bench.oned.world.get("vm", bench.stage.add_vm("node1")) for _ in range(2))
-    own["lock"] = 2
-    assert "is locked" in machines.locked_vm_notes(machines.read_hosts_and_vms(cloud)[1])[0]
-    for _ in kill_at_each_change(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
-        assert (states(bench)[0], own["lock"]) == ("RUNNING", 2)
-    held.update(lock=1, locker=[0, -1])
-    close(bench, cloud)
-    (failed,) = reopen(cloud)
-    assert "a restore has locked it" in failed and states(bench) == {0: "RUNNING", 1: "POWEROFF"}
+def test_startup_lifts_owners_lock_briefly_but_not_restore_lock(bench, oned_client):
+    owner_locked, restore_locked = (
+        bench.oned.world.get("vm", bench.stage.add_vm("node1")) for _ in range(2)
+    )
+    owner_locked["lock"] = 2
+    assert "is locked" in power_vms.locked_vm_notes(power_vms.read_hosts_and_vms(oned_client)[1])[0]
+    for _ in kill_at_each_change(
+        as_single_step(lambda: start_vms_again(oned_client)),
+        lambda: shut_down_vms(bench, oned_client),
+    ):
+        assert (vm_states(bench)[0], owner_locked["lock"]) == ("RUNNING", 2)
+    restore_locked.update(lock=1, locker=[0, -1])
+    shut_down_vms(bench, oned_client)
+    (problem,) = start_vms_again(oned_client)
+    assert "a restore has locked it" in problem and vm_states(bench) == {
+        0: "RUNNING",
+        1: "POWEROFF",
+    }
 
 
-def test_one_host_does_not_keep_the_machines_of_the_others_off(bench, cloud):
+def test_failed_hosts_do_not_stop_vms_of_other_hosts_starting(bench, oned_client):
     things.host_allocate(bench.oned, bench.stage.admin, "broken-trial", "kvm", "kvm", -1)
     for host in HYPERVISORS:
         bench.stage.add_vm(host)
-    close(bench, cloud)
+    shut_down_vms(bench, oned_client)
     bench.stage.host("node2")["lost"] = True
     bench.stage.host("node3")["status"] = 2
-    machines.reenable_zone(cloud)
-    failed = " ".join(machines.start_noted_vms(cloud, (), 1, HYPERVISORS))
-    assert states(bench) == {0: "RUNNING", 1: "POWEROFF", 2: "POWEROFF"}
-    assert "has not measured node2" in failed and "node3 is offline" in failed
-    assert "broken" not in failed and bench.stage.host_statuses() == {"node2": 1, "node3": 2}
+    power_vms.reenable_zone(oned_client)
+    problems = " ".join(power_vms.start_noted_vms(oned_client, (), 1, HYPERVISORS))
+    assert vm_states(bench) == {0: "RUNNING", 1: "POWEROFF", 2: "POWEROFF"}
+    assert "has not measured node2" in problems and "node3 is offline" in problems
+    assert "broken" not in problems and bench.stage.host_statuses() == {"node2": 1, "node3": 2}
     bench.stage.host("node2")["lost"] = False
-    cloud.call("one.host.status", 2, 0)
-    assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"} and not notes(cloud)
+    oned_client.call("one.host.status", 2, 0)
+    assert (
+        not start_vms_again(oned_client)
+        and set(vm_states(bench).values()) == {"RUNNING"}
+        and not restart_notes(oned_client)
+    )
 
 
 @pytest.fixture
-def site(bench, failing_checks, monkeypatch):
-    """A pair with Heartbeat, Galera with an arbitrator, and three members of a cluster."""
+def ha_site(bench, failing_checks, monkeypatch):
+    """Return a site with a Heartbeat HA pair, Galera with an arbitrator, and a 3-node cluster."""
     data = bench.data
     control = data["nodes"]["control1"]
-    macs = {card: mac.replace(":00:1", ":09:1") for card, mac in control["macs"].items()}
-    own = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.12"}}
-    data["nodes"]["control2"] = control | own
+    macs = {nic: mac.replace(":00:1", ":09:1") for nic, mac in control["macs"].items()}
+    control2_settings = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.12"}}
+    data["nodes"]["control2"] = control | control2_settings
     bench._add_node("control2", "10.20.0.12")
     bench.put("control2", "var/lib/one/.one/one_auth", "oneadmin:correct-horse\n")
     data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
@@ -249,11 +283,11 @@ def site(bench, failing_checks, monkeypatch):
     data["mariadb"] = {"mode": "galera", "arbitrator": "node3"}
     data["cluster"] = {"name": "test"}
     bench.save()
-    units = "mount -n --bind units /etc/systemd/system &&\n    PATH="
-    bench.program(bench.nodes.parent / "bin/ssh", FAKE_SSH.replace("PATH=", units))
-    start = '#!/bin/sh\nread HOST <$NODE/name\nsay() { echo "$HOST $*" >>$NODES/log; }\n'
-    for name, text in PROGRAMS.items():
-        bench.program(bench.nodes / "bin" / name, f"{start}{text}\n")
+    mount_units = "mount -n --bind units /etc/systemd/system &&\n    PATH="
+    bench.program(bench.nodes.parent / "bin/ssh", FAKE_SSH.replace("PATH=", mount_units))
+    script_header = '#!/bin/sh\nread HOST <$NODE/name\nsay() { echo "$HOST $*" >>$NODES/log; }\n'
+    for name, text in FAKE_PROGRAMS.items():
+        bench.program(bench.nodes / "bin" / name, f"{script_header}{text}\n")
     for name in data["nodes"]:
         is_control = name.startswith("control")
         for file in ("units/.keep", "etc/systemd/system/.keep", "var/lib/mysql/grastate.dat"):
@@ -263,17 +297,17 @@ def site(bench, failing_checks, monkeypatch):
     bench.put("node3", "on.garb")
     bench.put("control1", "on.opennebula")
     bench.put("control1", "address", "2: eno1 inet 10.20.0.5/24\n")
-    real = RemoteHosts.run
-    pressed = bench.put(".", "pressed")
+    real_run = RemoteHosts.run
+    pressed_file = bench.put(".", "pressed")
 
-    def run(hosts, node, command, **options):
-        answer = real(hosts, node, command, **options)
+    def run_and_press_buttons(hosts, node, command, **options):
+        result = real_run(hosts, node, command, **options)
         if node == "node1":
-            press_power_button(bench, pressed.read_text().split())
-            pressed.write_text("")
-        return answer
+            press_power_button(bench, pressed_file.read_text().split())
+            pressed_file.write_text("")
+        return result
 
-    monkeypatch.setattr(RemoteHosts, "run", run)
+    monkeypatch.setattr(RemoteHosts, "run", run_and_press_buttons)
     return bench
 
 
@@ -281,96 +315,122 @@ def running_units(bench):
     return {f"{file.parent.name} {file.name}" for file in bench.nodes.glob("[cn]*/on.*")}
 
 
-def lines(bench, *words):
-    return [line for line in bench.log() if any(word in line for word in words)]
+def log_lines_with(bench, *fragments):
+    return [line for line in bench.log() if any(fragment in line for fragment in fragments)]
 
 
-def with_a_kill_after_each_step(plan):
-    """Plan anew after each step. A run repeats what was done; the last step stands for that."""
-    done = set()
-    last = []
-    work = plan()
-    while todo := [step for step in work.steps if step.title not in done]:
-        for step in [*(one for one in work.steps if one.title in last), todo[0]]:
+def run_replanning_each_step(plan):
+    """Run an operation as if it were killed and restarted after each step.
+
+    A real restart repeats all finished steps; here only the previous step is repeated.
+    """
+    finished_titles = set()
+    previous_titles = []
+    operation = plan()
+    while remaining := [step for step in operation.steps if step.title not in finished_titles]:
+        for step in [
+            *(previous for previous in operation.steps if previous.title in previous_titles),
+            remaining[0],
+        ]:
             assert not step.do(), step.title
-        last = [todo[0].title]
-        work = plan()
-        done.update(last)
-        assert not work.obstacles
+        previous_titles = [remaining[0].title]
+        operation = plan()
+        finished_titles.update(previous_titles)
+        assert not operation.obstacles
 
 
 @pytest.mark.slow
-def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
-    site.stage.add_vm("node1")
-    before = running_units(site), site.stage.vm_placements()
+def test_site_shutdown_and_startup_survive_kill_after_each_step(ha_site):
+    ha_site.stage.add_vm("node1")
+    before = running_units(ha_site), ha_site.stage.vm_placements()
 
-    with site.running() as running:
-        with_a_kill_after_each_step(lambda: shutdown(running, (), PATIENT, 60))
-        assert not running_units(site) and states(site) == {0: "POWEROFF"}
-        assert sorted(lines(site, "poweroff")[3:]) == ["control1 poweroff", "control2 poweroff"]
-        order = [line.split()[-1] for line in lines(site, "--update", "stops coro", "stops pace")]
+    with ha_site.running() as running:
+        run_replanning_each_step(lambda: shutdown(running, (), DEFAULT_POLICY, 60))
+        assert not running_units(ha_site) and vm_states(ha_site) == {0: "POWEROFF"}
+        assert sorted(log_lines_with(ha_site, "poweroff")[3:]) == [
+            "control1 poweroff",
+            "control2 poweroff",
+        ]
+        order = [
+            line.split()[-1]
+            for line in log_lines_with(ha_site, "--update", "stops coro", "stops pace")
+        ]
         assert order[0] == "true" and order[-6:] == ["pacemaker"] * 3 + ["corosync"] * 3
-        for name in site.data["nodes"]:
-            (site.nodes / name / "down").unlink()
+        for name in ha_site.data["nodes"]:
+            (ha_site.nodes / name / "down").unlink()
             for unit in UNITS if name == "control1" else ():
-                held = site.nodes / name / f"units/{unit}.service.d/b2ct-hold.conf"
-                assert held.exists() == (unit in {"heartbeat", "mariadb", "opennebula"})
-        late = site.put("node2", "down")
-        work = startup(running, (), 0.01)
-        work.perform()
-        assert work.problems[0] == "no answer from node2" and not running_units(site)
-        late.unlink()
-        with_a_kill_after_each_step(lambda: startup(running, (), 60))
+                hold_file = ha_site.nodes / name / f"units/{unit}.service.d/b2ct-hold.conf"
+                assert hold_file.exists() == (unit in {"heartbeat", "mariadb", "opennebula"})
+        down_marker = ha_site.put("node2", "down")
+        operation = startup(running, (), 0.01)
+        operation.perform()
+        assert operation.problems[0] == "no answer from node2" and not running_units(ha_site)
+        down_marker.unlink()
+        run_replanning_each_step(lambda: startup(running, (), 60))
         perform_successfully(startup(running, (), 60))
         assert not running.record.read().entries
-    assert {one for one in running_units(site) if "opennebula-" not in one} == before[0]
-    assert (site.stage.vm_placements(), site.stage.host_statuses()) == (before[1], {})
-    order = [line.split()[-1] for line in lines(site, "starts coro", "starts pace")]
+    assert {
+        unit_file for unit_file in running_units(ha_site) if "opennebula-" not in unit_file
+    } == before[0]
+    assert (ha_site.stage.vm_placements(), ha_site.stage.host_statuses()) == (before[1], {})
+    order = [line.split()[-1] for line in log_lines_with(ha_site, "starts coro", "starts pace")]
     assert order == ["corosync"] * 3 + ["pacemaker"] * 3
-    assert not lines(site, "!") and lines(site, "bootstraps") == ["control2 bootstraps"]
-    assert not [*site.nodes.glob("*/units/*/*")]
+    assert not log_lines_with(ha_site, "!") and log_lines_with(ha_site, "bootstraps") == [
+        "control2 bootstraps"
+    ]
+    assert not [*ha_site.nodes.glob("*/units/*/*")]
 
 
-def interrupt_rotation(site, what, files):
-    """Leave the files of a rotation on the nodes, whose folders in /etc become writable."""
-    ssh = site.nodes.parent / "bin/ssh"
-    own = "for one in corosync ha.d b2ct drbd.d; do mount -n --bind etc/$one /etc/$one; done && "
-    ssh.write_text(ssh.read_text().replace("PATH=", f"{own}PATH="))
-    for name in site.data["nodes"]:
+def interrupt_rotation(bench, secret, files):
+    """Record an unfinished rotation with these files; make the key folders in /etc writable."""
+    ssh = bench.nodes.parent / "bin/ssh"
+    mount_etc = (
+        "for one in corosync ha.d b2ct drbd.d; do mount -n --bind etc/$one /etc/$one; done && "
+    )
+    ssh.write_text(ssh.read_text().replace("PATH=", f"{mount_etc}PATH="))
+    for name in bench.data["nodes"]:
         for folder in ("corosync", "ha.d", "b2ct", "drbd.d"):
-            site.put(name, f"etc/{folder}/.keep")
+            bench.put(name, f"etc/{folder}/.keep")
     for file, text in files.items():
-        site.put(".", file, text)
-    with site.running() as running:
-        running.job("rotate", what).at("Write the key")
+        bench.put(".", file, text)
+    with bench.running() as running:
+        running.job("rotate", secret).at("Write the key")
 
 
-def first_step_of_startup(site, without=()):
-    with site.running() as running:
-        work = startup(running, without, 60)
-        del work.steps[1:]
-        work.perform()
-    assert not lines(site, "starts")
-    return work
+def run_first_startup_step(bench, skipped_nodes=()):
+    """Run only the first startup step, assert that no service started, and return the work."""
+    with bench.running() as running:
+        operation = startup(running, skipped_nodes, 60)
+        del operation.steps[1:]
+        operation.perform()
+    assert not log_lines_with(bench, "starts")
+    return operation
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("written", "expected"), [(HYPERVISORS[:2], "new"), ((), "old")])
-def test_corosync_starts_with_one_key_after_an_interrupted_rotation(site, written, expected):
-    keys = {f"{it}/etc/corosync/authkey": "new" if it in written else "old" for it in HYPERVISORS}
-    begun = {f"{name}/var/lib/b2ct/next-key/cluster": "new" for name in HYPERVISORS}
-    interrupt_rotation(site, "cluster", keys | begun)
-    site.program(site.nodes / "bin/corosync-cmapctl", "#!/bin/sh\nexit 1\n")
+@pytest.mark.parametrize(("updated_nodes", "expected"), [(HYPERVISORS[:2], "new"), ((), "old")])
+def test_corosync_starts_with_one_key_after_an_interrupted_rotation(
+    ha_site, updated_nodes, expected
+):
+    key_files = {
+        f"{node}/etc/corosync/authkey": "new" if node in updated_nodes else "old"
+        for node in HYPERVISORS
+    }
+    next_key_files = {f"{name}/var/lib/b2ct/next-key/cluster": "new" for name in HYPERVISORS}
+    interrupt_rotation(ha_site, "cluster", key_files | next_key_files)
+    ha_site.program(ha_site.nodes / "bin/corosync-cmapctl", "#!/bin/sh\nexit 1\n")
     for command in ("shutdown", "startup"):
-        assert "note: rotate cluster is not finished" in site.b2ct(command, "--dry-run").stdout
-    work = first_step_of_startup(site)
-    assert work.good and "rotate cluster is not finished" in work.notes[0]
-    assert {(site.nodes / file).read_text() for file in keys} == {expected}
-    assert all((site.nodes / file).exists() for file in begun), "b2ct rotate ends the change"
+        assert "note: rotate cluster is not finished" in ha_site.b2ct(command, "--dry-run").stdout
+    operation = run_first_startup_step(ha_site)
+    assert operation.good and "rotate cluster is not finished" in operation.notes[0]
+    assert {(ha_site.nodes / file).read_text() for file in key_files} == {expected}
+    assert all((ha_site.nodes / file).exists() for file in next_key_files), (
+        "b2ct rotate ends the change"
+    )
 
 
 @pytest.mark.slow
-def test_the_pair_starts_with_one_key_after_an_interrupted_rotation(site):
+def test_ha_pair_starts_with_same_keys_after_interrupted_rotation(ha_site):
     files = {"control1/etc/ha.d/authkeys": "auth 1\n1 sha1 new\n"}
     files["control2/etc/ha.d/authkeys.held"] = "auth 1\n1 sha1 old\n"
     for name, secret in (("control1", "new"), ("control2", "old")):
@@ -378,233 +438,243 @@ def test_the_pair_starts_with_one_key_after_an_interrupted_rotation(site):
         files[f"{name}/var/lib/b2ct/next-key/drbd"] = "new"
         files[f"{name}/etc/b2ct/ha/drbd.secret"] = f"{secret}\n"
         files[f"{name}/etc/drbd.d/one.res"] = f'shared-secret "{secret}";\n'
-    interrupt_rotation(site, "pair", files)
-    down = site.put("control1", "down")
-    assert "needs both nodes" in first_step_of_startup(site, ["control1"]).problems[0]
-    down.unlink()
-    assert first_step_of_startup(site).good
+    interrupt_rotation(ha_site, "pair", files)
+    down_marker = ha_site.put("control1", "down")
+    assert "needs both nodes" in run_first_startup_step(ha_site, ["control1"]).problems[0]
+    down_marker.unlink()
+    assert run_first_startup_step(ha_site).good
     for name in ("control1", "control2"):
-        assert (site.nodes / name / "etc/ha.d/authkeys").read_text() == "auth 1\n1 sha1 new\n"
-        assert (site.nodes / name / "etc/drbd.d/one.res").read_text() == 'shared-secret "new";\n'
+        assert (ha_site.nodes / name / "etc/ha.d/authkeys").read_text() == "auth 1\n1 sha1 new\n"
+        assert (ha_site.nodes / name / "etc/drbd.d/one.res").read_text() == 'shared-secret "new";\n'
 
 
-def test_what_is_in_the_way_is_named_before_anything_stops(site):
-    site.stage.add_vm("node2")
-    site.put("node1", "guests", "by-hand\n")
-    site.put("node2", "down")
-    site.oned.world.data["closed"] = True
-    assert "add --consent" in site.b2ct("shutdown", code=2).stderr
-    found = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
-    words = ("add --is-off node2", "zone is disabled", "runs by-hand", "runs on node2")
-    assert all(word in line for word, line in zip(words, found, strict=True))
-    assert not site.log() and not site.oned.changes()
+def test_shutdown_lists_all_obstacles_before_stopping_anything(ha_site):
+    ha_site.stage.add_vm("node2")
+    ha_site.put("node1", "guests", "by-hand\n")
+    ha_site.put("node2", "down")
+    ha_site.oned.world.data["closed"] = True
+    assert "add --consent" in ha_site.b2ct("shutdown", code=2).stderr
+    obstacles = json.loads(ha_site.b2ct("shutdown", "--consent", "--json", code=2).stdout)[
+        "obstacles"
+    ]
+    fragments = ("add --is-off node2", "zone is disabled", "runs by-hand", "runs on node2")
+    assert all(fragment in line for fragment, line in zip(fragments, obstacles, strict=True))
+    assert not ha_site.log() and not ha_site.oned.changes()
 
 
-def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
-    site.put("control2", "boot_id", Path(BOOT_ID).read_text())
-    site.b2ct("shutdown", "--consent")
-    assert site.log()[-2:] == ["control1 poweroff", "control2 shutdown --poweroff +1"]
-    site.b2ct("shutdown", "--consent")
-    site.put("control2", "down")
-    assert "no node answers" in site.b2ct("shutdown", "--consent").stdout
-    plan = site.b2ct("startup", "--is-off", "node2", "--dry-run").stdout
+def test_node_running_b2ct_powers_off_last_and_rerun_continues(ha_site):
+    ha_site.put("control2", "boot_id", Path(BOOT_ID).read_text())
+    ha_site.b2ct("shutdown", "--consent")
+    assert ha_site.log()[-2:] == ["control1 poweroff", "control2 shutdown --poweroff +1"]
+    ha_site.b2ct("shutdown", "--consent")
+    ha_site.put("control2", "down")
+    assert "no node answers" in ha_site.b2ct("shutdown", "--consent").stdout
+    plan = ha_site.b2ct("startup", "--is-off", "node2", "--dry-run").stdout
     assert "Start Corosync (node1 and node3)" in plan and "when node2 can start" in plan
-    # The power was back for a while, and then the route is gone.
-    (site.nodes / "control1/down").unlink()
-    site.b2ct("status", code=1)
-    site.put("control1", "down")
-    assert "no node answers" in site.b2ct("shutdown", "--consent", code=1).stderr
+    # control1 is seen running again, and then becomes unreachable: it no longer counts as off.
+    (ha_site.nodes / "control1/down").unlink()
+    ha_site.b2ct("status", code=1)
+    ha_site.put("control1", "down")
+    assert "no node answers" in ha_site.b2ct("shutdown", "--consent", code=1).stderr
 
 
 @pytest.mark.parametrize(
-    ("members", "off", "goes_on_alone"),
+    ("members", "off_nodes", "cancels_wait"),
     [
         (HYPERVISORS[:2], ["node2"], True),
         (HYPERVISORS[:2], [], False),
         (HYPERVISORS, ["node2"], False),
     ],
 )
-def test_one_of_two_members_does_not_wait_for_one_that_is_off(site, members, off, goes_on_alone):
-    site.data["cluster"]["nodes"] = list(members)
-    site.save()
-    site.program(site.nodes / "bin/corosync-cmapctl", '#!/bin/sh\necho "$*" >>$NODES/log\n')
-    with site.running() as running:
-        power = PowerControl(running, [name for name in HYPERVISORS if name not in off], 60)
+def test_two_node_cluster_does_not_wait_for_member_that_is_off(
+    ha_site, members, off_nodes, cancels_wait
+):
+    ha_site.data["cluster"]["nodes"] = list(members)
+    ha_site.save()
+    ha_site.program(ha_site.nodes / "bin/corosync-cmapctl", '#!/bin/sh\necho "$*" >>$NODES/log\n')
+    with ha_site.running() as running:
+        power = PowerControl(running, [name for name in HYPERVISORS if name not in off_nodes], 60)
         for step in power.start_steps([part for part in BEFORE_VMS if part.group == "cluster"]):
             assert not step.do()
-    assert lines(site, "quorum") == ["-s quorum.cancel_wait_for_all u8 1"] * goes_on_alone
+    assert (
+        log_lines_with(ha_site, "quorum") == ["-s quorum.cancel_wait_for_all u8 1"] * cancels_wait
+    )
 
 
-def test_one_node_of_the_pair_starts_alone_only_with_consent(site):
-    site.put("control1", "down")
+def test_ha_node_starts_without_its_peer_only_with_consent(ha_site):
+    ha_site.put("control1", "down")
     arguments = ("startup", "--is-off", "control1", "--dry-run")
-    plan = site.b2ct(*arguments).stdout
+    plan = ha_site.b2ct(*arguments).stdout
     assert "add --consent" in plan and "Fence control1" not in plan
-    assert "Fence control1" in site.b2ct(*arguments, "--consent").stdout
+    assert "Fence control1" in ha_site.b2ct(*arguments, "--consent").stdout
 
 
-def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
-    with site.running() as running:
-        work = shutdown(running, (), PATIENT, 60)
-        work.steps = [one for one in work.steps if one.title.startswith(("Switch", "Note here"))]
-        site.put("node2", "down")
-        work.perform()
-    assert "node2 may still be on" in work.problems[0] and "control1 poweroff" in site.log()
-
-
-def test_a_node_that_refuses_after_its_poweroff_is_not_off(site):
-    file = site.nodes / "bin/systemctl"
-    file.write_text(file.read_text().replace(": >$NODE/down;", ": >$NODE/refuses;"))
-    with site.running() as running:
-        work = shutdown(running, (), PATIENT, 0)
-        work.steps = [one for one in work.steps if one.title.startswith("Switch")]
-        work.perform()
-    assert "node1 still answers" in work.problems
-
-
-def test_a_second_run_takes_silence_for_off_only_where_the_first_has_switched_off(site):
-    with site.running() as running:
-        work = shutdown(running, (), PATIENT, 60)
-        work.steps = [
-            one for one in work.steps if one.title.startswith(("Note on", "Switch off n"))
+def test_node_unreachable_before_its_poweroff_may_still_be_on(ha_site):
+    with ha_site.running() as running:
+        operation = shutdown(running, (), DEFAULT_POLICY, 60)
+        operation.steps = [
+            step for step in operation.steps if step.title.startswith(("Switch", "Note here"))
         ]
-        site.put("node2", "down")
-        work.perform()
-    (found,) = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
-    assert found.endswith("add --is-off node2") and "node1 poweroff" in site.log()
+        ha_site.put("node2", "down")
+        operation.perform()
+    assert "node2 may still be on" in operation.problems[0] and "control1 poweroff" in ha_site.log()
 
 
-def test_no_second_database_cluster_is_made(site):
-    with site.running() as running:
+def test_node_refusing_ssh_after_poweroff_is_reported_as_on(ha_site):
+    systemctl = ha_site.nodes / "bin/systemctl"
+    systemctl.write_text(systemctl.read_text().replace(": >$NODE/down;", ": >$NODE/refuses;"))
+    with ha_site.running() as running:
+        operation = shutdown(running, (), DEFAULT_POLICY, 0)
+        operation.steps = [step for step in operation.steps if step.title.startswith("Switch")]
+        operation.perform()
+    assert "node1 still answers" in operation.problems
+
+
+def test_rerun_assumes_off_only_nodes_that_first_run_powered_off(ha_site):
+    with ha_site.running() as running:
+        operation = shutdown(running, (), DEFAULT_POLICY, 60)
+        operation.steps = [
+            step for step in operation.steps if step.title.startswith(("Note on", "Switch off n"))
+        ]
+        ha_site.put("node2", "down")
+        operation.perform()
+    (obstacle,) = json.loads(ha_site.b2ct("shutdown", "--consent", "--json", code=2).stdout)[
+        "obstacles"
+    ]
+    assert obstacle.endswith("add --is-off node2") and "node1 poweroff" in ha_site.log()
+
+
+def test_galera_is_not_bootstrapped_if_running_or_unsafe(ha_site):
+    with ha_site.running() as running:
         bootstrap = next(PowerControl(running, ["control1", "control2"], 9).start_steps(BEFORE_VMS))
-        site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 1\n")
-        (site.nodes / "control1/on.mariadb").unlink()
-        assert not bootstrap.do() and not site.log()
-        site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 0\n")
-        (site.nodes / "control2/on.mariadb").unlink()
+        ha_site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 1\n")
+        (ha_site.nodes / "control1/on.mariadb").unlink()
+        assert not bootstrap.do() and not ha_site.log()
+        ha_site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 0\n")
+        (ha_site.nodes / "control2/on.mariadb").unlink()
         with pytest.raises(B2ctError, match="which of control1 and control2 has the newest"):
             bootstrap.do()
 
 
 @pytest.mark.slow
-def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
-    site.put("node1", "pending", "corosync\n")
-    with site.running() as running:
+def test_a_member_leaves_its_cluster_before_its_packages_are_updated(ha_site):
+    ha_site.put("node1", "pending", "corosync\n")
+    with ha_site.running() as running:
         perform_successfully(update(running, ["node1"], MIGRATION_OPTIONS))
-    done = ["stops pacemaker", "stops corosync", "updates", "reboot"]
-    done += ["starts corosync", "starts pacemaker"]
-    assert site.log() == [f"node1 {one}" for one in done]
+    expected_events = ["stops pacemaker", "stops corosync", "updates", "reboot"]
+    expected_events += ["starts corosync", "starts pacemaker"]
+    assert ha_site.log() == [f"node1 {event}" for event in expected_events]
 
 
-def test_a_member_stays_if_another_has_died_during_its_drain(site):
-    site.put("node1", "pending", "corosync\n")
-    site.stage.add_vm("node1")
-    site.oned.entered = lambda _: site.put("node3", "down")
+def test_update_stops_if_another_member_dies_during_the_drain(ha_site):
+    ha_site.put("node1", "pending", "corosync\n")
+    ha_site.stage.add_vm("node1")
+    ha_site.oned.entered = lambda _: ha_site.put("node3", "down")
     assert (
         "node1 is needed: node3 is not in the cluster"
-        in site.b2ct("update", "node1", code=1).stdout
+        in ha_site.b2ct("update", "node1", code=1).stdout
     )
-    assert not site.log()
+    assert not ha_site.log()
 
 
-def test_a_member_that_only_site_yml_has_lost_still_counts(site):
-    program = site.nodes / "bin/crm_mon"
+def test_offline_member_absent_from_site_yml_still_counts(ha_site):
+    program = ha_site.nodes / "bin/crm_mon"
     program.write_text(program.read_text().replace("node3;", "node3 node4;"))
-    with site.running() as running:
+    with ha_site.running() as running:
         assert reasons_node_is_needed(running, "node1") == [
             "node1 is needed: node4 is not in the cluster"
         ]
 
 
-def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
-    site.program(site.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'")
-    site.put("node3", "pending", "galera\n")
-    assert "control1 is not in step with Galera" in site.b2ct("update", "node3", code=1).stdout
-    assert not site.log()
+def test_arbitrator_is_not_updated_while_galera_is_not_synced(ha_site):
+    ha_site.program(ha_site.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'")
+    ha_site.put("node3", "pending", "galera\n")
+    assert "control1 is not in step with Galera" in ha_site.b2ct("update", "node3", code=1).stdout
+    assert not ha_site.log()
 
 
 @pytest.mark.slow
-def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
-    site.stage.add_vm("node1", shutdown=None)
-    with site.running() as running:
-        work = shutdown(running, (), ShutdownPolicy(0.01, ()), 60)
-        work.perform()
-    assert "still running" in work.problems[0]
-    assert "shutdown is not finished" in site.b2ct("status", code=1).stdout
+def test_unfinished_shutdown_blocks_other_commands_until_startup(ha_site):
+    ha_site.stage.add_vm("node1", shutdown=None)
+    with ha_site.running() as running:
+        operation = shutdown(running, (), ShutdownPolicy(0.01, ()), 60)
+        operation.perform()
+    assert "still running" in operation.problems[0]
+    assert "shutdown is not finished" in ha_site.b2ct("status", code=1).stdout
     for command in ("deploy", "update", "give-up"):
-        assert "b2ct startup" in site.b2ct(command, code=2).output
-    site.b2ct("startup")
-    assert not site.unfinished() and not site.stage.host_statuses()
+        assert "b2ct startup" in ha_site.b2ct(command, code=2).output
+    ha_site.b2ct("startup")
+    assert not ha_site.unfinished() and not ha_site.stage.host_statuses()
 
 
-def test_a_shutdown_that_reaches_no_node_is_no_success(site):
-    for name in site.data["nodes"]:
-        site.put(name, "down")
-    report = json.loads(site.b2ct("shutdown", "--consent", "--json", code=1).stdout)
+def test_shutdown_fails_if_no_node_is_reachable(ha_site):
+    for name in ha_site.data["nodes"]:
+        ha_site.put(name, "down")
+    report = json.loads(ha_site.b2ct("shutdown", "--consent", "--json", code=1).stdout)
     assert not report["good"] and "no node answers" in report["problems"][0]
 
 
-@pytest.mark.parametrize("words", ["shutdown --consent", "startup"])
-def test_a_node_that_answers_is_not_left_out(site, words):
-    command, *rest = words.split()
-    assert "node2 answers" in site.b2ct(command, *rest, "--is-off", "node2", code=2).stdout
+@pytest.mark.parametrize("command_line", ["shutdown --consent", "startup"])
+def test_is_off_is_refused_for_a_node_that_answers(ha_site, command_line):
+    command, *options = command_line.split()
+    assert "node2 answers" in ha_site.b2ct(command, *options, "--is-off", "node2", code=2).stdout
 
 
-def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
+def test_worker_missing_from_plan_is_shut_down_not_terminated(bench, oned_client):
     bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
-    closer = VmShutdown(
-        cloud,
-        lambda it: press_power_button(bench, it.get("node1", ())),
-        PATIENT,
+    vm_shutdown = VmShutdown(
+        oned_client,
+        lambda guests: press_power_button(bench, guests.get("node1", ())),
+        DEFAULT_POLICY,
         announced_workers=(),
     )
-    assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
+    assert not vm_shutdown.run(60) and vm_states(bench) == {0: "POWEROFF"}
 
 
 @pytest.mark.main_path
-def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
-    site.data["monitoring"] = {"enabled": True, "webhook": "https://chat.example.org/hook"}
-    site.data["nfs"] = {"datastores": {"source": "filer.example.org:/one"}}
+def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(ha_site):
+    ha_site.data["monitoring"] = {"enabled": True, "webhook": "https://chat.example.org/hook"}
+    ha_site.data["nfs"] = {"datastores": {"source": "filer.example.org:/one"}}
     drivers = {name: {"tm_mad": "qcow2"} for name in ("system", "default")}
-    site.data.setdefault("opennebula", {})["datastores"] = drivers
-    site.save()
-    site.put("control1", "on.prometheus-alertmanager")
-    site.b2ct("shutdown", "--consent")
-    assert site.log()[0] == "control1 stops prometheus-alertmanager"
-    for name in site.data["nodes"]:
-        (site.nodes / name / "down").unlink()
-    site.b2ct("startup")
-    started = [line.split()[-1] for line in lines(site, "starts")]
+    ha_site.data.setdefault("opennebula", {})["datastores"] = drivers
+    ha_site.save()
+    ha_site.put("control1", "on.prometheus-alertmanager")
+    ha_site.b2ct("shutdown", "--consent")
+    assert ha_site.log()[0] == "control1 stops prometheus-alertmanager"
+    for name in ha_site.data["nodes"]:
+        (ha_site.nodes / name / "down").unlink()
+    ha_site.b2ct("startup")
+    started = [line.split()[-1] for line in log_lines_with(ha_site, "starts")]
     assert (started[0], started[-1]) == ("var-lib-one-datastores.mount", "prometheus-alertmanager")
 
 
 @pytest.mark.slow
-def test_serveradmin_s_password_reaches_a_standby_that_was_down(site):
-    """The active node has what a run leaves that is killed between two files."""
-    texts = {"onegate_auth": "newer", "sunstone_auth": "old"}
+def test_serveradmin_password_reaches_standby_that_was_down(ha_site):
+    """The auth files differ, as after a rotation that was killed between writing two files."""
+    passwords = {"onegate_auth": "newer", "sunstone_auth": "old"}
     files = [
-        site.put(node, f"var/lib/one/.one/{name}", f"serveradmin:{text}\n")
+        ha_site.put(node, f"var/lib/one/.one/{name}", f"serveradmin:{old_password}\n")
         for node in ("control1", "control2")
-        for name, text in texts.items()
+        for name, old_password in passwords.items()
     ]
-    site.put("control1", "var/lib/one/.one/sunstone_auth.part", "servera")
-    down = site.put("control2", "down")
-    assert "control2 lacks the new password" in site.b2ct("rotate", "serveradmin").stdout
-    down.unlink()
-    shown = site.b2ct("rotate", "serveradmin").output
+    ha_site.put("control1", "var/lib/one/.one/sunstone_auth.part", "servera")
+    down_marker = ha_site.put("control2", "down")
+    assert "control2 lacks the new password" in ha_site.b2ct("rotate", "serveradmin").stdout
+    down_marker.unlink()
+    output = ha_site.b2ct("rotate", "serveradmin").output
     (password,) = {file.read_text().removeprefix("serveradmin:").strip() for file in files}
-    known = site.oned.world.named("user", "serveradmin")["password"]
-    assert known == hashlib.sha256(password.encode()).hexdigest() and password not in shown
+    stored_hash = ha_site.oned.world.named("user", "serveradmin")["password"]
+    assert stored_hash == hashlib.sha256(password.encode()).hexdigest() and password not in output
     assert {file.stat().st_mode & 0o777 for file in files} == {0o600}
     assert files[0].with_name("one_auth").read_text() == "oneadmin:correct-horse\n"
 
 
-def test_the_batch_queue_gets_its_jobs_back_once(site):
-    site.put("node1", "on.slurmctld")
-    with site.running() as running:
+def test_slurm_workers_are_reset_only_on_first_start(ha_site):
+    ha_site.put("node1", "on.slurmctld")
+    with ha_site.running() as running:
         for verb in ("stop", "start", "start"):
             assert not PowerControl(running, (), 60).run("batch", {"node1": [verb]})
-    assert lines(site, "slurmctld", "nodename") == [
+    assert log_lines_with(ha_site, "slurmctld", "nodename") == [
         "node1 stops slurmctld",
         "node1 starts slurmctld",
         "node1 nodename=w-1 state=power_down_force",
@@ -612,31 +682,33 @@ def test_the_batch_queue_gets_its_jobs_back_once(site):
 
 
 @pytest.mark.slow
-def test_boards_switch_on_the_nodes_that_have_one(
+def test_startup_powers_on_nodes_via_bmc_and_lists_the_rest(
     bench, failing_checks, tmp_path, capsys, monkeypatch
 ):
-    def thrice(problems, _limit_s):
+    """node1's BMC works, node2's rejects the password, and node3 has none."""
+
+    def poll_three_times(problems, _limit_s):
         return [problems() for _ in range(3)][-1]
 
-    monkeypatch.setattr("b2ct.maintain.switching.startup.wait_until_ok", thrice)
+    monkeypatch.setattr("b2ct.maintain.switching.startup.wait_until_ok", poll_three_times)
     nodes = bench.data["nodes"]
     macs = {name: nodes[name]["macs"]["eno1"] for name in ("node1", "node2")}
     passwords = {"vault_board_passwords": {"node1": PASSWORD, "node2": "wrong-password"}}
-    text = VaultLib().encrypt(json.dumps(passwords), VaultSecret(b"test"))
-    (bench.folder / "vault.yml").write_bytes(text)
-    with emulated_bmcs(tmp_path / "boards", macs) as boards:
-        boards.on_power = lambda name, *_: (bench.nodes / name / "down").unlink()
+    vault_text = VaultLib().encrypt(json.dumps(passwords), VaultSecret(b"test"))
+    (bench.folder / "vault.yml").write_bytes(vault_text)
+    with emulated_bmcs(tmp_path / "boards", macs) as bmcs:
+        bmcs.on_power = lambda name, *_: (bench.nodes / name / "down").unlink()
         for name in macs:
-            nodes[name]["board"] = {"url": boards.url, "user": USER}
-            nodes[name]["board"]["fingerprint"] = boards.fingerprint
+            nodes[name]["board"] = {"url": bmcs.url, "user": USER}
+            nodes[name]["board"]["fingerprint"] = bmcs.fingerprint
         bench.save()
         for name in ("node1", "node2", "node3"):
             bench.put(name, "down")
         vault = VaultOptions(password_files=(str(bench.write(tmp_path / "password", "test")),))
         with bench.running(vault) as running:
-            work = startup(running, (), 1)
-            assert work.steps[0].details[1].endswith("network and storage: node3")
-            work.perform()
-        assert boards.system("node1")["power_state"] == "On" and len(boards.changes) == 1
-    assert work.problems[0] == "no answer from node2 and node3"
+            operation = startup(running, (), 1)
+            assert operation.steps[0].details[1].endswith("network and storage: node3")
+            operation.perform()
+        assert bmcs.system("node1")["power_state"] == "On" and len(bmcs.changes) == 1
+    assert operation.problems[0] == "no answer from node2 and node3"
     assert capsys.readouterr().err.count("switch node2 on yourself") == 1

@@ -1,6 +1,6 @@
-"""Backups and unfinished operations that earlier releases have written.
+"""Test that backups and unfinished operations written by earlier releases still work.
 
-In each backup, a sparse file shrank while tar read it. The releases up to 0.4.0 restored no file
+In each stored backup, a sparse file shrank while tar read it. Releases up to 0.4.0 restored no file
 after that one.
 """
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
 
 
 @since("0.3.0")
-def test_its_restore_of_damaged_homes_is_finished_and_backups_go_on(
+def test_old_release_restore_is_finished_and_its_repository_reused(
     stored, bench, restic, failing_checks, monkeypatch
 ):
     repository = Restic(str(stored / "repository"), PASSWORD)
@@ -38,29 +38,31 @@ def test_its_restore_of_damaged_homes_is_finished_and_backups_go_on(
     for state in ("restored", "restoring"):
         shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
     assert bench.unfinished() == ["restore"]
-    said = bench.b2ct("restore").output
+    output = bench.b2ct("restore").output
     control = bench.nodes / "control1"
     assert {file: (control / HOME_ROOT / file).read_text() for file in HOME_FILES} == HOME_FILES
-    assert ("may be wrong: /srv/batch/anna/output" in said) == (stored.name in ("0.3.0", "0.4.0"))
+    assert ("may be wrong: /srv/batch/anna/output" in output) == (stored.name in ("0.3.0", "0.4.0"))
 
-    key = control / "etc/b2ct/ca/key.pem"
-    key.unlink()
+    ca_key = control / "etc/b2ct/ca/key.pem"
+    ca_key.unlink()
     bench.b2ct("restore", "--only", "authority")
-    assert key.read_text() == FILES["etc/b2ct/ca/key.pem"]
+    assert ca_key.read_text() == FILES["etc/b2ct/ca/key.pem"]
 
     bench.put("control1", "var/lib/one/.one/one_key", "the first cloud\n")
     bench.b2ct("backup")
-    earlier, _ = json.loads(bench.b2ct("backup list", "--json").stdout)["backups"]
-    assert {*earlier["snapshots"]} == {"authority", "batch", "database", "images", "opennebula"}
+    old_backup, _ = json.loads(bench.b2ct("backup list", "--json").stdout)["backups"]
+    assert {*old_backup["snapshots"]} == {"authority", "batch", "database", "images", "opennebula"}
 
 
 @since("0.3.0")
-def test_its_update_is_finished_and_its_backup_has_an_age(stored, bench, restic, failing_checks):
+def test_old_release_update_is_finished_and_backup_age_is_known(
+    stored, bench, restic, failing_checks
+):
     for state in ("backed-up", "updating"):
         shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
     assert bench.unfinished() == ["update node2"]
     bench.b2ct("update")
     assert not bench.unfinished()
-    then = time.time() - 30.5 * 3600
-    os.utime(bench.nodes / "control1/var/lib/b2ct/backup", (then, then))
+    backup_time = time.time() - 30.5 * 3600
+    os.utime(bench.nodes / "control1/var/lib/b2ct/backup", (backup_time, backup_time))
     assert backup_problems(bench) == ["the last backup is 30 hours old: run b2ct backup"]

@@ -1,4 +1,4 @@
-"""`b2ct node remove`, against the double of oned. tests/lab/test_members.py has a real cluster."""
+"""Test ``b2ct node remove`` with the mock oned; tests/lab/test_members.py has a real cluster."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ __all__ = ["removal_bench"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-SECRETS = {
+SECRET_FILES = {
     "var/lib/one/.ssh/id_rsa": "s3cret",
     "var/lib/one/.one/one_auth": "s3cret",
     "etc/one/oned.conf": 'DB = [ PASSWD = "s3cret" ]\n',
@@ -35,67 +35,79 @@ SECRETS = {
 }
 
 
-def refused(running, name, *, dead=False):
-    work = remove(running, name, MIGRATION_OPTIONS, dead=dead)
-    assert work.obstacles
-    return f"{work.as_text()}{work.remedy}"
+def refusal_text(running, name, *, dead=False):
+    """Plan a removal, assert that it has obstacles, and return its text and remedy."""
+    operation = remove(running, name, MIGRATION_OPTIONS, dead=dead)
+    assert operation.obstacles
+    return f"{operation.as_text()}{operation.remedy}"
 
 
 @pytest.mark.slow
-def test_a_kill_after_each_step_leaves_no_trace_in_the_end(removal_bench):
+def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
     key = generate_ssh_key(removal_bench.nodes / "key")
-    machine = removal_bench.stage.add_vm("node3")
-    for file, text in SECRETS.items():
+    vm_id = removal_bench.stage.add_vm("node3")
+    for file, text in SECRET_FILES.items():
         removal_bench.put("node3", file, text)
     disk = removal_bench.put("node3", "var/lib/one/datastores/0/7/disk.0", "data")
-    board = removal_bench.put("control1", "etc/b2ct/fence/node3.json")
-    other = removal_bench.put("control1", "etc/b2ct/fence/earlier.json")
-    stay = f"10.20.0.22 {key}\n*.example.org {key}\n@cert-authority node3 {key}\n"
-    lists = [
+    node3_fence_file = removal_bench.put("control1", "etc/b2ct/fence/node3.json")
+    other_fence_file = removal_bench.put("control1", "etc/b2ct/fence/earlier.json")
+    unrelated_entries = f"10.20.0.22 {key}\n*.example.org {key}\n@cert-authority node3 {key}\n"
+    known_hosts_files = [
         removal_bench.ordered_nodes,
         removal_bench.put("control1", "var/root/.ssh/known_hosts"),
     ]
-    for file in lists:
+    for file in known_hosts_files:
         file.write_text(f"10.20.0.23 {key}\n")
         subprocess.run(["ssh-keygen", "-Hf", file], check=True, capture_output=True)
-        file.write_text(f"{stay}{file.read_text()}node3.example.org {key}\n")
+        file.write_text(f"{unrelated_entries}{file.read_text()}node3.example.org {key}\n")
 
-    def killed():
+    def kill():
         raise Killed
 
-    seen = set()
+    killed_after = set()
     with contextlib.ExitStack() as stack:
-        listed = stack.enter_context(removal_bench.running())
+        site_with_node = stack.enter_context(removal_bench.running())
         while True:
-            gone = "node3" not in (removal_bench.folder / "site.yml").read_text()
-            running = stack.enter_context(removal_bench.running()) if gone else listed
-            work = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
-            if [step.title for step in work.steps] == ["Check the site"]:
-                work.perform()
-                work = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
+            is_removed = "node3" not in (removal_bench.folder / "site.yml").read_text()
+            running = stack.enter_context(removal_bench.running()) if is_removed else site_with_node
+            operation = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
+            if [step.title for step in operation.steps] == ["Check the site"]:
+                operation.perform()
+                operation = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
                 break
-            new = next(one for one in work.steps if one.title.split()[0] not in seen)
-            seen.add(new.title.split()[0])
-            work.steps.insert(work.steps.index(new) + 1, Step("", killed, read_only=True))
+            next_step = next(
+                step for step in operation.steps if step.title.split()[0] not in killed_after
+            )
+            killed_after.add(next_step.title.split()[0])
+            operation.steps.insert(
+                operation.steps.index(next_step) + 1, Step("", kill, read_only=True)
+            )
             with pytest.raises(Killed):
-                work.perform()
-    assert len(seen) == 9
-    assert "nothing in the site knows node3" in work.notes[0]
-    assert removal_bench.stage.vm_placements()[machine] in {
+                operation.perform()
+    assert len(killed_after) == 9
+    assert "nothing in the site knows node3" in operation.notes[0]
+    assert removal_bench.stage.vm_placements()[vm_id] in {
         ("node1", "RUNNING"),
         ("node2", "RUNNING"),
     }
     assert removal_bench.stage.host("node3") is None
     assert set(removal_bench.deployed) == {("control1", "node1", "node2")}
-    assert [file.read_text() for file in lists] == [stay, stay]
-    assert (board.exists(), other.exists(), disk.read_text()) == (False, True, "data")
-    found = subprocess.run(
+    assert [file.read_text() for file in known_hosts_files] == [
+        unrelated_entries,
+        unrelated_entries,
+    ]
+    assert (node3_fence_file.exists(), other_fence_file.exists(), disk.read_text()) == (
+        False,
+        True,
+        "data",
+    )
+    grep_result = subprocess.run(
         ["grep", "-r", "s3cret", removal_bench.nodes], capture_output=True, check=False
     )
-    assert not found.stdout
+    assert not grep_result.stdout
 
 
-def test_what_cannot_go_is_named_before_anything_moves(removal_bench):
+def test_immovable_vm_blocks_removal_before_anything_changes(removal_bench):
     removal_bench.stage.add_vm("node3")
     removal_bench.stage.add_vm("node3", 20)
     before = (removal_bench.folder / "site.yml").read_text(), removal_bench.stage.vm_placements()
@@ -112,7 +124,7 @@ def test_what_cannot_go_is_named_before_anything_moves(removal_bench):
 
 
 @pytest.mark.lab
-def test_what_the_site_needs_is_in_the_way(removal_bench):
+def test_removal_is_refused_if_it_endangers_front_end_or_quorum(removal_bench):
     add_cluster(removal_bench)
     removal_bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node1", "node2"]}
     removal_bench.save()
@@ -121,26 +133,26 @@ def test_what_the_site_needs_is_in_the_way(removal_bench):
     )
     removal_bench.write(removal_bench.nodes / "offline", "node2")
     with removal_bench.running() as running:
-        assert "control1 is the first control node" in refused(running, "control1")
-        assert "2 votes give no majority" in refused(running, "node2")
-        said = refused(running, "node3")
-        assert "the database on node1 is not in step with Galera" in said
-        assert "node2 is not in the cluster" in said
+        assert "control1 is the first control node" in refusal_text(running, "control1")
+        assert "2 votes give no majority" in refusal_text(running, "node2")
+        output = refusal_text(running, "node3")
+        assert "the database on node1 is not in step with Galera" in output
+        assert "node2 is not in the cluster" in output
         removal_bench.put("node2", "down")
-        assert "node2 does not answer" in refused(running, "node3")
+        assert "node2 does not answer" in refusal_text(running, "node3")
         with pytest.raises(B2ctError, match="unknown node"):
-            refused(running, "../node3")
+            refusal_text(running, "../node3")
 
 
 @pytest.mark.main_path
-def test_a_hypervisor_that_was_never_deployed_has_no_libvirt_to_ask(removal_bench):
+def test_missing_virsh_blocks_removal_only_if_host_is_in_oned(removal_bench):
     removal_bench.program(removal_bench.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
     assert "node3 cannot be asked" in removal_bench.b2ct("node remove", "node3", code=1).stdout
     removal_bench.stage.host("node3")["name"] = "node9"
     removal_bench.b2ct("node remove", "node3")
 
 
-def test_a_node_of_the_pair_stays(removal_bench):
+def test_node_of_ha_pair_cannot_be_removed(removal_bench):
     removal_bench.write(removal_bench.folder / "site.yml", PAIR)
     name = read_site(removal_bench.folder).site.ha_nodes[1]
     with removal_bench.running() as running:
@@ -151,41 +163,41 @@ def test_a_node_of_the_pair_stays(removal_bench):
 
 
 @pytest.mark.slow
-def test_a_dead_node_needs_a_consent_and_must_be_dead(removal_bench):
+def test_dead_node_is_removed_only_with_is_off_and_if_really_off(removal_bench):
     removal_bench.stage.share_disks()
-    machine = removal_bench.stage.add_vm("node3", state="unknown")
+    vm_id = removal_bench.stage.add_vm("node3", state="unknown")
     with removal_bench.running() as running:
-        assert "node3 answers, so it is not dead" in refused(running, "node3", dead=True)
+        assert "node3 answers, so it is not dead" in refusal_text(running, "node3", dead=True)
         removal_bench.put("node3", "down")
-        assert "add --is-off" in refused(running, "node3")
-        assert "OpenNebula still uses node3" in refused(running, "node3", dead=True)
+        assert "add --is-off" in refusal_text(running, "node3")
+        assert "OpenNebula still uses node3" in refusal_text(running, "node3", dead=True)
     removal_bench.stage.host("node3").update(name="node9", status=1)
     assert "add --is-off" in removal_bench.b2ct("node remove", "node9", code=2).stderr
     removal_bench.stage.host("node9")["name"] = "node3"
-    done = json.loads(removal_bench.b2ct("node remove", "node3", "--is-off", "--json").stdout)
-    assert "keys of the site" in done["notes"][-1]
-    assert removal_bench.stage.vm_placements()[machine][0] != "node3"
+    report = json.loads(removal_bench.b2ct("node remove", "node3", "--is-off", "--json").stdout)
+    assert "keys of the site" in report["notes"][-1]
+    assert removal_bench.stage.vm_placements()[vm_id][0] != "node3"
     assert removal_bench.stage.host("node3") is None
 
 
 @pytest.mark.lab
-def test_an_anchor_is_left_to_the_admin_and_the_second_run_ends_the_work(removal_bench):
+def test_node_with_yaml_anchor_needs_manual_edit_then_rerun(removal_bench):
     file = removal_bench.folder / "site.yml"
-    plain = file.read_text()
-    head, _, rest = plain.rpartition("  node2:\n    roles:\n    - hypervisor\n")
-    own, _, last = rest.partition("  node3:\n    roles:\n    - hypervisor\n")
-    anchored = f"{head}  node2:\n    roles: &roles [hypervisor]\n{own}"
-    file.write_text(f"{anchored}  node3:\n    roles: *roles\n{last}")
+    original = file.read_text()
+    head, _, tail = original.rpartition("  node2:\n    roles:\n    - hypervisor\n")
+    node2_settings, _, node3_settings = tail.partition("  node3:\n    roles:\n    - hypervisor\n")
+    anchored = f"{head}  node2:\n    roles: &roles [hypervisor]\n{node2_settings}"
+    file.write_text(f"{anchored}  node3:\n    roles: *roles\n{node3_settings}")
     line = head.count("\n") + 1
     assert f"site.yml:{line}" in removal_bench.b2ct("node remove", "node2", code=1).stdout
     assert not removal_bench.deployed
-    file.write_text(f"{head}  node3:\n    roles: [hypervisor]\n{last}")
+    file.write_text(f"{head}  node3:\n    roles: [hypervisor]\n{node3_settings}")
     removal_bench.b2ct("node remove", "node2")
     assert removal_bench.deployed == [("control1", "node1", "node3")]
 
 
-NEW = "{roles: [hypervisor], hardware: box, serial: SN0009, addresses: {service: 10.20.0.29},"
-NEW += (
+NODE_YAML = "{roles: [hypervisor], hardware: box, serial: SN0009, addresses: {service: 10.20.0.29},"
+NODE_YAML += (
     ' macs: {eno1: "52:54:00:00:09:01", ens1f0: "52:54:00:00:09:02", ens1f1: "52:54:00:00:09:03"}}'
 )
 NFS = "nfs:\n  data:\n    source: filer.example.org:/a\n    mount: /srv/a\n    nodes:"
@@ -193,7 +205,7 @@ NFS = "nfs:\n  data:\n    source: filer.example.org:/a\n    mount: /srv/a\n    n
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 @pytest.mark.parametrize(
-    "rest",
+    "other_sections",
     [
         "",
         "\n# the cloud\nopennebula: {version: '7.4'}  # new\n",
@@ -205,17 +217,18 @@ NFS = "nfs:\n  data:\n    source: filer.example.org:/a\n    mount: /srv/a\n    n
         f"{NFS} [\n«      gone,\n»      node1]\n",
     ],
 )
-def test_only_the_entries_of_the_node_leave_the_text(tmp_path, rest, newline):
-    """What is «marked» goes."""
-    marked = f"{BASE}  # rack 2\n«  gone:  # its port\n    {NEW}\n»{rest}"
+def test_without_node_deletes_only_that_nodes_entries(tmp_path, other_sections, newline):
+    """The text between « and » must be deleted; everything else must stay as it is."""
+    marked = f"{BASE}  # rack 2\n«  gone:  # its port\n    {NODE_YAML}\n»{other_sections}"
     file = tmp_path / "site.yml"
     file.write_text(marked.replace("«", "").replace("»", ""), newline=newline)
-    kept = "".join(part.rpartition("»")[2] for part in marked.split("«"))
-    assert without_node(file, "gone").text.decode() == kept.replace("\n", newline)
+    expected = "".join(part.rpartition("»")[2] for part in marked.split("«"))
+    assert without_node(file, "gone").text.decode() == expected.replace("\n", newline)
 
 
-def test_the_last_node_of_a_list_is_reported_because_no_list_means_all(tmp_path):
+def test_last_node_of_a_list_is_reported_instead_of_deleted(tmp_path):
+    """Deleting the list would change its meaning, since no list means all nodes."""
     file = tmp_path / "site.yml"
-    file.write_text(text := f"{BASE}  gone: {NEW}\n{NFS} [gone]\n")
+    file.write_text(text := f"{BASE}  gone: {NODE_YAML}\n{NFS} [gone]\n")
     (problem,) = without_node(file, "gone").problems
     assert (problem.line, problem.message[-19:]) == (text.count("\n"), "unknown node 'gone'")

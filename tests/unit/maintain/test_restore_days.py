@@ -1,4 +1,4 @@
-"""`b2ct restore` on the bad days: the wrong backup, a change of mind, stolen keys, an upgrade."""
+"""Test ``b2ct restore`` in hard cases: wrong backup, giving up, replaced keys, other versions."""
 
 from __future__ import annotations
 
@@ -33,53 +33,54 @@ __all__ = ["take_backup"]  # for pytest
 
 pytestmark = pytest.mark.slow
 
-SSH = "var/lib/one/.ssh"
+SSH_DIR = "var/lib/one/.ssh"
 
 
-def texts(day, pattern):
-    return sorted(file.read_text() for file in day.control.glob(pattern))
+def control_file_texts(restore_site, pattern):
+    """Return the sorted contents of the control node's files that match a glob pattern."""
+    return sorted(file.read_text() for file in restore_site.control.glob(pattern))
 
 
-def test_the_right_backup_after_the_wrong_one_and_nothing_is_destroyed(restore_site, take_backup):
+def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take_backup):
     folder = f"{DATASTORES}/0/{restore_site.add_vm('node1', 'undeployed')}"
-    shelves = {}
+    repositories = {}
     for month in ("december", "january."):
         for disk in ("disk.0", "disk.1"):
             restore_site.bench.put("control1", f"{folder}/{disk}", month)
         restore_site.bench.put("control1", "etc/one/oned.conf", month)
-        shelves[month] = take_backup(month[:3])
+        repositories[month] = take_backup(month[:3])
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "var/lib/one/one.db", "the first")
     run_restore(restore_site, "--replace")
     restore_site.bench.put("control1", f"{folder}/disk.1", "its user's work")
-    take_backup.use(shelves["december"])
-    said = run_restore(restore_site, "--replace", "--backup", "dec")
-    assert texts(restore_site, f"{folder}/disk.?") == ["december", "its user's work"]
-    assert f"differ from the backup's: /{folder}/disk.1" in said
-    assert texts(restore_site, f"var/**/{folder.removeprefix('var/')}/disk.0*") == [
+    take_backup.use(repositories["december"])
+    output = run_restore(restore_site, "--replace", "--backup", "dec")
+    assert control_file_texts(restore_site, f"{folder}/disk.?") == ["december", "its user's work"]
+    assert f"differ from the backup's: /{folder}/disk.1" in output
+    assert control_file_texts(restore_site, f"var/**/{folder.removeprefix('var/')}/disk.0*") == [
         "december",
         "january.",
     ]
-    assert texts(restore_site, "var/backups/b2ct/restore-*/replaced/etc/one/oned.conf") == [
-        "january."
-    ]
+    assert control_file_texts(
+        restore_site, "var/backups/b2ct/restore-*/replaced/etc/one/oned.conf"
+    ) == ["january."]
     assert len(list(restore_site.control.glob("var/lib/one/one.db.before-restore-*Z"))) == 2
-    assert "b2ct user ban" in said
+    assert "b2ct user ban" in output
 
 
-def test_a_consent_ends_with_its_run_and_the_restore_can_be_given_up(
+def test_replace_is_not_remembered_and_give_up_works_only_early(
     restore_site, take_backup, monkeypatch
 ):
-    shelf = take_backup()
-    living = restore_site.file.read_bytes()
+    repository = take_backup()
+    live_database = restore_site.file.read_bytes()
     with monkeypatch.context() as patch:
         patch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
         run_restore(restore_site, "--replace", code=1)
     assert "control1 still has OpenNebula's database" in run_restore(restore_site, code=2)
     restore_site.bench.b2ct("give-up")
-    assert restore_site.file.read_bytes() == living and not restore_site.events
+    assert restore_site.file.read_bytes() == live_database and not restore_site.events
     assert "no operation is unfinished" in restore_site.bench.b2ct("give-up").output
-    shelf.failing_part = "images"
+    repository.failing_part = "images"
     run_restore(restore_site, "--replace", code=1)
     assert "begun to replace database" in restore_site.bench.b2ct("give-up", code=2).output
     assert "left the database unfinished" in run_restore(
@@ -90,21 +91,23 @@ def test_a_consent_ends_with_its_run_and_the_restore_can_be_given_up(
 def test_a_restore_that_an_earlier_release_began_is_finished(restore_site, take_backup):
     take_backup()
     restore_site.lose_control_node()
-    notes = "var/lib/b2ct/restore"
-    restore_site.bench.put("control1", f"{notes}/choice", "1 authority opennebula database images")
-    restore_site.bench.put("control1", f"{notes}/images.kept", f"{DATASTORES}/1/other\n")
+    state_dir = "var/lib/b2ct/restore"
+    restore_site.bench.put(
+        "control1", f"{state_dir}/choice", "1 authority opennebula database images"
+    )
+    restore_site.bench.put("control1", f"{state_dir}/images.kept", f"{DATASTORES}/1/other\n")
     restore_site.bench.put("control1", IMAGE_FILE, "cut off")
     restore_site.bench.b2ct("give-up", code=2)
     run_restore(restore_site)
-    assert texts(restore_site, IMAGE_FILE) == [FILES[IMAGE_FILE]]
+    assert control_file_texts(restore_site, IMAGE_FILE) == [FILES[IMAGE_FILE]]
 
 
-def test_a_restore_takes_over_from_that_of_a_dump(restore_site, take_backup):
+def test_restore_takes_over_unfinished_database_dump_restore(restore_site, take_backup):
     take_backup()
     restore_site.bench.put("control1", "var/lib/b2ct/opennebula-stopped")
-    note = "var/lib/b2ct-database-restore.stopped"
+    marker = "var/lib/b2ct-database-restore.stopped"
     restore_site.bench.put(
-        "control1", note, "The database may be incomplete until a restore succeeds.\n"
+        "control1", marker, "The database may be incomplete until a restore succeeds.\n"
     )
     assert "may be incomplete" in restore_site.bench.b2ct("give-up", code=2).output
     assert "left the database unfinished" in run_restore(
@@ -114,36 +117,39 @@ def test_a_restore_takes_over_from_that_of_a_dump(restore_site, take_backup):
     assert "no operation is unfinished" in restore_site.bench.b2ct("give-up").output
 
 
-@pytest.mark.parametrize("control", ["living", "lost", "deployed by mistake"])
-def test_a_key_that_was_replaced_does_not_come_back(restore_site, take_backup, control):
+@pytest.mark.parametrize("control_state", ["living", "lost", "deployed by mistake"])
+def test_restore_does_not_bring_back_a_rotated_key(restore_site, take_backup, control_state):
+    """The old ssh key returns only to another cloud; the CA key unless the node survived."""
     for file, text in {"id_rsa.pub": "ssh-rsa AAAAold", "../.one/one_key": "this"}.items():
-        restore_site.bench.put("control1", f"{SSH}/{file}", text)
+        restore_site.bench.put("control1", f"{SSH_DIR}/{file}", text)
     take_backup()
-    restore_site.bench.put("node1", f"{SSH}/authorized_keys", "ssh-rsa AAAAnew")
-    keys = f"{SSH}/id_rsa", "etc/b2ct/ca/key.pem"
-    for file in keys:
+    restore_site.bench.put("node1", f"{SSH_DIR}/authorized_keys", "ssh-rsa AAAAnew")
+    key_files = f"{SSH_DIR}/id_rsa", "etc/b2ct/ca/key.pem"
+    for file in key_files:
         restore_site.bench.put("control1", file, "a new key")
-    if control == "lost":
+    if control_state == "lost":
         restore_site.lose_control_node()
-    elif control != "living":
+    elif control_state != "living":
         restore_site.bench.put("control1", "var/lib/one/.one/one_key", "another")
-    said = run_restore(restore_site, "--replace")
-    now = [(restore_site.control / file).read_text() == FILES[file] for file in keys]
-    assert now == [control == "deployed by mistake", control != "living"]
-    assert ("ssh key was replaced after the backup" in said) != now[0]
+    output = run_restore(restore_site, "--replace")
+    is_restored = [(restore_site.control / file).read_text() == FILES[file] for file in key_files]
+    assert is_restored == [control_state == "deployed by mistake", control_state != "living"]
+    assert ("ssh key was replaced after the backup" in output) != is_restored[0]
 
 
-def test_the_password_that_oned_accepts_is_found(bench):
+def test_start_opennebula_stores_the_password_that_oned_accepts(bench):
     install_units(bench, "control1")
-    file = bench.nodes / "control1/var/lib/one/.one/one_auth"
-    right = file.read_text()
-    file.write_text("oneadmin:of-the-backup\n")
+    one_auth = bench.nodes / "control1/var/lib/one/.one/one_auth"
+    correct_auth = one_auth.read_text()
+    one_auth.write_text("oneadmin:of-the-backup\n")
     with bench.running() as running:
-        services.start_opennebula(running, logins=["oneadmin:wrong", right.strip()])
-    assert [one.read_text().strip() for one in file.parent.iterdir()] == [right.strip()]
+        services.start_opennebula(running, logins=["oneadmin:wrong", correct_auth.strip()])
+    assert [auth_file.read_text().strip() for auth_file in one_auth.parent.iterdir()] == [
+        correct_auth.strip()
+    ]
 
 
-def test_a_database_that_has_survived_gets_the_vaults_password(
+def test_restore_beside_surviving_database_uses_vault_password(
     restore_site, take_backup, monkeypatch, tmp_path
 ):
     parts = take_backup().parts
@@ -166,7 +172,10 @@ def test_a_database_that_has_survived_gets_the_vaults_password(
             "--only",
             "images",
         )
-    assert texts(restore_site, "var/lib/one/.one/one_auth")[0].strip() == "oneadmin:correct-horse"
+    assert (
+        control_file_texts(restore_site, "var/lib/one/.one/one_auth")[0].strip()
+        == "oneadmin:correct-horse"
+    )
 
 
 def test_a_backup_from_before_an_upgrade_is_migrated(restore_site, take_backup):
@@ -186,101 +195,108 @@ def test_a_backup_from_before_an_upgrade_is_migrated(restore_site, take_backup):
     log = restore_site.bench.log()
     assert log.index("opennebula-migration") < log.index("onecfg init 7.0.2")
     assert log.index("onecfg init 7.0.2") < log.index("onedb upgrade")
-    assert texts(restore_site, "etc/one/oned.conf") == ["PORT = 2633"]
-    assert texts(restore_site, "var/lib/one/remotes/*/*") == ["a hook"]
+    assert control_file_texts(restore_site, "etc/one/oned.conf") == ["PORT = 2633"]
+    assert control_file_texts(restore_site, "var/lib/one/remotes/*/*") == ["a hook"]
 
 
-def test_hypervisors_of_a_newer_line_are_left_alone(restore_site, take_backup, monkeypatch):
+def test_hypervisors_with_newer_opennebula_are_not_redeployed(
+    restore_site, take_backup, monkeypatch
+):
     restore_site.bench.put("control1", "var/lib/one/remotes/VERSION", "7.0.2\n")
-    restore_site.bench.put("control1", f"{SSH}/id_rsa.pub", "ssh-rsa AAAAold")
+    restore_site.bench.put("control1", f"{SSH_DIR}/id_rsa.pub", "ssh-rsa AAAAold")
     take_backup()
     restore_site.bench.data["opennebula"]["version"] = "7.0"
     restore_site.bench.save()
-    said = restore_site.bench.b2ct("restore", "--replace", code=2).output
-    assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in said
-    assert 'set opennebula.version to "7.4", and run the command again' in said
+    output = restore_site.bench.b2ct("restore", "--replace", code=2).output
+    assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in output
+    assert 'set opennebula.version to "7.4", and run the command again' in output
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "opennebula")
     deployed = set()
     for name in ("node1", "node2", "node3"):
-        restore_site.bench.put(name, f"{SSH}/authorized_keys")
+        restore_site.bench.put(name, f"{SSH_DIR}/authorized_keys")
     monkeypatch.setattr(
         RunningSite, "deploy", lambda _, __, nodes, full: deployed.add(*nodes) or []
     )
     assert "b2ct upgrade" in run_restore(restore_site)
     assert deployed == {"control1"}
     assert (
-        restore_site.bench.nodes / "node3" / SSH / "authorized_keys"
+        restore_site.bench.nodes / "node3" / SSH_DIR / "authorized_keys"
     ).read_text() == "ssh-rsa AAAAold\n"
 
 
-def test_the_line_that_a_newer_backup_needs_is_named(restore_site, take_backup):
+def test_backup_newer_than_site_yml_names_the_version_to_set(restore_site, take_backup):
     take_backup()
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "opennebula")
     restore_site.bench.data["opennebula"]["version"] = "7.0"
     restore_site.bench.save()
-    said = restore_site.bench.b2ct("restore", code=2).output
-    assert 'no downgrade; set opennebula.version to "7.4", and run the command again' in said
+    output = restore_site.bench.b2ct("restore", code=2).output
+    assert 'no downgrade; set opennebula.version to "7.4", and run the command again' in output
 
 
-def test_the_advice_for_a_pair_with_two_lines_does_not_go_back_to_the_older(restore_site):
+def test_ha_pair_with_mixed_versions_is_advised_the_newer_one(restore_site):
     make_ha_pair(restore_site.bench, "pacemaker")
-    said = {"control1": {"release": "7.0.2"}, "control2": {"release": "7.4.0"}}
+    surveys = {"control1": {"release": "7.0.2"}, "control2": {"release": "7.4.0"}}
     with restore_site.bench.running() as running:
-        restore_choice.check_release_lines(running, said, "7.0.2", work := Work())
-    assert work.remedy.startswith("with the line of 7.4.0 in site.yml, install control1 again")
+        restore_choice.check_release_lines(running, surveys, "7.0.2", operation := Work())
+    assert operation.remedy.startswith("with the line of 7.4.0 in site.yml, install control1 again")
 
 
-def test_no_line_is_advised_that_is_too_old_for_the_backup(restore_site, take_backup):
+def test_front_end_older_than_backup_is_advised_to_upgrade(restore_site, take_backup):
     take_backup()
     restore_site.bench.put("control1", "opennebula", "7.0.2-1\n")
-    said = restore_site.bench.b2ct("restore", "--replace", code=2).output
-    assert "line of 7.4.0 in site.yml, install control1 again, or run: b2ct upgrade" in said
+    output = restore_site.bench.b2ct("restore", "--replace", code=2).output
+    assert "line of 7.4.0 in site.yml, install control1 again, or run: b2ct upgrade" in output
 
 
-def test_without_room_it_does_not_begin(restore_site, take_backup):
+def test_restore_is_refused_without_enough_free_space(restore_site, take_backup):
     take_backup().sizes["images"] = 1 << 50
     restore_site.lose_control_node()
     assert "free for /var/lib/one/datastores, and needs " in run_restore(restore_site, code=2)
 
 
-def test_a_part_that_the_backup_lacks_is_named(restore_site, take_backup):
-    shelf = take_backup()
+def test_missing_part_is_reported_and_missing_database_refused(restore_site, take_backup):
+    repository = take_backup()
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "etc/b2ct/ca/key.pem")
-    del shelf.parts["authority"]
+    del repository.parts["authority"]
     assert "has no part authority" in run_restore(restore_site)
-    del shelf.parts["database"]
+    del repository.parts["database"]
     assert "has no part database" in run_restore(restore_site, "--replace", code=2)
 
 
 @pytest.mark.parametrize(
-    ("last", "is_taken"),
+    ("last_metadata", "is_accepted"),
     [
         (BackupMetadata("a", machines=3), True),
         (BackupMetadata("b", machines=3), False),
         (BackupMetadata("a", machines=0), False),
     ],
 )
-def test_the_backup_of_another_or_an_empty_cloud_must_be_asked_for(bench, last, is_taken):
-    good = StoredBackup("1", "", {}, BackupMetadata("a", machines=5))
-    backups = [good, replace(good, name="2", about=last)]
+def test_backup_of_other_or_empty_cloud_must_be_named_explicitly(bench, last_metadata, is_accepted):
+    good_backup = StoredBackup("1", "", {}, BackupMetadata("a", machines=5))
+    backups = [good_backup, replace(good_backup, name="2", about=last_metadata)]
     with bench.running() as running:
-        for name, expected in (("", is_taken), ("2", True)):
-            assert restore_choice.choose_backup(running, backups, name, work := Work()).name == "2"
-            assert work.good == expected
+        for name, expected in (("", is_accepted), ("2", True)):
+            assert (
+                restore_choice.choose_backup(running, backups, name, operation := Work()).name
+                == "2"
+            )
+            assert operation.good == expected
 
 
-def test_it_ends_only_when_each_host_has_reported_anew(restore_site, take_backup, monkeypatch):
+def test_restore_fails_at_end_if_a_host_is_not_monitored_again(
+    restore_site, take_backup, monkeypatch
+):
     take_backup()
     restore_site.lose_control_node()
     monkeypatch.setattr("b2ct.maintain.backups.restore.MONITORING_TIMEOUT_S", 0)
-    said = run_restore(restore_site, code=1)
-    assert "has not measured node1" in said and "the restore is complete" in said
+    output = run_restore(restore_site, code=1)
+    assert "has not measured node1" in output and "the restore is complete" in output
 
 
-def test_the_restore_of_a_dump_is_unfinished_for_as_long_as_its_note_stays(bench):
+def test_dump_restore_is_unfinished_while_its_marker_exists(bench):
     install_units(bench, "control1")
     with bench.running() as running:
         with pytest.raises(B2ctError, match="node2 answers"), recorded(running, "a", ["node2"]):
@@ -292,8 +308,8 @@ def test_the_restore_of_a_dump_is_unfinished_for_as_long_as_its_note_stays(bench
             )
         assert not running.record.entries
         with recorded(running, "a", ()):
-            note = "A restore of the database has stopped OpenNebula."
-            bench.put("control1", "var/lib/b2ct-database-restore.stopped", note)
+            marker_text = "A restore of the database has stopped OpenNebula."
+            bench.put("control1", "var/lib/b2ct-database-restore.stopped", marker_text)
             services.stop_opennebula(running)
     bench.b2ct("node drain", "node1", code=2)
     bench.b2ct("give-up")
@@ -301,9 +317,7 @@ def test_the_restore_of_a_dump_is_unfinished_for_as_long_as_its_note_stays(bench
     assert "no operation is unfinished" in bench.b2ct("give-up").output
 
 
-def test_a_backup_that_was_made_during_a_shutdown_does_not_keep_the_zone_disabled(
-    restore_site, take_backup
-):
+def test_restoring_backup_made_during_shutdown_enables_zone(restore_site, take_backup):
     restore_site.oned.world.data["closed"] = True
     restore_site.stage.host("node1")["template"].append(["B2CT_SHUTDOWN", "enable"])
     restore_site.stage.host("node1")["status"] = 1
@@ -314,7 +328,7 @@ def test_a_backup_that_was_made_during_a_shutdown_does_not_keep_the_zone_disable
     )
 
 
-def test_it_begins_anew_if_the_control_node_is_lost_again(restore_site, take_backup, monkeypatch):
+def test_restore_starts_over_if_control_node_is_lost_again(restore_site, take_backup, monkeypatch):
     def fail(*_, **__):
         raise B2ctError("oned does not start")
 
@@ -326,13 +340,15 @@ def test_it_begins_anew_if_the_control_node_is_lost_again(restore_site, take_bac
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "opennebula")
     run_restore(restore_site)
-    assert restore_site.file.exists() and texts(restore_site, IMAGE_FILE) == [FILES[IMAGE_FILE]]
+    assert restore_site.file.exists() and control_file_texts(restore_site, IMAGE_FILE) == [
+        FILES[IMAGE_FILE]
+    ]
 
 
-def test_the_links_of_a_qcow2_disk_are_no_obstacle(restore_site, take_backup):
+def test_symlinks_in_datastore_do_not_hide_a_newer_qcow2_disk(restore_site, take_backup):
     folder = f"{DATASTORES}/0/{restore_site.add_vm('node1', 'undeployed')}"
     disk = restore_site.bench.put("control1", f"{folder}/disk.0.snap/0", "saved")
-    disk.with_name("disk.0.snap").symlink_to(".")  # src/tm_mad/tm_common.sh
+    disk.with_name("disk.0.snap").symlink_to(".")  # as OpenNebula's src/tm_mad/tm_common.sh does
     take_backup()
     disk.write_text("its user's work")
     (restore_site.control / DATASTORES / "0").rename(restore_site.control / "srv/shared")
@@ -340,15 +356,15 @@ def test_the_links_of_a_qcow2_disk_are_no_obstacle(restore_site, take_backup):
     assert f"differ from the backup's: /{folder}/disk.0.snap/0" in run_restore(
         restore_site, "--replace"
     )
-    assert texts(restore_site, "srv/shared/*/disk.0.snap/0*") == ["its user's work"]
+    assert control_file_texts(restore_site, "srv/shared/*/disk.0.snap/0*") == ["its user's work"]
 
 
-def test_survivors_need_no_room_on_a_file_server_that_refuses_root(restore_site, take_backup):
-    shelf = take_backup()
-    stores = restore_site.control / DATASTORES
-    for one in (stores, *stores.rglob("*")):
-        os.chown(one, 9869, 9869)
-    stores.chmod(0o750)
+def test_surviving_images_need_no_free_space_under_root_squash(restore_site, take_backup):
+    repository = take_backup()
+    datastores = restore_site.control / DATASTORES
+    for path in (datastores, *datastores.rglob("*")):
+        os.chown(path, 9869, 9869)
+    datastores.chmod(0o750)
     programs = {
         "sh": 'exec setpriv --bounding-set -dac_override,-dac_read_search /bin/sh "$@"',
         "runuser": 'shift 3; exec setpriv --reuid 9869 --regid 9869 --clear-groups "$@"',
@@ -356,52 +372,56 @@ def test_survivors_need_no_room_on_a_file_server_that_refuses_root(restore_site,
     }
     for name, text in programs.items():
         restore_site.bench.program(restore_site.control / "bin" / name, f"#!/bin/sh\n{text}\n")
-    shelf.sizes["images"] = len(FILES[IMAGE_FILE])
+    repository.sizes["images"] = len(FILES[IMAGE_FILE])
     run_restore(restore_site, "--only", "images", "--dry-run")
-    shelf.sizes["images"] *= 100
+    repository.sizes["images"] *= 100
     assert "free for /var/lib/one/datastores, and needs " in run_restore(
         restore_site, "--only", "images", "--dry-run", code=1
     )
 
 
-def test_a_lost_hypervisor_may_be_a_member_of_the_database(restore_site, take_backup):
+def test_database_is_loaded_although_a_galera_member_is_lost(restore_site, take_backup):
     del restore_site.bench.data["opennebula"]["database"]
     restore_site.bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node2", "node3"]}
     restore_site.bench.save()
     restore_site.bench.program(
         restore_site.bench.nodes / "bin/b2ct-database-backup", FAKE_DATABASE_BACKUP
     )
-    load = restore_site.bench.nodes / "bin/b2ct-database-restore"
-    restore_site.bench.program(load, "#!/bin/sh\necho loaded on $(cat $NODE/name) >&2; exit 1\n")
+    restore_program = restore_site.bench.nodes / "bin/b2ct-database-restore"
+    restore_site.bench.program(
+        restore_program, "#!/bin/sh\necho loaded on $(cat $NODE/name) >&2; exit 1\n"
+    )
     take_backup()
     restore_site.lose_control_node()
     restore_site.bench.put("node2", "down")
     assert "loaded on control1" in run_restore(restore_site, "--lost", "node2", code=1)
 
 
-def test_the_restore_of_a_dump_does_not_begin_without_a_control_node(bench):
+def test_dump_restore_is_refused_while_a_control_node_is_down(bench):
     make_ha_pair(bench, "pacemaker")
     bench.put("control2", "down")
-    refused = pytest.raises(B2ctError, match="control2")
-    with bench.running() as running, refused, recorded(running, "a", ()):
+    expect_refusal = pytest.raises(B2ctError, match="control2")
+    with bench.running() as running, expect_refusal, recorded(running, "a", ()):
         pass
     assert not bench.unfinished()
 
 
-def test_a_damaged_part_keeps_no_other_from_being_restored(restore_site, take_backup):
+def test_damaged_part_does_not_block_restoring_other_parts(restore_site, take_backup):
     take_backup().failing_part = "opennebula"
     restore_site.lose_control_node()
     run_restore(restore_site, "--only", "authority")
-    assert texts(restore_site, "etc/b2ct/ca/key.pem") == [FILES["etc/b2ct/ca/key.pem"]]
+    assert control_file_texts(restore_site, "etc/b2ct/ca/key.pem") == [FILES["etc/b2ct/ca/key.pem"]]
     assert "has broken" in restore_site.bench.b2ct("restore", "--replace", code=2).output
 
 
-def test_a_hypervisor_in_an_update_is_left_alone(restore_site, take_backup, monkeypatch):
-    restore_site.bench.put("control1", f"{SSH}/id_rsa.pub", "ssh-rsa AAAAold")
+def test_hypervisor_with_unfinished_update_is_not_redeployed(
+    restore_site, take_backup, monkeypatch
+):
+    restore_site.bench.put("control1", f"{SSH_DIR}/id_rsa.pub", "ssh-rsa AAAAold")
     take_backup()
     restore_site.lose_control_node()
     restore_site.bench.put("node2", "var/lib/b2ct/update", "resume")
-    restore_site.bench.put("node2", f"{SSH}/authorized_keys")
+    restore_site.bench.put("node2", f"{SSH_DIR}/authorized_keys")
     deployed = set()
     monkeypatch.setattr(
         RunningSite, "deploy", lambda _, __, nodes, full: deployed.update(nodes) or []
@@ -410,7 +430,7 @@ def test_a_hypervisor_in_an_update_is_left_alone(restore_site, take_backup, monk
     assert deployed == {"control1", "node1", "node3"}
 
 
-def test_surviving_homes_stay_if_it_is_killed_at_its_very_end(
+def test_surviving_homes_are_kept_if_last_step_is_interrupted(
     restore_site, take_backup, monkeypatch
 ):
     add_batch_queue(restore_site.bench)
@@ -418,25 +438,25 @@ def test_surviving_homes_stay_if_it_is_killed_at_its_very_end(
     take_backup()
     restore_site.lose_control_node()
     thesis.write_text("the last version")
-    end = restore._RestoreSteps._end
+    real_end = restore._RestoreSteps._end
 
-    def end_unheard(self):
-        end(self)
+    def end_then_disconnect(self):
+        real_end(self)
         raise B2ctError("the connection has broken")
 
     with monkeypatch.context() as patch:
-        patch.setattr(restore._RestoreSteps, "_end", end_unheard)
+        patch.setattr(restore._RestoreSteps, "_end", end_then_disconnect)
         run_restore(restore_site, "--consent", code=1)
     restore_site.bench.b2ct("restore", "--consent")
     assert thesis.read_text() == "the last version"
 
 
-def test_an_oned_that_is_down_in_pacemaker_is_held_before_the_first_stage(
+def test_oned_down_in_pacemaker_is_held_before_first_deployment(
     restore_site, take_backup, monkeypatch
 ):
     take_backup()
-    locate = "#!/bin/sh\necho resource b2ct-unit-opennebula is NOT running >&2\n"
-    restore_site.bench.program(restore_site.control / "bin/crm_resource", locate)
+    crm_resource_script = "#!/bin/sh\necho resource b2ct-unit-opennebula is NOT running >&2\n"
+    restore_site.bench.program(restore_site.control / "bin/crm_resource", crm_resource_script)
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
     run_restore(restore_site, "--consent", code=1)
     assert (restore_site.control / services.STOPPED_FLAG_FILE.lstrip("/")).exists()

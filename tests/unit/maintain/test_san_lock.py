@@ -1,4 +1,4 @@
-"""The role san changes a volume group of OpenNebula's LVM drivers only under their lock."""
+"""Test that the ``san`` role changes a volume group only under the LVM drivers' locks."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import pytest
 from b2ct.node import packing
 
 LOCKS = ("tm-fs_lvm-0.lock", "tm-onelvm-vg-one-0.lock")
-#: A volume group whose LUN has grown. pvresize logs each lock that a driver would not get.
-LVM = {
+#: Fake LVM commands for a volume group whose LUN has grown. pvresize logs each lock that is held.
+FAKE_LVM = {
     "vgs": "echo /dev/lun1",
     "pvs": "case $* in *dev_size*) echo 2000000000 1000000000 ;; esac",
     "pvresize": f"""cd $NODES/control1/var/lock/one
@@ -23,23 +23,25 @@ LVM = {
 }
 
 
-def wait_until_free(folder):
+def wait_for_locks(folder):
     for name in LOCKS:
         subprocess.run(["flock", "--wait=60", folder / name, "true"], check=True)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["", "node1/broken", "control1/down"])
-def test_the_role_grows_the_group_under_the_lock(bench, tmp_path, fault):
+def test_san_role_resizes_volume_group_under_driver_locks(bench, tmp_path, fault):
+    """The locks are released even if pvresize fails, and never taken if control1 is down."""
     locks = bench.nodes / "control1/var/lock/one"
     locks.mkdir(parents=True)
     locks.chmod(0o777)
-    for name, script in LVM.items():
+    for name, script in FAKE_LVM.items():
         bench.program(bench.nodes / "node1/bin" / name, f"#!/bin/sh\n{script}\n")
     if fault:
         (bench.nodes / fault).touch()
     variables = {
-        "ansible_python_interpreter": "/usr/bin/python3",  # a node does not see the checkout
+        # the fake nodes cannot see the checkout's Python
+        "ansible_python_interpreter": "/usr/bin/python3",
         "ansible_ssh_executable": str(tmp_path / "bin/ssh"),
         "san_driver": "lvm",
         "san_volume_group": "vg-one-0",
@@ -52,7 +54,7 @@ def test_the_role_grows_the_group_under_the_lock(bench, tmp_path, fault):
     playbook = bench.write(tmp_path / "play.json", json.dumps([play]))
     inventory = bench.write(tmp_path / "hosts", "node1\n[control]\ncontrol1\n")
     ansible = Path(sys.executable).with_name("ansible-playbook")
-    done = subprocess.run(
+    result = subprocess.run(
         [ansible, "-i", inventory, "-e", json.dumps(variables), playbook],
         env=os.environ | {"ANSIBLE_HOME": str(tmp_path / "ansible"), "ANSIBLE_PIPELINING": "true"},
         stdin=subprocess.DEVNULL,
@@ -60,25 +62,25 @@ def test_the_role_grows_the_group_under_the_lock(bench, tmp_path, fault):
         text=True,
         check=False,
     )
-    assert bool(done.returncode) == bool(fault), done.stdout + done.stderr
+    assert bool(result.returncode) == bool(fault), result.stdout + result.stderr
     if fault == "control1/down":
-        assert "control1 cannot be reached" in done.stdout
+        assert "control1 cannot be reached" in result.stdout
         assert not list(locks.iterdir())
     else:
-        assert bench.log() == list(LOCKS), done.stdout
+        assert bench.log() == list(LOCKS), result.stdout
         assert not list(locks.glob("b2ct-lease-*"))
-        wait_until_free(locks)
+        wait_for_locks(locks)
 
 
 def test_a_lease_that_nobody_releases_expires(tmp_path):
     program = packing.script("volumes").replace("/var/lock/one", str(tmp_path))
     program = program.replace("_LEASE_S = 300", "_LEASE_S = 0").replace("oneadmin", "no-account")
 
-    def run(*words):
-        argv = [sys.executable, "-I", "-", *words]
+    def run_volumes(*args):
+        argv = [sys.executable, "-I", "-", *args]
         return subprocess.run(argv, input=program, capture_output=True, text=True, check=False)
 
-    token = run("lease", "vg-one-0").stdout.strip()
-    wait_until_free(tmp_path)
-    late = run("release", token)
-    assert late.returncode and "lock expired" in late.stderr
+    token = run_volumes("lease", "vg-one-0").stdout.strip()
+    wait_for_locks(tmp_path)
+    late_release = run_volumes("release", token)
+    assert late_release.returncode and "lock expired" in late_release.stderr

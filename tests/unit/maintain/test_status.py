@@ -1,4 +1,4 @@
-"""`b2ct status`: a site that is well, and one with every problem."""
+"""Test ``b2ct status`` on a healthy site, and on sites with each kind of problem."""
 
 from __future__ import annotations
 
@@ -11,26 +11,27 @@ from unittest import mock
 import pytest
 import yaml
 
-from tests.support.doubles import remote_clouds as abroad
+from tests.support.doubles import remote_clouds
 from tests.support.node.cache_log import DESY_URL, log_line
 
 pytestmark = pytest.mark.integration
 
 
-def certificate(bench, node, file, days):
+def write_certificate(bench, node, file, days):
+    """Write a self-signed certificate, valid for ``days`` days, to a node's TLS folder."""
     path = bench.put(node, f"etc/b2ct/tls/{file}")
-    key = ["-newkey", "ed25519", "-nodes", "-keyout", bench.nodes / "key", "-subj", "/CN=x"]
-    argv = ["openssl", "req", "-x509", *key, "-days", str(days), "-out", path]
+    key_options = ["-newkey", "ed25519", "-nodes", "-keyout", bench.nodes / "key", "-subj", "/CN=x"]
+    argv = ["openssl", "req", "-x509", *key_options, "-days", str(days), "-out", path]
     subprocess.run(argv, check=True, capture_output=True)
 
 
 @pytest.mark.main_path
-def test_a_site_that_is_well(bench):
+def test_healthy_site_shows_node_table_and_exits_with_0(bench):
     bench.stage.add_vm("node1", 4)
     bench.stage.add_vm("node2", state="undeployed")
     bench.put("node2", "pending", "openssl\n")
     bench.put("node2", "run/reboot-required")
-    certificate(bench, "control1", "ca.pem", 100)
+    write_certificate(bench, "control1", "ca.pem", 100)
     lines = [" ".join(line.split()) for line in bench.b2ct("status").stdout.splitlines()]
     assert lines[1:4] == [
         "control1 debian 12 7.4.0 0",
@@ -55,12 +56,12 @@ def test_a_security_update_of_a_held_package_is_named(bench):
     assert report["nodes"]["node1"]["security_updates"] == []
 
 
-def test_every_problem_is_named(bench):
+def test_all_problems_of_nodes_vms_and_backup_are_listed(bench):
     bench.data["backup"] = {"repository": "sftp:backup.example.org:/b2ct"}
     bench.save()
-    old = time.time() - 30 * 3600
-    os.utime(bench.put("control1", "var/lib/b2ct/backup"), (old, old))
-    certificate(bench, "control1", "opennebula/cert.pem", 3)
+    backup_time = time.time() - 30 * 3600
+    os.utime(bench.put("control1", "var/lib/b2ct/backup"), (backup_time, backup_time))
+    write_certificate(bench, "control1", "opennebula/cert.pem", 3)
     bench.put("control1", "etc/b2ct/tls/nrpe/cert.pem", "damaged")
     bench.put("node1", "opennebula", "7.2.1-1\n")
     bench.put("node1", "failed", "mcelog.service loaded failed\nsquid.service loaded failed\n")
@@ -89,28 +90,28 @@ def test_a_cache_shows_its_hits_and_refusals(bench):
     assert "cache node1:   unknown" in bench.b2ct("status").stdout
     log = log_line("TCP_HIT/200") * 3 + log_line("TCP_DENIED/403", DESY_URL)
     bench.put("node1", "var/log/squid/access.log", log)
-    shown = bench.b2ct("status").stdout
-    assert "cache node1:   75 % hits and 1 refusal in the last hour, of 4 requests" in shown
-    assert "note: the cache node1 has refused grid-cvmfs-one.desy.de (1); add" in shown
+    output = bench.b2ct("status").stdout
+    assert "cache node1:   75 % hits and 1 refusal in the last hour, of 4 requests" in output
+    assert "note: the cache node1 has refused grid-cvmfs-one.desy.de (1); add" in output
 
 
 def test_the_nodes_are_shown_while_opennebula_is_down(bench):
     bench.put("control1", "down")
-    shown = bench.b2ct("status", code=1).stdout
-    assert "OpenNebula does not answer" in shown and "NO ANSWER" in shown and "node3" in shown
+    output = bench.b2ct("status", code=1).stdout
+    assert "OpenNebula does not answer" in output and "NO ANSWER" in output and "node3" in output
 
 
-def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(bench):
+def test_leftovers_of_shutdown_are_reported_with_their_remedy(bench):
     def problems():
-        said = bench.b2ct("status", "--json", code=1).stdout
-        return json.loads(said.replace(str(bench.folder), "SITE"))["problems"]
+        output = bench.b2ct("status", "--json", code=1).stdout
+        return json.loads(output.replace(str(bench.folder), "SITE"))["problems"]
 
     bench.oned.world.data["closed"] = True
     assert problems() == ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
     bench.stage.host("node1")["template"].append(["B2CT_SHUTDOWN", "enable"])
     bench.put("node2", "etc/systemd/system/corosync.service.d/b2ct-hold.conf")
     bench.stage.host("node3").update(name="node9", lost=True)
-    assert [one.partition("run: ")[2] for one in problems()] == [
+    assert [problem.partition("run: ")[2] for problem in problems()] == [
         "b2ct startup SITE",
         "b2ct startup SITE",
         "b2ct deploy SITE",
@@ -118,40 +119,40 @@ def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(ben
     ]
 
 
-def test_a_control_node_of_another_line_is_a_problem_also_in_a_restore(bench):
+def test_wrong_version_on_control_node_is_problem_during_restore(bench):
     bench.put("control1", "opennebula", "7.6.0-1\n")
     bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
     assert "problem: control1 has OpenNebula 7.6.0" in bench.b2ct("status", code=1).stdout
 
 
-def test_another_line_is_no_call_to_change_site_yml_in_the_middle_of_a_restore(bench):
+def test_wrong_version_on_hypervisor_is_only_note_during_restore(bench):
     bench.put("node1", "opennebula", "7.6.0-1\n")
     bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
-    said = json.loads(bench.b2ct("status", "--json", code=1).stdout)
-    assert [one.split()[0] for one in said["problems"]] == ["restore"]
+    report = json.loads(bench.b2ct("status", "--json", code=1).stdout)
+    assert [problem.split()[0] for problem in report["problems"]] == ["restore"]
     assert (
         "node1 has OpenNebula 7.6.0, and site.yml has 7.4; finish the restore first"
-        in said["notes"]
+        in report["notes"]
     )
 
 
-def test_other_clouds_and_tunnels_are_shown(bench):
-    given = yaml.safe_load(abroad.SITE)
-    bench.data["networks"]["machines"] = given["networks"]["machines"]
-    bench.data["opennebula"] = given["opennebula"]
-    bench.data |= {name: given[name] for name in ("workers", "vpn", "clouds")}
+def test_bursting_hours_and_vpn_problems_are_shown(bench):
+    bursting_site = yaml.safe_load(remote_clouds.SITE)
+    bench.data["networks"]["machines"] = bursting_site["networks"]["machines"]
+    bench.data["opennebula"] = bursting_site["opennebula"]
+    bench.data |= {name: bursting_site[name] for name in ("workers", "vpn", "clouds")}
     bench.data["workers"]["jobs"]["network"] = "private"
     bench.data["networks"]["private"]["ipv4"]["gateway"] = "10.30.0.1"
     bench.save()
     cloud = {"machines": 2, "hours": {"2027-01": 12.34, "2026-12": 99}, "paused": "it is \x1bfull"}
     report = {"month": "2027-01", "clouds": {"padova": cloud}}
-    answer = bench.put("control1", "report", json.dumps(report))
-    down = "the tunnel to padova is down: no answer from 10.21.0.11:51820"
-    for name, problems in (("overflow", []), ("vpn", [down])):
+    report_file = bench.put("control1", "report", json.dumps(report))
+    vpn_problem = "the tunnel to padova is down: no answer from 10.21.0.11:51820"
+    for name, problems in (("overflow", []), ("vpn", [vpn_problem])):
         state = {"problems": problems, "due": time.time() + 3600}
         bench.put("control1", f"run/b2ct-{name}/state.json", json.dumps(state))
-    with mock.patch("b2ct.opennebula.workers.bursting.REPORT_COMMAND", f"cat {answer}"):
+    with mock.patch("b2ct.opennebula.workers.bursting.REPORT_COMMAND", f"cat {report_file}"):
         text = " ".join(bench.b2ct("status", code=1).stdout.split())
     assert "padova: 2 VMs, 12.3 of 100 hours this month; left alone: it is" in text
-    assert f"b2ct-vpn: {down}" in text and "b2ct-overflow" not in text and "\x1b" not in text
+    assert f"b2ct-vpn: {vpn_problem}" in text and "b2ct-overflow" not in text and "\x1b" not in text
     assert "cannot tell the hours in other clouds" in bench.b2ct("status", code=1).stdout

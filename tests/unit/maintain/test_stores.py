@@ -1,4 +1,4 @@
-"""The parts of a backup, for a site that has its datastores in another folder."""
+"""Test the parts of a backup for a site with a custom DATASTORE_LOCATION."""
 
 import subprocess
 from types import SimpleNamespace
@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from b2ct.maintain.backups.stores import IMAGES, site_stores
 
 
-def test_survivors_and_room_are_looked_for_where_the_site_has_its_datastores(tmp_path):
+def test_surviving_images_and_free_space_use_datastore_location(tmp_path):
     folder = tmp_path / "on the server"
     (folder / "1").mkdir(parents=True)
     (folder / "1/image").touch()
@@ -16,6 +16,6 @@ def test_survivors_and_room_are_looked_for_where_the_site_has_its_datastores(tmp
         targets={"control1": SimpleNamespace(variables={})},
         ordered_nodes=list,
     )
-    (images,) = (one for one in site_stores(running) if one.name == IMAGES)
-    found = subprocess.check_output(["sh", "-c", images.command(images.store.keep)], text=True)
-    assert (found, images.store.room) == (f"{folder}/1/image\0", str(folder))
+    (images,) = (part for part in site_stores(running) if part.name == IMAGES)
+    output = subprocess.check_output(["sh", "-c", images.command(images.store.keep)], text=True)
+    assert (output, images.store.room) == (f"{folder}/1/image\0", str(folder))

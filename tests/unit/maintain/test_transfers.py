@@ -1,4 +1,4 @@
-"""Nothing stops oned while a VM or image is being copied: neither a command nor a role."""
+"""Test that no command and no role stops oned while a VM or an image is being copied."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from tests.support.maintain.control import active_units, install_units, make_ha_
 
 pytestmark = pytest.mark.integration
 
-BUSY = "busy with VM 0 (one-0)"
+BUSY_MESSAGE = "busy with VM 0 (one-0)"
 NO_WAIT = {"opennebula_frontend_transfer_timeout": 0}
-STUCK = {"opennebula_frontend_ignored_transfers": ["vm 0"]}
+IGNORE_VM_0 = {"opennebula_frontend_ignored_transfers": ["vm 0"]}
 
 
 @pytest.mark.parametrize(
-    ("kind", "busy", "idle"),
+    ("kind", "busy_site", "idle_states"),
     [
         (
             "vm",
@@ -46,53 +46,55 @@ STUCK = {"opennebula_frontend_ignored_transfers": ["vm 0"]}
         ("marketapp", [(2, 0)], [(1, 0), (3, 0), (4, 0)]),
     ],
 )
-def test_busy_states(kind, busy, idle):
+def test_only_objects_in_transfer_states_count_as_busy(kind, busy_site, idle_states):
+    """Each state is a pair of STATE and LCM_STATE."""
     pool = "".join(
-        f"<X><ID>{number}</ID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></X>"
-        for number, (state, lcm) in enumerate(busy + idle)
+        f"<X><ID>{object_id}</ID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></X>"
+        for object_id, (state, lcm) in enumerate(busy_site + idle_states)
     )
 
-    def ask(method, *_):
+    def fake_call(method, *_):
         return fromstring(f"<POOL>{pool if method == f'one.{kind}pool.info' else ''}</POOL>")
 
-    numbers = [int(label.split()[1]) for label, _ in transfers.busy_objects(ask, print)]
-    assert numbers == list(range(len(busy)))
+    busy_ids = [int(label.split()[1]) for label, _ in transfers.busy_objects(fake_call, print)]
+    assert busy_ids == list(range(len(busy_site)))
 
 
-def test_it_waits_until_the_last_transfer_ends_and_shows_each_change(monkeypatch):
+def test_wait_ends_with_last_transfer_and_reports_each_change(monkeypatch):
     monkeypatch.setattr(transfers, "PAUSE_S", 0)
-    answers = [{"VM 1": "a", "image 2": "b"}, {"VM 1": "a"}, {"VM 1": "a"}, {}]
+    polls = [{"VM 1": "a", "image 2": "b"}, {"VM 1": "a"}, {"VM 1": "a"}, {}]
     lines = []
-    transfers.wait(lambda: answers.pop(0), lines.append, 600, ())
-    assert not answers
+    transfers.wait(lambda: polls.pop(0), lines.append, 600, ())
+    assert not polls
     assert [line.partition(": ")[2] for line in lines] == ["VM 1 (a) and image 2 (b)", "VM 1 (a)"]
 
 
 def test_an_oned_that_refuses_logins_is_busy_only_while_a_driver_runs(bench, tmp_path, monkeypatch):
     monkeypatch.setattr(transfers, "_is_oned_active", lambda: True)
     monkeypatch.setattr(transfers, "_PROC", tmp_path)
-    login = str(bench.write(tmp_path / "wrong", "oneadmin:wrong"))
+    wrong_auth_file = str(bench.write(tmp_path / "wrong", "oneadmin:wrong"))
 
-    def start(pid, unit, script):
+    def add_fake_process(pid, unit, script):
         bench.write(tmp_path / f"{pid}/cgroup", f"0::/system.slice/{unit}.service\n")
         bench.write(tmp_path / f"{pid}/cmdline", f"bash\0/var/lib/one/remotes/{script}\0")
 
-    start(1, "opennebula", "datastore/fs/monitor")
-    start(2, "ssh", "tm/local/mv")
-    assert not transfers.find(bench.oned.endpoint, login)
-    start(3, "opennebula", "tm/local/mv")
-    assert transfers.find(bench.oned.endpoint, login) == {"process 3": "tm/local/mv"}
+    add_fake_process(1, "opennebula", "datastore/fs/monitor")
+    add_fake_process(2, "ssh", "tm/local/mv")
+    assert not transfers.find(bench.oned.endpoint, wrong_auth_file)
+    add_fake_process(3, "opennebula", "tm/local/mv")
+    assert transfers.find(bench.oned.endpoint, wrong_auth_file) == {"process 3": "tm/local/mv"}
 
 
-def set_variables(bench, variables):
+def set_control_vars(bench, variables):
     bench.write(bench.folder / "group_vars/control.yml", json.dumps(variables))
 
 
 @pytest.fixture
-def busy(bench):
+def busy_site(bench):
+    """Return a site whose VM 0 is being backed up, with a transfer timeout of zero."""
     install_units(bench, "control1")
     bench.stage.add_vm("node1", state="backup")
-    set_variables(bench, NO_WAIT)
+    set_control_vars(bench, NO_WAIT)
     return bench
 
 
@@ -106,66 +108,66 @@ def busy(bench):
     ],
 )
 def test_a_busy_state_counts_unless_the_drivers_are_seen_idle(
-    busy, tmp_path, monkeypatch, driver, script, is_busy
+    busy_site, tmp_path, monkeypatch, driver, script, is_busy
 ):
-    # This process stands for oned.
-    busy.program(tmp_path / "systemd/systemctl", f"#!/bin/sh\necho {os.getpid()}\n")
+    # The test process plays oned, so the driver is its child.
+    busy_site.program(tmp_path / "systemd/systemctl", f"#!/bin/sh\necho {os.getpid()}\n")
     monkeypatch.setenv("PATH", f"{tmp_path}/systemd:{os.defpath}")
     monkeypatch.setattr(transfers, "_IDLE_SAMPLES", 2)
     argv = ["sh", "-c", script, f"/usr/lib/one/mads/{driver}"]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         process.stdout.readline()
-        assert bool(transfers.find(busy.oned.endpoint, str(tmp_path / "one_auth"))) == is_busy
+        assert bool(transfers.find(busy_site.oned.endpoint, str(tmp_path / "one_auth"))) == is_busy
 
 
-def test_a_restore_stops_oned_only_once_the_stuck_vm_is_named(busy):
-    with busy.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
+def test_busy_oned_is_stopped_only_if_its_vm_is_listed_as_ignored(busy_site):
+    with busy_site.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
         stop_opennebula(running)
-    assert "opennebula" in active_units(busy, "control1")
-    set_variables(busy, NO_WAIT | STUCK)
-    with busy.running() as running:
+    assert "opennebula" in active_units(busy_site, "control1")
+    set_control_vars(busy_site, NO_WAIT | IGNORE_VM_0)
+    with busy_site.running() as running:
         stop_opennebula(running)
-    assert not active_units(busy, "control1")
+    assert not active_units(busy_site, "control1")
 
 
-def test_a_stopped_oned_is_idle_but_an_unreachable_node_is_not(busy):
-    (busy.nodes / "control1/active/opennebula.service").unlink()
-    with busy.running() as running:
+def test_a_stopped_oned_is_idle_but_an_unreachable_node_is_not(busy_site):
+    (busy_site.nodes / "control1/active/opennebula.service").unlink()
+    with busy_site.running() as running:
         running.wait_for_transfers(["control1"])
-        busy.put("control1", "down")
+        busy_site.put("control1", "down")
         with pytest.raises(B2ctError, match="cannot list oned's transfers"):
             running.wait_for_transfers(["control1"])
 
 
-def test_a_limit_that_is_no_number_is_refused(busy):
-    set_variables(busy, dict.fromkeys(NO_WAIT, "2h"))
-    with busy.running() as running, pytest.raises(B2ctError, match="transfer_timeout is '2h'"):
+def test_non_numeric_transfer_timeout_is_refused(busy_site):
+    set_control_vars(busy_site, dict.fromkeys(NO_WAIT, "2h"))
+    with busy_site.running() as running, pytest.raises(B2ctError, match="transfer_timeout is '2h'"):
         stop_opennebula(running)
 
 
-def test_update_leaves_a_busy_front_end_alone(busy, failing_checks):
-    busy.put("control1", "pending", "mariadb-server\n")
-    assert BUSY in busy.b2ct("update", "--timeout=0.1s", code=1).output
-    assert not busy.log()
+def test_update_leaves_a_busy_front_end_alone(busy_site, failing_checks):
+    busy_site.put("control1", "pending", "mariadb-server\n")
+    assert BUSY_MESSAGE in busy_site.b2ct("update", "--timeout=0.1s", code=1).output
+    assert not busy_site.log()
 
 
-def test_shutdown_waits_before_it_stops_the_services(busy, monkeypatch):
+def test_shutdown_waits_before_it_stops_the_services(busy_site, monkeypatch):
     stopped = []
     monkeypatch.setattr("b2ct.maintain.switching.shutdown._shut_down_vms", lambda *_: [])
     monkeypatch.setattr("b2ct.maintain.evacuation.drain.check_empty", lambda *_: [])
     monkeypatch.setattr(PowerControl, "run", lambda _, role, __: stopped.append(role) or [])
-    assert BUSY in busy.b2ct("shutdown", "--consent", "--timeout=0.1s", code=1).output
+    assert BUSY_MESSAGE in busy_site.b2ct("shutdown", "--consent", "--timeout=0.1s", code=1).output
     assert "opennebula_frontend" not in stopped
 
 
 @pytest.mark.main_path
 @pytest.mark.parametrize("command", ["ha switch", "ha drill", "fence test"])
-def test_a_planned_failover_waits(busy, monkeypatch, command):
-    make_ha_pair(busy, "heartbeat")
+def test_planned_failover_is_refused_while_oned_is_busy(busy_site, monkeypatch, command):
+    make_ha_pair(busy_site, "heartbeat")
 
     @contextlib.contextmanager
     def open_nodes(*_):
-        with busy.running() as running:
+        with busy_site.running() as running:
             names = ("control2", "control1")
             monkeypatch.setattr(type(running.hosts), "names", names, raising=False)
             yield running.hosts
@@ -177,45 +179,49 @@ def test_a_planned_failover_waits(busy, monkeypatch, command):
     nodes = [SimpleNamespace(name=name) for name in ("control2", "control1")]
     pair = SimpleNamespace(site="site", nodes=nodes, active=nodes[0], problems=[])
     monkeypatch.setattr("b2ct.clusters.pair.query_pair_status", lambda _: pair)
-    assert BUSY in busy.b2ct(command, *options, code=2).output
+    assert BUSY_MESSAGE in busy_site.b2ct(command, *options, code=2).output
     if command != "fence test":
         pair.problems = ["control1 is down"]
-        assert "not ready for a switch" in busy.b2ct(command, code=2).output
+        assert "not ready for a switch" in busy_site.b2ct(command, code=2).output
 
 
-#: Enough for Ansible's module systemd_service and for the program restart. Every unit runs.
-SYSTEMCTL = """#!/bin/sh
+#: Just enough systemctl for Ansible's systemd_service module and the ``restart`` program. It
+#: reports every unit as active.
+FAKE_SYSTEMCTL = """#!/bin/sh
 case $1 in
 is-active) shift; for unit; do echo active; done ;;
 show) printf 'LoadState=loaded\\nActiveState=active\\n' ;;
 restart | stop) echo "$*" >>$B2CT_NODE_ROOT/log ;;
 esac
 """
-FRONT_END = ("opennebula_frontend", "start.yml", "List the running services")
-DATABASE = ("mariadb", "run.yml", "Start MariaDB and enable it at boot, unless the pair does")
+FRONT_END_TASKS = ("opennebula_frontend", "start.yml", "List the running services")
+DATABASE_TASKS = ("mariadb", "run.yml", "Start MariaDB and enable it at boot, unless the pair does")
 
 
 @pytest.fixture
-def play(busy, tmp_path):
-    """Return a function that runs a role's tasks from a given one until its handlers have run."""
-    node = Node(tmp_path / "front-end")
-    node.write("bin/systemctl", SYSTEMCTL)
-    node.write("bin/crm_resource", "#!/bin/sh\nexit 1\n").chmod(0o755)
-    login = {"endpoint": busy.oned.endpoint, "auth_file": str(tmp_path / "one_auth")}
+def run_role_tasks(busy_site, tmp_path):
+    """Return a function that runs a role from a named task until its handlers have run.
 
-    def run(role, file, first, *options, notify=(), **variables):
-        copy = tmp_path / "roles" / role
-        shutil.copytree(collection_folder("roles") / role, copy, dirs_exist_ok=True)
-        tasks = yaml.safe_load((copy / "tasks" / file).read_text())
+    The function returns Ansible's output and the logged systemctl restart and stop calls.
+    """
+    node = Node(tmp_path / "front-end")
+    node.write("bin/systemctl", FAKE_SYSTEMCTL)
+    node.write("bin/crm_resource", "#!/bin/sh\nexit 1\n").chmod(0o755)
+    oned_options = {"endpoint": busy_site.oned.endpoint, "auth_file": str(tmp_path / "one_auth")}
+
+    def run(role, file, first_task, *options, notify=(), **variables):
+        role_copy = tmp_path / "roles" / role
+        shutil.copytree(collection_folder("roles") / role, role_copy, dirs_exist_ok=True)
+        tasks = yaml.safe_load((role_copy / "tasks" / file).read_text())
         tasks = tasks[0].get("block", tasks) if len(tasks) == 1 else tasks
-        tasks = dropwhile(lambda task: task["name"] != first, tasks)
+        tasks = dropwhile(lambda task: task["name"] != first_task, tasks)
         tasks = takewhile(lambda task: "ansible.builtin.meta" not in task, tasks)
-        change = {"debug": {}, "changed_when": True, "notify": notify}
-        tasks = [change, *tasks, {"meta": "flush_handlers"}]
-        (copy / "tasks/main.yml").write_text(json.dumps(tasks))
+        notifying_task = {"debug": {}, "changed_when": True, "notify": notify}
+        tasks = [notifying_task, *tasks, {"meta": "flush_handlers"}]
+        (role_copy / "tasks/main.yml").write_text(json.dumps(tasks))
         plays = [{"hosts": "all", "gather_facts": False, "roles": [role]}]
-        plays[0]["module_defaults"] = {"b2ct.cloud.wait_for_transfers": login}
-        playbook = busy.write(tmp_path / "play.json", json.dumps(plays))
+        plays[0]["module_defaults"] = {"b2ct.cloud.wait_for_transfers": oned_options}
+        playbook = busy_site.write(tmp_path / "play.json", json.dumps(plays))
         variables = NO_WAIT | variables | {
             "ansible_python_interpreter": node.python,
             f"__{role}_pending_file": str(tmp_path / "pending"),
@@ -224,7 +230,7 @@ def play(busy, tmp_path):
         }  # fmt: skip
         argv = [Path(sys.executable).with_name("ansible-playbook"), "-i", "front,", "-c", "local"]
         node.write("log", "")
-        done = subprocess.run(
+        result = subprocess.run(
             [*argv, "-e", json.dumps(variables), *options, playbook],
             env=os.environ
             | {"ANSIBLE_HOME": str(tmp_path / "ansible"), "ANSIBLE_PIPELINING": "true"},
@@ -233,8 +239,8 @@ def play(busy, tmp_path):
             text=True,
             check=False,
         )
-        output = done.stdout + done.stderr
-        assert (done.returncode != 0) == (BUSY in output), output
+        output = result.stdout + result.stderr
+        assert (result.returncode != 0) == (BUSY_MESSAGE in output), output
         return output, node.read("log").splitlines()
 
     return run
@@ -244,36 +250,42 @@ def play(busy, tmp_path):
 @pytest.mark.parametrize(
     ("tasks", "handlers", "variables", "units"),
     [
-        (FRONT_END, ["oned", "opennebula-gate"], {}, ["opennebula", "opennebula-gate"]),
-        (DATABASE, ["MariaDB"], {}, ["mariadb"]),
-        (DATABASE, ["MariaDB"], {"mariadb_failover": True}, ["mariadb", "opennebula"]),
+        (FRONT_END_TASKS, ["oned", "opennebula-gate"], {}, ["opennebula", "opennebula-gate"]),
+        (DATABASE_TASKS, ["MariaDB"], {}, ["mariadb"]),
+        (DATABASE_TASKS, ["MariaDB"], {"mariadb_failover": True}, ["mariadb", "opennebula"]),
     ],
 )
-def test_a_role_gives_up_and_restarts_in_its_next_run(play, tasks, handlers, variables, units):
-    output, log = play(*tasks, notify=[f"Restart {name}" for name in handlers], **variables)
-    assert BUSY in output and not log
-    output, log = play(*tasks, "--check", **variables)
-    assert BUSY not in output and not log
-    _, log = play(*tasks, **variables, **STUCK)
+def test_restart_blocked_by_transfer_happens_in_next_run(
+    run_role_tasks, tasks, handlers, variables, units
+):
+    output, log = run_role_tasks(
+        *tasks, notify=[f"Restart {name}" for name in handlers], **variables
+    )
+    assert BUSY_MESSAGE in output and not log
+    output, log = run_role_tasks(*tasks, "--check", **variables)
+    assert BUSY_MESSAGE not in output and not log
+    _, log = run_role_tasks(*tasks, **variables, **IGNORE_VM_0)
     assert {f"restart {unit}" for unit in units} <= set(log)
-    _, log = play(*tasks, **variables, **STUCK)
+    _, log = run_role_tasks(*tasks, **variables, **IGNORE_VM_0)
     assert not log
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("tasks", "service"), [(FRONT_END, "oned"), (DATABASE, "MariaDB")])
-def test_forced_handlers_leave_the_restart_pending(play, tmp_path, tasks, service):
+@pytest.mark.parametrize(
+    ("tasks", "service"), [(FRONT_END_TASKS, "oned"), (DATABASE_TASKS, "MariaDB")]
+)
+def test_forced_handlers_leave_the_restart_pending(run_role_tasks, tmp_path, tasks, service):
     handlers = [f"Restart {service}"]
-    output, log = play(*tasks, "--force-handlers", notify=handlers, mariadb_failover=True)
-    assert BUSY in output and not log
+    output, log = run_role_tasks(*tasks, "--force-handlers", notify=handlers, mariadb_failover=True)
+    assert BUSY_MESSAGE in output and not log
     assert (tmp_path / "pending").exists()
 
 
 @pytest.mark.slow
-def test_the_role_waits_before_it_stops_oned_and_b2ct_shows_for_what(play):
+def test_role_waits_before_stopping_oned_and_shows_the_busy_vm(run_role_tasks):
     variables = {"opennebula_frontend_active": False, "opennebula_frontend_transfer_timeout": 15}
-    output, log = play(*FRONT_END, **variables)
-    assert BUSY in output and not log
+    output, log = run_role_tasks(*FRONT_END_TASKS, **variables)
+    assert BUSY_MESSAGE in output and not log
     screen = io.StringIO()
     reader = _OutputReader(io.StringIO(), str, view(screen, (), as_json=False).event)
     for line in output.splitlines():
@@ -282,17 +294,19 @@ def test_the_role_waits_before_it_stops_oned_and_b2ct_shows_for_what(play):
 
 
 @pytest.mark.slow
-def test_a_single_server_becomes_no_galera_member_while_oned_is_busy(play):
+def test_single_mariadb_does_not_join_galera_while_oned_is_busy(run_role_tasks):
     tasks = ("mariadb", "cluster.yml", "Set facts about this server's state")
-    single = {name: {"stdout": ""} for name in ("__mariadb_status", "__mariadb_grastate")}
-    output, log = play(
-        *tasks, **single, __mariadb_seed="other", __mariadb_client=["echo", "Synced"]
+    single_server_facts = {
+        name: {"stdout": ""} for name in ("__mariadb_status", "__mariadb_grastate")
+    }
+    output, log = run_role_tasks(
+        *tasks, **single_server_facts, __mariadb_seed="other", __mariadb_client=["echo", "Synced"]
     )
-    assert BUSY in output and not log
+    assert BUSY_MESSAGE in output and not log
 
 
 @pytest.mark.slow
-def test_a_conversion_to_galera_waits(play):
+def test_conversion_to_galera_is_refused_while_oned_is_busy(run_role_tasks):
     tasks = ("mariadb", "convert.yml", "Start the single server")
-    output, log = play(*tasks, __mariadb_converted={"rc": 0})
-    assert BUSY in output and not log
+    output, log = run_role_tasks(*tasks, __mariadb_converted={"rc": 0})
+    assert BUSY_MESSAGE in output and not log

@@ -1,4 +1,4 @@
-"""What no node could tell is never reported as none, empty or done."""
+"""Test that a state that could not be determined is never reported as off, empty or done."""
 
 from __future__ import annotations
 
@@ -6,25 +6,26 @@ import json
 
 import pytest
 
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 from tests.support.maintain.keys import make_etc_writable
 
 pytestmark = pytest.mark.integration
 
 
-def without_libvirt(bench, node):
+def break_libvirt(bench, node):
     (bench.nodes / node / "guests").unlink()
 
 
-def refusing(bench, node):
-    """Let the node's sshd be dead."""
+def refuse_ssh(bench, node):
+    """Make ssh to this node fail with "Connection refused", as if its sshd were dead."""
     ssh = bench.folder.parent / "bin/ssh"
     refusal = f'[ "$(cat $NODE/name)" != {node} ] || {{ echo Connection refused >&2; exit 255; }}'
     ssh.write_text(ssh.read_text().replace("exec unshare", f"{refusal}\nexec unshare"))
 
 
 @pytest.fixture
-def halls(bench, failing_checks):
+def two_buildings(bench, failing_checks):
+    """Return a site with shared disks, node1 in building a, and all other nodes in b."""
     for name, node in bench.data["nodes"].items():
         node["building"] = "a" if name == "node1" else "b"
     bench.save()
@@ -33,152 +34,167 @@ def halls(bench, failing_checks):
     return bench
 
 
-@pytest.mark.parametrize("words", ["node remove:node1 --is-off", "evacuate:a --lost --is-off"])
-def test_a_node_that_refuses_the_connection_is_not_off(halls, words):
-    halls.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
-    halls.stage.host("node1")["lost"] = True
-    refusing(halls, "node1")
-    command, rest = words.split(":")
-    assert "node1 answers (Connection refused)" in halls.b2ct(command, *rest.split(), code=2).stdout
-    assert not halls.oned.changes()
-    assert "--is-off" not in halls.b2ct("node remove", "node1", code=2).output
+@pytest.mark.parametrize(
+    "command_line", ["node remove:node1 --is-off", "evacuate:a --lost --is-off"]
+)
+def test_a_node_that_refuses_the_connection_is_not_off(two_buildings, command_line):
+    two_buildings.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
+    two_buildings.stage.host("node1")["lost"] = True
+    refuse_ssh(two_buildings, "node1")
+    command, arguments = command_line.split(":")
+    assert (
+        "node1 answers (Connection refused)"
+        in two_buildings.b2ct(command, *arguments.split(), code=2).stdout
+    )
+    assert not two_buildings.oned.changes()
+    assert "--is-off" not in two_buildings.b2ct("node remove", "node1", code=2).output
 
 
-def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatch):
-    halls.data["nodes"]["node1"]["fence"] = [{"agent": "fence_ipmilan", "options": {"ip": "b"}}]
-    halls.save()
-    number = halls.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
-    halls.stage.host("node1")["lost"] = True
-    halls.put("node1", "down")
-    halls.program(halls.nodes / "bin/fence", '#!/bin/sh\n[ "$2" = status ] && echo on')
+def test_is_off_is_refused_if_fence_device_reports_power_on(two_buildings, monkeypatch):
+    two_buildings.data["nodes"]["node1"]["fence"] = [
+        {"agent": "fence_ipmilan", "options": {"ip": "b"}}
+    ]
+    two_buildings.save()
+    vm_id = two_buildings.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
+    two_buildings.stage.host("node1")["lost"] = True
+    two_buildings.put("node1", "down")
+    two_buildings.program(
+        two_buildings.nodes / "bin/fence", '#!/bin/sh\n[ "$2" = status ] && echo on'
+    )
     monkeypatch.setattr("b2ct.remote.liveness.FENCE_PROGRAM", "fence")
-    assert "has power" in halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
-    assert "has power" in halls.b2ct("node remove", "node1", "--is-off", code=1).stdout
-    assert halls.stage.vm_placements() == {number: ("node1", "UNKNOWN")}
+    assert "has power" in two_buildings.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
+    assert "has power" in two_buildings.b2ct("node remove", "node1", "--is-off", code=1).stdout
+    assert two_buildings.stage.vm_placements() == {vm_id: ("node1", "UNKNOWN")}
 
 
-@pytest.mark.parametrize("words", ["node drain:node1", "evacuate:a", "node remove:node1"])
-def test_a_host_whose_libvirt_cannot_be_asked_is_not_empty(halls, words):
-    without_libvirt(halls, "node1")
-    report = json.loads(halls.b2ct(*words.split(":"), "--json", code=1).stdout)
+@pytest.mark.parametrize("command_line", ["node drain:node1", "evacuate:a", "node remove:node1"])
+def test_host_with_unreachable_libvirt_does_not_count_as_empty(two_buildings, command_line):
+    break_libvirt(two_buildings, "node1")
+    report = json.loads(two_buildings.b2ct(*command_line.split(":"), "--json", code=1).stdout)
     assert "node1 cannot be asked" in report["problems"][0]
 
 
 @pytest.mark.slow
-def test_a_host_that_oned_cannot_reach_is_not_resumed(halls, monkeypatch):
+def test_a_host_that_oned_cannot_reach_is_not_resumed(two_buildings, monkeypatch):
     monkeypatch.setattr("b2ct.maintain.evacuation.drain.MONITORING_TIMEOUT_S", 0.1)
-    halls.b2ct("node drain", "node1")
-    halls.stage.host("node1")["lost"] = True
-    assert "has not measured node1" in halls.b2ct("node resume", "node1", code=1).stdout
-    assert halls.stage.host_statuses() == {"node1": 1}
+    two_buildings.b2ct("node drain", "node1")
+    two_buildings.stage.host("node1")["lost"] = True
+    assert "has not measured node1" in two_buildings.b2ct("node resume", "node1", code=1).stdout
+    assert two_buildings.stage.host_statuses() == {"node1": 1}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("state", ["off", "suspended", "running"])
-def test_a_machine_that_another_host_runs_is_not_moved(halls, state):
-    halls.stage.add_vm("node1", state=state)
-    other = halls.stage.add_vm("node1", state="off")
-    halls.put("node2", "guests", "one-0\n")
-    assert "node2 runs it" in halls.b2ct("node drain", "node1", code=2).stdout
-    assert "node2 runs it" in halls.b2ct("node drain", "node1", "--partly", code=1).stdout
-    places = halls.stage.vm_placements()
-    assert places[0][0] == "node1" and places[other][0] != "node1"
+def test_vm_that_another_host_already_runs_is_not_moved(two_buildings, state):
+    two_buildings.stage.add_vm("node1", state=state)
+    other_vm = two_buildings.stage.add_vm("node1", state="off")
+    two_buildings.put("node2", "guests", "one-0\n")
+    assert "node2 runs it" in two_buildings.b2ct("node drain", "node1", code=2).stdout
+    assert "node2 runs it" in two_buildings.b2ct("node drain", "node1", "--partly", code=1).stdout
+    places = two_buildings.stage.vm_placements()
+    assert places[0][0] == "node1" and places[other_vm][0] != "node1"
 
 
-def test_after_a_failed_move_the_target_is_asked(halls):
-    halls.stage.add_vm("node1", failing_moves=1)
-    halls.program(halls.nodes / "node2/bin/virsh", "#!/bin/sh\ncat $NODE/arrived 2>/dev/null || :")
-    machine = halls.oned.world.get("vm", 0)
+def test_failed_migration_is_not_retried_if_target_runs_the_vm(two_buildings):
+    two_buildings.stage.add_vm("node1", failing_moves=1)
+    two_buildings.program(
+        two_buildings.nodes / "node2/bin/virsh", "#!/bin/sh\ncat $NODE/arrived 2>/dev/null || :"
+    )
+    vm = two_buildings.oned.world.get("vm", 0)
 
-    class History(list):
+    class HistoryWithArrival(list):
         def append(self, record):
-            halls.put("node2", "arrived", "one-0\n")
+            two_buildings.put("node2", "arrived", "one-0\n")
             super().append(record)
 
-    machine["history"] = History(machine["history"])
-    assert "node2 runs it" in halls.b2ct("node drain", "node1", code=1).stdout
-    assert halls.oned.changes().count("one.vm.migrate") == 1
+    vm["history"] = HistoryWithArrival(vm["history"])
+    assert "node2 runs it" in two_buildings.b2ct("node drain", "node1", code=1).stdout
+    assert two_buildings.oned.changes().count("one.vm.migrate") == 1
 
 
-def test_a_lost_machine_that_runs_elsewhere_is_not_started_again(halls):
-    number = halls.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
-    halls.stage.host("node1")["lost"] = True
-    halls.put("node1", "down")
-    halls.put("node3", "guests", f"one-{number}\n")
-    shown = halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
-    assert "node3 runs it" in shown and "one.vm.migrate" not in halls.oned.changes()
+def test_lost_vm_that_runs_elsewhere_is_not_started_again(two_buildings):
+    vm_id = two_buildings.stage.add_vm("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
+    two_buildings.stage.host("node1")["lost"] = True
+    two_buildings.put("node1", "down")
+    two_buildings.put("node3", "guests", f"one-{vm_id}\n")
+    output = two_buildings.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
+    assert "node3 runs it" in output and "one.vm.migrate" not in two_buildings.oned.changes()
 
 
-def test_a_host_that_cannot_be_asked_holds_back_only_what_it_may_run(halls):
-    stage = halls.stage
-    live, off, former = (stage.add_vm("node1", state=it) for it in ("running", "off", "off"))
-    history = stage.world.get("vm", former)["history"]
+def test_unreachable_host_blocks_only_vms_that_it_may_be_running(two_buildings):
+    stage = two_buildings.stage
+    running_vm, off_vm, once_on_node3 = (
+        stage.add_vm("node1", state=state) for state in ("running", "off", "off")
+    )
+    history = stage.world.get("vm", once_on_node3)["history"]
     history.insert(0, history[0] | {"HID": stage.host("node3")["id"], "HOSTNAME": "node3"})
     history[1]["SEQ"] = 1
 
-    def held():
-        plan = json.loads(halls.b2ct("node drain", "node1", "--dry-run", "--json", code=1).stdout)
+    def blocked_vms():
+        plan = json.loads(
+            two_buildings.b2ct("node drain", "node1", "--dry-run", "--json", code=1).stdout
+        )
         assert all("node3 cannot be asked" in line for line in plan["obstacles"])
         return {int(line.split()[1]) for line in plan["obstacles"]}
 
-    without_libvirt(halls, "node3")
-    assert held() == {off, former}, f"{live} is not started by its move"
-    halls.put("node3", "down")
+    break_libvirt(two_buildings, "node3")
+    assert blocked_vms() == {off_vm, once_on_node3}, f"{running_vm} is not started by its move"
+    two_buildings.put("node3", "down")
     stage.host("node3")["lost"] = True
-    assert held() == {former}
+    assert blocked_vms() == {once_on_node3}
 
 
 @pytest.mark.slow
-def test_no_worker_is_removed_that_the_plan_has_not_named(halls):
-    worker = halls.stage.add_vm("node1", 1, "B2CT_EPHEMERAL=YES")
-    fate = halls.oned.world.get("vm", worker)["fate"]
-    halls.b2ct("evacuate", "a")
+def test_worker_is_not_removed_just_because_its_migration_fails(two_buildings):
+    worker = two_buildings.stage.add_vm("node1", 1, "B2CT_EPHEMERAL=YES")
+    fate = two_buildings.oned.world.get("vm", worker)["fate"]
+    two_buildings.b2ct("evacuate", "a")
     fate["failing_moves"] = 1
-    assert "it stays away" in halls.b2ct("evacuate", "a", "--back").stdout
-    ((host, state),) = halls.stage.vm_placements().values()
+    assert "it stays away" in two_buildings.b2ct("evacuate", "a", "--back").stdout
+    ((host, state),) = two_buildings.stage.vm_placements().values()
     fate["failing_moves"] = 9
-    halls.b2ct("node drain", host, "--remove-workers", code=1)
-    assert halls.stage.vm_placements() == {worker: (host, state)}
+    two_buildings.b2ct("node drain", host, "--remove-workers", code=1)
+    assert two_buildings.stage.vm_placements() == {worker: (host, state)}
 
 
 @pytest.mark.slow
-def test_no_worker_is_removed_on_the_way_back(halls):
-    halls.stage.add_vm("node1", 8, "B2CT_EPHEMERAL=YES")
-    halls.b2ct("evacuate", "a")
-    halls.stage.add_vm("node1", 12)
-    assert "it stays away" in halls.b2ct("evacuate", "a", "--back").stdout
-    assert len(halls.stage.vm_placements()) == 2
+def test_evacuate_back_keeps_worker_that_no_longer_fits(two_buildings):
+    two_buildings.stage.add_vm("node1", 8, "B2CT_EPHEMERAL=YES")
+    two_buildings.b2ct("evacuate", "a")
+    two_buildings.stage.add_vm("node1", 12)
+    assert "it stays away" in two_buildings.b2ct("evacuate", "a", "--back").stdout
+    assert len(two_buildings.stage.vm_placements()) == 2
 
 
 @pytest.mark.slow
-def test_status_and_verify_name_the_guests_that_opennebula_does_not_manage(bench):
+def test_status_and_verify_report_zombie_and_unmanaged_guests(bench):
     bench.stage.add_vm("node1")
     bench.put("node1", "guests", "one-0\nby-hand\n")
     bench.put("node2", "guests", "one-7\n")
-    without_libvirt(bench, "node3")
-    at.put(bench.stage.host("node3")["template"], "ZOMBIES", "-1, 8")
+    break_libvirt(bench, "node3")
+    attrs.put(bench.stage.host("node3")["template"], "ZOMBIES", "-1, 8")
     report = json.loads(bench.b2ct("status", "--json", code=1).stdout)
-    verified = bench.b2ct("verify", "control1", "--only", "opennebula_objects", code=1).stdout
-    for said in (str(report["problems"]), " ".join(verified.split())):
-        assert "node2 runs one-7," in said and "one-0" not in said
-        assert "node3 cannot be asked" in said
+    verify_output = bench.b2ct("verify", "control1", "--only", "opennebula_objects", code=1).stdout
+    for output in (str(report["problems"]), " ".join(verify_output.split())):
+        assert "node2 runs one-7," in output and "one-0" not in output
+        assert "node3 cannot be asked" in output
     assert "node3 runs one-8," in str(report["problems"])
-    assert "node1 runs by-hand," in str(report["notes"]) and "by-hand" in verified
+    assert "node1 runs by-hand," in str(report["notes"]) and "by-hand" in verify_output
 
 
-def test_status_does_not_take_a_question_that_fails_for_good_news(bench):
+def test_status_reports_failed_systemctl_query_as_a_problem(bench):
     bench.program(bench.nodes / "node1/bin/systemctl", "#!/bin/sh\necho No bus >&2; exit 1")
     assert "node1: its failed units are unknown" in bench.b2ct("status", code=1).stdout
 
 
 @pytest.mark.slow
-def test_an_update_names_the_workers_that_it_removes(bench, failing_checks):
+def test_update_announces_workers_that_it_will_remove(bench, failing_checks):
     bench.stage.add_vm("node1", 12, "B2CT_EPHEMERAL=YES")
     for host in ("node2", "node3"):
         bench.stage.add_vm(host, 8)
     bench.put("node1", "pending", "openssl\n")
-    said = bench.b2ct("update", "node1", "--remove-workers").output
+    output = bench.b2ct("update", "node1", "--remove-workers").output
     assert (
-        "a worker that fits nowhere" in said.partition("[1/")[0]
+        "a worker that fits nowhere" in output.partition("[1/")[0]
         and 0 not in bench.stage.vm_placements()
     )

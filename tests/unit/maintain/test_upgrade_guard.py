@@ -12,12 +12,15 @@ from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import Job
 
 
-@pytest.mark.parametrize(("facts", "code"), [({}, 3), ({HARMLESS: "yes"}, 0), ({HARMLESS: ""}, 0)])
-def test_a_pending_final_check_does_not_hide_an_unfinished_upgrade(tmp_path, facts, code):
+@pytest.mark.parametrize(
+    ("facts", "exit_code"), [({}, 3), ({HARMLESS: "yes"}, 0), ({HARMLESS: ""}, 0)]
+)
+def test_a_pending_final_check_does_not_hide_an_unfinished_upgrade(tmp_path, facts, exit_code):
+    """The guard exits with 3 unless the upgrade's own entry is marked as harmless."""
     check = final_check(Mock(), Job(Mock(), "rotate", "batch"), "Check", ["control1"]).job
-    work = [{"facts": dict(check.known)}, {"facts": {"plan": "{}", **facts}}]
+    entries = [{"facts": dict(check.known)}, {"facts": {"plan": "{}", **facts}}]
     (tmp_path / "upgrade").mkdir()
-    (tmp_path / "unfinished.json").write_text(json.dumps({"work": work}))
+    (tmp_path / "unfinished.json").write_text(json.dumps({"work": entries}))
     script = role_program("opennebula_repository", "installed.sh")
     command = ["sh", "-c", script.replace("/var/lib/b2ct", str(tmp_path)), "sh", "", "alone"]
-    assert subprocess.run(command, check=False).returncode == code
+    assert subprocess.run(command, check=False).returncode == exit_code

@@ -1,4 +1,4 @@
-"""`b2ct usb image --from image` for Enterprise Linux: boot ISO and captured image on a key."""
+"""Test ``b2ct usb image --from image`` for EL: a USB key with boot ISO and captured image."""
 
 from __future__ import annotations
 
@@ -14,46 +14,53 @@ from tests.support.media import fattools
 from tests.support.media.make_media import SITE, base_iso, run_b2ct
 
 __all__ = ["base_iso"]
-SYSTEM = b"the system as an archive"
-SHA256 = hashlib.sha256(SYSTEM).hexdigest()
+SYSTEM_ARCHIVE = b"the system as an archive"
+SHA256 = hashlib.sha256(SYSTEM_ARCHIVE).hexdigest()
 
 
-def put(*, without=(), date="2026-01-01T00:00:00Z", unpacked=2 << 30):
-    """Store an image with the packages that both kinds of nodes need."""
-    needed = {
+def store_image(*, without=(), date="2026-01-01T00:00:00Z", unpacked=2 << 30):
+    """Store an image with the packages of control nodes and hypervisors, except ``without``."""
+    needed_packages = {
         "kernel-core",
         *BOOT_LOADERS,
         *FACTS[9].control.packages,
         *FACTS[9].hypervisor.packages,
     }
-    made = images_folder() / ".making"
-    made.mkdir(parents=True)
-    (made / TARBALL_FILE).write_bytes(SYSTEM)
-    packages = dict.fromkeys(sorted(needed - set(without)), "1-1.el9")
+    build_dir = images_folder() / ".making"
+    build_dir.mkdir(parents=True)
+    (build_dir / TARBALL_FILE).write_bytes(SYSTEM_ARCHIVE)
+    packages = dict.fromkeys(sorted(needed_packages - set(without)), "1-1.el9")
     return add_to_store(
-        made,
+        build_dir,
         Manifest(
-            "almalinux-9", date, date, date, len(SYSTEM), unpacked, {TARBALL_FILE: SHA256}, packages
+            "almalinux-9",
+            date,
+            date,
+            date,
+            len(SYSTEM_ARCHIVE),
+            unpacked,
+            {TARBALL_FILE: SHA256},
+            packages,
         ),
     )
 
 
-def image(*arguments, code=0):
+def run_usb_image(*arguments, code=0):
     return run_b2ct("usb", "image", SITE, *arguments, "--from", "image", code=code)
 
 
 @pytest.mark.usefixtures("base_iso")
-def test_the_key_carries_the_image_and_a_kickstart_that_installs_it(tmp_path):
-    put()
-    # A newer one of another node, which had no libvirt.
-    put(without=["libvirt-client"], date="2026-01-02T00:00:00Z")
+def test_usb_key_has_suitable_image_and_liveimg_kickstart(tmp_path):
+    store_image()
+    # A newer image, captured from a node without libvirt, must not be chosen.
+    store_image(without=["libvirt-client"], date="2026-01-02T00:00:00Z")
     out = tmp_path / "k.img"
-    image("--all", "--release", "almalinux-9", "-o", out)
-    assert fattools.read_file(out, "/b2ct/almalinux-9/system.tar.gz") == SYSTEM
+    run_usb_image("--all", "--release", "almalinux-9", "-o", out)
+    assert fattools.read_file(out, "/b2ct/almalinux-9/system.tar.gz") == SYSTEM_ARCHIVE
     assert fattools.read_file(out, "/images/install.img"), "the installer is Anaconda"
-    beside = json.loads((tmp_path / "k.img.manifest.json").read_text())
-    assert beside["images"] == {"/b2ct/almalinux-9/system.tar.gz": SHA256}
-    (path,) = beside["kickstarts"]
+    manifest = json.loads((tmp_path / "k.img.manifest.json").read_text())
+    assert manifest["images"] == {"/b2ct/almalinux-9/system.tar.gz": SHA256}
+    (path,) = manifest["kickstarts"]
     text = fattools.read_file(out, path).decode()
     url = "file:///run/install/repo/b2ct/almalinux-9/system.tar.gz"
     assert f"\nliveimg --url={url} --checksum={SHA256}\n" in text
@@ -61,32 +68,32 @@ def test_the_key_carries_the_image_and_a_kickstart_that_installs_it(tmp_path):
 
 
 @pytest.mark.usefixtures("base_iso")
-def test_an_image_that_does_not_suit_the_nodes(tmp_path):
+def test_missing_incomplete_or_oversized_image_is_refused(tmp_path):
     out = tmp_path / "k.img"
-    result = image("node1", "-o", out, code=2)
+    result = run_usb_image("node1", "-o", out, code=2)
     assert "there is no system image of AlmaLinux 9 yet" in result.stderr
     assert "b2ct image capture SITE NODE" in result.stderr
-    put(without=["grub2-pc", "lvm2"])
-    result = image("node1", "-o", out, code=2)
+    store_image(without=["grub2-pc", "lvm2"])
+    result = run_usb_image("node1", "-o", out, code=2)
     assert "lacks packages that these nodes need: grub2-pc, lvm2" in result.stderr
-    put(unpacked=4 << 40, date="2026-01-02T00:00:00Z")
-    result = image("node1", "-o", out, code=2)
+    store_image(unpacked=4 << 40, date="2026-01-02T00:00:00Z")
+    result = run_usb_image("node1", "-o", out, code=2)
     assert "which is more than these nodes have: node1" in result.stderr
     assert not out.exists()
 
 
 @pytest.mark.usefixtures("base_iso")
-def test_an_image_that_has_changed(tmp_path):
-    put().system.write_bytes(SYSTEM[::-1])
-    result = image("node1", "-o", tmp_path / "k.img", code=2)
+def test_image_modified_since_capture_is_refused(tmp_path):
+    store_image().system.write_bytes(SYSTEM_ARCHIVE[::-1])
+    result = run_usb_image("node1", "-o", tmp_path / "k.img", code=2)
     assert "has changed since it was built" in result.stderr
     assert "b2ct image capture" in result.stderr
     assert not (tmp_path / "k.img").exists()
 
 
 @pytest.mark.usefixtures("base_iso")
-def test_check_warns_of_an_old_one():
-    put()
-    told = " ".join(run_b2ct("check", SITE).output.split())
-    assert "this system image of AlmaLinux 9 lacks" in told
-    assert "rebuild it: b2ct image capture SITE NODE" in told
+def test_check_warns_of_an_outdated_image():
+    store_image()
+    output = " ".join(run_b2ct("check", SITE).output.split())
+    assert "this system image of AlmaLinux 9 lacks" in output
+    assert "rebuild it: b2ct image capture SITE NODE" in output

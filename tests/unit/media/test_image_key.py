@@ -1,4 +1,4 @@
-"""A key with the system images of several releases."""
+"""Test USB keys and ISOs that carry the system images of several releases."""
 
 from __future__ import annotations
 
@@ -31,28 +31,28 @@ __all__ = ["store"]  # for pytest
 pytestmark = pytest.mark.integration
 
 
-def make(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:
-    """Make a key of the example site, and return what the command prints."""
-    argv = ["usb", "image", str(site), *words, "-o", str(out)]
+def make_usb_image(out: Path, *arguments: str, code: int = 0, site: Path = EXAMPLE) -> str:
+    """Run ``b2ct usb image`` for the example site, and return its output."""
+    argv = ["usb", "image", str(site), *arguments, "-o", str(out)]
     environment = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE / "vault-password.example")}
     result = CliRunner().invoke(main, argv, env=environment)
     assert result.exit_code == code, result.output
     return result.output
 
 
-def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
+def test_one_usb_key_installs_all_debian_releases(tmp_path: Path) -> None:
     store_fake_image(ReleaseId.DEBIAN_12)
     store_fake_image(ReleaseId.DEBIAN_13)
     out = tmp_path / "key.img"
-    told = make(out, "--all")
-    assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
+    output = make_usb_image(out, "--all")
+    assert "installs node3 (Debian 13)" in output and "installs cache1 (Debian 12)" in output
     assert (
         "another USB key or ISO is needed for control1, control2, node1, node2 (AlmaLinux 9)"
-        in told
+        in output
     )
-    assert "b2ct usb image SITE --all --release almalinux-9" in told
+    assert "b2ct usb image SITE --all --release almalinux-9" in output
     files = read_key_folder(out, "/b2ct")
-    # It boots the newest release, and has only the system of the others.
+    # The USB key boots the newest release; for the others it has only the system image.
     assert files["/b2ct/debian-13/vmlinuz"] == b"vmlinuz of debian-13"
     assert files["/b2ct/debian-12/system.squashfs"] == b"system.squashfs of debian-12"
     assert "/b2ct/debian-12/vmlinuz" not in files
@@ -79,21 +79,21 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
     ]
 
 
-def test_release_restricts_the_key(tmp_path: Path) -> None:
+def test_release_option_limits_usb_key_to_that_release(tmp_path: Path) -> None:
     store_fake_image(ReleaseId.DEBIAN_12)
-    told = make(tmp_path / "key.img", "--all", "--release", "debian-12")
-    assert "installs cache1 (Debian 12)" in told
-    assert "another USB key or ISO is needed for node3 (Debian 13)" in told
+    output = make_usb_image(tmp_path / "key.img", "--all", "--release", "debian-12")
+    assert "installs cache1 (Debian 12)" in output
+    assert "another USB key or ISO is needed for node3 (Debian 13)" in output
     files = read_key_folder(tmp_path / "key.img", "/b2ct")
     assert files["/b2ct/debian-12/vmlinuz"] == b"vmlinuz of debian-12"
     assert not any("debian-13" in path for path in files)
 
 
-def test_the_key_of_a_further_repository_is_on_the_key(tmp_path: Path) -> None:
+def test_signing_key_of_extra_repository_is_on_the_usb_key(tmp_path: Path) -> None:
     store_fake_image(ReleaseId.DEBIAN_12)
     file = shutil.copytree(EXAMPLE, tmp_path / "example") / "site.yml"
     file.write_text(file.read_text().replace("family: el", "family: debian"))
-    make(tmp_path / "key.img", "--all", "--release", "debian-12", site=file.parent)
+    make_usb_image(tmp_path / "key.img", "--all", "--release", "debian-12", site=file.parent)
     assert (
         REPOSITORY_KEY
         in read_key_folder(tmp_path / "key.img", "/b2ct")["/b2ct/example-debian-12.img"]
@@ -111,35 +111,35 @@ def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(build_module, "read_archive", lambda _: None)
     monkeypatch.setattr(build_module, "build_image", install_packages)
     store_fake_image(ReleaseId.DEBIAN_13)
-    assert "installs node3 (Debian 13)" in make(tmp_path / "key.img", "--all")
+    assert "installs node3 (Debian 13)" in make_usb_image(tmp_path / "key.img", "--all")
     assert built == [ReleaseId.DEBIAN_12]
 
 
-def test_a_mirror_must_be_asked_for(tmp_path: Path) -> None:
-    told = make(tmp_path / "key.img", "node3", "--from", "mirror", code=2)
-    assert "b2ct base fetch debian-13-netboot" in told
-    told = make(
+def test_netboot_base_is_needed_by_and_only_for_from_mirror(tmp_path: Path) -> None:
+    output = make_usb_image(tmp_path / "key.img", "node3", "--from", "mirror", code=2)
+    assert "b2ct base fetch debian-13-netboot" in output
+    output = make_usb_image(
         tmp_path / "key.img", "node3", "--from", "image", "--base", "debian-13-netboot", code=2
     )
-    assert "leave out --base or --from image" in told
+    assert "leave out --base or --from image" in output
     assert not (tmp_path / "key.img").exists()
 
 
-def make_iso(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:
+def make_iso(out: Path, *arguments: str, code: int = 0, site: Path = EXAMPLE) -> str:
     environment = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE / "vault-password.example")}
-    argv = ["iso", "build", str(site), *words, "-o", str(out)]
+    argv = ["iso", "build", str(site), *arguments, "-o", str(out)]
     result = CliRunner().invoke(main, argv, env=environment)
     assert result.exit_code == code, result.output
     return result.output
 
 
-def test_an_iso_has_the_installer_of_the_key_and_a_label_of_its_own(tmp_path: Path) -> None:
-    """With the key's label, its boot loader could start a key that was left in the server."""
+def test_iso_has_same_installer_as_usb_key_but_another_label(tmp_path: Path) -> None:
+    """With the same label, the ISO's boot loader could start a USB key left in the server."""
     store_fake_image(ReleaseId.DEBIAN_12)
     store_fake_image(ReleaseId.DEBIAN_13)
-    make(tmp_path / "key.img", "cache1", "node3")
-    told = make_iso(tmp_path / "cd.iso", "cache1", "node3")
-    assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
+    make_usb_image(tmp_path / "key.img", "cache1", "node3")
+    output = make_iso(tmp_path / "cd.iso", "cache1", "node3")
+    assert "installs node3 (Debian 13)" in output and "installs cache1 (Debian 12)" in output
     extract = ["xorriso", "-osirrox", "on", "-indev", tmp_path / "cd.iso", "-extract", "/"]
     subprocess.run([*extract, tmp_path / "cd"], check=True, capture_output=True)
     report = inspect_iso(tmp_path / "cd.iso")
@@ -147,45 +147,45 @@ def test_an_iso_has_the_installer_of_the_key_and_a_label_of_its_own(tmp_path: Pa
     assert report.label == f"{label}-CD" and not report.problems
     assert [method.reason for method in report.boot_methods] == [""] * 4
     for path, content in read_key_folder(tmp_path / "key.img", "/b2ct").items():
-        found = (tmp_path / "cd" / path.lstrip("/")).read_bytes()
+        on_iso = (tmp_path / "cd" / path.lstrip("/")).read_bytes()
         if re.fullmatch(r"/b2ct/example-.*\.img", path):
-            assert f"LABEL={label}-CD\n".encode() in found
+            assert f"LABEL={label}-CD\n".encode() in on_iso
         elif path != "/b2ct/manifest.json":
-            assert found == content, path
+            assert on_iso == content, path
     assert json.loads((tmp_path / "cd.iso.manifest.json").read_text())["kind"] == "iso"
 
 
 def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
     store_fake_image(ReleaseId.DEBIAN_13)
-    told = make_iso(tmp_path / "x.iso", "--all", "--release", "debian-13")
-    assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in told
-    told = make_iso(tmp_path / "y.iso", "node3", "--base", "debian-13", code=2)
-    assert "leave out --base" in told and not (tmp_path / "y.iso").exists()
+    output = make_iso(tmp_path / "x.iso", "--all", "--release", "debian-13")
+    assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in output
+    output = make_iso(tmp_path / "y.iso", "node3", "--base", "debian-13", code=2)
+    assert "leave out --base" in output and not (tmp_path / "y.iso").exists()
 
 
-def test_a_raid_needs_mdadm_and_no_other_site_gets_it(tmp_path: Path) -> None:
-    """So the images that a site without RAID has in its store stay in use."""
-    plain = load_site(EXAMPLE)
-    single = {"disk": Disk(serial="A", raid="none"), "disks": {}, "hardware": None}
-    single["volumes"] = {"root": Volume(size="rest", mount="/")}
-    nodes = {name: node.model_copy(update=single) for name, node in plain.nodes.items()}
-    plain = plain.with_sections(nodes=nodes)
+def test_image_needs_mdadm_only_if_site_uses_raid(tmp_path: Path) -> None:
+    """Sites without RAID do not get mdadm, so their stored images remain usable."""
+    plain_site = load_site(EXAMPLE)
+    single_disk = {"disk": Disk(serial="A", raid="none"), "disks": {}, "hardware": None}
+    single_disk["volumes"] = {"root": Volume(size="rest", mount="/")}
+    nodes = {name: node.model_copy(update=single_disk) for name, node in plain_site.nodes.items()}
+    plain_site = plain_site.with_sections(nodes=nodes)
     mirror = Disk(raid=1, members=(Drive(serial="A"), Drive(serial="B")))
-    site = plain.with_sections(
+    raid_site = plain_site.with_sections(
         nodes=nodes | {"cache1": nodes["cache1"].model_copy(update={"disk": mirror})}
     )
     newest = RELEASES[ReleaseId.DEBIAN_13]
-    assert "mdadm" not in system_recipe(plain, newest, services=False).packages
-    assert "mdadm" in system_recipe(site, newest, services=False).packages, (
+    assert "mdadm" not in system_recipe(plain_site, newest, services=False).packages
+    assert "mdadm" in system_recipe(raid_site, newest, services=False).packages, (
         "its initrd starts cache1"
     )
     store_fake_image(ReleaseId.DEBIAN_12)
     request = MediumRequest(("cache1",))
     out = tmp_path / "key.img"
     with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):
-        make_usb_from_image(site, NoHashes(), request, stored_images(), out, keys={})
+        make_usb_from_image(raid_site, NoHashes(), request, stored_images(), out, keys={})
     assert not out.exists()
-    make_usb_from_image(plain, NoHashes(), request, stored_images(), out, keys={})
-    refuse_for_preseed(select_nodes(plain, request))
+    make_usb_from_image(plain_site, NoHashes(), request, stored_images(), out, keys={})
+    refuse_for_preseed(select_nodes(plain_site, request))
     with pytest.raises(B2ctError, match=r"installer cannot set up .*: disk.raid \(cache1\)"):
-        refuse_for_preseed(select_nodes(site, request))
+        refuse_for_preseed(select_nodes(raid_site, request))

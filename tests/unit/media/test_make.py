@@ -1,4 +1,4 @@
-"""`b2ct usb image`, `b2ct usb inspect` and `b2ct oemdrv` from a site to a finished medium."""
+"""Test ``b2ct usb image``, ``usb inspect`` and ``oemdrv``, from a site to a finished image."""
 
 from __future__ import annotations
 
@@ -27,25 +27,25 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.fixture
-def kickstarts(monkeypatch):
-    """Short texts in place of real kickstarts: what is in them is not the question here."""
-    texts = ModuleType("b2ct.render.el")
-    texts.SUFFIX = "ks"
-    texts.text = lambda site, release, node, hashes: (
+def fake_kickstarts(monkeypatch):
+    """Replace real kickstarts with short texts, as their content does not matter here."""
+    fake_renderer = ModuleType("b2ct.render.el")
+    fake_renderer.SUFFIX = "ks"
+    fake_renderer.text = lambda site, release, node, hashes: (
         f"# {node.name}\n"
         if node
         else f"# {site.site.name}: {', '.join(site.resolved)}\n# {hashes.hashed('root')}\n"
     )
-    texts.problems = lambda rendered: ()
-    monkeypatch.setitem(sys.modules, "b2ct.render.el", texts)
+    fake_renderer.problems = lambda rendered: ()
+    monkeypatch.setitem(sys.modules, "b2ct.render.el", fake_renderer)
 
 
 def sha256(path):
     return hashlib.sha256(path.read_bytes()).hexdigest()
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_one_key_for_the_whole_site(base_iso, tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_whole_site_usb_key_matches_its_manifest(base_iso, tmp_path):
     out = tmp_path / "site.img"
     result = run_b2ct(
         "usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base_iso, "-o", out
@@ -54,24 +54,26 @@ def test_one_key_for_the_whole_site(base_iso, tmp_path):
     assert "label B2CT-EXAMPL" in result.stdout
     assert "installs control1, control2, node1, node2" in result.stdout
     assert "another USB key or ISO is needed for node3 (Debian 13): b2ct usb image" in result.stderr
-    beside = json.loads((tmp_path / "site.img.manifest.json").read_text())
-    assert beside["sha256"] == sha256(out)
-    assert beside["size"] == out.stat().st_size
-    assert beside["base"]["sha256"] == sha256(base_iso)
-    assert beside["base"]["verified_by"] == "SHA256 given by the admin"
-    assert {"mtools", "syslinux"} <= set(beside["tools"])
-    assert any("inst.ks=hd:LABEL=B2CT-EXAMPL:/b2ct/" in x for x in beside["command_lines"]["menu"])
-    (path, digest) = next(iter(beside["kickstarts"].items()))
+    manifest = json.loads((tmp_path / "site.img.manifest.json").read_text())
+    assert manifest["sha256"] == sha256(out)
+    assert manifest["size"] == out.stat().st_size
+    assert manifest["base"]["sha256"] == sha256(base_iso)
+    assert manifest["base"]["verified_by"] == "SHA256 given by the admin"
+    assert {"mtools", "syslinux"} <= set(manifest["tools"])
+    assert any(
+        "inst.ks=hd:LABEL=B2CT-EXAMPL:/b2ct/" in line for line in manifest["command_lines"]["menu"]
+    )
+    (path, digest) = next(iter(manifest["kickstarts"].items()))
     content = fattools.read_file(out, path)
     assert hashlib.sha256(content).hexdigest() == digest
     assert b"control1, control2, node1, node2\n# $6$" in content
-    on_key = json.loads(fattools.read_file(out, "/b2ct/manifest.json"))
-    assert on_key["kickstarts"] == beside["kickstarts"]
-    assert "sha256" not in on_key
+    manifest_on_key = json.loads(fattools.read_file(out, "/b2ct/manifest.json"))
+    assert manifest_on_key["kickstarts"] == manifest["kickstarts"]
+    assert "sha256" not in manifest_on_key
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_inspection_of_a_key_finds_all_in_order(base_iso, tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_inspect_reports_boot_methods_and_no_problem_on_new_key(base_iso, tmp_path):
     out = tmp_path / "k.img"
     run_b2ct("usb", "image", SITE, "control1", "--base", base_iso, "-o", out)
     result = run_b2ct("usb", "inspect", out)
@@ -88,67 +90,67 @@ def test_inspection_of_a_key_finds_all_in_order(base_iso, tmp_path):
 
 
 @pytest.mark.parametrize("command", [("usb", "image"), ("iso", "build")])
-@pytest.mark.parametrize("place", ["label", "name", "discinfo"])
-def test_a_base_for_another_cpu_level_is_refused(tmp_path, monkeypatch, command, place):
+@pytest.mark.parametrize("v2_marked_in", ["label", "name", "discinfo"])
+def test_a_base_for_another_cpu_level_is_refused(tmp_path, monkeypatch, command, v2_marked_in):
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    label = "AlmaLinux-9-x86_64_v2-dvd" if place == "label" else None
+    label = "AlmaLinux-9-x86_64_v2-dvd" if v2_marked_in == "label" else None
     content = cached_base("el9", label=label).read_bytes()
-    if place == "discinfo":
+    if v2_marked_in == "discinfo":
         content, count = re.subn(rb"000(\n9\.\d\n)x86_64\n", rb"\1x86_64_v2\n", content)
         assert count == 1
-    iso = tmp_path / ("alma-x86_64_v2-boot.iso" if place == "name" else "boot.iso")
+    iso = tmp_path / ("alma-x86_64_v2-boot.iso" if v2_marked_in == "name" else "boot.iso")
     iso.write_bytes(content)
     run_b2ct("base", "add", iso, "--sha256", sha256(iso))
-    refused = run_b2ct(*command, SITE, "control1", "--base", iso, "-o", tmp_path / "out", code=2)
-    assert "is built for x86_64_v2, but b2ct installs the x86_64 packages" in refused.stderr
+    result = run_b2ct(*command, SITE, "control1", "--base", iso, "-o", tmp_path / "out", code=2)
+    assert "is built for x86_64_v2, but b2ct installs the x86_64 packages" in result.stderr
     assert not (tmp_path / "out").exists()
 
 
-def test_inspection_of_something_else_says_so(tmp_path):
+def test_inspect_rejects_file_that_is_not_a_usb_key_image(tmp_path):
     (tmp_path / "x").write_bytes(bytes(4096))
     assert (
         "is not an image of a USB key" in run_b2ct("usb", "inspect", tmp_path / "x", code=2).stderr
     )
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_inspection_of_a_damaged_key_fails(tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_inspect_detects_kickstart_that_differs_from_manifest(tmp_path):
     out = tmp_path / "o.img"
     run_b2ct("oemdrv", SITE, "control1", "-o", out)
     content = out.read_bytes()
-    at = content.index(b"# control1\n")
-    out.write_bytes(content[:at] + b"# CONTROL1\n" + content[at + 11 :])
-    # OEMDRV's manifest names the text; a changed one must not pass.
+    offset = content.index(b"# control1\n")
+    out.write_bytes(content[:offset] + b"# CONTROL1\n" + content[offset + 11 :])
+    # The OEMDRV manifest has the kickstart's hash, so a changed kickstart must fail.
     result = run_b2ct("usb", "inspect", out, code=2)
     assert "NOT as in the manifest" in result.stdout
     assert "/ks.cfg differs from the manifest" in result.stdout
     assert "has 1 problem" in result.stderr
 
 
-@pytest.mark.usefixtures("kickstarts")
-@pytest.mark.parametrize(("name", "kind"), [("o.img", "vfat"), ("o.iso", "iso9660")])
-def test_the_name_of_the_output_chooses_stick_or_iso(tmp_path, name, kind):
+@pytest.mark.usefixtures("fake_kickstarts")
+@pytest.mark.parametrize(("name", "fs_type"), [("o.img", "vfat"), ("o.iso", "iso9660")])
+def test_oemdrv_output_suffix_selects_usb_image_or_iso(tmp_path, name, fs_type):
     out = tmp_path / name
     result = run_b2ct("oemdrv", SITE, "--all", "-o", out)
     assert "label OEMDRV" in result.stdout
-    offset = fattools.PARTITION_OFFSET if kind == "vfat" else 0
-    found = fattools.probe(out, offset)
-    assert (found["TYPE"], found["LABEL"]) == (kind, "OEMDRV")
-    beside = json.loads((tmp_path / f"{name}.manifest.json").read_text())
-    assert beside["sha256"] == sha256(out)
-    assert list(beside["kickstarts"]) == ["/ks.cfg"]
+    offset = fattools.PARTITION_OFFSET if fs_type == "vfat" else 0
+    probed = fattools.probe(out, offset)
+    assert (probed["TYPE"], probed["LABEL"]) == (fs_type, "OEMDRV")
+    manifest = json.loads((tmp_path / f"{name}.manifest.json").read_text())
+    assert manifest["sha256"] == sha256(out)
+    assert list(manifest["kickstarts"]) == ["/ks.cfg"]
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_the_manifest_is_there_for_programs(base_iso, tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_json_option_prints_manifest_and_progress_events(base_iso, tmp_path):
     out = tmp_path / "k.img"
     result = run_b2ct("usb", "image", SITE, "node1", "--base", base_iso, "-o", out, "--json")
     assert json.loads(result.stdout)["nodes"] == ["node1"]
     assert all(json.loads(line)["event"] == "progress" for line in result.stderr.splitlines())
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_a_size_as_in_the_site_file(base_iso, tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_size_option_takes_units_and_rejects_other_text(base_iso, tmp_path):
     out = tmp_path / "k.img"
     run_b2ct("usb", "image", SITE, "node1", "--base", base_iso, "-o", out, "--size", "64MiB")
     assert out.stat().st_size == 64 << 20
@@ -158,9 +160,9 @@ def test_a_size_as_in_the_site_file(base_iso, tmp_path):
     assert "'much' is not a size" in result.stderr
 
 
-@pytest.mark.usefixtures("kickstarts")
+@pytest.mark.usefixtures("fake_kickstarts")
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "message"),
     [
         ((), "say which nodes to install"),
         (("nodex",), "has no node nodex (did you mean node"),
@@ -168,32 +170,32 @@ def test_a_size_as_in_the_site_file(base_iso, tmp_path):
         (("--all",), "use several releases"),
     ],
 )
-def test_what_cannot_be_made_is_said_and_nothing_is_left(base_iso, tmp_path, arguments, says):
+def test_bad_node_selection_is_reported_and_leaves_no_file(base_iso, tmp_path, arguments, message):
     out = tmp_path / "out"
     out.mkdir()
     result = run_b2ct(
         "usb", "image", SITE, *arguments, "--base", base_iso, "-o", out / "k.img", code=2
     )
-    assert says in result.stderr
+    assert message in result.stderr
     assert "hint:" in result.stderr
     assert list(out.iterdir()) == []
 
 
 @pytest.fixture
-def needed(tmp_path, monkeypatch):
-    """What b2ct takes for ``--base``, by the ids of the media that are here."""
+def choose_base_with(tmp_path, monkeypatch):
+    """Return a function that adds bases to the store by ID, and returns b2ct's default base."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     store = Store()
     site = load_site(SITE)
 
-    def choose(here, *nodes, kind="usb", release=None):
-        for ident in here:
-            path = tmp_path / (ident or "mine.iso")
-            path.write_text(ident or "")
+    def choose(base_ids, *nodes, kind="usb", release=None):
+        for base_id in base_ids:
+            path = tmp_path / (base_id or "mine.iso")
+            path.write_text(base_id or "")
             file = stamp(path, "", "0" * 64)
             store.save(
                 Record(
-                    ident, BaseKind.ISO, str(path), "0" * 64, 1, (file,), Method.ADMIN, None,
+                    base_id, BaseKind.ISO, str(path), "0" * 64, 1, (file,), Method.ADMIN, None,
                     accept_expired=False, vendor_name="", source="", verified_at=now(),
                 )
             )  # fmt: skip
@@ -202,23 +204,25 @@ def needed(tmp_path, monkeypatch):
     return choose
 
 
-def test_the_base_is_that_of_the_release(needed, tmp_path):
+def test_default_base_matches_release_of_selected_nodes(choose_base_with, tmp_path):
     """The example has nodes of AlmaLinux 9, Debian 12 and Debian 13."""
-    assert needed([], "node1") == "almalinux-9"
-    assert needed([], "node3") == "debian-13-netboot"
-    assert needed([], release=ReleaseId.DEBIAN_12) == "debian-12-netboot"
-    assert needed([], kind="iso") == "almalinux-9", "the only one that an ISO installs"
+    assert choose_base_with([], "node1") == "almalinux-9"
+    assert choose_base_with([], "node3") == "debian-13-netboot"
+    assert choose_base_with([], release=ReleaseId.DEBIAN_12) == "debian-12-netboot"
+    assert choose_base_with([], kind="iso") == "almalinux-9", "the only one that an ISO installs"
     with pytest.raises(B2ctError, match="use several releases"):
-        needed([])
-    assert needed([None], "node1") == str(tmp_path / "mine.iso")
-    assert needed(["rocky-9", "almalinux-9"]) == "almalinux-9", "the only one that is here"
+        choose_base_with([])
+    assert choose_base_with([None], "node1") == str(tmp_path / "mine.iso")
+    assert choose_base_with(["rocky-9", "almalinux-9"]) == "almalinux-9", (
+        "the only one that is here"
+    )
     with pytest.raises(B2ctError, match="use several releases") as caught:
-        needed(["debian-13-netboot"])
+        choose_base_with(["debian-13-netboot"])
     assert "--release" in caught.value.hint
 
 
-@pytest.mark.usefixtures("kickstarts", "base_iso")
-def test_with_one_verified_base_none_is_asked_for(tmp_path):
+@pytest.mark.usefixtures("fake_kickstarts", "base_iso")
+def test_only_verified_base_is_used_without_base_option(tmp_path):
     result = run_b2ct("usb", "image", SITE, "node1", "-o", tmp_path / "k.img")
     assert "made from " in result.stdout
     result = run_b2ct(
@@ -227,8 +231,8 @@ def test_with_one_verified_base_none_is_asked_for(tmp_path):
     assert "hint: b2ct base fetch debian-13-netboot" in result.stderr
 
 
-@pytest.mark.usefixtures("kickstarts")
-def test_a_base_that_nobody_verified_is_refused(tmp_path, monkeypatch):
+@pytest.mark.usefixtures("fake_kickstarts")
+def test_unverified_base_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     result = run_b2ct(
         "usb", "image", SITE, "node1", "--base", cached_base("el9"), "-o", tmp_path / "k", code=2
@@ -237,7 +241,7 @@ def test_a_base_that_nobody_verified_is_refused(tmp_path, monkeypatch):
     assert not (tmp_path / "k").exists()
 
 
-@pytest.mark.usefixtures("kickstarts")
+@pytest.mark.usefixtures("fake_kickstarts")
 def test_a_base_of_another_release_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     iso = cached_base("el10")

@@ -1,4 +1,4 @@
-"""Which nodes a medium is for, and what its menu offers."""
+"""Test which nodes a USB key or ISO is made for, and what its boot menu offers."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ def site() -> Site:
     return Site.model_validate(yaml.safe_load(text))
 
 
-def rendered(site: Site, release: ReleaseId = ReleaseId.ALMALINUX_9) -> Rendered:
+def sample_kickstart(site: Site, release: ReleaseId = ReleaseId.ALMALINUX_9) -> Rendered:
     return Rendered("example", None, RELEASES[release], "example.ks", "text\n")
 
 
-def manifest() -> Manifest:
+def sample_manifest() -> Manifest:
     return Manifest(
         kind="usb",
         site="example",
@@ -47,7 +47,7 @@ def manifest() -> Manifest:
     )
 
 
-def test_one_node_is_the_only_entry(site: Site) -> None:
+def test_menu_for_one_node_has_a_single_entry(site: Site) -> None:
     selection = select_nodes(site, MediumRequest(("control1",)))
     (entry,) = boot_menu(selection, "/b2ct/control1.ks")
     assert not selection.whole_site
@@ -60,7 +60,7 @@ def test_one_node_is_the_only_entry(site: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    ("request_", "hint"),
+    ("medium_request", "hint"),
     [
         (
             MediumRequest(("node3",)),
@@ -76,20 +76,24 @@ def test_one_node_is_the_only_entry(site: Site) -> None:
         ),
     ],
 )
-def test_no_medium_that_erases_kept_data(site: Site, request_: MediumRequest, hint: str) -> None:
-    """The message has the command that keeps them."""
-    server = site.hardware["hypervisor"]
-    images = server.volumes["images"].model_copy(update={"keep": True})
-    changed = server.model_copy(update={"volumes": server.volumes | {"images": images}})
-    keeping = site.with_sections(hardware=site.hardware | {"hypervisor": changed})
-    selection = select_nodes(keeping, request_)
+def test_installer_that_would_erase_kept_volumes_is_refused(
+    site: Site, medium_request: MediumRequest, hint: str
+) -> None:
+    """The hint names the command for an installer that keeps them, if there is one."""
+    hardware = site.hardware["hypervisor"]
+    images = hardware.volumes["images"].model_copy(update={"keep": True})
+    keeping_hardware = hardware.model_copy(
+        update={"volumes": hardware.volumes | {"images": images}}
+    )
+    keeping_site = site.with_sections(hardware=site.hardware | {"hypervisor": keeping_hardware})
+    selection = select_nodes(keeping_site, medium_request)
     with pytest.raises(B2ctError, match=r"keep: true \(node\d: images\)") as caught:
-        refuse_kept_volumes(selection, request_)
+        refuse_kept_volumes(selection, medium_request)
     assert hint in caught.value.hint
-    refuse_kept_volumes(select_nodes(site, request_), request_)
+    refuse_kept_volumes(select_nodes(site, medium_request), medium_request)
 
 
-def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> None:
+def test_whole_site_menu_offers_autodetect_each_node_and_dialog(site: Site) -> None:
     selection = select_nodes(site, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
     assert [node.name for node in selection.nodes] == ["control1", "control2", "node1", "node2"]
     assert [node.name for node in selection.left_out] == ["node3", "cache1"]
@@ -105,13 +109,17 @@ def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> N
 
 
 def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
-    strict = site.model_copy(update={"install": site.install.model_copy(update={"ask": ()})})
-    selection = select_nodes(strict, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
+    site_without_ask = site.model_copy(
+        update={"install": site.install.model_copy(update={"ask": ()})}
+    )
+    selection = select_nodes(
+        site_without_ask, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9)
+    )
     assert "b2ct.ask=1" not in [entry.arguments for entry in boot_menu(selection, "/b2ct/x.ks")]
 
 
 @pytest.mark.parametrize(
-    ("names", "everything", "release", "said", "hint"),
+    ("names", "everything", "release", "message", "hint"),
     [
         ([], False, None, "say which nodes to install", "--all"),
         (["control1"], True, None, "say which nodes to install", "--all"),
@@ -128,17 +136,17 @@ def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
         ([], True, ReleaseId.ROCKY_8, "no chosen node is installed with Rocky Linux 8", "base"),
     ],
 )
-def test_refusals(
+def test_invalid_node_selection_is_refused_with_hint(
     site: Site,
     names: list[str],
     everything: bool,
     release: ReleaseId | None,
-    said: str,
+    message: str,
     hint: str,
 ) -> None:
     with pytest.raises(B2ctError) as error:
         select_nodes(site, MediumRequest(tuple(names), everything, release))
-    assert said in error.value.message
+    assert message in error.value.message
     assert hint in error.value.hint
 
 
@@ -150,7 +158,7 @@ def test_oemdrv_is_for_anaconda_only(site: Site) -> None:
     assert selection.release.id is ReleaseId.ALMALINUX_9
     with pytest.raises(B2ctError, match="no chosen node"):
         select_nodes(site, MediumRequest(("node3",)), among=releases)
-    files = oemdrv_files(rendered(site), manifest())
+    files = oemdrv_files(sample_kickstart(site), sample_manifest())
     assert files["/ks.cfg"] == b"text\n"
 
 
@@ -164,9 +172,9 @@ def test_base_must_install_the_release(site: Site) -> None:
         require_release(selection, None, 8)
 
 
-def test_plan_carries_text_and_manifest(site: Site) -> None:
+def test_media_plan_contains_kickstart_and_manifest(site: Site) -> None:
     selection = select_nodes(site, MediumRequest(("node1",)))
-    plan = media_plan(selection, manifest(), [rendered(site)], {})
+    plan = media_plan(selection, sample_manifest(), [sample_kickstart(site)], {})
     assert plan.label == "B2CT-EXAMPL"
     assert plan.serial == "ttyS0,115200n8"
     assert plan.files["/b2ct/example.ks"] == b"text\n"
@@ -182,9 +190,9 @@ def test_narrowed_site_forgets_the_other_nodes(site: Site) -> None:
 
 
 def test_manifest_is_the_same_for_the_same_input(tmp_path: Path) -> None:
-    assert manifest().text() == manifest().text()
+    assert sample_manifest().text() == sample_manifest().text()
     output = tmp_path / "key.img"
     output.write_bytes(b"12345")
-    finished = json.loads(manifest().finished(output, sha256="ab").text())
+    finished = json.loads(sample_manifest().finished(output, sha256="ab").text())
     assert (finished["output"], finished["size"], finished["sha256"]) == ("key.img", 5, "ab")
     assert "media_check" not in finished

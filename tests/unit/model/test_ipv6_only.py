@@ -1,4 +1,4 @@
-"""A site without IPv4: what it can have, and what is refused."""
+"""Test what works in a site without IPv4, and what is refused."""
 
 from __future__ import annotations
 
@@ -28,14 +28,16 @@ def test_installers_and_roles_get_no_ipv4_address(tmp_path: Path) -> None:
     read_site(file)
     site = Site.model_validate(without_ipv4())
     for name, node in site.resolved.items():
-        text = render_node(site, node, NoHashes()).text
-        written = [line for line in text.splitlines() if re.search(r"--ip|[Aa]ddress|dns=", line)]
-        assert any("2001:db8:1::" in line for line in written), name
-        assert not [line for line in written if IPV4.search(line)], name
+        installer_text = render_node(site, node, NoHashes()).text
+        address_lines = [
+            line for line in installer_text.splitlines() if re.search(r"--ip|[Aa]ddress|dns=", line)
+        ]
+        assert any("2001:db8:1::" in line for line in address_lines), name
+        assert not [line for line in address_lines if IPV4.search(line)], name
     assert not IPV4.findall(json.dumps(inventory(site).host_variables, default=str))
 
 
-def test_a_galera_cluster_is_refused(tmp_path: Path) -> None:
+def test_galera_cluster_is_refused_without_ipv4(tmp_path: Path) -> None:
     galera = {"mode": "galera", "nodes": ["control1", "control2"], "arbitrator": "cache1"}
     problems = problems_of(tmp_path, yaml.safe_dump(without_ipv4(mariadb=galera)))
     assert [problem.partition(": ")[2] for problem in problems] == [
@@ -45,25 +47,33 @@ def test_a_galera_cluster_is_refused(tmp_path: Path) -> None:
     ]
 
 
-def test_consoles_that_listen_on_ipv4_are_noted(tmp_path: Path) -> None:
+def test_vnc_console_listening_on_ipv4_gets_a_note(tmp_path: Path) -> None:
     raw = without_ipv4()
     graphics = {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": True}
     raw["opennebula"].setdefault("templates", {})["six"] = {"attributes": {"GRAPHICS": graphics}}
-    (note,) = [one for one in notes_of(tmp_path, yaml.safe_dump(raw)) if "templates.six.a" in one]
+    (note,) = [
+        candidate
+        for candidate in notes_of(tmp_path, yaml.safe_dump(raw))
+        if "templates.six.a" in candidate
+    ]
     assert note.endswith('write LISTEN: "::"')
 
 
-def test_a_server_of_cvmfs_can_have_an_ipv6_address() -> None:
+def test_cvmfs_server_may_have_an_ipv6_address() -> None:
     servers = ["http://[2001:db8::80]/cvmfs/@fqrn@", "http://[2001:db8::81]:8000/cvmfs/@fqrn@"]
     domain = SimpleNamespace(servers=servers)
     site = SimpleNamespace(cvmfs=SimpleNamespace(stratum_ones=(), domains={"own.org": domain}))
     assert stratum_ones(site) == ["2001:db8::80", "2001:db8::81"]
 
 
-def test_monitord_listens_on_the_version_of_the_front_end() -> None:
-    """The file of OpenNebula 6.10 has ADDRESS = "0.0.0.0"."""
-    tasks = Path(__file__).parents[3] / "roles/opennebula_frontend/tasks/oned.yml"
-    (task,) = [one for one in yaml.safe_load(tasks.read_text()) if "monitoring data" in one["name"]]
+def test_monitord_listens_on_ip_version_of_the_front_end() -> None:
+    """OpenNebula 6.10's monitord.conf has ``ADDRESS = "0.0.0.0"``, which IPv6 must override."""
+    tasks_file = Path(__file__).parents[3] / "roles/opennebula_frontend/tasks/oned.yml"
+    (task,) = [
+        candidate
+        for candidate in yaml.safe_load(tasks_file.read_text())
+        if "monitoring data" in candidate["name"]
+    ]
     environment = NativeEnvironment()
     environment.filters["combine"] = combine
     network = environment.from_string(task["b2ct.cloud.oned_conf"]["settings"]["NETWORK"])
