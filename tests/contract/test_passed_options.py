@@ -57,7 +57,7 @@ TESTED_OPTIONS = {
             ControlMaster ControlPersist""",
         "unit/maintain/test_rotate_ssh.py::test_the_old_keys_stay_known": """
             HostKeyAlias UpdateHostKeys""",
-        "unit/opennebula/test_vm_try.py::test_a_script_runs_on_the_machine": """
+        "unit/opennebula/test_vm_try.py::test_script_runs_on_the_trial_vm_and_its_output_is_returned": """
             -F -T IdentityAgent LogLevel PreferredAuthentications""",
         "boot/test_rehearse.py::test_single_server_cloud_passes_rehearsal": "ProxyJump",
         "lab/test_ha.py::test_drills_in_a_row_lose_nothing": """

@@ -16,10 +16,10 @@ def removal_bench(bench, failing_checks, monkeypatch):
     """A bench whose deployments only append the site's node names to ``deployed``."""
     bench.ordered_nodes = make_etc_writable(bench)
     bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
-    bench.deployed = []
+    bench.deployment_files = []
 
     def deploy(running):
-        bench.deployed.append(tuple(read_site(running.loaded.path).site.nodes))
+        bench.deployment_files.append(tuple(read_site(running.loaded.path).site.nodes))
         return []
 
     monkeypatch.setattr(RunningSite, "deploy", deploy)

@@ -60,7 +60,7 @@ def test_each_fence_device_is_queried_on_the_member_that_monitors_it() -> None:
         ("fence-node1-1", "node2"),
         ("fence-node2-1", "node1"),
     ]
-    assert ("node2", "stonith_admin --query fence-node1-1") in members.told
+    assert ("node2", "stonith_admin --query fence-node1-1") in members.commands
     assert status.as_json()["good"] is True
 
 
@@ -143,7 +143,7 @@ def test_fence_test_is_refused_for_non_member_or_unhealthy_cluster(
     with pytest.raises(B2ctError) as caught:
         fencing.refuse_unless_ready(members, nodes, no_progress)
     assert caught.value.message == reason
-    assert not [line for _, line in members.told if "--reboot" in line]
+    assert not [line for _, line in members.commands if "--reboot" in line]
 
 
 def test_fence_test_waits_until_the_fenced_node_has_rejoined(
@@ -164,8 +164,8 @@ def test_fence_test_waits_until_the_fenced_node_has_rejoined(
     result = fencing.run_fence_test(members, "node1", no_progress)
     assert (result.node, result.by) == ("node1", "node2")
     assert crm_mon_outputs == []
-    assert {name for name, _ in members.told} == {"node2"}, "the victim is not asked"
-    assert ("node2", "stonith_admin --reboot node1 --timeout 240") in members.told
+    assert {name for name, _ in members.commands} == {"node2"}, "the victim is not asked"
+    assert ("node2", "stonith_admin --reboot node1 --timeout 240") in members.commands
 
 
 def test_failed_fence_test_raises_with_the_reason() -> None:

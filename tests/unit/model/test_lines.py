@@ -23,19 +23,19 @@ from plugins.filter.opennebula_line import opennebula_line
         ("7.10", "7.4"),
     ],
 )
-def test_roles_and_b2ct_read_the_same_line(version: str, name: str) -> None:
+def test_roles_and_b2ct_map_a_version_to_the_same_release_line(version: str, name: str) -> None:
     assert line_of(version).name == name
     assert json.loads(json.dumps(asdict(line_of(version)))) == opennebula_line(version)
 
 
-def test_each_fact_has_a_source() -> None:
+def test_release_line_table_cites_a_source_for_each_field() -> None:
     table = json.loads(TABLE.read_text())
     for facts in table["lines"].values():
         assert {*facts, "lines", "folders", "tested"} == set(table["sources"])
 
 
-def test_verify_shows_the_journals_of_the_units_in_the_table() -> None:
-    """The constants of a check are literals, because they are read without running it."""
+def test_frontend_check_lists_the_units_of_the_newest_release_line() -> None:
+    """The check repeats the units as literals, as b2ct reads them without running the check."""
     from b2ct.verify.checks.test_opennebula_frontend import UNITS
 
     assert (*NEWEST.units, "nginx", "b2ct-guard") == UNITS

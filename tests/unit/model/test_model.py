@@ -1,4 +1,4 @@
-"""What a site knows of itself without Ansible and templates."""
+"""Values that the site model derives without Ansible or templates."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE
 
 
-def spelt(ranges: tuple[tuple[int, int], ...]) -> list[str]:
-    """Write ranges of numbers as addresses."""
+def format_ranges(ranges: tuple[tuple[int, int], ...]) -> list[str]:
+    """Return each range of integers as ``first-last`` in IPv4 notation."""
     return [f"{IPv4Address(first)}-{IPv4Address(last)}" for first, last in ranges]
 
 
-def test_taken_addresses_are_merged_ranges(tmp_path: Path) -> None:
+def test_taken_service_addresses_are_merged_into_disjoint_ranges(tmp_path: Path) -> None:
     text = BASE.replace(
         "      gateway: 10.20.0.1\n",
         "      gateway: 10.20.0.1\n"
@@ -25,28 +25,36 @@ def test_taken_addresses_are_merged_ranges(tmp_path: Path) -> None:
     )
     (tmp_path / "site.yml").write_text(text)
     site = load_site(tmp_path)
-    addresses = sorted(
+    node_addresses = sorted(
         link.ipv4.ip for node in site.resolved.values() if (link := node.service_link)
     )
     ranges = site.taken_service_ipv4
-    found = spelt(ranges)
-    assert "10.20.0.200-10.20.0.230" in found
+    range_texts = format_ranges(ranges)
+    assert "10.20.0.200-10.20.0.230" in range_texts
     assert any(first <= int(IPv4Address("10.20.0.5")) <= last for first, last in ranges)
-    for address in (*addresses, IPv4Address("10.20.0.1")):
+    for address in (*node_addresses, IPv4Address("10.20.0.1")):
         assert any(first <= int(address) <= last for first, last in ranges)
-    assert all(this[1] + 1 < following[0] for this, following in pairwise(ranges))
-    free = {IPv4Address("10.20.0.231"), IPv4Address("10.20.0.199"), IPv4Address("10.20.0.4")}
-    assert not any(first <= int(one) <= last for first, last in ranges for one in free)
+    assert all(previous[1] + 1 < following[0] for previous, following in pairwise(ranges))
+    free_addresses = {
+        IPv4Address("10.20.0.231"),
+        IPv4Address("10.20.0.199"),
+        IPv4Address("10.20.0.4"),
+    }
+    assert not any(
+        first <= int(free_address) <= last
+        for first, last in ranges
+        for free_address in free_addresses
+    )
 
 
-def test_a_node_s_volumes_stand_beside_those_of_its_hardware(tmp_path: Path) -> None:
-    own = (
+def test_node_volumes_are_merged_with_those_of_its_hardware_profile(tmp_path: Path) -> None:
+    node1_volumes = (
         "    volumes:\n"
         "      images: none\n"
         "      swap: {purpose: swap, size: 4GiB}\n"
         "      cache: {purpose: data, size: rest, mount: /var/spool/squid}\n"
     )
-    (tmp_path / "site.yml").write_text(BASE + own)
+    (tmp_path / "site.yml").write_text(BASE + node1_volumes)
     nodes = load_site(tmp_path).resolved
     assert list(nodes["control1"].volumes) == ["root", "swap", "images"]
     assert list(nodes["node1"].volumes) == ["root", "swap", "cache"]

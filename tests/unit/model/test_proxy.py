@@ -1,4 +1,4 @@
-"""The proxy, the authorities, the mirror and further packages: in site.yml, media and inventory."""
+"""Proxy, trusted CAs, mirrors and extra packages: in site.yml, installers and the inventory."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ DEBIAN_NODE = """\
 """
 
 
-def medium(site: Site, name: str = "") -> str:
-    """Return a node's kickstart or preseed, which pykickstart and the linters have passed."""
+def render_answer_file(site: Site, name: str = "") -> str:
+    """Return a node's kickstart or preseed, validated by pykickstart and the linters."""
     return render_node(site, site.resolved[name or next(iter(site.nodes))], NoHashes()).text
 
 
@@ -80,7 +80,9 @@ def medium(site: Site, name: str = "") -> str:
         ),
     ],
 )
-def test_bad_input_is_named(site: str, install: str, message: str, tmp_path: Path) -> None:
+def test_invalid_proxy_trust_or_package_setting_is_reported_with_its_line(
+    site: str, install: str, message: str, tmp_path: Path
+) -> None:
     (tmp_path / "key.pem").write_text(PEM + CA.private_key_pem.bytes().decode())
     (problem,) = problems_of(tmp_path, site_text_with(site, install))
     assert message in problem
@@ -88,21 +90,21 @@ def test_bad_input_is_named(site: str, install: str, message: str, tmp_path: Pat
     assert "not-real" not in problem
 
 
-def test_centos_7_refuses_the_proxy_by_name(tmp_path: Path) -> None:
+def test_proxy_is_reported_as_unsupported_on_centos_7(tmp_path: Path) -> None:
     (problem,) = problems_of(
         tmp_path, site_text_with(f"proxy: {PROXY}", "allow_legacy: true", "centos-7")
     )
     assert "site.proxy: this is not supported for CentOS 7.9" in problem
 
 
-def test_the_certificate_of_a_server_is_no_authority(tmp_path: Path) -> None:
+def test_server_certificate_listed_as_trusted_ca_gets_a_note(tmp_path: Path) -> None:
     CA.issue_cert("mirror.example.net").cert_chain_pems[0].write_to_path(tmp_path / "leaf.pem")
-    found = notes_of(tmp_path, site_text_with("trust: [leaf.pem]"))
-    assert any("is the certificate of a server" in one for one in found)
+    site_notes = notes_of(tmp_path, site_text_with("trust: [leaf.pem]"))
+    assert any("is the certificate of a server" in note for note in site_notes)
 
 
 @pytest.mark.parametrize(
-    ("url", "inside"),
+    ("url", "bypasses_proxy"),
     [
         ("https://mirror.example.org/x", True),
         ("https://example.org:8443/x", True),
@@ -116,60 +118,66 @@ def test_the_certificate_of_a_server_is_no_authority(tmp_path: Path) -> None:
         ("http://[2001:db9::5]/x", False),
     ],
 )
-def test_workstation_and_nodes_agree_about_what_is_inside(url: str, inside: bool) -> None:
+def test_workstation_and_nodes_agree_which_urls_bypass_the_proxy(
+    url: str, bypasses_proxy: bool
+) -> None:
     direct = [".example.org", "10.0.0.0/8", "2001:db8::/32", "::1"]
     assert (
         matches_destination(url, direct)
         == package_access.is_direct(url, {"direct": direct})
-        == inside
+        == bypasses_proxy
     )
 
 
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-9", "almalinux-10"])
-def test_anaconda_gets_proxy_and_authority(release: str, tmp_path: Path) -> None:
-    kickstart = medium(
+def test_kickstart_gives_anaconda_the_proxy_and_the_trusted_ca(
+    release: str, tmp_path: Path
+) -> None:
+    kickstart = render_answer_file(
         load_with_ca(tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", release))
     )
     sources = re.findall(r"(?m)^(?:url|repo) --.*", kickstart)
     assert len(sources) == 2
-    (bundle,) = {re.findall(rf"--proxy={PROXY} --sslcacert=(\S+)$", one)[0] for one in sources}
-    script = re.findall(r"(?ms)^%pre --erroronfail\n(.*?)^%end", kickstart)[1]
+    (bundle_path,) = {
+        re.findall(rf"--proxy={PROXY} --sslcacert=(\S+)$", source)[0] for source in sources
+    }
+    pre_script = re.findall(r"(?ms)^%pre --erroronfail\n(.*?)^%end", kickstart)[1]
     (tmp_path / "bundle").write_text("public\n")
-    subprocess.run(["sh", "-ec", script.replace(bundle, f"{tmp_path}/bundle")], check=True)
+    subprocess.run(["sh", "-ec", pre_script.replace(bundle_path, f"{tmp_path}/bundle")], check=True)
     assert (tmp_path / "bundle").read_text() == f"public\n{PEM}"
 
 
 @pytest.mark.parametrize("host", ["mirror.{domain}", "10.20.0.5", "mirror.example.net"])
-def test_a_mirror_inside_is_reached_directly(host: str, tmp_path: Path) -> None:
+def test_internal_mirror_bypasses_the_proxy(host: str, tmp_path: Path) -> None:
     host = host.format(domain=load_with_ca(tmp_path, BASE).site.domain)
     proxy = f"proxy: {{url: '{PROXY}', direct: [.example.net]}}"
     site = load_with_ca(
         tmp_path, site_text_with(proxy, f"mirrors: {{almalinux-9: {{url: 'https://{host}/9'}}}}")
     )
-    assert "--proxy" not in medium(site)
+    assert "--proxy" not in render_answer_file(site)
     assert proxy_for(site, "https://downloads.opennebula.io/repo") == PROXY
     variables = inventory(site).host_variables[next(iter(site.nodes))]
     assert host in variables["base_proxy_direct"], "apt knows only hosts"
     assert variables["base_mirror"] == f"https://{host}/9"
-    # Behind a proxy, names of the internet need not resolve.
+    # Behind a proxy, internet host names need not resolve.
     assert "downloads.opennebula.io" not in variables["precheck_names"]
     assert "squid.example.net" in variables["precheck_names"]
     assert variables["precheck_access"]["proxy"] == variables["opennebula_frontend_proxy"] == PROXY
     assert "10.20.0.11" in variables["opennebula_frontend_proxy_direct"]
 
 
-def run_on_new_system(answers: str, root: Path) -> None:
-    """Run a medium's command for proxy, authorities and mirror, with a folder as the system."""
-    script = re.sub(r"(?m)^#b2ct\|", "", answers)
+def run_package_access_step(answer_file: str, root: Path) -> None:
+    """Run an answer file's proxy, CA and mirror set-up, with ``root`` in place of ``/``."""
+    script = re.sub(r"(?m)^#b2ct\|", "", answer_file)
     (command,) = re.findall(r"(?ms)^python3 - <<'B2CT_END'.*?^B2CT_END\n", script)
     command = command.replace('Path("/")', f'Path("{root}")')
     assert command.count(str(root)) == 2
     subprocess.run(["sh", "-eu"], input=command, text=True, check=True)
 
 
-def test_installed_el_has_the_mirror(tmp_path: Path) -> None:
+def test_kickstart_points_installed_repositories_at_the_mirror(tmp_path: Path) -> None:
     mirror = "https://mirror.example.org/almalinux/9"
-    kickstart = medium(
+    kickstart = render_answer_file(
         load_with_ca(tmp_path, site_text_with("", f"mirrors: {{almalinux-9: {{url: '{mirror}'}}}}"))
     )
     repos = tmp_path / "etc/yum.repos.d/almalinux.repo"
@@ -177,7 +185,7 @@ def test_installed_el_has_the_mirror(tmp_path: Path) -> None:
         path.parent.mkdir(parents=True)
         path.touch()
     repos.write_text("[baseos]\nmirrorlist=https://a.invalid\n\n[crb]\nmetalink=https://a.invalid")
-    run_on_new_system(kickstart, tmp_path)
+    run_package_access_step(kickstart, tmp_path)
     assert re.findall(r"(?m)^\w+=(.*)", repos.read_text()) == [
         f"{mirror}/BaseOS/x86_64/os/",
         f"{mirror}/CRB/x86_64/os/",
@@ -185,15 +193,15 @@ def test_installed_el_has_the_mirror(tmp_path: Path) -> None:
     assert "almalinux.org" not in kickstart
 
 
-def test_installed_debian_has_proxy_and_authority(tmp_path: Path) -> None:
+def test_preseed_configures_proxy_and_ca_on_the_installed_debian(tmp_path: Path) -> None:
     site = load_with_ca(
         tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", "debian-12")
     )
-    run_on_new_system(medium(site), tmp_path)
+    run_package_access_step(render_answer_file(site), tmp_path)
     assert f'https::Proxy "{PROXY}"' in (tmp_path / "etc/apt/apt.conf.d/90b2ct-proxy").read_text()
-    (authority,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
-    assert authority.read_text() == PEM
-    # The role finds nothing left to do.
+    (ca_file,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
+    assert ca_file.read_text() == PEM
+    # The base role's settings change nothing after the installation.
     variables = inventory(site).host_variables[next(iter(site.nodes))]
     settings = {"proxy": PROXY, "direct": variables["base_proxy_direct"]}
     assert package_access.apply(settings | {"trust": variables["base_trust"]}, tmp_path) == []
@@ -201,48 +209,48 @@ def test_installed_debian_has_proxy_and_authority(tmp_path: Path) -> None:
         _refuse_proxy_and_trust(site, RELEASES[ReleaseId.DEBIAN_12])
 
 
-def test_an_authority_that_leaves_is_withdrawn_also_after_a_failure(tmp_path: Path) -> None:
-    program = tmp_path / "usr/sbin/update-ca-certificates"
-    program.parent.mkdir(parents=True)
-    folder = tmp_path / "usr/local/share/ca-certificates"
-    working = f"#!/bin/sh\ncat {folder}/* >{tmp_path}/bundle\n"
-    program.write_text(working)
-    program.chmod(0o755)
-    nothing = {"proxy": "", "direct": [], "trust": []}
-    other = trustme.CA().cert_pem.bytes().decode()
-    package_access.apply(nothing | {"trust": [PEM + other]}, tmp_path)
-    assert len([*folder.iterdir()]) == 2
-    program.write_text("#!/bin/sh\nexit 1\n")
+def test_removed_ca_leaves_the_bundle_on_retry_after_a_failed_update(tmp_path: Path) -> None:
+    update_command = tmp_path / "usr/sbin/update-ca-certificates"
+    update_command.parent.mkdir(parents=True)
+    ca_folder = tmp_path / "usr/local/share/ca-certificates"
+    working_script = f"#!/bin/sh\ncat {ca_folder}/* >{tmp_path}/bundle\n"
+    update_command.write_text(working_script)
+    update_command.chmod(0o755)
+    empty_settings = {"proxy": "", "direct": [], "trust": []}
+    kept_ca = trustme.CA().cert_pem.bytes().decode()
+    package_access.apply(empty_settings | {"trust": [PEM + kept_ca]}, tmp_path)
+    assert len([*ca_folder.iterdir()]) == 2
+    update_command.write_text("#!/bin/sh\nexit 1\n")
     with pytest.raises(subprocess.CalledProcessError):
-        package_access.apply(nothing | {"trust": [other]}, tmp_path)
-    program.write_text(working)
-    assert package_access.apply(nothing | {"trust": [other]}, tmp_path, check=True)
-    package_access.apply(nothing | {"trust": [other]}, tmp_path)
-    assert (tmp_path / "bundle").read_text() == other
+        package_access.apply(empty_settings | {"trust": [kept_ca]}, tmp_path)
+    update_command.write_text(working_script)
+    assert package_access.apply(empty_settings | {"trust": [kept_ca]}, tmp_path, check=True)
+    package_access.apply(empty_settings | {"trust": [kept_ca]}, tmp_path)
+    assert (tmp_path / "bundle").read_text() == kept_ca
 
 
-def test_an_option_of_config_manager_outlives_the_mirror() -> None:
+def test_option_added_by_dnf_config_manager_survives_mirror_removal() -> None:
     changed = package_access.with_settings("[crb]\nmetalink=x\n", {"mirror": "https://m.org/9"})
     enabled = changed.replace("# b2ct: end", "enabled=1\n# b2ct: end")
     assert package_access.with_settings(enabled, {}) == "[crb]\nmetalink=x\nenabled=1\n"
 
 
-def test_each_family_gets_its_packages(tmp_path: Path) -> None:
+def test_el_and_debian_nodes_get_only_the_packages_for_their_family(tmp_path: Path) -> None:
     packages = (
         "packages: [tmux, {name: vim-enhanced, family: el}, {name: vim, family: debian},"
         " {name: htop, repository: epel}, '@infiniband', '@rare']"
     )
-    content = site_text_with("", f"{EPEL}\n  {packages}", nodes=DEBIAN_NODE)
-    site = load_with_ca(tmp_path, content)
-    assert not [one for one in notes_of(tmp_path, content) if "install.packages" in one]
-    kickstart = medium(site)
-    section = set(re.findall(r"(?ms)^%packages\n(.*?)^%end", kickstart)[0].split())
-    assert section & {"tmux", "vim-enhanced", "vim", "htop", "@infiniband", "@rare"} == {
+    site_text = site_text_with("", f"{EPEL}\n  {packages}", nodes=DEBIAN_NODE)
+    site = load_with_ca(tmp_path, site_text)
+    assert not [note for note in notes_of(tmp_path, site_text) if "install.packages" in note]
+    kickstart = render_answer_file(site)
+    kickstart_packages = set(re.findall(r"(?ms)^%packages\n(.*?)^%end", kickstart)[0].split())
+    assert kickstart_packages & {"tmux", "vim-enhanced", "vim", "htop", "@infiniband", "@rare"} == {
         *("tmux", "vim-enhanced", "@infiniband")
     }
     assert kickstart.index("epel.repo") < kickstart.index("dnf -y install htop @rare ")
-    image = system_recipe(site, RELEASES[ReleaseId.DEBIAN_13], services=False).packages
-    assert {"tmux", "vim-enhanced", "vim", "htop", "@rare"} & {*image} == {"tmux", "vim"}
+    image_packages = system_recipe(site, RELEASES[ReleaseId.DEBIAN_13], services=False).packages
+    assert {"tmux", "vim-enhanced", "vim", "htop", "@rare"} & {*image_packages} == {"tmux", "vim"}
     hosts = inventory(site).host_variables
     assert hosts["cache1"]["base_packages"] == ["tmux", "vim"]
     assert hosts[next(iter(site.nodes))]["base_packages"] == [
@@ -250,14 +258,14 @@ def test_each_family_gets_its_packages(tmp_path: Path) -> None:
     ]
 
 
-def test_plain_names_beside_a_repository_and_two_families_get_notes(tmp_path: Path) -> None:
-    content = site_text_with("", f"{EPEL}\n  packages: [htop, vim-enhanced]", nodes=DEBIAN_NODE)
-    found = "\n".join(notes_of(tmp_path, content))
-    assert "write {name: htop, repository: epel}" in found
-    assert "write {name: htop, family: el}" in found
+def test_bare_package_names_get_notes_to_add_repository_or_family(tmp_path: Path) -> None:
+    site_text = site_text_with("", f"{EPEL}\n  packages: [htop, vim-enhanced]", nodes=DEBIAN_NODE)
+    notes_text = "\n".join(notes_of(tmp_path, site_text))
+    assert "write {name: htop, repository: epel}" in notes_text
+    assert "write {name: htop, family: el}" in notes_text
 
 
-def test_the_lab_needs_no_file_of_an_authority(tmp_path: Path) -> None:
+def test_lab_copy_of_the_site_inlines_the_trusted_ca(tmp_path: Path) -> None:
     site = load_with_ca(tmp_path, site_text_with("trust: [ca.pem]"))
-    copy = lab_site(read_site(tmp_path), list(site.nodes), rehearsal=False).text
-    assert PEM in yaml.safe_load(copy)["site"]["trust"][0]
+    lab_site_text = lab_site(read_site(tmp_path), list(site.nodes), rehearsal=False).text
+    assert PEM in yaml.safe_load(lab_site_text)["site"]["trust"][0]

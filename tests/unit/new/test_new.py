@@ -1,4 +1,4 @@
-"""b2ct new: what it writes is sound, and it writes over nothing."""
+"""``b2ct new`` writes a valid site and never overwrites a file."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ pytestmark = pytest.mark.integration
 
 @pytest.mark.main_path
 @pytest.mark.parametrize(
-    "more",
+    "extra_options",
     [
         (),
         ("--controls", "2", "--hypervisors", "0"),
@@ -53,19 +53,19 @@ pytestmark = pytest.mark.integration
         ("--timezone", "Europe/Rome", "--language", "it_IT.UTF-8", "--ntp", "192.0.2.1"),
     ],
 )
-def test_what_it_writes_is_sound(more: tuple[str, ...]) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, *more)
-    assert done.exit_code == 0, done.output
+def test_new_site_passes_b2ct_check(extra_options: tuple[str, ...]) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, *extra_options)
+    assert result.exit_code == 0, result.output
     site = load_site(Path("inventories/torino"))
     assert site.site.name == "torino"
     assert site.site.label == "TORINO"
-    assert "b2ct check torino" in done.output
-    checked = CliRunner().invoke(main, ["check", "torino"])
-    assert checked.exit_code == 0, checked.output
+    assert "b2ct check torino" in result.output
+    check_result = CliRunner().invoke(main, ["check", "torino"])
+    assert check_result.exit_code == 0, check_result.output
 
 
 @pytest.mark.parametrize(
-    ("release", "more", "version"),
+    ("release", "extra_options", "version"),
     [
         ("debian-13", (), "7.4"),
         ("debian-13", ("--hypervisors", "0"), "7.4"),
@@ -73,31 +73,31 @@ def test_what_it_writes_is_sound(more: tuple[str, ...]) -> None:
         ("rocky-8", (), "6.10"),
     ],
 )
-def test_the_newest_line_of_the_release_is_written(
-    release: str, more: tuple[str, ...], version: str
+def test_new_site_gets_the_newest_opennebula_for_its_os_release(
+    release: str, extra_options: tuple[str, ...], version: str
 ) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--release", release, *more)
+    result = run_new("torino", *REQUIRED_OPTIONS, "--release", release, *extra_options)
     assert load_site(Path("inventories/torino")).opennebula.version == version
-    assert (f"b2ct base fetch {release}" in done.output) == (release != "debian-13")
-    assert done.output.index('sudo "$(command -v b2ct)" usb write') < done.output.index(
+    assert (f"b2ct base fetch {release}" in result.output) == (release != "debian-13")
+    assert result.output.index('sudo "$(command -v b2ct)" usb write') < result.output.index(
         "b2ct deploy torino"
     )
 
 
-def test_a_virtual_machine_can_start_at_once() -> None:
-    """The range is free, the hypervisors have a bridge, and the admin's key opens the machine."""
+def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
+    """The VM range is unused, the hypervisors have a bridge, and VMs get the admin's SSH key."""
     assert (
         run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", "--hypervisors", "190").exit_code
         == 0
     )
     site = load_site(Path("inventories/torino"))
-    (machines,) = virtual_networks(site)
-    assert machines == "service"
-    assert bridge_of(site, machines) == "br-service"
+    (vm_network,) = virtual_networks(site)
+    assert vm_network == "service"
+    assert bridge_of(site, vm_network) == "br-service"
     assert site.resolved["control1"].links[0].bridge is None
-    side = site.networks["service"].ipv4
-    assert side is not None
-    assert [str(side.vm_ranges[0].first), str(side.vm_ranges[0].last)] == [
+    ipv4 = site.networks["service"].ipv4
+    assert ipv4 is not None
+    assert [str(ipv4.vm_ranges[0].first), str(ipv4.vm_ranges[0].last)] == [
         "10.20.0.211",
         "10.20.0.249",
     ]
@@ -106,7 +106,7 @@ def test_a_virtual_machine_can_start_at_once() -> None:
     template = cloud.templates["debian-13"].attributes
     assert template["DISK"] == [{"IMAGE": "debian-13", "SIZE": 10240}]
     assert cloud.images["debian-13"].cloud_image == "debian-13-cloud"
-    assert template["NIC"] == [{"NETWORK": machines}]
+    assert template["NIC"] == [{"NETWORK": vm_network}]
     assert template["CONTEXT"] == {
         "NETWORK": True,
         "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]",
@@ -118,44 +118,44 @@ def test_a_virtual_machine_can_start_at_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("more", "subnet"),
+    ("extra_options", "subnet"),
     [
         ((), "10.213.0.0/22"),
         (("--subnet", "10.208.0.0/12"), "172.28.0.0/22"),
         (("--dns", "10.213.0.53"), "172.28.0.0/22"),
     ],
 )
-def test_without_a_range_virtual_machines_have_a_private_network(
-    more: tuple[str, ...], subnet: str
+def test_vm_range_none_puts_vms_on_an_unused_private_subnet(
+    extra_options: tuple[str, ...], subnet: str
 ) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "none", *more)
-    assert done.exit_code == 0, done.output
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "none", *extra_options)
+    assert result.exit_code == 0, result.output
     site = load_site(Path("inventories/torino"))
-    (machines,) = virtual_networks(site)
-    side = site.networks[machines].ipv4
-    assert side is not None
-    assert str(side.subnet) == subnet
-    assert site.opennebula.templates["debian-13"].attributes["NIC"] == [{"NETWORK": machines}]
-    assert bridge_of(site, machines) == "br-vms"
+    (vm_network,) = virtual_networks(site)
+    ipv4 = site.networks[vm_network].ipv4
+    assert ipv4 is not None
+    assert str(ipv4.subnet) == subnet
+    assert site.opennebula.templates["debian-13"].attributes["NIC"] == [{"NETWORK": vm_network}]
+    assert bridge_of(site, vm_network) == "br-vms"
     assert CliRunner().invoke(main, ["check", "torino"]).exit_code == 0
 
 
-def test_a_site_without_hypervisors_has_no_virtual_machines() -> None:
+def test_site_without_hypervisors_has_no_vm_networks_images_or_bridges() -> None:
     assert run_new("torino", *REQUIRED_OPTIONS, "--hypervisors", "0").exit_code == 0
     site = load_site(Path("inventories/torino"))
     assert (virtual_networks(site), site.opennebula.images) == ({}, {})
     assert all(link.bridge is None for node in site.resolved.values() for link in node.links)
 
 
-def test_the_nodes_keep_out_of_the_range() -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "10.20.0.10 - 10.20.0.21")
-    assert done.exit_code == 0, done.output
+def test_node_addresses_are_chosen_outside_the_vm_range() -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "10.20.0.10 - 10.20.0.21")
+    assert result.exit_code == 0, result.output
     nodes = load_site(Path("inventories/torino")).resolved.values()
     assert [node.address for node in nodes] == ["10.20.0.22", "10.20.0.23", "10.20.0.24"]
 
 
 @pytest.mark.parametrize(
-    ("answer", "told"),
+    ("vm_range", "message"),
     [
         ("10.20.0.200", "'10.20.0.200' is not a range; write the first and the last address"),
         ("10.20.0.9-10.20.0.5", "10.20.0.9-10.20.0.5 ends before it starts"),
@@ -164,16 +164,16 @@ def test_the_nodes_keep_out_of_the_range() -> None:
         ("10.20.0.2-10.20.0.254", "leaves no addresses for the nodes"),
     ],
 )
-def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", answer)
-    assert done.exit_code == 2
-    assert "--vm-range: " in done.stderr
-    assert told in done.stderr
+def test_invalid_or_occupied_vm_range_is_refused(vm_range: str, message: str) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", vm_range)
+    assert result.exit_code == 2
+    assert "--vm-range: " in result.stderr
+    assert message in result.stderr
     assert not Path("inventories").exists()
 
 
 @pytest.mark.parametrize(
-    ("answer", "disk"),
+    ("disk_option", "expected_disk"),
     [
         ("only", {"rule": {"min_size": 100 * 10**9}}),
         ("NVMe", {"rule": {"type": "nvme", "min_size": 100 * 10**9}}),
@@ -192,18 +192,20 @@ def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
         ("/dev/disk/by-path/pci-0000:3b:00.0-nvme-1", {"by_path": "pci-0000:3b:00.0-nvme-1"}),
     ],
 )
-def test_the_disk_and_the_card_are_as_told(answer: str, disk: dict[str, object]) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", answer, "--card", "enp1s0f0")
-    assert done.exit_code == 0, done.output
+def test_disk_and_nic_options_are_written_to_the_hardware_profile(
+    disk_option: str, expected_disk: dict[str, object]
+) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--disk", disk_option, "--card", "enp1s0f0")
+    assert result.exit_code == 0, result.output
     server = load_site(Path("inventories/torino")).hardware["server"]
     assert server.nics == ("enp1s0f0",)
     assert server.attach["service"].device == "enp1s0f0"
     assert server.disk is not None
-    assert server.disk == Disk.model_validate(disk)
+    assert server.disk == Disk.model_validate(expected_disk)
 
 
 @pytest.mark.parametrize(
-    ("answer", "told"),
+    ("disk_option", "message"),
     [
         ("sda", "'sda' does not describe a disk; write 'only', type and size such as 'ssd 480GB'"),
         ("ssd hdd", "'ssd hdd' does not describe a disk"),
@@ -216,53 +218,55 @@ def test_the_disk_and_the_card_are_as_told(answer: str, disk: dict[str, object])
         ("wwn-0x5000c500a1b2c3d4", "identifies a disk of one server; set it for that node"),
     ],
 )
-def test_what_names_no_disk_is_refused(answer: str, told: str) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", answer)
-    assert done.exit_code == 2
-    assert told in done.stderr
+def test_invalid_disk_description_is_refused(disk_option: str, message: str) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--disk", disk_option)
+    assert result.exit_code == 2
+    assert message in result.stderr
     assert not Path("inventories").exists()
 
 
-def test_it_writes_an_encrypted_vault_when_it_can(blank_workstation: Path) -> None:
+def test_new_writes_an_encrypted_vault_when_given_a_password_file(blank_workstation: Path) -> None:
     (blank_workstation / "password").write_text("correct horse\n")
-    done = run_new(
+    result = run_new(
         "torino", *REQUIRED_OPTIONS, "--vault-password-file", "password", "--admin", "ada"
     )
-    assert done.exit_code == 0
+    assert result.exit_code == 0
     folder = Path("inventories/torino")
     assert (folder / "vault.yml").read_bytes().startswith(b"$ANSIBLE_VAULT;")
     options = VaultOptions(password_files=("password",))
     secrets = load_secrets(folder, load_site(folder), options)
-    texts = vault_texts(folder, Path("password"))
-    assert len(texts) == 5
+    secret_values = vault_texts(folder, Path("password"))
+    assert len(secret_values) == 5
     assert secrets.hashed("ada")
-    for text in texts:
-        assert len(text) > 30
-        assert text not in done.output + (folder / "site.yml").read_text()
+    for secret in secret_values:
+        assert len(secret) > 30
+        assert secret not in result.output + (folder / "site.yml").read_text()
 
 
-@pytest.mark.parametrize("more", [(), ("--controls", "2")], ids=["one front-end", "two"])
-def test_the_new_vault_has_all_that_the_roles_want(more: tuple[str, ...]) -> None:
+@pytest.mark.parametrize("extra_options", [(), ("--controls", "2")], ids=["one front-end", "two"])
+def test_new_vault_has_every_secret_that_the_roles_need(extra_options: tuple[str, ...]) -> None:
     Path("password").write_text("correct horse\n")
-    key = ("--vault-password-file", "password")
-    done = run_new("torino", *REQUIRED_OPTIONS, *more, *key)
-    assert done.exit_code == 0, done.output
-    checked = CliRunner().invoke(main, ["check", "torino", *key])
-    assert checked.exit_code == 0, checked.output
-    assert "vault" not in checked.output
+    vault_options = ("--vault-password-file", "password")
+    result = run_new("torino", *REQUIRED_OPTIONS, *extra_options, *vault_options)
+    assert result.exit_code == 0, result.output
+    check_result = CliRunner().invoke(main, ["check", "torino", *vault_options])
+    assert check_result.exit_code == 0, check_result.output
+    assert "vault" not in check_result.output
 
 
-def test_the_next_steps_name_the_secrets_of_the_roles() -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS)
-    assert "vault_oneadmin_password: …" in done.output
-    assert "vault_opennebula_db_password: …" in done.output
+def test_next_steps_list_the_required_secrets_if_no_vault_is_written() -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS)
+    assert "vault_oneadmin_password: …" in result.output
+    assert "vault_opennebula_db_password: …" in result.output
 
 
-def test_all_unfit_answers_are_told_in_one_run() -> None:
-    done = run_new("Torino!", "--subnet", "10.0.0.1/24", "--release", "centos-7", "--controls", "0")
-    assert done.exit_code == 2
-    told = {line.partition(":")[0] for line in done.stderr.splitlines()[:-1]}
-    assert told == {
+def test_all_invalid_options_are_reported_in_one_run() -> None:
+    result = run_new(
+        "Torino!", "--subnet", "10.0.0.1/24", "--release", "centos-7", "--controls", "0"
+    )
+    assert result.exit_code == 2
+    reported_options = {line.partition(":")[0] for line in result.stderr.splitlines()[:-1]}
+    assert reported_options == {
         "--controls",
         "--domain",
         "--release",
@@ -273,61 +277,63 @@ def test_all_unfit_answers_are_told_in_one_run() -> None:
     assert not Path("inventories").exists()
 
 
-def test_answers_that_do_not_go_together() -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--gateway", "10.99.0.1", "--hypervisors", "200")
-    assert "--gateway: 10.99.0.1 is not a host address of 10.20.0.0/24" in done.stderr
-    done = run_new("torino", *REQUIRED_OPTIONS, "--subnet", "10.20.0.0/28", "--hypervisors", "20")
-    assert "--subnet: 10.20.0.0/28 has too few addresses for 21 nodes" in done.stderr
+def test_gateway_or_node_count_that_does_not_fit_the_subnet_is_refused() -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--gateway", "10.99.0.1", "--hypervisors", "200")
+    assert "--gateway: 10.99.0.1 is not a host address of 10.20.0.0/24" in result.stderr
+    result = run_new("torino", *REQUIRED_OPTIONS, "--subnet", "10.20.0.0/28", "--hypervisors", "20")
+    assert "--subnet: 10.20.0.0/28 has too few addresses for 21 nodes" in result.stderr
 
 
 @pytest.mark.parametrize("existing", ["site.yml", "vault.yml"])
-def test_it_writes_over_nothing(existing: str, blank_workstation: Path) -> None:
+def test_new_refuses_to_overwrite_an_existing_site_or_vault(
+    existing: str, blank_workstation: Path
+) -> None:
     folder = Path("inventories/torino")
     folder.mkdir(parents=True)
     (folder / existing).write_text("mine")
     (blank_workstation / "password").write_text("x")
-    done = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "password")
-    assert done.exit_code == 2
-    assert f"{existing} already exists" in done.stderr
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "password")
+    assert result.exit_code == 2
+    assert f"{existing} already exists" in result.stderr
     assert [path.name for path in folder.iterdir()] == [existing]
     assert (folder / existing).read_text() == "mine"
 
 
-def test_a_full_disk_leaves_no_vault_without_a_site(
+def test_full_disk_leaves_no_orphan_vault_that_blocks_a_retry(
     blank_workstation: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    write = Path.write_bytes
+    real_write_bytes = Path.write_bytes
 
-    def full(path: Path, content: bytes) -> None:
+    def write_only_vault(path: Path, content: bytes) -> None:
         if "vault.yml" not in path.name:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        write(path, content)
+        real_write_bytes(path, content)
 
     (blank_workstation / "password").write_text("x")
-    monkeypatch.setattr(Path, "write_bytes", full)
+    monkeypatch.setattr(Path, "write_bytes", write_only_vault)
     options = ("torino", *REQUIRED_OPTIONS, "--vault-password-file", "password")
-    done = run_new(*options)
-    assert (done.exit_code, "No space left on device" in done.stderr) == (2, True)
+    result = run_new(*options)
+    assert (result.exit_code, "No space left on device" in result.stderr) == (2, True)
     monkeypatch.undo()
     monkeypatch.chdir(blank_workstation)
     assert run_new(*options).exit_code == 0
 
 
-def test_a_missing_vault_password_stops_it() -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "nowhere")
-    assert done.exit_code == 2
-    assert "cannot get the vault password" in done.stderr
+def test_missing_vault_password_file_fails_before_anything_is_written() -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vault-password-file", "nowhere")
+    assert result.exit_code == 2
+    assert "cannot get the vault password" in result.stderr
     assert not Path("inventories").exists()
 
 
-def test_a_folder_that_cannot_be_made(blank_workstation: Path) -> None:
+def test_folder_that_cannot_be_created_is_reported(blank_workstation: Path) -> None:
     (blank_workstation / "file").write_text("")
-    done = run_new("file/torino", *REQUIRED_OPTIONS)
-    assert done.exit_code == 2
-    assert "cannot create the folder file/torino" in done.stderr
+    result = run_new("file/torino", *REQUIRED_OPTIONS)
+    assert result.exit_code == 2
+    assert "cannot create the folder file/torino" in result.stderr
 
 
-def test_the_machine_at_hand_is_asked_first(
+def test_defaults_are_read_from_the_workstation_configuration(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     etc = tmp_path / "etc"
@@ -343,18 +349,18 @@ def test_the_machine_at_hand_is_asked_first(
     monkeypatch.setenv("LANG", "ja_JP.utf8")
     monkeypatch.setenv("USER", "ken")
     monkeypatch.setattr("socket.gethostname", lambda: "laptop.Example.org")
-    machine = read_defaults(tmp_path, etc)
-    assert machine.domain == "example.org"
-    assert machine.login == "ken"
-    assert machine.ssh_key == SSH_KEY
-    assert machine.name_servers == ("192.0.2.7", "192.0.2.8")
-    assert machine.timezone == "Asia/Tokyo"
-    assert machine.keyboard == "jp"
-    assert machine.language == "ja_JP.UTF-8"
+    defaults = read_defaults(tmp_path, etc)
+    assert defaults.domain == "example.org"
+    assert defaults.login == "ken"
+    assert defaults.ssh_key == SSH_KEY
+    assert defaults.name_servers == ("192.0.2.7", "192.0.2.8")
+    assert defaults.timezone == "Asia/Tokyo"
+    assert defaults.keyboard == "jp"
+    assert defaults.language == "ja_JP.UTF-8"
 
 
-def test_questions_at_a_terminal(blank_workstation: Path) -> None:
-    """Each answer is judged at once, and Enter takes the guess."""
+def test_interactive_prompts_reject_bad_answers_and_write_the_site(blank_workstation: Path) -> None:
+    """Each answer is validated immediately, and Enter accepts the default."""
     program = Path(sys.executable).parent / "b2ct"
     child = pexpect.spawn(
         str(program), ["new", "torino"], cwd=blank_workstation, timeout=LONG_TIMEOUT_S
@@ -410,56 +416,64 @@ def test_questions_at_a_terminal(blank_workstation: Path) -> None:
     assert site.resolved["control2"].fence[0].options["ip"] == "10.20.0.249"
 
 
-def test_without_a_disk_the_installer_takes_the_only_one() -> None:
+def test_without_disk_option_the_rule_selects_the_only_fixed_disk() -> None:
     """The rule must match exactly one disk, so no disk is guessed."""
-    done = run_new("torino", "--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--yes")
-    assert done.exit_code == 0, done.output
-    assert "each server must have exactly one fixed disk" in done.stderr
+    result = run_new("torino", "--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--yes")
+    assert result.exit_code == 0, result.output
+    assert "each server must have exactly one fixed disk" in result.stderr
     assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
 
 
-def test_without_questions_the_release_stays_and_gets_a_note() -> None:
+def test_yes_defaults_to_almalinux_9_with_a_note_about_debian_13() -> None:
     assert "debian-13 is the best tested" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
     assert load_site(Path("inventories/torino")).install.release == "almalinux-9"
     assert run_new("chosen", *REQUIRED_OPTIONS, "--release", "almalinux-9").stderr == ""
 
 
 @pytest.mark.parametrize(
-    "more",
+    "extra_options",
     [
         ("--release", "debian-13", "--disk", "40GB"),
         ("--release", "rocky-9", "--disk", "40GB"),
         ("--vm-range", "none"),
     ],
-    ids=lambda more: more[1],
+    ids=lambda extra_options: extra_options[1],
 )
-def test_two_control_nodes_are_a_pair(more: tuple[str, ...]) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", *more)
-    assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in done.stderr
-    assert "vault_fence_passwords: {control1: …, control2: …}" in done.stdout
+def test_two_control_nodes_form_an_ha_pair_with_shared_datastores(
+    extra_options: tuple[str, ...],
+) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", *extra_options)
+    assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in result.stderr
+    assert "vault_fence_passwords: {control1: …, control2: …}" in result.stdout
     loaded = read_site(Path("inventories/torino"))
     assert loaded.site.ha_nodes == ("control1", "control2")
-    failover = resolve_ha_pair(loaded.site)
-    assert failover and failover.mounts(DATASTORES), "the other node needs the images, too"
+    ha_pair = resolve_ha_pair(loaded.site)
+    assert ha_pair and ha_pair.mounts(DATASTORES), "the other node needs the images, too"
     assert hints_except_macs(loaded) == ["name a second network under links"]
 
 
-def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
-    servers = ("--dns", "10.20.0.21, 10.20.0.249", "--ntp", "ntp.example.org 10.20.0.22")
-    done = run_new(
-        "torino", *REQUIRED_OPTIONS, *servers, "--controls", "2", "--boards", "10.20.0.11,10.20.0.5"
+def test_node_and_vm_addresses_avoid_dns_ntp_and_bmc_addresses() -> None:
+    server_options = ("--dns", "10.20.0.21, 10.20.0.249", "--ntp", "ntp.example.org 10.20.0.22")
+    result = run_new(
+        "torino",
+        *REQUIRED_OPTIONS,
+        *server_options,
+        "--controls",
+        "2",
+        "--boards",
+        "10.20.0.11,10.20.0.5",
     )
-    assert done.exit_code == 0, done.output
+    assert result.exit_code == 0, result.output
     site = load_site(Path("inventories/torino"))
     assert list(map(str, site.site.dns.servers)) == ["10.20.0.21", "10.20.0.249"]
     assert site.site.time_servers == ("ntp.example.org", "10.20.0.22")
-    ends = [node.address.rpartition(".")[2] for node in site.resolved.values()]
-    assert ends == ["12", "13", "23", "24"]
+    last_octets = [node.address.rpartition(".")[2] for node in site.resolved.values()]
+    assert last_octets == ["12", "13", "23", "24"]
     assert CliRunner().invoke(main, ["check", "torino"]).exit_code == 0
 
 
 @pytest.mark.parametrize(
-    ("words", "told"),
+    ("options", "message"),
     [
         ("--boards a,b", "--boards: is for an HA pair; add --controls 2"),
         ("--controls 2 --boards a,a", "'a,a' is not two BMC addresses"),
@@ -469,39 +483,45 @@ def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
         ("--dns ,", "--dns: ','"),
     ],
 )
-def test_wrong_servers_and_boards_are_refused(words: str, told: str) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, *words.split())
-    assert (done.exit_code, told in done.stderr) == (2, True), done.output
+def test_invalid_dns_and_bmc_options_are_refused(options: str, message: str) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, *options.split())
+    assert (result.exit_code, message in result.stderr) == (2, True), result.output
 
 
-def with_further_node(*changes: str) -> Path:
-    """Return a new site with a node that has only a name, an address and a MAC address."""
+def site_with_minimal_node(*replacement: str) -> Path:
+    """Create a site, add a node with only a name, address and MAC, and return its site.yml.
+
+    ``replacement`` is an optional pair of old and new text to substitute in the file.
+    """
     run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13")
     file = Path("inventories/torino/site.yml")
     node = '  node4: {macs: {eno1: "52:54:00:20:01:41"}, addresses: {service: 10.20.0.24}}\n'
-    file.write_text(file.read_text().replace(*changes or ("", "")) + node)
+    file.write_text(file.read_text().replace(*replacement or ("", "")) + node)
     return file
 
 
-def editor_s_messages(file: Path) -> list[str]:
+def schema_errors(file: Path) -> list[str]:
+    """Return the JSON Schema errors that an editor would show for a site.yml."""
     validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
     return [error.message for error in validator.iter_errors(yaml.safe_load(file.read_text()))]
 
 
-def test_a_further_node_needs_only_name_address_and_mac() -> None:
-    file = with_further_node()
+def test_added_node_needs_only_name_address_and_mac() -> None:
+    file = site_with_minimal_node()
     loaded = read_site(file)
     node = loaded.site.resolved["node4"]
     assert (node.roles, node.links[0].bridge) == (("hypervisor",), "br-service")
-    assert (hints_except_macs(loaded), editor_s_messages(file)) == ([], [])
+    assert (hints_except_macs(loaded), schema_errors(file)) == ([], [])
     Path("more.csv").write_text("node,eno1\nnode5,52:54:00:20:01:51\n")
-    done = CliRunner().invoke(main, ["discover", "more.csv", "torino", "--like", "node4", "--yes"])
-    assert done.exit_code == 0, done.output
+    result = CliRunner().invoke(
+        main, ["discover", "more.csv", "torino", "--like", "node4", "--yes"]
+    )
+    assert result.exit_code == 0, result.output
     assert load_site(file).nodes["node5"].hardware == "server"
 
 
 @pytest.mark.parametrize(
-    ("old", "typed", "told"),
+    ("old_text", "new_text", "message"),
     [
         ("\n  hardware: server", "\n  hardware: sever", "node_defaults.hardware: unknown hardware"),
         ("\n  hardware: server", "\n  hardwar: server", "node_defaults"),
@@ -509,17 +529,19 @@ def test_a_further_node_needs_only_name_address_and_mac() -> None:
         ("\n  roles: [hypervisor]", "", "nodes.node4"),
     ],
 )
-def test_a_mistake_in_the_nodes_defaults_is_told_once(old: str, typed: str, told: str) -> None:
-    file = with_further_node(old, typed)
+def test_mistake_in_node_defaults_is_reported_only_once(
+    old_text: str, new_text: str, message: str
+) -> None:
+    file = site_with_minimal_node(old_text, new_text)
     with pytest.raises(ProblemsError) as caught:
         load_site(file)
     (problem,) = caught.value.problems
-    assert problem.message.startswith(told)
-    assert typed or editor_s_messages(file) == ["'roles' is a required property"]
+    assert problem.message.startswith(message)
+    assert new_text or schema_errors(file) == ["'roles' is a required property"]
 
 
 @pytest.mark.parametrize("site", ["torino", "my sites/torino"])
-def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) -> None:
+def test_commands_in_site_yml_comments_write_the_referenced_schema(site: str) -> None:
     file = Path(run_new(site, *REQUIRED_OPTIONS).stdout.splitlines()[0].removeprefix("wrote "))
     for command in re.findall(r"(?m)^#.*  b2ct ((?:schema|check) .*)", file.read_text()):
         assert CliRunner().invoke(main, shlex.split(command)).exit_code == 0
@@ -527,6 +549,6 @@ def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) 
     assert (file.parent / schema).is_file()
 
 
-def test_a_bare_letter_in_the_size_of_the_disk_gets_a_note() -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--disk", "ssd 480G")
-    assert "note: 480G is read as 480GiB" in done.stderr
+def test_disk_size_with_bare_g_suffix_gets_a_note_that_it_means_gib() -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, "--disk", "ssd 480G")
+    assert "note: 480G is read as 480GiB" in result.stderr

@@ -1,4 +1,4 @@
-"""b2ct new writes bonds, a system mirror and a SAN, from options and from answers."""
+"""``b2ct new`` writes bonds, a RAID 1 system disk and a SAN, from options and from prompts."""
 
 from __future__ import annotations
 
@@ -22,19 +22,20 @@ from tests.support.sites.vaults import vault_texts
 
 __all__ = ["blank_workstation"]
 
-FOLDER = Path("inventories/torino")
+SITE_FOLDER = Path("inventories/torino")
 WWID = "3600508b400105e210000900000490000"
 TARGET = "iqn.2003-01.org.example:array1"
-FC = f"--san fc --luns {WWID}"
-ISCSI = f"--san iscsi --luns {WWID} --targets {TARGET}"
+FC_OPTIONS = f"--san fc --luns {WWID}"
+ISCSI_OPTIONS = f"--san iscsi --luns {WWID} --targets {TARGET}"
 
 
-def written(options: str) -> Site:
-    done = run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13", *shlex.split(options))
-    assert done.exit_code == 0, done.output
-    checked = CliRunner().invoke(main, ["check", "torino"])
-    assert checked.exit_code == 0, checked.output
-    return load_site(FOLDER)
+def create_checked_site(options: str) -> Site:
+    """Run ``b2ct new`` with the options, assert that ``b2ct check`` passes, and load the site."""
+    result = run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13", *shlex.split(options))
+    assert result.exit_code == 0, result.output
+    check_result = CliRunner().invoke(main, ["check", "torino"])
+    assert check_result.exit_code == 0, check_result.output
+    return load_site(SITE_FOLDER)
 
 
 @pytest.mark.parametrize(
@@ -46,21 +47,23 @@ def written(options: str) -> Site:
         ("--card bond0.100@bond0 --bond-members eno1,eno2 --bond-mode 4", "bond0", "802.3ad", 100),
     ],
 )
-def test_each_node_gets_the_bond(options: str, bond: str, mode: str, vlan: int | None) -> None:
-    for node in written(options).resolved.values():
+def test_bond_options_configure_the_bond_on_every_node(
+    options: str, bond: str, mode: str, vlan: int | None
+) -> None:
+    for node in create_checked_site(options).resolved.values():
         assert node.nics == node.bonds[bond].members == ("eno1", "eno2")
         assert (node.links[0].device, node.links[0].vlan) == (bond, vlan)
         assert node.bonds[bond].mode == mode
 
 
 @pytest.mark.parametrize("name", ["eno1.100", "eno1.100@eno1", "vlan100@eno1"])
-def test_a_vlan_device_is_a_nic_and_a_tag(name: str) -> None:
-    node = written(f"--card {name}").resolved["node1"]
+def test_vlan_device_name_is_split_into_nic_and_vlan_tag(name: str) -> None:
+    node = create_checked_site(f"--card {name}").resolved["node1"]
     assert (node.nics, node.links[0].vlan, dict(node.bonds)) == (("eno1",), 100, {})
 
 
 @pytest.mark.parametrize(
-    ("answer", "kinds"),
+    ("disk_option", "expected_drives"),
     [
         ("mirror ssd 480GB", ["ssd", "ssd"]),
         ("2x nvme 960GB", ["nvme", "nvme"]),
@@ -72,26 +75,28 @@ def test_a_vlan_device_is_a_nic_and_a_tag(name: str) -> None:
         ),
     ],
 )
-def test_each_node_gets_the_mirror(answer: str, kinds: list[str]) -> None:
-    for node in written(f"--controls 2 --disk '{answer}'").resolved.values():
+def test_mirror_disk_option_configures_raid_1_on_every_node(
+    disk_option: str, expected_drives: list[str]
+) -> None:
+    for node in create_checked_site(f"--controls 2 --disk '{disk_option}'").resolved.values():
         assert node.disk and node.disk.raid == 1
-        assert [drive.by_path or drive.rule.type for drive in node.disk.drives] == kinds
+        assert [drive.by_path or drive.rule.type for drive in node.disk.drives] == expected_drives
 
 
-def test_only_the_hypervisors_get_the_fibre_channel_san_and_its_fencing() -> None:
-    site = written(f"{FC} --hypervisors 3 --board-user root")
+def test_fibre_channel_san_and_fencing_apply_only_to_hypervisors() -> None:
+    site = create_checked_site(f"{FC_OPTIONS} --hypervisors 3 --board-user root")
     assert site.san and (site.san.transport, site.san.driver) == ("fc", "gfs2")
     assert [(lun.wwid, lun.paths) for lun in site.san.luns.values()] == [(WWID, 2)]
     assert site.cluster and site.cluster_nodes == ("node1", "node2", "node3")
     options = site.resolved["node3"].fence[0].options
     assert (options["ip"], options["username"]) == ("bmc-node3.cloud.example.org", "root")
     assert site.resolved["control1"].fence == ()
-    assert hints_except_macs(read_site(FOLDER)) == []
+    assert hints_except_macs(read_site(SITE_FOLDER)) == []
 
 
-def test_the_hypervisors_reach_each_portal_and_keep_clear_of_portals_and_bmcs() -> None:
-    site = written(
-        f"{ISCSI} --portals 10.40.0.21,10.41.0.1:3261 --card eno1,eno2"
+def test_hypervisors_get_an_unused_address_in_each_iscsi_portal_subnet() -> None:
+    site = create_checked_site(
+        f"{ISCSI_OPTIONS} --portals 10.40.0.21,10.41.0.1:3261 --card eno1,eno2"
         " --hypervisor-boards 10.20.0.21,10.30.0.22"
     )
     node = site.resolved["node1"]
@@ -102,32 +107,37 @@ def test_the_hypervisors_reach_each_portal_and_keep_clear_of_portals_and_bmcs() 
     ]
     assert site.resolved["node2"].fence[0].options["ip"] == "10.30.0.22"
     assert site.resolved["control1"].nics == ("eno1", "eno2")
-    assert hints_except_macs(read_site(FOLDER)) == []
+    assert hints_except_macs(read_site(SITE_FOLDER)) == []
 
 
-def test_portals_on_the_service_network_need_no_other() -> None:
-    site = written(f"{ISCSI} --portals 10.20.0.21,10.20.0.249")
+def test_iscsi_portals_on_the_service_network_add_no_storage_network() -> None:
+    site = create_checked_site(f"{ISCSI_OPTIONS} --portals 10.20.0.21,10.20.0.249")
     assert (list(site.networks), site.resolved["node1"].address) == (["service"], "10.20.0.22")
     assert str(site.networks["service"].ipv4.vm_ranges[0].last) == "10.20.0.248"
 
 
-def test_a_release_without_gfs2_gets_the_lvm_drivers() -> None:
-    site = written(f"{FC} --release rocky-10 --services squid")
+def test_san_uses_the_lvm_driver_on_a_release_without_gfs2() -> None:
+    site = create_checked_site(f"{FC_OPTIONS} --release rocky-10 --services squid")
     assert site.san and site.san.driver == "lvm"
     assert site.squid.packages == (".rockylinux.org",)
 
 
-def test_the_vault_has_the_passwords_of_the_san() -> None:
+def test_new_vault_has_the_chap_and_fence_passwords_for_a_san() -> None:
     Path("password").write_text("correct horse\n")
-    key = ("--vault-password-file", "password")
-    done = run_new(
-        "torino", *REQUIRED_OPTIONS, *key, *f"{ISCSI} --portals 10.40.0.1 --chap-user ada".split()
+    vault_options = ("--vault-password-file", "password")
+    result = run_new(
+        "torino",
+        *REQUIRED_OPTIONS,
+        *vault_options,
+        *f"{ISCSI_OPTIONS} --portals 10.40.0.1 --chap-user ada".split(),
     )
-    assert "vault_fence_passwords" in done.stdout
-    assert "vault_san_chap_password" in done.stdout
-    checked = CliRunner().invoke(main, ["check", "torino", *key])
-    assert (checked.exit_code, "vault" in checked.output) == (0, False), checked.output
-    assert min(map(len, vault_texts(FOLDER, Path("password")))) == 16
+    assert "vault_fence_passwords" in result.stdout
+    assert "vault_san_chap_password" in result.stdout
+    check_result = CliRunner().invoke(main, ["check", "torino", *vault_options])
+    assert (check_result.exit_code, "vault" in check_result.output) == (0, False), (
+        check_result.output
+    )
+    assert min(map(len, vault_texts(SITE_FOLDER, Path("password")))) == 16
 
 
 @pytest.mark.parametrize(
@@ -157,62 +167,89 @@ def test_the_vault_has_the_passwords_of_the_san() -> None:
         (f"--san nfs --luns {WWID}", "'nfs' is not a kind of SAN"),
         ("--san fc", "--luns: is needed for a SAN"),
         ("--san fc --luns /dev/sdb", "changes between boots"),
-        (f"{FC} --hypervisors 1", "two hypervisors or more"),
-        (f"{FC} --hypervisors 129", "at most 128 hypervisors"),
-        (f"{FC} --portals 10.40.0.1", "--portals: is for an iSCSI SAN"),
-        (f"{FC} --hypervisor-boards 10.30.0.21", "not one BMC for each hypervisor"),
-        (f"{FC} --hypervisor-boards a,10.20.0.1", "10.20.0.1 is not free"),
-        (f"{FC} --controls 2 --boards a,b --hypervisor-boards b,c", "BMC of a control node"),
-        (ISCSI, "--portals: is needed for an iSCSI SAN"),
-        (f"{ISCSI} --portals 10.40.0.1:0", "write a number from 1 to 65535"),
-        (f"{ISCSI} --portals 10.40.0.1 --paths 2", "give at most 1"),
-        (f"{ISCSI} --portals 10.40.0.1 --initiator {TARGET}", "write {node} in it"),
-        (f"{ISCSI} --portals 10.40.0.1 --san-subnets 10.41.0.0/24", "in none of these subnets"),
-        (f"{ISCSI} --portals 10.40.0.1 --san-subnets 10.40.0.0/30", "too few addresses"),
-        (f"{ISCSI} --portals 10.40.0.1 --san-subnets 10.0.0.0/8", "overlaps 10.20.0.0/24"),
-        (f"{ISCSI} --portals 10.40.0.1 --san-cards eno1", "eno1 is on the service network"),
-        (f"{ISCSI} --portals 10.40.0.1,10.41.0.1 --san-cards eno2", "not one NIC for each"),
+        (f"{FC_OPTIONS} --hypervisors 1", "two hypervisors or more"),
+        (f"{FC_OPTIONS} --hypervisors 129", "at most 128 hypervisors"),
+        (f"{FC_OPTIONS} --portals 10.40.0.1", "--portals: is for an iSCSI SAN"),
+        (f"{FC_OPTIONS} --hypervisor-boards 10.30.0.21", "not one BMC for each hypervisor"),
+        (f"{FC_OPTIONS} --hypervisor-boards a,10.20.0.1", "10.20.0.1 is not free"),
+        (
+            f"{FC_OPTIONS} --controls 2 --boards a,b --hypervisor-boards b,c",
+            "BMC of a control node",
+        ),
+        (ISCSI_OPTIONS, "--portals: is needed for an iSCSI SAN"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1:0", "write a number from 1 to 65535"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1 --paths 2", "give at most 1"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1 --initiator {TARGET}", "write {node} in it"),
+        (
+            f"{ISCSI_OPTIONS} --portals 10.40.0.1 --san-subnets 10.41.0.0/24",
+            "in none of these subnets",
+        ),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1 --san-subnets 10.40.0.0/30", "too few addresses"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1 --san-subnets 10.0.0.0/8", "overlaps 10.20.0.0/24"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1 --san-cards eno1", "eno1 is on the service network"),
+        (f"{ISCSI_OPTIONS} --portals 10.40.0.1,10.41.0.1 --san-cards eno2", "not one NIC for each"),
     ],
 )
-def test_a_mistake_is_one_problem_of_its_option(options: str, message: str) -> None:
-    done = run_new("torino", *REQUIRED_OPTIONS, *shlex.split(options))
-    problem, count = done.stderr.splitlines()
-    assert (done.exit_code, count) == (2, "1 problem found.")
+def test_invalid_option_is_reported_as_one_problem_that_names_it(
+    options: str, message: str
+) -> None:
+    result = run_new("torino", *REQUIRED_OPTIONS, *shlex.split(options))
+    problem, count_line = result.stderr.splitlines()
+    assert (result.exit_code, count_line) == (2, "1 problem found.")
     assert problem.startswith("--")
     assert message in problem
-    assert not FOLDER.exists()
+    assert not SITE_FOLDER.exists()
 
 
-def answered(monkeypatch: pytest.MonkeyPatch, *answers: str) -> Result:
-    """Answer the questions from the NIC's on, after those of every site."""
+def run_with_answers(monkeypatch: pytest.MonkeyPatch, *answers: str) -> Result:
+    """Run ``b2ct new`` interactively; ``answers`` start at the prompt for the NIC."""
     monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
-    first = ("cloud.example.org", "ada", SSH_KEY, *[""] * 8)
-    return CliRunner().invoke(main, ["new", "torino"], input="\n".join((*first, *answers, "")))
+    common_answers = ("cloud.example.org", "ada", SSH_KEY, *[""] * 8)
+    return CliRunner().invoke(
+        main, ["new", "torino"], input="\n".join((*common_answers, *answers, ""))
+    )
 
 
-@pytest.mark.parametrize("controls", [("1",), ("2", "", "")], ids=["single", "pair"])
-def test_the_answers_of_earlier_releases_meet_no_new_question(
-    controls: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("control_answers", [("1",), ("2", "", "")], ids=["single", "pair"])
+def test_answer_sequence_of_earlier_b2ct_releases_still_works(
+    control_answers: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    done = answered(monkeypatch, "eno1", "only", *controls, "3", "10.20.0.100-10.20.0.109")
-    assert (done.exit_code, "Error" in done.output) == (0, False), done.output
-    assert "(--yes would choose almalinux-9.)" in done.output
-    site = load_site(FOLDER)
+    result = run_with_answers(
+        monkeypatch, "eno1", "only", *control_answers, "3", "10.20.0.100-10.20.0.109"
+    )
+    assert (result.exit_code, "Error" in result.output) == (0, False), result.output
+    assert "(--yes would choose almalinux-9.)" in result.output
+    site = load_site(SITE_FOLDER)
     assert str(site.networks["service"].ipv4.vm_ranges[0].first) == "10.20.0.100"
     assert (site.install.release, site.san) == ("debian-13", None)
 
 
-def test_the_questions_lead_to_a_bond_a_mirror_a_cable_and_a_san(
+def test_prompts_configure_bond_raid_1_replication_link_and_iscsi_san(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    bond = ("br0", "bond0", "eno1 eno2", "802.3ad")
-    pair = ("1 eno3", "2 eno3", "", "", "root")
-    san = ("1 iscsi", "3 iSCSI", WWID, "10.40.0.1, 10.40.0.2", TARGET, "", "ada", "", "", "", "")
-    done = answered(monkeypatch, *bond, "mirror ssd 480GB", *pair, *san, "")
-    assert done.exit_code == 0, done.output
-    assert done.output.count("Error: ") == 3
-    assert done.output.count("User name on these BMCs") == 1
-    site = load_site(FOLDER)
+    """The first answer of each of the three groups is invalid, so its prompt is repeated."""
+    bond_answers = ("br0", "bond0", "eno1 eno2", "802.3ad")
+    ha_answers = ("1 eno3", "2 eno3", "", "", "root")
+    san_answers = (
+        "1 iscsi",
+        "3 iSCSI",
+        WWID,
+        "10.40.0.1, 10.40.0.2",
+        TARGET,
+        "",
+        "ada",
+        "",
+        "",
+        "",
+        "",
+    )
+    result = run_with_answers(
+        monkeypatch, *bond_answers, "mirror ssd 480GB", *ha_answers, *san_answers, ""
+    )
+    assert result.exit_code == 0, result.output
+    assert result.output.count("Error: ") == 3
+    assert result.output.count("User name on these BMCs") == 1
+    site = load_site(SITE_FOLDER)
     node = site.resolved["node3"]
     assert (node.bonds["bond0"].mode, node.disk.raid) == ("802.3ad", 1)
     assert node.link_on("storage").fixed == ("10.40.0.23",)
@@ -220,21 +257,21 @@ def test_the_questions_lead_to_a_bond_a_mirror_a_cable_and_a_san(
     assert (site.ha.links, site.san.iscsi.chap_user) == (("replica", "service"), "ada")
 
 
-def test_a_san_without_a_pair_asks_for_the_bmcs_user(monkeypatch: pytest.MonkeyPatch) -> None:
-    done = answered(monkeypatch, "", "only", "1", "2 fc", WWID, "4", "", "root", "")
-    assert done.exit_code == 0, done.output
-    site = load_site(FOLDER)
+def test_san_without_ha_pair_prompts_for_the_bmc_user(monkeypatch: pytest.MonkeyPatch) -> None:
+    result = run_with_answers(monkeypatch, "", "only", "1", "2 fc", WWID, "4", "", "root", "")
+    assert result.exit_code == 0, result.output
+    site = load_site(SITE_FOLDER)
     assert site.resolved["node1"].fence[0].options["username"] == "root"
     assert site.san.luns["disk1"].paths == 4
 
 
-def test_the_help_and_the_note_say_that_the_default_release_is_not_the_suggested_one() -> None:
+def test_help_and_note_say_default_release_differs_from_suggested_one() -> None:
     assert "as with --yes, the default is almalinux-9" in " ".join(run_new("--help").output.split())
     assert "which the prompt suggests" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
 
 
 def test_check_notes_a_bond_that_is_listed_as_a_nic() -> None:
-    written("")
-    file = FOLDER / "site.yml"
+    create_checked_site("")
+    file = SITE_FOLDER / "site.yml"
     file.write_text(file.read_text().replace("eno1", "bond0"))
     assert any("bonds: {bond0: {members:" in hint for hint in hints_except_macs(read_site(file)))

@@ -1,6 +1,6 @@
-"""What shows that the cache is used: its log, the questions to a client, `b2ct workers check`.
+"""Evidence that the Squid cache is used: its log, client probes and ``b2ct workers check``.
 
-tests/cvmfs/real_client.py runs the same programs with the real client and squid.
+tests/cvmfs/real_client.py runs the same programs with the real CVMFS client and Squid.
 """
 
 from __future__ import annotations
@@ -24,20 +24,20 @@ from tests.support.node.cache_log import DESY_URL, log_line
 from tests.support.node.monitoring import _metrics_settings
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
-GOOD = '{"problems": [], "failovers": {}}\n'
+HEALTHY_OUTPUT = '{"problems": [], "failovers": {}}\n'
 
 
 @pytest.fixture
-def log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def access_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(cache_log, "LOG", tmp_path / "access.log")
     return cache_log.LOG
 
 
-def test_the_log_of_the_last_hour(log: Path) -> None:
-    log.with_name("access.log.1").write_text(
+def test_summary_counts_requests_hits_and_refusals_of_the_last_hour(access_log: Path) -> None:
+    access_log.with_name("access.log.1").write_text(
         log_line("TCP_DENIED/403", "http://old.example/", age_s=7200) + log_line("TCP_MISS/200")
     )
-    log.write_text(
+    access_log.write_text(
         log_line("TCP_MEM_HIT/200", client="10.30.1.2")
         + log_line("TCP_DENIED/403", DESY_URL)
         + log_line("TCP_DENIED/403", "other.example:443") * 2
@@ -46,39 +46,47 @@ def test_the_log_of_the_last_hour(log: Path) -> None:
         + log_line("TCP_MISS/200", "http://cache1:3128/squid-internal-mgr/counters")
         + "damaged\n"
     )
-    found = cache_log.summary(3600)
-    assert (found["requests"], found["hits"], found["refusals"]) == (6, 1, 4)
-    assert list(found["refused"].items()) == [
+    summary = cache_log.summary(3600)
+    assert (summary["requests"], summary["hits"], summary["refusals"]) == (6, 1, 4)
+    assert list(summary["refused"].items()) == [
         ("grid-cvmfs-one.desy.de", 1), ("other.example", 2), ("(no valid name)", 1),
     ]  # fmt: skip
-    one = cache_log.summary(3600, ["10.30.1.2"])
-    assert one["cvmfs"] == {"requests": 1, "hits": 1, "refusals": 0}
+    client_summary = cache_log.summary(3600, ["10.30.1.2"])
+    assert client_summary["cvmfs"] == {"requests": 1, "hits": 1, "refusals": 0}
 
 
-def test_a_login_in_a_url_is_not_taken_for_the_server(log: Path) -> None:
-    # Squid 5.7 drops it from a URL of HTTP, but not from one of FTP.
-    log.write_text(log_line("TCP_DENIED/403", "ftp://ann:se@cret@b.example/x@y"))
+def test_credentials_in_a_url_are_not_mistaken_for_the_server_name(access_log: Path) -> None:
+    # Squid 5.7 strips credentials from HTTP URLs, but not from FTP URLs.
+    access_log.write_text(log_line("TCP_DENIED/403", "ftp://ann:se@cret@b.example/x@y"))
     assert cache_log.summary(3600)["refused"] == {"b.example": 1}
 
 
-def test_the_monitoring_names_a_few_refused_servers(log: Path, tmp_path: Path) -> None:
-    others = (log_line("TCP_DENIED/403", f"http://h{number}.example/") * 3 for number in range(50))
-    log.write_text("".join(others) + log_line("TCP_DENIED/403", DESY_URL))
-    wishes = _metrics_settings(tmp_path, squid_port=3128)
-    text = metrics.format_samples(metrics.COLLECTORS["squid_log"](wishes))
+def test_metrics_name_at_most_five_refused_servers_including_cvmfs(
+    access_log: Path, tmp_path: Path
+) -> None:
+    other_refusals = (
+        log_line("TCP_DENIED/403", f"http://h{index}.example/") * 3 for index in range(50)
+    )
+    access_log.write_text("".join(other_refusals) + log_line("TCP_DENIED/403", DESY_URL))
+    options = _metrics_settings(tmp_path, squid_port=3128)
+    text = metrics.format_samples(metrics.COLLECTORS["squid_log"](options))
     assert 'b2ct_squid_refusals{server="grid-cvmfs-one.desy.de"} 1' in text
     assert text.count("{server=") == 5
-    _, said = metrics.nagios_status(wishes, f"{text}b2ct_metrics_time_seconds 1\n", 2)
-    assert "squid refuses grid-cvmfs-one.desy.de" in said
-    log.unlink()
+    _, message = metrics.nagios_status(options, f"{text}b2ct_metrics_time_seconds 1\n", 2)
+    assert "squid refuses grid-cvmfs-one.desy.de" in message
+    access_log.unlink()
     with pytest.raises(metrics.MetricsError, match=r"access\.log"):
-        list(metrics.COLLECTORS["squid_log"](wishes))
+        list(metrics.COLLECTORS["squid_log"](options))
 
 
 @pytest.fixture
-def check(log: Path, monkeypatch: pytest.MonkeyPatch):
-    """Run the command; each argument is a worker's output and what the cache logs of it."""
-    monkeypatch.setenv("B2CT_SQUID_LOG", str(log))
+def check_workers(access_log: Path, monkeypatch: pytest.MonkeyPatch):
+    """Return a function that runs ``b2ct workers check`` and returns each worker's problems.
+
+    Each positional argument is a worker's output and the result code that Squid logs for its
+    request.
+    """
+    monkeypatch.setenv("B2CT_SQUID_LOG", str(access_log))
 
     def run_each(commands: dict[str, str]) -> dict:
         return {
@@ -90,54 +98,64 @@ def check(log: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(frontend, "open_cloud", lambda *_: contextlib.nullcontext((hosts, None)))
 
     def run(*workers: tuple[str, str], code: int) -> list[list[str]]:
-        waiting = list(enumerate(workers, 1))
+        remaining_workers = list(enumerate(workers, 1))
 
-        def try_machine(_hosts, _frontend, _template, **_):
-            number, (output, result) = waiting.pop(0)
-            address = f"10.30.1.{number}"
-            log.write_text(
-                log_line(result, DESY_URL, address, -2)
+        def fake_trial(_hosts, _frontend, _template, **_):
+            vm_id, (output, squid_result) = remaining_workers.pop(0)
+            address = f"10.30.1.{vm_id}"
+            access_log.write_text(
+                log_line(squid_result, DESY_URL, address, -2)
                 + log_line("TCP_HIT/200", client="10.30.9.9")
             )
             return SimpleNamespace(
-                good=True, number=number, address=address, output=output, problem="", hint=""
+                good=True, number=vm_id, address=address, output=output, problem="", hint=""
             )
 
-        monkeypatch.setattr(software, "try_vm", try_machine)
-        done = CliRunner().invoke(main, ["workers", "check", str(EXAMPLE), "belle", "--json"])
-        assert done.exit_code == code, done.output
-        (kind,) = json.loads(done.stdout)["workers"]
-        return [one["problems"] for one in kind["machines"]]
+        monkeypatch.setattr(software, "try_vm", fake_trial)
+        invocation = CliRunner().invoke(main, ["workers", "check", str(EXAMPLE), "belle", "--json"])
+        assert invocation.exit_code == code, invocation.output
+        (worker_kind,) = json.loads(invocation.stdout)["workers"]
+        return [vm["problems"] for vm in worker_kind["machines"]]
 
     return run
 
 
-def test_the_second_worker_must_have_hits(check) -> None:
-    assert check((GOOD, "TCP_MISS/200"), (GOOD, "TCP_HIT/200"), code=0) == [[], []]
-    assert check((GOOD, "TCP_MISS/200"), (GOOD, "TCP_MISS/200"), code=1) == [
+def test_workers_check_fails_if_the_second_worker_has_no_cache_hit(check_workers) -> None:
+    assert check_workers(
+        (HEALTHY_OUTPUT, "TCP_MISS/200"), (HEALTHY_OUTPUT, "TCP_HIT/200"), code=0
+    ) == [[], []]
+    assert check_workers((HEALTHY_OUTPUT, (
+"TCP_MISS/200"
+)), (HEALTHY_OUTPUT, "TCP_MISS/200"), code=1) == [
         [], ["no cache has logged a hit for it, although another worker has read the same"],
     ]  # fmt: skip
 
 
 @pytest.mark.parametrize(
-    ("output", "result", "problem"),
+    ("output", "squid_result", "problem"),
     [
-        (GOOD, "TCP_DENIED/403", "cache1 has refused it grid-cvmfs-one.desy.de"),
-        (GOOD.replace("{}", '{"a.b": 2}'), "TCP_HIT/200", "a.b has left its proxy 2 times"),
+        (HEALTHY_OUTPUT, "TCP_DENIED/403", "cache1 has refused it grid-cvmfs-one.desy.de"),
+        (
+            HEALTHY_OUTPUT.replace("{}", '{"a.b": 2}'),
+            "TCP_HIT/200",
+            "a.b has left its proxy 2 times",
+        ),
         ("exit code 1: sudo", "TCP_HIT/200", "the check did not run on it: exit code 1: sudo"),
         ("", "TCP_HIT/200", "the check did not run on it: "),
     ],
 )
-def test_a_worker_with_a_problem(check, output: str, result: str, problem: str) -> None:
-    assert check((output, result), code=1) == [[problem]]
+def test_workers_check_reports_refusal_failover_or_failed_probe(
+    check_workers, output: str, squid_result: str, problem: str
+) -> None:
+    assert check_workers((output, squid_result), code=1) == [[problem]]
 
 
-def test_a_worker_without_the_client(tmp_path: Path) -> None:
+def test_worker_script_reports_a_missing_cvmfs_client(tmp_path: Path) -> None:
     site = load_site(EXAMPLE)
     script = software.worker_script(site, site.workers["belle"])
-    done = subprocess.run(
+    result = subprocess.run(
         [shutil.which("sh")], input=script, env={"PATH": str(tmp_path)},
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    (problem,) = software.worker_problems(done.stdout)
+    (problem,) = software.worker_problems(result.stdout)
     assert problem.startswith("its image has no CVMFS client")

@@ -1,4 +1,4 @@
-"""The driver for certificates and its revocation lists, with the real OpenSSL."""
+"""The X.509 authentication driver and its CRL handling, tested with the real OpenSSL."""
 
 from __future__ import annotations
 
@@ -23,24 +23,27 @@ from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
-#: How the answers begin that go on for ever, byte by byte.
-ENDLESS = {
+#: The start of each response that then continues forever, byte by byte.
+ENDLESS_RESPONSES = {
     "/header": b"HTTP/1.0 200 OK\r\nX-Slow: ",
     "/body": b"HTTP/1.0 200 OK\r\n\r\n",
     "/to-body": b"HTTP/1.0 302 Found\r\nLocation: /body\r\n\r\n",
     "/to-list": b"HTTP/1.0 302 Found\r\nLocation: /list\r\n\r\n",
     "/colours": b"HTTP/1.0 500 \x1b[2J\x9b\r\n\r\n",
 }
-UNKNOWN = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.3.6.1.4.1.32473.1"), b"\x05\x00")
-POINT = [x509.UniformResourceIdentifier("http://ca.example.org/1.crl")]
+UNKNOWN_EXTENSION = x509.UnrecognizedExtension(
+    x509.ObjectIdentifier("1.3.6.1.4.1.32473.1"), b"\x05\x00"
+)
+DISTRIBUTION_POINT = [x509.UniformResourceIdentifier("http://ca.example.org/1.crl")]
 
 
-class Handler(BaseHTTPRequestHandler):
+class CrlHandler(BaseHTTPRequestHandler):
     def do_GET(self):
+        """Serve the published CRL (503 if there is none), or an endless response."""
         self.server.asked = self.path
-        if self.path in ENDLESS:
+        if self.path in ENDLESS_RESPONSES:
             with contextlib.suppress(OSError):
-                self.wfile.write(ENDLESS[self.path])
+                self.wfile.write(ENDLESS_RESPONSES[self.path])
                 while True:
                     self.wfile.write(b"x")
                     time.sleep(0.05)
@@ -53,7 +56,9 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-class Front:
+class X509Frontend:
+    """A front-end that runs the x509 program, with one CA whose CRL a local server publishes."""
+
     def __init__(self, folder, server):
         self.folder = folder
         self.server = server
@@ -68,100 +73,103 @@ class Front:
         self.settings["lists"] = str(folder)
         self.lab = self.settings["authorities"]["lab"]
 
-    def run(self, action, given=""):
-        """Return why the program has failed; empty if it has not."""
-        file = self.folder / "x509.json"
-        file.write_text(json.dumps(self.settings))
-        argv = [sys.executable, "-ISc", self.program, "--settings", file]
-        done = subprocess.run(
+    def run(self, action, stdin=""):
+        """Run an action of the x509 program and return its stderr, which is empty on success."""
+        settings_file = self.folder / "x509.json"
+        settings_file.write_text(json.dumps(self.settings))
+        argv = [sys.executable, "-ISc", self.program, "--settings", settings_file]
+        result = subprocess.run(
             [*argv, action],
-            input=given,
+            input=stdin,
             capture_output=True,
             text=True,
             check=False,
             timeout=LONG_TIMEOUT_S,
         )
-        assert "Traceback" not in done.stderr
-        assert done.returncode == bool(done.stderr)
-        self.printed = done.stdout
-        return done.stderr
+        assert "Traceback" not in result.stderr
+        assert result.returncode == bool(result.stderr)
+        self.last_stdout = result.stdout
+        return result.stderr
 
-    def fetch(self, published):
-        self.server.published = published
+    def fetch(self, crl):
+        """Publish a CRL, run the ``fetch`` action, and return its error message, if any."""
+        self.server.published = crl
         return self.run("fetch")
 
     def login(self, secret, user="ada"):
+        """Run the ``login`` action and return the reason for a refusal; empty on success."""
         fields = f"<USERNAME>{user}</USERNAME><PASSWORD>unused</PASSWORD><SECRET>{secret}</SECRET>"
         return self.run("login", f"<AUTHN>{fields}</AUTHN>")
 
 
 @pytest.fixture
-def front(tmp_path):
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+def frontend(tmp_path):
+    with ThreadingHTTPServer(("127.0.0.1", 0), CrlHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        yield Front(tmp_path, server)
+        yield X509Frontend(tmp_path, server)
         server.shutdown()
 
 
 @pytest.fixture
 def ada():
+    """Return Ada's certificate and key, issued by the trusted CA."""
     return CertificateHolder("Ada King", root_ca())
 
 
-def test_a_certificate_works_until_it_is_revoked(front, ada):
-    assert "no revocation list was fetched" in front.login(ada.login("ada"))
-    assert not front.fetch(root_ca().make_crl())
-    assert not front.login(ada.login("ada"))
-    assert not front.fetch(root_ca().make_crl(ada, encoding=Encoding.PEM))
-    assert "stored" in front.printed
-    assert "certificate revoked" in front.login(ada.login("ada"))
-    assert not front.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
-    assert (front.run("fetch"), front.printed) == ("", "")
+def test_certificate_login_works_until_the_certificate_is_revoked(frontend, ada):
+    assert "no revocation list was fetched" in frontend.login(ada.login("ada"))
+    assert not frontend.fetch(root_ca().make_crl())
+    assert not frontend.login(ada.login("ada"))
+    assert not frontend.fetch(root_ca().make_crl(ada, encoding=Encoding.PEM))
+    assert "stored" in frontend.last_stdout
+    assert "certificate revoked" in frontend.login(ada.login("ada"))
+    assert not frontend.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
+    assert (frontend.run("fetch"), frontend.last_stdout) == ("", "")
 
 
 @pytest.mark.slow
-def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
-    lab = root_ca()
-    foreign = root_ca("foreign")
-    (front.folder / "system.pem").write_text(foreign.pem)
-    monkeypatch.setenv("SSL_CERT_FILE", str(front.folder / "system.pem"))
-    of_the_same_second = lab.make_crl()
-    front.fetch(lab.make_crl(ada))
-    for published, problem in [
+def test_invalid_download_does_not_replace_the_stored_crl(frontend, ada, monkeypatch):
+    lab_ca = root_ca()
+    foreign_ca = root_ca("foreign")
+    (frontend.folder / "system.pem").write_text(foreign_ca.pem)
+    monkeypatch.setenv("SSL_CERT_FILE", str(frontend.folder / "system.pem"))
+    same_second_crl = lab_ca.make_crl()
+    frontend.fetch(lab_ca.make_crl(ada))
+    for crl, problem in [
         (b"", "cannot fetch"),
         (b"<html>Log in</html>", "is not a revocation list"),
-        (lab.make_crl()[:-9], "is not a revocation list"),
-        (foreign.make_crl(), "not signed by this CA"),
-        (of_the_same_second, "an older list"),
-        (lab.make_crl(issued_days=-2), "an older list"),
-        (lab.make_crl(issued_days=2), "check the clocks"),
-        (lab.make_crl(expiry_days=-0.5), "too old"),
+        (lab_ca.make_crl()[:-9], "is not a revocation list"),
+        (foreign_ca.make_crl(), "not signed by this CA"),
+        (same_second_crl, "an older list"),
+        (lab_ca.make_crl(issued_days=-2), "an older list"),
+        (lab_ca.make_crl(issued_days=2), "check the clocks"),
+        (lab_ca.make_crl(expiry_days=-0.5), "too old"),
     ]:
-        assert problem in front.fetch(published)
-    assert "certificate revoked" in front.login(ada.login("ada"))
+        assert problem in frontend.fetch(crl)
+    assert "certificate revoked" in frontend.login(ada.login("ada"))
 
 
 @pytest.mark.slow
-def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
-    front.fetch(root_ca().make_crl(issued_days=-9))
-    assert (front.run("check"), front.printed) == ("", "")
-    front.lab["max_age_days"] = 10
-    assert not front.run("check")
-    assert "logins end at" in front.printed
-    front.lab["max_age_days"] = 8
-    assert "too old" in front.run("check")
-    assert "too old" in front.login(ada.login("ada"))
-    (stored,) = front.folder.glob("*.crl")
-    stored.write_bytes(root_ca().make_crl(expiry_days=-0.5, encoding=Encoding.PEM))
-    assert "too old" in front.login(ada.login("ada"))
-    stored.write_text("damaged")
-    assert "not signed" in front.login(ada.login("ada"))
-    assert not front.fetch(root_ca().make_crl())
+def test_ageing_crl_first_warns_and_then_blocks_logins(frontend, ada):
+    frontend.fetch(root_ca().make_crl(issued_days=-9))
+    assert (frontend.run("check"), frontend.last_stdout) == ("", "")
+    frontend.lab["max_age_days"] = 10
+    assert not frontend.run("check")
+    assert "logins end at" in frontend.last_stdout
+    frontend.lab["max_age_days"] = 8
+    assert "too old" in frontend.run("check")
+    assert "too old" in frontend.login(ada.login("ada"))
+    (crl_file,) = frontend.folder.glob("*.crl")
+    crl_file.write_bytes(root_ca().make_crl(expiry_days=-0.5, encoding=Encoding.PEM))
+    assert "too old" in frontend.login(ada.login("ada"))
+    crl_file.write_text("damaged")
+    assert "not signed" in frontend.login(ada.login("ada"))
+    assert not frontend.fetch(root_ca().make_crl())
 
 
-def test_wrong_logins_are_refused(front, ada):
-    front.fetch(root_ca().make_crl())
-    for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
+def test_invalid_login_tokens_and_certificates_are_refused(frontend, ada):
+    frontend.fetch(root_ca().make_crl())
+    server_auth_only = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
     proxy = CertificateHolder("proxy", ada, key="foreign")
     for secret, problem in [
         ("a password", "neither a login"),
@@ -174,14 +182,14 @@ def test_wrong_logins_are_refused(front, ada):
         (CertificateHolder("Ada King", root_ca("foreign")).login("ada"), "certificate is refused"),
         (CertificateHolder("Ada King").login("ada"), "certificate is refused"),
         (CertificateHolder("Ada King", root_ca(), days=-1).login("ada"), "certificate has expired"),
-        (CertificateHolder("Ada King", root_ca(), for_servers).login("ada"), "purpose"),
+        (CertificateHolder("Ada King", root_ca(), server_auth_only).login("ada"), "purpose"),
     ]:
-        assert problem in front.login(secret)
-    assert "is not the subject" in front.login(ada.login("bob"), "bob")
+        assert problem in frontend.login(secret)
+    assert "is not the subject" in frontend.login(ada.login("bob"), "bob")
 
 
 @pytest.mark.parametrize(
-    ("subject", "is_hers"),
+    ("subject", "matches"),
     [
         ("subject=O = Lab, CN = Zo\\C3\\AB", True),
         ("CN=Zoë,O=Lab", True),
@@ -189,119 +197,132 @@ def test_wrong_logins_are_refused(front, ada):
         ("/O=Lab/CN=zoë", False),
     ],
 )
-def test_the_subject_may_have_any_form_of_openssl(front, subject, is_hers):
-    front.fetch(root_ca().make_crl())
-    front.settings["subjects"]["zoe"] = subject
-    refusal = front.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
-    assert refusal == ("" if is_hers else "/O=Lab/CN=Zoë is not the subject of this user\n")
+def test_subject_dn_matches_in_any_notation_but_order_and_case_matter(frontend, subject, matches):
+    frontend.fetch(root_ca().make_crl())
+    frontend.settings["subjects"]["zoe"] = subject
+    refusal = frontend.login(CertificateHolder("Zoë", root_ca()).login("zoe"), "zoe")
+    assert refusal == ("" if matches else "/O=Lab/CN=Zoë is not the subject of this user\n")
 
 
-def test_one_value_does_not_pass_for_two_attributes(front):
-    front.fetch(root_ca().make_crl())
-    front.settings["subjects"]["ada"] = "/O=Lab/CN=Ada/UID=7"
-    assert "is not the subject" in front.login(
+def test_common_name_with_a_slash_does_not_match_two_dn_attributes(frontend):
+    frontend.fetch(root_ca().make_crl())
+    frontend.settings["subjects"]["ada"] = "/O=Lab/CN=Ada/UID=7"
+    assert "is not the subject" in frontend.login(
         CertificateHolder("Ada/UID=7", root_ca()).login("ada")
     )
 
 
-def test_an_intermediate_authority_works_beside_a_broken_one(front, ada):
-    second = CertificateHolder("Second", root_ca(), key="foreign", ca=True)
-    front.settings["authorities"]["second"] = front.lab | {"certificate": second.pem}
-    lost = CertificateHolder("Ada King", second)
-    assert front.fetch(second.make_crl(lost)).startswith("lab: ")
-    assert not front.login(CertificateHolder("Ada King", second).login("ada"))
-    assert "certificate revoked" in front.login(lost.login("ada"))
-    assert front.login(ada.login("ada"))
+def test_intermediate_ca_works_while_the_crl_of_another_ca_is_invalid(frontend, ada):
+    """Both CAs share one URL, which serves the intermediate's CRL, so ``lab`` has no CRL."""
+    intermediate_ca = CertificateHolder("Second", root_ca(), key="foreign", ca=True)
+    frontend.settings["authorities"]["second"] = frontend.lab | {"certificate": intermediate_ca.pem}
+    revoked_holder = CertificateHolder("Ada King", intermediate_ca)
+    assert frontend.fetch(intermediate_ca.make_crl(revoked_holder)).startswith("lab: ")
+    assert not frontend.login(CertificateHolder("Ada King", intermediate_ca).login("ada"))
+    assert "certificate revoked" in frontend.login(revoked_holder.login("ada"))
+    assert frontend.login(ada.login("ada"))
 
 
-def test_lists_come_through_the_proxy_of_the_site(front):
-    front.settings["proxy"] = front.url
-    front.lab["revocation_list"] += "/lab.crl"
-    assert not front.fetch(root_ca().make_crl())
-    assert front.server.asked == f"{front.url}/lab.crl"
-    front.settings["direct"] = ["127.0.0.1"]
-    assert not front.run("fetch")
-    assert front.server.asked == "/lab.crl"
+def test_crl_is_fetched_through_the_proxy_unless_its_host_is_direct(frontend):
+    frontend.settings["proxy"] = frontend.url
+    frontend.lab["revocation_list"] += "/lab.crl"
+    assert not frontend.fetch(root_ca().make_crl())
+    assert frontend.server.asked == f"{frontend.url}/lab.crl"
+    frontend.settings["direct"] = ["127.0.0.1"]
+    assert not frontend.run("fetch")
+    assert frontend.server.asked == "/lab.crl"
 
 
-def scope(name=None, users=False, authorities=False, reasons=None, indirect=False, other=False):
-    point = x509.IssuingDistributionPoint(name, None, users, authorities, reasons, indirect, other)
+def crl_scope(
+    name=None, users=False, authorities=False, reasons=None, indirect=False, attribute_certs=False
+):
+    """Return arguments for ``revocations`` that add a critical Issuing Distribution Point."""
+    point = x509.IssuingDistributionPoint(
+        name, None, users, authorities, reasons, indirect, attribute_certs
+    )
     return {"marks": [(point, True)]}
 
 
-PARTIAL = {
+PARTIAL_CRLS = {
     "delta": {"marks": [(x509.DeltaCRLIndicator(1), True)]},
     "uncritical delta": {"marks": [(x509.DeltaCRLIndicator(1), False)]},
-    "reasons": scope(reasons=frozenset([x509.ReasonFlags.superseded])),
-    "authorities": scope(POINT, authorities=True),
-    "attributes": scope(other=True),
-    "indirect": scope(indirect=True),
-    "critical": {"marks": [(UNKNOWN, True)]},
-    "critical entry": {"of_entry": [(UNKNOWN, True)]},
-    "foreign entry": {"of_entry": [(x509.CertificateIssuer(POINT), False)]},
+    "reasons": crl_scope(reasons=frozenset([x509.ReasonFlags.superseded])),
+    "authorities": crl_scope(DISTRIBUTION_POINT, authorities=True),
+    "attributes": crl_scope(attribute_certs=True),
+    "indirect": crl_scope(indirect=True),
+    "critical": {"marks": [(UNKNOWN_EXTENSION, True)]},
+    "critical entry": {"of_entry": [(UNKNOWN_EXTENSION, True)]},
+    "foreign entry": {"of_entry": [(x509.CertificateIssuer(DISTRIBUTION_POINT), False)]},
 }
 
 
-@pytest.mark.parametrize("kind", PARTIAL)
-def test_only_a_whole_list_counts(tmp_path, ada, kind):
+@pytest.mark.parametrize("kind", PARTIAL_CRLS)
+def test_partial_or_delta_crl_is_refused(tmp_path, ada, kind):
     (tmp_path / "lab.pem").write_text(root_ca().pem)
-    partial = root_ca().make_crl(ada, encoding=Encoding.PEM, **PARTIAL[kind])
+    partial_crl = root_ca().make_crl(ada, encoding=Encoding.PEM, **PARTIAL_CRLS[kind])
     with pytest.raises(RefusedError, match="publish the whole list"):
-        RevocationList(partial, tmp_path / "lab.pem", 0)
+        RevocationList(partial_crl, tmp_path / "lab.pem", 0)
 
 
 @pytest.mark.slow
-def test_a_delta_list_is_neither_stored_nor_used(front, ada):
+def test_delta_crl_is_neither_stored_nor_used(frontend, ada):
     zoe = CertificateHolder("Zoë", root_ca())
-    lab = root_ca()
-    whole = lab.make_crl(ada)
-    partial = lab.make_crl(issued_days=-0.5, encoding=Encoding.PEM, **PARTIAL["delta"])
-    front.fetch(whole)
-    assert "publish the whole list" in front.fetch(partial)
-    assert "certificate revoked" in front.login(ada.login("ada"))
-    # An earlier release has stored it.
-    next(front.folder.glob("*.crl")).write_bytes(partial)
-    assert "publish the whole list" in front.login(ada.login("ada"))
-    assert not front.fetch(whole)
-    assert not front.login(zoe.login("zoe"), "zoe")
+    lab_ca = root_ca()
+    full_crl = lab_ca.make_crl(ada)
+    delta_crl = lab_ca.make_crl(issued_days=-0.5, encoding=Encoding.PEM, **PARTIAL_CRLS["delta"])
+    frontend.fetch(full_crl)
+    assert "publish the whole list" in frontend.fetch(delta_crl)
+    assert "certificate revoked" in frontend.login(ada.login("ada"))
+    # Simulate a delta CRL that an earlier b2ct release stored.
+    next(frontend.folder.glob("*.crl")).write_bytes(delta_crl)
+    assert "publish the whole list" in frontend.login(ada.login("ada"))
+    assert not frontend.fetch(full_crl)
+    assert not frontend.login(zoe.login("zoe"), "zoe")
 
 
 @pytest.mark.slow
-def test_a_list_may_name_its_address_but_not_narrow_the_stored_one(front):
-    lab = root_ca()
-    points = [x509.DistributionPoint(POINT, None, None, None)]
-    ada = CertificateHolder("Ada King", lab, x509.CRLDistributionPoints(points))
-    assert not front.fetch(lab.make_crl(**scope(POINT, users=True)))
-    assert not front.fetch(lab.make_crl(**scope(POINT), of_entry=[(UNKNOWN, False)]))
-    assert not front.login(ada.login("ada"))
-    second = [x509.UniformResourceIdentifier("http://ca.example.org/2.crl")]
-    assert "other certificates" in front.fetch(lab.make_crl(**scope(second)))
-    assert not front.fetch(lab.make_crl(ada, marks=[(UNKNOWN, False)]))
-    assert "other certificates" in front.fetch(lab.make_crl(**scope(POINT)))
-    assert "certificate revoked" in front.login(ada.login("ada"))
+def test_crl_may_name_a_distribution_point_but_not_narrow_stored_scope(frontend):
+    lab_ca = root_ca()
+    points = [x509.DistributionPoint(DISTRIBUTION_POINT, None, None, None)]
+    ada = CertificateHolder("Ada King", lab_ca, x509.CRLDistributionPoints(points))
+    assert not frontend.fetch(lab_ca.make_crl(**crl_scope(DISTRIBUTION_POINT, users=True)))
+    assert not frontend.fetch(
+        lab_ca.make_crl(**crl_scope(DISTRIBUTION_POINT), of_entry=[(UNKNOWN_EXTENSION, False)])
+    )
+    assert not frontend.login(ada.login("ada"))
+    other_point = [x509.UniformResourceIdentifier("http://ca.example.org/2.crl")]
+    assert "other certificates" in frontend.fetch(lab_ca.make_crl(**crl_scope(other_point)))
+    assert not frontend.fetch(lab_ca.make_crl(ada, marks=[(UNKNOWN_EXTENSION, False)]))
+    assert "other certificates" in frontend.fetch(lab_ca.make_crl(**crl_scope(DISTRIBUTION_POINT)))
+    assert "certificate revoked" in frontend.login(ada.login("ada"))
 
 
 @pytest.mark.slow
-def test_neither_number_nor_date_goes_back(front, ada):
-    lab = root_ca()
-    front.fetch(lab.make_crl(crl_number=50))
-    assert not front.fetch(lab.make_crl(ada, crl_number=50))
-    for made, number in [(-0.5, 49), (-2, 51), (-1, 50)]:
-        assert "an older list" in front.fetch(lab.make_crl(issued_days=made, crl_number=number))
-    assert "certificate revoked" in front.login(ada.login("ada"))
-    # An authority that counts anew is believed when the stored list has ended.
-    front.lab["max_age_days"] = 0.75
-    assert not front.fetch(lab.make_crl(ada, issued_days=-0.5, crl_number=1))
+def test_crl_with_a_lower_number_or_earlier_date_is_refused(frontend, ada):
+    lab_ca = root_ca()
+    frontend.fetch(lab_ca.make_crl(crl_number=50))
+    assert not frontend.fetch(lab_ca.make_crl(ada, crl_number=50))
+    for issued_days, crl_number in [(-0.5, 49), (-2, 51), (-1, 50)]:
+        assert "an older list" in frontend.fetch(
+            lab_ca.make_crl(issued_days=issued_days, crl_number=crl_number)
+        )
+    assert "certificate revoked" in frontend.login(ada.login("ada"))
+    # A CA that restarts its CRL numbers is accepted once the stored CRL has expired.
+    frontend.lab["max_age_days"] = 0.75
+    assert not frontend.fetch(lab_ca.make_crl(ada, issued_days=-0.5, crl_number=1))
 
 
-def test_slow_servers_hold_up_neither_the_run_nor_another_authority(front, ada):
-    assert "ANSWER_S = 30" in front.program
-    front.program = front.program.replace("ANSWER_S = 30", "ANSWER_S = 2")
-    front.settings["authorities"] = {
-        path[1:]: front.lab | {"revocation_list": front.url + path} for path in ENDLESS
+def test_slow_crl_servers_time_out_without_blocking_other_cas(frontend, ada):
+    assert "ANSWER_S = 30" in frontend.program
+    frontend.program = frontend.program.replace("ANSWER_S = 30", "ANSWER_S = 2")
+    frontend.settings["authorities"] = {
+        path[1:]: frontend.lab | {"revocation_list": frontend.url + path}
+        for path in ENDLESS_RESPONSES
     }
-    problems = dict(it.split(": ", 1) for it in front.fetch(root_ca().make_crl()).splitlines())
+    problems = dict(
+        line.split(": ", 1) for line in frontend.fetch(root_ca().make_crl()).splitlines()
+    )
     assert problems.pop("colours").isprintable()
     assert list(problems) == ["header", "body", "to-body"]
     assert all("no whole answer within" in problem for problem in problems.values())
-    assert not front.login(ada.login("ada"))
+    assert not frontend.login(ada.login("ada"))

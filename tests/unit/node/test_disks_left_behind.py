@@ -1,4 +1,4 @@
-"""Which disks a VM would lack on another host, if its own is dead."""
+"""Which disks a VM would lack on another host after its own host has failed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from b2ct.node.user_text import read_xml
 from b2ct.node.vms import Vm
 
 
-def vm_with(system: str, **disk: str) -> Vm:
+def vm_with_disk(system: str, **disk: str) -> Vm:
+    """Return a VM with disk 2, whose system datastore has the given transfer driver."""
     attributes = "".join(f"<{key}>{value}</{key}>" for key, value in disk.items())
     text = (
         f"<VM><TEMPLATE><DISK><DISK_ID>2</DISK_ID>{attributes}</DISK></TEMPLATE>"
@@ -19,7 +20,7 @@ def vm_with(system: str, **disk: str) -> Vm:
 
 
 @pytest.mark.parametrize(
-    ("system", "disk"),
+    ("system_driver", "disk"),
     [
         ("local", {"TM_MAD": "local"}),
         ("local", {"TYPE": "fs"}),
@@ -31,23 +32,25 @@ def vm_with(system: str, **disk: str) -> Vm:
         ("ssh", {"TM_MAD": "ceph", "TM_MAD_SYSTEM": "ssh"}),
     ],
 )
-def test_a_file_or_link_in_the_folder_of_one_host_stays_there(system, disk):
-    vm = vm_with(system, **disk)
+def test_disk_in_a_host_local_system_datastore_is_left_behind(system_driver, disk):
+    vm = vm_with_disk(system_driver, **disk)
     assert disks_left_behind(vm) == ["2"]
     assert disks_left_behind(vm, is_shared=True) == []
 
 
-@pytest.mark.parametrize("system", ["ceph", "lvm", "fs_lvm", "fs_lvm_ssh", "shared", "qcow2"])
-def test_the_own_disks_of_a_shared_driver_follow(system):
-    assert disks_left_behind(vm_with(system, TM_MAD=system)) == []
-    assert disks_left_behind(vm_with(system, TYPE="swap")) == []
+@pytest.mark.parametrize(
+    "system_driver", ["ceph", "lvm", "fs_lvm", "fs_lvm_ssh", "shared", "qcow2"]
+)
+def test_native_and_swap_disks_of_a_shared_driver_are_not_left_behind(system_driver):
+    assert disks_left_behind(vm_with_disk(system_driver, TM_MAD=system_driver)) == []
+    assert disks_left_behind(vm_with_disk(system_driver, TYPE="swap")) == []
 
 
-def test_a_shared_folder_has_the_disks_of_any_driver():
-    assert disks_left_behind(vm_with("qcow2", TM_MAD="local")) == []
+def test_local_image_on_a_shared_system_datastore_is_not_left_behind():
+    assert disks_left_behind(vm_with_disk("qcow2", TM_MAD="local")) == []
 
 
-def test_only_a_shared_folder_without_volumes_moves_without_its_host():
-    assert moves_without_host(vm_with("qcow2", TM_MAD="local"))
-    assert not moves_without_host(vm_with("qcow2", TM_MAD="lvm"))
-    assert not moves_without_host(vm_with("ceph", TM_MAD="ceph"))
+def test_vm_moves_without_its_host_only_with_file_disks_on_shared_storage():
+    assert moves_without_host(vm_with_disk("qcow2", TM_MAD="local"))
+    assert not moves_without_host(vm_with_disk("qcow2", TM_MAD="lvm"))
+    assert not moves_without_host(vm_with_disk("ceph", TM_MAD="ceph"))

@@ -1,4 +1,4 @@
-"""EC2's state and actions for every state of oned 7.4."""
+"""The EC2 state and the result of each EC2 action, for every VM state of oned 7.4."""
 
 from types import SimpleNamespace
 
@@ -9,7 +9,7 @@ from b2ct.node.programs.ec2 import instances
 from b2ct.node.programs.ec2.errors import Ec2Error
 from b2ct.node.user_text import read_xml
 
-#: The enums of include/VirtualMachine.h, in their order; - is a number that is no longer used.
+#: The enums of include/VirtualMachine.h, in order; ``-`` marks an unused number.
 STATES = """INIT PENDING HOLD - STOPPED SUSPENDED DONE - POWEROFF UNDEPLOYED CLONING
 CLONING_FAILURE"""
 LCM_STATES = """LCM_INIT PROLOG BOOT RUNNING MIGRATE SAVE_STOP SAVE_SUSPEND SAVE_MIGRATE
@@ -26,49 +26,59 @@ DISK_SNAPSHOT_SUSPENDED - DISK_SNAPSHOT_DELETE_SUSPENDED DISK_SNAPSHOT - DISK_SN
 PROLOG_MIGRATE_UNKNOWN PROLOG_MIGRATE_UNKNOWN_FAILURE DISK_RESIZE DISK_RESIZE_POWEROFF
 DISK_RESIZE_UNDEPLOYED HOTPLUG_NIC_POWEROFF HOTPLUG_RESIZE HOTPLUG_SAVEAS_UNDEPLOYED
 HOTPLUG_SAVEAS_STOPPED BACKUP BACKUP_POWEROFF RESTORE"""
-NUMBERS = {name: (number, 0) for number, name in enumerate(STATES.split())}
-NUMBERS |= {name: (3, number) for number, name in enumerate(LCM_STATES.split())}
-del NUMBERS["-"]
-OFF = {"STOPPED", "SUSPENDED", "POWEROFF", "UNDEPLOYED"}
-FAILED = {name for name in NUMBERS if name.endswith("_FAILURE")}
-UP = {"RUNNING", "UNKNOWN"}
-WAITING = {"INIT", "PENDING", "HOLD", "CLONING"}
-#: Where oned accepts an action (src/dm/DispatchManagerActions.cc).
-ACCEPTED = {
-    "resume": OFF | {"UNKNOWN"},
+STATE_CODES = {oned_state: (number, 0) for number, oned_state in enumerate(STATES.split())}
+STATE_CODES |= {oned_state: (3, number) for number, oned_state in enumerate(LCM_STATES.split())}
+del STATE_CODES["-"]
+OFF_STATES = {"STOPPED", "SUSPENDED", "POWEROFF", "UNDEPLOYED"}
+FAILED_STATES = {oned_state for oned_state in STATE_CODES if oned_state.endswith("_FAILURE")}
+UP_STATES = {"RUNNING", "UNKNOWN"}
+WAITING_STATES = {"INIT", "PENDING", "HOLD", "CLONING"}
+#: The states in which oned accepts each action (src/dm/DispatchManagerActions.cc).
+STATES_BY_ACTION = {
+    "resume": OFF_STATES | {"UNKNOWN"},
     "reboot": {"RUNNING"},
-    "poweroff": UP,
-    "poweroff-hard": UP | {"SHUTDOWN_POWEROFF"},
-    "terminate-hard": UP | OFF | FAILED | WAITING | {"DONE", "SHUTDOWN"},
+    "poweroff": UP_STATES,
+    "poweroff-hard": UP_STATES | {"SHUTDOWN_POWEROFF"},
+    "terminate-hard": UP_STATES
+    | OFF_STATES
+    | FAILED_STATES
+    | WAITING_STATES
+    | {"DONE", "SHUTDOWN"},
 }
 
 
-def expected_state(name: str) -> str:
-    """Derive it from oned's name, where the gateway has numbers."""
-    if name in ("DONE", "EPILOG", "SHUTDOWN", "CLEANUP_DELETE"):
-        return "terminated" if name == "DONE" else "shutting-down"
-    if name in FAILED | {"RESTORE"}:
+def expected_state(oned_state: str) -> str:
+    """Derive the EC2 state from the name of oned's state; the gateway uses the numbers."""
+    if oned_state in ("DONE", "EPILOG", "SHUTDOWN", "CLEANUP_DELETE"):
+        return "terminated" if oned_state == "DONE" else "shutting-down"
+    if oned_state in FAILED_STATES | {"RESTORE"}:
         return "stopped"
-    if name.endswith("MIGRATE"):
+    if oned_state.endswith("MIGRATE"):
         return "running"
-    if name.startswith(("SAVE_", "EPILOG_", "SHUTDOWN_")):
+    if oned_state.startswith(("SAVE_", "EPILOG_", "SHUTDOWN_")):
         return "stopping"
-    if not name.startswith("BOOT") and name.endswith((*OFF, "SUSPEND")):
+    if not oned_state.startswith("BOOT") and oned_state.endswith((*OFF_STATES, "SUSPEND")):
         return "stopped"
-    is_starting = name in WAITING or name.startswith(("BOOT", "PROLOG", "LCM_INIT", "CLEANUP"))
+    is_starting = oned_state in WAITING_STATES or oned_state.startswith(
+        ("BOOT", "PROLOG", "LCM_INIT", "CLEANUP")
+    )
     return "pending" if is_starting else "running"
 
 
-def outcome(name: str, action, **request):
-    """Return the answer, the action that oned has accepted, or the error's code."""
-    accepted = []
+def run_ec2_action(oned_state: str, action, **request):
+    """Run an EC2 action on a VM in the given oned state, and return the outcome.
 
-    def call(_method, word, _number):
-        if name not in ACCEPTED[word]:
-            raise RefusedError("", "", ACTION, f"wrong state {name}")
-        accepted.append(word)
+    The outcome is the EC2 error code, the response of a describe action, or else the action that
+    oned accepted (empty if none was sent).
+    """
+    accepted_actions = []
 
-    state, lcm = NUMBERS[name]
+    def call(_method, oned_action, _vm_id):
+        if oned_state not in STATES_BY_ACTION[oned_action]:
+            raise RefusedError("", "", ACTION, f"wrong state {oned_state}")
+        accepted_actions.append(oned_action)
+
+    state, lcm = STATE_CODES[oned_state]
     vm = read_xml(
         f"<VM><ID>1</ID><UID>2</UID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></VM>"
     )
@@ -76,37 +86,53 @@ def outcome(name: str, action, **request):
         number=2, oned=SimpleNamespace(user="ada", call=call, info=lambda *_: vm)
     )
     try:
-        answer = action(account, {"InstanceIds": ["i-00000001"], **request})
+        response = action(account, {"InstanceIds": ["i-00000001"], **request})
     except Ec2Error as error:
         return error.code
-    return answer if action.__name__.startswith("describe") else "".join(accepted)
+    return response if action.__name__.startswith("describe") else "".join(accepted_actions)
 
 
-@pytest.mark.parametrize("name", NUMBERS)
-def test_state_and_actions(name):
-    def when_accepted(word: str) -> str:
-        if name in ACCEPTED[word]:
-            return word
-        return wrong if name in FAILED | UP else "RequestLimitExceeded"
+@pytest.mark.parametrize("oned_state", STATE_CODES)
+def test_each_oned_state_maps_to_the_right_ec2_state_and_actions(oned_state):
+    """An empty outcome means that the EC2 action succeeds without an action in oned."""
 
-    state = expected_state(name)
-    wrong = "IncorrectInstanceState"
-    (instance,) = outcome(name, instances.describe_instances)["Reservations"][0]["Instances"]
-    assert instance["State"]["Name"] == state
+    def expected_outcome(oned_action: str) -> str:
+        if oned_state in STATES_BY_ACTION[oned_action]:
+            return oned_action
+        return wrong_state if oned_state in FAILED_STATES | UP_STATES else "RequestLimitExceeded"
+
+    ec2_state = expected_state(oned_state)
+    wrong_state = "IncorrectInstanceState"
+    (instance,) = run_ec2_action(oned_state, instances.describe_instances)["Reservations"][0][
+        "Instances"
+    ]
+    assert instance["State"]["Name"] == ec2_state
     assert ((instance["StateReason"] or {}).get("Code") == "Server.InternalError") == (
-        name in FAILED
+        oned_state in FAILED_STATES
     )
-    rows = outcome(name, instances.describe_instance_status)["InstanceStatuses"]
-    status = ["impaired" if name == "UNKNOWN" else "ok"] * (state == "running")
+    rows = run_ec2_action(oned_state, instances.describe_instance_status)["InstanceStatuses"]
+    status = ["impaired" if oned_state == "UNKNOWN" else "ok"] * (ec2_state == "running")
     assert [row["InstanceStatus"]["Status"] for row in rows] == status
 
-    start = {"stopped": when_accepted("resume"), "pending": "", "running": ""}
-    assert outcome(name, instances.start_instances) == start.get(state, wrong)
-    stop = {"running": when_accepted("poweroff"), "stopping": "", "stopped": ""}
-    assert outcome(name, instances.stop_instances) == stop.get(state, wrong)
-    forced = "poweroff-hard" if name in ACCEPTED["poweroff-hard"] else stop.get(state, wrong)
-    assert outcome(name, instances.stop_instances, Force=True) == forced
-    reboot = {"running": when_accepted("reboot"), "terminated": ""}
-    assert outcome(name, instances.reboot_instances) == reboot.get(state, wrong)
-    end = "" if state in ("shutting-down", "terminated") else when_accepted("terminate-hard")
-    assert outcome(name, instances.terminate_instances) == end
+    start_outcomes = {"stopped": expected_outcome("resume"), "pending": "", "running": ""}
+    assert run_ec2_action(oned_state, instances.start_instances) == start_outcomes.get(
+        ec2_state, wrong_state
+    )
+    stop_outcomes = {"running": expected_outcome("poweroff"), "stopping": "", "stopped": ""}
+    assert run_ec2_action(oned_state, instances.stop_instances) == stop_outcomes.get(
+        ec2_state, wrong_state
+    )
+    forced_outcome = (
+        "poweroff-hard"
+        if oned_state in STATES_BY_ACTION["poweroff-hard"]
+        else stop_outcomes.get(ec2_state, wrong_state)
+    )
+    assert run_ec2_action(oned_state, instances.stop_instances, Force=True) == forced_outcome
+    reboot_outcomes = {"running": expected_outcome("reboot"), "terminated": ""}
+    assert run_ec2_action(oned_state, instances.reboot_instances) == reboot_outcomes.get(
+        ec2_state, wrong_state
+    )
+    terminate_outcome = (
+        "" if ec2_state in ("shutting-down", "terminated") else expected_outcome("terminate-hard")
+    )
+    assert run_ec2_action(oned_state, instances.terminate_instances) == terminate_outcome

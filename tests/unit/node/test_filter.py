@@ -1,4 +1,4 @@
-"""The guard's filter, without a real oned; tests/opennebula/real_filter.py has that."""
+"""The guard's XML-RPC filter, without a real oned; see tests/opennebula/real_filter.py for that."""
 
 from __future__ import annotations
 
@@ -37,24 +37,29 @@ from tests.support.opennebula.client import LOGIN
 pytestmark = pytest.mark.integration
 
 SEPARATOR = "@^_^@"
-ADA = "ada:ada-s-own"
-UNSAFE = template_as_xml({"NOTE": "a]]"})
-#: vm_var_parser.l: an escape, or a variable with the character that ends it.
-VARIABLE = re.compile(r"\\.|\\\Z|(?:\$\n*\w*(?:\[\w+\])?\n*)+(?:[ \t]*[\]\[=,]|\w)?", re.S | re.A)
+ADA_LOGIN = "ada:ada-s-own"
+UNSAFE_TEMPLATE = template_as_xml({"NOTE": "a]]"})
+#: As in oned's vm_var_parser.l: an escape, or a variable and its terminating character.
+CONTEXT_VARIABLE = re.compile(
+    r"\\.|\\\Z|(?:\$\n*\w*(?:\[\w+\])?\n*)+(?:[ \t]*[\]\[=,]|\w)?", re.S | re.A
+)
 
 
 @pytest.fixture(scope="module")
-def front(tmp_path_factory):
-    with running_frontend(tmp_path_factory.mktemp("guard")) as front:
-        front.deploy()
-        yield front
+def frontend(tmp_path_factory):
+    """Yield a front-end mock with the guard deployed."""
+    with running_frontend(tmp_path_factory.mktemp("guard")) as guarded:
+        guarded.deploy()
+        yield guarded
 
 
-def passed(method, *arguments, driver="core"):
-    return filter_call(Call(f"one.{method}", ADA, arguments), lambda _: driver).arguments
+def filtered_arguments(method, *arguments, driver="core"):
+    """Run a call by the user ada through the filter, and return the arguments for oned."""
+    return filter_call(Call(f"one.{method}", ADA_LOGIN, arguments), lambda _: driver).arguments
 
 
 def is_safe(value):
+    """Return whether the filter accepts the text as an attribute value."""
     try:
         check_text("it", value)
     except RejectionError:
@@ -62,76 +67,85 @@ def is_safe(value):
     return True
 
 
-def expanded(context, known):
-    """Return a context as oned expands it; nothing if that is a syntax error."""
+def expand_context(context, variables):
+    """Expand the variables of a CONTEXT as oned does; return ``{}`` on a syntax error."""
 
-    def replace(found):
-        if found[0].startswith("\\"):
-            return found[0] if len(found[0]) == 2 else ""
-        if not re.fullmatch(r"(?:\$\n*\w+(?:\[\w+\])?\n*)+", found[0]):
+    def replace(match):
+        if match[0].startswith("\\"):
+            return match[0] if len(match[0]) == 2 else ""
+        if not re.fullmatch(r"(?:\$\n*\w+(?:\[\w+\])?\n*)+", match[0]):
             raise SyntaxError
-        return "".join(known.get(name.strip(), "") for name in found[0].split("$")[1:])
+        return "".join(variables.get(name.strip(), "") for name in match[0].split("$")[1:])
 
     try:
-        flat = VARIABLE.sub(replace, SEPARATOR.join(map("=".join, context.items())))
+        expanded_text = CONTEXT_VARIABLE.sub(
+            replace, SEPARATOR.join(map("=".join, context.items()))
+        )
     except SyntaxError:
         return {}
-    return dict(part.partition("=")[::2] for part in flat.split(SEPARATOR))
+    return dict(part.partition("=")[::2] for part in expanded_text.split(SEPARATOR))
 
 
-def broken_cases(accepts):
-    """Return how many generated cases were expanded, and those that changed the structure."""
+def find_broken_contexts(accepts):
+    """Expand random contexts whose values ``accepts`` allows, and look for injections.
+
+    Return the number of expansions, and the cases that changed the context's keys or ended a CDATA
+    section.
+    """
     rng = random.Random(75)
-    count = 0
+    expansion_count = 0
     broken = []
     for _ in range(15000):
         pieces, value = random_split_injection(rng)
         if not all(map(accepts, (*pieces.values(), value))):
             continue
-        known = {name: piece.strip() for name, piece in pieces.items()}
+        variables = {name: piece.strip() for name, piece in pieces.items()}
         context = {"X": value.strip(), "Y": value.strip()}
-        for _ in range(3):  # each updateconf expands it again
-            context = expanded(context, known | {"USER[A]": known["A"], "CONTEXT[X]": context["Y"]})
+        for _ in range(3):  # each updateconf expands the context again
+            context = expand_context(
+                context, variables | {"USER[A]": variables["A"], "CONTEXT[X]": context["Y"]}
+            )
             if not context:
                 break
-            count += 1
+            expansion_count += 1
             if list(context) != ["X", "Y"] or "]]>" in context["X"] + " " + context["Y"]:
                 broken.append((pieces, value))
                 break
-    return count, broken
+    return expansion_count, broken
 
 
-def test_accepted_values_keep_the_structure_however_oned_joins_them():
-    count, broken = broken_cases(is_safe)
+def test_accepted_values_cannot_break_the_context_when_oned_joins_them():
+    count, broken = find_broken_contexts(is_safe)
     assert count > 1500
     assert broken == []
 
 
-def test_refusing_only_the_whole_marks_would_not_do():
-    _, broken = broken_cases(lambda value: "]]>" not in value and SEPARATOR not in value)
+def test_refusing_only_complete_delimiters_would_allow_injection():
+    """Control for the filter's stricter rule: oned can join harmless pieces into a delimiter."""
+    _, broken = find_broken_contexts(lambda value: "]]>" not in value and SEPARATOR not in value)
     assert len(broken) > 100
 
 
-def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
+def test_rewritten_template_parses_in_oned_to_the_original_attributes():
     rng = random.Random(75)
-    accepted = 0
+    accepted_count = 0
     for _ in range(2000):
-        asked = {
+        attributes = {
             "A": random_markup(rng),
             "NIC": {"B": random_markup(rng), "C": rng.choice(ORDINARY_VALUES)},
         }
         try:
-            (written,) = passed("template.allocate", in_any_syntax(rng, asked))
-        except RejectionError as objection:
-            assert re.match("the attribute (A|NIC/B) ", str(objection))
+            (rewritten,) = filtered_arguments("template.allocate", in_any_syntax(rng, attributes))
+        except RejectionError as rejection:
+            assert re.match("the attribute (A|NIC/B) ", str(rejection))
             continue
-        accepted += 1
-        assert dict(of_oned.parse(written)) == asked
-    assert accepted > 500
+        accepted_count += 1
+        assert dict(of_oned.parse(rewritten)) == attributes
+    assert accepted_count > 500
 
 
 @pytest.mark.parametrize(
-    ("text", "written"),
+    ("text", "rewritten"),
     [
         ("", ""),
         ("# note\n a = 1 # more\nB=\nC=[]", 'a="1"\nB=""\nC=[]\n'),
@@ -149,13 +163,13 @@ def test_oned_reads_a_template_that_was_written_anew_as_the_caller_meant_it():
         ),
     ],
 )
-def test_both_syntaxes_are_read_as_oned_reads_them(text, written):
-    (padded,) = passed("template.allocate", text)
-    assert padded.replace(" " * 20, "", 1) == written
+def test_text_and_xml_templates_are_parsed_as_oned_parses_them(text, rewritten):
+    (padded,) = filtered_arguments("template.allocate", text)
+    assert padded.replace(" " * 20, "", 1) == rewritten
 
 
 @pytest.mark.parametrize(
-    ("method", "arguments", "words"),
+    ("method", "arguments", "message_pattern"),
     [
         ("vm.allocate", ['A="x\n]]>"'], "attribute A has the end of a CDATA.*; change it$"),
         ("vm.update", [1, "<T><a>]]&gt;</a></T>"], "attribute A has the end of a CDATA"),
@@ -186,16 +200,22 @@ def test_both_syntaxes_are_read_as_oned_reads_them(text, written):
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_refusal_says_what_and_why(method, arguments, words):
-    with pytest.raises(RejectionError, match=words):
-        passed(method, *arguments, driver="x509")
+def test_refusal_names_the_parameter_or_attribute_and_the_reason(
+    method, arguments, message_pattern
+):
+    with pytest.raises(RejectionError, match=message_pattern):
+        filtered_arguments(method, *arguments, driver="x509")
 
 
-def test_each_method_of_the_double_with_a_text_is_in_the_table():
+def test_filter_knows_every_string_parameter_of_the_oned_mock():
     for method, (signature, _) in METHODS.items():
-        letters = signature.replace("?", "")
-        texts = {position for position, letter in enumerate(letters, 1) if letter == "s"}
-        assert method in methods.ADMIN_ONLY or texts <= set(methods.PARAMETERS.get(method, ()))
+        type_codes = signature.replace("?", "")
+        string_positions = {
+            position for position, type_code in enumerate(type_codes, 1) if type_code == "s"
+        }
+        assert method in methods.ADMIN_ONLY or string_positions <= set(
+            methods.PARAMETERS.get(method, ())
+        )
 
 
 @pytest.mark.parametrize(
@@ -204,143 +224,152 @@ def test_each_method_of_the_double_with_a_text_is_in_the_table():
         b"",
         b"<methodCall><methodName>one.vm.info</methodName></methodCall>",
         b'<!DOCTYPE a [<!ENTITY b "c">]>'
-        + write_call(Call("one.vm.info", ADA)).partition(b"\n")[2],
-        write_call(Call("one.vm.info", ADA)).replace(b"'1.0'", b"'1.0' encoding='none'"),
-        write_call(Call("one.vm.info", ADA)).replace(b"ada:", b"\xff"),
-        write_call(Call("one.vm.info", ADA, (1,))).replace(b">1<", b">4294967296<"),
-        write_call(Call("one.vm.info", ADA, ({"a": 1},))),
-        write_call(Call("one.vm.info", ADA, ([[1]],))),
-        write_call(Call("one.vm.info", ADA, ([1] * 3000,))),
-        write_call(Call("system.multicall", ADA)),
+        + write_call(Call("one.vm.info", ADA_LOGIN)).partition(b"\n")[2],
+        write_call(Call("one.vm.info", ADA_LOGIN)).replace(b"'1.0'", b"'1.0' encoding='none'"),
+        write_call(Call("one.vm.info", ADA_LOGIN)).replace(b"ada:", b"\xff"),
+        write_call(Call("one.vm.info", ADA_LOGIN, (1,))).replace(b">1<", b">4294967296<"),
+        write_call(Call("one.vm.info", ADA_LOGIN, ({"a": 1},))),
+        write_call(Call("one.vm.info", ADA_LOGIN, ([[1]],))),
+        write_call(Call("one.vm.info", ADA_LOGIN, ([1] * 3000,))),
+        write_call(Call("system.multicall", ADA_LOGIN)),
     ],
     ids=lambda _: "",
 )
-def test_what_is_no_plain_call_is_refused(body):
+def test_malformed_or_unsupported_xml_rpc_call_is_refused(body):
     with pytest.raises(RejectionError):
         read_call(body)
 
 
-def test_a_call_is_written_as_it_was_read():
+def test_call_survives_a_write_and_read_round_trip():
     call = Call("one.vn.add_ar", "ada:<&]]>\r", (-1, True, "é\r\n", [1, 2], "", None))
     assert read_call(write_call(call)) == call
 
 
-def test_ordinary_content_is_stored_unchanged_on_both_sockets(front):
-    token = f"serveradmin:ada:{front.token('ada')}"
-    for endpoint, login in ((front.filter, ADA), (front.guard, token)):
+def test_ordinary_content_is_stored_unchanged_on_both_sockets(frontend):
+    token = f"serveradmin:ada:{frontend.token('ada')}"
+    for endpoint, login in ((frontend.filter, ADA_LOGIN), (frontend.guard, token)):
         ada = NodeClient(endpoint, login=login)
         for value in ORDINARY_VALUES:
             for write in (template_as_xml, template_as_text):
-                ada.call("one.user.update", front.ada, write({"NAME": value}), 1)
+                ada.call("one.user.update", frontend.ada, write({"NAME": value}), 1)
                 assert ada.info("one.user.info", -1).findtext("TEMPLATE/NAME") == value
 
 
-def test_a_refused_call_does_not_reach_oned(front):
-    token = f"serveradmin:ada:{front.token('ada')}"
-    for endpoint, login in ((front.filter, ADA), (front.guard, ADA), (front.guard, token)):
+def test_a_refused_call_does_not_reach_oned(frontend):
+    token = f"serveradmin:ada:{frontend.token('ada')}"
+    for endpoint, login in (
+        (frontend.filter, ADA_LOGIN),
+        (frontend.guard, ADA_LOGIN),
+        (frontend.guard, token),
+    ):
         with pytest.raises(RefusedError, match="Refused by b2ct-guard: the attribute NOTE has"):
-            NodeClient(endpoint, login=login).call("one.user.update", front.ada, UNSAFE, 1)
-    assert "NOTE" not in front.admin("one.user.info", front.ada)
-    log = (front.folder / "log").read_text()
+            NodeClient(endpoint, login=login).call(
+                "one.user.update", frontend.ada, UNSAFE_TEMPLATE, 1
+            )
+    assert "NOTE" not in frontend.admin("one.user.info", frontend.ada)
+    log = (frontend.folder / "log").read_text()
     assert log.count("ada: [one.user.update] Refused") == 3
     assert "ada-s-own" not in log and token[-20:] not in log
 
 
-def test_the_users_socket_accepts_no_token(front):
-    token = f"serveradmin:ada:{front.token('ada')}"
-    assert (front.authenticated_user(token), front.authenticated_user(token, front.filter)) == (
-        "ada",
-        None,
-    )
+def test_user_socket_refuses_serveradmin_tokens(frontend):
+    token = f"serveradmin:ada:{frontend.token('ada')}"
+    assert (
+        frontend.authenticated_user(token),
+        frontend.authenticated_user(token, frontend.filter),
+    ) == ("ada", None)
 
 
-def test_an_admin_passes_but_not_a_guest_with_an_admin_s_token(front, monkeypatch):
+def test_admin_password_bypasses_the_filter_but_admin_token_only_partly(frontend, monkeypatch):
+    """A token for oneadmin may call admin-only methods, but its values are still filtered."""
     monkeypatch.setitem(METHODS, "one.vm.exec", ("iss", lambda *arguments: arguments[2]))
-    with_token = NodeClient(front.guard, login=f"serveradmin:oneadmin:{front.token('oneadmin')}")
-    admin = NodeClient(front.filter, login=LOGIN)
-    assert admin.call("one.group.update", front.second, UNSAFE, 1) == front.second
+    with_token = NodeClient(
+        frontend.guard, login=f"serveradmin:oneadmin:{frontend.token('oneadmin')}"
+    )
+    admin = NodeClient(frontend.filter, login=LOGIN)
+    assert admin.call("one.group.update", frontend.second, UNSAFE_TEMPLATE, 1) == frontend.second
     assert [client.call("one.vm.exec", 7, "id", "") for client in (admin, with_token)] == [7, 7]
     with pytest.raises(RefusedError, match="b2ct-guard"):
-        with_token.call("one.group.update", front.second, UNSAFE, 1)
-    for login in (ADA, "oneadmin:wrong", ""):
+        with_token.call("one.group.update", frontend.second, UNSAFE_TEMPLATE, 1)
+    for login in (ADA_LOGIN, "oneadmin:wrong", ""):
         body = xmlrpc.client.dumps((login, 7, "id", ""), "one.vm.exec")
-        assert "only admins" in front.post(body)
+        assert "only admins" in frontend.post(body)
 
 
-def test_any_password_works_if_oned_hashes_it(front):
-    number = front.admin("one.user.allocate", "cy", "first", "core", [1])
+def test_password_with_xml_markup_is_accepted_if_oned_hashes_it(frontend):
+    user_id = frontend.admin("one.user.allocate", "cy", "first", "core", [1])
     password = "]]><a/>&@^_^@]]"
-    NodeClient(front.filter, login="cy:first").call("one.user.passwd", number, password)
-    assert front.authenticated_user(f"cy:{password}", front.filter) == "cy"
-    assert passed("user.allocate", "di", password, "", []) == ("di", password, "", [])
+    NodeClient(frontend.filter, login="cy:first").call("one.user.passwd", user_id, password)
+    assert frontend.authenticated_user(f"cy:{password}", frontend.filter) == "cy"
+    assert filtered_arguments("user.allocate", "di", password, "", []) == ("di", password, "", [])
 
 
-def test_a_large_request_is_refused_before_its_body_arrives(front):
-    connection = http.client.HTTPConnection(urlsplit(front.filter).netloc, timeout=30)
+def test_a_large_request_is_refused_before_its_body_arrives(frontend):
+    connection = http.client.HTTPConnection(urlsplit(frontend.filter).netloc, timeout=30)
     connection.request("POST", "/RPC2", headers={"Content-Length": str(MAX_CALL_BYTES + 1)})
-    with connection.getresponse() as answer:
-        assert (answer.status, answer.reason) == (413, "A call may have at most 4 MiB")
+    with connection.getresponse() as response:
+        assert (response.status, response.reason) == (413, "A call may have at most 4 MiB")
 
 
-def test_callers_that_send_nothing_keep_nobody_waiting(front):
-    address = ("127.0.0.1", urlsplit(front.filter).port)
+def test_idle_connections_do_not_block_other_clients(frontend):
+    address = ("127.0.0.1", urlsplit(frontend.filter).port)
     for _ in range(2):
-        with contextlib.ExitStack() as silent:
+        with contextlib.ExitStack() as idle_connections:
             for _ in range(20):
-                silent.enter_context(socket.create_connection(address))
-            client = NodeClient(front.filter, login=ADA, timeout=30)
+                idle_connections.enter_context(socket.create_connection(address))
+            client = NodeClient(frontend.filter, login=ADA_LOGIN, timeout=30)
             assert client.call("one.system.version") == "7.4.0"
 
 
-def test_rocci_s_health_check_sees_whether_oned_runs(tmp_path):
-    with running_frontend(tmp_path) as own:
+def test_rocci_health_check_gets_405_if_oned_runs_and_502_if_not(tmp_path):
+    with running_frontend(tmp_path) as guarded:
         statuses = []
-        for step in (lambda: None, own.oned.stop):
+        for step in (lambda: None, guarded.oned.stop):
             step()
-            connection = http.client.HTTPConnection(urlsplit(own.filter).netloc, timeout=30)
+            connection = http.client.HTTPConnection(urlsplit(guarded.filter).netloc, timeout=30)
             connection.request("GET", "/health")
-            with connection.getresponse() as answer:
-                statuses.append(answer.status)
+            with connection.getresponse() as response:
+                statuses.append(response.status)
     assert statuses == [405, 502]
 
 
-def test_verify_tells_a_filtered_route_from_a_direct_one(front):
+def test_verify_probe_detects_an_unfiltered_route_to_oned(frontend):
     faults = [
         port_probe.why_unfiltered(NodeClient(endpoint, login="none"))
-        for endpoint in (front.filter, front.guard, front.oned.endpoint)
+        for endpoint in (frontend.filter, frontend.guard, frontend.oned.endpoint)
     ]
     assert faults == ["", "", "it is not filtered"]
 
 
-def test_the_scan_names_what_looks_tampered_with(tmp_path, monkeypatch):
-    with running_frontend(tmp_path) as own:
-        oned = NodeClient(own.oned.endpoint, login=LOGIN)
+def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monkeypatch):
+    with running_frontend(tmp_path) as guarded:
+        oned = NodeClient(guarded.oned.endpoint, login=LOGIN)
 
-        def template(name, attributes, owner=own.ada):
-            number = oned.call(
+        def create_template(name, attributes, owner=guarded.ada):
+            template_id = oned.call(
                 "one.template.allocate", template_as_xml({"NAME": name, **attributes})
             )
-            oned.call("one.template.chown", number, owner, -1)
-            return number
+            oned.call("one.template.chown", template_id, owner, -1)
+            return template_id
 
-        template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
-        template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY_VALUES[0]})
+        create_template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
+        create_template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY_VALUES[0]})
         assert TamperingScan(oned).suspects() == []
-        raw = template("raw", {"RAW": {"DATA": "<b/>"}})
-        piece = template("piece", {"A": "]"})
-        signature, pool = METHODS["one.userpool.info"]
+        raw_template = create_template("raw", {"RAW": {"DATA": "<b/>"}})
+        fragment_template = create_template("piece", {"A": "]"})
+        signature, real_pool_info = METHODS["one.userpool.info"]
 
-        def with_additions(*arguments):
-            root = ElementTree.fromstring(pool(*arguments))
+        def tampered_user_pool(*arguments):
+            root = ElementTree.fromstring(real_pool_info(*arguments))
             ada, bob = (root.find(f"USER[NAME='{name}']") for name in ("ada", "bob"))
             ada.append(ElementTree.fromstring("<TEMPLATE/>"))
             bob.append(ElementTree.fromstring("<LOGIN_TOKEN><TOKEN><A/></TOKEN></LOGIN_TOKEN>"))
             return ElementTree.tostring(root, "unicode")
 
-        monkeypatch.setitem(METHODS, "one.userpool.info", (signature, with_additions))
+        monkeypatch.setitem(METHODS, "one.userpool.info", (signature, tampered_user_pool))
         assert sorted(TamperingScan(oned).suspects()) == [
-            f"template {raw} has a RAW/DATA that no admin's template has",
-            f"template {piece} has a value of A that the filter refuses",
-            f"user {own.ada} has TEMPLATE twice",
-            f"user {own.ada + 1} has XML elements within a value",
+            f"template {raw_template} has a RAW/DATA that no admin's template has",
+            f"template {fragment_template} has a value of A that the filter refuses",
+            f"user {guarded.ada} has TEMPLATE twice",
+            f"user {guarded.ada + 1} has XML elements within a value",
         ]

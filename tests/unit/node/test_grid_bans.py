@@ -1,4 +1,4 @@
-"""The CE's copy of the ban list."""
+"""The local copy of the ban list on the grid compute element (CE)."""
 
 from __future__ import annotations
 
@@ -11,18 +11,19 @@ from tests.support.node.grid_bans import MONTH_AGO, NOW, apply_ban_list
 
 
 @pytest.fixture
-def copy(tmp_path):
+def ban_file(tmp_path):
+    """Return the CE's ban file, filled from a first list that bans Eve and Ada."""
     assert apply_ban_list(tmp_path / "listed", parse(b"Eve\n/O=Lab/CN=Ada\n", MONTH_AGO)) == []
     return tmp_path / "listed"
 
 
-def test_a_newer_list_lifts_a_ban(copy):
-    assert apply_ban_list(copy, parse(b"trudy\nmallory\n", NOW)) == []
-    assert copy.read_text().splitlines()[1:] == ["mallory", "trudy"]
+def test_a_newer_list_lifts_a_ban(ban_file):
+    assert apply_ban_list(ban_file, parse(b"trudy\nmallory\n", NOW)) == []
+    assert ban_file.read_text().splitlines()[1:] == ["mallory", "trudy"]
 
 
 @pytest.mark.parametrize(
-    "listed",
+    "ban_list",
     [
         BanList(frozenset(), 0, "cannot be fetched"),
         parse(b"", NOW),
@@ -32,40 +33,40 @@ def test_a_newer_list_lifts_a_ban(copy):
         parse(b"trudy\nmallory\n", MONTH_AGO + 1),
     ],
 )
-def test_a_doubtful_list_only_adds_bans(copy, listed):
+def test_broken_or_stale_list_adds_bans_but_lifts_none(ban_file, ban_list):
     for later_s in (0, 300):
-        (problem,) = apply_ban_list(copy, listed._replace(date=listed.date + later_s))
+        (problem,) = apply_ban_list(ban_file, ban_list._replace(date=ban_list.date + later_s))
         assert problem.endswith("no ban is lifted")
-        assert set(copy.read_text().splitlines()[1:]) == {"eve", *listed.entries}
+        assert set(ban_file.read_text().splitlines()[1:]) == {"eve", *ban_list.entries}
 
 
-def test_a_newer_format_is_left_alone(copy):
-    newer = copy.read_text().replace("format 1", "format 2")
-    copy.write_text(newer)
-    (problem,) = apply_ban_list(copy, parse(b"trudy\nmallory\n", NOW))
-    assert "unknown format" in problem and copy.read_text() == newer
+def test_ban_file_in_a_newer_format_is_not_overwritten(ban_file):
+    newer_text = ban_file.read_text().replace("format 1", "format 2")
+    ban_file.write_text(newer_text)
+    (problem,) = apply_ban_list(ban_file, parse(b"trudy\nmallory\n", NOW))
+    assert "unknown format" in problem and ban_file.read_text() == newer_text
 
 
 @pytest.mark.parametrize(
-    "answer", [b"", b"<html>\n", b"Maintenance\n", b"eve\ntru", b"No\nno no\n"]
+    "downloaded", [b"", b"<html>\n", b"Maintenance\n", b"eve\ntru", b"No\nno no\n"]
 )
-def test_a_new_ce_admits_nobody_until_it_has_the_list(monkeypatch, tmp_path, answer):
-    copy = tmp_path / "listed"
+def test_new_ce_admits_nobody_until_it_has_a_valid_ban_list(monkeypatch, tmp_path, downloaded):
+    ban_path = tmp_path / "listed"
     settings = role_settings.settings("grid/gate", grid_ban_list={"url": "https://example.org/"})
     gate = grid_gate.Gate(settings, None)
     monkeypatch.setattr(gate, "_verified_claims", lambda subject: {"sub": subject})
-    monkeypatch.setattr(grid_gate, "BAN_LIST_COPY", copy)
-    (problem,) = apply_ban_list(copy, parse(answer, NOW))
+    monkeypatch.setattr(grid_gate, "BAN_LIST_COPY", ban_path)
+    (problem,) = apply_ban_list(ban_path, parse(downloaded, NOW))
     assert "admits nobody" in problem
     with pytest.raises(ConnectionError, match="no ban list yet"):
         gate.exchange("eve")
-    assert apply_ban_list(copy, parse(b"# nobody\n", NOW)) == []
+    assert apply_ban_list(ban_path, parse(b"# nobody\n", NOW)) == []
     with pytest.raises(ValueError, match="no account matches"):
         gate.exchange("eve")
 
 
-def test_an_admin_can_accept_a_doubtful_first_list(tmp_path):
-    copy = tmp_path / "listed"
-    copy.touch()
-    assert apply_ban_list(copy, parse(b"eve\n", NOW)) == []
-    assert copy.read_text().splitlines()[1:] == ["eve"]
+def test_touching_the_ban_file_makes_the_ce_accept_a_suspicious_first_list(tmp_path):
+    ban_path = tmp_path / "listed"
+    ban_path.touch()
+    assert apply_ban_list(ban_path, parse(b"eve\n", NOW)) == []
+    assert ban_path.read_text().splitlines()[1:] == ["eve"]

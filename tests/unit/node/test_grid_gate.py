@@ -1,4 +1,7 @@
-"""The gate's cache of keys and its choice of an account. The scenario grid has real tokens."""
+"""The grid gate's cache of issuer keys, and how it maps token claims to an account.
+
+The ``grid`` scenario tests the gate with real tokens.
+"""
 
 from __future__ import annotations
 
@@ -10,38 +13,38 @@ from b2ct.node.programs import grid_gate
 from tests.support.ansible import role_settings
 
 
-def test_keys_follow_a_rotation_and_outlast_an_outage_for_a_day(monkeypatch):
-    world = SimpleNamespace(now=0, keys={"old": "first"}, fetches=0)
-    monkeypatch.setattr(grid_gate, "time", SimpleNamespace(monotonic=lambda: world.now))
+def test_issuer_keys_follow_a_rotation_and_survive_a_one_day_outage(monkeypatch):
+    state = SimpleNamespace(now=0, keys={"old": "first"}, fetches=0)
+    monkeypatch.setattr(grid_gate, "time", SimpleNamespace(monotonic=lambda: state.now))
     issuer = grid_gate.Issuer("https://iam.example.org/", "")
 
-    def fetch():
-        world.fetches += 1
-        if world.keys:
-            issuer._keys = world.keys
-            issuer._fetched_at = world.now
+    def fake_fetch():
+        state.fetches += 1
+        if state.keys:
+            issuer._keys = state.keys
+            issuer._fetched_at = state.now
 
-    monkeypatch.setattr(issuer, "fetch", fetch)
+    monkeypatch.setattr(issuer, "fetch", fake_fetch)
     assert issuer.key("old") == "first"
-    world.keys = {"new": "second"}
+    state.keys = {"new": "second"}
     with pytest.raises(ValueError, match="key ID"):
         issuer.key("new")
-    assert world.fetches == 1
-    world.now += grid_gate.RETRY_S
+    assert state.fetches == 1
+    state.now += grid_gate.RETRY_S
     assert issuer.key("new") == "second"
-    world.keys = None
-    world.now += grid_gate.EXPIRY_S
+    state.keys = None
+    state.now += grid_gate.EXPIRY_S
     assert issuer.key("new") == "second"
-    world.now += 1
+    state.now += 1
     with pytest.raises(ConnectionError):
         issuer.key("new")
 
 
 @pytest.mark.parametrize(
-    "other",
+    "wrong_claim",
     [{"iss": "other"}, {"aud": "ce2"}, {"wlcg.groups": "/vo/guests"}, {"scope": "compute.created"}],
 )
-def test_each_claim_must_match_as_a_whole(other):
+def test_account_matches_only_if_every_claim_matches_exactly(wrong_claim):
     account = {"issuer": "iam", "audience": "ce", "group": "/vo", "scope": "compute.create"}
     claims = {
         "iss": "iam",
@@ -50,7 +53,7 @@ def test_each_claim_must_match_as_a_whole(other):
         "scope": "a compute.create",
     }
     assert grid_gate.has_required_claims(account, claims)
-    assert not grid_gate.has_required_claims(account, claims | other)
+    assert not grid_gate.has_required_claims(account, claims | wrong_claim)
 
 
 def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_path):
@@ -74,7 +77,7 @@ def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_pa
         ("storage.read:/ compute.read", True),
     ],
 )
-def test_a_member_s_token_for_storage_submits_no_jobs(scope, admitted):
+def test_storage_only_token_of_a_group_member_cannot_submit_jobs(scope, admitted):
     claims = {"iss": "iam", "aud": "ce", "wlcg.groups": ["/vo"], "scope": scope}
     assert grid_gate.has_required_claims({"group": "/vo"}, claims) == admitted
     assert grid_gate.has_required_claims({"scope": "storage.read:/"}, claims) == (

@@ -1,4 +1,4 @@
-"""The guard between the web services and oned, installed and started as on a node."""
+"""The guard, a proxy between the web services and oned, installed and started as on a node."""
 
 from __future__ import annotations
 
@@ -35,14 +35,17 @@ __all__ = ["front", "unguarded"]  # for pytest
 pytestmark = pytest.mark.integration
 
 
-def test_without_it_a_token_is_worth_everything(unguarded: GuardedFrontend) -> None:
-    """The double has the faults of the real oned, so the other tests can fail."""
+def test_without_the_guard_a_user_token_can_impersonate_oneadmin(
+    unguarded: GuardedFrontend,
+) -> None:
+    """Control test: the mock has the real oned's flaws, so the guard's tests can fail."""
     front = unguarded
-    direct = unguarded.oned.endpoint
+    oned_endpoint = unguarded.oned.endpoint
     assert (
-        front.authenticated_user(f"serveradmin:oneadmin:{front.token('ada')}", direct) == "oneadmin"
+        front.authenticated_user(f"serveradmin:oneadmin:{front.token('ada')}", oned_endpoint)
+        == "oneadmin"
     )
-    assert front.authenticated_user("ada:ada-s-own", direct) == "ada"
+    assert front.authenticated_user("ada:ada-s-own", oned_endpoint) == "ada"
     assert "AUTHN" in Client(front.oned, "serveradmin:ada:0:ada-s-own")("one.system.config")
 
 
@@ -54,36 +57,46 @@ def test_a_token_works_for_its_user_and_groups(front: GuardedFrontend) -> None:
         )
     assert front.authenticated_user("ada:ada-s-own") == "ada"
     assert front.authenticated_user("ada:wrong") is None
-    # So FireEdge 7.4 asks for a console.
+    # FireEdge 7.4 requests a console with this kind of login.
     assert front.authenticated_user(f"serveradmin:ada:{front.token('serveradmin')}") == "ada"
     assert front.authenticated_user(f"serveradmin:ada:0:{front.token('serveradmin')}") is None
 
 
-def test_a_token_is_worth_nothing_else(front: GuardedFrontend) -> None:
-    own = front.token("ada")
-    assert front.authenticated_user(f"serveradmin:ada:{own}") == "ada"
-    logins = [f"serveradmin:{claim}:{own}" for claim in ("oneadmin", "bob", "ada:0", "ada:1", "ad")]
-    logins += [f"{name}:oneadmin:{own}" for name in ("Serveradmin", "sérveradmin", " serveradmin")]
-    # OneFlow seals whichever group the user has written into the account.
-    groups = ("0", "00", "+0", " 0", "-0", "4294967296", front.second)
-    logins += [f"serveradmin:ada:{gid}:{front.token(f'ada:{gid}')}" for gid in groups]
-    logins += [f"serveradmin:ada:{front.token('ada', lasts)}" for lasts in (-1, 10**8)]
-    logins += [f"serveradmin:ada:{token}" for token in (own[:-24], own[::-1], f"{own}=", "", "0:")]
-    assert [login for login in logins if front.authenticated_user(login)] == []
-    assert front.authenticated_user(f"serveradmin:ada:{own}", front.oned.endpoint) is None
+def test_token_is_refused_for_another_user_or_group_or_if_invalid(front: GuardedFrontend) -> None:
+    ada_token = front.token("ada")
+    assert front.authenticated_user(f"serveradmin:ada:{ada_token}") == "ada"
+    invalid_logins = [
+        f"serveradmin:{claim}:{ada_token}" for claim in ("oneadmin", "bob", "ada:0", "ada:1", "ad")
+    ]
+    invalid_logins += [
+        f"{name}:oneadmin:{ada_token}" for name in ("Serveradmin", "sérveradmin", " serveradmin")
+    ]
+    # OneFlow issues a token for whichever group ID the user has written into the account.
+    foreign_gids = ("0", "00", "+0", " 0", "-0", "4294967296", front.second)
+    invalid_logins += [f"serveradmin:ada:{gid}:{front.token(f'ada:{gid}')}" for gid in foreign_gids]
+    invalid_logins += [
+        f"serveradmin:ada:{front.token('ada', lifetime_s)}" for lifetime_s in (-1, 10**8)
+    ]
+    invalid_logins += [
+        f"serveradmin:ada:{token}"
+        for token in (ada_token[:-24], ada_token[::-1], f"{ada_token}=", "", "0:")
+    ]
+    assert [login for login in invalid_logins if front.authenticated_user(login)] == []
+    assert front.authenticated_user(f"serveradmin:ada:{ada_token}", front.oned.endpoint) is None
     log = (front.folder / "log").read_text()
     assert "refused serveradmin:oneadmin: the token was made for somebody else" in log
-    assert own not in log and front.secret.read_text().strip() not in log
+    assert ada_token not in log and front.secret.read_text().strip() not in log
 
 
-def test_a_password_is_no_token(front: GuardedFrontend) -> None:
+def test_user_password_is_not_accepted_as_a_serveradmin_token(front: GuardedFrontend) -> None:
     for endpoint in (front.guard, front.oned.endpoint):
         assert front.authenticated_user("ada:ada-s-own", endpoint) == "ada"
         assert front.authenticated_user("serveradmin:ada:0:ada-s-own", endpoint) is None
 
 
 @pytest.mark.parametrize("driver", ["server_cipher", "server_x509", "server_b2ct", "server_own"])
-def test_an_account_that_a_group_s_administrator_makes_acts_for_nobody(front, driver: str) -> None:
+def test_unlisted_server_account_cannot_impersonate_and_is_reported(front, driver: str) -> None:
+    """A group administrator can create an account with a ``server_*`` auth driver."""
     front.admin("one.user.allocate", "portal", "k" * 64, driver, [1])
     token = logins.serveradmin_token("k" * 64, f"portal:oneadmin:{int(time.time()) + 60}")
     for endpoint in (front.guard, front.oned.endpoint):
@@ -92,14 +105,16 @@ def test_an_account_that_a_group_s_administrator_makes_acts_for_nobody(front, dr
     assert front.report()["servers"] == {"portal": driver}
 
 
-def test_a_name_that_fireedge_would_seal_as_another_cannot_log_in(front: GuardedFrontend) -> None:
-    """Node's encoding "ascii" keeps the lowest byte: U+016F becomes "o"."""
+def test_user_whose_name_fireedge_would_mangle_cannot_use_the_web_login(
+    front: GuardedFrontend,
+) -> None:
+    """Node.js's "ascii" encoding keeps the low byte, so U+016F + "neadmin" is "oneadmin"."""
     front.admin("one.user.allocate", "\u016fneadmin", "its<own>", "core", [1])
     assert front.authenticated_user("\u016fneadmin:its<own>") is None
     assert (
         front.authenticated_user("\u016fneadmin:its<own>", front.oned.endpoint) == "\u016fneadmin"
     )
-    # OneGate makes this token for the account's machines, and shows it to nobody.
+    # OneGate creates this token for the account's VMs and never reveals it, so it is accepted.
     name = "\u016fneadmin"
     assert front.authenticated_user(f"serveradmin:{name}:{front.token(name)}") == name
     assert front.report()["without_web"] == [name]
@@ -108,7 +123,7 @@ def test_a_name_that_fireedge_would_seal_as_another_cannot_log_in(front: Guarded
 
 
 @pytest.mark.parametrize(
-    ("added", "shown"),
+    ("injected_xml", "is_accepted"),
     [
         ("<NAME>Ada</NAME>", True),
         ("</TEMPLATE><NAME>m</NAME><TEMPLATE>", False),
@@ -118,22 +133,29 @@ def test_a_name_that_fireedge_would_seal_as_another_cannot_log_in(front: Guarded
     ],
     ids=["an attribute", "a second name", "ill-formed", "too large", "further groups"],
 )
-def test_attributes_change_neither_name_nor_groups(front, monkeypatch, added, shown) -> None:
-    """Ruby's library joins all names that it finds: ada would get the tokens of adam."""
-    signature, info = METHODS["one.user.info"]
+def test_xml_injected_in_user_attributes_changes_neither_name_nor_groups(
+    front, monkeypatch, injected_xml, is_accepted
+) -> None:
+    """The Ruby client concatenates all NAME elements, so ada could get adam's tokens."""
+    signature, real_info = METHODS["one.user.info"]
 
-    def unescaped(*arguments: object) -> str:
-        return info(*arguments).replace("<TEMPLATE>", f"<TEMPLATE>{added}", 1)
+    def info_with_injection(*arguments: object) -> str:
+        return real_info(*arguments).replace("<TEMPLATE>", f"<TEMPLATE>{injected_xml}", 1)
 
-    monkeypatch.setitem(METHODS, "one.user.info", (signature, unescaped))
+    monkeypatch.setitem(METHODS, "one.user.info", (signature, info_with_injection))
     for login in ("ada:ada-s-own", f"serveradmin:ada:{front.token('ada')}"):
-        assert front.authenticated_user(login) == ("ada" if shown else None)
+        assert front.authenticated_user(login) == ("ada" if is_accepted else None)
     assert front.authenticated_user(f"serveradmin:ada:0:{front.token('ada:0')}") is None
 
 
-def test_a_token_ends_with_the_account_the_group_and_the_password(front: GuardedFrontend) -> None:
-    claim = f"ada:{front.physics}"
-    logins = [f"serveradmin:{one}:{front.token(one)}" for one in (claim, "ada", "bob")]
+def test_token_is_revoked_by_group_removal_ban_or_new_server_password(
+    front: GuardedFrontend,
+) -> None:
+    group_claim = f"ada:{front.physics}"
+    logins = [
+        f"serveradmin:{identity}:{front.token(identity)}"
+        for identity in (group_claim, "ada", "bob")
+    ]
     assert list(map(front.authenticated_user, logins)) == ["ada", "ada", "bob"]
     front.admin("one.user.delgroup", front.ada, front.physics)
     assert list(map(front.authenticated_user, logins)) == [None, "ada", "bob"]
@@ -145,7 +167,7 @@ def test_a_token_ends_with_the_account_the_group_and_the_password(front: Guarded
 
 
 @pytest.mark.parametrize("content", [None, "", "\n", "short\n"])
-def test_without_its_secret_the_driver_accepts_nobody(
+def test_auth_driver_accepts_no_token_without_a_valid_secret_file(
     front: GuardedFrontend, content: str | None
 ) -> None:
     assert front.authenticated_user(f"serveradmin:ada:{front.token('ada')}") == "ada"
@@ -158,7 +180,7 @@ def test_without_its_secret_the_driver_accepts_nobody(
     assert front.authenticated_user("ada:ada-s-own", front.oned.endpoint) == "ada"
 
 
-def test_the_secret_goes_into_no_other_place_than_the_login(front: GuardedFrontend) -> None:
+def test_guard_substitutes_its_secret_only_in_the_login_parameter(front: GuardedFrontend) -> None:
     login = f"serveradmin:ada:{front.token('ada')}"
     call = xmlrpc.client.dumps(("ada:ada-s-own", front.ada, f'A="{login}"', 1), "one.user.update")
     decoy = xmlrpc.client.dumps((login,), "one.vm.info").partition("?>")[2]
@@ -168,9 +190,9 @@ def test_the_secret_goes_into_no_other_place_than_the_login(front: GuardedFronte
 
 
 @pytest.mark.parametrize(
-    "start",
+    "call_prefix",
     [
-        # Ruby's XMLRPC::Create, node's xmlrpc, and xmlrpc-c.
+        # How Ruby's XMLRPC::Create, Node.js's xmlrpc and xmlrpc-c begin a call.
         '<?xml version="1.0" ?><methodCall><methodName>{}</methodName><params><param><value>'
         "<string>{}</string></value></param>",
         '<?xml version="1.0"?><methodCall><methodName>{}</methodName><params><param><value>'
@@ -179,12 +201,14 @@ def test_the_secret_goes_into_no_other_place_than_the_login(front: GuardedFronte
         "<params>\r\n<param><value><string>{}</string></value></param>\r\n",
     ],
 )
-def test_it_understands_the_services_libraries(front: GuardedFrontend, start: str) -> None:
-    body = start.format("one.system.version", f"serveradmin:ada:{front.token('ada')}")
+def test_guard_parses_calls_from_ruby_node_and_c_xml_rpc_clients(
+    front: GuardedFrontend, call_prefix: str
+) -> None:
+    body = call_prefix.format("one.system.version", f"serveradmin:ada:{front.token('ada')}")
     assert "7.4.0" in front.post(f"{body}</params></methodCall>")
 
 
-def test_large_calls_and_answers_pass_whole(front: GuardedFrontend) -> None:
+def test_large_requests_and_responses_pass_through_intact(front: GuardedFrontend) -> None:
     login = f"serveradmin:ada:{front.token('ada')}"
     text = os.urandom(1 << 19).hex()
     client = NodeClient(front.guard, login=login)
@@ -192,11 +216,15 @@ def test_large_calls_and_answers_pass_whole(front: GuardedFrontend) -> None:
     assert client.info("one.user.info", -1).findtext("TEMPLATE/LARGE") == text
 
 
-def test_it_outlives_oned_and_callers_that_hang_up(front: GuardedFrontend) -> None:
+def test_guard_survives_aborted_requests_and_an_oned_outage(front: GuardedFrontend) -> None:
     address = ("127.0.0.1", int(front.guard.split(":")[2].partition("/")[0]))
-    for sent in (b"", b"\0\xff\r\n\r\n", b"POST / HTTP/1.1\r\nContent-Length: 99999\r\n\r\n<"):
+    for partial_request in (
+        b"",
+        b"\0\xff\r\n\r\n",
+        b"POST / HTTP/1.1\r\nContent-Length: 99999\r\n\r\n<",
+    ):
         with socket.create_connection(address) as caller:
-            caller.sendall(sent)
+            caller.sendall(partial_request)
     assert front.authenticated_user(f"serveradmin:ada:{front.token('ada')}") == "ada"
     front.oned.stop()
     with pytest.raises(xmlrpc.client.ProtocolError, match="503"):
@@ -204,26 +232,26 @@ def test_it_outlives_oned_and_callers_that_hang_up(front: GuardedFrontend) -> No
     assert "Traceback" not in (front.folder / "log").read_text()
 
 
-def test_no_changed_token_is_vouched_for(tmp_path: Path) -> None:
+def test_tampered_token_is_never_exchanged_for_the_secret(tmp_path: Path) -> None:
     (tmp_path / "sunstone_auth").write_text("serveradmin:password\n")
     tokens = Tokens(str(tmp_path / "one_auth"))
-    judge = token_exchange.TokenExchange("", tokens, "SECRET")
-    judge._group_ids = lambda name: frozenset({"1"})
+    exchanger = token_exchange.TokenExchange("", tokens, "SECRET")
+    exchanger._group_ids = lambda name: frozenset({"1"})
     login = f"serveradmin:ada:{tokens.seal(f'serveradmin:ada:{int(time.time()) + 1800}')}"
     body = "<methodCall><methodName>one.vm.info</methodName><params><param><value>{}</value>"
-    assert b":SECRET<" in judge.exchange(body.format(login).encode())
+    assert b":SECRET<" in exchanger.exchange(body.format(login).encode())
 
     @given(st.integers(0, len(login) - 3), st.text(max_size=3), st.integers(0, 3))
-    def changed(place: int, new: str, removed: int) -> None:
-        other = login[:place] + new + login[place + removed :]
-        vouched = judge.exchange(body.format(other).encode())
-        assert vouched is None or b">serveradmin:ada:SECRET<" in vouched
-        assert vouched is None or other[: len(login) - 3] == login[:-3]
+    def check_tampered_logins(position: int, inserted: str, removed_count: int) -> None:
+        tampered_login = login[:position] + inserted + login[position + removed_count :]
+        rewritten_call = exchanger.exchange(body.format(tampered_login).encode())
+        assert rewritten_call is None or b">serveradmin:ada:SECRET<" in rewritten_call
+        assert rewritten_call is None or tampered_login[: len(login) - 3] == login[:-3]
 
-    changed()
+    check_tampered_logins()
 
 
-def test_its_check_finds_each_fault(unguarded: GuardedFrontend) -> None:
+def test_guard_self_check_reports_each_misconfiguration(unguarded: GuardedFrontend) -> None:
     front = unguarded
     assert front.report()["problems"] == [
         "serveradmin has the driver server_cipher",
@@ -245,31 +273,33 @@ def test_its_check_finds_each_fault(unguarded: GuardedFrontend) -> None:
     ]
 
 
-def test_the_module_replaces_the_password_once_and_names_a_portal(
+def test_serveradmin_module_rotates_password_once_and_lists_other_servers(
     unguarded: GuardedFrontend,
 ) -> None:
     folder = unguarded.folder
     cloud = ModuleCloud(unguarded.oned, unguarded.folder / "one_auth")
     unguarded.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
-    old = (folder / "oneflow_auth").read_text()
-    planned = cloud.run_ok("serveradmin", check=True)
-    assert (planned["changed"], planned["servers"]) == (True, {"portal": "server_cipher"})
+    old_credentials = (folder / "oneflow_auth").read_text()
+    dry_run = cloud.run_ok("serveradmin", check=True)
+    assert (dry_run["changed"], dry_run["servers"]) == (True, {"portal": "server_cipher"})
     assert cloud.find_object("user", "serveradmin")["driver"] == "server_cipher"
     assert [cloud.run_ok("serveradmin")["changed"] for _ in range(2)] == [True, False]
     assert cloud.find_object("user", "serveradmin")["driver"] == "server_b2ct"
-    assert (folder / "oneflow_auth").read_text() != old
-    # As after a kill between two files.
-    (folder / "oneflow_auth").write_text(old)
+    assert (folder / "oneflow_auth").read_text() != old_credentials
+    # Simulate a run that was killed between writing two of the auth files.
+    (folder / "oneflow_auth").write_text(old_credentials)
     assert cloud.run_ok("serveradmin")["changed"]
-    hashes = {serveradmin.password_hash(folder / f"{one}_auth") for one in ("sunstone", "oneflow")}
+    hashes = {
+        serveradmin.password_hash(folder / f"{service}_auth") for service in ("sunstone", "oneflow")
+    }
     assert hashes == {cloud.find_object("user", "serveradmin")["password"]}
     assert (folder / "oneflow_auth").stat().st_mode & 0o777 == 0o600
 
 
-def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkeypatch) -> None:
+def test_server_accounts_are_found_even_if_the_user_pool_is_oversized(front, monkeypatch) -> None:
     front.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
-    for number in (front.ada, front.ada + 1):
-        front.admin("one.user.update", number, f'LARGE="{"x" * 40_000}"', 1)
+    for user_id in (front.ada, front.ada + 1):
+        front.admin("one.user.update", user_id, f'LARGE="{"x" * 40_000}"', 1)
     monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 70_000)
     oned = NodeClient(front.oned.endpoint, str(front.folder / "one_auth"))
     assert serveradmin.other_server_accounts(oned) == {"portal": "server_cipher"}
@@ -277,7 +307,7 @@ def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkey
 
 
 @pytest.mark.parametrize(
-    ("socket_runs", "seconds", "drivers", "told"),
+    ("socket_runs", "session_expiry_s", "drivers", "message"),
     [
         (True, "0", "ssh,server_b2ct", ""),
         (False, "0", "ssh,server_b2ct", "b2ct-guard.socket is stopped"),
@@ -285,9 +315,11 @@ def test_accounts_that_are_too_large_for_one_answer_hide_no_portal(front, monkey
         (True, "0", "ssh,server_b2ct,server_x509", "server_x509"),
     ],
 )
-def test_verify_looks_at_a_standby_too(tmp_path, monkeypatch, socket_runs, seconds, drivers, told):
+def test_verify_checks_guard_socket_and_oned_conf_on_a_standby(
+    tmp_path, monkeypatch, socket_runs, session_expiry_s, drivers, message
+):
     file = tmp_path / "oned.conf"
-    settings = {"AUTH_MAD": {"AUTHN": drivers}, "SESSION_EXPIRATION_TIME": seconds}
+    settings = {"AUTH_MAD": {"AUTHN": drivers}, "SESSION_EXPIRATION_TIME": session_expiry_s}
     file.write_text(
         replace_settings((ROOT / "tests/opennebula/files/oned.conf").read_text(), settings)
     )
@@ -296,21 +328,31 @@ def test_verify_looks_at_a_standby_too(tmp_path, monkeypatch, socket_runs, secon
         check_output=testinfra.get_host("local://").check_output,
         service=lambda _: SimpleNamespace(is_running=socket_runs),
     )
-    with pytest.raises(AssertionError, match=told) if told else contextlib.nullcontext():
+    with pytest.raises(AssertionError, match=message) if message else contextlib.nullcontext():
         checks.test_guard_is_set_up(host, {"opennebula_frontend_server_accounts": {}})
 
 
 @pytest.mark.parametrize("driver", ["server_cipher", "core"])
-def test_the_site_cannot_take_serveradmin_from_the_guard(tmp_path: Path, driver: str) -> None:
+def test_auth_driver_for_serveradmin_in_site_yml_is_ignored_with_a_note(
+    tmp_path: Path, driver: str
+) -> None:
     file = write_site(tmp_path, f"users: {{serveradmin: {{auth_driver: {driver}}}}}")
     variables = inventory(load_site(file)).site_variables
     assert variables["opennebula_objects_users"] == [{"name": "serveradmin"}]
-    (note,) = (one.message for one in read_site(file).notes if "auth_driver" in one.message)
+    (note,) = (
+        site_note.message
+        for site_note in read_site(file).notes
+        if "auth_driver" in site_note.message
+    )
     assert "has no effect" in note
 
 
 @pytest.mark.parametrize(("accounts", "noted"), [("{}", True), ("{portal: server_cipher}", False)])
-def test_a_driver_that_is_left_out_is_noted(tmp_path: Path, accounts: str, noted: bool) -> None:
+def test_server_driver_without_a_listed_account_gets_a_note(
+    tmp_path: Path, accounts: str, noted: bool
+) -> None:
     settings = "settings: {AUTH_MAD: {AUTHN: 'ssh, server_cipher'}}"
     file = write_site(tmp_path, f"{{{settings}, server_accounts: {accounts}}}")
-    assert any("leaves out server_cipher" in one.message for one in read_site(file).notes) == noted
+    assert (
+        any("leaves out server_cipher" in note.message for note in read_site(file).notes) == noted
+    )

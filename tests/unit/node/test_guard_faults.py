@@ -1,4 +1,4 @@
-"""The guard under load, and while oned cannot answer. benchmarks/guard.py measures the times."""
+"""The guard under load, and while oned cannot answer. benchmarks/guard.py measures its timing."""
 
 from __future__ import annotations
 
@@ -32,28 +32,29 @@ from tests.support.opennebula.client import LOGIN
 # ruff: noqa: F811 - the fixtures
 pytestmark = pytest.mark.integration
 
-ADA = "ada:ada-s-own"
-BOB = "bob:bob-s-own"
-LARGE = f'A="{"x" * (MAX_CALL_BYTES - 1000)}"'
-MOST_MB = 200
-INTERNAL = 0x2000
+ADA_LOGIN = "ada:ada-s-own"
+BOB_LOGIN = "bob:bob-s-own"
+LARGE_TEMPLATE = f'A="{"x" * (MAX_CALL_BYTES - 1000)}"'
+MAX_MEMORY_MB = 200
+INTERNAL_ERROR = 0x2000
 
 
-def peak_mb(front):
+def guard_peak_memory_mb(front):
     status = Path(f"/proc/{front.process.pid}/status").read_text()
     return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) / 1024
 
 
 def post(endpoint, body):
-    """Return the status, and the message of an answer that has the form of oned's."""
+    """POST an XML-RPC body, and return the HTTP status and the message of the oned-style reply."""
     with contextlib.closing(http.client.HTTPConnection(urlsplit(endpoint).netloc)) as connection:
         connection.request("POST", "/RPC2", body)
-        answer = connection.getresponse()
-        (result,), _ = xmlrpc.client.loads(answer.read())
-    return answer.status, result[1]
+        response = connection.getresponse()
+        (result,), _ = xmlrpc.client.loads(response.read())
+    return response.status, result[1]
 
 
-def together(count, endpoint, body):
+def post_concurrently(count, endpoint, body):
+    """POST the body from ``count`` clients at once, and return the set of distinct results."""
     with ThreadPoolExecutor(count) as clients:
         return set(clients.map(post, [endpoint] * count, [body] * count))
 
@@ -61,43 +62,45 @@ def together(count, endpoint, body):
 def test_large_calls_with_a_wrong_password_reach_neither_the_parser_nor_oned(front):
     tripwire = Fault("one.template.allocate", "refuse")
     front.oned.faults.append(tripwire)
-    body = write_call(Call("one.template.allocate", "ada:wrong", (LARGE,)))
-    ((status, message),) = together(40, front.filter, body)
-    assert peak_mb(front) < MOST_MB
+    body = write_call(Call("one.template.allocate", "ada:wrong", (LARGE_TEMPLATE,)))
+    ((status, message),) = post_concurrently(40, front.filter, body)
+    assert guard_peak_memory_mb(front) < MAX_MEMORY_MB
     assert status == 200
     assert message.startswith("[one.template.allocate] User couldn't be authenticated")
     assert tripwire.times == 1
     with pytest.raises(RefusedError) as refusal:
-        NodeClient(front.filter, login="ada:wrong").call("one.template.allocate", LARGE)
+        NodeClient(front.filter, login="ada:wrong").call("one.template.allocate", LARGE_TEMPLATE)
     assert refusal.value.code == AUTHENTICATION
 
 
 @pytest.mark.slow
-def test_large_calls_of_a_user_take_turns(front):
-    # One such letter makes Python take four bytes for each.
-    body = write_call(Call("one.user.update", ADA, (0, f'{LARGE}\nB="\U0001f600]]"', 1)))
-    ((_, message),) = together(12, front.filter, body)
+def test_concurrent_large_calls_stay_within_the_memory_limit(front):
+    # A single emoji makes Python store the whole string with four bytes per character.
+    body = write_call(
+        Call("one.user.update", ADA_LOGIN, (0, f'{LARGE_TEMPLATE}\nB="\U0001f600]]"', 1))
+    )
+    ((_, message),) = post_concurrently(12, front.filter, body)
     assert "the attribute B has ]]" in message
-    assert peak_mb(front) < MOST_MB
+    assert guard_peak_memory_mb(front) < MAX_MEMORY_MB
 
 
-@pytest.mark.parametrize("marks", [500_000, MAX_CALL_BYTES - 1000])
-def test_a_call_that_grows_when_it_is_escaped_stays_within_the_limit(front, marks):
-    value = "&" * marks + "x" * (MAX_CALL_BYTES - 1000 - marks) + "\U0001f600\\"
-    body = write_call(Call("one.user.update", ADA, (0, "VALUE", 1)))
+@pytest.mark.parametrize("ampersand_count", [500_000, MAX_CALL_BYTES - 1000])
+def test_call_that_grows_by_xml_escaping_stays_within_the_memory_limit(front, ampersand_count):
+    value = "&" * ampersand_count + "x" * (MAX_CALL_BYTES - 1000 - ampersand_count) + "\U0001f600\\"
+    body = write_call(Call("one.user.update", ADA_LOGIN, (0, "VALUE", 1)))
     post(front.filter, body.replace(b"VALUE", f'<![CDATA[A="{value}"]]>'.encode()))
-    assert peak_mb(front) < MOST_MB
+    assert guard_peak_memory_mb(front) < MAX_MEMORY_MB
 
 
 @pytest.mark.parametrize("login", ["", f"ada:{'x' * 100_000}"], ids=["none", "long"])
-def test_a_large_call_cannot_hide_its_login(front, login):
+def test_large_call_with_missing_or_overlong_login_is_refused(front, login):
     body = write_call(Call("one.template.allocate", login, (f'A="{"x" * 100_000}"',)))
     assert "the credentials" in post(front.filter, body)[1]
 
 
 @pytest.mark.slow
-def test_slow_senders_keep_no_large_call_waiting(front):
-    body = write_call(Call("one.user.update", ADA, (front.ada, LARGE, 1)))
+def test_stalled_uploads_do_not_block_other_large_calls(front):
+    body = write_call(Call("one.user.update", ADA_LOGIN, (front.ada, LARGE_TEMPLATE, 1)))
     request = b"POST /RPC2 HTTP/1.0\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
     address = "127.0.0.1", urlsplit(front.filter).port
     with contextlib.ExitStack() as stack:
@@ -105,16 +108,16 @@ def test_slow_senders_keep_no_large_call_waiting(front):
         for sender in senders:
             sender.sendall(request[:-1])
         token = f"serveradmin:ada:{front.token('ada')}"
-        for endpoint, login in ((front.filter, ADA), (front.guard, token)):
+        for endpoint, login in ((front.filter, ADA_LOGIN), (front.guard, token)):
             client = NodeClient(endpoint, login=login, timeout=30)
-            assert client.call("one.user.update", front.ada, LARGE, 1) == front.ada
-        assert peak_mb(front) < MOST_MB
+            assert client.call("one.user.update", front.ada, LARGE_TEMPLATE, 1) == front.ada
+        assert guard_peak_memory_mb(front) < MAX_MEMORY_MB
         senders[0].sendall(request[-1:])
         assert b"<boolean>1" in stack.enter_context(senders[0].makefile("rb")).read()
 
 
 @pytest.mark.slow
-def test_slow_readers_of_a_large_account_take_no_memory(front):
+def test_slow_readers_of_large_responses_stay_within_the_memory_limit(front):
     front.admin("one.user.update", front.ada, f'A="{"x" * 4_000_000}"', 1)
     body = write_call(Call("one.user.info", f"serveradmin:ada:{front.token('ada')}", (-1,)))
     request = b"POST /RPC2 HTTP/1.0\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
@@ -124,10 +127,10 @@ def test_slow_readers_of_a_large_account_take_no_memory(front):
         for reader in readers:
             reader.sendall(request)
         assert {reader.recv(12)[-3:] for reader in readers} == {b"200"}
-        assert peak_mb(front) < MOST_MB
+        assert guard_peak_memory_mb(front) < MAX_MEMORY_MB
 
 
-def test_comments_take_no_memory():
+def test_parsing_many_template_comments_needs_little_memory():
     text = "#\n" * 200_000 + "A=1"
     tracemalloc.start()
     try:
@@ -137,34 +140,36 @@ def test_comments_take_no_memory():
         tracemalloc.stop()
 
 
-def test_the_unit_has_a_memory_limit_above_the_guard_s_need():
+def test_systemd_memory_limit_exceeds_the_tested_peak_of_the_guard():
     unit = ROOT / "roles/opennebula_frontend/templates/etc/systemd/system/b2ct-guard.service.j2"
-    assert int(re.search(r"(?m)^MemoryMax=(\d+)M$", unit.read_text())[1]) > MOST_MB
+    assert int(re.search(r"(?m)^MemoryMax=(\d+)M$", unit.read_text())[1]) > MAX_MEMORY_MB
 
 
-def test_the_sender_of_too_much_hears_why(front):
+def test_oversized_call_is_refused_with_a_reason_and_logged(front):
     with pytest.raises(OneError, match="too large; nothing was changed"):
-        NodeClient(front.filter, login=ADA).call("one.template.allocate", LARGE * 4)
-    body = write_call(Call("one.template.allocate", ADA, (LARGE * 2,)))
+        NodeClient(front.filter, login=ADA_LOGIN).call("one.template.allocate", LARGE_TEMPLATE * 4)
+    body = write_call(Call("one.template.allocate", ADA_LOGIN, (LARGE_TEMPLATE * 2,)))
     assert post(front.guard, body) == (413, "A call may have at most 4 MiB")
     assert f"refused a call of {len(body)} bytes" in (front.folder / "log").read_text()
 
 
-def calls_with_a_question(front):
-    """Return calls about which the guard asks oned first, by the method of that question."""
+def calls_needing_oned_lookup(front):
+    """Return ``(lookup method, call)`` for calls that make the guard query oned first."""
     token = f"serveradmin:ada:{front.token('ada')}"
     return [
         ("one.acl.info", Call("one.vm.exec", LOGIN, (7, "id", ""))),
         ("one.acl.info", Call("one.group.update", LOGIN, (1, 'A="]]"', 1))),
-        ("one.image.info", Call("one.marketapp.allocate", ADA, ("ORIGIN_ID=0", 100))),
-        ("one.user.info", Call("one.user.passwd", ADA, (front.ada, "]]>"))),
+        ("one.image.info", Call("one.marketapp.allocate", ADA_LOGIN, ("ORIGIN_ID=0", 100))),
+        ("one.user.info", Call("one.user.passwd", ADA_LOGIN, (front.ada, "]]>"))),
         ("one.user.info", Call("one.system.version", token)),
-        ("one.system.version", Call("one.template.allocate", ADA, (LARGE,))),
+        ("one.system.version", Call("one.template.allocate", ADA_LOGIN, (LARGE_TEMPLATE,))),
     ]
 
 
-def test_without_oned_no_caller_is_blamed(front):
-    calls = [call for _, call in calls_with_a_question(front)] + [Call("one.vm.info", BOB, (1,))]
+def test_calls_get_503_instead_of_a_refusal_while_oned_is_down(front):
+    calls = [call for _, call in calls_needing_oned_lookup(front)] + [
+        Call("one.vm.info", BOB_LOGIN, (1,))
+    ]
     front.oned.stop()
     for call in calls:
         status, message = post(front.guard, write_call(call))
@@ -172,22 +177,22 @@ def test_without_oned_no_caller_is_blamed(front):
     assert "Traceback" not in (front.folder / "log").read_text()
 
 
-@pytest.mark.parametrize("kind", ["drop-before", "refuse"])
+@pytest.mark.parametrize("fault_kind", ["drop-before", "refuse"])
 @pytest.mark.parametrize("case", range(6))
-def test_a_question_that_fails_is_not_taken_for_a_no(front, kind, case):
-    question, call = calls_with_a_question(front)[case]
-    front.oned.faults.append(Fault(question, kind, times=2, code=INTERNAL))
+def test_failed_lookup_in_oned_gives_503_instead_of_a_refusal(front, fault_kind, case):
+    lookup_method, call = calls_needing_oned_lookup(front)[case]
+    front.oned.faults.append(Fault(lookup_method, fault_kind, times=2, code=INTERNAL_ERROR))
     status, message = post(front.guard, write_call(call))
     assert status == 503 and "b2ct-guard cannot ask oned" in message
 
 
-def test_a_token_that_cannot_be_opened_is_not_called_wrong(front):
+def test_missing_token_key_file_gives_503_instead_of_a_refusal(front):
     call = Call("one.system.version", f"serveradmin:ada:{front.token('ada')}")
     (front.folder / "sunstone_auth").unlink()
     assert post(front.guard, write_call(call))[0] == 503
 
 
-def test_a_call_during_which_oned_ends_gets_an_answer():
+def test_call_gets_502_if_oned_drops_the_connection():
     with socket.create_server(("127.0.0.1", 0)) as oned:
 
         def hang_up():
@@ -196,21 +201,24 @@ def test_a_call_during_which_oned_ends_gets_an_answer():
 
         threading.Thread(target=hang_up, daemon=True).start()
         with running_filter(f"http://127.0.0.1:{oned.getsockname()[1]}/RPC2") as port:
-            body = write_call(Call("one.vm.action", ADA, ("hold", 1)))
+            body = write_call(Call("one.vm.action", ADA_LOGIN, ("hold", 1)))
             status, message = post(f"http://127.0.0.1:{port}", body)
     assert status == 502 and "may have" in message
 
 
 @pytest.mark.parametrize("secret", ["swordfish", "swordfish\\"])
-def test_the_start_of_a_template_that_oned_logs_has_no_value(secret):
-    call = Call("one.user.update", ADA, (1, compose({"K": secret}), 1))
-    written = filter_call(call, str).arguments[1]
-    assert "sw" not in written[:20]
-    assert dict(of_oned.parse(written)) == {"K": secret}
+def test_first_20_template_characters_that_oned_logs_hold_no_secret(secret):
+    call = Call("one.user.update", ADA_LOGIN, (1, compose({"K": secret}), 1))
+    rewritten = filter_call(call, str).arguments[1]
+    assert "sw" not in rewritten[:20]
+    assert dict(of_oned.parse(rewritten)) == {"K": secret}
 
 
-def test_a_full_volume_stops_only_large_calls(front):
+def test_full_temporary_volume_fails_only_large_calls(front):
+    """A 1 MiB file size limit on the guard's process simulates the full volume."""
     resource.prlimit(front.process.pid, resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
-    status, message = post(front.filter, write_call(Call("one.template.allocate", ADA, (LARGE,))))
+    status, message = post(
+        front.filter, write_call(Call("one.template.allocate", ADA_LOGIN, (LARGE_TEMPLATE,)))
+    )
     assert status == 503 and "cannot write to /var/tmp" in message
-    assert front.authenticated_user(ADA) == "ada"
+    assert front.authenticated_user(ADA_LOGIN) == "ada"

@@ -1,4 +1,4 @@
-"""The jail's rounds against the double of oned, and its rules in the real nftables."""
+"""VM quarantine: the controller's rounds against the oned mock, and its rules in real nftables."""
 
 from __future__ import annotations
 
@@ -32,56 +32,56 @@ def site(make_oned, monkeypatch):
         yield QuarantineSite(oned, monkeypatch)
 
 
-def test_a_new_machine_is_held_until_its_check_passes_and_an_old_one_is_free(site):
+def test_new_vm_is_quarantined_until_its_check_passes_but_existing_vm_is_not(site):
     site.start()
     site.run_rounds(1)
-    new = site.start()
-    elsewhere = site.start(1)
+    new_vm = site.start()
+    vm_on_open_network = site.start(1)
     site.settings["check"] = 'echo "port 23 of $ADDRESS ]]>"; exit 1'
     assert site.run_rounds() == []
     assert (site.free, site.sent_to_host["node0"]["held"]) == (
         ["one-0-0"],
         [["one-1-0", "10.0.0.3"]],
     )
-    assert site.note(new).startswith("shut: the check has failed: port 23 of 10.0.0.3")
+    assert site.note(new_vm).startswith("shut: the check has failed: port 23 of 10.0.0.3")
     site.settings["check"] = 'test "$OWNER $MACHINE_ID" = "ada 1"'
     site.run_rounds()
     site.settings["check"] = "false"
     site.restart()
     site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
-    assert site.note(new).startswith("free") and site.note(elsewhere) is None
+    assert site.note(new_vm).startswith("free") and site.note(vm_on_open_network) is None
 
 
 @pytest.mark.parametrize("output", ["ports [[23]]", "a ]]$B ]]]> c", "a@^_^@B=1 ^_"])
-def test_a_guests_answer_becomes_a_note_that_the_filter_would_pass(site, output):
+def test_check_output_is_sanitized_into_a_note_that_the_guard_accepts(site, output):
     site.run_rounds(1)
     site.settings["check"] = f"echo '{output}'; exit 1"
-    number = site.start()
+    vm_id = site.start()
     site.run_rounds()
-    check_text("the note", site.note(number))
-    assert site.note(number).replace(" ", "").endswith(output.replace(" ", ""))
+    check_text("the note", site.note(vm_id))
+    assert site.note(vm_id).replace(" ", "").endswith(output.replace(" ", ""))
 
 
-def test_its_owner_cannot_free_it(site):
+def test_owner_cannot_release_a_quarantined_vm(site):
     site.run_rounds(1)
-    number = site.start(extra_template=f'{NOTE}="free: it has passed the check"')
+    vm_id = site.start(extra_template=f'{NOTE}="free: it has passed the check"')
     record = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)[0]
     assert "Not authorized" in site.ada("one.document.delete", int(record.findtext("ID")))
-    site.ada("one.vm.lock", number, 1)
+    site.ada("one.vm.lock", vm_id, 1)
     assert site.run_rounds() == [] and site.free == []
 
 
 @pytest.mark.parametrize(
-    ("check", "words", "problems"),
+    ("check", "note_text", "problem_count"),
     [
         ("no-such-scanner", "cannot run", 1),
         ("sleep 60", "not ended in time", 0),
         ("kill -9 $$", "", 0),
     ],
 )
-def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
-    site, monkeypatch, check, words, problems
+def test_broken_check_keeps_the_vm_blocked_and_mails_the_owner(
+    site, monkeypatch, check, note_text, problem_count
 ):
     mails = []
     monkeypatch.setattr(controller.Mailer, "send", lambda _, *mail: mails.append(mail))
@@ -89,13 +89,13 @@ def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
     site.settings |= {"check": check, "mail": {"domain": "example.org"}}
     site.settings["check_minutes"] = 0.002 if "sleep" in check else 1
     site.run_rounds(1)
-    number = site.start()
-    assert len(site.run_rounds(4)) == problems and site.free == []
-    assert site.note(number).startswith("shut: the check") and words in site.note(number)
-    assert [one[0] for one in mails] == ["ada@example.org"]
+    vm_id = site.start()
+    assert len(site.run_rounds(4)) == problem_count and site.free == []
+    assert site.note(vm_id).startswith("shut: the check") and note_text in site.note(vm_id)
+    assert [sent_mail[0] for sent_mail in mails] == ["ada@example.org"]
 
 
-def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
+def test_vm_is_not_checked_while_its_hypervisor_is_unreachable(site):
     site.run_rounds(1)
     site.settings["check"] = "true"
     site.unreachable_hosts = {"node0"}
@@ -108,7 +108,10 @@ def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
 
 @pytest.fixture
 def set_gateway(site, monkeypatch, tmp_path):
-    """Put a new VM behind NAT, with a check that passes; there is no gateway yet."""
+    """Start a VM behind NAT, with a passing check and no gateway yet.
+
+    Return a function that sets the gateway interface's index and state.
+    """
     monkeypatch.setattr(controller, "GATEWAY", str(tmp_path))
     site.settings |= {"nat_bridge": "jailed", "check": "true"}
     site.run_rounds(1)
@@ -134,7 +137,9 @@ def test_no_check_runs_before_a_failover_has_started_the_gateway(site, set_gatew
 
 
 @pytest.mark.parametrize(("index", "state"), [(7, "down"), (9, "up")])
-def test_a_check_does_not_count_if_the_gateway_stopped_meanwhile(site, set_gateway, index, state):
+def test_check_result_is_discarded_if_the_gateway_stopped_meanwhile(
+    site, set_gateway, index, state
+):
     set_gateway(7, "up")
     site.run_rounds(1)
     site.settings["check"] = "false"
@@ -143,37 +148,39 @@ def test_a_check_does_not_count_if_the_gateway_stopped_meanwhile(site, set_gatew
     assert site.free == []
 
 
-def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
+def test_check_result_is_discarded_if_the_vm_was_restarted_meanwhile(site):
     site.run_rounds(1)
     site.settings["check"] = "true"
-    number = site.start()
+    vm_id = site.start()
     site.run_rounds(1)
     site.settings["check"] = "false"
     for action, state in (("poweroff", (POWEROFF,)), ("resume", (ACTIVE, 3))):
-        site.ada("one.vm.action", action, number)
-        site.wait_for_state(number, *state)
+        site.ada("one.vm.action", action, vm_id)
+        site.wait_for_state(vm_id, *state)
     site.run_rounds()
     assert site.free == []
 
 
-@pytest.mark.parametrize(("days", "free"), [(29, ["one-0-0"]), (31, [])])
-@pytest.mark.parametrize("is_back", [True, False])
-def test_a_machine_that_was_off_for_long_returns(site, days, free, is_back):
-    number = site.start()
+@pytest.mark.parametrize(("days_off", "released_nics"), [(29, ["one-0-0"]), (31, [])])
+@pytest.mark.parametrize("is_resumed", [True, False])
+def test_vm_that_was_off_for_over_30_days_is_quarantined_again(
+    site, days_off, released_nics, is_resumed
+):
+    vm_id = site.start()
     site.run_rounds(1)
-    site.ada("one.vm.action", "poweroff", number)
-    site.wait_for_state(number, POWEROFF)
-    site.now += days * DAY
-    if is_back:  # before any round has seen it off
-        site.ada("one.vm.action", "resume", number)
-        site.wait_for_state(number, ACTIVE, 3)
-        site.oned.world.get("vm", number)["history"][-1]["RSTIME"] = site.now
+    site.ada("one.vm.action", "poweroff", vm_id)
+    site.wait_for_state(vm_id, POWEROFF)
+    site.now += days_off * DAY
+    if is_resumed:  # resumed before any round has seen the VM powered off
+        site.ada("one.vm.action", "resume", vm_id)
+        site.wait_for_state(vm_id, ACTIVE, 3)
+        site.oned.world.get("vm", vm_id)["history"][-1]["RSTIME"] = site.now
     site.run_rounds(1)
-    assert site.free == free
+    assert site.free == released_nics
 
 
-def test_an_old_record_sends_no_running_machine_back(site):
-    """As after the restore of an old backup."""
+def test_outdated_record_does_not_quarantine_a_running_vm_again(site):
+    """The record is 90 days old, as after the restore of an old backup."""
     site.start()
     site.run_rounds(1)
     site.now += 90 * DAY
@@ -182,8 +189,8 @@ def test_an_old_record_sends_no_running_machine_back(site):
     assert site.free == ["one-0-0"]
 
 
-def test_a_record_without_a_format_is_read_and_a_newer_one_is_left_alone(site):
-    def store(record: dict) -> None:
+def test_unversioned_record_is_read_and_newer_format_is_left_alone(site):
+    def store_record(record: dict) -> None:
         site(
             "one.document.update",
             0,
@@ -196,16 +203,16 @@ def test_a_record_without_a_format_is_read_and_a_newer_one_is_left_alone(site):
     (document,) = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)
     record = json.loads(base64.b64decode(document.findtext("TEMPLATE/RECORD")))
     assert record.pop("format") == 1
-    store(record)
+    store_record(record)
     assert site.run_rounds(1) == [] and site.free == ["one-0-0"]
-    store({"format": 2})
-    changes = site.oned.changes()
+    store_record({"format": 2})
+    changes_before = site.oned.changes()
     with pytest.raises(client.OneError, match="newer b2ct: it has format 2"):
         site.run_rounds(1)
-    assert site.oned.changes() == changes
+    assert site.oned.changes() == changes_before
 
 
-def test_it_is_a_problem_if_no_machine_passes(site):
+def test_problem_is_reported_if_no_vm_passes_the_check_for_an_hour(site):
     site.run_rounds(1)
     site.start()
     assert site.run_rounds() == []
@@ -234,39 +241,40 @@ def test_it_is_a_problem_if_no_machine_passes(site):
         ("echo 'sh: 1: a guest: not found'", ""),
     ],
 )
-def test_a_script_has_its_interpreter_and_a_broken_one_never_passes(check, verdict):
+def test_check_script_uses_its_shebang_and_a_broken_script_never_passes(check, verdict):
     failure = script.run_script(check, {"ADDRESS": "192.0.2.8"}, 60)
     assert failure.startswith(f"the check {verdict}") if verdict else failure == ""
 
 
-def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path):
-    def verdict(nmap: str) -> str:
-        (tmp_path / "nmap").write_text(f"#!/bin/sh\n{nmap}\n")
+def test_documented_check_scans_all_ports_and_detects_a_broken_nmap(tmp_path):
+    def run_check_with(nmap_script: str) -> str:
+        (tmp_path / "nmap").write_text(f"#!/bin/sh\n{nmap_script}\n")
         (tmp_path / "nmap").chmod(0o755)
         return script.run_script(check, {"PATH": f"{tmp_path}:/usr/bin:/bin"}, 60)
 
     page = section("optional/protect-vms.md", "Quarantine new VMs")
     check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
-    assert verdict("echo 22/open") == ""
-    assert "22 6379" in verdict('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')
-    assert verdict("echo 22/open; exit 127").startswith(script.CANNOT_RUN)
+    assert run_check_with("echo 22/open") == ""
+    assert "22 6379" in run_check_with('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')
+    assert run_check_with("echo 22/open; exit 127").startswith(script.CANNOT_RUN)
 
 
-def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
+def test_vms_stay_connected_when_their_network_leaves_quarantine(site):
     site.start()
     site.run_rounds(1)
     site.start()
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
     site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
-    # That may have been a standby with older settings.
+    # The release is not permanent: a standby with older settings may have caused it.
     site.settings |= {"bridges": ["jailed"], "networks": ["jailed"]}
     site.run_rounds()
     assert site.free == ["one-0-0"]
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_a_new_bridge_of_a_network_changes_nothing_for_its_machines(site, order):
+def test_changing_the_bridge_of_a_network_keeps_the_quarantine_states(site, order):
+    """The settings and oned may learn of the new bridge in either order."""
     site.start()
     site.run_rounds(1)
     site.start()
@@ -280,18 +288,20 @@ def test_a_new_bridge_of_a_network_changes_nothing_for_its_machines(site, order)
         assert site.free == ["one-0-0"]
 
 
-def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site, monkeypatch):
+def test_nic_added_with_an_unleased_address_stays_blocked(site, monkeypatch):
     site.run_rounds(1)
     site.settings["check"] = "true"
     site.start()
     site.start(1)
     site.run_rounds()
-    decoy = "<NIC><NIC_ID>{}</NIC_ID><NETWORK_ID>0</NETWORK_ID><IP>192.0.2.8</IP></NIC>"
+    decoy_nic_xml = "<NIC><NIC_ID>{}</NIC_ID><NETWORK_ID>0</NETWORK_ID><IP>192.0.2.8</IP></NIC>"
 
     def with_decoys(*arguments, **options):
-        for one in read_vms(*arguments, **options):
-            one.element.find("TEMPLATE").extend([read_xml(decoy.format(n)) for n in (1, 10**12)])
-            yield one
+        for vm in read_vms(*arguments, **options):
+            vm.element.find("TEMPLATE").extend(
+                [read_xml(decoy_nic_xml.format(nic_id)) for nic_id in (1, 10**12)]
+            )
+            yield vm
 
     monkeypatch.setattr(controller, "read_vms", with_decoys)
     site.run_rounds(3)
@@ -300,25 +310,25 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
     assert site.note(0) == "shut: a card has an address without a lease"
 
 
-def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):
-    plain = site(
+def test_new_nic_without_ipv4_address_stays_blocked_until_quarantine_ends(site):
+    mac_only_network = site(
         "one.vn.allocate", "NAME=mac\nVN_MAD=fw\nBRIDGE=jailed\nAR=[TYPE=ETHER,SIZE=9]", -1
     )
-    site("one.vn.chmod", plain, *[1] * 9)
+    site("one.vn.chmod", mac_only_network, *[1] * 9)
     site.settings["check"] = "true"
-    site.start(plain)
+    site.start(mac_only_network)
     site.run_rounds(1)
-    new = site.start(plain)
+    new_vm = site.start(mac_only_network)
     assert site.run_rounds(3) == []
     assert (site.free, site.sent_to_host["node0"]["held"]) == (["one-0-0"], [])
     assert site.sent_to_host["node0"]["unfit"] == ["one-1-0"]
-    assert site.note(new) == "shut: a card without an IPv4 address cannot be checked"
+    assert site.note(new_vm) == "shut: a card without an IPv4 address cannot be checked"
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
     site.run_rounds()
     assert site.free == ["one-0-0", "one-1-0"]
 
 
-def test_a_card_that_is_down_is_a_problem_and_delays_no_check(site, monkeypatch):
+def test_nic_that_is_down_is_reported_and_does_not_delay_checks(site, monkeypatch):
     site.run_rounds(1)
     site.settings["check"] = "true"
     monkeypatch.setattr(controller, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
@@ -327,15 +337,15 @@ def test_a_card_that_is_down_is_a_problem_and_delays_no_check(site, monkeypatch)
     assert site.free == ["one-0-0"]
 
 
-def test_a_jailed_card_of_another_name_does_not_start():
-    card = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
-    text = f"<VM><ID>1</ID><TEMPLATE><NIC>{card}</NIC></TEMPLATE></VM>"
+def test_hook_refuses_a_quarantined_nic_with_a_second_target_name():
+    nic_xml = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
+    text = f"<VM><ID>1</ID><TEMPLATE><NIC>{nic_xml}</NIC></TEMPLATE></VM>"
     with pytest.raises(ValueError, match="another TARGET"):
         gate.block_nics(base64.b64encode(text.encode()), ["br"])
 
 
-#: In namespaces of its own: a bridge with the guests 1 and 2, and the scanner and a mirror on it.
-_NETWORK = r"""
+#: Runs in its own namespaces: a bridge with guests 1 and 2, the scanner (3) and a mirror (4).
+_NETWORK_TEST_SCRIPT = r"""
 import base64, json, subprocess
 from b2ct.node.programs.jail import gate
 
@@ -376,51 +386,62 @@ print(json.dumps([*seen, paths()]))
 
 
 @pytest.mark.slow
-def test_the_rules_let_through_only_mirror_and_scanner():
-    own = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]
-    unknown, held, spoofed, free, attached = json.loads(
-        subprocess.check_output([*own, sys.executable, "-c", _NETWORK])
+def test_nftables_rules_allow_a_quarantined_vm_only_mirror_and_scanner():
+    """Each result lists the open paths, as ``source>target:port``; guest 1 is quarantined."""
+    unshare_argv = [
+        "unshare",
+        "--map-root-user",
+        "--net",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--kill-child",
+    ]
+    paths_at_start, paths_quarantined, paths_spoofed, paths_released, paths_reattached = json.loads(
+        subprocess.check_output([*unshare_argv, sys.executable, "-c", _NETWORK_TEST_SCRIPT])
     )
-    assert unknown == spoofed == attached == ["2>4:81"]
-    assert held == ["3>1:80", "1>4:80", "2>4:81"]
-    assert len(free) == 8
+    assert paths_at_start == paths_spoofed == paths_reattached == ["2>4:81"]
+    assert paths_quarantined == ["3>1:80", "1>4:80", "2>4:81"]
+    assert len(paths_released) == 8
 
 
-def test_a_card_that_no_hook_has_seen_is_shut_too(tmp_path):
-    """With oned 7.4.0, a user can forge VN_MAD and TARGET. Other guests are not the jail's."""
-    cards = {"one-1": ("br", "one-1-0"), "one-2": ("br", "one-5-0"), "one-3": ("other", "one-3-0"),
+def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
+    """With oned 7.4.0, a user can forge VN_MAD and TARGET. Unrelated guests are left alone."""
+    nics_by_domain = {"one-1": ("br", (
+"one-1-0"
+)), "one-2": ("br", "one-5-0"), "one-3": ("other", "one-3-0"),
              "own": ("br", "vnet0")}  # fmt: skip
-    for name, (bridge, device) in cards.items():
-        card = f"<interface><source bridge='{bridge}'/><target dev='{device}'/></interface>"
-        text = f"<domstatus><domain><devices>{card}</devices></domain></domstatus>"
+    for name, (bridge, device) in nics_by_domain.items():
+        nic_xml = f"<interface><source bridge='{bridge}'/><target dev='{device}'/></interface>"
+        text = f"<domstatus><domain><devices>{nic_xml}</devices></domain></domstatus>"
         (tmp_path / f"{name}.xml").write_text(f"<!-- generated -->\n{text}")
-    wish = {"free": ["one-5-0"], "bridges": ["br"], "held": [], "near": [], "scanners": []}
-    update = (
+    desired = {"free": ["one-5-0"], "bridges": ["br"], "held": [], "near": [], "scanners": []}
+    update_code = (
         f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
-        f"gate.update({wish | {'mirrors': []}}, [])"
+        f"gate.update({desired | {'mirrors': []}}, [])"
     )
     script = """for name in one-1-0 one-5-0 one-3-0 vnet0; do ip link add $name up type bridge; done
         "$0" -c "$1"; nft list set bridge b2ct_jail shut; ip link show up"""
-    argv = ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
-    problem, _, said = subprocess.check_output(argv, text=True).partition("\n")
+    argv = ["unshare", "--net", "sh", "-ec", script, sys.executable, update_code]
+    problem, _, output = subprocess.check_output(argv, text=True).partition("\n")
     assert problem.startswith("NIC 'one-5-0' of one-2 ")
-    assert 'elements = { "one-1-0" }' in said
-    assert "one-5-0" not in said and "one-3-0" in said and "vnet0" in said
+    assert 'elements = { "one-1-0" }' in output
+    assert "one-5-0" not in output and "one-3-0" in output and "vnet0" in output
 
 
-def test_a_free_card_that_oned_has_forgotten_stays_free_while_its_guest_runs(tmp_path):
-    """After a restore, 1 is unknown, 2 has ended, 3 and 4 are unchecked, and 5 was never free."""
-    for number in (1, 3, 4, 5):
-        card = f"<interface><source bridge='br'/><target dev='one-{number}-0'/></interface>"
-        text = f"<domstatus><domain><devices>{card}</devices></domain></domstatus>"
-        (tmp_path / f"one-{number}.xml").write_text(text)
+def test_released_nic_unknown_to_oned_stays_released_while_its_guest_runs(tmp_path):
+    """After a restore, VM 1 is unknown, 2 has ended, 3 and 4 are unchecked, 5 was blocked."""
+    for vm_id in (1, 3, 4, 5):
+        nic_xml = f"<interface><source bridge='br'/><target dev='one-{vm_id}-0'/></interface>"
+        text = f"<domstatus><domain><devices>{nic_xml}</devices></domain></domstatus>"
+        (tmp_path / f"one-{vm_id}.xml").write_text(text)
     empty = {key: [] for key in ("free", "held", "near", "scanners", "mirrors")}
-    before = empty | {"free": [f"one-{number}-0" for number in (1, 2, 3, 4)]}
+    before = empty | {"free": [f"one-{vm_id}-0" for vm_id in (1, 2, 3, 4)]}
     after = empty | {"bridges": ["br"], "held": [["one-3-0", "10.0.0.3"]], "unfit": ["one-4-0"]}
-    updates = (
+    update_code = (
         f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
         f"for wish in {[before, after, after]}: gate.update(wish, [])"
     )
     commands = '"$0" -c "$1"; nft list set bridge b2ct_jail free'
-    argv = ["unshare", "--net", "sh", "-ec", commands, sys.executable, updates]
+    argv = ["unshare", "--net", "sh", "-ec", commands, sys.executable, update_code]
     assert 'elements = { "one-1-0" }' in subprocess.check_output(argv, text=True)

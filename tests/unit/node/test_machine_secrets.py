@@ -1,4 +1,4 @@
-"""Who gets a secret, against the double of oned; and how it arrives, with QEMU's real agent."""
+"""Which VMs get secrets (against the oned mock), and delivery with the real QEMU guest agent."""
 
 from __future__ import annotations
 
@@ -35,142 +35,161 @@ from tests.support.waiting import until
 
 __all__ = ["make_oned"]  # for pytest
 
-BINARY = bytes(range(256))
+BINARY_KEYTAB = bytes(range(256))
 GRANT = {
     "owner": "storage",
     "files": {"key.pem": "sesame\n"},
-    "base64_files": {"keytab": base64.encodebytes(BINARY).decode()},
+    "base64_files": {"keytab": base64.encodebytes(BINARY_KEYTAB).decode()},
 }
 
 
-class Site(Client):
+class SecretsSite(Client):
+    """The oned mock and a distributor that grants secrets to the VM se01 of user ``storage``."""
+
     def __init__(self, oned, folder, monkeypatch) -> None:
         super().__init__(oned)
         for name in ("storage", "mallory"):
             self("one.user.allocate", name, "a-long-password", "core", [1])
         self("one.host.allocate", "node1", "kvm", "kvm", -1)
         (folder / NOTES_KEY).write_text("key")
-        self.own = client.Client(oned.endpoint, str(folder / "one_auth"))
+        self.node_client = client.Client(oned.endpoint, str(folder / "one_auth"))
         self.sent = []
         grants = role_settings.settings("machine-secrets", machine_secrets_grants={"se01": GRANT})
-        self.courier = SecretDistributor(grants)
-        self.error = None
+        self.distributor = SecretDistributor(grants)
+        self.delivery_error = None
         monkeypatch.setattr(machine_secrets, "run_on", self.run_on)
 
     def run_on(self, host: str, command: str, stdin: str) -> str:
-        if self.error:
-            raise self.error
+        """Record a delivery to a hypervisor, or raise ``delivery_error`` if that is set."""
+        if self.delivery_error:
+            raise self.delivery_error
         self.sent.append((host, command, json.loads(stdin)))
         return "sent"
 
-    def start(self, user: str, more: str = "") -> int:
-        own = Client(self.oned, f"{user}:a-long-password")
-        number = own("one.vm.allocate", f"NAME=se01\nCPU=1\nMEMORY=64\n{more}", False)
-        self.wait_for_state(number, ACTIVE, 3)
-        return number
+    def start(self, user: str, extra_template: str = "") -> int:
+        """Start a VM named se01 as the given user, and return its ID once it runs."""
+        user_client = Client(self.oned, f"{user}:a-long-password")
+        vm_id = user_client(
+            "one.vm.allocate", f"NAME=se01\nCPU=1\nMEMORY=64\n{extra_template}", False
+        )
+        self.wait_for_state(vm_id, ACTIVE, 3)
+        return vm_id
 
-    def round(self) -> list[str]:
-        return list(self.courier.round(self.own))
+    def distribute(self) -> list[str]:
+        """Run one round of the distributor, and return its problems."""
+        return list(self.distributor.round(self.node_client))
 
 
 @pytest.fixture
 def site(make_oned, tmp_path, monkeypatch):
     with make_oned() as oned:
-        yield Site(oned, tmp_path, monkeypatch)
+        yield SecretsSite(oned, tmp_path, monkeypatch)
 
 
-def test_only_the_owners_machine_gets_it_and_oned_never_sees_it(site, capsys):
+def test_secrets_go_only_to_the_owners_vm_and_never_through_oned(site, capsys):
     site.start("mallory", 'UNAME="storage"')
-    assert (site.round(), site.sent) == ([], [])
-    number = site.start("storage")
-    changes = site.oned.changes()
-    assert site.round() == []
+    assert (site.distribute(), site.sent) == ([], [])
+    vm_id = site.start("storage")
+    changes_before = site.oned.changes()
+    assert site.distribute() == []
     ((host, command, request),) = site.sent
-    assert (host, request["domain"]) == ("node1", f"one-{number}")
+    assert (host, request["domain"]) == ("node1", f"one-{vm_id}")
     tar = tarfile.open(fileobj=io.BytesIO(base64.b64decode(request["files"])))  # noqa: SIM115
-    assert {it.name: tar.extractfile(it).read() for it in tar} == {
+    assert {member.name: tar.extractfile(member).read() for member in tar} == {
         "key.pem": b"sesame\n",
-        "keytab": BINARY,
+        "keytab": BINARY_KEYTAB,
     }
-    assert "sesame" not in command + capsys.readouterr().out and site.oned.changes() == changes
+    assert (
+        "sesame" not in command + capsys.readouterr().out and site.oned.changes() == changes_before
+    )
 
 
-@pytest.mark.parametrize("why", ["two", "rights", "scheduled", "base64"])
-def test_an_unfit_machine_gets_nothing(site, why):
-    later = 'SCHED_ACTION=[ACTION="suspend",TIME="+9999"]' * (why == "scheduled")
-    number = site.start("storage", later)
-    if why == "two":
+@pytest.mark.parametrize("reason", ["two", "rights", "scheduled", "base64"])
+def test_secrets_are_withheld_from_an_unsafe_vm_or_for_invalid_base64(site, reason):
+    """Unsafe means two VMs of that name, MANAGE rights for the group, or a scheduled action."""
+    scheduled_action = 'SCHED_ACTION=[ACTION="suspend",TIME="+9999"]' * (reason == "scheduled")
+    vm_id = site.start("storage", scheduled_action)
+    if reason == "two":
         site.start("storage")
-    if why == "rights":
-        site("one.vm.chmod", number, -1, -1, -1, -1, 1, *[-1] * 4)
-    if why == "base64":
-        site.courier = SecretDistributor({"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}})
-    (problem,) = site.round()
-    assert why in problem.replace("2 VMs", "two") and "sesame" not in problem and not site.sent
-
-
-@pytest.mark.parametrize("how", ["disabled", "banned", "banned, and enabled again"])
-def test_a_banned_owner_gets_nothing(site, how):
-    site.start("storage")
-    owner = site.oned.world.named("user", "storage")["id"]
-    if how != "disabled":
-        BanManager(site.own, client.OneError, print).close(
-            site.own.info("one.user.info", owner), "x"
+    if reason == "rights":
+        site("one.vm.chmod", vm_id, -1, -1, -1, -1, 1, *[-1] * 4)
+    if reason == "base64":
+        site.distributor = SecretDistributor(
+            {"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}}
         )
-    site("one.user.enable", owner, "enabled" in how)
-    (problem,) = site.round()
+    (problem,) = site.distribute()
+    assert reason in problem.replace("2 VMs", "two") and "sesame" not in problem and not site.sent
+
+
+@pytest.mark.parametrize("owner_state", ["disabled", "banned", "banned, and enabled again"])
+def test_secrets_are_withheld_if_the_owner_is_banned_or_disabled(site, owner_state):
+    site.start("storage")
+    owner_id = site.oned.world.named("user", "storage")["id"]
+    if owner_state != "disabled":
+        BanManager(site.node_client, client.OneError, print).close(
+            site.node_client.info("one.user.info", owner_id), "x"
+        )
+    site("one.user.enable", owner_id, "enabled" in owner_state)
+    (problem,) = site.distribute()
     assert "storage, who is banned or disabled" in problem and not site.sent
 
 
-@pytest.mark.parametrize("position", [3, 6], ids=["640", "604"])
-def test_a_vm_whose_console_others_may_open_gets_nothing(site, position):
-    site("one.vm.chmod", site.start("storage"), *[1 if at == position else -1 for at in range(9)])
-    (problem,) = site.round()
+@pytest.mark.parametrize("use_bit", [3, 6], ids=["640", "604"])
+def test_secrets_are_withheld_if_others_may_open_the_vm_console(site, use_bit):
+    site(
+        "one.vm.chmod",
+        site.start("storage"),
+        *[1 if index == use_bit else -1 for index in range(9)],
+    )
+    (problem,) = site.distribute()
     assert problem.endswith("onevm chmod 0 600") and not site.sent
 
 
-def test_only_an_acl_rule_that_lets_others_in_withholds_it(site):
+def test_secrets_are_withheld_only_for_acl_rules_that_give_others_access(site):
+    """A rule is (users, resources, rights), each a bit mask in oned's ACL encoding."""
     site.start("storage")
-    user = 1 << 32
-    group = 1 << 33
+    by_id = 1 << 32
+    by_group = 1 << 33
     everything = 1 << 34
-    vm = 1 << 36
-    use = 1
-    create = 8
-    storage, mallory = (site.oned.world.named("user", it)["id"] for it in ("storage", "mallory"))
+    vm_resource = 1 << 36
+    use_right = 1
+    create_right = 8
+    storage, mallory = (
+        site.oned.world.named("user", name)["id"] for name in ("storage", "mallory")
+    )
 
     def is_withheld(*rule) -> bool:
-        number = site("one.acl.addrule", *(f"{part:x}" for part in rule))
+        rule_id = site("one.acl.addrule", *(f"{part:x}" for part in rule))
         site.sent.clear()
-        problems = site.round()
-        site("one.acl.delrule", number)
+        problems = site.distribute()
+        site("one.acl.delrule", rule_id)
         assert ["ACL rule" in problem for problem in problems] == [True] * (not site.sent)
         return not site.sent
 
-    assert is_withheld(everything, vm | everything, use)
-    assert is_withheld(group | 1, vm | group | 1, use)
-    assert is_withheld(user | mallory, vm | user | 0, use)
-    assert not is_withheld(user | mallory, vm | user | 1, use)
-    assert not is_withheld(user | mallory, vm | everything, create)
-    assert not is_withheld(user | storage, vm | everything, use)
+    assert is_withheld(everything, vm_resource | everything, use_right)
+    assert is_withheld(by_group | 1, vm_resource | by_group | 1, use_right)
+    assert is_withheld(by_id | mallory, vm_resource | by_id | 0, use_right)
+    assert not is_withheld(by_id | mallory, vm_resource | by_id | 1, use_right)
+    assert not is_withheld(by_id | mallory, vm_resource | everything, create_right)
+    assert not is_withheld(by_id | storage, vm_resource | everything, use_right)
     site("one.group.addadmin", 1, mallory)
-    assert not is_withheld(user | mallory, vm | everything, use)
+    assert not is_withheld(by_id | mallory, vm_resource | everything, use_right)
 
 
-def test_a_silent_agent_is_a_problem_unless_the_guest_may_be_booting(site, monkeypatch):
+def test_unreachable_guest_agent_is_reported_after_a_grace_period_for_boot(site, monkeypatch):
     def problems_after(minutes: int) -> list[str]:
         clock = SimpleNamespace(time=lambda: time.time() + minutes * 60)
         monkeypatch.setattr(machine_secrets, "time", clock)
-        return site.round()
+        return site.distribute()
 
     site.start("storage")
-    site.error = silence = HostError("node1: no agent")
+    site.delivery_error = no_agent_error = HostError("node1: no agent")
     assert problems_after(0) == []
-    site.courier = SecretDistributor({"se01": GRANT})  # as after a deployment
+    site.distributor = SecretDistributor({"se01": GRANT})  # a restart, as after a deploy
     assert problems_after(11) == ["se01 lacks its secrets: node1: no agent"]
-    site.error = None
+    site.delivery_error = None
     problems_after(20)
-    site.error = silence
+    site.delivery_error = no_agent_error
     assert (len(problems_after(21)), len(problems_after(31))) == (0, 1)
 
 
@@ -183,50 +202,56 @@ def agent_package(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def real_agent(
     package: Path, sysconfig: Path = Path("/dev/null"), option: str = ""
 ) -> Iterator[tuple[Callable[[str, dict], bool], Path]]:
-    """Run QEMU's agent. Yield a function that delivers a grant, and the agent's folder in /proc."""
-    start = f"mount -t tmpfs none /run; . {sysconfig}"
-    start += f"; exec usr/sbin/qemu-ga -m unix-listen -p /run/b2ct-agent -t /run {option}"
-    variables = {"LD_LIBRARY_PATH": f"{package}/usr/lib/x86_64-linux-gnu", "PATH": "/usr/bin:/bin"}
-    argv = ["unshare", "--map-root-user", "--mount", "sh", "-ec", start]
+    """Run qemu-ga; yield a function that delivers a grant, and the agent's /proc folder."""
+    start_script = f"mount -t tmpfs none /run; . {sysconfig}"
+    start_script += f"; exec usr/sbin/qemu-ga -m unix-listen -p /run/b2ct-agent -t /run {option}"
+    environment = {
+        "LD_LIBRARY_PATH": f"{package}/usr/lib/x86_64-linux-gnu",
+        "PATH": "/usr/bin:/bin",
+    }
+    argv = ["unshare", "--map-root-user", "--mount", "sh", "-ec", start_script]
     with (
-        subprocess.Popen(argv, cwd=package, env=variables) as guest,
-        socket.socket(socket.AF_UNIX) as line,
+        subprocess.Popen(argv, cwd=package, env=environment) as agent_process,
+        socket.socket(socket.AF_UNIX) as agent_socket,
     ):
         try:
-            path = f"/proc/{guest.pid}/root/run/b2ct-agent"
-            until("it listens", lambda: guest.poll() or not line.connect_ex(path))
-            stream = line.makefile("rw")
+            socket_path = f"/proc/{agent_process.pid}/root/run/b2ct-agent"
+            until(
+                "it listens",
+                lambda: agent_process.poll() or not agent_socket.connect_ex(socket_path),
+            )
+            stream = agent_socket.makefile("rw")
 
             def agent(command: str, arguments: dict) -> object:
                 request = json.dumps({"execute": command, "arguments": arguments})
                 print(request, file=stream, flush=True)
-                answer = json.loads(stream.readline())
-                if "error" in answer:
-                    raise RuntimeError(answer["error"]["desc"])
-                return answer["return"]
+                response = json.loads(stream.readline())
+                if "error" in response:
+                    raise RuntimeError(response["error"]["desc"])
+                return response["return"]
 
             def deliver(version: str, grant: dict) -> bool:
                 return on_host.deliver(
                     agent, version, base64.b64encode(tar_archive(grant)).decode()
                 )
 
-            yield deliver, Path(f"/proc/{guest.pid}")
+            yield deliver, Path(f"/proc/{agent_process.pid}")
         finally:
-            guest.kill()
+            agent_process.kill()
 
 
 @pytest.mark.slow
-def test_the_real_agent_takes_the_files_into_a_ramfs(agent_package: Path) -> None:
-    with real_agent(agent_package) as (deliver, process):
-        folder = process / "root/run/secrets"
+def test_real_guest_agent_stores_the_secrets_in_a_private_ramfs(agent_package: Path) -> None:
+    with real_agent(agent_package) as (deliver, proc_folder):
+        folder = proc_folder / "root/run/secrets"
         assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]
-        assert (folder / "keytab").read_bytes() == BINARY
-        assert {one.stat().st_mode & 0o77 for one in (folder, *folder.iterdir())} == {0}
+        assert (folder / "keytab").read_bytes() == BINARY_KEYTAB
+        assert {path.stat().st_mode & 0o77 for path in (folder, *folder.iterdir())} == {0}
         (folder / "keytab").unlink()
         assert deliver("1", GRANT) and (folder / "keytab").exists()
         assert deliver("2", GRANT | {"base64_files": {}})
-        assert sorted(one.name for one in folder.iterdir()) == [".ready", "key.pem"]
-        assert (process / "mounts").read_text().count(" /run/secrets ramfs ") == 1
+        assert sorted(path.name for path in folder.iterdir()) == [".ready", "key.pem"]
+        assert (proc_folder / "mounts").read_text().count(" /run/secrets ramfs ") == 1
 
 
 @pytest.mark.slow
@@ -240,7 +265,7 @@ def test_the_real_agent_takes_the_files_into_a_ramfs(agent_package: Path) -> Non
     ],
     ids=["EL 8", "EL 9.3", "later EL"],
 )
-def test_the_how_to_unblocks_the_agent_of_an_el_guest(
+def test_documented_sed_command_enables_guest_exec_on_el_guests(
     agent_package: Path, tmp_path: Path, setting: str, option: str
 ) -> None:
     sysconfig = tmp_path / "qemu-ga"
@@ -257,13 +282,13 @@ def test_the_how_to_unblocks_the_agent_of_an_el_guest(
         assert deliver("1", GRANT)
 
 
-def test_a_file_that_ansible_has_parsed_is_reported(site):
-    """Before 2.19, that happens to JSON behind a variable of a plain inventory."""
-    courier = SecretDistributor({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
-    (problem,) = courier.round(site.own)
+def test_file_content_that_ansible_parsed_into_a_dict_is_reported(site):
+    """Ansible before 2.19 does this to JSON text in a variable of a plain inventory."""
+    distributor = SecretDistributor({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
+    (problem,) = distributor.round(site.node_client)
     assert problem.endswith("key.json is not a text; add the filter string to its variable")
 
 
-def test_a_missing_file_is_not_called_a_password():
+def test_message_for_a_missing_secret_file_does_not_say_password():
     (problem,) = check_required_secret("vault_se01_keytab", None, "vault.yml", lines=True)
     assert problem.message == "vault_se01_keytab is missing: site.yml names it"

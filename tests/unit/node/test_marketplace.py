@@ -1,4 +1,4 @@
-"""The marketplace's refusals and limits. The scenario ``appliances`` has the real OpenNebula."""
+"""The marketplace's refusals and limits. The ``appliances`` scenario tests the real OpenNebula."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ from tests.support.sites.site_texts import BASE, problems_of
 pytestmark = pytest.mark.integration
 
 MIB = 1 << 20
-FIRST = "a" * 32
-SECOND = "b" * 32
-RULE = "{users: '@users', resources: [MARKETPLACEAPP], rights: [MANAGE]}"
+FIRST_FILE = "a" * 32
+SECOND_FILE = "b" * 32
+CONFLICTING_ACL = "{users: '@users', resources: [MARKETPLACEAPP], rights: [MANAGE]}"
 
 
-def app(number=1, owner="ada", file=FIRST, state=1, market=100, more=""):
+def appliance_xml(app_id=1, owner="ada", file=FIRST_FILE, state=1, market=100, more=""):
     return (
-        f"<MARKETPLACEAPP><ID>{number}</ID><UNAME>{owner}</UNAME><STATE>{state}</STATE>"
+        f"<MARKETPLACEAPP><ID>{app_id}</ID><UNAME>{owner}</UNAME><STATE>{state}</STATE>"
         f"<SOURCE>https://cloud.example.org/marketplace/{file}</SOURCE>"
         f"<MARKETPLACE_ID>{market}</MARKETPLACE_ID>{more}</MARKETPLACEAPP>"
     )
@@ -56,8 +56,8 @@ def market_xml(folder, size=4 * MIB, keep_free=0):
     )
 
 
-def oned_with(*apps, images=""):
-    """Return a stand-in that records its calls, in which mallory is banned."""
+def stub_oned(*apps, images=""):
+    """Return an oned stub that has these appliances, bans mallory, and records its calls."""
     pools = {
         "one.marketpool.info": market_xml(appliances.FOLDER),
         "one.marketapppool.info": "".join(apps),
@@ -74,68 +74,75 @@ def oned_with(*apps, images=""):
 
 
 @pytest.fixture(scope="module")
-def front(tmp_path_factory):
-    with running_frontend(tmp_path_factory.mktemp("guard")) as front:
-        front.deploy()
-        yield front
+def frontend(tmp_path_factory):
+    """Yield a front-end mock with the guard deployed."""
+    with running_frontend(tmp_path_factory.mktemp("guard")) as guarded:
+        guarded.deploy()
+        yield guarded
 
 
 @pytest.mark.parametrize(
-    ("section", "words"),
+    ("section", "message"),
     [
         ("marketplace: {groups: [user]}", "did you mean 'users'"),
         ("marketplace: {groups: []}", "marketplace.groups"),
         ("marketplace: {groups: [users], size: 1KiB}", "marketplace.size"),
-        (f"marketplace: {{groups: [users]}}\nopennebula: {{acls: [{RULE}]}}", "already sets"),
+        (
+            f"marketplace: {{groups: [users]}}\nopennebula: {{acls: [{CONFLICTING_ACL}]}}",
+            "already sets",
+        ),
     ],
 )
-def test_a_bad_setting_is_reported(tmp_path, section, words):
+def test_invalid_marketplace_setting_is_reported(tmp_path, section, message):
     (problem,) = problems_of(tmp_path, f"{BASE}{section}\n")
-    assert words in problem
+    assert message in problem
 
 
-def test_the_section_reaches_the_program_and_the_acl(tmp_path):
+def test_marketplace_section_sets_the_size_limit_and_one_acl_rule(tmp_path):
     (tmp_path / "site.yml").write_text(BASE + "marketplace: {groups: [users, users], size: 1GiB}\n")
-    found = inventory(load_site(tmp_path))
-    (rule,) = found.site_variables["opennebula_objects_acls"]
+    site_inventory = inventory(load_site(tmp_path))
+    (rule,) = site_inventory.site_variables["opennebula_objects_acls"]
     assert (rule["users"], rule["rights"]) == ("@users", ["CREATE"])
-    variables = found.host_variables["control1"].items()
-    of_role = {name: value for name, value in variables if name.startswith("marketplace_")}
-    assert role_settings.settings("marketplace", **of_role)["size"] == 1 << 30
+    variables = site_inventory.host_variables["control1"].items()
+    role_variables = {name: value for name, value in variables if name.startswith("marketplace_")}
+    assert role_settings.settings("marketplace", **role_variables)["size"] == 1 << 30
 
 
-def test_the_marketplace_is_registered_once_and_follows_its_settings(front):
-    oned = Client(front.oned.endpoint, str(front.folder / "one_auth"))
+def test_registering_twice_updates_the_one_marketplace(frontend):
+    oned = Client(frontend.oned.endpoint, str(frontend.folder / "one_auth"))
     for size in (1, 2):
         marketplace.register(oned, {"url": "https://example.org", "size": size, "keep_free": 0})
     (market,) = oned.info("one.marketpool.info")
     assert market.findtext("TEMPLATE/B2CT_SIZE") == "2"
 
 
-def test_only_an_image_of_the_caller_is_published(front, monkeypatch):
+def test_user_can_publish_only_an_own_image(frontend, monkeypatch):
     monkeypatch.setitem(METHODS, "one.marketapp.allocate", ("si", lambda *_: 7))
-    own, foreign = (
-        front.admin("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1", 1)
+    own_image, foreign_image = (
+        frontend.admin("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1", 1)
         for name in ("own", "foreign")
     )
-    front.admin("one.image.chown", own, front.ada, -1)
-    front.admin("one.image.chmod", foreign, 1, 1, 0, 1, 0, 0, 1, 0, 0)
-    token = f"serveradmin:ada:{front.token('ada')}"
-    for ada in (Client(front.filter, login="ada:ada-s-own"), Client(front.guard, login=token)):
-        for origin in (own, -1):
+    frontend.admin("one.image.chown", own_image, frontend.ada, -1)
+    frontend.admin("one.image.chmod", foreign_image, 1, 1, 0, 1, 0, 0, 1, 0, 0)
+    token = f"serveradmin:ada:{frontend.token('ada')}"
+    for ada in (
+        Client(frontend.filter, login="ada:ada-s-own"),
+        Client(frontend.guard, login=token),
+    ):
+        for origin in (own_image, -1):
             assert ada.call("one.marketapp.allocate", f"ORIGIN_ID={origin}", 100) == 7
         for template in (
-            f"origin_id={foreign}",
-            f"ORIGIN_ID=+{foreign}x",
-            f"ORIGIN_ID={own}\nORIGIN_ID={foreign}",
-            f"<T><origin_id>-1</origin_id><ORIGIN_ID>{foreign}</ORIGIN_ID></T>",
+            f"origin_id={foreign_image}",
+            f"ORIGIN_ID=+{foreign_image}x",
+            f"ORIGIN_ID={own_image}\nORIGIN_ID={foreign_image}",
+            f"<T><origin_id>-1</origin_id><ORIGIN_ID>{foreign_image}</ORIGIN_ID></T>",
         ):
             with pytest.raises(RefusedError, match="one image that you own"):
                 ada.call("one.marketapp.allocate", template, 100)
 
 
 @pytest.mark.parametrize(
-    ("template", "image", "words"),
+    ("template", "image_xml", "message"),
     [
         ("TYPE=OS", "<TYPE>0</TYPE>", "TYPE of an appliance"),
         ("", "<TYPE>0</TYPE><LOCK/>", "is locked"),
@@ -143,16 +150,19 @@ def test_only_an_image_of_the_caller_is_published(front, monkeypatch):
         ("TYPE=image", "<TYPE>0</TYPE><SNAPSHOTS><SNAPSHOT/></SNAPSHOTS>", "has snapshots"),
     ],
 )
-def test_an_unfit_image_is_not_published(template, image, words):
-    user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image}</BOTH>")
+def test_publishing_is_refused_for_wrong_type_lock_or_snapshots(template, image_xml, message):
+    user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image_xml}</BOTH>")
     call = Call("one.marketapp.allocate", "ada:password", (f"ORIGIN_ID=2\n{template}", 100))
-    with pytest.raises(RejectionError, match=words):
+    with pytest.raises(RejectionError, match=message):
         check_appliance(call, lambda _: SimpleNamespace(info=lambda *_: user_and_image))
 
 
 @pytest.fixture
 def publisher(tmp_path):
-    """Start the driver's scripts. Its ``import`` writes so many bytes, and exits with a code."""
+    """Return a launcher for the marketplace driver's scripts, wrapped by ``storage_step``.
+
+    The fake ``import`` script writes ``size`` bytes and exits with ``code``.
+    """
     program = install_program("storage_step", tmp_path / "storage_step")
     folder = tmp_path / "files"
     script = tmp_path / "market/http/import"
@@ -161,13 +171,16 @@ def publisher(tmp_path):
     shutil.copy(Path(__file__).parents[2] / "support/doubles/storage_hosts/market-import", script)
 
     def start(size, code=0, action="import", **limits):
-        message = base64.b64encode(f"<DATA>{app()}{market_xml(folder, **limits)}</DATA>".encode())
+        message = base64.b64encode(
+            f"<DATA>{appliance_xml()}{market_xml(folder, **limits)}</DATA>".encode()
+        )
         return subprocess.Popen([program, script.with_name(action), message, str(size), str(code)])
 
     return SimpleNamespace(start=start, folder=folder, disks=lambda: list(folder.rglob("[!.]*")))
 
 
-def test_simultaneous_copies_share_the_limit(publisher, capfd):
+def test_concurrent_imports_together_cannot_exceed_the_size_limit(publisher, capfd):
+    """Two imports of 3 MiB compete for a marketplace of 4 MiB."""
     copies = [publisher.start(3 * MIB) for _ in range(2)]
     assert sorted(copy.wait() for copy in copies) == [0, 1]
     assert [disk.stat().st_size for disk in publisher.disks()] == [3 * MIB]
@@ -180,34 +193,35 @@ def test_a_full_volume_or_a_failed_copy_leaves_no_file(publisher, options):
     assert publisher.disks() == []
 
 
-def test_only_an_interrupted_copy_and_a_deleted_appliance_are_removed(publisher):
+def test_only_files_of_interrupted_imports_and_deleted_apps_are_removed(publisher):
     (publisher.folder / ".incoming").mkdir()
-    for name in (FIRST, SECOND, f".incoming/{'c' * 32}"):
+    for name in (FIRST_FILE, SECOND_FILE, f".incoming/{'c' * 32}"):
         (publisher.folder / name).touch()
     assert publisher.start(1).wait() == publisher.start(0, action="delete").wait() == 0
     assert sorted(disk.name[0] for disk in publisher.disks()) == ["0", "b"]
 
 
 def test_a_deletion_removes_an_interrupted_copy_but_not_a_running_one(publisher):
-    partial = publisher.folder / ".incoming" / SECOND
-    partial.parent.mkdir()
-    partial.touch()
+    """The test holds the lock, as a running import does."""
+    partial_copy = publisher.folder / ".incoming" / SECOND_FILE
+    partial_copy.parent.mkdir()
+    partial_copy.touch()
     with (publisher.folder / ".lock").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         assert publisher.start(0, action="delete").wait(timeout=600) == 0
-        assert partial.exists()
+        assert partial_copy.exists()
     assert publisher.start(0, action="delete").wait() == 0
-    assert not partial.exists()
+    assert not partial_copy.exists()
 
 
-def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):
-    disk = tmp_path / ".incoming" / FIRST
+def test_disk_is_fsynced_before_the_rename_and_its_folder_after(tmp_path, monkeypatch):
+    disk = tmp_path / ".incoming" / FIRST_FILE
     disk.parent.mkdir()
     disk.touch()
     flushed = []
 
     def record(descriptor):
-        is_renamed = (tmp_path / FIRST).exists()
+        is_renamed = (tmp_path / FIRST_FILE).exists()
         flushed.append((Path(f"/proc/self/fd/{descriptor}").resolve(), is_renamed))
 
     monkeypatch.setattr(os, "fsync", record)
@@ -218,27 +232,32 @@ def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):
 def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
     monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path / "links"))
     monkeypatch.setattr(appliances, "FOLDER", str(tmp_path))
-    for name in (FIRST, SECOND):
+    for name in (FIRST_FILE, SECOND_FILE):
         (tmp_path / name).touch()
-    (problem,) = marketplace.run_round(oned_with(app()), role_settings.settings("marketplace"))
-    assert SECOND in problem and problem.cause == "limit"
+    (problem,) = marketplace.run_round(
+        stub_oned(appliance_xml()), role_settings.settings("marketplace")
+    )
+    assert SECOND_FILE in problem and problem.cause == "limit"
 
 
 def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monkeypatch):
+    """The banned mallory owns appliance 2, which claims to be ada's, and authored image 9."""
     monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path))
-    (tmp_path / SECOND).symlink_to("disk")
+    (tmp_path / SECOND_FILE).symlink_to("disk")
     images = "".join(
-        f"<IMAGE><ID>{number}</ID><PERMISSIONS><OTHER_U>1</OTHER_U></PERMISSIONS>"
+        f"<IMAGE><ID>{image_id}</ID><PERMISSIONS><OTHER_U>1</OTHER_U></PERMISSIONS>"
         f"<TEMPLATE><B2CT_AUTHOR>{author}</B2CT_AUTHOR></TEMPLATE></IMAGE>"
-        for number, author in ((8, "ada"), (9, "mallory"))
+        for image_id, author in ((8, "ada"), (9, "mallory"))
     )
-    disguised = app(2, "mallory", SECOND, more="<TEMPLATE><UNAME>ada</UNAME></TEMPLATE>")
-    disabled = app(3, file="c" * 32, state=4)
-    elsewhere = app(4, file="d" * 32, market=0)
-    oned = oned_with(app(), disguised, disabled, elsewhere, images=images)
+    disguised = appliance_xml(
+        2, "mallory", SECOND_FILE, more="<TEMPLATE><UNAME>ada</UNAME></TEMPLATE>"
+    )
+    disabled = appliance_xml(3, file="c" * 32, state=4)
+    in_other_market = appliance_xml(4, file="d" * 32, market=0)
+    oned = stub_oned(appliance_xml(), disguised, disabled, in_other_market, images=images)
     (problem,) = marketplace.run_round(oned, role_settings.settings("marketplace"))
     assert "appliance 1 has no file" in problem
-    assert [link.name for link in tmp_path.iterdir()] == [FIRST]
+    assert [link.name for link in tmp_path.iterdir()] == [FIRST_FILE]
     assert [call[:2] for call in oned.calls] == [
         *(("one.market.update", 100), ("one.image.chmod", 9)),
         *(("one.marketapp.unlock", 2), ("one.marketapp.enable", 2)),
@@ -246,7 +265,7 @@ def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monk
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "message"),
     [
         ({}, "refers to other files"),
         ({"more": "<MD5>0</MD5>"}, "does not match its checksum"),
@@ -256,18 +275,18 @@ def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monk
         ({"market": 0}, "has no appliance 1"),
     ],
 )
-def test_an_unfit_appliance_is_neither_signed_nor_imported(tmp_path, fields, words):
+def test_endorse_neither_signs_nor_imports_an_invalid_appliance(tmp_path, fields, message):
     qemu_img("create", "-f", "qcow2", "-u", "-b", "parent", "-F", "raw", tmp_path / "disk", "1M")
     content = (tmp_path / "disk").read_bytes()
     md5 = hashlib.md5(content, usedforsecurity=False).hexdigest()
-    oned = oned_with(app(**{"more": f"<MD5>{md5}</MD5>"} | fields))
+    oned = stub_oned(appliance_xml(**{"more": f"<MD5>{md5}</MD5>"} | fields))
     transfer = SimpleNamespace(oned=oned, read=lambda *_: [content])
-    with pytest.raises(B2ctError, match=words):
+    with pytest.raises(B2ctError, match=message):
         endorse(transfer, Endorsement(1, "analysis", tmp_path / "signed", Path("key"), "1"), "lab")
     assert oned.calls == [] and not (tmp_path / "signed").exists()
 
 
 @pytest.mark.parametrize("name", ["../a", "42", "b2ct-import", "Analysis", "a" * 61, "a\n"])
-def test_a_bad_name_is_refused(name):
+def test_invalid_name_for_an_endorsed_image_is_refused(name):
     with pytest.raises(B2ctError, match="cannot be the name"):
         Endorsement(1, name, Path(), Path("key"), "default").check()

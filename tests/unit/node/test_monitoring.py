@@ -1,4 +1,4 @@
-"""Monitoring: rules of the section, what the roles are told, and the two programs of the role."""
+"""Monitoring: validation of the section, role variables, and the metrics and status programs."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from tests.support.node.monitoring import _metrics_settings
 from tests.support.node.node_programs import install_program
 from tests.support.sites.site_texts import BASE, InvalidCase, alter_site_text, notes_of, problems_of
 
-ON = "monitoring: {enabled: true}\ninstall:\n"
-APPLES = [
+MONITORING_ON = "monitoring: {enabled: true}\ninstall:\n"
+INVALID_CASES = [
     InvalidCase(
         "readers_are_the_world",
         "install:\n",
@@ -46,64 +46,71 @@ APPLES = [
 ]
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_fault_is_told_with_its_line(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new)
-    assert problems_of(tmp_path, text) == [f"{line}: {apple.message}"]
+@pytest.mark.parametrize("case", INVALID_CASES, ids=lambda apple: apple.name)
+def test_invalid_monitoring_setting_is_reported_with_its_line(
+    case: InvalidCase, tmp_path: Path
+) -> None:
+    text, line = alter_site_text(case.old, case.new)
+    assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]
 
 
 def test_an_exporter_needs_a_fixed_address(tmp_path: Path) -> None:
-    text, _ = alter_site_text("install:\n", ON)
+    text, _ = alter_site_text("install:\n", MONITORING_ON)
     text = text.replace("addresses: {service: 10.20.0.21}", "addresses: {service: dhcp}")
     assert any(
         "no fixed address on the service network" in line for line in problems_of(tmp_path, text)
     )
 
 
-def test_epel_10_has_no_prometheus(tmp_path: Path) -> None:
-    text, line = alter_site_text("install:\n", ON.replace("\n", " #!\n", 1))
-    told_of = f"{line}: note: monitoring.enabled: control1 will run Prometheus, which EPEL has for"
-    assert not any(note.startswith(told_of) for note in notes_of(tmp_path, text))
+def test_el_10_gets_a_note_that_epel_lacks_prometheus(tmp_path: Path) -> None:
+    text, line = alter_site_text("install:\n", MONITORING_ON.replace("\n", " #!\n", 1))
+    note_prefix = (
+        f"{line}: note: monitoring.enabled: control1 will run Prometheus, which EPEL has for"
+    )
+    assert not any(note.startswith(note_prefix) for note in notes_of(tmp_path, text))
     text = text.replace("almalinux-9", "almalinux-10")
-    assert any(note.startswith(told_of) for note in notes_of(tmp_path, text))
+    assert any(note.startswith(note_prefix) for note in notes_of(tmp_path, text))
 
 
-def test_el_wants_epel_and_debian_does_not(tmp_path: Path) -> None:
-    text, _ = alter_site_text("install:\n", ON)
+def test_epel_note_appears_on_el_but_not_on_debian(tmp_path: Path) -> None:
+    text, _ = alter_site_text("install:\n", MONITORING_ON)
     assert any("EPEL" in note for note in notes_of(tmp_path, text))
     text = text.replace("almalinux-9", "debian-12")
     assert not any("EPEL" in note for note in notes_of(tmp_path, text))
 
 
-def test_what_is_said_while_it_is_off_is_noted(tmp_path: Path) -> None:
+def test_monitoring_options_get_a_note_while_monitoring_is_disabled(tmp_path: Path) -> None:
     text, line = alter_site_text("install:\n", "monitoring: {retention_days: 5} #!\ninstall:\n")
     assert any(note.startswith(f"{line}: note: monitoring: ") for note in notes_of(tmp_path, text))
 
 
-def test_the_roles_are_told(tmp_path: Path) -> None:
+def test_monitoring_section_sets_role_variables_certificates_and_firewall(tmp_path: Path) -> None:
     text, _ = alter_site_text(
         "install:\n", "monitoring: {enabled: true, nagios: [192.0.2.9]}\ninstall:\n"
     )
     (tmp_path / "site.yml").write_text(text)
-    described = inventory(load_site(tmp_path))
-    assert described.site_variables["monitoring_nrpe_hosts"] == ["192.0.2.9"]
-    assert described.site_variables["monitoring_page_networks"] == ["10.20.0.0/24"]
-    assert described.site_variables["monitoring_targets"] == [
+    site_inventory = inventory(load_site(tmp_path))
+    assert site_inventory.site_variables["monitoring_nrpe_hosts"] == ["192.0.2.9"]
+    assert site_inventory.site_variables["monitoring_page_networks"] == ["10.20.0.0/24"]
+    assert site_inventory.site_variables["monitoring_targets"] == [
         {"name": "control1", "address": "10.20.0.11", "roles": ["control"]},
         {"name": "node1", "address": "10.20.0.21", "roles": ["hypervisor"]},
     ]
-    node = described.host_variables["node1"]
-    assert node["monitoring_address"] == "10.20.0.21"
-    assert (node["monitoring_server"], node["monitoring_libvirt"]) == (False, True)
-    # Nagios is answered with a certificate of the site's authority, renewed over the network.
-    assert [one["name"] for one in node["tls_certificates"]] == ["nrpe"]
-    assert described.site_variables["tls_publish"] is True
-    opened = described.host_variables["control1"]["base_firewall_rules"]
-    assert ["4481"] in [rule["ports"] for rule in opened]
+    node_variables = site_inventory.host_variables["node1"]
+    assert node_variables["monitoring_address"] == "10.20.0.21"
+    assert (node_variables["monitoring_server"], node_variables["monitoring_libvirt"]) == (
+        False,
+        True,
+    )
+    # NRPE uses a certificate from the site's CA, which is renewed over the network.
+    assert [certificate["name"] for certificate in node_variables["tls_certificates"]] == ["nrpe"]
+    assert site_inventory.site_variables["tls_publish"] is True
+    firewall_rules = site_inventory.host_variables["control1"]["base_firewall_rules"]
+    assert ["4481"] in [rule["ports"] for rule in firewall_rules]
 
 
 @pytest.mark.parametrize(
-    ("port", "more", "starttls"),
+    ("port", "mail_options", "starttls"),
     [
         (587, ", user: b2ct", True),
         (4465, "", True),
@@ -113,11 +120,11 @@ def test_the_roles_are_told(tmp_path: Path) -> None:
     ],
 )
 def test_alertmanager_demands_starttls_only_where_a_server_offers_it(
-    tmp_path: Path, port: int, more: str, starttls: bool
+    tmp_path: Path, port: int, mail_options: str, starttls: bool
 ) -> None:
-    mail = f"mail: {{to: [a@example.org], server: 'smtp.example.org:{port}'{more}}}"
+    mail = f"mail: {{to: [a@example.org], server: 'smtp.example.org:{port}'{mail_options}}}"
     file = tmp_path / "site.yml"
-    file.write_text(BASE.replace("install:\n", ON.replace("true", f"true, {mail}")))
+    file.write_text(BASE.replace("install:\n", MONITORING_ON.replace("true", f"true, {mail}")))
     role = Path(__file__).parents[3] / "roles/monitoring"
     variables = load(role / "defaults/main.yml") | {
         "monitoring_mail": inventory(load_site(file)).host_variables["control1"]["monitoring_mail"],
@@ -129,29 +136,34 @@ def test_alertmanager_demands_starttls_only_where_a_server_offers_it(
     assert receiver["email_configs"][0]["require_tls"] is starttls
 
 
-def test_a_site_without_monitoring_is_told_so_only(tmp_path: Path) -> None:
+def test_site_without_monitoring_gets_only_the_enabled_variable(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE)
-    described = inventory(load_site(tmp_path))
-    everything = [described.site_variables, *described.host_variables.values()]
-    names = {name for one in everything for name in one if name.startswith("monitoring_")}
+    site_inventory = inventory(load_site(tmp_path))
+    variable_sets = [site_inventory.site_variables, *site_inventory.host_variables.values()]
+    names = {
+        name for variables in variable_sets for name in variables if name.startswith("monitoring_")
+    }
     assert names == {"monitoring_enabled"}
-    assert "tls_certificates" not in described.host_variables["node1"]
+    assert "tls_certificates" not in site_inventory.host_variables["node1"]
 
 
 # --- the programs ------------------------------------------------------------------------------
 
 
 @contextmanager
-def _served(answers: dict[str, Any]) -> Iterator[int]:
-    """Serve texts (as they are), data (as JSON) by path; a number is a refusal."""
+def _http_server(responses: dict[str, Any]) -> Iterator[int]:
+    """Serve responses by Prometheus query or by path, and yield the port.
+
+    A string is sent unchanged, an integer is an HTTP error status, and other data is sent as JSON.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            parts = urlsplit(self.path)
-            question = parse_qs(parts.query).get("query", [""])[0]
-            said = answers.get(question or parts.path, answers.get(parts.path, 404))
-            code = said if isinstance(said, int) else 200
-            body = said if isinstance(said, str) else json.dumps(said)
+            url = urlsplit(self.path)
+            query = parse_qs(url.query).get("query", [""])[0]
+            response = responses.get(query or url.path, responses.get(url.path, 404))
+            code = response if isinstance(response, int) else 200
+            body = response if isinstance(response, str) else json.dumps(response)
             self.send_response(code)
             self.end_headers()
             self.wfile.write(body.encode())
@@ -168,29 +180,30 @@ def _served(answers: dict[str, Any]) -> Iterator[int]:
         server.shutdown()
 
 
-def _found(wishes: dict[str, Any], collector: str) -> dict[str, Any]:
-    return samples.parse_samples(metrics.format_samples(metrics.COLLECTORS[collector](wishes)))
+def _collect(options: dict[str, Any], collector: str) -> dict[str, Any]:
+    """Run one collector, and return its ``(labels, value)`` samples by metric name."""
+    return samples.parse_samples(metrics.format_samples(metrics.COLLECTORS[collector](options)))
 
 
-def test_squid_is_measured(tmp_path: Path) -> None:
+def test_squid_collector_reports_requests_hits_and_disk_usage(tmp_path: Path) -> None:
     page = "sample_time = 1 (x)\nclient_http.requests = 40\nclient_http.hits = 10\n"
     pages = {
         "/squid-internal-mgr/counters": page,
         "/squid-internal-mgr/info": "\tStorage Swap capacity:\t12.5% used, 87.5% free\n",
     }
-    with _served(pages) as port:
-        found = _found(_metrics_settings(tmp_path, squid_port=port), "squid")
-    assert found["squid_requests_total"] == [({}, 40)]
-    assert found["squid_hits_total"] == [({}, 10)]
-    assert found["squid_disk_used_percent"] == [({}, 12.5)]
+    with _http_server(pages) as port:
+        measurements = _collect(_metrics_settings(tmp_path, squid_port=port), "squid")
+    assert measurements["squid_requests_total"] == [({}, 40)]
+    assert measurements["squid_hits_total"] == [({}, 10)]
+    assert measurements["squid_disk_used_percent"] == [({}, 12.5)]
 
 
-def test_a_squid_that_refuses_is_no_measurement(tmp_path: Path) -> None:
-    with _served({}) as port, pytest.raises(metrics.MetricsError, match="404"):
-        _found(_metrics_settings(tmp_path, squid_port=port), "squid")
+def test_squid_collector_fails_on_an_http_error(tmp_path: Path) -> None:
+    with _http_server({}) as port, pytest.raises(metrics.MetricsError, match="404"):
+        _collect(_metrics_settings(tmp_path, squid_port=port), "squid")
 
 
-def test_certificates_are_measured(tmp_path: Path) -> None:
+def test_certificate_expiry_is_collected_and_ten_days_left_is_critical(tmp_path: Path) -> None:
     folder = tmp_path / "tls" / "web"
     folder.mkdir(parents=True)
     subprocess.run(
@@ -199,47 +212,52 @@ def test_certificates_are_measured(tmp_path: Path) -> None:
          "-subj", "/CN=web"],
         check=True, capture_output=True,
     )  # fmt: skip
-    ((labels, end),) = _found(_metrics_settings(tmp_path), "certificates")[
+    ((labels, expires_at),) = _collect(_metrics_settings(tmp_path), "certificates")[
         "certificate_expiry_seconds"
     ]
     assert labels == {"name": "web"}
-    assert 9.9 * 86400 < end - metrics.time.time() < 10.1 * 86400
-    measured, troubles = metrics.collect_all(_metrics_settings(tmp_path))
-    code, line = metrics.nagios_status(
-        _metrics_settings(tmp_path), metrics.format_samples(measured), metrics.time.time()
+    assert 9.9 * 86400 < expires_at - metrics.time.time() < 10.1 * 86400
+    all_samples, errors = metrics.collect_all(_metrics_settings(tmp_path))
+    nagios_code, line = metrics.nagios_status(
+        _metrics_settings(tmp_path), metrics.format_samples(all_samples), metrics.time.time()
     )
-    assert code == 2, troubles
+    assert nagios_code == 2, errors
     assert "the certificate web ends in 10.0 days" in line
 
 
-def test_backups_are_measured_and_a_missing_one_is_too_old(
+def test_backup_age_is_collected_and_a_missing_backup_is_critical(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(system, "CONFIG_FILE", tmp_path / "metrics.json")
-    for name, moment in (("a.gz", 1000), ("b.gz", 2000)):
+    for name, mtime in (("a.gz", 1000), ("b.gz", 2000)):
         (tmp_path / name).write_text("x")
-        os.utime(tmp_path / name, (moment, moment))
+        os.utime(tmp_path / name, (mtime, mtime))
     backups = [
         {"name": "there", "files": f"{tmp_path}/*.gz", "hours": 2},
         {"name": "missing", "files": f"{tmp_path}/*.zip", "hours": 2},
     ]
-    wishes = _metrics_settings(tmp_path, backups=backups)
-    found = _found(wishes, "backups")
-    assert found["backup_newest_seconds"] == [({"name": "there"}, 2000), ({"name": "missing"}, 0)]
-    stamp = metrics.format_samples(
-        [*metrics.collect_backups(wishes), ("metrics_time_seconds", {}, 8000.0)]
+    options = _metrics_settings(tmp_path, backups=backups)
+    measurements = _collect(options, "backups")
+    assert measurements["backup_newest_seconds"] == [
+        ({"name": "there"}, 2000),
+        ({"name": "missing"}, 0),
+    ]
+    metrics_text = metrics.format_samples(
+        [*metrics.collect_backups(options), ("metrics_time_seconds", {}, 8000.0)]
     )
-    assert metrics.nagios_status(wishes, stamp, 8000.0) == (
+    assert metrics.nagios_status(options, metrics_text, 8000.0) == (
         2, "CRITICAL: the backup missing is too old, or missing"
     )  # fmt: skip
-    assert metrics.nagios_status(wishes, stamp, 8300.1)[0] == 3
-    # A new machine has time until its first backup.
+    assert metrics.nagios_status(options, metrics_text, 8300.1)[0] == 3
+    # On a new node, the age counts from the configuration file until the first backup exists.
     system.CONFIG_FILE.write_text("{}")
     os.utime(system.CONFIG_FILE, (7000, 7000))
-    assert _found(wishes, "backups")["backup_newest_seconds"][1] == ({"name": "missing"}, 7000)
+    assert _collect(options, "backups")["backup_newest_seconds"][1] == ({"name": "missing"}, 7000)
 
 
-def test_libvirt_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_libvirt_collector_reports_cpu_memory_and_domain_states(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "virsh").write_text(
         "#!/bin/sh\n[ \"$1\" = --readonly ] || exit 1\ncat <<'E'\n"
         "Domain: 'one-1'\n  state.state=1\n  cpu.time=3000000000\n  balloon.current=1024\n"
@@ -247,17 +265,19 @@ def test_libvirt_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     )
     (tmp_path / "virsh").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    found = _found(_metrics_settings(tmp_path, libvirt=True), "libvirt")
-    assert ({"domain": "one-1"}, 3.0) in found["libvirt_domain_cpu_seconds_total"]
-    assert ({"domain": "one-1"}, 1048576) in found["libvirt_domain_memory_bytes"]
-    states = {labels["state"]: value for labels, value in found["libvirt_domains"]}
+    measurements = _collect(_metrics_settings(tmp_path, libvirt=True), "libvirt")
+    assert ({"domain": "one-1"}, 3.0) in measurements["libvirt_domain_cpu_seconds_total"]
+    assert ({"domain": "one-1"}, 1048576) in measurements["libvirt_domain_memory_bytes"]
+    states = {labels["state"]: value for labels, value in measurements["libvirt_domains"]}
     assert (states["running"], states["shutoff"]) == (1, 1)
 
 
-def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_opennebula_collector_reports_hosts_vms_datastores_and_errors(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     from xmlrpc.server import SimpleXMLRPCServer
 
-    answers = {
+    responses = {
         "one.hostpool.info": "<P><HOST><NAME>n1</NAME><STATE>2</STATE><HOST_SHARE><RUNNING_VMS>3"
         "</RUNNING_VMS></HOST_SHARE></HOST><HOST><NAME>n2</NAME><STATE>3</STATE></HOST></P>",
         "one.vmpool.info": "<P><VM><STATE>3</STATE><LCM_STATE>3</LCM_STATE></VM>"
@@ -266,7 +286,7 @@ def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         "<USED_MB>4</USED_MB><FREE_MB>6</FREE_MB></DATASTORE></P>",
     }
     server = SimpleXMLRPCServer(("127.0.0.1", 0), logRequests=False)
-    for name, text in answers.items():
+    for name, text in responses.items():
         server.register_function(
             lambda session, *_, text=text: (
                 [True, text, 0] if session == "oneadmin:secret" else [False, "no\nway", 256]
@@ -277,69 +297,76 @@ def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(cloud, "is_standby", lambda: False)
     auth = tmp_path / "one_auth"
     auth.write_text("oneadmin:secret\n")
-    said = {
+    oned_options = {
         "enabled": True, "auth": str(auth),
         "endpoint": f"http://127.0.0.1:{server.server_address[1]}/RPC2",
     }  # fmt: skip
-    found = _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
-    assert found["opennebula_host_state"] == [({"node": "n1"}, 2), ({"node": "n2"}, 3)]
-    states = {labels["state"]: value for labels, value in found["opennebula_vms"]}
+    measurements = _collect(_metrics_settings(tmp_path, opennebula=oned_options), "opennebula")
+    assert measurements["opennebula_host_state"] == [({"node": "n1"}, 2), ({"node": "n2"}, 3)]
+    states = {labels["state"]: value for labels, value in measurements["opennebula_vms"]}
     assert (states["active"], states["failed"]) == (1, 1)
-    assert found["opennebula_datastore_used_bytes"] == [({"datastore": "d"}, 4 << 20)]
+    assert measurements["opennebula_datastore_used_bytes"] == [({"datastore": "d"}, 4 << 20)]
     auth.write_text("oneadmin:wrong\n")
     with pytest.raises(metrics.MetricsError, match=r"hostpool\.info: no way$") as caught:
-        _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
+        _collect(_metrics_settings(tmp_path, opennebula=oned_options), "opennebula")
     assert "wrong" not in str(caught.value)
     server.shutdown()
     with pytest.raises(metrics.OneError):
         server.server_close()
-        _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
+        _collect(_metrics_settings(tmp_path, opennebula=oned_options), "opennebula")
 
 
-def test_a_machine_that_is_too_large_is_named_and_the_others_are_counted(
+def test_oversized_vm_is_reported_and_the_other_vms_are_counted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def info(_: Client, method: str, *words: int) -> Any:
+    def fake_info(_: Client, method: str, *words: int) -> Any:
         if method != "one.vmpool.info":
             return read_xml("<P><DATASTORE><NAME>a\x85b\x9b</NAME></DATASTORE></P>")
-        asked = [one for one in range(3) if words[1] <= one and not 0 <= words[2] < one]
-        if 1 in asked:
+        requested_ids = [
+            vm_id for vm_id in range(3) if words[1] <= vm_id and not 0 <= words[2] < vm_id
+        ]
+        if 1 in requested_ids:
             raise TooLargeError("too large")
-        return read_xml(f"<P>{'<VM><STATE>8</STATE></VM>' * len(asked)}</P>")
+        return read_xml(f"<P>{'<VM><STATE>8</STATE></VM>' * len(requested_ids)}</P>")
 
-    monkeypatch.setattr(Client, "info", info)
+    monkeypatch.setattr(Client, "info", fake_info)
     monkeypatch.setattr(cloud, "is_standby", lambda: False)
     (tmp_path / "auth").write_text("oneadmin:secret")
-    said = {"enabled": True, "auth": str(tmp_path / "auth"), "endpoint": "http://127.0.0.1:1"}
-    found = _found(_metrics_settings(tmp_path, opennebula=said), "opennebula")
-    assert ({"state": "poweroff"}, 2) in found["opennebula_vms"]
+    oned_options = {
+        "enabled": True,
+        "auth": str(tmp_path / "auth"),
+        "endpoint": "http://127.0.0.1:1",
+    }
+    measurements = _collect(_metrics_settings(tmp_path, opennebula=oned_options), "opennebula")
+    assert ({"state": "poweroff"}, 2) in measurements["opennebula_vms"]
     assert "machine 1 is left out" in capsys.readouterr().err
-    assert found["opennebula_datastore_used_bytes"] == [({"datastore": "a?b?"}, 0)]
+    assert measurements["opennebula_datastore_used_bytes"] == [({"datastore": "a?b?"}, 0)]
 
 
-def test_one_collector_that_fails_stops_no_other(tmp_path: Path) -> None:
-    wishes = _metrics_settings(tmp_path, squid_port=1)
+def test_failing_collector_does_not_stop_the_others(tmp_path: Path) -> None:
+    options = _metrics_settings(tmp_path, squid_port=1)
     configuration = tmp_path / "metrics.json"
-    configuration.write_text(json.dumps(wishes))
-    done = subprocess.run(  # noqa: PLW1510
+    configuration.write_text(json.dumps(options))
+    result = subprocess.run(  # noqa: PLW1510
         [install_program("metrics", tmp_path / "b2ct-metrics")],
         env={**os.environ, "B2CT_METRICS": str(configuration)}, capture_output=True, text=True,
     )  # fmt: skip
-    assert done.returncode == 0, done.stderr
-    assert "squid: squid on port 1" in done.stderr
-    found = samples.parse_samples(Path(wishes["output"]).read_text())
-    success = {one["collector"]: value for one, value in found["collector_success"]}
+    assert result.returncode == 0, result.stderr
+    assert "squid: squid on port 1" in result.stderr
+    measurements = samples.parse_samples(Path(options["output"]).read_text())
+    success = {labels["collector"]: value for labels, value in measurements["collector_success"]}
     assert success["squid"] == 0
     assert success["backups"] == success["certificates"] == 1
-    assert Path(wishes["output"]).stat().st_mode & 0o777 == 0o644
+    assert Path(options["output"]).stat().st_mode & 0o777 == 0o644
 
 
-def _prometheus(alerts: list[dict[str, Any]], up: str = "1") -> dict[str, Any]:
+def _prometheus_responses(alerts: list[dict[str, Any]], up: str = "1") -> dict[str, Any]:
+    """Return the API responses of a Prometheus that monitors one node and has these alerts."""
     empty = {"status": "success", "data": {"result": []}}
-    one = {"metric": {"host": "n<1>", "roles": "cache"}, "value": [0, up]}
+    up_sample = {"metric": {"host": "n<1>", "roles": "cache"}, "value": [0, up]}
     return {
         "/api/v1/alerts": {"status": "success", "data": {"alerts": alerts}},
-        'up{job="node"}': {"status": "success", "data": {"result": [one]}},
+        'up{job="node"}': {"status": "success", "data": {"result": [up_sample]}},
         "/api/v1/query": empty,
         NODE_COLUMNS[0][1]: {
             "status": "success",
@@ -356,12 +383,12 @@ def _alert(severity: str, text: str, state: str = "firing") -> dict[str, Any]:
     }  # fmt: skip
 
 
-def test_page_of_a_good_site() -> None:
-    with _served(_prometheus([_alert("critical", "not yet", "pending")])) as port:
-        asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        text, good = status.render_page(asked, "a & b", 0)
-        assert status.nagios_status(asked) == (0, "OK: 1 nodes, no alert")
-    assert good
+def test_status_page_and_nagios_show_healthy_if_no_alert_is_firing() -> None:
+    with _http_server(_prometheus_responses([_alert("critical", "not yet", "pending")])) as port:
+        prometheus = status.Prometheus(f"http://127.0.0.1:{port}")
+        text, has_data = status.render_page(prometheus, "a & b", 0)
+        assert status.nagios_status(prometheus) == (0, "OK: 1 nodes, no alert")
+    assert has_data
     assert "Everything is healthy." in text
     assert "not yet" not in text
     assert "n&lt;1&gt;" in text
@@ -371,13 +398,13 @@ def test_page_of_a_good_site() -> None:
     assert "<script" not in text
 
 
-def test_page_of_a_site_with_alerts() -> None:
+def test_status_page_and_nagios_list_critical_alerts_before_warnings() -> None:
     alerts = [_alert("warning", "a <b> full"), _alert("critical", "n1 does not answer")]
-    with _served(_prometheus(alerts, up="0")) as port:
-        asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        text, good = status.render_page(asked, "t", 0)
-        code, line = status.nagios_status(asked)
-    assert good
+    with _http_server(_prometheus_responses(alerts, up="0")) as port:
+        prometheus = status.Prometheus(f"http://127.0.0.1:{port}")
+        text, has_data = status.render_page(prometheus, "t", 0)
+        code, line = status.nagios_status(prometheus)
+    assert has_data
     assert "1 critical, 1 to look at" in text
     assert text.index("n1 does not answer") < text.index("a &lt;b&gt; full")
     assert "do &lt;this&gt;" in text
@@ -386,27 +413,29 @@ def test_page_of_a_site_with_alerts() -> None:
 
 
 def test_control_codes_reach_neither_page_nor_nagios() -> None:
-    with _served(_prometheus([_alert("warning", "a\x1b[2J\n\x9b\ud800b")])) as port:
-        asked = status.Prometheus(f"http://127.0.0.1:{port}")
-        assert status.nagios_status(asked) == (1, "WARNING: a?[2J???b")
-        assert "a?[2J???b" in status.render_page(asked, "t", 0)[0]
+    with _http_server(_prometheus_responses([_alert("warning", "a\x1b[2J\n\x9b\ud800b")])) as port:
+        prometheus = status.Prometheus(f"http://127.0.0.1:{port}")
+        assert status.nagios_status(prometheus) == (1, "WARNING: a?[2J???b")
+        assert "a?[2J???b" in status.render_page(prometheus, "t", 0)[0]
 
 
-@pytest.mark.parametrize(("wait", "code", "shown"), [("0", 1, "starting"), ("600", 0, "well")])
-def test_the_page_waits_for_a_prometheus_that_starts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wait: str, code: int, shown: str
+@pytest.mark.parametrize(
+    ("wait_s", "code", "expected_page"), [("0", 1, "starting"), ("600", 0, "well")]
+)
+def test_status_page_waits_for_a_starting_prometheus(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wait_s: str, code: int, expected_page: str
 ) -> None:
     pages = iter([("starting", False), ("well", True)])
     monkeypatch.setattr(status, "render_page", lambda *_: next(pages))
-    words = ["page", "--url", "u", "--folder", str(tmp_path), "--title", "t", "--wait", wait]
-    monkeypatch.setattr("sys.argv", ["b2ct-status", *words])
-    assert (status.main(), (tmp_path / "index.html").read_text()) == (code, shown)
+    arguments = ["page", "--url", "u", "--folder", str(tmp_path), "--title", "t", "--wait", wait_s]
+    monkeypatch.setattr("sys.argv", ["b2ct-status", *arguments])
+    assert (status.main(), (tmp_path / "index.html").read_text()) == (code, expected_page)
 
 
-def test_page_without_prometheus_says_so() -> None:
-    asked = status.Prometheus("http://127.0.0.1:1")
-    text, good = status.render_page(asked, "t", 0)
-    assert not good
+def test_status_page_and_nagios_report_an_unreachable_prometheus() -> None:
+    prometheus = status.Prometheus("http://127.0.0.1:1")
+    text, has_data = status.render_page(prometheus, "t", 0)
+    assert not has_data
     assert "Nothing is known: Prometheus does not answer" in text
     assert "Everything is healthy" not in text
-    assert status.nagios_status(asked)[0] == 3
+    assert status.nagios_status(prometheus)[0] == 3

@@ -1,6 +1,7 @@
-"""The program for workers in other clouds, against the double of oned and the gateway for EC2.
+"""Cloud bursting: the program for remote workers, against the oned mock and the EC2 gateway.
 
-Slurm's nodes are a table here; test_home_first.py has the real Slurm, test_tunnels.py the tunnel.
+Slurm's nodes are a dictionary here. test_home_first.py tests the real Slurm, and test_tunnels.py
+the VPN.
 """
 
 from __future__ import annotations
@@ -42,33 +43,34 @@ __all__ = ["make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-OFF = "IDLE POWERED_DOWN"
-WANTED = "ALLOCATED POWERING_UP"
-BUSY = "ALLOCATED"
-MARK = "b2ct-torino-0123456789"
+POWERED_DOWN = "IDLE POWERED_DOWN"
+POWERING_UP = "ALLOCATED POWERING_UP"
+ALLOCATED = "ALLOCATED"
+SITE_MARK = "b2ct-torino-0123456789"
 
 
-class Killed(BaseException):
+class SimulatedKill(BaseException):
     pass
 
 
-class Abroad:
-    """The controller, its clock and Slurm's nodes, and the other cloud."""
+class BurstingHarness:
+    """The bursting program with a fake clock, fake Slurm nodes and a mock remote cloud."""
 
-    def __init__(self, other, kind):
-        self.other = other
+    def __init__(self, remote, kind):
+        self.other = remote
         self.is_ec2 = kind == "ec2"
         self.cloud = {
-            "name": "padova", "nodes": "padova", "kind": kind, "mark": MARK, "user": "ada",
-            "endpoint": other.url if self.is_ec2 else other.oned.endpoint, "authority": "",
+            "name": "padova", "nodes": "padova", "kind": kind, "mark": SITE_MARK, "user": "ada",
+            "endpoint": remote.url if self.is_ec2 else remote.oned.endpoint, "authority": "",
             "password": SECRETS["ada"] if self.is_ec2 else PASSWORD, "region": "one",
             "type": "small", "image": image_id("debian") if self.is_ec2 else "debian",
             "parameters": {}, "number": 3, "hours_per_month": 100, "lifetime_hours": 96,
         }  # fmt: skip
-        self.nodes = {f"padova-{number}": OFF for number in range(1, 5)}
+        self.nodes = {f"padova-{index}": POWERED_DOWN for index in range(1, 5)}
         self.now, self.peers, self.updates = 1_800_000_000.0, {}, []  # 15 January 2027
 
     def restart(self, *clouds):
+        """Create a new instance of the program, for the given clouds or else for padova."""
         settings = role_settings.settings(
             "overflow",
             batch_tunnel={"device": "", "subnet": "10.99.0.0/22"},
@@ -86,31 +88,39 @@ class Abroad:
         return {name: set(state.split()) for name, state in self.nodes.items()}
 
     def update(self, names, state, reason):
+        """Record an ``scontrol update``, and apply it to the fake Slurm nodes."""
         self.updates.append((names, state, reason))
-        after = {"drain": f"{OFF} DRAIN", "power_down_asap": f"{BUSY} DRAIN"}.get(state, OFF)
-        self.nodes |= dict.fromkeys(names.split(","), after)
+        new_state = {"drain": f"{POWERED_DOWN} DRAIN", "power_down_asap": f"{ALLOCATED} DRAIN"}.get(
+            state, POWERED_DOWN
+        )
+        self.nodes |= dict.fromkeys(names.split(","), new_state)
 
-    def round(self, later_s=0, **nodes):
+    def run_round(self, later_s=0, **nodes):
+        """Advance the clock, set these node states, run one round, and return its problems."""
         self.now += later_s
         self.nodes |= {name.replace("_", "-"): state for name, state in nodes.items()}
         return list(self.program.round())
 
-    def settled(self):
-        lasting = {(3, 3), (8, 0), (1, 0)} if self.is_full else {(3, 3), (8, 0)}
-        until("they are quiet", lambda: {(m["state"], m["lcm"]) for m in self.machines} <= lasting)
-        return [one["id"] for one in self.machines]
+    def settled_vm_ids(self):
+        """Wait until each VM runs, is off or (in a full cloud) is pending; return the IDs."""
+        stable_states = {(3, 3), (8, 0), (1, 0)} if self.is_full else {(3, 3), (8, 0)}
+        until(
+            "they are quiet", lambda: {(vm["state"], vm["lcm"]) for vm in self.vms} <= stable_states
+        )
+        return [vm["id"] for vm in self.vms]
 
     is_full = False
 
-    def working(self, *numbers):
-        names = [f"padova_{number}" for number in numbers]
-        assert self.round(**dict.fromkeys(names, WANTED)) == []
-        self.settled()
-        assert self.round(**dict.fromkeys(names, BUSY)) == []
-        return self.settled()
+    def start_workers(self, *node_numbers):
+        """Power up these Slurm nodes, let their workers join, and return the IDs of all VMs."""
+        names = [f"padova_{node_number}" for node_number in node_numbers]
+        assert self.run_round(**dict.fromkeys(names, POWERING_UP)) == []
+        self.settled_vm_ids()
+        assert self.run_round(**dict.fromkeys(names, ALLOCATED)) == []
+        return self.settled_vm_ids()
 
     @property
-    def machines(self):
+    def vms(self):
         return list(self.other.oned.world.live_vms())
 
     @property
@@ -119,17 +129,21 @@ class Abroad:
 
     @property
     def is_offered(self):
+        """Whether Slurm may use the remote cloud: none of its nodes is drained."""
         return not any("DRAIN" in state for state in self.nodes.values())
 
 
 @pytest.fixture(params=["opennebula", "ec2"])
-def abroad(request, make_oned, tmp_path, monkeypatch):
+def bursting(request, make_oned, tmp_path, monkeypatch):
+    """Yield the harness for each cloud kind; then assert that no password was logged."""
     (tmp_path / "padova.cloud-config").write_text("@NODE@ @ADDRESS@ @KEY@ @CONTROLLER_KEY@")
     logged = []
     monkeypatch.setattr(account, "SETTLE_S", 0)
-    with make_oned() as oned, (other := Ec2Site(oned)).serving():
-        one = Abroad(other, request.param)
-        clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
+    with make_oned() as oned, (remote := Ec2Site(oned)).serving():
+        harness = BurstingHarness(remote, request.param)
+        clock = SimpleNamespace(
+            time=lambda: harness.now, strftime=time.strftime, gmtime=time.gmtime
+        )
         for owner, name, value in (
             (scaler, "FOLDER", str(tmp_path)),
             (account, "REQUESTS_PER_S", 10_000),
@@ -137,513 +151,548 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
             (scaler, "time", clock),
             (ledger, "time", clock),
             (ledger, "LEDGER_FILE", str(tmp_path / "ledger.json")),
-            (overflow, "slurm_nodes", one.slurm_nodes),
+            (overflow, "slurm_nodes", harness.slurm_nodes),
             (overflow, "RETRY_FLAG_FILE", str(tmp_path / "retry")),
             (ExponentialBackoff, "delay_amount", lambda *_: 0),
-            (slurm, "set_node_state", one.update),
+            (slurm, "set_node_state", harness.update),
             (slurm, "reason_of", lambda _: "Low CPUs"),
             (slurm.syslog, "syslog", lambda _, text: logged.append(text)),
             (Tunnel, "public_key", lambda _: "controller"),
-            (Tunnel, "admit", lambda _, peers: setattr(one, "peers", peers)),
+            (Tunnel, "admit", lambda _, peers: setattr(harness, "peers", peers)),
         ):
             monkeypatch.setattr(owner, name, value)
-        one.restart()
-        yield one
-    assert one.cloud["password"] not in str([logged, one.updates])
+        harness.restart()
+        yield harness
+    assert harness.cloud["password"] not in str([logged, harness.updates])
 
 
-def user_data(machine):
-    return b64decode(dict(machine["machine"])["CONTEXT"]["USERDATA"]).decode().split()
+def user_data(vm):
+    """Return the node name, VPN address, private key and controller key that a VM was given."""
+    return b64decode(dict(vm["machine"])["CONTEXT"]["USERDATA"]).decode().split()
 
 
-def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
-    abroad.working(1, 2)
-    first, second = map(user_data, abroad.machines)
-    assert (first[:2], second[:2]) == (["padova-1", "10.99.0.2"], ["padova-2", "10.99.0.3"])
-    assert first[2] != second[2] and first[2] not in Path(ledger.LEDGER_FILE).read_text()
+def test_remote_vm_and_its_vpn_key_exist_only_while_slurm_needs_the_node(bursting):
+    bursting.start_workers(1, 2)
+    first_data, second_data = map(user_data, bursting.vms)
+    assert (first_data[:2], second_data[:2]) == (
+        ["padova-1", "10.99.0.2"],
+        ["padova-2", "10.99.0.3"],
+    )
+    assert (
+        first_data[2] != second_data[2]
+        and first_data[2] not in Path(ledger.LEDGER_FILE).read_text()
+    )
     assert Path(ledger.LEDGER_FILE).stat().st_mode & 0o077 == 0
-    keys = dict(abroad.peers)
-    abroad.round(1800, padova_1="IDLE POWERING_DOWN")
-    assert len(abroad.settled()) == 1 and [*abroad.peers.values()] == ["10.99.0.3"]
-    abroad.working(1)
-    assert len(abroad.peers) == 2 and len(abroad.peers.keys() & keys) == 1
-    assert abroad.report["hours"] == {"2027-01": 1.0} and abroad.updates == []
-    assert abroad.report["started"] == {"2027-01": 3}
+    earlier_peers = dict(bursting.peers)
+    bursting.run_round(1800, padova_1="IDLE POWERING_DOWN")
+    assert len(bursting.settled_vm_ids()) == 1 and [*bursting.peers.values()] == ["10.99.0.3"]
+    bursting.start_workers(1)
+    assert len(bursting.peers) == 2 and len(bursting.peers.keys() & earlier_peers) == 1
+    assert bursting.report["hours"] == {"2027-01": 1.0} and bursting.updates == []
+    assert bursting.report["started"] == {"2027-01": 3}
 
 
 @pytest.mark.slow
-def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monkeypatch):
-    left = [0]
-    abroad.round()
+def test_kill_at_any_step_leaves_no_untracked_vm(bursting, monkeypatch):
+    """Kill the program before or after each ledger write, launch and removal in turn."""
+    steps_until_kill = [0]
+    bursting.run_round()
 
-    def mortal(function):
-        def step():
-            left[0] -= 1
-            if left[0] == 0:
-                raise Killed
+    def with_kill_points(function):
+        def maybe_kill():
+            steps_until_kill[0] -= 1
+            if steps_until_kill[0] == 0:
+                raise SimulatedKill
 
         def call(*arguments):
-            step()
+            maybe_kill()
             result = function(*arguments)
-            step()
+            maybe_kill()
             return result
 
         return call
 
-    kind = scaler.CLOUD_CLASSES[abroad.cloud["kind"]]
-    for owner, name in ((ledger, "replace_file"), (kind, "start"), (kind, "remove")):
-        monkeypatch.setattr(owner, name, mortal(getattr(owner, name)))
-    for steps in itertools.count(1):
-        left[0] = steps
-        for state in (WANTED, BUSY, OFF):
+    cloud_class = scaler.CLOUD_CLASSES[bursting.cloud["kind"]]
+    for owner, name in ((ledger, "replace_file"), (cloud_class, "start"), (cloud_class, "remove")):
+        monkeypatch.setattr(owner, name, with_kill_points(getattr(owner, name)))
+    for kill_step in itertools.count(1):
+        steps_until_kill[0] = kill_step
+        for state in (POWERING_UP, ALLOCATED, POWERED_DOWN):
             try:
-                abroad.round(1, padova_1=state)
-            except Killed:
-                assert len(abroad.settled()) <= abroad.report["machines"] <= 1
-                abroad.restart()
-                abroad.round(1)
-            assert len(abroad.settled()) <= 1
-        assert abroad.machines == [] and abroad.peers == {}
-        is_last = left[0] > 0
-        left[0] = 0
-        abroad.round(scaler.SETTLE_S + 1)
-        abroad.round(slurm.FULL_CLOUD_PAUSE_S + 1)
-        assert abroad.report["machines"] == 0 and abroad.nodes["padova-1"] == OFF
-        if is_last:
+                bursting.run_round(1, padova_1=state)
+            except SimulatedKill:
+                assert len(bursting.settled_vm_ids()) <= bursting.report["machines"] <= 1
+                bursting.restart()
+                bursting.run_round(1)
+            assert len(bursting.settled_vm_ids()) <= 1
+        assert bursting.vms == [] and bursting.peers == {}
+        ran_without_kill = steps_until_kill[0] > 0
+        steps_until_kill[0] = 0
+        bursting.run_round(scaler.SETTLE_S + 1)
+        bursting.run_round(slurm.FULL_CLOUD_PAUSE_S + 1)
+        assert bursting.report["machines"] == 0 and bursting.nodes["padova-1"] == POWERED_DOWN
+        if ran_without_kill:
             break
-    assert steps > 10
+    assert kill_step > 10
 
 
-def test_without_the_ledger_only_machines_with_the_mark_are_removed(abroad):
-    ada, bob = (Client(abroad.other.oned, f"{name}:{PASSWORD}") for name in ("ada", "bob"))
-    own = [
-        ada("one.template.instantiate", 0, f"{MARK}-mine"),
-        bob("one.template.instantiate", 0, f"{MARK}-{'0' * 32}"),
+def test_after_losing_the_ledger_only_own_vms_with_the_mark_are_removed(bursting):
+    ada, bob = (Client(bursting.other.oned, f"{name}:{PASSWORD}") for name in ("ada", "bob"))
+    unrelated_vms = [
+        ada("one.template.instantiate", 0, f"{SITE_MARK}-mine"),
+        bob("one.template.instantiate", 0, f"{SITE_MARK}-{'0' * 32}"),
     ]
-    for user, mark in (("ada", "b2ct-other-0123456789"), ("bob", MARK)):
-        password = SECRETS[user] if abroad.is_ec2 else PASSWORD
-        settings = abroad.cloud | {"user": user, "password": password, "mark": mark}
-        scaler.CLOUD_CLASSES[abroad.cloud["kind"]](settings).start("1" * 32, b"")
-        own.append(abroad.machines[-1]["id"])
-    assert len(abroad.working(1)) == 5
+    for user, mark in (("ada", "b2ct-other-0123456789"), ("bob", SITE_MARK)):
+        password = SECRETS[user] if bursting.is_ec2 else PASSWORD
+        settings = bursting.cloud | {"user": user, "password": password, "mark": mark}
+        scaler.CLOUD_CLASSES[bursting.cloud["kind"]](settings).start("1" * 32, b"")
+        unrelated_vms.append(bursting.vms[-1]["id"])
+    assert len(bursting.start_workers(1)) == 5
     Path(ledger.LEDGER_FILE).unlink()
-    abroad.restart()
-    abroad.round()
-    assert abroad.settled() == own
-    assert ("padova-1", "power_down_force", "its machine is gone") in abroad.updates
+    bursting.restart()
+    bursting.run_round()
+    assert bursting.settled_vm_ids() == unrelated_vms
+    assert ("padova-1", "power_down_force", "its machine is gone") in bursting.updates
 
 
 @pytest.mark.parametrize("fault", ["502", "garbage", "refuse"])
-def test_a_failed_listing_removes_nothing_and_the_cloud_is_left_alone(abroad, fault):
-    before = abroad.working(1)
-    abroad.other.oned.faults += [
-        Fault(f"one.vmpool.{it}", fault, times=99) for it in ("info", "infoextended")
+def test_failed_vm_listing_removes_no_vm_and_pauses_the_cloud(bursting, fault):
+    vms_before = bursting.start_workers(1)
+    bursting.other.oned.faults += [
+        Fault(f"one.vmpool.{method}", fault, times=99) for method in ("info", "infoextended")
     ]
-    abroad.round(900, padova_2=WANTED)
-    assert abroad.updates == [], "one failure may be transient"
-    (problem,) = abroad.round(900)
+    bursting.run_round(900, padova_2=POWERING_UP)
+    assert bursting.updates == [], "one failure may be transient"
+    (problem,) = bursting.run_round(900)
     assert problem.startswith("padova: its machines cannot be listed")
-    assert abroad.settled() == before and len(abroad.peers) == 1
-    assert abroad.nodes["padova-1"] == BUSY and "DRAIN" in abroad.nodes["padova-3"]
-    assert abroad.updates[0][:2] == ("padova-2", "power_down_force")
-    assert abroad.report["hours"] == {"2027-01": 0.5}
-    abroad.other.oned.faults.clear()
-    assert abroad.round(60) == [] and not abroad.is_offered
-    assert abroad.round(slurm.FULL_CLOUD_PAUSE_S) == [] and abroad.is_offered
+    assert bursting.settled_vm_ids() == vms_before and len(bursting.peers) == 1
+    assert bursting.nodes["padova-1"] == ALLOCATED and "DRAIN" in bursting.nodes["padova-3"]
+    assert bursting.updates[0][:2] == ("padova-2", "power_down_force")
+    assert bursting.report["hours"] == {"2027-01": 0.5}
+    bursting.other.oned.faults.clear()
+    assert bursting.run_round(60) == [] and not bursting.is_offered
+    assert bursting.run_round(slurm.FULL_CLOUD_PAUSE_S) == [] and bursting.is_offered
 
 
-def test_without_an_answer_of_slurm_nothing_is_removed(abroad):
-    before = abroad.working(1)
-    abroad.nodes = {}
-    assert abroad.round(600) == ["Slurm lists no nodes"]
-    assert abroad.settled() == before
+def test_no_vm_is_removed_when_slurm_lists_no_nodes(bursting):
+    vms_before = bursting.start_workers(1)
+    bursting.nodes = {}
+    assert bursting.run_round(600) == ["Slurm lists no nodes"]
+    assert bursting.settled_vm_ids() == vms_before
 
 
-def test_a_lost_answer_makes_no_second_machine(abroad):
-    abroad.other.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
-    abroad.round(padova_1=WANTED)
-    abroad.settled()
-    abroad.round(15)
-    assert len(abroad.settled()) == len(abroad.peers) == 1
+def test_lost_launch_response_does_not_create_a_second_vm(bursting):
+    bursting.other.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
+    bursting.run_round(padova_1=POWERING_UP)
+    bursting.settled_vm_ids()
+    bursting.run_round(15)
+    assert len(bursting.settled_vm_ids()) == len(bursting.peers) == 1
 
 
-def test_a_quota_sends_the_jobs_elsewhere_and_is_no_problem(abroad):
-    abroad.other("one.user.quota", abroad.other.users["ada"], "VM=[VMS=1]")
-    assert abroad.round(padova_1=WANTED, padova_2=WANTED, padova_3=WANTED) == []
-    assert len(abroad.settled()) == len(abroad.peers) == 1
-    assert [one[:2] for one in abroad.updates[:2]] == [
-        (f"padova-{number}", "power_down_force") for number in (2, 3)
+def test_exceeded_quota_pauses_the_cloud_without_reporting_a_problem(bursting):
+    bursting.other("one.user.quota", bursting.other.users["ada"], "VM=[VMS=1]")
+    assert (
+        bursting.run_round(padova_1=POWERING_UP, padova_2=POWERING_UP, padova_3=POWERING_UP) == []
+    )
+    assert len(bursting.settled_vm_ids()) == len(bursting.peers) == 1
+    assert [update[:2] for update in bursting.updates[:2]] == [
+        (f"padova-{node_number}", "power_down_force") for node_number in (2, 3)
     ]
-    assert "quota" in abroad.report["paused"].lower()
+    assert "quota" in bursting.report["paused"].lower()
 
 
-def test_a_cloud_without_a_free_host_is_left_alone(abroad):
-    abroad.other("one.host.status", 0, 1)
-    abroad.is_full = True
-    abroad.round(padova_1=WANTED)
-    assert len(abroad.settled()) == 1
-    abroad.round(slurm.MAX_PENDING_S + 1)
-    if abroad.is_ec2:  # it does not say why an instance is pending; Slurm gives up
-        abroad.round(600, padova_1="DOWN POWERED_DOWN")
-    until("it is gone", lambda: not abroad.machines)
-    assert not abroad.is_offered and abroad.report["paused"]
+def test_cloud_without_a_free_host_is_paused(bursting):
+    bursting.other("one.host.status", 0, 1)
+    bursting.is_full = True
+    bursting.run_round(padova_1=POWERING_UP)
+    assert len(bursting.settled_vm_ids()) == 1
+    bursting.run_round(slurm.MAX_PENDING_S + 1)
+    if bursting.is_ec2:  # EC2 does not say why an instance is pending, so Slurm times out
+        bursting.run_round(600, padova_1="DOWN POWERED_DOWN")
+    until("it is gone", lambda: not bursting.vms)
+    assert not bursting.is_offered and bursting.report["paused"]
 
 
-def test_no_more_machines_than_the_limit(abroad):
-    abroad.round(**{f"padova_{number}": WANTED for number in range(1, 5)})
-    abroad.round(15)
-    assert len(abroad.settled()) == 3
+def test_number_of_remote_vms_stays_within_the_configured_limit(bursting):
+    """Slurm asks for four nodes, but the cloud's ``number`` is 3."""
+    bursting.run_round(**{f"padova_{node_number}": POWERING_UP for node_number in range(1, 5)})
+    bursting.run_round(15)
+    assert len(bursting.settled_vm_ids()) == 3
 
 
-def test_the_hours_of_a_month_end_all_machines_until_the_next_one(abroad):
-    abroad.cloud["hours_per_month"] = 3
-    abroad.working(1, 2)
-    abroad.round(1800, padova_3=WANTED)
-    assert abroad.updates[0] == (
+def test_exhausted_monthly_hours_remove_all_vms_until_next_month(bursting):
+    bursting.cloud["hours_per_month"] = 3
+    bursting.start_workers(1, 2)
+    bursting.run_round(1800, padova_3=POWERING_UP)
+    assert bursting.updates[0] == (
         "padova-3",
         "power_down_force",
         "too few hours are left this month",
     )
-    abroad.restart()
-    (problem,) = abroad.round(3600)
+    bursting.restart()
+    (problem,) = bursting.run_round(3600)
     assert (problem, problem.cause) == ("padova: the hours of this month are used up", "limit")
-    assert abroad.settled() == [] and abroad.peers == {}
-    abroad.round(15)
-    abroad.round(17 * 86400)
-    assert abroad.is_offered and len(abroad.working(1)) == 1
+    assert bursting.settled_vm_ids() == [] and bursting.peers == {}
+    bursting.run_round(15)
+    bursting.run_round(17 * 86400)
+    assert bursting.is_offered and len(bursting.start_workers(1)) == 1
 
 
-def test_a_worker_that_has_switched_itself_off_is_removed(abroad):
-    (number,) = abroad.working(1)
-    abroad.other("one.vm.action", "poweroff-hard", number)
-    until("it is off", lambda: abroad.machines[0]["state"] == 8)
-    abroad.round(scaler.SETTLE_S)
-    # For EC2 it is already on its way out: the other site's hook removes it.
-    until("it is gone", lambda: abroad.is_ec2 or not abroad.machines)
-    assert abroad.peers == {}
-    assert abroad.updates == [("padova-1", "power_down_force", "its machine is gone")]
+def test_a_worker_that_has_switched_itself_off_is_removed(bursting):
+    (vm_id,) = bursting.start_workers(1)
+    bursting.other("one.vm.action", "poweroff-hard", vm_id)
+    until("it is off", lambda: bursting.vms[0]["state"] == 8)
+    bursting.run_round(scaler.SETTLE_S)
+    # With EC2, the VM already counts as terminating, and the remote site's hook removes it.
+    until("it is gone", lambda: bursting.is_ec2 or not bursting.vms)
+    assert bursting.peers == {}
+    assert bursting.updates == [("padova-1", "power_down_force", "its machine is gone")]
 
 
-def test_a_cloud_that_has_left_the_site_is_emptied_and_its_login_forgotten(abroad):
-    abroad.working(1)
-    abroad.restart(
-        abroad.cloud | {"name": "next", "nodes": "next", "mark": "b2ct-next", "password": ""}
+def test_cloud_removed_from_site_yml_loses_its_vms_and_stored_password(bursting):
+    bursting.start_workers(1)
+    bursting.restart(
+        bursting.cloud | {"name": "next", "nodes": "next", "mark": "b2ct-next", "password": ""}
     )
-    abroad.round(3600)
-    assert abroad.settled() == []
-    abroad.round()
-    assert abroad.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
-    assert abroad.report["hours"] == {"2027-01": 1.0}
+    bursting.run_round(3600)
+    assert bursting.settled_vm_ids() == []
+    bursting.run_round()
+    assert bursting.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
+    assert bursting.report["hours"] == {"2027-01": 1.0}
 
 
-def test_a_restored_backup_never_lowers_the_hours(abroad):
-    abroad.working(1)
-    abroad.round(3600)
-    saved = json.loads(json.dumps(ledger.Ledger().report()))
-    abroad.round(3600)
-    ledger.Ledger().import_report(saved)
-    assert abroad.report["hours"] == {"2027-01": 2.0}
+def test_restoring_a_saved_report_never_lowers_the_used_hours(bursting):
+    bursting.start_workers(1)
+    bursting.run_round(3600)
+    saved_report = json.loads(json.dumps(ledger.Ledger().report()))
+    bursting.run_round(3600)
+    ledger.Ledger().import_report(saved_report)
+    assert bursting.report["hours"] == {"2027-01": 2.0}
     Path(ledger.LEDGER_FILE).unlink()
-    ledger.Ledger().import_report(saved)
-    assert abroad.report["hours"] == abroad.report["started"] == {"2027-01": 1}
+    ledger.Ledger().import_report(saved_report)
+    assert bursting.report["hours"] == bursting.report["started"] == {"2027-01": 1}
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_another_users_template_of_the_name_gets_no_key(abroad):
-    number = abroad.other("one.template.allocate", "NAME=large\nCPU=1\nMEMORY=64")
-    abroad.other("one.template.chown", number, abroad.other.users["bob"], -1)
-    abroad.other.share("template", number)
-    abroad.cloud["type"] = "large"
-    (problem,) = abroad.round(padova_1=WANTED)
-    assert "ada may use no template 'large' there" in problem and abroad.machines == []
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_other_users_template_of_the_configured_name_is_not_used(bursting):
+    """A VM from the other user's template would receive a VPN key."""
+    template_id = bursting.other("one.template.allocate", "NAME=large\nCPU=1\nMEMORY=64")
+    bursting.other("one.template.chown", template_id, bursting.other.users["bob"], -1)
+    bursting.other.share("template", template_id)
+    bursting.cloud["type"] = "large"
+    (problem,) = bursting.run_round(padova_1=POWERING_UP)
+    assert "ada may use no template 'large' there" in problem and bursting.vms == []
 
 
 @pytest.fixture
-def send(abroad, tmp_path, monkeypatch):
+def upload_image(bursting, tmp_path, monkeypatch):
+    """Return a function that uploads bytes to the remote cloud as the worker image."""
+
     def run(content):
         (file := tmp_path / "image").write_bytes(content)
         image = SimpleNamespace(system=file, sha256=hashlib.sha256(content).hexdigest())
         monkeypatch.setattr(send_image, "worker_image", lambda _: image)
         source = send_image.SendOptions(None, "127.0.0.1:0", None)
-        site = SimpleNamespace(clouds={"padova": SimpleNamespace(**abroad.cloud)})
-        api = {"endpoint": abroad.other.oned.endpoint, "password": PASSWORD, "image": ""}
-        cloud = OpenNebula(abroad.cloud | (api | {"name": "api"} if abroad.is_ec2 else {}))
+        site = SimpleNamespace(clouds={"padova": SimpleNamespace(**bursting.cloud)})
+        api = {"endpoint": bursting.other.oned.endpoint, "password": PASSWORD, "image": ""}
+        cloud = OpenNebula(bursting.cloud | (api | {"name": "api"} if bursting.is_ec2 else {}))
         return send_image.send_worker_image(site, cloud, source, 600, lambda *_: None)
 
     return run
 
 
-def test_a_sent_image_stays_while_the_site_names_it(abroad, send):
-    key = "ec2_id" if abroad.is_ec2 else "image"
-    abroad.cloud["image"] = send(b"first").as_json()[key]
-    second = send(b"second")
-    (warning,) = second.warnings
-    assert f"set clouds.padova.image to {second.as_json()[key]}" in warning
-    assert second.removed == [] and len(abroad.working(1)) == 1
+def test_uploaded_image_is_kept_while_site_yml_refers_to_it(bursting, upload_image):
+    json_key = "ec2_id" if bursting.is_ec2 else "image"
+    bursting.cloud["image"] = upload_image(b"first").as_json()[json_key]
+    second_upload = upload_image(b"second")
+    (warning,) = second_upload.warnings
+    assert f"set clouds.padova.image to {second_upload.as_json()[json_key]}" in warning
+    assert second_upload.removed == [] and len(bursting.start_workers(1)) == 1
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, send):
-    abroad.cloud["image"] = ""
-    assert "run: b2ct workers send-image" in abroad.round(padova_1=WANTED)[0]
-    first = send(b"first")
-    assert first.changed and not send(b"first").changed
-    abroad.round(slurm.FULL_CLOUD_PAUSE_S + 1)
-    abroad.working(1)
-    assert dict(abroad.machines[0]["machine"])["DISK"]["IMAGE"] == first.image
-    second = send(b"second")
-    assert second.removed == [] and send(b"third").removed == [second.image]
-    abroad.working(2)
-    assert second.warnings == [] and f"image to {first.image}" in send(b"first").as_text()
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_uploaded_image_boots_new_workers_and_replaces_unused_images(bursting, upload_image):
+    bursting.cloud["image"] = ""
+    assert "run: b2ct workers send-image" in bursting.run_round(padova_1=POWERING_UP)[0]
+    first = upload_image(b"first")
+    assert first.changed and not upload_image(b"first").changed
+    bursting.run_round(slurm.FULL_CLOUD_PAUSE_S + 1)
+    bursting.start_workers(1)
+    assert dict(bursting.vms[0]["machine"])["DISK"]["IMAGE"] == first.image
+    second = upload_image(b"second")
+    assert second.removed == [] and upload_image(b"third").removed == [second.image]
+    bursting.start_workers(2)
+    assert second.warnings == [] and f"image to {first.image}" in upload_image(b"first").as_text()
 
 
-def test_the_image_is_served_under_one_name_only(tmp_path):
+def test_image_is_served_only_at_its_generated_url(tmp_path):
     (tmp_path / "image").write_bytes(b"disk")
-    direct = build_opener(ProxyHandler({}))
+    no_proxy_opener = build_opener(ProxyHandler({}))
     with send_image._serve_file(tmp_path / "image", ("127.0.0.1", 0)) as url:
-        assert direct.open(url).read() == b"disk"
+        assert no_proxy_opener.open(url).read() == b"disk"
         with pytest.raises(OSError, match="404"):
-            direct.open(url.rpartition("/")[0] + "/image")
+            no_proxy_opener.open(url.rpartition("/")[0] + "/image")
 
 
-def test_a_controller_that_leaves_removes_its_machines_and_not_those_of_the_next(abroad):
-    abroad.working(1)
-    scaler.CLOUD_CLASSES[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
-    _, of_next = abroad.settled()
+def test_retiring_controller_removes_its_vms_but_not_its_successors(bursting):
+    bursting.start_workers(1)
+    scaler.CLOUD_CLASSES[bursting.cloud["kind"]](bursting.cloud).start("1" * 32, b"")
+    _, successor_vm = bursting.settled_vm_ids()
     overflow.clear()
-    assert abroad.settled() == [of_next]
+    assert bursting.settled_vm_ids() == [successor_vm]
     assert overflow.clear() == 0
-    assert abroad.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
+    assert bursting.cloud["password"] not in Path(ledger.LEDGER_FILE).read_text()
 
 
-def test_a_machine_that_cannot_be_removed_traps_no_job(abroad):
-    abroad.cloud["number"] = 1
-    abroad.working(1)
-    abroad.other.oned.faults.append(Fault("one.vm.action", "refuse", times=99))
-    abroad.round(padova_1=OFF, padova_2=WANTED)
-    assert abroad.updates == []
-    abroad.round(slurm.MAX_PENDING_S + 1)
-    assert abroad.updates[0][:2] == ("padova-2", "power_down_force") and not abroad.is_offered
-    assert "cannot be removed" in abroad.round(900)[0] and len(abroad.machines) == 1
+def test_job_goes_elsewhere_if_an_unremovable_vm_occupies_the_limit(bursting):
+    bursting.cloud["number"] = 1
+    bursting.start_workers(1)
+    bursting.other.oned.faults.append(Fault("one.vm.action", "refuse", times=99))
+    bursting.run_round(padova_1=POWERED_DOWN, padova_2=POWERING_UP)
+    assert bursting.updates == []
+    bursting.run_round(slurm.MAX_PENDING_S + 1)
+    assert bursting.updates[0][:2] == ("padova-2", "power_down_force") and not bursting.is_offered
+    assert "cannot be removed" in bursting.run_round(900)[0] and len(bursting.vms) == 1
 
 
-@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
-def test_neither_a_new_key_nor_a_broken_cloud_ends_a_worker(abroad):
-    before = abroad.working(1)
-    broken = {"name": "broken", "nodes": "broken", "endpoint": "https://no_host.invalid/"}
-    abroad.restart(abroad.cloud | broken, abroad.cloud | {"user": "the-next-key"})
-    assert [one.partition(":")[0] for one in abroad.round(600)] == ["padova", "broken"]
-    assert abroad.settled() == before and len(abroad.peers) == 1
+@pytest.mark.parametrize("bursting", ["ec2"], indirect=True)
+def test_worker_survives_a_changed_access_key_and_another_broken_cloud(bursting):
+    vms_before = bursting.start_workers(1)
+    broken_cloud = {"name": "broken", "nodes": "broken", "endpoint": "https://no_host.invalid/"}
+    bursting.restart(bursting.cloud | broken_cloud, bursting.cloud | {"user": "the-next-key"})
+    assert [problem.partition(":")[0] for problem in bursting.run_round(600)] == [
+        "padova",
+        "broken",
+    ]
+    assert bursting.settled_vm_ids() == vms_before and len(bursting.peers) == 1
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_the_operators_disks_and_actions_stay_beside_the_end_of_the_lifetime(abroad):
-    own = """DISK=[IMAGE="other",IMAGE_UNAME="oneadmin"]
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_launch_keeps_template_disks_and_actions_and_adds_the_lifetime(bursting):
+    template_additions = """DISK=[IMAGE="other",IMAGE_UNAME="oneadmin"]
         DISK=[TYPE=swap,SIZE=10]
         SCHED_ACTION=[ACTION=reboot,TIME="+9999"]"""
-    abroad.other("one.template.update", 0, own, 1)
-    abroad.working(1)
-    (text,) = [call[3] for name, call, _ in abroad.other.oned.calls if "instantiate" in name]
-    assert all(words in text for words in ("swap", "reboot", "terminate-hard", "+345600"))
+    bursting.other("one.template.update", 0, template_additions, 1)
+    bursting.start_workers(1)
+    (launch_template,) = [
+        call[3] for name, call, _ in bursting.other.oned.calls if "instantiate" in name
+    ]
+    assert all(
+        fragment in launch_template for fragment in ("swap", "reboot", "terminate-hard", "+345600")
+    )
 
 
-@pytest.mark.parametrize("busy", [(), (1,)])
-def test_a_missing_image_is_a_problem_before_any_job_needs_it(abroad, busy):
-    abroad.working(*busy)
-    right = abroad.cloud["image"]
-    abroad.cloud["image"] = image_id("gone")
-    (problem,) = abroad.round(300)
+@pytest.mark.parametrize("busy_nodes", [(), (1,)])
+def test_missing_image_is_reported_before_any_job_needs_it(bursting, busy_nodes):
+    bursting.start_workers(*busy_nodes)
+    valid_image = bursting.cloud["image"]
+    bursting.cloud["image"] = image_id("gone")
+    (problem,) = bursting.run_round(300)
     assert "no machine starts" in problem and image_id("gone") in problem
-    assert abroad.round(3600) == [problem]
-    abroad.cloud["image"] = right
-    assert abroad.round(61) == []
+    assert bursting.run_round(3600) == [problem]
+    bursting.cloud["image"] = valid_image
+    assert bursting.run_round(61) == []
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_cloud_is_not_full_while_a_burst_starts(abroad):
-    abroad.round(padova_1=WANTED)
-    abroad.settled()
-    abroad.other("one.host.status", 0, 1)
-    abroad.round(padova_2=WANTED)
-    abroad.round(181)
-    assert abroad.is_offered
-    abroad.round(180)
-    assert abroad.report["paused"] == "it is full"
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_remote_cloud_gets_more_time_to_schedule_while_workers_start(bursting):
+    """While another worker boots, a pending VM means "full" after 6 minutes instead of 3."""
+    bursting.run_round(padova_1=POWERING_UP)
+    bursting.settled_vm_ids()
+    bursting.other("one.host.status", 0, 1)
+    bursting.run_round(padova_2=POWERING_UP)
+    bursting.run_round(181)
+    assert bursting.is_offered
+    bursting.run_round(180)
+    assert bursting.report["paused"] == "it is full"
 
 
-def test_workers_that_do_not_join_are_a_problem_until_one_does(abroad):
-    abroad.round(padova_1=WANTED)
-    abroad.settled()
-    (problem,) = abroad.round(600, padova_1="DOWN POWERED_DOWN")
-    abroad.settled()
-    abroad.other.oned.faults.append(Fault("one.imagepool.info", "refuse", times=4))
-    assert abroad.round(300) != [problem], "another one comes and goes"
-    abroad.other.oned.faults.clear()
-    assert abroad.round(301) == [problem]
-    assert [name for name, state in abroad.nodes.items() if state == OFF] == ["padova-1"]
-    assert abroad.round(600, padova_1=WANTED) == [problem]
-    abroad.settled()
-    assert abroad.round(60, padova_1=BUSY) == [] and abroad.is_offered
+def test_join_failure_is_reported_until_a_worker_joins(bursting):
+    bursting.run_round(padova_1=POWERING_UP)
+    bursting.settled_vm_ids()
+    (problem,) = bursting.run_round(600, padova_1="DOWN POWERED_DOWN")
+    bursting.settled_vm_ids()
+    bursting.other.oned.faults.append(Fault("one.imagepool.info", "refuse", times=4))
+    assert bursting.run_round(300) != [problem], "another one comes and goes"
+    bursting.other.oned.faults.clear()
+    assert bursting.run_round(301) == [problem]
+    assert [name for name, state in bursting.nodes.items() if state == POWERED_DOWN] == ["padova-1"]
+    assert bursting.run_round(600, padova_1=POWERING_UP) == [problem]
+    bursting.settled_vm_ids()
+    assert bursting.run_round(60, padova_1=ALLOCATED) == [] and bursting.is_offered
 
 
 @pytest.mark.parametrize("state", ["IDLE COMPLETING DRAIN INVALID_REG", "IDLE DRAIN", "DOWN"])
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_worker_that_slurm_refuses_has_not_joined(abroad, state):
-    abroad.round(padova_1=WANTED)
-    abroad.settled()
-    assert abroad.round(60, padova_1=state) == ["padova: Slurm refuses a worker: Low CPUs"]
-    assert abroad.settled() == [] and abroad.peers == {}
-    assert abroad.updates[0][:2] == ("padova-1", "power_down_force")
-    assert "Low CPUs" in abroad.report["paused"]
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_worker_that_slurm_refuses_is_removed_and_pauses_the_cloud(bursting, state):
+    bursting.run_round(padova_1=POWERING_UP)
+    bursting.settled_vm_ids()
+    assert bursting.run_round(60, padova_1=state) == ["padova: Slurm refuses a worker: Low CPUs"]
+    assert bursting.settled_vm_ids() == [] and bursting.peers == {}
+    assert bursting.updates[0][:2] == ("padova-1", "power_down_force")
+    assert "Low CPUs" in bursting.report["paused"]
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_drained_worker_stays_but_an_invalid_one_goes_even_if_it_counted_as_joined(abroad):
-    drained, _ = abroad.working(1, 2)
-    abroad.round(60, padova_1="IDLE DRAIN", padova_2="IDLE DRAIN INVALID_REG")
-    assert abroad.settled() == [drained]
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_joined_worker_stays_if_drained_but_is_removed_if_invalid(bursting):
+    drained_vm, _ = bursting.start_workers(1, 2)
+    bursting.run_round(60, padova_1="IDLE DRAIN", padova_2="IDLE DRAIN INVALID_REG")
+    assert bursting.settled_vm_ids() == [drained_vm]
 
 
-class Meter:
-    """A cloud in memory that counts the seconds of its VMs, and a Slurm with endless jobs."""
+class MeteredCloud:
+    """An in-memory cloud that counts the run time of its VMs, and a Slurm with endless jobs."""
 
-    def __init__(self, abroad, monkeypatch, number):
-        self.abroad = abroad
+    def __init__(self, bursting, monkeypatch, node_count):
+        self.bursting = bursting
         self.running = set()
-        self.woken = {}
-        abroad.nodes = {f"padova-{it}": OFF for it in range(1, number + 1)}
-        abroad.cloud |= {"number": number, "hours_per_month": 10**6}
+        self.woken_at = {}
+        bursting.nodes = {f"padova-{index}": POWERED_DOWN for index in range(1, node_count + 1)}
+        bursting.cloud |= {"number": node_count, "hours_per_month": 10**6}
         monkeypatch.setitem(scaler.CLOUD_CLASSES, "opennebula", lambda _: self)
         monkeypatch.setattr(Tunnel, "new_peer", lambda *_: ("private", "public", "10.99.0.2"))
         monkeypatch.setattr(ledger, "replace_file", lambda path, text, _: path.write_text(text))
         self.remove = self.running.remove
         self.check = lambda: None
 
-    def machines(self):
+    def list_vms(self):
         return [ListedVm(token, token, VM_RUNNING) for token in self.running]
 
     def start(self, token, _):
         self.running.add(token)
 
-    def live(self, hours, timeout_s, step_s=300):
-        """Return the VM-hours. Each node that is offered is woken, and no worker joins."""
-        abroad = self.abroad
+    def simulate(self, hours, timeout_s, step_s=300):
+        """Run for ``hours`` and return the VM-hours; all usable nodes power up, none joins."""
+        bursting = self.bursting
         seconds = 0
         for _ in range(hours * 3600 // step_s):
-            for name, state in abroad.nodes.items():
-                if state == OFF:
-                    abroad.nodes[name], self.woken[name] = WANTED, abroad.now
-                elif state == WANTED and abroad.now >= self.woken[name] + timeout_s:
-                    abroad.nodes[name] = "DOWN POWERED_DOWN"
-            abroad.round()
+            for name, state in bursting.nodes.items():
+                if state == POWERED_DOWN:
+                    bursting.nodes[name], self.woken_at[name] = POWERING_UP, bursting.now
+                elif state == POWERING_UP and bursting.now >= self.woken_at[name] + timeout_s:
+                    bursting.nodes[name] = "DOWN POWERED_DOWN"
+            bursting.run_round()
             seconds += len(self.running) * step_s
-            abroad.now += step_s
+            bursting.now += step_s
         return seconds / 3600
 
 
-@pytest.mark.parametrize(("number", "timeout_s"), [(4, 600), (50, 600), (4, 3600), (4, 86400)])
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+@pytest.mark.parametrize(("node_count", "timeout_s"), [(4, 600), (50, 600), (4, 3600), (4, 86400)])
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_workers_that_never_join_cost_at_most_six_hours_a_day(
-    abroad, monkeypatch, number, timeout_s
+    bursting, monkeypatch, node_count, timeout_s
 ):
-    meter = Meter(abroad, monkeypatch, number)
-    hours = []
+    meter = MeteredCloud(bursting, monkeypatch, node_count)
+    hourly_usage = []
     for _ in range(50):
-        abroad.program = overflow.BurstController(abroad.settings)  # a restart forgets nothing
-        hours.append(meter.live(1, timeout_s))
-    first_round = 1 if timeout_s <= 600 else min(timeout_s // 3600, 2)
-    assert sum(hours[:first_round]) >= number / 6
-    days = [sum(hours[first : first + 24]) for first in range(first_round, len(hours) - 23)]
-    assert min(days) > 0 and max(days) <= 6
+        # the back-off must survive a restart
+        bursting.program = overflow.BurstController(bursting.settings)
+        hourly_usage.append(meter.simulate(1, timeout_s))
+    first_attempt_hours = 1 if timeout_s <= 600 else min(timeout_s // 3600, 2)
+    assert sum(hourly_usage[:first_attempt_hours]) >= node_count / 6
+    daily_usage = [
+        sum(hourly_usage[first_hour : first_hour + 24])
+        for first_hour in range(first_attempt_hours, len(hourly_usage) - 23)
+    ]
+    assert min(daily_usage) > 0 and max(daily_usage) <= 6
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_an_admin_ends_the_pause_and_one_worker_opens_the_cloud(abroad, monkeypatch):
-    meter = Meter(abroad, monkeypatch, 4)
-    abroad.restart()
-    meter.live(1, 600)
-    assert not meter.running and "has not joined" in abroad.report["paused"]
-    assert "powered down in Slurm" in abroad.report["paused"]
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_retry_command_starts_one_worker_whose_join_reopens_the_cloud(bursting, monkeypatch):
+    meter = MeteredCloud(bursting, monkeypatch, 4)
+    bursting.restart()
+    meter.simulate(1, 600)
+    assert not meter.running and "has not joined" in bursting.report["paused"]
+    assert "powered down in Slurm" in bursting.report["paused"]
     monkeypatch.setattr("sys.argv", ["b2ct-overflow", "retry"])
     assert overflow.main() == 0
-    abroad.round(padova_1=WANTED, padova_2=WANTED)
+    bursting.run_round(padova_1=POWERING_UP, padova_2=POWERING_UP)
     assert len(meter.running) == 1
-    assert abroad.round(60, padova_1=BUSY, padova_2=WANTED, padova_3=WANTED) == []
+    assert (
+        bursting.run_round(60, padova_1=ALLOCATED, padova_2=POWERING_UP, padova_3=POWERING_UP) == []
+    )
     assert len(meter.running) == 3
 
 
 @pytest.mark.parametrize("is_listed", [False, True])
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_workers_are_not_charged_for_the_time_that_the_controller_was_off(abroad, is_listed):
-    (number,) = abroad.working(1)
-    abroad.other("one.vm.action", "poweroff-hard", number)
-    until("it is off", lambda: abroad.machines[0]["state"] == 8)
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_controller_downtime_is_not_charged_as_worker_hours(bursting, is_listed):
+    (vm_id,) = bursting.start_workers(1)
+    bursting.other("one.vm.action", "poweroff-hard", vm_id)
+    until("it is off", lambda: bursting.vms[0]["state"] == 8)
     if not is_listed:
-        abroad.other.oned.faults.append(Fault("one.vmpool.info", "refuse", times=99))
-    abroad.restart()
-    abroad.round(60 * 3600)
-    abroad.round(15)
-    assert abroad.report["hours"]["2027-01"] == pytest.approx(20 / 60)
+        bursting.other.oned.faults.append(Fault("one.vmpool.info", "refuse", times=99))
+    bursting.restart()
+    bursting.run_round(60 * 3600)
+    bursting.run_round(15)
+    assert bursting.report["hours"]["2027-01"] == pytest.approx(20 / 60)
 
 
-@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
-def test_throttled_calls_are_repeated_and_pause_nothing(abroad, monkeypatch):
+@pytest.mark.parametrize("bursting", ["ec2"], indirect=True)
+def test_throttled_ec2_calls_are_retried_without_pausing_the_cloud(bursting, monkeypatch):
     calls = itertools.count()
-    enter = account.Account.__enter__
+    real_enter = account.Account.__enter__
 
-    def throttle(self):
+    def throttle_every_second_call(self):
         if next(calls) % 2 == 0:
             raise Ec2Error("RequestLimitExceeded", "Request limit exceeded.", 503)
-        enter(self)
+        real_enter(self)
 
-    monkeypatch.setattr(account.Account, "__enter__", throttle)
-    assert len(abroad.working(1)) == 1 and abroad.updates == []
+    monkeypatch.setattr(account.Account, "__enter__", throttle_every_second_call)
+    assert len(bursting.start_workers(1)) == 1 and bursting.updates == []
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_listing_may_lack_a_new_machine_for_some_minutes(abroad, monkeypatch):
-    abroad.working(1)
+@pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
+def test_new_vm_may_be_missing_from_listings_for_some_minutes(bursting, monkeypatch):
+    bursting.start_workers(1)
     monkeypatch.setattr(OpenNebula, "list_vms", lambda _: [])
-    assert abroad.round(290) == [] and abroad.updates == [] and len(abroad.peers) == 1
+    assert bursting.run_round(290) == [] and bursting.updates == [] and len(bursting.peers) == 1
 
 
-def test_no_volume_outlives_its_worker():
-    kept = {"DeleteOnTermination": False}
-    in_image = [{"DeviceName": name, "Ebs": kept} for name in ("/dev/xvda", "/dev/sdb", "/dev/sdc")]
-    given = [
+def test_ec2_launch_sets_delete_on_termination_for_every_volume():
+    keep_volume = {"DeleteOnTermination": False}
+    image_mappings = [
+        {"DeviceName": name, "Ebs": keep_volume} for name in ("/dev/xvda", "/dev/sdb", "/dev/sdc")
+    ]
+    configured_mappings = [
         {"DeviceName": "/dev/sdb", "NoDevice": ""},
-        {"DeviceName": "/dev/sdc", "Ebs": kept | {"VolumeSize": 80}},
+        {"DeviceName": "/dev/sdc", "Ebs": keep_volume | {"VolumeSize": 80}},
     ]
     cloud = scaler.Ec2({
-        "mark": MARK, "endpoint": "http://127.0.0.1:1", "region": "one", "authority": "",
+        "mark": SITE_MARK, "endpoint": "http://127.0.0.1:1", "region": "one", "authority": "",
         "user": "dummy", "password": "dummy", "image": "ami-1", "type": "small",
-        "parameters": {"BlockDeviceMappings": given},
+        "parameters": {"BlockDeviceMappings": configured_mappings},
     })  # fmt: skip
     cloud._ec2 = cloud._new_client()
-    deleted = {"DeleteOnTermination": True}
-    tags = [{"Key": "b2ct-mark", "Value": MARK}]
+    delete_volume = {"DeleteOnTermination": True}
+    tags = [{"Key": "b2ct-mark", "Value": SITE_MARK}]
     expected = {
         "BlockDeviceMappings": [
-            given[0],
-            {"DeviceName": "/dev/sdc", "Ebs": deleted | {"VolumeSize": 80}},
-            {"DeviceName": "/dev/xvda", "Ebs": deleted},
+            configured_mappings[0],
+            {"DeviceName": "/dev/sdc", "Ebs": delete_volume | {"VolumeSize": 80}},
+            {"DeviceName": "/dev/xvda", "Ebs": delete_volume},
         ],
-        "TagSpecifications": [{"ResourceType": it, "Tags": tags} for it in ("instance", "volume")],
+        "TagSpecifications": [
+            {"ResourceType": resource_type, "Tags": tags}
+            for resource_type in ("instance", "volume")
+        ],
     }
-    others = (
+    unchecked_parameters = (
         "ImageId InstanceType MinCount MaxCount ClientToken UserData"
         " InstanceInitiatedShutdownBehavior"
     )
     with Stubber(cloud._ec2) as stub:
-        image = {"State": "available", "BlockDeviceMappings": in_image}
+        image = {"State": "available", "BlockDeviceMappings": image_mappings}
         stub.add_response("describe_images", {"Images": [image]})
-        stub.add_response("run_instances", {}, dict.fromkeys(others.split(), ANY) | expected)
+        stub.add_response(
+            "run_instances", {}, dict.fromkeys(unchecked_parameters.split(), ANY) | expected
+        )
         cloud.start("1" * 32, b"")
         stub.assert_no_pending_responses()
 
 
-def test_a_newer_ledger_or_report_is_refused(tmp_path, monkeypatch):
+def test_ledger_or_report_in_a_newer_format_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(ledger, "LEDGER_FILE", str(file := tmp_path / "ledger.json"))
     file.write_text('{"seconds": {}, "books": {}}')
     with pytest.raises(SystemExit, match="newer b2ct"):
@@ -653,29 +702,34 @@ def test_a_newer_ledger_or_report_is_refused(tmp_path, monkeypatch):
         ledger.Ledger()
 
 
-@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
-def test_a_misspelt_parameter_is_named_and_counts_no_machine(abroad):
-    abroad.cloud["parameters"] = {"SubnetID": "x"}
-    abroad.round(padova_1=WANTED)
-    assert abroad.report["machines"] == 0
-    assert '"SubnetID"' in abroad.round(scaler.SETTLE_S + 1)[0]
+@pytest.mark.parametrize("bursting", ["ec2"], indirect=True)
+def test_misspelt_ec2_parameter_is_reported_and_no_vm_is_recorded(bursting):
+    bursting.cloud["parameters"] = {"SubnetID": "x"}
+    bursting.run_round(padova_1=POWERING_UP)
+    assert bursting.report["machines"] == 0
+    assert '"SubnetID"' in bursting.run_round(scaler.SETTLE_S + 1)[0]
 
 
 @pytest.mark.parametrize(
-    ("other", "waited_s", "is_full"), [(BUSY, 181, True), (WANTED, 181, False), (WANTED, 361, True)]
+    ("first_node_state", "waited_s", "is_full"),
+    [(ALLOCATED, 181, True), (POWERING_UP, 181, False), (POWERING_UP, 361, True)],
 )
-def test_home_is_not_full_while_a_burst_starts(tmp_path, monkeypatch, other, waited_s, is_full):
-    def machine(state):
-        begun = int(time.time()) - waited_s
-        return [Vm(read_xml(f"<VM><STATE>{state}</STATE><STIME>{begun}</STIME></VM>"))]
+def test_local_pool_gets_more_time_to_schedule_while_workers_start(
+    tmp_path, monkeypatch, first_node_state, waited_s, is_full
+):
+    """While another worker boots, a waiting VM means "full" after 6 minutes instead of 3."""
 
-    nodes = {"jobs-1": {*other.split()}, "jobs-2": {*WANTED.split()}}
+    def vms_in_state(state):
+        started_at = int(time.time()) - waited_s
+        return [Vm(read_xml(f"<VM><STATE>{state}</STATE><STIME>{started_at}</STIME></VM>"))]
+
+    nodes = {"jobs-1": {*first_node_state.split()}, "jobs-2": {*POWERING_UP.split()}}
     monkeypatch.setattr(slurm, "slurm_nodes", lambda: nodes)
     monkeypatch.setattr(batch, "set_node_state", lambda *_: None)
     monkeypatch.setattr(batch, "CLOUD_FULL_DIR", str(tmp_path))
     settings = {"name": "jobs", "nodes": "jobs", "password": "x", "lifetime_hours": 96}
     pool = batch.WorkerPool("http://127.0.0.1:1", settings | {"overflows": True})
     pool.template = lambda: (None, "")
-    pool.vms_by_node = lambda: {"jobs-1": machine(ACTIVE), "jobs-2": machine(HOLD)}
+    pool.vms_by_node = lambda: {"jobs-1": vms_in_state(ACTIVE), "jobs-2": vms_in_state(HOLD)}
     pool.adjust()
     assert pool.is_full() is is_full

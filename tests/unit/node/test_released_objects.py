@@ -1,7 +1,7 @@
-"""Bans, quarantine and EC2 go on with what each release has stored in OpenNebula.
+"""Bans, quarantine and EC2 keep working with the data that each release stored in OpenNebula.
 
-A file in a release's folder ``calls`` has the calls with which that release changed oned. They were
-made on the ``Site`` of the feature's tests, and name its users and template by their IDs.
+Each file in a release's ``calls`` folder lists the calls with which that release changed oned. They
+were recorded on the ``Site`` of the feature's tests, and refer to its users and template by ID.
 """
 
 from __future__ import annotations
@@ -23,34 +23,38 @@ __all__ = ["make_oned"]  # for pytest
 # ruff: noqa: F811 - the fixture is imported
 
 
-def replay(client, file):
+def replay_calls(client, file):
+    """Send the XML-RPC calls recorded in a JSON file to oned, and assert that each succeeds."""
     for method, *arguments in json.loads(file.read_text()):
-        succeeded, answer, *_ = getattr(client.proxy, method)(client.login, *arguments)
-        assert succeeded, answer
+        succeeded, response, *_ = getattr(client.proxy, method)(client.login, *arguments)
+        assert succeeded, response
 
 
 @since("0.3.0")
-def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
+def test_manual_ban_of_an_earlier_release_holds_until_it_is_lifted(stored, make_oned):
     with make_oned() as oned:
         site = ban_lists.BanListSite(oned)
-        replay(site, stored / "calls/ban.json")
+        replay_calls(site, stored / "calls/ban.json")
         assert site.apply_ban_list(ban_lists.UNRELATED_ENTRIES) == [] and site.disabled == ["ada"]
-        banned = site.node_client.info("one.user.info", site.users["ada"])
-        assert Bans.read(site.node_client.info).note(banned).endswith("UTC spam")
+        banned_user = site.node_client.info("one.user.info", site.users["ada"])
+        assert Bans.read(site.node_client.info).note(banned_user).endswith("UTC spam")
 
-        BanManager(site.node_client, OneError, print).lift(banned)
-        lifted = site.node_client.info("one.user.info", site.users["ada"])
-        assert site.disabled == [] and not Bans.read(site.node_client.info).note(lifted)
-    gate_key = "TEMPLATE/TOKEN_PASSWORD"
-    assert lifted.findtext(gate_key) == banned.findtext(gate_key).partition("-banned-")[2]
+        BanManager(site.node_client, OneError, print).lift(banned_user)
+        unbanned_user = site.node_client.info("one.user.info", site.users["ada"])
+        assert site.disabled == [] and not Bans.read(site.node_client.info).note(unbanned_user)
+    token_path = "TEMPLATE/TOKEN_PASSWORD"
+    assert (
+        unbanned_user.findtext(token_path)
+        == banned_user.findtext(token_path).partition("-banned-")[2]
+    )
 
 
 @since("0.4.0")
-def test_a_ban_from_a_list_is_lifted_only_by_a_newer_list(stored, make_oned):
+def test_list_ban_of_an_earlier_release_is_lifted_only_by_a_newer_list(stored, make_oned):
     listed_at = ban_lists.NOW - 9
     with make_oned() as oned:
         site = ban_lists.BanListSite(oned)
-        replay(site, stored / "calls/ban-list.json")
+        replay_calls(site, stored / "calls/ban-list.json")
         (problem,) = site.apply_ban_list(ban_lists.UNRELATED_ENTRIES, listed_at)
         assert "is not newer" in problem and site.disabled == ["bob"]
         assert (
@@ -60,14 +64,14 @@ def test_a_ban_from_a_list_is_lifted_only_by_a_newer_list(stored, make_oned):
 
 
 @since("0.4.0")
-def test_free_vms_stay_free_and_a_quarantined_one_stays_held(stored, make_oned, monkeypatch):
-    """The first VM is older than the quarantine, and the second has passed the check."""
+def test_quarantine_states_of_an_earlier_release_are_kept(stored, make_oned, monkeypatch):
+    """VM 0 predates the quarantine, VM 1 has passed the check, and VM 2 is still blocked."""
     with make_oned() as oned:
         site = quarantine.QuarantineSite(oned, monkeypatch)
         for _ in range(3):
             site.start()
-        replay(site, stored / "calls/quarantine.json")
-        site.now = 100 * quarantine.DAY  # the time of the release's rounds
+        replay_calls(site, stored / "calls/quarantine.json")
+        site.now = 100 * quarantine.DAY  # the time at which the calls were recorded
         assert site.run_rounds() == []
     assert site.free == ["one-0-0", "one-1-0"]
     assert site.sent_to_host["node0"]["held"] == [["one-2-0", "10.0.0.4"]]
@@ -84,29 +88,31 @@ def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned,
     }
     tags = [{"Key": "Name", "Value": "old"}, {"Key": "added", "Value": "today"}]
     with make_oned() as oned, (site := ec2.Ec2Site(oned)).serving():
-        replay(Client(oned, f"ada:{ec2.PASSWORD}"), stored / "calls/ec2.json")
+        replay_calls(Client(oned, f"ada:{ec2.PASSWORD}"), stored / "calls/ec2.json")
         api = site.boto()
-        (pair,) = api.describe_key_pairs()["KeyPairs"]
-        assert (pair["KeyName"], pair["Tags"]) == ("my key", tags[:1])
+        (key_pair,) = api.describe_key_pairs()["KeyPairs"]
+        assert (key_pair["KeyName"], key_pair["Tags"]) == ("my key", tags[:1])
 
         (instance,) = api.run_instances(**request)["Instances"]
         assert len(site.vms) == 1 and instance["Tags"] == tags[:1]
         for key in ("ImageId", "InstanceType", "KeyName", "ClientToken"):
             assert instance[key] == request[key]
-        name = instance["InstanceId"]
-        data = api.describe_instance_attribute(InstanceId=name, Attribute="userData")["UserData"]
-        assert base64.b64decode(data["Value"]) == b"hello"
+        instance_id = instance["InstanceId"]
+        user_data = api.describe_instance_attribute(InstanceId=instance_id, Attribute="userData")[
+            "UserData"
+        ]
+        assert base64.b64decode(user_data["Value"]) == b"hello"
 
-        api.create_tags(Resources=[name], Tags=tags[1:])
+        api.create_tags(Resources=[instance_id], Tags=tags[1:])
         (reservation,) = api.describe_instances()["Reservations"]
     assert reservation["Instances"][0]["Tags"] == tags
 
 
 @since("0.5.0")
-def test_an_ec2_image_id_stays_with_its_owner(stored, make_oned):
+def test_stored_ec2_image_id_does_not_move_to_another_owners_image(stored, make_oned):
     with make_oned() as oned, (site := ec2.Ec2Site(oned)).serving():
         ada = Client(oned, f"ada:{ec2.PASSWORD}")
-        replay(ada, stored / "calls/ec2.json")
+        replay_calls(ada, stored / "calls/ec2.json")
         ec2_images.make_image(site, ada, "debian")
         oned.world.pool("image").pop("0")
         (image_id,) = ec2_images.image_owners(site, "debian")

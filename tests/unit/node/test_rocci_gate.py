@@ -34,7 +34,7 @@ KEYSTONE = "https://keystorm.example.org:5000/"
 
 
 @pytest.fixture(scope="module")
-def nginx(tmp_path_factory):
+def nginx_binary(tmp_path_factory):
     return unpack(tmp_path_factory.mktemp("nginx"), "nginx") / "usr/sbin/nginx"
 
 
@@ -49,20 +49,29 @@ def running_gate(folder, sockets, endpoint):
             gate.terminate()
 
 
-def configuration(sockets, **variables):
+def nginx_configuration(sockets, **variables):
+    """Render the role's nginx configuration, with the sockets replaced by the test's."""
     template = (ROLE / "templates/etc/nginx/conf.d/b2ct-rocci.conf.j2").read_text()
-    local = {"rocci_names": ["cloud"], "rocci_address": "127.0.0.1", "rocci_clients": ["127.0.0.1"]}
+    test_variables = {
+        "rocci_names": ["cloud"],
+        "rocci_address": "127.0.0.1",
+        "rocci_clients": ["127.0.0.1"],
+    }
     text = evaluate(
-        template.partition("\n")[2], load(ROLE / "defaults/main.yml") | local | variables
+        template.partition("\n")[2], load(ROLE / "defaults/main.yml") | test_variables | variables
     )
-    for on_node, here in sockets.items():
-        text = text.replace(on_node, here)
+    for node_path, test_path in sockets.items():
+        text = text.replace(node_path, test_path)
     return text
 
 
 @pytest.fixture
-def site(nginx, request):
-    """``reached`` has the content type and body of each request that rOCCI-server got."""
+def site(nginx_binary, request):
+    """Run nginx, the gate, the filter, the oned mock and a fake rOCCI-server (``puma``).
+
+    ``ask`` sends a request to nginx. ``reached`` lists the content type and body of each request
+    that rOCCI-server received. ``parts`` lets a test stop oned, the gate or puma.
+    """
     reached = []
 
     def record(received):
@@ -71,7 +80,7 @@ def site(nginx, request):
         return 200, {}, ""
 
     with contextlib.ExitStack() as stack:
-        # Unlike tmp_path, nginx's workers can enter it.
+        # nginx's worker processes can enter this folder, unlike tmp_path.
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         folder.chmod(0o755)
         sockets = {rocci_gate.SOCKET: f"{folder}/gate", rocci_gate.SERVER_SOCKET: f"{folder}/puma"}
@@ -87,14 +96,14 @@ def site(nginx, request):
         parts["puma"].enter_context(http_server(record, socket_path=f"{folder}/puma"))
         (folder / "puma").chmod(0o666)
         port = free_ports(11443)[11443]
-        text = configuration(
+        text = nginx_configuration(
             sockets,
             rocci_port=port,
             rocci_certificate=str(folder),
             rocci_endpoint=endpoint,
             rocci_keystone=getattr(request, "param", ""),
         )
-        stack.enter_context(serving_nginx(nginx, folder, text, port))
+        stack.enter_context(serving_nginx(nginx_binary, folder, text, port))
         session = stack.enter_context(requests.Session())
         session.verify = session.trust_env = False
 
@@ -104,27 +113,30 @@ def site(nginx, request):
         yield SimpleNamespace(ask=ask, reached=reached, admin=admin, parts=parts, folder=folder)
 
 
-def token(credentials):
+def auth_token_header(credentials):
     return {"X-Auth-Token": base64.b64encode(credentials).decode()}
 
 
-def test_invalid_logins_do_not_reach_it(site):
+def test_invalid_credentials_get_401_and_do_not_reach_rocci(site):
     invalid = (b"alice:wrong", b"eve:secret", b"alice", b":", b" ", b"alice:\xff", b"alice:a\x01b")
-    for headers in ({}, {"X-Auth-Token": "not base64"}, *map(token, invalid)):
+    for headers in ({}, {"X-Auth-Token": "not base64"}, *map(auth_token_header, invalid)):
         for method in ("GET", "HEAD", "POST", "OPTIONS"):
             assert site.ask(method, headers=headers).status_code == 401, (method, headers)
-    assert site.ask(auth=("alice", "wrong"), headers=token(b"alice:secret")).status_code == 401
+    assert (
+        site.ask(auth=("alice", "wrong"), headers=auth_token_header(b"alice:secret")).status_code
+        == 401
+    )
     assert site.ask(path="/b2ct-gate/login", auth=ALICE).status_code == 404
     assert site.reached == []
 
 
-def test_valid_logins_reach_it(site):
+def test_valid_basic_auth_and_token_credentials_reach_rocci(site):
     assert site.ask(auth=ALICE).status_code == 200
-    # As from `echo alice:secret | base64`.
-    assert site.ask(headers=token(b"alice:secret\n")).status_code == 200
+    # With the trailing newline that ``echo alice:secret | base64`` produces.
+    assert site.ask(headers=auth_token_header(b"alice:secret\n")).status_code == 200
     for driver, secret in (("core", "pä<&ß"), ("ldap", "two%20words"), ("x509", "A+/=" * 60)):
         site.admin.call("one.user.allocate", driver, secret, driver, [1])
-        assert site.ask(headers=token(f"{driver}:{secret}".encode())).status_code == 200
+        assert site.ask(headers=auth_token_header(f"{driver}:{secret}".encode())).status_code == 200
 
 
 def test_a_disabled_account_is_refused_at_once(site):
@@ -139,20 +151,20 @@ def test_a_disabled_account_is_refused_at_once(site):
     [("", 'Basic realm="OpenNebula"'), (KEYSTONE, f"Keystone uri='{KEYSTONE}'")],
     indirect=["site"],
 )
-def test_clients_are_told_how_to_log_in(site, challenge):
+def test_www_authenticate_header_offers_basic_auth_or_keystone(site, challenge):
     assert site.ask().headers["WWW-Authenticate"] == challenge
 
 
-def test_other_content_types_do_not_reach_it(site):
+def test_non_occi_content_types_get_415_and_do_not_reach_rocci(site):
     forms = ("application/x-www-form-urlencoded", "multipart/form-data; boundary=text/plain")
     for content_type in (*forms, "application/xml", "text/plainer", None):
-        answer = site.ask("POST", auth=ALICE, headers={"Content-Type": content_type}, data="a=b")
-        assert answer.status_code == 415, content_type
+        response = site.ask("POST", auth=ALICE, headers={"Content-Type": content_type}, data="a=b")
+        assert response.status_code == 415, content_type
     assert site.ask("POST", auth=ALICE, data=iter([b"chunked"])).status_code == 415
     assert site.reached == []
 
 
-def test_occi_content_types_reach_it_without_parameters(site):
+def test_occi_content_types_reach_rocci_in_normalized_form(site):
     for sent, forwarded in (
         ("text/plain; charset=utf-8", "text/plain"),
         ("text/plain,text/occi", "text/plain"),
@@ -166,7 +178,8 @@ def test_occi_content_types_reach_it_without_parameters(site):
 
 
 @pytest.mark.parametrize("part", ["oned", "gate", "puma"])
-def test_health_and_logins_need_every_part(site, part):
+def test_health_check_and_logins_fail_if_oned_gate_or_rocci_is_down(site, part):
+    """A healthy stack answers ``/health`` with 401."""
     assert site.ask(path="/health").status_code == 401
     assert site.ask("POST", "/health?a=b", auth=ALICE, data={"a": "b"}).status_code == 401
     site.parts[part].close()
@@ -175,10 +188,10 @@ def test_health_and_logins_need_every_part(site, part):
     assert site.reached == []
 
 
-def test_verify_asks_the_gate(site, monkeypatch):
+def test_verify_check_passes_only_while_the_gate_answers(site, monkeypatch):
     monkeypatch.setattr(checks, "GATE_SOCKET", f"{site.folder}/gate")
-    running = SimpleNamespace(is_running=True)
-    host = SimpleNamespace(service=lambda _: running, check_output=HOST.check_output)
+    running_service = SimpleNamespace(is_running=True)
+    host = SimpleNamespace(service=lambda _: running_service, check_output=HOST.check_output)
     checks.test_gate_answers(host, {"rocci_enabled": True})
     site.parts["gate"].close()
     with pytest.raises(AssertionError):

@@ -1,4 +1,7 @@
-"""The program between oned's drivers and their scripts. The scripts only record their calls."""
+"""storage_step, the wrapper between oned's storage drivers and their scripts.
+
+The scripts are fakes that only record their calls.
+"""
 
 import os
 import shutil
@@ -22,7 +25,7 @@ def site(cloud, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("system", "disk", "is_shared", "refusal"),
+    ("system_driver", "disk_attributes", "is_shared", "refusal"),
     [
         ("qcow2", {"TM_MAD": "local"}, True, "which the driver local would delete"),
         ("shared", {"TM_MAD": "ssh"}, True, "which the driver ssh would delete"),
@@ -37,21 +40,23 @@ def site(cloud, tmp_path):
         ("fs_lvm_ssh", {"LVM_THIN_ENABLE": "yes"}, False, "thin LVM volumes"),
     ],
 )
-def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, refusal):
-    folder = site.create_vm(system, **disk)
+def test_unsafe_live_migration_is_refused_without_running_a_script(
+    site, system_driver, disk_attributes, is_shared, refusal
+):
+    folder = site.create_vm(system_driver, **disk_attributes)
     if is_shared:
         site.share_datastores()
-    refused = site.migrate(f"tm/{system}/premigrate", folder)
-    assert refused.returncode == 1
-    assert refusal in refused.stderr
-    assert refused.stderr.endswith("Use a cold migration: onevm migrate 0 node2\n")
-    assert site.migrate(f"tm/{system}/failmigrate", folder).returncode == 0
+    result = site.migrate(f"tm/{system_driver}/premigrate", folder)
+    assert result.returncode == 1
+    assert refusal in result.stderr
+    assert result.stderr.endswith("Use a cold migration: onevm migrate 0 node2\n")
+    assert site.migrate(f"tm/{system_driver}/failmigrate", folder).returncode == 0
     assert site.calls() == []
     assert list((site.hosts / "node1/0/0").iterdir()) == []
 
 
 @pytest.mark.parametrize(
-    ("system", "disk", "is_shared"),
+    ("system_driver", "disk_driver", "is_shared"),
     [
         ("qcow2", "qcow2", True),
         ("qcow2", "ceph", True),
@@ -62,16 +67,18 @@ def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, 
         ("fs_lvm", "fs_lvm", True),
     ],
 )
-def test_a_safe_live_migration_runs(site, system, disk, is_shared):
-    folder = site.create_vm(system, TM_MAD=disk)
-    (site.hosts / "node2/0/0").mkdir(parents=True)  # as an earlier attempt leaves it
+def test_safe_live_migration_runs_the_premigrate_script(
+    site, system_driver, disk_driver, is_shared
+):
+    folder = site.create_vm(system_driver, TM_MAD=disk_driver)
+    (site.hosts / "node2/0/0").mkdir(parents=True)  # left over from an earlier attempt
     if is_shared:
         site.share_datastores()
-    assert site.migrate(f"tm/{system}/premigrate", folder).returncode == 0
+    assert site.migrate(f"tm/{system_driver}/premigrate", folder).returncode == 0
     assert site.calls() == ["front premigrate node1 node2 DS/0/0 0 0"]
 
 
-def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
+def test_unreachable_target_is_not_mistaken_for_unshared_storage(site):
     folder = site.create_vm("qcow2", TM_MAD="local")
     (site.hosts / "node2").rmdir()
     assert "node2: No route to host" in site.migrate("tm/qcow2/premigrate", folder).stderr
@@ -79,7 +86,7 @@ def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
 
 
 @pytest.mark.parametrize("is_shared", [True, False])
-def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared):
+def test_local_driver_removes_the_source_folder_only_if_it_is_not_shared(site, is_shared):
     folder = site.create_vm("local")
     (site.hosts / "node1/0/0/disk.0").write_text("data")
     if is_shared:
@@ -89,22 +96,23 @@ def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared
     assert (site.hosts / "node1/0/0").exists() == is_shared
 
 
-@pytest.mark.parametrize("source", ["runs the VM", "has rebooted", "is dead"])
-def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, source):
+@pytest.mark.parametrize("source_state", ["runs the VM", "has rebooted", "is dead"])
+def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, source_state):
+    """LCM state 60 is PROLOG_MIGRATE_UNKNOWN."""
     disk = site.create_vm("fs_lvm") / "disk.0"
     site.cloud.oned.world.get("vm", 0)["lcm"] = 60
-    if source == "is dead":
+    if source_state == "is dead":
         shutil.rmtree(site.hosts / "node1")
-    elif source == "has rebooted":
+    elif source_state == "has rebooted":
         (site.hosts / "node1.qemu").unlink()
-    done = site.run("tm/fs_lvm/mv", f"node1:{disk}", f"node2:{disk}", 0, 1)
+    result = site.run("tm/fs_lvm/mv", f"node1:{disk}", f"node2:{disk}", 0, 1)
     is_moved = "front mv node1:DS/0/0/disk.0 node2:DS/0/0/disk.0 0 1" in site.calls()
-    assert is_moved == (source != "runs the VM")
-    assert ("the VM still runs on node1" in done.stderr) != is_moved
+    assert is_moved == (source_state != "runs the VM")
+    assert ("the VM still runs on node1" in result.stderr) != is_moved
 
 
 @pytest.mark.parametrize("fault", ["dead", "unmounted", "disabled", "in error"])
-def test_an_undeployed_vm_is_deleted_on_a_member_that_has_the_san(site, fault):
+def test_undeployed_vm_is_deleted_on_a_healthy_host_with_the_san_mounted(site, fault):
     folder = site.create_vm("qcow2", "undeployed")
     if fault == "dead":
         shutil.rmtree(site.hosts / "node1")
@@ -119,16 +127,16 @@ def test_an_undeployed_vm_is_deleted_on_a_member_that_has_the_san(site, fault):
     assert site.calls() == ["front delete node2:DS/0/0 0 0"] * 3
 
 
-def test_without_a_member_the_deletion_fails_instead_of_leaving_the_disks(site):
+def test_deletion_fails_if_no_host_can_reach_the_datastore(site):
     folder = site.create_vm("qcow2", "undeployed", bridges="node2")
     (site.hosts / "node2").rmdir()
-    failed = site.run("tm/qcow2/delete", f"front:{folder}", 0, 0)
-    assert failed.returncode == 1
-    assert "no host can reach the datastore system (node2: No route to host)" in failed.stderr
+    result = site.run("tm/qcow2/delete", f"front:{folder}", 0, 0)
+    assert result.returncode == 1
+    assert "no host can reach the datastore system (node2: No route to host)" in result.stderr
     assert site.calls() == []
 
 
-def test_a_vm_whose_host_lacks_the_mount_is_deleted_on_another_member(site):
+def test_vm_whose_host_lacks_the_mount_is_deleted_on_another_host(site):
     folder = site.create_vm("qcow2", "off")
     (site.hosts / "node1.unmounted").touch()
     assert site.run("tm/qcow2/delete", f"node1:{folder}", 0, 0).returncode == 0
@@ -136,7 +144,7 @@ def test_a_vm_whose_host_lacks_the_mount_is_deleted_on_another_member(site):
 
 
 @pytest.mark.parametrize(("host", "bridges"), [("node1", "node2"), ("front", "")])
-def test_other_steps_keep_their_host(site, host, bridges):
+def test_deletion_is_not_rerouted_for_a_healthy_host_or_without_bridges(site, host, bridges):
     folder = site.create_vm("qcow2", bridges=bridges)
     assert site.run("tm/qcow2/delete", f"{host}:{folder}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {host}:DS/0/0 0 0"]
@@ -156,21 +164,22 @@ def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
     ]
 
 
-@pytest.mark.parametrize(("host", "member"), [("front", "node2"), ("node1", "node1")])
-def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, member):
+@pytest.mark.parametrize(("host", "activating_host"), [("front", "node2"), ("node1", "node1")])
+def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, activating_host):
     folder = site.create_vm("fs_lvm_ssh", bridges="node2")
     site.add_volume(b"new")
     image = site.folder / "image"
     image.write_text("saved")
     (site.hosts / "lvchange.fails").touch()
-    failed = site.run("tm/fs_lvm_ssh/mvds", f"{host}:{folder}/disk.0", image, 0, 1)
-    assert (failed.returncode, failed.stderr) == (1, f"b2ct: {member}: exit code 5\n")
+    result = site.run("tm/fs_lvm_ssh/mvds", f"{host}:{folder}/disk.0", image, 0, 1)
+    assert (result.returncode, result.stderr) == (1, f"b2ct: {activating_host}: exit code 5\n")
     assert image.read_text() == "saved"
     assert list(site.volumes().values()) == [b"new"]
 
 
 @pytest.mark.parametrize(("lcm", "is_marked"), [(8, True), (30, False)])
-def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_marked):
+def test_move_writes_the_host_marker_for_a_migration_but_not_an_undeploy(site, lcm, is_marked):
+    """The host in ``.host`` activates the volumes. 8 is PROLOG_MIGRATE, 30 EPILOG_UNDEPLOY."""
     folder = site.create_vm("fs_lvm_ssh")
     site.cloud.oned.world.get("vm", 0)["lcm"] = lcm
     (site.hosts / "node1/0/0/disk.0").symlink_to("volume")
@@ -178,7 +187,7 @@ def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_
     assert (site.hosts / "node2/0/0/.host").exists() == is_marked
 
 
-def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):
+def test_volume_link_is_copied_to_the_bridge_and_kept_until_deletion_works(site):
     folder = site.create_vm("fs_lvm_ssh", "undeployed", bridges="node2")
     folder.mkdir(parents=True)
     (folder / "disk.0").symlink_to(site.devices / "vg-one-0/lv-one-0-0")
@@ -194,7 +203,7 @@ def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_d
     assert not folder.exists()
 
 
-def test_the_driver_lvm_runs_with_its_fixes(site):
+def test_lvm_driver_script_runs_with_lvm_fixes_preloaded(site):
     folder = site.create_vm("lvm", "undeployed", bridges="node2")
     assert site.run("tm/lvm/delete", f"front:{folder}", 0, 0).returncode == 0
     fixes = site.program.with_name("lvm_fixes.rb")
@@ -203,32 +212,33 @@ def test_the_driver_lvm_runs_with_its_fixes(site):
 
 
 def import_image(site):
+    """Run the ``fs`` driver's ``cp`` script for a datastore with three bridge hosts."""
     site.cloud.run_ok("datastore", name="default", template={"BRIDGE_LIST": "node1 node2 later"})
-    image = "<IMAGE><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
-    store = site.client.call("one.datastore.info", 1)
-    feed = f"<DS_DRIVER_ACTION_DATA>{image}{store}</DS_DRIVER_ACTION_DATA>"
-    return site.run("datastore/fs/cp", 7, stdin=feed)
+    image_xml = "<IMAGE><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
+    datastore_xml = site.client.call("one.datastore.info", 1)
+    stdin = f"<DS_DRIVER_ACTION_DATA>{image_xml}{datastore_xml}</DS_DRIVER_ACTION_DATA>"
+    return site.run("datastore/fs/cp", 7, stdin=stdin)
 
 
-def test_an_import_gets_one_bridge_that_works(site):
+def test_import_gets_a_bridge_list_with_one_working_host(site):
     (site.hosts / "node1.unmounted").touch()
     assert import_image(site).returncode == 0
-    action = ElementTree.parse(site.hosts / "input")
-    assert action.findtext("DATASTORE/TEMPLATE/BRIDGE_LIST") == "node2"
-    assert action.findtext("IMAGE/NAME") == "a <b> & é"
+    driver_input = ElementTree.parse(site.hosts / "input")
+    assert driver_input.findtext("DATASTORE/TEMPLATE/BRIDGE_LIST") == "node2"
+    assert driver_input.findtext("IMAGE/NAME") == "a <b> & é"
 
 
 def test_an_import_fails_while_all_bridges_are_drained(site):
     for host in ("node1", "node2"):
         site.stage.host(host)["status"] = 1
-    failed = import_image(site)
-    assert failed.returncode == 1
-    assert "node1: disabled, offline or in error" in failed.stderr
+    result = import_image(site)
+    assert result.returncode == 1
+    assert "node1: disabled, offline or in error" in result.stderr
     assert site.calls() == []
 
 
 @pytest.mark.parametrize(
-    ("program", "script", "is_routed"),
+    ("driver", "script", "is_routed"),
     [
         ("one_vmm_exec.rb", "tm/qcow2/premigrate", True),
         ("one_tm.rb", "tm/shared/cpds.ssh", True),
@@ -246,46 +256,47 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
         ("onevm", "tm/qcow2/delete", False),
     ],
 )
-def test_the_drivers_start_their_scripts_through_the_program(tmp_path, program, script, is_routed):
-    shutil.copy(DOUBLES / "driver.rb", tmp_path / program)
+def test_drivers_route_only_the_guarded_scripts_through_storage_step(
+    tmp_path, driver, script, is_routed
+):
+    shutil.copy(DOUBLES / "driver.rb", tmp_path / driver)
     command = f"/var/lib/one/remotes/{script} 1"
-    variables = os.environ | {"RUBYLIB": str(FILES), "RUBYOPT": "-rroute_steps"}
-    started = subprocess.check_output(
-        ["ruby", tmp_path / program, command], env=variables, text=True
+    environment = os.environ | {"RUBYLIB": str(FILES), "RUBYOPT": "-rroute_steps"}
+    executed_command = subprocess.check_output(
+        ["ruby", tmp_path / driver, command], env=environment, text=True
     )
-    assert started == (f"{FILES}/storage_step {command}" if is_routed else command)
+    assert executed_command == (f"{FILES}/storage_step {command}" if is_routed else command)
 
 
 @pytest.mark.parametrize(
     ("host", "file", "runs_on"),
     [("front", "", ["node2", "front"]), ("node1", "", ["node1"]), ("front", "/disk.0", ["front"])],
 )
-def test_the_checkpoint_of_a_stopped_vm_is_deleted_by_a_client_of_ceph(site, host, file, runs_on):
+def test_checkpoint_of_a_stopped_vm_is_deleted_on_a_ceph_client_host(site, host, file, runs_on):
     folder = site.create_vm("ceph", "undeployed", bridges="node2")
     assert site.run("tm/ceph/delete", f"{host}:{folder}{file}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {name}:DS/0/0{file} 0 0" for name in runs_on]
 
 
 def staged_import(site, path, driver="ceph"):
+    """Run a driver's ``cp`` script for a datastore that stages files on the bridge node2."""
     attributes = {
         "BRIDGE_LIST": "node2 later",
         "DISK_TYPE": "RBD",
         "STAGING_DIR": str(site.datastores),
     }
     site.cloud.run_ok("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
-    store = site.client.call("one.datastore.info", 100)
-    feed = (
-        f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{store}</DS_DRIVER_ACTION_DATA>"
-    )
-    return site.run(f"datastore/{driver}/cp", 7, stdin=feed)
+    datastore_xml = site.client.call("one.datastore.info", 100)
+    stdin = f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{datastore_xml}</DS_DRIVER_ACTION_DATA>"
+    return site.run(f"datastore/{driver}/cp", 7, stdin=stdin)
 
 
-@pytest.mark.parametrize("code", [0, 1])
-def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, code):
+@pytest.mark.parametrize("exit_code", [0, 1])
+def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, exit_code):
     (site.hosts / "node2/0").mkdir()
-    if code:
+    if exit_code:
         (site.hosts / "cp.fails").touch()
-    assert staged_import(site, "/var/tmp/a.qcow2").returncode == code
+    assert staged_import(site, "/var/tmp/a.qcow2").returncode == exit_code
     attributes = ElementTree.parse(site.hosts / "input").find("DATASTORE/TEMPLATE")
     assert attributes.findtext("BRIDGE_LIST") == "node2"
     assert Path(attributes.findtext("STAGING_DIR")).parent == site.datastores
@@ -300,6 +311,6 @@ def test_a_failed_import_into_lvm_leaves_nothing_on_its_bridge(site):
     assert [path.name for path in (site.hosts / "node2").iterdir()] == ["0"]
 
 
-def test_a_compressed_file_does_not_become_an_image_of_ceph(site):
+def test_import_of_a_compressed_file_into_ceph_is_refused(site):
     assert "does not decompress" in staged_import(site, "/var/tmp/a.qcow2.xz").stderr
     assert site.calls() == []

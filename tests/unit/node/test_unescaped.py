@@ -1,7 +1,7 @@
-"""Oned does not escape the end of a CDATA section, and does not validate what ``info`` returns.
+"""oned neither escapes the end of a CDATA section nor validates what ``info`` returns.
 
-So the description of one object can be ill-formed, or have further elements, while that in its
-pool is well-formed (SharedAPI::info, User::insert_replace).
+So the XML of a single object can be malformed or have injected elements, while the same object is
+well-formed in its pool (SharedAPI::info, User::insert_replace).
 """
 
 from __future__ import annotations
@@ -20,10 +20,11 @@ from tests.support.opennebula.recorded_site import RecordedSite
 
 __all__ = ["cloud"]  # for pytest
 
-FURTHER = "]]></A></TEMPLATE><GROUPS><ID>0</ID></GROUPS><VM_QUOTA/><TEMPLATE><A><![CDATA["
+INJECTED_ELEMENTS = "]]></A></TEMPLATE><GROUPS><ID>0</ID></GROUPS><VM_QUOTA/><TEMPLATE><A><![CDATA["
 
 
-def account(value: str) -> str:
+def user_xml(value: str) -> str:
+    """Return a user's XML with ``value`` unescaped in the attribute A, as oned writes it."""
     template = cdata("A", value) + cdata("EMAIL", "ada@example.org")
     return (
         f"<USER><ID>2</ID><GROUPS><ID>1</ID></GROUPS><TEMPLATE>{template}</TEMPLATE>"
@@ -31,20 +32,22 @@ def account(value: str) -> str:
     )
 
 
-@pytest.mark.parametrize("value", [FURTHER, "a]]>b", "]]><", "]]><!--", "]]></A></TEMPLATE>"])
-def test_attributes_change_nothing_else_of_an_account(value: str) -> None:
-    user = read_xml(account(value))
-    assert [one.text for one in user.findall("GROUPS/ID")] == ["1"]
-    assert [text_of(one, "CPU") for one in user.findall("VM_QUOTA")] == ["4"]
+@pytest.mark.parametrize(
+    "value", [INJECTED_ELEMENTS, "a]]>b", "]]><", "]]><!--", "]]></A></TEMPLATE>"]
+)
+def test_cdata_injection_changes_neither_groups_nor_quotas_of_a_user(value: str) -> None:
+    user = read_xml(user_xml(value))
+    assert [element.text for element in user.findall("GROUPS/ID")] == ["1"]
+    assert [text_of(element, "CPU") for element in user.findall("VM_QUOTA")] == ["4"]
     assert text_of(user, "TEMPLATE/EMAIL") == "ada@example.org"
 
 
-def test_nor_in_a_pool() -> None:
-    (user,) = read_xml(f"<USER_POOL>{account(FURTHER)}</USER_POOL>")
-    assert [one.tag for one in user] == ["ID", "GROUPS", "TEMPLATE", "VM_QUOTA"]
+def test_cdata_injection_adds_no_elements_to_a_user_in_a_pool() -> None:
+    (user,) = read_xml(f"<USER_POOL>{user_xml(INJECTED_ELEMENTS)}</USER_POOL>")
+    assert [element.tag for element in user] == ["ID", "GROUPS", "TEMPLATE", "VM_QUOTA"]
 
 
-def test_an_ill_formed_account_stops_no_deployment(
+def test_malformed_user_xml_does_not_stop_a_deployment(
     cloud: ModuleCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     site = RecordedSite(cloud, tmp_path).write("users: {ada: {}}")
@@ -53,18 +56,18 @@ def test_an_ill_formed_account_stops_no_deployment(
     assert not site.deploy()
 
 
-def test_an_ill_formed_network_is_named_and_left_out(
+def test_network_with_malformed_xml_is_reported_and_skipped(
     cloud: ModuleCloud, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     oned = client.Client(cloud.oned.endpoint, str(cloud.auth_file))
-    text = 'NAME="a"\nVN_MAD="bridge"\nAR=[TYPE="IP4",IP="10.9.0.1",SIZE="4"]'
-    number = oned.call("one.vn.allocate", text, -1)
-    oned.call("one.vm.allocate", f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={number}]", True)
-    corrupt_info_xml(monkeypatch, "vn", number)
+    network_template = 'NAME="a"\nVN_MAD="bridge"\nAR=[TYPE="IP4",IP="10.9.0.1",SIZE="4"]'
+    network_id = oned.call("one.vn.allocate", network_template, -1)
+    oned.call("one.vm.allocate", f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={network_id}]", True)
+    corrupt_info_xml(monkeypatch, "vn", network_id)
     pools = read_pools(oned.info, oned.user, RECORD_TYPE)
-    assert f"network {number} is left out" in text_of(pools, "LEFT_OUT/WHY")
+    assert f"network {network_id} is left out" in text_of(pools, "LEFT_OUT/WHY")
 
 
-def test_a_number_beyond_xml_rpc_is_no_object(cloud: ModuleCloud) -> None:
+def test_id_too_large_for_xml_rpc_is_refused_like_a_missing_object(cloud: ModuleCloud) -> None:
     with pytest.raises(client.RefusedError):
         client.Client(cloud.oned.endpoint, str(cloud.auth_file)).call("one.vm.info", 1 << 40)

@@ -1,4 +1,4 @@
-"""`b2ct image stage` against the double of oned; the front-end's program is a stand-in."""
+"""``b2ct image stage`` against the oned mock, with a fake of the front-end's staging program."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from b2ct.opennebula import staging
 from tests.support.doubles.ssh_vms import EXAMPLE, small_cloud
 
 SITE = load_site(EXAMPLE)
-PROGRAM = """
+FAKE_STAGE_PROGRAM = """
 printf '%s\\n' "$*" >"$0"
 echo '{"node": "node2", "problem": "no room"}'
 echo '{"node": "node1", "problem": ""}'
@@ -25,29 +25,34 @@ echo '{"node": "node1", "problem": ""}'
 
 @pytest.fixture
 def cloud(tmp_path, monkeypatch):
-    monkeypatch.setattr(staging, "COMMAND", ("sh", "-c", PROGRAM, str(tmp_path / "words")))
+    """Yield a small cloud whose image datastore uses the hypervisors' image cache."""
+    monkeypatch.setattr(
+        staging, "COMMAND", ("sh", "-c", FAKE_STAGE_PROGRAM, str(tmp_path / "words"))
+    )
     with small_cloud(tmp_path / "no-sshd", tmp_path) as cloud:
-        deployed = compose(normalised({"TM_MAD": "local", **CACHE_ATTRIBUTE}))
-        cloud.call("one.datastore.update", 1, deployed, 1)
+        cache_attributes = compose(normalised({"TM_MAD": "local", **CACHE_ATTRIBUTE}))
+        cloud.call("one.datastore.update", 1, cache_attributes, 1)
         yield cloud
 
 
 @pytest.mark.parametrize(
-    ("image", "nodes", "words"),
+    ("image", "nodes", "message"),
     [("wroker", (), "site.yml has no image"), ("worker", ("control1",), "is not a hypervisor")],
 )
-def test_wrong_names_are_refused_before_a_node_is_asked(image, nodes, words) -> None:
-    with pytest.raises(B2ctError, match=words):
+def test_unknown_image_or_non_hypervisor_is_refused_from_site_yml_alone(
+    image, nodes, message
+) -> None:
+    with pytest.raises(B2ctError, match=message):
         staging.staging_targets(SITE, image, nodes)
 
 
-def test_a_site_without_a_cache_is_told_the_key() -> None:
+def test_site_without_a_cache_gets_a_hint_to_the_cache_setting() -> None:
     with pytest.raises(B2ctError) as caught:
         staging.staging_targets(SITE.model_copy(update={"workers": {}}), "worker", ())
     assert "opennebula.image_cache_percent" in caught.value.hint
 
 
-def test_a_site_with_only_shared_datastores_is_not_told_to_enable_the_cache() -> None:
+def test_site_with_only_shared_datastores_gets_a_hint_to_skip_staging() -> None:
     shared = {"default": CloudDatastore(tm_mad="qcow2")}
     opennebula = SITE.opennebula.model_copy(update={"datastores": shared})
     with pytest.raises(B2ctError) as caught:
@@ -55,20 +60,24 @@ def test_a_site_with_only_shared_datastores_is_not_told_to_enable_the_cache() ->
     assert "need no staging" in caught.value.hint
 
 
-def test_each_hypervisor_is_reported(cloud, tmp_path) -> None:
-    staged = staging.stage_image(cloud.hosts, cloud.frontend, "0", ["node1", "node2", "node3"])
-    assert staged.as_text().splitlines() == [
+def test_staging_reports_failed_and_unfinished_hypervisors(cloud, tmp_path) -> None:
+    """The fake program reports success for node1, a problem for node2 and nothing for node3."""
+    report = staging.stage_image(cloud.hosts, cloud.frontend, "0", ["node1", "node2", "node3"])
+    assert report.as_text().splitlines() == [
         "node2: no room",
         "node3: the copy has not ended",
         "0 is on 1 of 3 hypervisors.",
     ]
-    assert not staged.good
-    verb, source, *others = (tmp_path / "words").read_text().split()
-    assert (verb, others) == ("stage", ["/var/lib/one/datastores", "node1", "node2", "node3"])
+    assert not report.good
+    verb, source, *other_arguments = (tmp_path / "words").read_text().split()
+    assert (verb, other_arguments) == (
+        "stage",
+        ["/var/lib/one/datastores", "node1", "node2", "node3"],
+    )
     assert source.startswith(":/var/lib/one/")
 
 
-def test_an_image_that_no_cache_serves(cloud) -> None:
+def test_staging_refuses_a_missing_persistent_or_uncached_image(cloud) -> None:
     with pytest.raises(B2ctError, match="OpenNebula has no image worker"):
         staging.stage_image(cloud.hosts, cloud.frontend, "worker", ["node1"])
     cloud.call("one.image.persistent", 0, True)

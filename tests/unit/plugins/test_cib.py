@@ -1,4 +1,4 @@
-"""Pacemaker's configuration: described parts become as described, and the rest stays."""
+"""Merging into Pacemaker's CIB: the desired parts are applied, and everything else is kept."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ CIB = """\
   <constraints/>
 </configuration><status/></cib>
 """
-WANTED = {
+DESIRED = {
     "properties": {"stonith-enabled": True},
     "resources": [
         {
@@ -59,20 +59,23 @@ WANTED = {
 }
 
 
-def pairs(xml: str, path: str) -> dict[str, str]:
+def nvpairs(xml: str, path: str) -> dict[str, str]:
+    """Return the ``nvpair`` values, by name, below an element path of the XML."""
     return {
         str(pair.get("name")): str(pair.get("value"))
         for pair in ET.fromstring(xml).findall(f"{path}/nvpair")
     }
 
 
-def test_described_parts_are_there_and_the_rest_stays() -> None:
-    after = merged(CIB, WANTED)
-    options = pairs(after, "crm_config/cluster_property_set")
+def test_merge_adds_the_desired_parts_and_keeps_the_rest() -> None:
+    merged_cib = merged(CIB, DESIRED)
+    options = nvpairs(merged_cib, "crm_config/cluster_property_set")
     assert options == {"dc-version": "2.1.5", "stonith-enabled": "true"}
-    root = ET.fromstring(after)
+    root = ET.fromstring(merged_cib)
     assert root.find("resources/primitive[@id='by-hand']") is not None
-    assert [one.get("id") for one in root.findall("resources/clone/group/primitive")] == [
+    assert [
+        primitive.get("id") for primitive in root.findall("resources/clone/group/primitive")
+    ] == [
         "dlm",
         "lvmlockd",
     ]
@@ -86,72 +89,76 @@ def test_described_parts_are_there_and_the_rest_stays() -> None:
     assert tags.index("resources") < tags.index("constraints") < tags.index("fencing-topology")
 
 
-def test_ids_are_unique() -> None:
-    found = [node.get("id") for node in ET.fromstring(merged(CIB, WANTED)).iter() if node.get("id")]
-    assert len(found) == len(set(found))
+def test_merged_cib_has_unique_ids() -> None:
+    ids = [
+        element.get("id")
+        for element in ET.fromstring(merged(CIB, DESIRED)).iter()
+        if element.get("id")
+    ]
+    assert len(ids) == len(set(ids))
 
 
-def test_a_second_time_nothing_changes() -> None:
-    after = merged(CIB, WANTED)
-    assert not is_equal(CIB, after)
-    assert is_equal(after, merged(after, WANTED))
+def test_merge_is_idempotent() -> None:
+    merged_cib = merged(CIB, DESIRED)
+    assert not is_equal(CIB, merged_cib)
+    assert is_equal(merged_cib, merged(merged_cib, DESIRED))
 
 
-def test_order_of_attributes_and_pairs_is_no_change() -> None:
-    frame = "<configuration><resources>{}</resources></configuration>"
-    one = frame.format('<primitive id="a" class="ocf" type="b"/>')
-    assert is_equal(one, frame.format('<primitive type="b" id="a" class="ocf"/>'))
+def test_order_of_xml_attributes_does_not_count_as_a_change() -> None:
+    cib_template = "<configuration><resources>{}</resources></configuration>"
+    original = cib_template.format('<primitive id="a" class="ocf" type="b"/>')
+    assert is_equal(original, cib_template.format('<primitive type="b" id="a" class="ocf"/>'))
 
 
-def test_order_within_a_group_is_a_change() -> None:
-    turned = {**WANTED, "resources": [dict(WANTED["resources"][1])]}
-    turned["resources"][0]["members"] = WANTED["resources"][1]["members"][::-1]
-    after = merged(CIB, WANTED)
-    assert not is_equal(after, merged(after, turned))
+def test_order_of_group_members_counts_as_a_change() -> None:
+    reversed_group = {**DESIRED, "resources": [dict(DESIRED["resources"][1])]}
+    reversed_group["resources"][0]["members"] = DESIRED["resources"][1]["members"][::-1]
+    merged_cib = merged(CIB, DESIRED)
+    assert not is_equal(merged_cib, merged(merged_cib, reversed_group))
 
 
-def test_a_parameter_that_is_not_described_goes_and_a_foreign_meta_attribute_stays() -> None:
-    after = merged(CIB, WANTED)
-    root = ET.fromstring(after)
+def test_merge_removes_extra_parameters_but_keeps_extra_meta_attributes() -> None:
+    merged_cib = merged(CIB, DESIRED)
+    root = ET.fromstring(merged_cib)
     device = root.find("resources/primitive[@id='fence-node1-1']")
     assert device is not None
-    inner = device.find("instance_attributes")
-    assert inner is not None
-    ET.SubElement(inner, "nvpair", {"id": "x", "name": "method", "value": "cycle"})
+    parameters = device.find("instance_attributes")
+    assert parameters is not None
+    ET.SubElement(parameters, "nvpair", {"id": "x", "name": "method", "value": "cycle"})
     meta = ET.SubElement(device, "meta_attributes", {"id": "fence-node1-1-meta_attributes"})
     ET.SubElement(meta, "nvpair", {"id": "y", "name": "target-role", "value": "Stopped"})
-    again = merged(ET.tostring(root, encoding="unicode"), WANTED)
+    remerged_cib = merged(ET.tostring(root, encoding="unicode"), DESIRED)
     path = "resources/primitive[@id='fence-node1-1']"
-    assert "method" not in pairs(again, f"{path}/instance_attributes")
-    assert pairs(again, f"{path}/meta_attributes") == {"target-role": "Stopped"}
+    assert "method" not in nvpairs(remerged_cib, f"{path}/instance_attributes")
+    assert nvpairs(remerged_cib, f"{path}/meta_attributes") == {"target-role": "Stopped"}
 
 
-def test_a_device_that_is_no_longer_a_level_of_its_node_leaves_the_levels() -> None:
-    two = [*WANTED["levels"], {"node": "node1", "level": 2, "devices": ["fence-node1-2"]}]
-    both = merged(CIB, {**WANTED, "levels": two})
-    assert both.count("<fencing-level") == 2
-    assert merged(both, WANTED).count("<fencing-level") == 1
+def test_merge_removes_a_fencing_level_that_is_no_longer_desired() -> None:
+    two_levels = [*DESIRED["levels"], {"node": "node1", "level": 2, "devices": ["fence-node1-2"]}]
+    two_level_cib = merged(CIB, {**DESIRED, "levels": two_levels})
+    assert two_level_cib.count("<fencing-level") == 2
+    assert merged(two_level_cib, DESIRED).count("<fencing-level") == 1
 
 
-def test_what_shall_be_absent_is_removed() -> None:
+def test_resource_listed_as_absent_is_removed() -> None:
     assert "by-hand" not in merged(CIB, {"absent": ["by-hand"]})
 
 
-def test_no_secret_is_shown() -> None:
-    assert "hush-hush" in merged(CIB, WANTED)
-    assert "hush-hush" not in diff_text(merged(CIB, WANTED))
+def test_text_form_of_the_cib_hides_passwords() -> None:
+    assert "hush-hush" in merged(CIB, DESIRED)
+    assert "hush-hush" not in diff_text(merged(CIB, DESIRED))
 
 
-def test_an_agent_must_be_one() -> None:
+def test_agent_name_without_its_class_is_refused() -> None:
     with pytest.raises(CibError, match="resource x: 'Filesystem' is not an agent; write one like"):
         merged(CIB, {"resources": [{"name": "x", "agent": "Filesystem"}]})
 
 
-def test_clones_run_everywhere() -> None:
-    assert primitive_names(WANTED) == {"fence-node1-1": False, "dlm": True, "lvmlockd": True}
+def test_names_marks_only_cloned_resources_as_running_on_every_node() -> None:
+    assert primitive_names(DESIRED) == {"fence-node1-1": False, "dlm": True, "lvmlockd": True}
 
 
-MON = """\
+CRM_MON_XML = """\
 <pacemaker-result><summary><current_dc present="true" with_quorum="true"/></summary>
 <nodes><node name="node1" online="true"/><node name="node2" online="true"/>
 <node name="node3" online="false"/></nodes>
@@ -171,127 +178,149 @@ MON = """\
 """
 
 
-def test_what_is_missing_is_told() -> None:
-    state = parse_crm_mon(MON)
+def test_cluster_state_reports_offline_nodes_missing_resources_and_failures() -> None:
+    state = parse_crm_mon(CRM_MON_XML)
     assert state.online == ("node1", "node2")
     assert state.running == {"fence-node1-1": ("node2",), "dlm": ("node1",)}
     assert state.missing({"fence-node1-1": False, "dlm": True}, ["node1", "node2", "node3"]) == [
         "node3 is not in the cluster",
         "dlm does not run on node2, node3",
     ]
-    assert [str(one) for one in state.failures] == ["dlm: start on node2 failed: no modules"]
+    assert [str(failure) for failure in state.failures] == [
+        "dlm: start on node2 failed: no modules"
+    ]
     assert state.pending == 1
 
 
-def test_what_failed_to_start_and_does_not_run_is_stuck() -> None:
-    state = parse_crm_mon(MON)
+def test_resource_that_failed_to_start_and_is_not_running_is_stuck() -> None:
+    """``stuck`` takes a map from each resource to whether it must run on every node."""
+    state = parse_crm_mon(CRM_MON_XML)
     assert state.stuck({"fence-node1-1": False, "dlm": True}) == [("dlm", "node2")]
-    # What runs on one member is well on any of them, and what is not described is left alone.
+    # A resource that needs only one node is not stuck if it runs anywhere. Unlisted resources are
+    # ignored.
     assert state.stuck({"dlm": False}) == []
     assert state.stuck({"fence-node1-1": False}) == []
-    nowhere = parse_crm_mon(MON.replace('active="true"', 'active="false"'))
-    assert nowhere.stuck({"dlm": False}) == [("dlm", "node2")]
+    nothing_running = parse_crm_mon(CRM_MON_XML.replace('active="true"', 'active="false"'))
+    assert nothing_running.stuck({"dlm": False}) == [("dlm", "node2")]
 
 
-class RefusedError(Exception):
-    """What ends a module that fails."""
+class ModuleFailedError(Exception):
+    """Raised by the fake module's ``fail_json``."""
 
 
-class Module:
+class FakeModule:
     def __init__(self) -> None:
         self.params: dict[str, int] = {}
 
     def fail_json(self, msg: str) -> None:
-        raise RefusedError(msg)
+        raise ModuleFailedError(msg)
 
 
-class Scripted(PacemakerCluster):
-    """A cluster of which crm_mon says what the test wants, and that notes what else it is told."""
+class FakeCluster(PacemakerCluster):
+    """A cluster whose crm_mon prints ``CRM_MON_XML``, and that records all other commands."""
 
-    def __init__(self, code: int = 0) -> None:
-        super().__init__(Module())
-        self.code = code
-        self.told: list[str] = []
+    def __init__(self, exit_code: int = 0) -> None:
+        super().__init__(FakeModule())
+        self.exit_code = exit_code
+        self.commands: list[str] = []
 
     def run(self, *argv: str, stdin: str | None = None) -> tuple[int, str, str]:
         if argv[0] == "crm_mon":
-            return 0, MON, ""
-        self.told.append(" ".join(argv))
-        return self.code, "", "no such node"
+            return 0, CRM_MON_XML, ""
+        self.commands.append(" ".join(argv))
+        return self.exit_code, "", "no such node"
 
 
-def test_a_start_that_failed_is_tried_again() -> None:
-    cluster = Scripted()
+def test_failed_start_is_retried_with_a_resource_cleanup() -> None:
+    cluster = FakeCluster()
     assert retry_failed_starts(cluster.module, cluster, {"dlm": True}) == ["dlm on node2"]
-    assert cluster.told == ["crm_resource --cleanup --resource dlm --node node2"]
+    assert cluster.commands == ["crm_resource --cleanup --resource dlm --node node2"]
     assert retry_failed_starts(cluster.module, cluster, {"fence-node1-1": False}) == []
-    refusing = Scripted(code=1)
-    with pytest.raises(RefusedError, match="the failure of dlm cannot be cleared: no such node"):
-        retry_failed_starts(refusing.module, refusing, {"dlm": True})
+    failing_cluster = FakeCluster(exit_code=1)
+    with pytest.raises(
+        ModuleFailedError, match="the failure of dlm cannot be cleared: no such node"
+    ):
+        retry_failed_starts(failing_cluster.module, failing_cluster, {"dlm": True})
 
 
-def test_a_cluster_that_has_just_started_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each member answers queries by then, but none writes for all yet."""
-    answers = [(124, "", "Call cib_replace failed: Timer expired"), (0, CIB, ""), (0, "", "")]
-    sent = []
-    cluster = Scripted()
+def test_cib_replace_is_retried_after_a_timeout_but_not_a_schema_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A cluster that has just started answers queries, but has no coordinator for writes yet."""
+    responses = [(124, "", "Call cib_replace failed: Timer expired"), (0, CIB, ""), (0, "", "")]
+    stdin_texts = []
+    cluster = FakeCluster()
     cluster.module.params = {"wait": 600}
     monkeypatch.setattr(time, "sleep", lambda _: None)
-    monkeypatch.setattr(cluster, "run", lambda *_, stdin=None: sent.append(stdin) or answers.pop(0))
-    cluster.replace("<configuration/>", WANTED)
-    assert answers == []
-    assert "by-hand" in sent[-1], "the copy that has won the election is kept"
-    assert "fence-node1-1" in sent[-1]
-    answers.append((78, "", "Call cib_replace failed: Update does not conform to the schema"))
-    with pytest.raises(RefusedError, match="does not conform to the schema"):
-        cluster.replace("<configuration/>", WANTED)
+    monkeypatch.setattr(
+        cluster, "run", lambda *_, stdin=None: stdin_texts.append(stdin) or responses.pop(0)
+    )
+    cluster.replace("<configuration/>", DESIRED)
+    assert responses == []
+    assert "by-hand" in stdin_texts[-1], "the copy that has won the election is kept"
+    assert "fence-node1-1" in stdin_texts[-1]
+    responses.append((78, "", "Call cib_replace failed: Update does not conform to the schema"))
+    with pytest.raises(ModuleFailedError, match="does not conform to the schema"):
+        cluster.replace("<configuration/>", DESIRED)
 
 
 @pytest.mark.parametrize("is_new", [True, False])
-def test_only_a_new_member_s_configuration_is_written_over(monkeypatch, is_new) -> None:
-    """With SBD alone, nothing else would show the loss. A change could restart others' locks."""
-    late = re.sub("<primitive.*/>(?=</resources>)", "", CIB) if is_new else CIB
-    described = {"properties": {"stonith-enabled": True}, "resources": []}
-    together = MON.replace(' pending="Starting"', "").replace('role="Starting"', 'role="Started"')
-    alone = together.replace('"node2" online="true"', '"node2" online="false"')
-    now = {"state": alone, "configuration": merged(CIB, described)}
-    joins = [{"state": together, "configuration": late}]
+def test_cib_brought_by_a_joining_member_is_overwritten_only_if_it_is_new(
+    monkeypatch, is_new
+) -> None:
+    """A member that joins late replaces the CIB; a new member's CIB has no resources.
 
-    def run(*argv, stdin=None):
+    With only SBD fencing, nothing else would reveal the lost settings. Overwriting any other CIB
+    could restart the lock services of other nodes.
+    """
+    joiner_cib = re.sub("<primitive.*/>(?=</resources>)", "", CIB) if is_new else CIB
+    desired = {"properties": {"stonith-enabled": True}, "resources": []}
+    both_online = CRM_MON_XML.replace(' pending="Starting"', "").replace(
+        'role="Starting"', 'role="Started"'
+    )
+    only_node1_online = both_online.replace('"node2" online="true"', '"node2" online="false"')
+    current = {"state": only_node1_online, "configuration": merged(CIB, desired)}
+    pending_joins = [{"state": both_online, "configuration": joiner_cib}]
+
+    def fake_run(*argv, stdin=None):
         if stdin:
-            now["configuration"] = stdin
-        return 0, now["state" if argv[0] == "crm_mon" else "configuration"], ""
+            current["configuration"] = stdin
+        return 0, current["state" if argv[0] == "crm_mon" else "configuration"], ""
 
-    cluster = Scripted()
+    cluster = FakeCluster()
     cluster.module.params = {"wait": 600, "members": ["node1", "node2"]}
-    monkeypatch.setattr(cluster, "run", run)
-    monkeypatch.setattr(time, "sleep", lambda _: joins and now.update(joins.pop()))
-    assert wait_for_resources(cluster.module, cluster, described) == []
-    options = pairs(now["configuration"], ".//cluster_property_set")
-    assert (joins, options["stonith-enabled"]) == ([], "true" if is_new else "false")
+    monkeypatch.setattr(cluster, "run", fake_run)
+    monkeypatch.setattr(
+        time, "sleep", lambda _: pending_joins and current.update(pending_joins.pop())
+    )
+    assert wait_for_resources(cluster.module, cluster, desired) == []
+    options = nvpairs(current["configuration"], ".//cluster_property_set")
+    assert (pending_joins, options["stonith-enabled"]) == ([], "true" if is_new else "false")
     assert cluster.is_written == is_new
 
 
-def test_a_node_whose_pacemaker_has_not_started_is_no_member_yet() -> None:
-    """SBD holds a node that was fenced back; its Corosync runs already."""
-    pending = MON.replace('name="node2" online="true"', 'name="node2" online="true" pending="true"')
+def test_pending_node_whose_pacemaker_has_not_started_counts_as_offline() -> None:
+    """SBD delays Pacemaker's start on a fenced node, while its Corosync already runs."""
+    pending = CRM_MON_XML.replace(
+        'name="node2" online="true"', 'name="node2" online="true" pending="true"'
+    )
     assert parse_crm_mon(pending).online == ("node1",)
     assert parse_crm_mon(pending).offline == ("node2", "node3")
 
 
-def test_no_xml_is_told() -> None:
+def test_crm_mon_output_that_is_not_xml_is_an_error() -> None:
     with pytest.raises(ValueError, match="did not print XML"):
         parse_crm_mon("Connection failed")
 
 
-def test_absent_elements_are_removed() -> None:
+def test_absent_fencing_level_constraint_and_device_are_removed() -> None:
     absent = ["fl-node1-1", "location-fence-node1-1-node1", "fence-node1-1"]
-    left = merged(merged(CIB, WANTED), {"absent": absent})
-    assert "fence-node1" not in left
-    assert "by-hand" in left
+    remaining_cib = merged(merged(CIB, DESIRED), {"absent": absent})
+    assert "fence-node1" not in remaining_cib
+    assert "by-hand" in remaining_cib
 
 
-def test_a_group_is_stopped_from_its_stopped_member_on() -> None:
+def test_stopped_group_member_also_stops_the_members_after_it() -> None:
     oned = {"name": "oned", "meta": {"target-role": "Stopped"}}
     group = {"name": "services", "members": [{"name": "mariadb"}, oned, {"name": "flow"}]}
     assert stopped_primitives({"resources": [group, {"name": "fence"}]}) == {"oned", "flow"}

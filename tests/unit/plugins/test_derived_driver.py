@@ -1,4 +1,4 @@
-"""A driver that b2ct derives from the SAN reaches only datastores that nothing uses."""
+"""A transfer driver that b2ct derives from the SAN is applied only to unused datastores."""
 
 import pytest
 
@@ -10,7 +10,8 @@ __all__ = ["cloud"]  # for pytest
 BRIDGES = {"BRIDGE_LIST": "node1 node2"}
 
 
-def derive(cloud, name, **options):
+def apply_derived_driver(cloud, name, **options):
+    """Run the module with ``qcow2`` as a driver that applies only while both stores are unused."""
     return cloud.run_ok(
         "datastore",
         name=name,
@@ -33,36 +34,38 @@ def add_vm(cloud):
 
 def test_unused_datastores_get_the_driver_and_its_attributes(cloud):
     for name in ("system", "default"):
-        assert derive(cloud, name)["warnings"] == []
+        assert apply_derived_driver(cloud, name)["warnings"] == []
         assert cloud.attributes("datastore", name).items() >= {"TM_MAD": "qcow2", **BRIDGES}.items()
     add_image(cloud)
-    again = derive(cloud, "default")
-    assert not again["changed"]
-    assert again["warnings"] == []
+    second_result = apply_derived_driver(cloud, "default")
+    assert not second_result["changed"]
+    assert second_result["warnings"] == []
 
 
-@pytest.mark.parametrize(("use", "used"), [(add_image, "'default'"), (add_vm, "'system'")])
-def test_one_datastore_in_use_keeps_the_driver_of_all(cloud, use, used):
-    use(cloud)
+@pytest.mark.parametrize(
+    ("add_content", "used_datastore"), [(add_image, "'default'"), (add_vm, "'system'")]
+)
+def test_one_datastore_in_use_keeps_the_old_driver_on_both(cloud, add_content, used_datastore):
+    add_content(cloud)
     for name in ("system", "default"):
-        (planned,) = derive(cloud, name, check=True)["warnings"]
-        assert "keeps the driver local instead of qcow2" in planned
-        assert f"there are images or VMs in {used}." in planned
-        derive(cloud, name)
+        (warning,) = apply_derived_driver(cloud, name, check=True)["warnings"]
+        assert "keeps the driver local instead of qcow2" in warning
+        assert f"there are images or VMs in {used_datastore}." in warning
+        apply_derived_driver(cloud, name)
         attributes = cloud.attributes("datastore", name)
         assert attributes["TM_MAD"] == "local"
         assert "BRIDGE_LIST" not in attributes
         assert attributes["LIMIT_MB"] == "5000"
 
 
-def test_an_explicit_driver_is_the_consent(cloud):
+def test_explicit_driver_on_the_used_datastore_lets_the_other_follow(cloud):
     add_image(cloud)
     cloud.run_ok("datastore", name="default", tm_mad="qcow2")
-    derive(cloud, "system")
+    apply_derived_driver(cloud, "system")
     assert cloud.attributes("datastore", "system")["TM_MAD"] == "qcow2"
 
 
-def test_no_consent_is_suggested_that_would_be_refused(cloud):
+def test_warning_suggests_the_old_driver_if_the_new_one_would_be_refused(cloud):
     add_image(cloud)
     options = {"tm_mad": "fs_lvm_ssh", "update_tm_mad": "while_unused"}
     (warning,) = cloud.run_ok("datastore", name="default", **options)["warnings"]

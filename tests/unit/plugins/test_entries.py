@@ -1,4 +1,4 @@
-"""Users, groups, quotas, ACL rules and templates in one module call per kind."""
+"""The ``entries`` option: one module call each for users, groups, quotas, ACLs and templates."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ ROOT = Path(__file__).parents[3]
 KINDS = ("group", "user", "template", "quota", "acl")
 
 
-def entries(kind: str, count: int) -> list[dict[str, Any]]:
+def make_entries(kind: str, count: int) -> list[dict[str, Any]]:
+    """Return ``count`` entries of one kind, for objects named n0, n1 and so on."""
     return [
         {
             "group": {"name": name},
@@ -40,23 +41,25 @@ def entries(kind: str, count: int) -> list[dict[str, Any]]:
             "quota": {"user": name, "vm": {"VMS": 3}},
             "acl": {"users": f"#{name}", "resources": ["HOST"], "rights": ["USE"]},
         }[kind]
-        for name in (f"n{number}" for number in range(count))
+        for name in (f"n{index}" for index in range(count))
     ]
 
 
-@pytest.mark.parametrize("case", [it for it in CASES if it.kind in KINDS], ids=lambda it: it.kind)
-def test_an_entry_does_what_the_arguments_for_a_single_object_do(
+@pytest.mark.parametrize(
+    "case", [case for case in CASES if case.kind in KINDS], ids=lambda case: case.kind
+)
+def test_list_entry_behaves_like_the_arguments_for_a_single_object(
     cloud: ModuleCloud, case: ObjectCase
 ) -> None:
     for kind, task in case.prerequisites:
         cloud.run_ok(kind, **task)
     for task in (case.first, case.first | case.update_options, case.removal_task):
         cloud.oned.calls.clear()
-        single = cloud.run_ok(case.kind, check=True, **task)
-        listed = cloud.run_ok(case.kind, check=True, entries=[task])
+        single_result = cloud.run_ok(case.kind, check=True, **task)
+        list_result = cloud.run_ok(case.kind, check=True, entries=[task])
         assert cloud.oned.changes() == []
-        assert listed["changes"] == single["changes"] != []
-        assert listed["diff"][0].items() > single["diff"].items()
+        assert list_result["changes"] == single_result["changes"] != []
+        assert list_result["diff"][0].items() > single_result["diff"].items()
         assert cloud.run_ok(case.kind, entries=[task])["changed"]
         assert not cloud.run_ok(case.kind, **task)["changed"]
         assert not cloud.run_ok(case.kind, entries=[task])["changed"]
@@ -68,42 +71,46 @@ def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: ModuleCloud
     removal = [(kind, "absent") for kind in reversed(KINDS)]
     for kind, state in creation + removal:
         cloud.oned.calls.clear()
-        assert len(cloud.run_ok(kind, entries=entries(kind, count), state=state)["diff"]) == count
+        assert (
+            len(cloud.run_ok(kind, entries=make_entries(kind, count), state=state)["diff"]) == count
+        )
         calls = Counter(method for method, _, _ in cloud.oned.calls)
         assert {calls[method] for method in calls if "pool" in method} == {1}
         assert calls.total() < 7 * count
     cloud.oned.calls.clear()
-    rules = [rule | {"users": f"#{at}"} for at, rule in enumerate(entries("acl", count))]
+    rules = [
+        rule | {"users": f"#{user_id}"} for user_id, rule in enumerate(make_entries("acl", count))
+    ]
     cloud.run_ok("acl", entries=rules, state="absent")
     assert len(cloud.oned.calls) == 1
 
 
 @pytest.mark.parametrize("count", [1, 20])
-def test_unchanged_users_and_quotas_cost_no_calls(cloud: ModuleCloud, count: int) -> None:
-    cloud.run_ok("group", entries=entries("group", count + 1))
+def test_unchanged_users_and_quotas_add_no_oned_calls(cloud: ModuleCloud, count: int) -> None:
+    cloud.run_ok("group", entries=make_entries("group", count + 1))
     for kind in ("user", "quota"):
-        cloud.run_ok(kind, entries=entries(kind, count))
+        cloud.run_ok(kind, entries=make_entries(kind, count))
         cloud.oned.calls.clear()
-        assert len(cloud.run_ok(kind, entries=entries(kind, count + 1))["changes"]) == 1
+        assert len(cloud.run_ok(kind, entries=make_entries(kind, count + 1))["changes"]) == 1
         assert len(cloud.oned.calls) == {"user": 5, "quota": 4}[kind]
 
 
-def test_a_repeated_quota_is_not_compared_with_the_outdated_pool(cloud: ModuleCloud) -> None:
+def test_last_of_two_entries_for_a_quota_wins_despite_the_cached_pool(cloud: ModuleCloud) -> None:
     cloud.run_ok("quota", group="users", vm={"VMS": 3})
     cloud.run_ok("quota", entries=[{"group": "users", "vm": {"VMS": limit}} for limit in (4, 3)])
     assert cloud.find_object("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
 
 
-def as_callbacks_see(answer: dict[str, Any]) -> str:
-    """Since 2.22, the controller masks the secrets that a module has registered."""
+def masked_for_callbacks(result: dict[str, Any]) -> str:
+    """Return a module result as text, with secrets masked as ansible-core 2.22 and later do."""
     try:
         from ansible.module_utils.secrets import mask_secrets
     except ImportError:
-        return str(answer)
-    return mask_secrets(str(answer))
+        return str(result)
+    return mask_secrets(str(result))
 
 
-def test_bad_entries_neither_stop_nor_hide_the_others(cloud: ModuleCloud) -> None:
+def test_all_bad_entries_are_reported_and_good_ones_are_still_applied(cloud: ModuleCloud) -> None:
     users = [
         {"name": "refused", "password": "hidden-1"},
         {"name": "typed", "password": "hidden-2", "enabled": "perhaps"},
@@ -115,18 +122,18 @@ def test_bad_entries_neither_stop_nor_hide_the_others(cloud: ModuleCloud) -> Non
         | {"secret_attributes": ["PIN"]},
     ]
     cloud.oned.faults.append(Fault("one.user.allocate", "refuse", words="hidden-1 is weak"))
-    answer = cloud.run("user", entries=users)
-    assert answer["failed"] and answer["changed"]
-    assert [line.partition(":")[0] for line in answer["msg"].splitlines()] == [
+    result = cloud.run("user", entries=users)
+    assert result["failed"] and result["changed"]
+    assert [line.partition(":")[0] for line in result["msg"].splitlines()] == [
         *("user 'refused'", "entry 2 (typed)", "entry 3 (misspelt)", "entry 4"),
         *("entry 5 (nested)", "user 'homeless'"),
     ]
     assert cloud.attributes("user", "ada")["PIN"] == "hidden-8"
-    assert "hidden-" not in as_callbacks_see(answer)
+    assert "hidden-" not in masked_for_callbacks(result)
 
 
 @pytest.mark.parametrize("limit", ["inf", "nan"])
-def test_a_limit_that_is_no_finite_number_stops_no_other_quota(
+def test_inf_or_nan_limit_is_refused_and_other_quotas_are_applied(
     cloud: ModuleCloud, limit: str
 ) -> None:
     quotas = [{"all_users": True, "vm": {"VMS": limit}}, {"group": "users", "vm": {"VMS": 3}}]
@@ -134,11 +141,15 @@ def test_a_limit_that_is_no_finite_number_stops_no_other_quota(
     assert cloud.find_object("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
 
 
-@pytest.mark.parametrize("wrong", [{"name": "ada"}, {"colour": "red"}, {"auth_file": "/missing"}])
-def test_a_refused_task_shows_no_password(cloud: ModuleCloud, wrong: dict[str, str]) -> None:
-    answer = cloud.run("user", entries=entries("user", 1), **wrong)
-    assert answer["failed"]
-    assert "hidden-" not in str(answer)
+@pytest.mark.parametrize(
+    "invalid_option", [{"name": "ada"}, {"colour": "red"}, {"auth_file": "/missing"}]
+)
+def test_a_refused_task_shows_no_password(
+    cloud: ModuleCloud, invalid_option: dict[str, str]
+) -> None:
+    result = cloud.run("user", entries=make_entries("user", 1), **invalid_option)
+    assert result["failed"]
+    assert "hidden-" not in str(result)
 
 
 def test_a_single_object_still_needs_its_required_options(cloud: ModuleCloud) -> None:
@@ -149,33 +160,35 @@ def test_a_single_object_still_needs_its_required_options(cloud: ModuleCloud) ->
 
 def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: ModuleCloud) -> None:
     cloud.oned.faults.append(Fault("one.group.allocate", "drop-before"))
-    assert cloud.run("group", entries=entries("group", 2))["changes"] == ["create group 'n1'"]
+    assert cloud.run("group", entries=make_entries("group", 2))["changes"] == ["create group 'n1'"]
     for method in ("one.group.allocate", "one.system.version"):
         cloud.oned.faults.append(Fault(method, "drop-before", times=9))
-    answer = cloud.run("group", entries=entries("group", 4))
-    assert "stopped with 3 of the entries left" in answer["msg"]
-    assert "problems" not in answer
+    result = cloud.run("group", entries=make_entries("group", 4))
+    assert "stopped with 3 of the entries left" in result["msg"]
+    assert "problems" not in result
 
 
-def test_a_repeated_name_changes_the_same_object(cloud: ModuleCloud) -> None:
+def test_two_entries_with_the_same_name_update_one_object(cloud: ModuleCloud) -> None:
     cloud.run_ok("group", entries=[{"name": "a"}, {"name": "a", "template": {"B": "c"}}])
     assert cloud.attributes("group", "a")["B"] == "c"
 
 
-def test_no_module_assigns_to_a_tuple_of_which_ansible_doc_warns() -> None:
+def test_modules_avoid_top_level_tuple_assignment_that_ansible_doc_warns_of() -> None:
     for file in (ROOT / "plugins/modules").glob("*.py"):
-        for line in ast.parse(file.read_text()).body:
-            assert all(isinstance(it, ast.Name) for it in getattr(line, "targets", ())), file
+        for statement in ast.parse(file.read_text()).body:
+            assert all(
+                isinstance(target, ast.Name) for target in getattr(statement, "targets", ())
+            ), file
 
 
 @pytest.mark.slow
-def test_the_keys_of_hosts_are_documented(cloud: ModuleCloud) -> None:
+def test_documented_suboptions_of_hosts_match_the_accepted_ones(cloud: ModuleCloud) -> None:
     name = "b2ct.cloud.opennebula_host"
     argv = [sys.executable, "-m", "ansible", "doc", "--json", name]
-    printed = subprocess.run(argv, capture_output=True, check=True, stdin=subprocess.DEVNULL)
-    keys = json.loads(printed.stdout)[name]["doc"]["options"]["hosts"]["suboptions"]
+    output = subprocess.run(argv, capture_output=True, check=True, stdin=subprocess.DEVNULL)
+    suboptions = json.loads(output.stdout)[name]["doc"]["options"]["hosts"]["suboptions"]
     refusal = cloud.run_failing("host", hosts=[{"name": "node1", "colour": "red"}])
-    assert f"include: {', '.join(sorted(keys))}." in refusal
+    assert f"include: {', '.join(sorted(suboptions))}." in refusal
 
 
 def run_role(
@@ -187,8 +200,8 @@ def run_role(
     without_password: str = "",
     mitogen: bool = False,
 ) -> tuple[int, str, list[str]]:
-    """Apply so many objects of each kind; return the exit code, the log and the plan's lines."""
-    settings: dict[str, Any] = {f"{kind}s": entries(kind, count) for kind in KINDS}
+    """Run the role with ``count`` objects per kind; return exit code, log and planned changes."""
+    settings: dict[str, Any] = {f"{kind}s": make_entries(kind, count) for kind in KINDS}
     passwords = {user["name"]: user.pop("password") for user in settings["users"]}
     passwords.pop(without_password, None)
     settings |= {"user_passwords": passwords, "whole_site": True, "copy_folder": str(folder)}
@@ -231,7 +244,7 @@ def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
 
 
 @pytest.mark.slow
-def test_the_role_names_a_bad_user_and_gives_the_others_their_quotas(
+def test_role_reports_a_bad_user_and_still_sets_the_others_quotas(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
     code, log, _ = run_role(cloud, tmp_path, 2, without_password="n0")
@@ -239,7 +252,7 @@ def test_the_role_names_a_bad_user_and_gives_the_others_their_quotas(
     assert "user 'n0' is new and has no password" in log
     assert "Record what was made, and enable" not in log
     assert cloud.find_object("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
-    # What the failed run has created is still withdrawn when the site drops it.
+    # A user created by the failed run is still disabled once site.yml no longer has it.
     withdrawn = cloud.run_ok("record", objects={}, moment="before")["changes"]
     assert "disable user 'n1'" in withdrawn
 
@@ -257,20 +270,22 @@ def test_a_plan_has_one_change_for_each_object(cloud: ModuleCloud, tmp_path: Pat
 @pytest.mark.slow
 @pytest.mark.ansible_release
 @pytest.mark.parametrize("mitogen", [False, True])
-def test_debug_logs_each_call_of_the_modules_once(
+def test_debug_mode_logs_each_oned_call_of_the_modules_once(
     cloud: ModuleCloud, tmp_path: Path, capsys: pytest.CaptureFixture[str], mitogen: bool
 ) -> None:
     with debug.enabled():
         code, log, _ = run_role(cloud, tmp_path, 2, mitogen=mitogen)
     assert code == 0, log[-3000:]
-    printed = capsys.readouterr().err
-    logged = re.findall(r"(?m)^debug: \d+\.\d+ s oned control1: (\S+) -> ", printed)
+    output = capsys.readouterr().err
+    logged = re.findall(r"(?m)^debug: \d+\.\d+ s oned control1: (\S+) -> ", output)
     assert Counter(logged) == Counter(method for method, _, _ in cloud.oned.calls)
-    assert "hidden-" not in printed
+    assert "hidden-" not in output
 
 
 @pytest.mark.parametrize("check", [False, True])
-def test_a_second_rule_of_one_scope_is_refused(cloud: ModuleCloud, check: bool) -> None:
+def test_two_acl_rules_for_the_same_users_and_resources_are_refused(
+    cloud: ModuleCloud, check: bool
+) -> None:
     first = {"users": "@users", "resources": ["HOST"], "rights": ["USE"]}
     cloud.run_ok("acl", entries=[first, first | {"users": "@1"}])
     cloud.oned.calls.clear()
@@ -280,7 +295,7 @@ def test_a_second_rule_of_one_scope_is_refused(cloud: ModuleCloud, check: bool) 
     assert cloud.oned.changes() == []
 
 
-def test_a_missing_object_is_not_taken_for_the_first_one(cloud: ModuleCloud) -> None:
+def test_check_mode_does_not_mistake_a_missing_cluster_for_cluster_0(cloud: ModuleCloud) -> None:
     rule = {"users": "@users", "resources": ["HOST"], "which": "%default", "rights": ["USE"]}
     cloud.run_ok("acl", **rule)
     new = [rule | {"which": "%a", "rights": ["MANAGE"]}, rule | {"which": "%b"}]

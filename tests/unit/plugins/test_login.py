@@ -1,4 +1,4 @@
-"""oneadmin's password: in oned and in the file, wherever a run was killed."""
+"""oneadmin's password stays the same in oned and in one_auth, wherever a run is killed."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from tests.support.opennebula.fixtures import PASSWORD, ModuleCloud, cloud
 __all__ = ["cloud"]  # for pytest
 
 
-def good(cloud: ModuleCloud, password: str) -> bool:
-    """Whether file and oned have the password, and nothing else is left."""
+def is_password_in_sync(cloud: ModuleCloud, password: str) -> bool:
+    """Return whether oned and a private one_auth have the password, with no leftover files."""
     login = f"oneadmin:{password}"
-    left = {path.name for path in cloud.auth_file.parent.glob("*one_auth*")}
+    auth_files = {path.name for path in cloud.auth_file.parent.glob("*one_auth*")}
     return (
         cloud.auth_file.read_text() == login + "\n"
         and cloud.auth_file.stat().st_mode & 0o777 == 0o600
         and cloud.oned.world.authenticate(login) is not None
-        and left == {"one_auth"}
+        and auth_files == {"one_auth"}
     )
 
 
-def test_the_password_is_changed_once(cloud: ModuleCloud) -> None:
+def test_password_change_updates_oned_and_file_and_is_idempotent(cloud: ModuleCloud) -> None:
     assert cloud.run_ok("login", password=PASSWORD)["changed"] is False
     assert cloud.run_ok("login", password="another-one", check=True)["changed"] is True
-    assert good(cloud, PASSWORD)
-    answer = cloud.run_ok("login", password="another-one")
-    assert answer["changed"] is True
-    assert "another-one" not in str(answer)
-    assert good(cloud, "another-one")
+    assert is_password_in_sync(cloud, PASSWORD)
+    result = cloud.run_ok("login", password="another-one")
+    assert result["changed"] is True
+    assert "another-one" not in str(result)
+    assert is_password_in_sync(cloud, "another-one")
     assert cloud.run_ok("login", password="another-one")["changed"] is False
 
 
@@ -49,74 +49,74 @@ def test_before_the_first_start_only_the_file_is_written(
     assert cloud.oned.calls == []
 
 
-class Killed(BaseException):
-    """The process ends here."""
+class SimulatedKill(BaseException):
+    """Stands for the process being killed."""
 
 
-def deadly(monkeypatch: pytest.MonkeyPatch, point: int) -> None:
-    """Kill the module at this point: before or after one of the steps that leave traces."""
-    passed = 0
+def kill_at_point(monkeypatch: pytest.MonkeyPatch, point: int) -> None:
+    """Raise ``SimulatedKill`` at the nth point before or after an fsync, oned call or rename."""
+    points_passed = 0
 
-    def step() -> None:
-        nonlocal passed
-        passed += 1
-        if passed == point:
-            raise Killed
+    def maybe_kill() -> None:
+        nonlocal points_passed
+        points_passed += 1
+        if points_passed == point:
+            raise SimulatedKill
 
-    def around(function: Callable[..., Any]) -> Callable[..., Any]:
+    def with_kill_points(function: Callable[..., Any]) -> Callable[..., Any]:
         def run(*arguments: Any, **named: Any) -> Any:
-            step()
+            maybe_kill()
             result = function(*arguments, **named)
-            step()
+            maybe_kill()
             return result
 
         return run
 
-    monkeypatch.setattr(os, "fsync", around(os.fsync))
-    monkeypatch.setattr(Client, "call", around(Client.call))
-    monkeypatch.setattr(Path, "replace", around(Path.replace))
+    monkeypatch.setattr(os, "fsync", with_kill_points(os.fsync))
+    monkeypatch.setattr(Client, "call", with_kill_points(Client.call))
+    monkeypatch.setattr(Path, "replace", with_kill_points(Path.replace))
 
 
-@pytest.mark.parametrize("following", ["second", "third", PASSWORD])
-def test_every_killed_run_is_taken_up(cloud: ModuleCloud, following: str) -> None:
-    """Also where the vault has yet another password by then, or the first one again."""
+@pytest.mark.parametrize("next_password", ["second", "third", PASSWORD])
+def test_next_run_recovers_from_a_kill_at_any_point(cloud: ModuleCloud, next_password: str) -> None:
+    """The next run may set the same password, another one, or the original one again."""
     point = 0
     killed = True
     while killed:
         point += 1
         with pytest.MonkeyPatch.context() as patch:
-            deadly(patch, point)
+            kill_at_point(patch, point)
             try:
                 opennebula_login._change_password(
                     cloud.oned.endpoint, cloud.auth_file, "oneadmin:second"
                 )
                 killed = False
-            except Killed:
+            except SimulatedKill:
                 pass
-        cloud.run_ok("login", password=following)
-        assert good(cloud, following), f"killed at point {point}"
+        cloud.run_ok("login", password=next_password)
+        assert is_password_in_sync(cloud, next_password), f"killed at point {point}"
         cloud.run_ok("login", password=PASSWORD)
     assert point > 10
 
 
-def test_what_an_older_version_left_is_taken_up(cloud: ModuleCloud) -> None:
-    """It told oned first, was killed, and had nothing but the old password in the file."""
+def test_stale_auth_file_is_repaired_if_oned_has_the_desired_password(cloud: ModuleCloud) -> None:
+    """An older b2ct changed oned first; a kill then left only the old password in the file."""
     cloud.auth_file.write_text("oneadmin:the old one\n")
     cloud.run_ok("login", password=PASSWORD)
-    assert good(cloud, PASSWORD)
+    assert is_password_in_sync(cloud, PASSWORD)
 
 
-def test_an_unknown_password_is_told(cloud: ModuleCloud) -> None:
+def test_unknown_password_in_oned_is_reported_without_showing_secrets(cloud: ModuleCloud) -> None:
     cloud.auth_file.write_text("oneadmin:not a secret to show\n")
-    told = cloud.run_failing("login", password="neither this")
-    assert "accepts neither the login in" in told
-    assert "write the login that works" in told
-    assert "secret to show" not in told
-    assert "neither this" not in told
+    message = cloud.run_failing("login", password="neither this")
+    assert "accepts neither the login in" in message
+    assert "write the login that works" in message
+    assert "secret to show" not in message
+    assert "neither this" not in message
     assert cloud.auth_file.read_text() == "oneadmin:not a secret to show\n"
 
 
-def test_why_it_fails_is_told(cloud: ModuleCloud) -> None:
-    told = cloud.run_failing("login", password="another-one", endpoint="http://127.0.0.1:1/RPC2")
-    assert "oned cannot be reached" in told
-    assert "systemctl status opennebula" in told
+def test_unreachable_oned_is_reported_with_a_hint(cloud: ModuleCloud) -> None:
+    message = cloud.run_failing("login", password="another-one", endpoint="http://127.0.0.1:1/RPC2")
+    assert "oned cannot be reached" in message
+    assert "systemctl status opennebula" in message

@@ -1,4 +1,4 @@
-"""What a change of network files means for the devices, and what ifupdown gives up."""
+"""Which devices a change of the network files affects, and which devices ifupdown hands over."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from tests.support.network.changes import (
 
 
 def change(family: Family, before: dict[str, str], after: dict[str, str]) -> Activation:
+    """Return the steps that activate a change from one set of network files to another."""
     backend = BACKENDS[family]
     return plan_activation(
         parse_devices(backend, before, NIC_BY_MAC), parse_devices(backend, after, NIC_BY_MAC)
@@ -32,11 +33,14 @@ def change(family: Family, before: dict[str, str], after: dict[str, str]) -> Act
 
 
 @for_both_families
-def test_devices_of_a_bond_with_vlans(family: Family) -> None:
-    found = parse_devices(
+def test_files_of_a_bond_with_vlans_parse_into_the_right_devices(family: Family) -> None:
+    devices_by_name = parse_devices(
         BACKENDS[family], network_file_texts("vlan-on-lacp-bond", family), NIC_BY_MAC
     )
-    assert {name: (d.kind, d.parent, d.controller) for name, d in found.items()} == {
+    assert {
+        name: (device.kind, device.parent, device.controller)
+        for name, device in devices_by_name.items()
+    } == {
         "ens3": ("card", "", "bond0"),
         "eno2": ("card", "", "bond0"),
         "bond0": ("bond", "", ""),
@@ -46,29 +50,29 @@ def test_devices_of_a_bond_with_vlans(family: Family) -> None:
 
 
 @for_both_families
-def test_nothing_is_done_where_nothing_differs(family: Family) -> None:
+def test_changed_comments_activate_nothing(family: Family) -> None:
     files = network_file_texts("vlan-on-lacp-bond", family)
     commented = {path: f"; another comment\n\n{text}" for path, text in files.items()}
     assert change(family, files, commented) == Activation()
 
 
 @for_both_families
-def test_an_address_touches_its_own_device_only(family: Family) -> None:
+def test_changed_address_reactivates_only_its_own_device(family: Family) -> None:
     before = network_file_texts("vlan-on-lacp-bond", family)
     after = network_file_texts("vlan-on-lacp-bond", family, **{"10.20.0.21": "10.20.0.99"})
-    found = change(family, before, after)
-    assert [name for name, _uuid in found.links] == ["bond0.20"]
-    assert (found.delete, found.released) == ((), ())
+    plan = change(family, before, after)
+    assert [name for name, _uuid in plan.links] == ["bond0.20"]
+    assert (plan.delete, plan.released) == ((), ())
 
 
 @for_both_families
-def test_another_mode_makes_a_bond_anew_and_what_stands_on_it(family: Family) -> None:
+def test_changed_bond_mode_recreates_the_bond_and_its_vlans(family: Family) -> None:
     before = network_file_texts("vlan-on-lacp-bond", family)
-    new = {"mode=802.3ad": "mode=active-backup", "Mode=802.3ad": "Mode=active-backup"}
-    found = change(family, before, network_file_texts("vlan-on-lacp-bond", family, **new))
-    assert found.delete == ("bond0", "bond0.20", "bond0.30")
-    assert next(name for name, _uuid in found.links) == "bond0"
-    assert {name for name, _uuid in found.links} == {
+    replacements = {"mode=802.3ad": "mode=active-backup", "Mode=802.3ad": "Mode=active-backup"}
+    plan = change(family, before, network_file_texts("vlan-on-lacp-bond", family, **replacements))
+    assert plan.delete == ("bond0", "bond0.20", "bond0.30")
+    assert next(name for name, _uuid in plan.links) == "bond0"
+    assert {name for name, _uuid in plan.links} == {
         "bond0",
         "eno2",
         "ens3",
@@ -78,19 +82,19 @@ def test_another_mode_makes_a_bond_anew_and_what_stands_on_it(family: Family) ->
 
 
 @for_both_families
-def test_a_network_more_leaves_the_others_alone(family: Family) -> None:
+def test_adding_or_removing_a_vlan_leaves_the_other_vlan_alone(family: Family) -> None:
     after = network_file_texts("vlan-on-lacp-bond", family)
     before = network_file_texts("vlan-on-lacp-bond", family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
-    found = change(family, before, after)
-    assert found.delete == ("bond0.30",)
-    assert {name for name, _uuid in found.links} <= {"bond0", "bond0.30"}
-    assert "bond0.30" in {name for name, _uuid in found.links}
-    back = change(family, after, before)
-    assert back.delete == ("bond0.30",)
+    plan = change(family, before, after)
+    assert plan.delete == ("bond0.30",)
+    assert {name for name, _uuid in plan.links} <= {"bond0", "bond0.30"}
+    assert "bond0.30" in {name for name, _uuid in plan.links}
+    removal_plan = change(family, after, before)
+    assert removal_plan.delete == ("bond0.30",)
 
 
 @for_both_families
-def test_a_bridge_is_never_made_anew(family: Family) -> None:
+def test_bridge_is_never_deleted_and_recreated(family: Family) -> None:
     before = network_file_texts("bridge-on-card", family)
     after = network_file_texts(
         "bridge-on-card", family, **{"stp=false": "stp=true", "STP=no": "STP=yes"}
@@ -100,18 +104,18 @@ def test_a_bridge_is_never_made_anew(family: Family) -> None:
 
 
 @for_both_families
-def test_a_card_that_is_not_used_any_more_is_released(family: Family) -> None:
+def test_nic_that_is_no_longer_configured_is_released(family: Family) -> None:
     before = network_file_texts("two-default-routes", family)
     after = network_file_texts("two-default-routes", family, "eno2")
     assert change(family, before, after).released == ("eno2",)
 
 
-def test_every_connection_is_brought_up_by_its_uuid() -> None:
-    found = change(Family.EL, {}, network_file_texts("vlan-on-lacp-bond", Family.EL))
-    assert all(len(uuid) == 36 for _name, uuid in found.links)
+def test_networkmanager_connections_are_activated_by_uuid() -> None:
+    plan = change(Family.EL, {}, network_file_texts("vlan-on-lacp-bond", Family.EL))
+    assert all(len(uuid) == 36 for _name, uuid in plan.links)
 
 
-def test_meaning_is_without_comments() -> None:
+def test_meaning_strips_blank_lines_and_whole_line_comments() -> None:
     assert strip_comments("# a\n\n [x]\n;b\ny=1 # kept\n") == "[x]\ny=1 # kept\n"
 
 
@@ -131,10 +135,12 @@ def test_meaning_is_without_comments() -> None:
         ("/usr/lib/systemd/network/20-x.network", "[Match]\nKind=bridge\nName=*\n", False),
     ],
 )
-def test_files_that_come_before_ours_are_found(path: str, text: str, shadows: bool) -> None:
-    ours = network_file_texts("bridge-on-card", Family.DEBIAN)
-    found = list(shadowing_files(ours, {path: text}, NIC_BY_MAC))
-    assert ((path, "ens3") in found) is shadows
+def test_earlier_networkd_file_that_matches_our_nic_is_reported(
+    path: str, text: str, shadows: bool
+) -> None:
+    b2ct_files = network_file_texts("bridge-on-card", Family.DEBIAN)
+    conflicts = list(shadowing_files(b2ct_files, {path: text}, NIC_BY_MAC))
+    assert ((path, "ens3") in conflicts) is shadows
 
 
 INTERFACES = """\
@@ -157,15 +163,17 @@ iface eno7 inet dhcp
 """
 
 
-def test_ifupdown_keeps_what_is_not_ours() -> None:
-    taken = comment_out_devices(INTERFACES, {"eno1", "eno2"})
-    assert taken.devices == ("br0", "eno1", "eno1.30")
-    kept = [line for line in taken.text.splitlines() if line and not line.startswith("#")]
-    assert kept == ["auto lo", "iface lo inet loopback", "iface eno7 inet dhcp"]
-    assert f"{COMMENT_PREFIX}    gateway 10.20.0.1" in taken.text
-    assert comment_out_devices(taken.text, {"eno1"}).devices == ()
+def test_only_ifupdown_stanzas_that_involve_our_nics_are_commented_out() -> None:
+    takeover = comment_out_devices(INTERFACES, {"eno1", "eno2"})
+    assert takeover.devices == ("br0", "eno1", "eno1.30")
+    active_lines = [
+        line for line in takeover.text.splitlines() if line and not line.startswith("#")
+    ]
+    assert active_lines == ["auto lo", "iface lo inet loopback", "iface eno7 inet dhcp"]
+    assert f"{COMMENT_PREFIX}    gateway 10.20.0.1" in takeover.text
+    assert comment_out_devices(takeover.text, {"eno1"}).devices == ()
 
 
-def test_what_the_media_leave_to_ifupdown_stays_as_it_is() -> None:
+def test_loopback_only_interfaces_file_of_the_installer_is_unchanged() -> None:
     text = "# See /etc/systemd/network\nauto lo\niface lo inet loopback\n"
     assert comment_out_devices(text, {"eno1"}).text == text

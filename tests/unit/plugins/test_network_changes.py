@@ -1,4 +1,4 @@
-"""Changes of virtual networks: the module and the comparison of a whole site refuse the same."""
+"""Changes to virtual networks: the module and the site-wide comparison refuse the same ones."""
 
 from __future__ import annotations
 
@@ -22,161 +22,197 @@ pytestmark = pytest.mark.integration
 Network = dict[str, Any]
 
 
-def sized(size: int) -> Network:
+def range_of_size(size: int) -> Network:
     return {"ranges": [{"type": "IP4", "ip": "10.30.0.100", "size": size}]}
 
 
-def vlan(number: int, name: str = "a", **more: Any) -> Network:
-    attributes = {"PHYDEV": "bond0", "VLAN_ID": number, "MTU": 1500}
-    return {"name": name, "vn_mad": "802.1Q", "attributes": attributes, **more}
+def vlan_network(vlan_id: int, name: str = "a", **overrides: Any) -> Network:
+    attributes = {"PHYDEV": "bond0", "VLAN_ID": vlan_id, "MTU": 1500}
+    return {"name": name, "vn_mad": "802.1Q", "attributes": attributes, **overrides}
 
 
-def overlay(phydev: str = "bond0", **more: Any) -> Network:
+def vxlan_network(phydev: str = "bond0", **overrides: Any) -> Network:
     attributes = {"PHYDEV": phydev, "AUTOMATIC_VLAN_ID": "YES"}
-    return {"name": "a", "vn_mad": "vxlan", "attributes": attributes, **more}
+    return {"name": "a", "vn_mad": "vxlan", "attributes": attributes, **overrides}
 
 
-FW = {"name": "a", "vn_mad": "fw", "bridge": "br-private"}
-ATTACHED = vlan(30, bridge="br-private")
+FW_NETWORK = {"name": "a", "vn_mad": "fw", "bridge": "br-private"}
+VLAN_ON_FW_BRIDGE = vlan_network(30, bridge="br-private")
 
 
-def task(network: Network) -> dict[str, Any]:
+def module_arguments(network: Network) -> dict[str, Any]:
+    """Convert a network of site.yml into the arguments of the network module."""
     options = {"attributes": "template", "ranges": "address_ranges"}
     return {options.get(key, key): value for key, value in network.items()}
 
 
-def client(cloud: ModuleCloud) -> Client:
+def oned_client(cloud: ModuleCloud) -> Client:
     return Client(cloud.oned.endpoint, str(cloud.auth_file))
 
 
-def compared(cloud: ModuleCloud, *networks: Network) -> list[str]:
-    pools = Pools(read_pools(client(cloud).info, "oneadmin", RECORD_TYPE))
+def site_wide_refusals(cloud: ModuleCloud, *networks: Network) -> list[str]:
+    """Return the refusals of the site-wide comparison for these desired networks."""
+    pools = Pools(read_pools(oned_client(cloud).info, "oneadmin", RECORD_TYPE))
     return [refusal.message for refusal in refusals(pools, networks)]
 
 
-def accepted(cloud: ModuleCloud, network: Network) -> None:
-    assert compared(cloud, network) == []
-    assert cloud.run_ok("network", **task(network))["changed"]
-    assert not cloud.run_ok("network", **task(network))["changed"]
+def assert_accepted(cloud: ModuleCloud, network: Network) -> None:
+    """Apply a network, and assert that both checks accept it and that a rerun changes nothing."""
+    assert site_wide_refusals(cloud, network) == []
+    assert cloud.run_ok("network", **module_arguments(network))["changed"]
+    assert not cloud.run_ok("network", **module_arguments(network))["changed"]
 
 
-def refused(cloud: ModuleCloud, network: Network) -> str:
-    (message,) = compared(cloud, network)
+def assert_refused(cloud: ModuleCloud, network: Network) -> str:
+    """Assert that comparison and module refuse a network for the same reason; return it."""
+    (message,) = site_wide_refusals(cloud, network)
     for check in (True, False):
-        answer = cloud.run("network", check, **task(network))
-        assert message in answer["msg"]
-        assert not answer["changed"]
+        result = cloud.run("network", check, **module_arguments(network))
+        assert message in result["msg"]
+        assert not result["changed"]
     return message
 
 
-def in_use(cloud: ModuleCloud, network: Network) -> None:
-    accepted(cloud, network | sized(20))
-    client(cloud).call("one.vm.allocate", "CPU=1\nMEMORY=64\nNIC=[NETWORK=a,IP=10.30.0.109]", True)
+def create_network_with_vm(cloud: ModuleCloud, network: Network) -> None:
+    """Create the network with 20 addresses, and VM 0 with a lease on the tenth."""
+    assert_accepted(cloud, network | range_of_size(20))
+    oned_client(cloud).call(
+        "one.vm.allocate", "CPU=1\nMEMORY=64\nNIC=[NETWORK=a,IP=10.30.0.109]", True
+    )
 
 
 UNSAFE_IN_USE = [
-    (FW, ATTACHED, "from 'fw' to '802.1Q'"),
-    (ATTACHED, FW, "from '802.1Q' to 'fw'"),
-    (vlan(30), vlan(30, vn_mad="vxlan"), "from '802.1Q' to 'vxlan'"),
-    (vlan(30), ATTACHED, "from 'onebr.30' to 'br-private'"),
-    (FW, FW | sized(9), "× 20' to 'IP4 10.30.0.100 × 9'"),
+    (FW_NETWORK, VLAN_ON_FW_BRIDGE, "from 'fw' to '802.1Q'"),
+    (VLAN_ON_FW_BRIDGE, FW_NETWORK, "from '802.1Q' to 'fw'"),
+    (vlan_network(30), vlan_network(30, vn_mad="vxlan"), "from '802.1Q' to 'vxlan'"),
+    (vlan_network(30), VLAN_ON_FW_BRIDGE, "from 'onebr.30' to 'br-private'"),
+    (FW_NETWORK, FW_NETWORK | range_of_size(9), "× 20' to 'IP4 10.30.0.100 × 9'"),
 ]
 
 
-@pytest.mark.parametrize(("old", "new", "words"), UNSAFE_IN_USE)
-def test_refused_in_use(cloud: ModuleCloud, old: Network, new: Network, words: str) -> None:
-    in_use(cloud, old)
-    assert f"{words} while it is used by VM 0" in refused(cloud, new)
+@pytest.mark.parametrize(("old", "new", "expected_text"), UNSAFE_IN_USE)
+def test_driver_bridge_or_range_change_is_refused_while_a_vm_has_a_lease(
+    cloud: ModuleCloud, old: Network, new: Network, expected_text: str
+) -> None:
+    create_network_with_vm(cloud, old)
+    assert f"{expected_text} while it is used by VM 0" in assert_refused(cloud, new)
 
 
 @pytest.mark.parametrize(("old", "new"), [row[:2] for row in UNSAFE_IN_USE])
-def test_accepted_without_leases(cloud: ModuleCloud, old: Network, new: Network) -> None:
-    accepted(cloud, old | sized(20))
-    accepted(cloud, new)
+def test_driver_bridge_or_range_change_is_accepted_without_leases(
+    cloud: ModuleCloud, old: Network, new: Network
+) -> None:
+    assert_accepted(cloud, old | range_of_size(20))
+    assert_accepted(cloud, new)
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
-    [(FW | {"vn_mad": "bridge"}, FW), (FW, FW | sized(10)), (overlay(), overlay("bond1"))],
+    [
+        (FW_NETWORK | {"vn_mad": "bridge"}, FW_NETWORK),
+        (FW_NETWORK, FW_NETWORK | range_of_size(10)),
+        (vxlan_network(), vxlan_network("bond1")),
+    ],
 )
-def test_accepted_in_use(cloud: ModuleCloud, old: Network, new: Network) -> None:
-    in_use(cloud, old)
-    accepted(cloud, new)
+def test_harmless_change_is_accepted_while_a_vm_has_a_lease(
+    cloud: ModuleCloud, old: Network, new: Network
+) -> None:
+    create_network_with_vm(cloud, old)
+    assert_accepted(cloud, new)
 
 
-def test_a_new_driver_gets_no_device_of_the_old_one(cloud: ModuleCloud) -> None:
-    accepted(cloud, ATTACHED)
-    accepted(cloud, FW)
+def test_driver_change_clears_the_device_settings_of_the_old_driver(cloud: ModuleCloud) -> None:
+    assert_accepted(cloud, VLAN_ON_FW_BRIDGE)
+    assert_accepted(cloud, FW_NETWORK)
     assert [cloud.attributes("vn", "a")[key] for key in ("PHYDEV", "VLAN_ID", "MTU")] == [""] * 3
-    accepted(cloud, vlan(74))
+    assert_accepted(cloud, vlan_network(74))
     assert cloud.attributes("vn", "a")["BRIDGE"] == "onebr.74"
 
 
 def test_a_reused_vlan_id_needs_another_bridge(cloud: ModuleCloud) -> None:
-    in_use(cloud, vlan(74))
-    assert compared(cloud, vlan(74, "b"), vlan(75))
-    accepted(cloud, vlan(75))
-    for number in (74, 75):
-        message = refused(cloud, vlan(number, "b"))
+    """Network a keeps its bridge onebr.74 after it moves to VLAN 75."""
+    create_network_with_vm(cloud, vlan_network(74))
+    assert site_wide_refusals(cloud, vlan_network(74, "b"), vlan_network(75))
+    assert_accepted(cloud, vlan_network(75))
+    for vlan_id in (74, 75):
+        message = assert_refused(cloud, vlan_network(vlan_id, "b"))
         assert "'a' has bond0.75 (802.1Q) in the bridge onebr.74" in message
-    accepted(cloud, vlan(74, "b", bridge="br-b"))
+    assert_accepted(cloud, vlan_network(74, "b", bridge="br-b"))
     cloud.run_ok("cluster", name="far")
-    accepted(cloud, vlan(74, "c", clusters=["far"]))
+    assert_accepted(cloud, vlan_network(74, "c", clusters=["far"]))
 
 
 def test_networks_on_one_bridge_change_their_vlan_only_together(cloud: ModuleCloud) -> None:
     for name in "ab":
-        accepted(cloud, vlan(74, name))
-    apart = {"networks": [vlan(75), vlan(74, "b")]}
-    assert "would be joined" in cloud.run_failing("record", moment="before", objects=apart)
-    attributes = [network.pop("attributes") for network in apart["networks"]]
+        assert_accepted(cloud, vlan_network(74, name))
+    different_vlans = {"networks": [vlan_network(75), vlan_network(74, "b")]}
+    assert "would be joined" in cloud.run_failing(
+        "record", moment="before", objects=different_vlans
+    )
+    attributes = [network.pop("attributes") for network in different_vlans["networks"]]
     failure = cloud.run_failing(
-        "record", moment="before", objects=apart, network_attributes=attributes
+        "record", moment="before", objects=different_vlans, network_attributes=attributes
     )
     assert "would be joined" in failure
-    assert compared(cloud, vlan(75), vlan(75, "b")) == []
+    assert site_wide_refusals(cloud, vlan_network(75), vlan_network(75, "b")) == []
     for name in "ab":
-        cloud.run_ok("network", **task(vlan(75, name)))
+        cloud.run_ok("network", **module_arguments(vlan_network(75, name)))
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "words"),
+    ("old", "new", "expected_text"),
     [
-        (FW, overlay(), "only to a new network"),
-        (overlay(), vlan(9), "cannot change to 9"),
-        (overlay(), overlay("bond1", reserved_ids=[2]), "VLAN_ID 2, which another network"),
-        (overlay(), overlay("enp159s0f0np10"), "too long"),
-        (overlay(), vlan(2, "b"), "'a' has bond0.2 (vxlan)"),
+        (FW_NETWORK, vxlan_network(), "only to a new network"),
+        (vxlan_network(), vlan_network(9), "cannot change to 9"),
+        (
+            vxlan_network(),
+            vxlan_network("bond1", reserved_ids=[2]),
+            "VLAN_ID 2, which another network",
+        ),
+        (vxlan_network(), vxlan_network("enp159s0f0np10"), "too long"),
+        (vxlan_network(), vlan_network(2, "b"), "'a' has bond0.2 (vxlan)"),
     ],
 )
-def test_automatic_ids(cloud: ModuleCloud, old: Network, new: Network, words: str) -> None:
-    accepted(cloud, old)
-    assert words in refused(cloud, new)
+def test_changes_that_conflict_with_automatic_vlan_ids_are_refused(
+    cloud: ModuleCloud, old: Network, new: Network, expected_text: str
+) -> None:
+    assert_accepted(cloud, old)
+    assert expected_text in assert_refused(cloud, new)
 
 
-def test_the_id_of_a_new_network_is_verified(cloud: ModuleCloud) -> None:
-    assert "VLAN_ID 2, which" in cloud.run_failing("network", **task(overlay(reserved_ids=[2])))
+def test_new_network_fails_if_its_automatic_vlan_id_is_reserved(cloud: ModuleCloud) -> None:
+    assert "VLAN_ID 2, which" in cloud.run_failing(
+        "network", **module_arguments(vxlan_network(reserved_ids=[2]))
+    )
 
 
 @pytest.mark.parametrize(
-    ("network", "words"),
-    [(overlay(reserved_ids=[2]), "VLAN_ID 2, which"), (overlay("enp159s0f0np10"), "too long")],
+    ("network", "expected_text"),
+    [
+        (vxlan_network(reserved_ids=[2]), "VLAN_ID 2, which"),
+        (vxlan_network("enp159s0f0np10"), "too long"),
+    ],
 )
-def test_a_deployed_automatic_id_only_warns(
-    cloud: ModuleCloud, network: Network, words: str
+def test_conflicting_automatic_vlan_id_of_an_existing_network_only_warns(
+    cloud: ModuleCloud, network: Network, expected_text: str
 ) -> None:
     for text in (
         f"NAME=a\nVN_MAD=vxlan\nAUTOMATIC_VLAN_ID=YES\nPHYDEV={network['attributes']['PHYDEV']}",
         "NAME=b\nVN_MAD=802.1Q\nVLAN_ID=2\nPHYDEV=bond0",
     ):
-        client(cloud).call("one.vn.allocate", text, -1)
-    cloud.run_ok("record", moment="before", objects={"networks": [network, vlan(2, "b")]})
-    cloud.run_ok("network", **task(vlan(2, "b")))
-    assert words in cloud.run_ok("network", **task(network | sized(5)))["warnings"][0]
+        oned_client(cloud).call("one.vn.allocate", text, -1)
+    cloud.run_ok("record", moment="before", objects={"networks": [network, vlan_network(2, "b")]})
+    cloud.run_ok("network", **module_arguments(vlan_network(2, "b")))
+    assert (
+        expected_text
+        in cloud.run_ok("network", **module_arguments(network | range_of_size(5)))["warnings"][0]
+    )
 
 
-def test_a_new_network_does_not_take_an_automatic_id_of_another_device(cloud: ModuleCloud) -> None:
-    automatic = overlay("bond1", vn_mad="802.1Q")
-    accepted(cloud, automatic)
-    (message,) = compared(cloud, automatic | {"reserved_ids": [2]}, vlan(2, "b"))
+def test_new_network_cannot_reuse_an_automatic_vlan_id_of_another_device(
+    cloud: ModuleCloud,
+) -> None:
+    automatic = vxlan_network("bond1", vn_mad="802.1Q")
+    assert_accepted(cloud, automatic)
+    (message,) = site_wide_refusals(cloud, automatic | {"reserved_ids": [2]}, vlan_network(2, "b"))
     assert "VLAN_ID 2, which" in message

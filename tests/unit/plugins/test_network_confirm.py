@@ -1,4 +1,4 @@
-"""The action that confirms a change of the network over a new connection."""
+"""The action plugin that confirms a network change over a new connection."""
 
 from __future__ import annotations
 
@@ -18,17 +18,21 @@ from tests.lab.runs import ROOT
         ("ssh: connect to host 10.77.0.11 port 22: Connection timed out", False),
     ],
 )
-def test_only_a_host_that_is_reached_gets_more_time(failure: str, waits_longer: bool) -> None:
-    action = runpy.run_path(str(ROOT / "plugins/action/network_confirm.py"))["ActionModule"]
+def test_timeout_grows_after_a_slow_sudo_but_not_a_failed_connection(
+    failure: str, waits_longer: bool
+) -> None:
+    action_class = runpy.run_path(str(ROOT / "plugins/action/network_confirm.py"))["ActionModule"]
     options = {"timeout": 5}
-    limits: list[int] = []
+    timeouts: list[int] = []
 
-    def ask(*_: str) -> str:
-        limits.append(options["timeout"])
-        if len(limits) == 1:
+    def fail_first_attempt(*_: str) -> str:
+        timeouts.append(options["timeout"])
+        if len(timeouts) == 1:
             raise AnsibleConnectionFailure(failure)
         return "confirmed 1"
 
-    host = SimpleNamespace(_ask=ask, _connection=SimpleNamespace(set_option=options.__setitem__))
-    assert "failed" not in action._try(host, "1", "confirmed", 600)
-    assert (limits[1] > limits[0]) is waits_longer
+    fake_action = SimpleNamespace(
+        _ask=fail_first_attempt, _connection=SimpleNamespace(set_option=options.__setitem__)
+    )
+    assert "failed" not in action_class._try(fake_action, "1", "confirmed", 600)
+    assert (timeouts[1] > timeouts[0]) is waits_longer

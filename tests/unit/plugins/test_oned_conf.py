@@ -1,4 +1,4 @@
-"""oned.conf: changed in place, and nothing but what was asked for."""
+"""oned.conf is edited in place, and only the requested settings change."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from plugins.module_utils.oned_conf import (
     without_secrets,
 )
 
-TEXT = """\
+ONED_CONF = """\
 # The daemon. PORT = 1 is no setting.
 LOG = [
   SYSTEM      = "file",   # or syslog
@@ -37,8 +37,8 @@ AUTH_MAD = [ EXECUTABLE = "one_auth_mad", AUTHN = "ssh,x509" ]
 """
 
 
-def test_reading() -> None:
-    entries = parse(TEXT)
+def test_parse_skips_comments_but_keeps_a_hash_inside_quotes() -> None:
+    entries = parse(ONED_CONF)
     assert [entry.name for entry in entries] == [
         "LOG", "PORT", "LISTEN_ADDRESS", "DB", "VM_MAD", "VM_MAD", "AUTH_MAD",
     ]  # fmt: skip
@@ -60,87 +60,94 @@ def test_reading() -> None:
          '"a\\"b\\c"'),
     ],
 )  # fmt: skip
-def test_only_that_changes(settings: dict, old: str, new: str) -> None:
-    after = merge_settings(TEXT, settings)
-    assert TEXT.count(old) == 1
-    assert after == TEXT.replace(old, new)
-    assert merge_settings(after, settings) == after
+def test_merge_changes_only_the_requested_value_and_is_idempotent(
+    settings: dict, old: str, new: str
+) -> None:
+    edited = merge_settings(ONED_CONF, settings)
+    assert ONED_CONF.count(old) == 1
+    assert edited == ONED_CONF.replace(old, new)
+    assert merge_settings(edited, settings) == edited
 
 
-def _read_by_oned(quoted: str) -> str:
+def _unquote_like_oned(quoted: str) -> str:
     """Read a value as oned does: src/parsers/template_parser.l and template_syntax.y."""
-    found = re.fullmatch(r'"((?:[^"]|\\")*)"', quoted)
-    assert found is not None
-    return found[1].replace('\\"', '"')
+    match = re.fullmatch(r'"((?:[^"]|\\")*)"', quoted)
+    assert match is not None
+    return match[1].replace('\\"', '"')
 
 
 @pytest.mark.parametrize("value", [r"^[a-z]\.b$", r"DOM\ada", r"a\\b", r"say \"x\" \ y", "\\", '"'])
-def test_oned_reads_a_value_as_it_was_meant(value: str) -> None:
+def test_quotes_and_backslashes_are_written_so_that_oned_reads_them_back(value: str) -> None:
     value += "."
-    after = merge_settings(TEXT, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}})
-    line = next(line for line in after.splitlines() if "ARGUMENTS" in line)
-    written = line.partition("ARGUMENTS = ")[2].removesuffix(" ]")
-    assert _read_by_oned(written) == value
-    assert merge_settings(after, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}}) == after
+    edited = merge_settings(ONED_CONF, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}})
+    line = next(line for line in edited.splitlines() if "ARGUMENTS" in line)
+    quoted = line.partition("ARGUMENTS = ")[2].removesuffix(" ]")
+    assert _unquote_like_oned(quoted) == value
+    assert merge_settings(edited, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}}) == edited
 
 
-def test_what_stands_already_stays_to_the_letter() -> None:
-    wanted = {"PORT": 2633, "LOG": {"SYSTEM": "file"}, "DB": {"BACKEND": "sqlite"}}
-    assert merge_settings(TEXT, wanted) == TEXT
-    assert merge_settings(TEXT, {"PORT": "2633"}) == TEXT
+def test_merge_of_existing_values_leaves_the_text_identical() -> None:
+    desired = {"PORT": 2633, "LOG": {"SYSTEM": "file"}, "DB": {"BACKEND": "sqlite"}}
+    assert merge_settings(ONED_CONF, desired) == ONED_CONF
+    assert merge_settings(ONED_CONF, {"PORT": "2633"}) == ONED_CONF
 
 
-def test_new_attributes_go_to_the_end() -> None:
-    after = merge_settings(TEXT, {"ONEGATE_ENDPOINT": "https://f/onegate", "HOOK": {"A": 1}})
-    assert after == TEXT + 'ONEGATE_ENDPOINT = "https://f/onegate"\nHOOK = [\n    A = 1 ]\n'
+def test_new_attributes_are_appended_to_the_file() -> None:
+    edited = merge_settings(ONED_CONF, {"ONEGATE_ENDPOINT": "https://f/onegate", "HOOK": {"A": 1}})
+    assert edited == ONED_CONF + 'ONEGATE_ENDPOINT = "https://f/onegate"\nHOOK = [\n    A = 1 ]\n'
 
 
-def test_a_vector_as_a_whole() -> None:
-    wanted = {"DB": {"BACKEND": "mysql", "SERVER": "localhost", "PASSWD": "p"}}
-    after = merge_settings(TEXT, wanted, frozenset({"DB"}))
-    assert "TIMEOUT" not in after
-    assert merge_settings(after, wanted, frozenset({"DB"})) == after
-    assert "SERVER" in merge_settings(after, wanted)
+def test_vector_marked_as_whole_loses_its_other_keys() -> None:
+    desired = {"DB": {"BACKEND": "mysql", "SERVER": "localhost", "PASSWD": "p"}}
+    edited = merge_settings(ONED_CONF, desired, frozenset({"DB"}))
+    assert "TIMEOUT" not in edited
+    assert merge_settings(edited, desired, frozenset({"DB"})) == edited
+    assert "SERVER" in merge_settings(edited, desired)
 
 
 @pytest.mark.parametrize(
-    ("text", "settings", "words"),
+    ("text", "settings", "message"),
     [
-        (TEXT, {"VM_MAD": {"EXECUTABLE": "x"}}, "VM_MAD occurs 2 times"),
-        (TEXT, {"PORT": {"A": 1}}, "PORT is a single value"),
-        (TEXT, {"LOG": "file"}, "LOG is a list of keys"),
+        (ONED_CONF, {"VM_MAD": {"EXECUTABLE": "x"}}, "VM_MAD occurs 2 times"),
+        (ONED_CONF, {"PORT": {"A": 1}}, "PORT is a single value"),
+        (ONED_CONF, {"LOG": "file"}, "LOG is a list of keys"),
         ("A = 1\nB [", {"A": 1}, "line 2: an = is expected after B"),
         ("A = [ B = 1", {"A": {"B": 1}}, "line 1: a name is expected here"),
         ("A = \n", {"A": 1}, "line 2: a value is expected here"),
-        (TEXT, {"PORT": "x\\"}, "a value that ends in a backslash cannot be written"),
+        (ONED_CONF, {"PORT": "x\\"}, "a value that ends in a backslash cannot be written"),
     ],
 )
-def test_refusals(text: str, settings: dict, words: str) -> None:
-    with pytest.raises(ConfError, match=words.replace("[", r"\[")):
+def test_ambiguous_settings_type_mismatches_and_syntax_errors_are_refused(
+    text: str, settings: dict, message: str
+) -> None:
+    with pytest.raises(ConfError, match=message.replace("[", r"\[")):
         merge_settings(text, settings)
 
 
-def test_no_password_in_a_diff() -> None:
-    text = merge_settings(TEXT, {"DB": {"PASSWD": 'se"cr]et', "X": 1}})
+def test_without_secrets_masks_passwords() -> None:
+    text = merge_settings(ONED_CONF, {"DB": {"PASSWD": 'se"cr]et', "X": 1}})
     assert 'se\\"cr]et' in text
-    told = without_secrets(text)
-    assert "se" not in told.split("PASSWD")[1].split(",")[0]
-    assert "cr]et" not in told
+    masked = without_secrets(text)
+    assert "se" not in masked.split("PASSWD")[1].split(",")[0]
+    assert "cr]et" not in masked
     assert "secret" not in without_secrets("DB = [passwd = secret]")
 
 
-def test_a_list_is_only_added_to() -> None:
+def test_repeatable_attribute_gets_new_values_and_keeps_the_old_ones() -> None:
     text = 'VM_ENCRYPTED_ATTR = "A"\nINHERIT_VNET_ATTR = "B"\nINHERIT_VNET_ATTR = "C"\n'
-    after = merge_settings(text, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
-    assert after == text + 'VM_ENCRYPTED_ATTR = "X"\nINHERIT_VNET_ATTR = "Y"\n'
+    edited = merge_settings(text, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
+    assert edited == text + 'VM_ENCRYPTED_ATTR = "X"\nINHERIT_VNET_ATTR = "Y"\n'
     assert (
-        merge_settings(after, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]}) == after
+        merge_settings(edited, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
+        == edited
     )
 
 
-def test_several_drivers_at_once() -> None:
-    after = merge_settings(TEXT, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]})
-    drivers = [entry.keys for entry in parse(after) if entry.name == "VM_MAD"]
+def test_list_of_vectors_updates_each_driver_by_name() -> None:
+    edited = merge_settings(
+        ONED_CONF, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]}
+    )
+    drivers = [entry.keys for entry in parse(edited) if entry.name == "VM_MAD"]
     assert [keys["A"].value for keys in drivers if keys] == ["1", "2"]
 
 
@@ -153,46 +160,48 @@ SETTINGS: dict = {
 }
 
 
-def test_settings_that_have_left_get_their_former_values() -> None:
-    changed = replace_settings(TEXT, SETTINGS)
+def test_settings_no_longer_requested_revert_to_their_former_values() -> None:
+    changed = replace_settings(ONED_CONF, SETTINGS)
     assert merge_settings(changed, SETTINGS) == changed
-    assert replace_settings(replace_settings(changed, SETTINGS | {"PORT": 2}), {}) == TEXT
-    fewer = {"LOG": {"NEWER": 'b"'}, "VM_RESTRICTED_ATTR": ["B"]}
-    assert replace_settings(changed, fewer) == replace_settings(TEXT, fewer)
+    assert replace_settings(replace_settings(changed, SETTINGS | {"PORT": 2}), {}) == ONED_CONF
+    fewer_settings = {"LOG": {"NEWER": 'b"'}, "VM_RESTRICTED_ATTR": ["B"]}
+    assert replace_settings(changed, fewer_settings) == replace_settings(ONED_CONF, fewer_settings)
 
 
-def test_what_others_wrote_is_not_put_back() -> None:
-    edited = replace_settings(TEXT, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
+def test_manual_edits_are_not_reverted_when_settings_are_dropped() -> None:
+    edited = replace_settings(ONED_CONF, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
     edited = edited.replace('"file"', '"syslog"') + 'VM_RESTRICTED_ATTR = "C"\n'
     assert replace_settings(edited, SETTINGS | {"PORT": 7}) == edited
-    expected = TEXT.replace("2633", "7").replace('"file"', '"syslog"')
+    expected = ONED_CONF.replace("2633", "7").replace('"file"', '"syslog"')
     assert replace_settings(edited, {}) == expected + 'VM_RESTRICTED_ATTR = "C"\n'
-    assert replace_settings(TEXT, {"PORT": 2633}) == TEXT
+    assert replace_settings(ONED_CONF, {"PORT": 2633}) == ONED_CONF
 
 
-def test_a_damaged_note_is_told() -> None:
+def test_damaged_record_of_former_values_is_an_error() -> None:
     with pytest.raises(ConfError, match="remove"):
-        replace_settings(replace_settings(TEXT, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
+        replace_settings(replace_settings(ONED_CONF, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
 
 
-def test_no_note_shows_a_password() -> None:
-    assert "hunter2" not in without_secrets(replace_settings(TEXT, {"LOG": {"PASSWD": "hunter2"}}))
+def test_passwords_are_also_masked_in_the_record_of_former_values() -> None:
+    assert "hunter2" not in without_secrets(
+        replace_settings(ONED_CONF, {"LOG": {"PASSWD": "hunter2"}})
+    )
 
 
-def test_no_diff_shows_a_secret_that_leaves(
+def test_module_output_does_not_show_a_secret_that_is_being_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "oned.conf"
-    file.write_text(TEXT)
+    file.write_text(ONED_CONF)
     for settings in ({"TOKEN": "hunter2"}, {}):
-        given = {"path": str(file), "settings": settings, "exclusive": True}
-        given |= {"_ansible_no_log": bool(settings), "_ansible_tmpdir": str(tmp_path)}
-        arguments = json.dumps({"ANSIBLE_MODULE_ARGS": given}).encode()
+        module_arguments = {"path": str(file), "settings": settings, "exclusive": True}
+        module_arguments |= {"_ansible_no_log": bool(settings), "_ansible_tmpdir": str(tmp_path)}
+        arguments = json.dumps({"ANSIBLE_MODULE_ARGS": module_arguments}).encode()
         monkeypatch.setattr(basic, "_ANSIBLE_ARGS", arguments)
         monkeypatch.setattr(basic, "_ANSIBLE_PROFILE", "legacy", raising=False)
         with pytest.raises(SystemExit):
             oned_conf.main()
-        shown = capsys.readouterr().out
-        assert json.loads(shown)["changed"]
-    assert "hunter2" not in shown
-    assert file.read_text() == TEXT
+        output = capsys.readouterr().out
+        assert json.loads(output)["changed"]
+    assert "hunter2" not in output
+    assert file.read_text() == ONED_CONF

@@ -1,4 +1,4 @@
-"""What Pacemaker is told of fence devices: who uses them, in which order, and who is first."""
+"""Pacemaker's fence device configuration: placement, fencing levels, delays and passwords."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import pytest
 from tests.support.clusters.fencing import SBD, bmc_devices, device, fencing
 
 
-def test_a_device_switches_its_member_off_and_is_run_by_the_others() -> None:
-    described = fencing(bmc_devices("node1", "node2", "node3"))
-    assert described["resources"][0] == {
+def test_fence_device_targets_its_node_and_never_runs_on_that_node() -> None:
+    configuration = fencing(bmc_devices("node1", "node2", "node3"))
+    assert configuration["resources"][0] == {
         "name": "fence-node1-1-ipmilan",
         "agent": "stonith:fence_ipmilan",
         "parameters": {"ip": "bmc-node1", "pcmk_host_list": "node1"},
@@ -19,15 +19,15 @@ def test_a_device_switches_its_member_off_and_is_run_by_the_others() -> None:
             "monitor": {"interval": "300s", "timeout": "120s"},
         },
     }
-    assert described["locations"] == [
+    assert configuration["locations"] == [
         {"resource": f"fence-{name}-1-ipmilan", "node": name, "score": "-INFINITY"}
         for name in ("node1", "node2", "node3")
     ]
-    assert described["secrets"] == {}
+    assert configuration["secrets"] == {}
 
 
 @pytest.mark.parametrize(
-    ("members", "delay", "delays", "priorities"),
+    ("node_count", "delay", "delays", "priorities"),
     [
         (2, 10, ["10s", None], [None, None]),
         (2, 0, [None, None], [None, 1]),
@@ -35,37 +35,37 @@ def test_a_device_switches_its_member_off_and_is_run_by_the_others() -> None:
         (3, 0, [None] * 3, [None] * 3),
     ],
 )
-def test_one_of_two_members_is_first(
-    members: int, delay: int, delays: list[str | None], priorities: list[int | None]
+def test_only_a_two_node_cluster_gets_a_fence_delay_or_priority(
+    node_count: int, delay: int, delays: list[str | None], priorities: list[int | None]
 ) -> None:
-    names = [f"node{number + 1}" for number in range(members)]
+    names = [f"node{index + 1}" for index in range(node_count)]
     resources = fencing(bmc_devices(*names), delay)["resources"]
-    assert [one["parameters"].get("pcmk_delay_base") for one in resources] == delays
-    assert [one["meta"].get("priority") for one in resources] == priorities
+    assert [resource["parameters"].get("pcmk_delay_base") for resource in resources] == delays
+    assert [resource["meta"].get("priority") for resource in resources] == priorities
 
 
-def test_devices_of_a_level_work_together_and_levels_in_their_order() -> None:
+def test_fence_devices_are_grouped_into_ordered_levels() -> None:
     devices = [
         device("node1", 2, "fence_apc", plug="7"),
         device("node1", 1, "fence_ipmilan"),
         device("node1", 2, "fence_sbd"),
     ]
-    described = fencing({"node1": devices})
-    assert described["levels"] == [
+    configuration = fencing({"node1": devices})
+    assert configuration["levels"] == [
         {"node": "node1", "level": 1, "devices": ["fence-node1-1-ipmilan"]},
         {"node": "node1", "level": 2, "devices": ["fence-node1-2-apc", "fence-node1-2-sbd"]},
     ]
-    outlet, board, disk = (one["parameters"] for one in described["resources"])
-    assert outlet == {
+    pdu_outlet, bmc, sbd_disk = (resource["parameters"] for resource in configuration["resources"])
+    assert pdu_outlet == {
         "pcmk_host_list": "node1",
         "pcmk_host_map": "node1:7",
         "pcmk_host_check": "static-list",
     }
-    assert board == {"pcmk_host_list": "node1"}
-    assert disk == {"pcmk_host_list": "node1", **SBD}
+    assert bmc == {"pcmk_host_list": "node1"}
+    assert sbd_disk == {"pcmk_host_list": "node1", **SBD}
 
 
-def test_only_a_device_with_a_user_gets_the_password_of_its_member() -> None:
+def test_only_a_device_with_a_username_gets_its_nodes_password() -> None:
     devices = {
         "node1": [
             device("node1", 1, "fence_ipmilan", username="b2ct"),
@@ -73,6 +73,6 @@ def test_only_a_device_with_a_user_gets_the_password_of_its_member() -> None:
         ],
         "node2": [device("node2", 1, "fence_ipmilan", username="b2ct")],
     }
-    described = fencing(devices, passwords={"node1": "sesame"})
-    assert described["secrets"] == {"fence-node1-1-ipmilan": {"password": "sesame"}}
-    assert "sesame" not in str(described["resources"])
+    configuration = fencing(devices, passwords={"node1": "sesame"})
+    assert configuration["secrets"] == {"fence-node1-1-ipmilan": {"password": "sesame"}}
+    assert "sesame" not in str(configuration["resources"])

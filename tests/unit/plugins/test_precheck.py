@@ -1,4 +1,4 @@
-"""The precheck through Ansible itself, on hosts that each have faults; and its parts."""
+"""The precheck role, run by Ansible on hosts with various faults; and its helper functions."""
 
 from __future__ import annotations
 
@@ -42,11 +42,14 @@ PLAY = """\
 """
 
 
-def play(folder: Path, hosts: dict[str, object], *words: str) -> subprocess.CompletedProcess[str]:
+def run_precheck(
+    folder: Path, hosts: dict[str, object], *options: str
+) -> subprocess.CompletedProcess[str]:
+    """Run the precheck on these hosts, followed by a play that creates the file ``flag``."""
     (folder / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": hosts}}))
     (folder / "play.yml").write_text(PLAY)
     return subprocess.run(
-        [sys.executable, "-m", "ansible", "playbook", "-i", "hosts.yml", "play.yml", *words],
+        [sys.executable, "-m", "ansible", "playbook", "-i", "hosts.yml", "play.yml", *options],
         cwd=folder,
         env=os.environ | {"ANSIBLE_NOCOLOR": "1", "ANSIBLE_HOST_KEY_CHECKING": "false"},
         capture_output=True,
@@ -55,48 +58,53 @@ def play(folder: Path, hosts: dict[str, object], *words: str) -> subprocess.Comp
     )
 
 
-def told(done: subprocess.CompletedProcess[str]) -> set[str]:
-    """Return the lines ``host: what; remedy`` without the remedy."""
-    text = done.stdout + done.stderr
+def reported_problems(result: subprocess.CompletedProcess[str]) -> set[str]:
+    """Return the output lines of the form ``host: problem; remedy``, without the remedy."""
+    text = result.stdout + result.stderr
     return {line.partition("; ")[0] for line in text.splitlines() if re.match(r"h_\w+: ", line)}
 
 
-def script(path: Path, text: str) -> str:
+def write_script(path: Path, text: str) -> str:
     path.parent.mkdir(exist_ok=True)
     path.write_text(f"#!/bin/sh\n{text}\n")
     path.chmod(0o755)
     return str(path)
 
 
-def shell_with(folder: Path, program: str, text: str) -> str:
-    """Make a shell whose PATH has another program of that name."""
-    script(folder / program / program, text)
-    return script(folder / f"sh-{program}", f'PATH={folder}/{program}:$PATH exec /bin/sh "$@"')
+def shell_with_fake_command(folder: Path, program: str, script_body: str) -> str:
+    """Return the path of a shell in whose PATH ``program`` is replaced by a script."""
+    write_script(folder / program / program, script_body)
+    return write_script(
+        folder / f"sh-{program}", f'PATH={folder}/{program}:$PATH exec /bin/sh "$@"'
+    )
 
 
 @pytest.fixture
-def listener() -> int:
+def listening_port() -> int:
+    """Yield a local TCP port on which the test process listens."""
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         server.listen()
         yield server.getsockname()[1]
 
 
-def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: int) -> None:
+def test_all_problems_of_all_hosts_are_reported_in_one_run(
+    tmp_path: Path, listening_port: int
+) -> None:
     common = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
         "flag": str(tmp_path / "flag"),
     }
     program = Path("/proc/self/comm").read_text().strip()
-    date = subprocess.run(["which", "date"], capture_output=True, text=True, check=True).stdout
-    late = f'exec {date.strip()} --date="9000 seconds ago" "$@"'
+    date_path = subprocess.run(["which", "date"], capture_output=True, text=True, check=True).stdout
+    late_date_script = f'exec {date_path.strip()} --date="9000 seconds ago" "$@"'
     hosts: dict[str, object] = {
         "h_good": {
             **common,
             "precheck_names": ["localhost"],
             "precheck_mounts": ["/proc"],
-            "precheck_ports": [{"port": listener, "programs": [program]}],
+            "precheck_ports": [{"port": listening_port, "programs": [program]}],
         },
         "h_bad": {
             **common,
@@ -106,15 +114,18 @@ def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: in
             "precheck_repositories": ["http://127.0.0.1:9/el"],
             "precheck_mounts": [str(tmp_path)],
             "precheck_devices": ["/dev/b2ct/database"],
-            "precheck_ports": [{"port": listener, "programs": ["squid"]}],
+            "precheck_ports": [{"port": listening_port, "programs": ["squid"]}],
             "precheck_memory_mb": 99_999_999,
             "precheck_free_mb": {"/var/lib/one": 99_999_999},
         },
         "h_snake": {**common, "ansible_python_interpreter": "/no/such/python"},
-        "h_late": {**common, "ansible_shell_executable": shell_with(tmp_path, "date", late)},
+        "h_late": {
+            **common,
+            "ansible_shell_executable": shell_with_fake_command(tmp_path, "date", late_date_script),
+        },
         "h_user": {
             **common,
-            "ansible_shell_executable": shell_with(tmp_path, "id", "echo 1000"),
+            "ansible_shell_executable": shell_with_fake_command(tmp_path, "id", "echo 1000"),
         },
         "h_old": {
             **common,
@@ -125,9 +136,9 @@ def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: in
         },
         "h_gone": {"ansible_host": "127.0.0.1", "ansible_port": 9, "flag": common["flag"]},
     }
-    done = play(tmp_path, hosts, "--check")
-    lines = told(done)
-    assert done.returncode == 2
+    result = run_precheck(tmp_path, hosts, "--check")
+    lines = reported_problems(result)
+    assert result.returncode == 2
     expected = {
         "h_bad": [
             "it runs Debian GNU/Linux 12 (bookworm), not Enterprise Linux 9",
@@ -136,7 +147,7 @@ def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: in
             " [Errno 111] Connection refused",
             f"nothing is mounted on {tmp_path}",
             "the volume /dev/b2ct/database does not exist",
-            f"port tcp/{listener} is taken by {program}",
+            f"port tcp/{listening_port} is taken by {program}",
         ],
         "h_snake": ["it has no Python 3"],
         "h_old": [
@@ -148,37 +159,39 @@ def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: in
     }
     for host, problems in expected.items():
         for problem in problems:
-            assert f"{host}: {problem}" in lines, done.stdout + done.stderr
+            assert f"{host}: {problem}" in lines, result.stdout + result.stderr
     patterns = (
         r"h_bad: it has ",
         r"h_bad: \d+ MiB are free for /var/lib/one, 99999999",
-        # The seconds that the measurement takes are in the host's favour.
+        # The time that the measurement takes reduces the reported clock offset.
         r"h_late: its clock is (9000|89\d\d)\.\d s behind the controller's",
         r"h_gone: it does not answer: ",
     )
     for pattern in patterns:
         assert any(re.match(pattern, line) for line in lines), pattern
     assert not any(line.startswith("h_good") for line in lines)
-    assert "h_old: it has no Python 3; install the package python3.12" in done.stdout + done.stderr
-    assert "14 problems on 6 nodes; nothing was changed." in done.stdout + done.stderr
+    assert (
+        "h_old: it has no Python 3; install the package python3.12" in result.stdout + result.stderr
+    )
+    assert "14 problems on 6 nodes; nothing was changed." in result.stdout + result.stderr
     assert not (tmp_path / "flag").exists()
 
 
-def test_good_hosts_let_the_play_go_on(tmp_path: Path) -> None:
-    good = {
+def test_play_continues_if_all_hosts_pass_the_precheck(tmp_path: Path) -> None:
+    healthy_host = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
         "flag": str(tmp_path / "flag"),
     }
-    done = play(tmp_path, {"h_one": good, "h_two": good})
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "changed=0" not in done.stdout
+    result = run_precheck(tmp_path, {"h_one": healthy_host, "h_two": healthy_host})
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "changed=0" not in result.stdout
     assert (tmp_path / "flag").exists()
-    assert re.search(r"h_one +: ok=\d+ +changed=1 ", done.stdout)
+    assert re.search(r"h_one +: ok=\d+ +changed=1 ", result.stdout)
 
 
-def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> None:
-    """Several nodes want the same ones; each is told once, and nothing of it."""
+def test_missing_or_short_vault_secrets_stop_the_play_before_any_change(tmp_path: Path) -> None:
+    """Several nodes need the same secrets; each is reported once, without its value."""
     common = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
@@ -197,54 +210,56 @@ def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> No
         "vault_opennebula_db_password": "{{ 'hunter' ~ 2 }}",
         "vault_fence_passwords": {"node1": "hunter22"},
     }
-    done = play(tmp_path, {"h_one": common, "h_two": common})
-    text = done.stdout + done.stderr
-    assert "vault_host_key" not in text
-    assert done.returncode == 2, text
-    assert "3 problems in vault.yml; nothing was changed." in text
-    vault = f"with: b2ct vault edit {tmp_path}/vault.yml"
+    result = run_precheck(tmp_path, {"h_one": common, "h_two": common})
+    output = result.stdout + result.stderr
+    assert "vault_host_key" not in output
+    assert result.returncode == 2, output
+    assert "3 problems in vault.yml; nothing was changed." in output
+    edit_hint = f"with: b2ct vault edit {tmp_path}/vault.yml"
     for line in (
         "vault_oneadmin_password is missing: the password of oneadmin, the administrator of"
-        f" OpenNebula; add it {vault}",
+        f" OpenNebula; add it {edit_hint}",
         "vault_opennebula_db_password is too short: it has 7 characters; give one of 12 or more"
-        f" {vault}",
+        f" {edit_hint}",
         "vault_fence_passwords.node2 is missing: the password of the BMCs that fence the"
-        f" nodes; add it {vault}",
+        f" nodes; add it {edit_hint}",
     ):
-        assert text.splitlines().count(f"vault.yml: {line}") == 1, text
-    assert "hunter2" not in text
+        assert output.splitlines().count(f"vault.yml: {line}") == 1, output
+    assert "hunter2" not in output
     assert not (tmp_path / "flag").exists()
 
-    good = common | {
+    with_valid_secrets = common | {
         "opennebula_frontend_password": "correct-horse",
         "vault_opennebula_db_password": "battery-staple",
         "vault_fence_passwords": {"node1": "a", "node2": "b"},
     }
-    done = play(tmp_path, {"h_one": good})
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = run_precheck(tmp_path, {"h_one": with_valid_secrets})
+    assert result.returncode == 0, result.stdout + result.stderr
 
     (tmp_path / "vault.yml").write_text("$ANSIBLE_VAULT;1.1;AES256\n")
-    shut = {name: value for name, value in common.items() if not name.startswith("vault_")}
-    done = play(tmp_path, {"h_one": shut})
-    assert "vault.yml: it is encrypted, and Ansible has no password for it" in done.stdout
+    without_vault_values = {
+        name: value for name, value in common.items() if not name.startswith("vault_")
+    }
+    result = run_precheck(tmp_path, {"h_one": without_vault_values})
+    assert "vault.yml: it is encrypted, and Ansible has no password for it" in result.stdout
 
 
-# -- its parts
+# -- helper functions of the precheck --
 
 
-def test_an_ansible_too_new_for_a_release() -> None:
-    wanted = {"family": "el", "major": 8, "ansible_before": "2.17"}
-    assert ansible_version_problems("2.16.19", wanted) == []
-    assert ansible_version_problems("2.19.0", {**wanted, "ansible_before": ""}) == []
-    for ours in ("2.17.0", "2.19.0rc1", "3.0.0"):
-        (found,) = ansible_version_problems(ours, wanted)
-        assert found["what"] == (
-            f"ansible-core {ours} cannot manage the packages of Enterprise Linux 8"
+def test_ansible_core_that_is_too_new_for_the_os_release_is_reported() -> None:
+    requirements = {"family": "el", "major": 8, "ansible_before": "2.17"}
+    assert ansible_version_problems("2.16.19", requirements) == []
+    assert ansible_version_problems("2.19.0", {**requirements, "ansible_before": ""}) == []
+    for ansible_version in ("2.17.0", "2.19.0rc1", "3.0.0"):
+        (problem,) = ansible_version_problems(ansible_version, requirements)
+        assert problem["what"] == (
+            f"ansible-core {ansible_version} cannot manage the packages of Enterprise Linux 8"
         )
-        assert "pip install 'ansible-core~=2.16.0'" in found["remedy"]
+        assert "pip install 'ansible-core~=2.16.0'" in problem["remedy"]
 
 
-SEEN = {
+HEALTHY_FACTS = {
     "release": {"ID": "almalinux", "ID_LIKE": "rhel centos", "VERSION_ID": "9.4"},
     "unresolved": {},
     "silent": {},
@@ -258,16 +273,17 @@ SEEN = {
 }
 
 
-def words(seen: dict[str, object], **wanted: object) -> list[str]:
-    return [found["what"] for found in find_problems({**SEEN, **seen}, wanted)]
+def problem_messages(facts: dict[str, object], **requirements: object) -> list[str]:
+    """Return the problems of a node whose facts differ from ``HEALTHY_FACTS`` as given."""
+    return [problem["what"] for problem in find_problems({**HEALTHY_FACTS, **facts}, requirements)]
 
 
-def test_a_node_as_it_should_be_has_no_problem() -> None:
-    assert words({}, family="el", major=9, virtualization=True, memory_mb=4000) == []
+def test_node_that_meets_all_requirements_has_no_problem() -> None:
+    assert problem_messages({}, family="el", major=9, virtualization=True, memory_mb=4000) == []
 
 
-def test_every_problem_says_what_to_do() -> None:
-    bad = {
+def test_every_kind_of_problem_comes_with_a_remedy() -> None:
+    bad_facts = {
         "release": {},
         "unresolved": {"a": "x"},
         "silent": {"b": "y"},
@@ -279,7 +295,7 @@ def test_every_problem_says_what_to_do() -> None:
         "memory_mb": 1,
         "free_mb": {"/": 1},
     }
-    wanted = {
+    requirements = {
         "family": "debian",
         "major": 12,
         "ports": [{"port": 80}],
@@ -287,68 +303,74 @@ def test_every_problem_says_what_to_do() -> None:
         "memory_mb": 2,
         "free_mb": {"/": 2},
     }
-    found = find_problems(bad, wanted)
-    assert len(found) == 9
-    assert all(len(problem["remedy"]) > 10 for problem in found)
-    told = [problem["what"] for problem in found]
-    assert "port tcp/80 is taken by a program whose name cannot be read" in told
-    assert "its CPU does not support virtualization (neither vmx nor svm)" in words(
+    problems = find_problems(bad_facts, requirements)
+    assert len(problems) == 9
+    assert all(len(problem["remedy"]) > 10 for problem in problems)
+    messages = [problem["what"] for problem in problems]
+    assert "port tcp/80 is taken by a program whose name cannot be read" in messages
+    assert "its CPU does not support virtualization (neither vmx nor svm)" in problem_messages(
         {"virtualization": False}, virtualization=True
     )
 
 
-def test_an_own_program_that_lets_nobody_look_is_no_foreign_one() -> None:
+def test_unreadable_port_owner_is_accepted_if_expected_program_is_hidden() -> None:
+    """``?`` is an unknown owner; ``hidden`` lists programs whose sockets cannot be inspected."""
     ports = [{"port": 3128, "programs": ["squid"]}]
-    hidden = {"taken": {"tcp/3128": ["?"]}, "hidden": ["nginx", "squid"]}
-    assert words(hidden, ports=ports) == []
-    assert words({**hidden, "hidden": ["nginx"]}, ports=ports) != []
-    assert words({**hidden, "taken": {"tcp/3128": ["?", "nc"]}}, ports=ports) == [
+    facts = {"taken": {"tcp/3128": ["?"]}, "hidden": ["nginx", "squid"]}
+    assert problem_messages(facts, ports=ports) == []
+    assert problem_messages({**facts, "hidden": ["nginx"]}, ports=ports) != []
+    assert problem_messages({**facts, "taken": {"tcp/3128": ["?", "nc"]}}, ports=ports) == [
         "port tcp/3128 is taken by nc"
     ]
 
 
-def test_a_wrong_major_release_is_told() -> None:
+def test_wrong_major_os_release_is_reported() -> None:
     release = {"ID": "debian", "VERSION_ID": "13", "PRETTY_NAME": "Debian GNU/Linux 13"}
-    assert words({"release": release}, family="debian", major=12) == [
+    assert problem_messages({"release": release}, family="debian", major=12) == [
         "it runs Debian GNU/Linux 13, not Debian 12"
     ]
 
 
-def test_clocks_are_judged_by_what_is_certain() -> None:
+def test_clock_skew_is_reported_only_if_it_certainly_exceeds_the_limit() -> None:
+    """Each host has a (lowest, highest) possible offset in seconds; the limit is 2 s."""
     assert clock_problems({"a": (-0.1, 0.1), "b": (-1.0, 5.0)}, 2) == {}
     assert list(clock_problems({"a": (-0.1, 0.1), "b": (2.5, 2.6)}, 2)) == ["b"]
     assert "2.5 s ahead" in clock_problems({"b": (2.5, 2.6)}, 2)["b"][0]["what"]
     assert "3.0 s behind" in clock_problems({"b": (-3.1, -3.0)}, 2)["b"][0]["what"]
-    apart = clock_problems({"a": (-1.8, -1.7), "b": (1.6, 1.7), "c": (0, 0)}, 2)
-    assert apart["b"][0]["what"] == "its clock is 3.3 s ahead of that of a"
+    skew_between_nodes = clock_problems({"a": (-1.8, -1.7), "b": (1.6, 1.7), "c": (0, 0)}, 2)
+    assert skew_between_nodes["b"][0]["what"] == "its clock is 3.3 s ahead of that of a"
     assert clock_problems({}, 2) == {}
 
 
-def test_a_port_is_known_by_the_programs_that_hold_it(listener: int) -> None:
-    mine = Path("/proc/self/comm").read_text().strip()
-    assert module.programs_by_port({f"tcp/{listener}"}) == {f"tcp/{listener}": [mine]}
-    assert module.programs_by_port({f"udp/{listener}"}) == {}
+def test_taken_ports_are_listed_with_the_programs_that_hold_them(listening_port: int) -> None:
+    own_program = Path("/proc/self/comm").read_text().strip()
+    assert module.programs_by_port({f"tcp/{listening_port}"}) == {
+        f"tcp/{listening_port}": [own_program]
+    }
+    assert module.programs_by_port({f"udp/{listening_port}"}) == {}
 
 
-def test_virtualization_is_read_from_the_flags(tmp_path: Path) -> None:
-    for flags, shown in (("fpu vmx sse", True), ("fpu svm", True), ("fpu vmxx", False)):
+def test_virtualization_support_is_read_from_the_cpuinfo_flags(tmp_path: Path) -> None:
+    for flags, is_supported in (("fpu vmx sse", True), ("fpu svm", True), ("fpu vmxx", False)):
         (tmp_path / "cpuinfo").write_text(f"processor : 0\nflags\t\t: {flags}\n")
-        assert module.has_virtualization(tmp_path / "cpuinfo") is shown
+        assert module.has_virtualization(tmp_path / "cpuinfo") is is_supported
 
 
-def test_a_name_that_never_answers_does_not_hold_up_the_rest() -> None:
+def test_parallel_lookup_that_hangs_is_reported_after_the_timeout() -> None:
     import threading
 
-    never = threading.Event()
+    release_lookup = threading.Event()
     try:
-        found = module.check_in_parallel(["x"], lambda _: "" if never.wait(20) else "late", 0.2)
+        results = module.check_in_parallel(
+            ["x"], lambda _: "" if release_lookup.wait(20) else "late", 0.2
+        )
     finally:
-        never.set()
-    assert found == {"x": "no answer within 0 s"}
+        release_lookup.set()
+    assert results == {"x": "no answer within 0 s"}
 
 
-def test_an_index_that_is_missing_stops_the_deployment(tmp_path: Path) -> None:
-    """The vault lacks the repository's login, too."""
+def test_missing_repository_index_stops_the_deployment(tmp_path: Path) -> None:
+    """The vault also lacks the repository's credentials; both problems are reported."""
     with serve() as server:
         index = f"{server.url}/7.0/Debian/13/dists/stable/Release"
         host = {
@@ -359,16 +381,17 @@ def test_an_index_that_is_missing_stops_the_deployment(tmp_path: Path) -> None:
             "precheck_logins": {index: "{{ vault_repository_login | default({}) }}"},
             "precheck_secrets": [{"name": "vault_repository_login"}],
         }
-        done = play(tmp_path, {"h_old": host})
-    assert f"h_old: the repository {index} cannot be reached: it answers with HTTP 404" in told(
-        done
+        result = run_precheck(tmp_path, {"h_old": host})
+    assert (
+        f"h_old: the repository {index} cannot be reached: it answers with HTTP 404"
+        in reported_problems(result)
     )
-    assert "opennebula.version" in done.stdout
-    assert "vault_repository_login is missing" in done.stdout
+    assert "opennebula.version" in result.stdout
+    assert "vault_repository_login is missing" in result.stdout
     assert not (tmp_path / "flag").exists()
 
 
-def test_the_example_site_says_what_its_nodes_need() -> None:
+def test_example_site_derives_the_precheck_requirements_of_its_nodes() -> None:
     hosts = inventory(load_site(ROOT / "inventories" / "example")).host_variables
     control = hosts["control1"]
     cache = hosts["cache1"]
@@ -392,12 +415,12 @@ def test_the_example_site_says_what_its_nodes_need() -> None:
     assert cache["precheck_virtualization"] is False
 
 
-def test_a_vpn_over_a_connected_ssh_client_is_refused(monkeypatch):
+def test_vpn_route_that_would_cut_off_an_ssh_client_is_reported(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as server:
         monkeypatch.setattr(module, "_SSH_PORT", server.getsockname()[1])
         assert module.ssh_clients_in(["127.0.9.0/24"]) == {}
         with socket.create_connection(server.getsockname(), source_address=("127.0.9.5", 0)):
             cut_off = module.ssh_clients_in(["10.99.0.0/22", "127.0.9.0/24"])
-    assert words({"cut_off": cut_off}) == [
+    assert problem_messages({"cut_off": cut_off}) == [
         "routing 127.0.9.0/24 into the VPN would cut off the SSH client 127.0.9.5"
     ]

@@ -1,4 +1,4 @@
-"""Whatever an owner writes into a machine or an account, it concerns nobody else."""
+"""Nothing that an owner writes into a VM or an account affects other users' idle handling."""
 
 import contextlib
 import io
@@ -12,165 +12,170 @@ from hypothesis import strategies as st
 from b2ct.node.mail import Mailer
 from b2ct.opennebula.idle import IdleReport
 from tests.support.doubles.oned import Fault
-from tests.support.doubles.oned import attributes as at
+from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned.lifecycle import VmBehaviour
 from tests.support.node.odd_values import ODD_TEXTS, ON_ONE_SITE, is_harmless
 
 pytestmark = pytest.mark.integration
 
-ON = ["RUNNING"]
-OFF = ["POWEROFF"]
-AWAY = ["UNDEPLOYED"]
-ALWAYS = {"window": [0, 1440], "after_days": 2, "minutes": 90, "at_once": 1}
+RUNNING = ["RUNNING"]
+POWEROFF = ["POWEROFF"]
+UNDEPLOYED = ["UNDEPLOYED"]
+WAKE_ALL_DAY = {"window": [0, 1440], "after_days": 2, "minutes": 90, "at_once": 1}
 
 
-def note(site, number=0):
-    return at.get(site.oned.world.get("vm", number)["template"], "B2CT_IDLE")
+def read_idle_note(site, vm_id=0):
+    """Return the VM's ``B2CT_IDLE`` attribute, where the idle program records its state."""
+    return attrs.get(site.oned.world.get("vm", vm_id)["template"], "B2CT_IDLE")
 
 
-def write(site, text, number=0):
-    site.call("one.vm.update", number, f'B2CT_IDLE="{text}"', 1)
+def write_idle_note(site, text, vm_id=0):
+    """Overwrite the VM's ``B2CT_IDLE`` attribute, as its owner can."""
+    site.call("one.vm.update", vm_id, f'B2CT_IDLE="{text}"', 1)
 
 
-def lose_the_copies(site):
+def delete_local_notes(site):
+    """Delete the front-end's local copies of the VMs' ``B2CT_IDLE`` notes."""
     shutil.rmtree(Path(site.settings["store"]).with_name("idle"), ignore_errors=True)
 
 
-def as_unsigned(site):
-    """Leave machine 0 as a release without signatures would have."""
-    write(site, " ".join(note(site).split()[:8]))
-    lose_the_copies(site)
+def strip_note_signature(site):
+    """Rewrite the note of VM 0 as a b2ct release without signatures would have left it."""
+    write_idle_note(site, " ".join(read_idle_note(site).split()[:8]))
+    delete_local_notes(site)
 
 
 @pytest.mark.parametrize("signature", ["", " 1", " 1 " + "0" * 32])
-def test_a_false_note_takes_no_turn(site, signature):
-    site.settings |= {"wake": ALWAYS, "action": "report"}
+def test_forged_woken_note_does_not_occupy_a_wake_slot(site, signature):
+    """Only one VM may be awake at once; VM 0 claims that slot, yet VM 1 is woken."""
+    site.settings |= {"wake": WAKE_ALL_DAY, "action": "report"}
     site.add_vm(action="poweroff")
     site.vm_action("resume")
     site.add_vm(action="poweroff")
     site.wait(48.5)
-    write(site, f"1 0 woken {site.now - 60} -1 0 8 0{signature}")
-    assert site.run() == ON + ON
+    write_idle_note(site, f"1 0 woken {site.now - 60} -1 0 8 0{signature}")
+    assert site.run() == RUNNING + RUNNING
 
 
-def test_a_false_note_sends_no_mail(site):
+def test_forged_undeploying_note_triggers_no_mail(site):
     site.add_vm(action="undeploy")
-    write(site, f"1 0 undeploying {site.now} -1 0 -1 -1")
+    write_idle_note(site, f"1 0 undeploying {site.now} -1 0 -1 -1")
     site.run()
     assert not site.smtp.mails
 
 
-def test_an_earlier_note_sends_no_second_mail(site):
+def test_replayed_note_does_not_repeat_the_undeploy_mail(site):
     site.add_vm()
     site.run(25.1)
-    assert site.run(25) == AWAY
-    earlier = note(site)
+    assert site.run(25) == UNDEPLOYED
+    earlier_note = read_idle_note(site)
     for _ in range(3):
         site.run()
-        write(site, earlier)
+        write_idle_note(site, earlier_note)
     assert len(site.smtp.mails) == 2
 
 
-@pytest.mark.parametrize("how", ["removes the note", "exempts it now and then"])
-def test_a_machine_causes_one_warning_a_day(site, how):
+@pytest.mark.parametrize("owner_action", ["removes the note", "exempts it now and then"])
+def test_owner_cannot_trigger_more_than_one_warning_per_vm_and_day(site, owner_action):
     site.add_vm()
     site.run(25.1)
     for value in ("YES", "NO") * 3:
-        if how == "removes the note":
-            write(site, "")
+        if owner_action == "removes the note":
+            write_idle_note(site, "")
         else:
             site.call("one.vm.update", 0, f'B2CT_EXEMPT="{value}"', 1)
         site.run()
     assert len(site.smtp.mails) == 1
 
 
-def test_an_earlier_note_takes_no_second_turn(site):
-    site.settings["wake"] = ALWAYS
+def test_replayed_woken_note_does_not_occupy_a_wake_slot_again(site):
+    """VM 0 restores the note of its finished wake-up, yet VM 1 gets the only slot."""
+    site.settings["wake"] = WAKE_ALL_DAY
     for _ in range(2):
         site.add_vm(action="poweroff")
-    assert site.run(49) == ON + OFF
-    earlier = note(site)
+    assert site.run(49) == RUNNING + POWEROFF
+    earlier_note = read_idle_note(site)
     site.vm_action("poweroff")
     site.vm_action("resume")
     site.settings["wake"] = {}
     site.run()
-    site.settings["wake"] = ALWAYS
-    write(site, earlier)
+    site.settings["wake"] = WAKE_ALL_DAY
+    write_idle_note(site, earlier_note)
     site.call("one.vm.lock", 0, 1)
-    assert site.run() == ON + ON
+    assert site.run() == RUNNING + RUNNING
 
 
-def test_a_machine_that_cannot_be_put_back_loses_its_turn(site):
-    site.settings["wake"] = ALWAYS
+def test_woken_vm_that_is_locked_eventually_loses_its_wake_slot(site):
+    site.settings["wake"] = WAKE_ALL_DAY
     for _ in range(2):
         site.add_vm(action="poweroff")
     site.run(49)
     site.call("one.vm.lock", 0, 1)
-    assert site.run(2) == ON + OFF
-    assert site.run(22) == ON + ON
+    assert site.run(2) == RUNNING + POWEROFF
+    assert site.run(22) == RUNNING + RUNNING
 
 
-def test_the_signed_note_is_enough_on_another_front_end(site):
+def test_signed_note_allows_undeploy_on_front_end_without_local_copy(site):
     site.add_vm()
     site.run(25.1)
-    lose_the_copies(site)
-    assert site.run(25) == AWAY
+    delete_local_notes(site)
+    assert site.run(25) == UNDEPLOYED
 
 
-def test_after_an_unsigned_warning_the_owner_is_told_again(site):
+def test_unsigned_warning_note_causes_a_new_warning_and_grace_period(site):
     site.add_vm()
     site.run(25.1)
-    as_unsigned(site)
-    assert site.run(25) == site.run(23) == ON
+    strip_note_signature(site)
+    assert site.run(25) == site.run(23) == RUNNING
     assert len(site.smtp.mails) == 2
-    assert site.run(2) == AWAY
+    assert site.run(2) == UNDEPLOYED
 
 
-@pytest.mark.parametrize(("action", "state"), [("poweroff", OFF), ("undeploy", AWAY)])
-def test_a_machine_that_was_woken_without_a_signature_is_put_back(site, action, state):
-    site.settings["wake"] = ALWAYS
+@pytest.mark.parametrize(("action", "state"), [("poweroff", POWEROFF), ("undeploy", UNDEPLOYED)])
+def test_woken_vm_with_unsigned_note_returns_to_its_previous_state(site, action, state):
+    site.settings["wake"] = WAKE_ALL_DAY
     site.add_vm(action=action)
     site.run(49)
-    as_unsigned(site)
-    assert site.run(1) == ON
+    strip_note_signature(site)
+    assert site.run(1) == RUNNING
     assert site.run(1) == site.run() == site.run(24) == state
     assert not site.smtp.mails
 
 
-def test_an_impossible_size_takes_no_room_from_others(site):
-    site.oned.fate = lambda one: VmBehaviour(shutdown=None) if one["id"] == 0 else VmBehaviour()
+def test_absurd_disk_size_of_one_vm_does_not_block_undeploying_another(site):
+    site.oned.fate = lambda vm: VmBehaviour(shutdown=None) if vm["id"] == 0 else VmBehaviour()
     site.add_vm(action="undeploy")
     site.add_vm()
-    at.get(site.oned.world.get("vm", 0)["machine"], "DISK")["SIZE"] = "9" * 15
+    attrs.get(site.oned.world.get("vm", 0)["machine"], "DISK")["SIZE"] = "9" * 15
     site.run(25.1)
-    assert site.run(25) == ["SHUTDOWN_UNDEPLOY", *AWAY]
+    assert site.run(25) == ["SHUTDOWN_UNDEPLOY", *UNDEPLOYED]
 
 
 @pytest.mark.parametrize("kind", ["vm", "user"])
-def test_too_large_an_object_is_named_and_left_out(site, monkeypatch, capsys, kind):
+def test_oversized_vm_or_user_is_reported_and_skipped(site, monkeypatch, capsys, kind):
     site.add_vm()
     site.call("one.vm.chown", site.add_vm(), site.user("theo"), -1)
     monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
     site.call(f"one.{kind}.update", 0 if kind == "vm" else site.phys, f"A={'x' * 50000}", 1)
     site.run(25.1)
-    assert site.run(25) == ON + AWAY
-    named = "machine 0 " if kind == "vm" else "VM 0 "
-    assert named in capsys.readouterr().err
-    assert named in IdleReport(site.report()).problems[0]
+    assert site.run(25) == RUNNING + UNDEPLOYED
+    vm_mention = "machine 0 " if kind == "vm" else "VM 0 "
+    assert vm_mention in capsys.readouterr().err
+    assert vm_mention in IdleReport(site.report()).problems[0]
 
 
-def test_a_woken_machine_that_vanishes_stops_no_other(site):
-    site.settings["wake"] = ALWAYS | {"at_once": 2}
+def test_vanished_woken_vm_does_not_block_powering_off_the_others(site):
+    site.settings["wake"] = WAKE_ALL_DAY | {"at_once": 2}
     for _ in range(2):
         site.add_vm(action="poweroff")
     site.run(49)
     site.oned.faults += [Fault("one.vm.info", "refuse", code=0x400)]
     assert site.report()["running"] == 2
     site.oned.faults += [Fault("one.vm.info", "refuse", code=0x400)]
-    assert site.run(2) == ON + OFF
+    assert site.run(2) == RUNNING + POWEROFF
 
 
-def test_a_note_that_oned_refuses_repeats_no_mail(site):
+def test_warning_mail_is_not_repeated_when_oned_refuses_the_note(site):
     for _ in range(2):
         site.add_vm()
     site.oned.faults += [Fault("one.vm.update", "refuse")]
@@ -179,41 +184,54 @@ def test_a_note_that_oned_refuses_repeats_no_mail(site):
     assert len(site.smtp.mails) == 1
 
 
-FIELDS = ("NAME", "EMAIL", "SIZE", "CPU", "MEMORY", "B2CT_IDLE", "B2CT_EXEMPT", "SERVICE_ID")
+OWNER_SET_FIELDS = (
+    "NAME",
+    "EMAIL",
+    "SIZE",
+    "CPU",
+    "MEMORY",
+    "B2CT_IDLE",
+    "B2CT_EXEMPT",
+    "SERVICE_ID",
+)
 
 
 @pytest.mark.slow
 @settings(ON_ONE_SITE, max_examples=15)
-@given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD_TEXTS)), exempt=st.booleans())
-@example(values=dict.fromkeys(FIELDS, "10G"), exempt=False)
-def test_odd_values_end_no_run(site, monkeypatch, values, exempt):
+@given(
+    values=st.fixed_dictionaries(dict.fromkeys(OWNER_SET_FIELDS, ODD_TEXTS)), exempt=st.booleans()
+)
+@example(values=dict.fromkeys(OWNER_SET_FIELDS, "10G"), exempt=False)
+def test_arbitrary_attribute_values_neither_crash_nor_corrupt_output(
+    site, monkeypatch, values, exempt
+):
     if not site.states:
         monkeypatch.setattr(
             "tests.support.doubles.oned.people.quotas_xml", lambda *_: ""
-        )  # it adds up sizes
-        site.settings["wake"] = ALWAYS | {"at_once": 3}
+        )  # the mock would add up the invalid sizes
+        site.settings["wake"] = WAKE_ALL_DAY | {"at_once": 3}
         for action in ("", "undeploy", "poweroff"):
             site.add_vm(action=action)
         site.wait(24)
-    for one in site.oned.world.live_vms():
-        one["name"] = values["NAME"][:128]
-        at.get(one["machine"], "DISK")["SIZE"] = values["SIZE"]
+    for vm in site.oned.world.live_vms():
+        vm["name"] = values["NAME"][:128]
+        attrs.get(vm["machine"], "DISK")["SIZE"] = values["SIZE"]
         for key in ("CPU", "MEMORY"):
-            at.put(one["machine"], key, values[key])
-        for key in FIELDS[-3:]:
-            at.put(one["template"], key, values[key] if exempt or key == "B2CT_IDLE" else "")
+            attrs.put(vm["machine"], key, values[key])
+        for key in OWNER_SET_FIELDS[-3:]:
+            attrs.put(vm["template"], key, values[key] if exempt or key == "B2CT_IDLE" else "")
     email = values["EMAIL"] if exempt else "phys@example.org"
-    at.put(site.oned.world.get("user", site.phys)["template"], "EMAIL", email)
+    attrs.put(site.oned.world.get("user", site.phys)["template"], "EMAIL", email)
     with contextlib.redirect_stdout(io.StringIO()) as output:
         site.run(25)
     assert is_harmless(output.getvalue() + IdleReport(site.report()).as_text())
-    assert {one["To"] for one in site.smtp.mails} <= {"phys@example.org"}
+    assert {mail["To"] for mail in site.smtp.mails} <= {"phys@example.org"}
 
 
 @pytest.mark.parametrize(
     "address", ["a@example.org, b@example.org", "A <a@example.org>", "a" * 250 + "@example.org"]
 )
-def test_a_mail_has_one_plain_recipient(site, address):
+def test_mailer_refuses_anything_but_one_plain_recipient_address(site, address):
     with pytest.raises(OSError, match="not one plain address"):
         Mailer(site.settings["mail"], "").send(address, "subject", "text")
     assert not site.smtp.commands

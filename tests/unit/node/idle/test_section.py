@@ -1,4 +1,4 @@
-"""Section ``idle``: its faults, and what the role gets from it."""
+"""The ``idle`` section of site.yml: its validation, and the role variables derived from it."""
 
 import pytest
 from click.testing import CliRunner
@@ -9,7 +9,7 @@ from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE, problems_of
 
-LOGIN = "server: 'smtp.example.org:587', user: b2ct"
+SMTP_SETTINGS = "server: 'smtp.example.org:587', user: b2ct"
 
 
 @pytest.mark.parametrize(
@@ -18,28 +18,31 @@ LOGIN = "server: 'smtp.example.org:587', user: b2ct"
         ("{action: undeploy}", "cannot be notified without a mail server"),
         ("{action: suspend}", "undeploy"),
         ("{days: 0}", "idle.days"),
-        (f"{{mail: {{{LOGIN}, tls: false}}}}", "in the clear"),
+        (f"{{mail: {{{SMTP_SETTINGS}, tls: false}}}}", "in the clear"),
         (
-            f"{{mail: {{{LOGIN}}}}}\nmonitoring: {{mail: {{{LOGIN}2, to: [a@example.org]}}}}",
+            f"{{mail: {{{SMTP_SETTINGS}}}}}\nmonitoring:"
+            f" {{mail: {{{SMTP_SETTINGS}2, to: [a@example.org]}}}}",
             "only one vault_mail_password",
         ),
         ("{wake: {window: night}}", "two times such as 22:00-05:00"),
         ("{wake: {window: '23:30-0:30'}}", "has 60 minutes, and each VM runs for 90"),
     ],
 )
-def test_problem_is_told_with_its_line(tmp_path, section, message):
+def test_invalid_idle_setting_is_reported_with_its_line(tmp_path, section, message):
     (problem,) = problems_of(tmp_path, f"{BASE}idle: {section}\nusage: {{}}\n")
     assert problem.startswith(f"{len(BASE.splitlines()) + 1}: idle")
     assert message in problem
 
 
-def test_it_needs_measurements(tmp_path):
+def test_idle_section_requires_the_usage_section(tmp_path):
     (problem,) = problems_of(tmp_path, BASE + "idle: {}\n")
     assert "add the section usage" in problem
 
 
-def test_the_control_nodes_get_it_and_a_lab_sends_no_mail(tmp_path):
-    section = f"usage: {{}}\nidle:\n  mail: {{{LOGIN}}}\n  wake:\n    window: 22:00 - 5:30\n"
+def test_control_nodes_get_idle_variables_and_the_lab_drops_mail(tmp_path):
+    section = (
+        f"usage: {{}}\nidle:\n  mail: {{{SMTP_SETTINGS}}}\n  wake:\n    window: 22:00 - 5:30\n"
+    )
     (tmp_path / "site.yml").write_text(BASE + section)
     site = load_site(tmp_path)
     variables = inventory(site).host_variables["control1"]
@@ -51,6 +54,6 @@ def test_the_control_nodes_get_it_and_a_lab_sends_no_mail(tmp_path):
     )
 
 
-def test_the_command_needs_the_section(tmp_path):
+def test_idle_command_fails_without_an_idle_section(tmp_path):
     (tmp_path / "site.yml").write_text(BASE)
     assert "has no section idle" in str(CliRunner().invoke(command, [str(tmp_path)]).exception)

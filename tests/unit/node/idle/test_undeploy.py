@@ -1,4 +1,4 @@
-"""Idle machines are undeployed, but never unmeasured, unannounced or without room."""
+"""Idle VMs are undeployed, but only with measurements, a prior warning and enough disk space."""
 
 import ssl
 from concurrent.futures import ThreadPoolExecutor
@@ -14,38 +14,40 @@ from tests.support.node.idle import GIB, PROTECTING_CALLS
 
 pytestmark = pytest.mark.integration
 
-ON = ["RUNNING"]
-AWAY = ["UNDEPLOYED"]
+RUNNING = ["RUNNING"]
+UNDEPLOYED = ["UNDEPLOYED"]
 
 
 @pytest.fixture
-def told(site):
+def warned_site(site):
+    """Return the site with one idle VM, whose owner has just been warned by mail."""
     site.add_vm()
-    assert site.run(25.1) == ON
+    assert site.run(25.1) == RUNNING
     assert len(site.smtp.mails) == 1
     return site
 
 
-def test_the_idle_one_goes_and_comes_back_and_the_busy_one_stays(site):
+def test_idle_vm_is_undeployed_after_a_warning_and_busy_vm_keeps_running(site):
+    """VM 0 is idle and VM 1 is busy. After a resume, the idle period of VM 0 starts again."""
     site.add_vm('NAME="Müller"')
     site.add_vm()
     site.run(23.5, busy=[1])
     assert not site.smtp.mails
     site.run(1, busy=[1])
-    assert site.run(23.9, busy=[1]) == ON + ON
+    assert site.run(23.9, busy=[1]) == RUNNING + RUNNING
     (mail,) = site.smtp.mails
     assert mail["To"] == "phys@example.org"
     assert "VM 0 (Müller): idle for 1.0 days" in mail.get_content()
     assert "undeployed after 2027-01-12 00:30" in mail.get_content()
-    assert site.run(0.2, busy=[1]) == AWAY + ON
+    assert site.run(0.2, busy=[1]) == UNDEPLOYED + RUNNING
     site.run(busy=[1])
     assert "were undeployed" in site.smtp.mails[1]["Subject"]
     site.vm_action("resume")
-    assert site.run(busy=[1]) == site.run(23, busy=[1]) == ON + ON
+    assert site.run(busy=[1]) == site.run(23, busy=[1]) == RUNNING + RUNNING
     assert len(site.smtp.mails) == 2
 
 
-def test_by_default_it_only_reports(site, idle_defaults):
+def test_default_action_reports_idle_vms_without_changes_or_mail(site, idle_defaults):
     site.settings["action"] = idle_defaults["action"]
     site.add_vm()
     site.add_vm(action="poweroff")
@@ -58,148 +60,150 @@ def test_by_default_it_only_reports(site, idle_defaults):
     assert not site.smtp.commands
 
 
-@pytest.mark.parametrize("use", [{"cpu": 0.2}, {"network": 20000}, {"measured": 0}], ids=str)
-def test_one_busy_or_missing_hour_begins_everything_anew(told, use):
-    told.wait(1, **use)
-    assert told.run(50) == told.run(23) == ON
-    assert len(told.smtp.mails) == 2
+@pytest.mark.parametrize("activity", [{"cpu": 0.2}, {"network": 20000}, {"measured": 0}], ids=str)
+def test_one_busy_or_unmeasured_hour_restarts_idle_and_grace_periods(warned_site, activity):
+    warned_site.wait(1, **activity)
+    assert warned_site.run(50) == warned_site.run(23) == RUNNING
+    assert len(warned_site.smtp.mails) == 2
 
 
-@pytest.mark.parametrize(("hours", "measured"), [(500, 0), (500, 0.5), (29, 0.8)])
-def test_missing_measurements_do_not_count(site, hours, measured):
+@pytest.mark.parametrize(("hours", "measured_share"), [(500, 0), (500, 0.5), (29, 0.8)])
+def test_unmeasured_time_does_not_count_as_idle(site, hours, measured_share):
     site.add_vm()
-    site.wait(hours, measured=measured)
+    site.wait(hours, measured=measured_share)
     assert site.report()["machines"] == []
-    assert site.report()["unmeasured"] == ([] if measured else [0])
+    assert site.report()["unmeasured"] == ([] if measured_share else [0])
 
 
-def test_a_damaged_store_stops_nothing(told):
-    told.wait(30)
-    told.store.execute("DROP TABLE activity")
-    assert told.run(0, code=1) == ON
-    assert "cannot be read" in told.report()["problems"][0]
+def test_damaged_usage_database_is_reported_and_no_vm_is_undeployed(warned_site):
+    warned_site.wait(30)
+    warned_site.store.execute("DROP TABLE activity")
+    assert warned_site.run(0, code=1) == RUNNING
+    assert "cannot be read" in warned_site.report()["problems"][0]
 
 
-def test_no_mail_while_work_has_just_begun(site):
+def test_vm_that_just_became_busy_gets_no_warning(site):
     site.add_vm()
     site.wait(25)
     site.run(0.03, cpu=1)
     assert not site.smtp.mails
 
 
-def test_work_that_has_just_begun_defers_it(told):
-    told.wait(30 - told.now % 3600 / 3600)
-    assert told.run(0.03, cpu=1) == ON
-    assert told.run(0.9) == AWAY
+def test_recent_burst_of_cpu_use_postpones_the_undeploy(warned_site):
+    warned_site.wait(30 - warned_site.now % 3600 / 3600)
+    assert warned_site.run(0.03, cpu=1) == RUNNING
+    assert warned_site.run(0.9) == UNDEPLOYED
 
 
 @pytest.mark.parametrize("hold", PROTECTING_CALLS)
-def test_what_is_held_keeps_running(told, hold):
-    told.call(*PROTECTING_CALLS[hold])
-    assert told.run(30) == told.run(30) == ON
+def test_exempt_locked_or_otherwise_protected_vm_keeps_running(warned_site, hold):
+    warned_site.call(*PROTECTING_CALLS[hold])
+    assert warned_site.run(30) == warned_site.run(30) == RUNNING
 
 
-def test_an_exemption_counts_until_the_last_moment(told, monkeypatch):
-    act = told.program.apply_verdicts
+def test_exemption_set_just_before_the_undeploy_is_honoured(warned_site, monkeypatch):
+    real_act = warned_site.program.apply_verdicts
     monkeypatch.setattr(
-        told.program,
+        warned_site.program,
         "apply_verdicts",
-        lambda it: told.call(*PROTECTING_CALLS["exempt"]) and act(it),
+        lambda policy: warned_site.call(*PROTECTING_CALLS["exempt"]) and real_act(policy),
     )
-    assert told.run(30) == ON
+    assert warned_site.run(30) == RUNNING
 
 
-def test_after_an_exemption_the_owner_is_told_again(told):
-    told.call("one.vm.update", 0, 'B2CT_EXEMPT="2027-01-12"', 1)
-    assert told.run(46) == told.run(1) == told.run(23.5) == ON
-    assert told.run(1) == AWAY
+def test_expired_exemption_leads_to_a_new_warning_and_grace_period(warned_site):
+    warned_site.call("one.vm.update", 0, 'B2CT_EXEMPT="2027-01-12"', 1)
+    assert warned_site.run(46) == warned_site.run(1) == warned_site.run(23.5) == RUNNING
+    assert warned_site.run(1) == UNDEPLOYED
 
 
-def test_a_new_owner_is_told_too(told):
-    told.call("one.vm.chown", 0, told.user("theo"), -1)
-    assert told.run(30) == ON
-    assert told.smtp.mails[1]["To"] == "theo@example.org"
+def test_new_owner_is_warned_before_the_vm_is_undeployed(warned_site):
+    warned_site.call("one.vm.chown", 0, warned_site.user("theo"), -1)
+    assert warned_site.run(30) == RUNNING
+    assert warned_site.smtp.mails[1]["To"] == "theo@example.org"
 
 
-def test_only_the_date_in_a_mail_counts(site):
+def test_vm_is_not_undeployed_before_a_deadline_announced_by_mail(site):
+    """Neither a mail without a deadline nor a shortened grace period brings the date forward."""
     site.add_vm()
     site.settings["action"] = "tell"
-    assert site.run(25.1) == site.run(100) == ON
+    assert site.run(25.1) == site.run(100) == RUNNING
     site.settings |= {"action": "undeploy", "grace_days": 7}
-    assert site.run() == ON
+    assert site.run() == RUNNING
     site.settings["grace_days"] = 1
-    assert site.run(100) == ON
+    assert site.run(100) == RUNNING
     assert len(site.smtp.mails) == 2
 
 
-@pytest.mark.parametrize("verb", ["MAIL", "RCPT", "DATA"])
-def test_the_grace_period_begins_when_the_mail_is_accepted(site, verb):
+@pytest.mark.parametrize("refused_command", ["MAIL", "RCPT", "DATA"])
+def test_the_grace_period_begins_when_the_mail_is_accepted(site, refused_command):
     site.add_vm()
-    site.smtp.answers[verb] = "550 no"
-    assert site.run(25.1, code=1) == site.run(50, code=1) == ON
+    site.smtp.answers[refused_command] = "550 no"
+    assert site.run(25.1, code=1) == site.run(50, code=1) == RUNNING
     site.smtp.answers.clear()
-    assert site.run() == site.run(23) == ON
-    assert site.run(2) == AWAY
+    assert site.run() == site.run(23) == RUNNING
+    assert site.run(2) == UNDEPLOYED
 
 
 @pytest.mark.parametrize("address", ["", "a@example.org\nBcc: b@example.org", "a@."])
-def test_an_owner_without_an_address_keeps_the_machine(site, address):
+def test_vm_keeps_running_if_its_owner_has_no_valid_email_address(site, address):
     site.add_vm()
     site.call("one.user.update", site.phys, f'EMAIL="{address}"', 1)
-    assert site.run(25.1) == site.run(50) == ON
+    assert site.run(25.1) == site.run(50) == RUNNING
     assert "no valid EMAIL" in IdleReport(site.report()).problems[0]
     site.settings["mail"]["domain"] = "lab.example.org"
     site.run()
-    assert [one["To"] for one in site.smtp.mails] == ([] if address else ["phys@lab.example.org"])
+    assert [mail["To"] for mail in site.smtp.mails] == ([] if address else ["phys@lab.example.org"])
 
 
-def test_the_password_goes_only_to_a_trusted_server(site, tmp_path, monkeypatch):
+def test_smtp_password_is_sent_only_over_tls_to_a_trusted_server(site, tmp_path, monkeypatch):
     site.settings["mail"] |= {"tls": True, "user": "b2ct"}
     site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
     assert site.main("--check-mail") == 1
     site.smtp.answers["EHLO"] = "250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN"
-    authority = trustme.CA()
+    ca = trustme.CA()
     site.smtp.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
+    ca.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
     assert site.main("--check-mail") == 1
     assert "AUTH" not in str(site.smtp.commands)
-    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     assert site.main("--check-mail") == 0
     assert "AUTH" in str(site.smtp.commands)
 
 
 @pytest.mark.parametrize("tls", [True, False])
-def test_on_port_465_tls_begins_at_once(site, tmp_path, monkeypatch, tls):
+def test_smtp_port_465_always_uses_implicit_tls(site, tmp_path, monkeypatch, tls):
     assert TLS_PORT == 465
     monkeypatch.setattr("b2ct.node.mail.TLS_PORT", site.smtp.server_address[1])
     site.settings["mail"] |= {"tls": tls, "user": "b2ct"}
     site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
     site.smtp.tls_at_once = True
-    authority = trustme.CA()
+    ca = trustme.CA()
     site.smtp.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
+    ca.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
     assert site.main("--check-mail") == 1 and not site.smtp.commands
-    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     site.add_vm()
     site.run(25.1)
     assert len(site.smtp.mails) == 1 and "AUTH" in str(site.smtp.commands)
 
 
-def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
+def test_disks_in_transfer_count_against_front_end_free_space(site):
+    """Only one 10 GiB disk fits; on a shared datastore, the undeploys need no free space."""
     site.oned.fate = lambda _: VmBehaviour(shutdown=None)
     for _ in range(4):
         site.add_vm()
     site.disk.free = 35 * GIB
     site.run(25.1)
     assert len(site.smtp.mails) == 1
-    assert site.run(25) == site.run() == ["SHUTDOWN_UNDEPLOY", *ON * 3]
+    assert site.run(25) == site.run() == ["SHUTDOWN_UNDEPLOY", *RUNNING * 3]
     assert "lacks 5.0 GiB" in IdleReport(site.report()).problems[0]
     site.call("one.datastore.update", 0, 'TM_MAD="shared"', 1)
     for vm in site.oned.world.live_vms():
         vm["history"][-1]["TM_MAD"] = "shared"
-    assert site.run() == ["SHUTDOWN_UNDEPLOY"] * 3 + ON
+    assert site.run() == ["SHUTDOWN_UNDEPLOY"] * 3 + RUNNING
 
 
 def test_a_file_disk_beside_ceph_needs_space_on_the_front_end(site):
@@ -211,27 +215,27 @@ def test_a_file_disk_beside_ceph_needs_space_on_the_front_end(site):
     site.call("one.datastore.update", 0, 'TM_MAD="ceph"', 1)
     site.disk.free = 25 * GIB
     site.run(25.1)
-    assert site.run(25) == ON
+    assert site.run(25) == RUNNING
 
 
-def test_a_failed_copy_is_reported(told):
-    told.oned.world.get("vm", 0)["fate"]["fails"] = "undeploy"
-    told.run(25)
-    assert "onevm show 0" in IdleReport(told.report()).problems[0]
+def test_failed_undeploy_is_reported(warned_site):
+    warned_site.oned.world.get("vm", 0)["fate"]["fails"] = "undeploy"
+    warned_site.run(25)
+    assert "onevm show 0" in IdleReport(warned_site.report()).problems[0]
 
 
 @pytest.mark.parametrize("method", ["one.vm.update", "one.vm.action"])
-@pytest.mark.parametrize("kind", ["drop-before", "drop-after", "refuse"])
-def test_later_runs_finish_an_interrupted_one(told, method, kind):
-    told.oned.faults.append(Fault(method, kind))
-    told.run(25, code=1)
+@pytest.mark.parametrize("fault_kind", ["drop-before", "drop-after", "refuse"])
+def test_later_runs_finish_an_interrupted_undeploy_and_mail_once(warned_site, method, fault_kind):
+    warned_site.oned.faults.append(Fault(method, fault_kind))
+    warned_site.run(25, code=1)
     for hours in (0.1, 25, 25, 0.1):
-        told.run(hours)
-    assert told.states == AWAY
-    assert sum("were undeployed" in one["Subject"] for one in told.smtp.mails) == 1
+        warned_site.run(hours)
+    assert warned_site.states == UNDEPLOYED
+    assert sum("were undeployed" in mail["Subject"] for mail in warned_site.smtp.mails) == 1
 
 
-def test_two_runs_at_once_send_one_mail(site):
+def test_two_concurrent_runs_send_only_one_mail(site):
     site.add_vm()
     site.wait(25)
     site.report()
@@ -240,7 +244,7 @@ def test_two_runs_at_once_send_one_mail(site):
     assert len(site.smtp.mails) == 1
 
 
-def test_a_copied_or_garbled_note_is_no_warning(site):
+def test_copied_or_garbled_note_does_not_count_as_a_sent_warning(site):
     site.add_vm(f'B2CT_IDLE="1 7 told {site.now + 9} 2 1 -1 -1"')
     site.add_vm('B2CT_IDLE="1 1 told yesterday"')
-    assert site.run(50.1) == ON + ON
+    assert site.run(50.1) == RUNNING + RUNNING

@@ -1,4 +1,4 @@
-"""APEL's records. The stand-ins follow ssm2.py of SSM 4.0 and schemas/cloud.sql of APEL 2.5."""
+"""APEL records. The fakes follow ssm2.py of SSM 4.0 and schemas/cloud.sql of APEL 2.5."""
 
 import time
 from collections import Counter
@@ -19,7 +19,7 @@ from tests.support.doubles.oned.year import (
 )
 from tests.support.node.apel import SETTINGS
 
-SSMSEND = """
+FAKE_SSMSEND = """
 import configparser, pathlib
 config = configparser.ConfigParser()
 config.read(sys.argv[2])
@@ -35,8 +35,9 @@ for number, file in enumerate(pathlib.Path(config["messaging"]["path"]).iterdir(
 
 
 @pytest.fixture
-def send(store, install_fake_program, monkeypatch):
-    install_fake_program("ssmsend", SSMSEND)
+def send_records(store, install_fake_program, monkeypatch):
+    """Return a function that sends the due records through a fake, optionally failing ssmsend."""
+    install_fake_program("ssmsend", FAKE_SSMSEND)
     monkeypatch.setattr(apel, "BATCH_SIZE", 3)
 
     def run(fault="", **settings):
@@ -46,61 +47,71 @@ def send(store, install_fake_program, monkeypatch):
     return run
 
 
-def received(folder):
+def received_records(folder):
+    """Return the records that the fake ssmsend has received, as dictionaries."""
     texts = (folder / "ssmsend.received").read_text().split("%%\n")[:-1]
     return [dict(line.split(": ") for line in text.splitlines()) for text in texts]
 
 
-def summary(folder, key="WallDuration"):
-    kept = {}
-    before = Counter()
+def monthly_sums(folder, key="WallDuration"):
+    """Sum one field by month and organisation, as the APEL server does.
+
+    The values are cumulative per VM, and only a VM's last record of each month counts.
+    """
+    latest_records = {}
+    previous_totals = Counter()
     sums = Counter()
-    for one in received(folder):
-        at = one["EndTime" if one["Status"] == "completed" else "RecordCreateTime"]
-        kept[one["VMUUID"], time.strftime("%Y-%m", time.gmtime(int(at)))] = one
-    for (machine, month), one in sorted(kept.items()):
-        sums[month, one["FQAN"].split("/")[1]] += int(one[key]) - before[machine]
-        before[machine] = int(one[key])
+    for record in received_records(folder):
+        timestamp = record["EndTime" if record["Status"] == "completed" else "RecordCreateTime"]
+        latest_records[record["VMUUID"], time.strftime("%Y-%m", time.gmtime(int(timestamp)))] = (
+            record
+        )
+    for (vm_uuid, month), record in sorted(latest_records.items()):
+        sums[month, record["FQAN"].split("/")[1]] += int(record[key]) - previous_totals[vm_uuid]
+        previous_totals[vm_uuid] = int(record[key])
     return sums
 
 
-def test_failures_lose_nothing_and_count_nothing_twice(store, send, tmp_path):
+def test_failed_sends_neither_lose_nor_double_count_usage(store, send_records, tmp_path):
     past = ScriptedOned(random_year_of_vms(80, 4), interval=DAY)
-    true = Counter()
-    for number, fault in enumerate(["", "down", "no answer"] * 3, 1):
-        store.count(past, START + number * 40 * DAY)
-        assert bool(send(fault)) == bool(fault)
+    expected = Counter()
+    for step, fault in enumerate(["", "down", "no answer"] * 3, 1):
+        store.count(past, START + step * 40 * DAY)
+        assert bool(send_records(fault)) == bool(fault)
     store.count(past, END)
-    assert send() == 0
-    assert send("down", hepscore=12.5) == 0, "nothing is due"
+    assert send_records() == 0
+    assert send_records("down", hepscore=12.5) == 0, "nothing is due"
     for (month, group, _), sums in past.true_usage().items():
-        true[month, group] += sums["wall"] * (group != "theory")
-    assert summary(tmp_path) == true
+        expected[month, group] += sums["wall"] * (group != "theory")
+    assert monthly_sums(tmp_path) == expected
     store("DELETE FROM sent")  # as after a restore
-    assert send(site="RENAMED") == 0
-    assert summary(tmp_path) == true
+    assert send_records(site="RENAMED") == 0
+    assert monthly_sums(tmp_path) == expected
 
 
-def test_months_and_organisations_get_their_own(store, send, tmp_path):
+def test_usage_is_split_by_month_and_by_owning_organisation(store, send_records, tmp_path):
     past = ScriptedOned(
         [ScriptedVm(7, [QemuRun(START, MONTH_STARTS[2], 0.25)], ("belle", "%%"))], interval=3600
     )
     store.count(past, MONTH_STARTS[1] + DAY)
     past.vms[0].owner = ("alice", "grace")
     store.count(past, MONTH_STARTS[2] + 60)
-    send(since="2025-02")
-    cpu = {("2025-02", "belle"): DAY / 2, ("2025-02", "alice"): 27 * DAY / 2}
-    assert summary(tmp_path, "CpuDuration") == cpu
-    assert [one["Status"] for one in received(tmp_path)] == ["completed"] * 2
+    send_records(since="2025-02")
+    expected_cpu = {("2025-02", "belle"): DAY / 2, ("2025-02", "alice"): 27 * DAY / 2}
+    assert monthly_sums(tmp_path, "CpuDuration") == expected_cpu
+    assert [record["Status"] for record in received_records(tmp_path)] == ["completed"] * 2
     with pytest.raises(SystemExit, match="since 2025-02 was sent already"):
-        send(since="2025-03")
+        send_records(since="2025-03")
 
 
-@pytest.mark.parametrize(("delay", "status"), [(7200, "completed"), (3 * DAY, "started")])
-def test_the_status_in_a_closed_month_stays(store, send, tmp_path, delay, status):
+@pytest.mark.parametrize(("delay_s", "status"), [(7200, "completed"), (3 * DAY, "started")])
+def test_vm_status_is_not_updated_once_its_month_is_closed(
+    store, send_records, tmp_path, delay_s, status
+):
+    """The VM's end in January is first counted ``delay_s`` after the start of February."""
     past = ScriptedOned([ScriptedVm(7, [QemuRun(START, START + 2 * DAY)])])
-    for now in (START + DAY, MONTH_STARTS[1] + delay):
+    for now in (START + DAY, MONTH_STARTS[1] + delay_s):
         store.count(past, now)
-        send()
-    assert [one["Status"] for one in received(tmp_path)] == ["started", status]
-    assert summary(tmp_path) == {("2025-01", "belle"): 2 * DAY}
+        send_records()
+    assert [record["Status"] for record in received_records(tmp_path)] == ["started", status]
+    assert monthly_sums(tmp_path) == {("2025-01", "belle"): 2 * DAY}

@@ -1,4 +1,4 @@
-"""The section, and `b2ct usage` from the store to its files."""
+"""The ``usage`` section of site.yml, and the reports that ``b2ct usage`` writes from the store."""
 
 import csv
 import json
@@ -10,11 +10,11 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
-from tests.support.doubles import remote_clouds as abroad
+from tests.support.doubles import remote_clouds
 from tests.support.sites.site_texts import BASE, problems_of
 
 ROOT = Path(__file__).parents[4]
-APEL = """usage:
+APEL_SECTION = """usage:
   apel: {site: EXAMPLE, server: ams.example.net, since: 2027-01, organisations: {belle: belle}}
 """
 
@@ -30,7 +30,7 @@ def test_time_without_samples_does_not_lower_the_efficiency(run_usage):
     assert "the counting has stopped" in result.stderr
 
 
-def test_json_of_a_period(run_usage):
+def test_json_report_sums_only_the_requested_period(run_usage):
     result = run_usage("--json", "--by", "user", "--from", "2025-03", "--to", "2025")
     hours = {"wall_hours": 2, "core_hours": 4, "cpu_hours": 2, "memory_gib_hours": 8}
     row = {"user": "dirac", **hours, "efficiency": 0.5, "measured": 1}
@@ -38,7 +38,8 @@ def test_json_of_a_period(run_usage):
 
 
 @pytest.mark.parametrize("cell", ["'=1+1", "'@a", "'007", "'1e5", "'MARCH1", "marco1", 'Zoë,"<b>'])
-def test_names_stay_text(run_usage, store, cell):
+def test_user_names_are_escaped_for_spreadsheets_and_html(run_usage, store, cell):
+    """A leading apostrophe keeps a spreadsheet from reading a formula, number or date."""
     store.db.execute("UPDATE span SET user = :it, organisation = :it", {"it": cell.lstrip("'")})
     assert run_usage("--csv", "u.csv", "--html", "u.html").exit_code == 0
     row = next(csv.DictReader(Path("u.csv").read_text("utf-8-sig").splitlines()))
@@ -46,7 +47,7 @@ def test_names_stay_text(run_usage, store, cell):
     assert "<b>" not in Path("u.html").read_text()
 
 
-def test_charts_are_to_scale(run_usage):
+def test_html_chart_bars_are_to_scale_and_an_empty_period_says_so(run_usage):
     run_usage("--html", "u.html")
     heights = re.findall(r'<rect .*?height="(\d+)', Path("u.html").read_text())
     assert heights[:3] == ["100", "100", "200"]
@@ -55,7 +56,7 @@ def test_charts_are_to_scale(run_usage):
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("options", "error"),
     [
         ("--from 03/2025", "write it like 2027-03"),
         ("--from 2026 --to 2025", "is after"),
@@ -64,10 +65,10 @@ def test_charts_are_to_scale(run_usage):
         ("", "has no section usage"),
     ],
 )
-def test_bad_input(run_usage, words, error):
-    if not words:
+def test_invalid_options_or_missing_usage_section_exit_with_code_2(run_usage, options, error):
+    if not options:
         Path("site.yml").write_text(BASE)
-    result = run_usage(*words.split())
+    result = run_usage(*options.split())
     assert (result.exit_code, error in result.stderr) == (2, True)
 
 
@@ -76,16 +77,16 @@ def test_bad_input(run_usage, words, error):
     [
         ("usage:\n", "write usage: {}"),
         ("usage: {purge_after_days: 0}\n", "purge_after_days"),
-        (APEL.replace("2027-01", "2027-13"), "a month such as 2027-01"),
-        (APEL.replace("EXAMPLE", "'A%%B'"), "a name of letters"),
+        (APEL_SECTION.replace("2027-01", "2027-13"), "a month such as 2027-01"),
+        (APEL_SECTION.replace("EXAMPLE", "'A%%B'"), "a name of letters"),
     ],
 )
-def test_bad_sections(tmp_path, text, error):
+def test_invalid_usage_section_is_reported(tmp_path, text, error):
     (problem,) = problems_of(tmp_path, BASE + text)
     assert error in str(problem)
 
 
-def test_a_pair_needs_a_replicated_store(tmp_path):
+def test_ha_pair_needs_the_usage_database_on_a_replicated_volume(tmp_path):
     text = (ROOT / "inventories/example/site.yml").read_text() + "usage: {}\n"
     text = text.replace("    images: {mount: /var/lib/one}\n", "")
     assert "a failover would lose the sums" in str(problems_of(tmp_path, text))
@@ -93,28 +94,28 @@ def test_a_pair_needs_a_replicated_store(tmp_path):
     assert "a failover would lose the sums" not in str(problems_of(tmp_path, text))
 
 
-def test_a_lab_reports_to_no_real_server(tmp_path):
+def test_lab_copy_of_the_site_drops_the_apel_server(tmp_path):
     text = (ROOT / "extensions/molecule/batch/inventory/site.yml").read_text()
-    (tmp_path / "site.yml").write_text(text + APEL)
+    (tmp_path / "site.yml").write_text(text + APEL_SECTION)
     assert "ams.example" not in lab_site(read_site(tmp_path), ("control1",), rehearsal=False).text
 
 
-def test_hours_in_other_clouds_belong_to_the_period_and_to_no_organisation(run_usage, monkeypatch):
+def test_remote_cloud_hours_follow_the_period_and_have_no_organisation(run_usage, monkeypatch):
     hours = {("2025-02", "padova"): (7, 1234.56), ("2024-12", "padova"): (2, 1.0)}
     monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", lambda _: hours)
-    Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
+    Path("site.yml").write_text(remote_clouds.SITE + "usage: {}\n")
     assert run_usage("--from", "2025").stdout.split()[-4:] == ["2025-02", "padova", "7", "1,234.6"]
-    found = json.loads(run_usage("--json", "--to", "2024").stdout)["abroad"]
-    assert found == [{"month": "2024-12", "cloud": "padova", "started": 2, "wall_hours": 1}]
+    remote_rows = json.loads(run_usage("--json", "--to", "2024").stdout)["abroad"]
+    assert remote_rows == [{"month": "2024-12", "cloud": "padova", "started": 2, "wall_hours": 1}]
     assert "padova" not in run_usage("--organisation", "belle").stdout
 
 
-def test_a_silent_controller_of_the_queue_leaves_the_sites_own_usage(run_usage, monkeypatch):
-    def silent(_hosts):
+def test_local_usage_is_reported_if_the_batch_controller_is_unreachable(run_usage, monkeypatch):
+    def raise_unreachable(_hosts):
         raise B2ctError("control1 does not answer", "")
 
-    monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", silent)
-    Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
-    done = run_usage()
-    assert done.exit_code == 0 and "belle" in done.stdout
-    assert "other clouds are left out: control1 does not answer" in done.stderr
+    monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", raise_unreachable)
+    Path("site.yml").write_text(remote_clouds.SITE + "usage: {}\n")
+    result = run_usage()
+    assert result.exit_code == 0 and "belle" in result.stdout
+    assert "other clouds are left out: control1 does not answer" in result.stderr

@@ -15,66 +15,71 @@ from b2ct.load import check_text
 from b2ct.schema import schema_text
 from tests.support.sites.site_texts import BASE, problems_of
 
-JANUARY = "2025-01: {core_hour: 0.1, memory_gib_hour: 0.005}"
-MARCH = "2025-03: {core_hour: 1000, memory_gib_hour: 0}"
+JANUARY_PRICES = "2025-01: {core_hour: 0.1, memory_gib_hour: 0.005}"
+MARCH_PRICES = "2025-03: {core_hour: 1000, memory_gib_hour: 0}"
 
 
-def site_with(*entries, currency="EUR"):
+def site_text_with_prices(*entries, currency="EUR"):
     months = "".join(f"      {entry}\n" for entry in entries)
     return f"{BASE}usage:\n  prices:\n    currency: {currency}\n    since:\n{months}"
 
 
 def set_prices(*entries):
-    Path("site.yml").write_text(site_with(*entries))
+    Path("site.yml").write_text(site_text_with_prices(*entries))
 
 
-def costs(usage, *words):
-    """Return the cost of each row, and then the total."""
-    report = json.loads(usage("--json", *words).stdout)
+def costs(usage, *options):
+    """Return the cost of each row of ``b2ct usage --json``, followed by the total."""
+    report = json.loads(usage("--json", *options).stdout)
     return [row["cost"] for row in (*report["rows"], report["total"])]
 
 
-def set_hours(store, *owners):
-    """Let each group and user have one hour of one core and 1 GiB in January."""
+def store_one_hour_each(store, *owners):
+    """Replace the usage with one hour of one core and 1 GiB in January per (group, user)."""
     store.db.execute("DELETE FROM span")
     for vm, owner in enumerate(owners):
         span = "INSERT INTO span VALUES(?, 0, 3600, 0, '2025-01', 0, ?, 0, ?, 1, 1024, 0, 0)"
         store.db.execute(span, (vm, *reversed(owner)))
 
 
-def test_every_format_has_the_costs(run_usage):
-    set_prices(JANUARY, MARCH)
+def test_table_json_csv_and_html_all_show_the_costs(run_usage):
+    set_prices(JANUARY_PRICES, MARCH_PRICES)
     table = run_usage("--by", "month").stdout.splitlines()[2:]
     assert table[0].endswith("COST EUR")
     assert [line.split()[-1] for line in table[1:]] == ["0.22", "0.22", "4,000.00", "4,000.44"]
     result = run_usage("--by", "user", "--json", "--csv", "u.csv", "--html", "u.html")
     (row,) = json.loads(result.stdout)["rows"]
     assert (row["user"], row["cost"], row["currency"]) == ("dirac", "4000.44", "EUR")
-    head, line = Path("u.csv").read_text().splitlines()
-    assert head.endswith('"measured","cost","currency"') and line.endswith(',4000.44,"EUR"')
-    page = Path("u.html").read_text()
-    assert "<dt>cost EUR</dt><dd>4,000.44</dd>" in page
-    assert "cost EUR</th></tr>" in page and "4,000.44</td></tr>" in page
-    assert "no price" not in page + result.stderr
+    csv_header, line = Path("u.csv").read_text().splitlines()
+    assert csv_header.endswith('"measured","cost","currency"') and line.endswith(',4000.44,"EUR"')
+    html = Path("u.html").read_text()
+    assert "<dt>cost EUR</dt><dd>4,000.44</dd>" in html
+    assert "cost EUR</th></tr>" in html and "4,000.44</td></tr>" in html
+    assert "no price" not in html + result.stderr
 
 
 def test_without_prices_no_format_mentions_costs(run_usage):
-    answer = run_usage("--json", "--csv", "u.csv", "--html", "u.html").stdout
-    outputs = (run_usage().stdout, answer, Path("u.csv").read_text(), Path("u.html").read_text())
+    json_output = run_usage("--json", "--csv", "u.csv", "--html", "u.html").stdout
+    outputs = (
+        run_usage().stdout,
+        json_output,
+        Path("u.csv").read_text(),
+        Path("u.html").read_text(),
+    )
     assert re.findall("(?i)cost|currency|price", "".join(outputs)) == []
 
 
 def test_a_new_price_changes_no_earlier_month(run_usage):
-    """The second VM runs from February into March. The order of the entries has no meaning."""
-    set_prices(JANUARY)
+    """The second VM runs from February into March. The order of the entries does not matter."""
+    set_prices(JANUARY_PRICES)
     assert costs(run_usage) == ["0.22", "0.22", "0.44", "0.88"]
-    set_prices(MARCH, "2025-04: {core_hour: 7, memory_gib_hour: 7}", JANUARY)
+    set_prices(MARCH_PRICES, "2025-04: {core_hour: 7, memory_gib_hour: 7}", JANUARY_PRICES)
     assert costs(run_usage) == ["0.22", "0.22", "4000.00", "4000.44"]
     assert costs(run_usage, "--from", "2025-02", "--to", "2025-02") == ["0.22", "0.22"]
 
 
-def test_a_month_before_the_first_price_is_not_free(run_usage):
-    set_prices("2025-02: {core_hour: 0, memory_gib_hour: 0}", MARCH)
+def test_month_before_the_first_price_has_unknown_cost_and_a_warning(run_usage):
+    set_prices("2025-02: {core_hour: 0, memory_gib_hour: 0}", MARCH_PRICES)
     assert costs(run_usage) == [None, "0.00", "4000.00", "4000.00"]
     assert costs(run_usage, "--from", "2030") == ["0.00"]
     result = run_usage("--csv", "u.csv", "--html", "u.html")
@@ -89,22 +94,22 @@ def test_a_month_before_the_first_price_is_not_free(run_usage):
 @pytest.mark.parametrize(
     ("price", "cost"),
     [
-        ("1.005", "1.01"),  # its float is below the half
+        ("1.005", "1.01"),  # as a float, it is just below 1.005
         ("0.125", "0.13"),  # half up, not to even
-        ("0.00499999999999999999", "0.00"),  # its float is that of 0.005
+        ("0.00499999999999999999", "0.00"),  # as a float, it equals 0.005
         ("999999999.00499999999999999999", "999999999.00"),  # beyond Decimal's default precision
-        ("010", "10.00"),  # YAML reads 8
+        ("010", "10.00"),  # YAML would read this as octal 8
         ("'.5'", "0.50"),
     ],
 )
-def test_costs_come_from_the_digits_as_written(run_usage, store, price, cost):
-    set_hours(store, ("belle", "ada"))
+def test_costs_use_the_exact_decimal_price_and_round_half_up(run_usage, store, price, cost):
+    store_one_hour_each(store, ("belle", "ada"))
     set_prices(f"2025-01: {{core_hour: {price}, memory_gib_hour: 0}}")
     assert costs(run_usage) == [cost, cost]
 
 
 def test_rows_add_up_to_the_same_total_in_each_grouping(run_usage, store):
-    set_hours(store, ("alice", "ada"), ("belle", "ada"), ("belle", "emmy"))
+    store_one_hour_each(store, ("alice", "ada"), ("belle", "ada"), ("belle", "emmy"))
     set_prices("2025-01: {core_hour: 0.1, memory_gib_hour: 0.004}")
     assert costs(run_usage, "--by", "organisation") == ["0.10", "0.20", "0.30"]
     assert costs(run_usage, "--by", "user") == ["0.20", "0.10", "0.30"]
@@ -122,12 +127,12 @@ def test_rows_add_up_to_the_same_total_in_each_grouping(run_usage, store):
         ),
         ("2025-03: {core_hour: , memory_gib_hour: 0}", "is empty; give a value"),
         ("2025-03: {core_hour: 1}", "memory_gib_hour: is missing; add it"),
-        (MARCH.replace("2025-03", "2025-03-15"), "write a month such as 2027-01"),
-        (JANUARY, "is given twice"),
+        (MARCH_PRICES.replace("2025-03", "2025-03-15"), "write a month such as 2027-01"),
+        (JANUARY_PRICES, "is given twice"),
     ],
 )
 def test_a_bad_entry_is_reported_with_line_and_remedy(tmp_path, entry, error):
-    text = site_with(JANUARY, entry)
+    text = site_text_with_prices(JANUARY_PRICES, entry)
     (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{len(text.splitlines())}:") and error in problem
 
@@ -135,25 +140,35 @@ def test_a_bad_entry_is_reported_with_line_and_remedy(tmp_path, entry, error):
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        (site_with(JANUARY, currency="€"), "write a currency code such as EUR"),
-        (site_with("{}"), "has no entries"),
-        (site_with(JANUARY).replace("since:", "from:"), "write since in its place"),
+        (site_text_with_prices(JANUARY_PRICES, currency="€"), "write a currency code such as EUR"),
+        (site_text_with_prices("{}"), "has no entries"),
+        (
+            site_text_with_prices(JANUARY_PRICES).replace("since:", "from:"),
+            "write since in its place",
+        ),
         (f"{BASE}usage:\n  prices:\n", "write currency and since below it"),
     ],
     ids=["currency", "no month", "from", "empty"],
 )
-def test_bad_sections(tmp_path, text, error):
+def test_invalid_prices_section_is_reported(tmp_path, text, error):
     (problem,) = problems_of(tmp_path, text)
     assert error in problem
 
 
-def test_prices_need_no_deployment():
-    priced = check_text(site_with(JANUARY, currency="eur"), Path("site.yml"))
+def test_prices_are_parsed_but_do_not_change_the_inventory():
+    priced = check_text(site_text_with_prices(JANUARY_PRICES, currency="eur"), Path("site.yml"))
     assert priced.usage.prices.currency == "EUR"
     assert priced.usage.prices.rates_in("2025-01").core_hour == Decimal("0.1")
     assert inventory(priced) == inventory(check_text(f"{BASE}usage: {{}}\n", Path("site.yml")))
 
 
-def test_editors_accept_prices_as_numbers():
+def test_json_schema_accepts_prices_written_as_numbers():
     validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
-    assert list(validator.iter_errors(yaml.safe_load(site_with(JANUARY, MARCH)))) == []
+    assert (
+        list(
+            validator.iter_errors(
+                yaml.safe_load(site_text_with_prices(JANUARY_PRICES, MARCH_PRICES))
+            )
+        )
+        == []
+    )
