@@ -49,9 +49,9 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/deploy/test_role_guards.py::test_disk_missing_on_one_member_stops_all_members \
 	tests/unit/maintain/test_backup_san.py::test_undeployed_vm_is_saved_with_backing_and_persistent_images \
 	tests/unit/opennebula/test_desktop_vms.py::test_ova_import_export_and_reimport_keep_hardware_and_disk_content \
-	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
-	tests/unit/plugins/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \
-	tests/unit/verify/test_vm.py::test_the_reports_show_the_steps \
+	tests/unit/verify/test_virtual_networks.py::test_checks_pass_only_once_network_and_all_its_vms_are_filtered \
+	tests/unit/plugins/test_selinux.py::test_module_applies_booleans_ports_policies_and_labels_idempotently \
+	tests/unit/verify/test_vm.py::test_every_report_format_shows_the_steps_of_the_trial_vm \
 	tests/unit/plugins/test_precheck.py::test_all_problems_of_all_hosts_are_reported_in_one_run \
 	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 

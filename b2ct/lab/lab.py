@@ -288,7 +288,7 @@ class Lab:
     def power(self, name: str, action: str) -> str:
         """Switch a guest ``on``, ``off`` (at once) or ``reboot`` it; or return its ``status``.
 
-        ``start_guests`` is its first start; see :mod:`b2ct.lab.keeper`.
+        ``start_guests`` is its first start; see :mod:`b2ct.lab.supervisor`.
         """
         self.running.guest(name)
         return self._ask_supervisor(action, name)

@@ -29,13 +29,13 @@ CALLERS = {
 #: For each program: the tests (by name prefix) that run it, and the options that each test passes.
 TESTED_OPTIONS = {
     "ansible": {
-        "unit/remote/test_options.py::test_ansible_playbook_gets_its_options": """
+        "unit/remote/test_options.py::test_ansible_playbook_receives_every_option_of_the_call": """
             -i --limit --check --diff --user --vault-id --extra-vars --tags --skip-tags
             ANSIBLE_FORKS
             ANSIBLE_ASK_VAULT_PASS ANSIBLE_BECOME_ASK_PASS ANSIBLE_FORCE_COLOR ANSIBLE_NOCOLOR
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
-        "unit/remote/test_options.py::test_ansible_vault_gets_its_options": """
+        "unit/remote/test_options.py::test_vault_commands_pass_password_options_to_ansible_vault": """
             --vault-password-file --new-vault-password-file --ask-vault-pass""",
         "unit/commands/test_vault_command.py::test_vault_can_be_created_edited_rekeyed_and_viewed": """
             --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
@@ -48,10 +48,10 @@ TESTED_OPTIONS = {
         "unit/deploy/test_mitogen.py::test_mitogen_debug_log_contains_no_secret": "MITOGEN_LOG_LEVEL",
     },
     "ssh": {
-        "unit/remote/test_options.py::test_ssh_gets_ansible_s_settings": """
+        "unit/remote/test_options.py::test_ssh_uses_ansible_ssh_settings_from_host_vars": """
             -o -p -l -i -O ControlPath BatchMode IdentitiesOnly ConnectTimeout
             StrictHostKeyChecking""",
-        "unit/remote/test_options.py::test_ssh_takes_any_key_of_a_new_system": """
+        "unit/remote/test_options.py::test_new_system_is_probed_without_checking_or_storing_its_host_key": """
             UserKnownHostsFile GlobalKnownHostsFile ForwardAgent ClearAllForwardings""",
         "unit/deploy/test_site_lock.py::test_a_run_that_was_killed_releases_the_lock": """
             ControlMaster ControlPersist""",

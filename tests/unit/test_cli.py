@@ -1,4 +1,4 @@
-"""The command line as a whole: what is mistyped, and what a terminal cannot show."""
+"""Tests of the CLI as a whole: mistyped commands, and encodings other than UTF-8."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize(
-    ("argv", "near"),
+    ("argv", "suggestion"),
     [
         (["chek"], "check"),
         (["depoly"], "deploy"),
@@ -25,48 +25,51 @@ ROOT = Path(__file__).parents[2]
         (["iso", "bild"], "build"),
     ],
 )
-def test_a_mistyped_command_gets_a_suggestion(argv: list[str], near: str) -> None:
+def test_a_mistyped_command_gets_a_suggestion(argv: list[str], suggestion: str) -> None:
     result = CliRunner().invoke(main, argv)
     assert result.exit_code == 2
     assert f"No such command '{argv[-1]}'" in result.stderr
     assert "Did you mean" in result.stderr
-    assert f"'{near}'" in result.stderr
+    assert f"'{suggestion}'" in result.stderr
 
 
-def latin(*argv: str | Path) -> str:
+def latin1_output(*argv: str | Path) -> str:
+    """Run b2ct with Latin-1 as its output encoding, and return its standard output."""
     program = "from b2ct.cli import main; main(prog_name='b2ct')"
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program, *argv],
         env={**os.environ, "PYTHONIOENCODING": "latin-1"},
         cwd=ROOT,
         capture_output=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr.decode("latin-1")
-    return done.stdout.decode("latin-1")
+    assert result.returncode == 0, result.stderr.decode("latin-1")
+    return result.stdout.decode("latin-1")
 
 
-def test_a_terminal_without_line_characters_gets_plain_ones() -> None:
-    shown = latin("show", "inventories/example")
-    assert "control1 -* 10.20.0.11 ----------+-" in shown
+def test_box_drawing_characters_fall_back_to_ascii_in_latin1() -> None:
+    output = latin1_output("show", "inventories/example")
+    assert "control1 -* 10.20.0.11 ----------+-" in output
 
 
-def test_help_is_shown_in_any_encoding() -> None:
-    assert "usb-..." in latin("usb", "write", "--help")
+def test_help_replaces_ellipsis_character_in_latin1() -> None:
+    assert "usb-..." in latin1_output("usb", "write", "--help")
 
 
-def test_a_name_that_is_not_utf8_is_written_as_it_is(tmp_path: Path) -> None:
+def test_non_utf8_path_is_printed_unchanged_in_error(tmp_path: Path) -> None:
     site = os.fsencode(tmp_path) + b"/t\xfcrin"
     program = "from b2ct.cli import main; main(prog_name='b2ct')"
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program, "check", site], capture_output=True, check=False
     )
-    assert done.returncode == 2
-    assert b"/t\xfcrin" in done.stderr
-    assert b"Traceback" not in done.stderr
+    assert result.returncode == 2
+    assert b"/t\xfcrin" in result.stderr
+    assert b"Traceback" not in result.stderr
 
 
-def test_ansible_gets_the_encoding_that_it_demands(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ansible_gets_utf8_locale_when_workstation_uses_latin1(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("LC_ALL", "de_DE.ISO-8859-1")
     monkeypatch.setattr(sys, "getfilesystemencoding", lambda: "iso8859-1")
     assert playbook._build_environment(3, playbook.PlaybookOptions(Path()))["LC_ALL"] == "C.UTF-8"

@@ -141,7 +141,7 @@ def test_fence_test_timeout_grows_with_the_sbd_watchdog_timeout(make_members: Ma
         lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text
     )
     fencing.run_fence_test(members_of_slow_disks, "node1", no_progress)
-    reboot_commands = [line for _, line in members_of_slow_disks.told if "--reboot" in line]
+    reboot_commands = [line for _, line in members_of_slow_disks.commands if "--reboot" in line]
     assert reboot_commands == ["stonith_admin --reboot node1 --timeout 540"]
 
 

@@ -1,7 +1,8 @@
-"""The real apt, dnf, rpm, curl and squid, with a real proxy and an authority of the test's own.
+"""Tests of the proxy settings with the real apt, dnf, rpm, curl and squid.
 
-127.0.0.1 is inside the site and 127.0.0.2 outside. The proxy connects from an address of its own,
-by which the servers see who came through it.
+The tests run a real proxy and use their own CA. 127.0.0.1 is inside the site and 127.0.0.2 is
+outside. The proxy connects from a separate address, so the web servers can tell which requests came
+through it.
 """
 
 from __future__ import annotations
@@ -45,41 +46,46 @@ from tests.support.sites.proxy import CA, PEM, load_with_ca, site_text_with
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
-FROM_PROXY = "127.0.0.9"
-NOTHING = {"proxy": "", "direct": [], "trust": [], "mirror": ""}
+PROXY_SOURCE_ADDRESS = "127.0.0.9"
+EMPTY_SETTINGS = {"proxy": "", "direct": [], "trust": [], "mirror": ""}
 
 
 @dataclass
-class Server:
+class RecordingServer:
     url: str = ""
-    #: Whether it came through the proxy, and the path, of each request.
-    seen: list[tuple[bool, str]] = field(default_factory=list)
+    #: For each request: whether it came through the proxy, and its path.
+    requests: list[tuple[bool, str]] = field(default_factory=list)
 
-    def ways(self) -> set[str]:
-        found = {"proxy" if proxied else "direct" for proxied, _ in self.seen}
-        self.seen.clear()
-        return found
+    def pop_routes(self) -> set[str]:
+        """Return how the requests arrived ("proxy", "direct"), and clear the request log."""
+        routes = {"proxy" if proxied else "direct" for proxied, _ in self.requests}
+        self.requests.clear()
+        return routes
 
 
 @dataclass
-class World:
+class ProxyTestbed:
+    """A running proxy, and two HTTPS servers: one inside the site and one outside."""
+
     proxy: str
-    inside: Server
-    outside: Server
+    inside: RecordingServer
+    outside: RecordingServer
     served: Path
 
     @property
     def settings(self) -> dict[str, Any]:
-        return NOTHING | {"proxy": self.proxy, "direct": ["127.0.0.1"], "trust": [PEM]}
+        """Return package access settings that use the proxy except for 127.0.0.1."""
+        return EMPTY_SETTINGS | {"proxy": self.proxy, "direct": ["127.0.0.1"], "trust": [PEM]}
 
 
 @contextmanager
-def web(address: str, folder: Path) -> Iterator[Server]:
-    server = Server()
+def https_server(address: str, folder: Path) -> Iterator[RecordingServer]:
+    """Serve a folder over HTTPS and log requests; ``/to/X`` redirects to ``https://X``."""
+    server = RecordingServer()
 
     class Handler(SimpleHTTPRequestHandler):
         def do_GET(self) -> None:
-            server.seen.append((self.client_address[0] == FROM_PROXY, self.path))
+            server.requests.append((self.client_address[0] == PROXY_SOURCE_ADDRESS, self.path))
             if not self.path.startswith("/to/"):
                 return super().do_GET()
             self.send_response(302)
@@ -92,76 +98,83 @@ def web(address: str, folder: Path) -> Iterator[Server]:
 
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     CA.issue_cert(address).configure_cert(context)
-    with ThreadingHTTPServer((address, 0), partial(Handler, directory=str(folder))) as http:
-        http.socket = context.wrap_socket(http.socket, server_side=True)
-        server.url = f"https://{address}:{http.server_port}"
-        threading.Thread(target=http.serve_forever, args=(0.02,), daemon=True).start()
+    with ThreadingHTTPServer((address, 0), partial(Handler, directory=str(folder))) as httpd:
+        httpd.socket = context.wrap_socket(httpd.socket, server_side=True)
+        server.url = f"https://{address}:{httpd.server_port}"
+        threading.Thread(target=httpd.serve_forever, args=(0.02,), daemon=True).start()
         try:
             yield server
         finally:
-            http.shutdown()
+            httpd.shutdown()
 
 
-def listens(port: int) -> bool:
+def is_listening(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 @pytest.fixture(scope="module")
-def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def tinyproxy_root(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Unpack the tinyproxy package and return its root directory."""
     return unpack(tmp_path_factory.mktemp("tinyproxy"), "tinyproxy-bin")
 
 
 @pytest.fixture
-def world(programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
+def testbed(
+    tinyproxy_root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[ProxyTestbed]:
+    """Start tinyproxy and both HTTPS servers, with no proxy variables in the environment."""
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     served = tmp_path / "served"
     served.mkdir()
     (served / "file").write_text("content")
     (served / "Packages").touch()
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    (tmp_path / "proxy.conf").write_text(f"Port {port}\nListen 127.0.0.1\nBind {FROM_PROXY}\n")
-    argv = [programs / "usr/bin/tinyproxy", "-d", "-c", tmp_path / "proxy.conf"]
+    with socket.create_server(("127.0.0.1", 0)) as free_socket:
+        port = free_socket.getsockname()[1]
+    (tmp_path / "proxy.conf").write_text(
+        f"Port {port}\nListen 127.0.0.1\nBind {PROXY_SOURCE_ADDRESS}\n"
+    )
+    argv = [tinyproxy_root / "usr/bin/tinyproxy", "-d", "-c", tmp_path / "proxy.conf"]
     with (
-        web("127.0.0.1", served) as inside,
-        web("127.0.0.2", served) as outside,
+        https_server("127.0.0.1", served) as inside,
+        https_server("127.0.0.2", served) as outside,
         subprocess.Popen(argv, stdout=subprocess.DEVNULL) as proxy,
     ):
         try:
-            until("the proxy listens", lambda: listens(port))
-            yield World(f"http://127.0.0.1:{port}", inside, outside, served)
+            until("the proxy listens", lambda: is_listening(port))
+            yield ProxyTestbed(f"http://127.0.0.1:{port}", inside, outside, served)
         finally:
             proxy.kill()
 
 
-def apt_update(root: Path, world: World, more: str = "") -> None:
+def apt_update(root: Path, world: ProxyTestbed, extra_config: str = "") -> None:
+    """Run ``apt-get update`` in ``root`` with both test servers as sources."""
     for folder in ("lists/partial", "etc/apt/apt.conf.d"):
         (root / folder).mkdir(parents=True, exist_ok=True)
-    lines = (f"deb [trusted=yes] {one.url} ./\n" for one in (world.inside, world.outside))
+    lines = (f"deb [trusted=yes] {server.url} ./\n" for server in (world.inside, world.outside))
     (root / "etc/apt/sources.list").write_text("".join(lines))
     (root / "apt.conf").write_text(
         f'Dir::Etc "{root}/etc/apt"; Dir::State::lists "{root}/lists"; Dir::Cache "{root}/lists";'
-        f'Dir::State::status "/dev/null"; APT::Sandbox::User "root"; Acquire::Retries "0";{more}\n'
+        f'Dir::State::status "/dev/null"; APT::Sandbox::User "root"; Acquire::Retries "0";{extra_config}\n'
     )
     run("apt-get", "update", "--error-on=any", env=os.environ | {"APT_CONFIG": f"{root}/apt.conf"})
 
 
-def test_apt_uses_the_proxy_only_for_the_outside_and_only_while_it_is_set(
-    world: World, tmp_path: Path
+def test_apt_uses_proxy_only_for_outside_hosts_and_only_while_configured(
+    testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
-    apply(world.settings, tmp_path)
-    (authority,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
-    apt_update(tmp_path, world, f'Acquire::https::CaInfo "{authority}";')
-    assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
-    apply(NOTHING | {"trust": [PEM]}, tmp_path)
-    apt_update(tmp_path, world, f'Acquire::https::CaInfo "{authority}";')
-    assert world.outside.ways() == {"direct"}
+    apply(testbed.settings, tmp_path)
+    (ca_file,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
+    apt_update(tmp_path, testbed, f'Acquire::https::CaInfo "{ca_file}";')
+    assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
+    apply(EMPTY_SETTINGS | {"trust": [PEM]}, tmp_path)
+    apt_update(tmp_path, testbed, f'Acquire::https::CaInfo "{ca_file}";')
+    assert testbed.outside.pop_routes() == {"direct"}
 
 
-def release_package(folder: Path, version: int, url: str) -> Path:
-    """Build a package with repositories as the vendors do: as configuration, with noreplace."""
+def build_repo_rpm(folder: Path, version: int, url: str) -> Path:
+    """Build an RPM that ships a .repo file as distributions do: ``%config(noreplace)``."""
     sections = "".join(
         f"[{name}]\nname={name}\nbaseurl={url}/vendor/\n  {url}/vendor2/\n"
         f"metadata_expire={version}\n\n"
@@ -178,77 +191,82 @@ def release_package(folder: Path, version: int, url: str) -> Path:
     return folder / f"RPMS/noarch/repos-{version}-1.noarch.rpm"
 
 
-def test_dnf_keeps_the_mirror_over_an_update_and_returns_to_the_vendor(
-    world: World, tmp_path: Path
+def test_dnf_mirror_survives_repo_package_update_and_can_be_removed(
+    testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
     (tmp_path / "debs").mkdir()
     debs = unpack_with_dependencies(tmp_path / "debs", "dnf")
     root = tmp_path / "root"
-    run("createrepo_c", "-q", world.served)
+    run("createrepo_c", "-q", testbed.served)
     for folder in ("vendor", "own", "9/BaseOS/x86_64/os", "9/CRB/x86_64/os"):
-        (world.served / folder).mkdir(parents=True)
-        (world.served / folder / "repodata").symlink_to(world.served / "repodata")
+        (testbed.served / folder).mkdir(parents=True)
+        (testbed.served / folder / "repodata").symlink_to(testbed.served / "repodata")
     (root / "etc/dnf").mkdir(parents=True)
     (tmp_path / "ca.pem").write_text(PEM)
-    main = f"[main]\nsslcacert={tmp_path}/ca.pem\nskip_if_unavailable=False\n"
-    (root / "etc/dnf/dnf.conf").write_text(main)
+    dnf_conf = f"[main]\nsslcacert={tmp_path}/ca.pem\nskip_if_unavailable=False\n"
+    (root / "etc/dnf/dnf.conf").write_text(dnf_conf)
 
-    def update(version: int) -> None:
-        package = release_package(tmp_path, version, world.outside.url)
+    def install_repo_rpm(version: int) -> None:
+        package = build_repo_rpm(tmp_path, version, testbed.outside.url)
         options = ("--dbpath", tmp_path / "db", "--nodeps", "--prefix", root / "etc")
         run("rpm", "-U", *options, package)
 
-    def dnf() -> set[tuple[str, bool, str]]:
-        world.inside.ways(), world.outside.ways()
-        places = {"PYTHONPATH": f"{debs}/usr/lib/python3/dist-packages"}
-        places["LD_LIBRARY_PATH"] = f"{debs}/usr/lib/x86_64-linux-gnu"
+    def fetched_repos() -> set[tuple[str, bool, str]]:
+        """Run ``dnf makecache``; return (server, via proxy, path) for each repository."""
+        testbed.inside.pop_routes(), testbed.outside.pop_routes()
+        library_paths = {"PYTHONPATH": f"{debs}/usr/lib/python3/dist-packages"}
+        library_paths["LD_LIBRARY_PATH"] = f"{debs}/usr/lib/x86_64-linux-gnu"
         run(
             *("unshare", "-r", "/usr/bin/python3", debs / "usr/bin/dnf-3", "--noplugins"),
             *(f"--installroot={root}", "--releasever=9", "--refresh", "makecache"),
-            env=places,
+            env=library_paths,
         )
         return {
             (name, proxied, path.removesuffix("/repodata/repomd.xml"))
             for name in ("inside", "outside")
-            for proxied, path in getattr(world, name).seen
+            for proxied, path in getattr(testbed, name).requests
             if path.endswith("repomd.xml")
         }
 
-    update(1)
-    vendors = (root / "etc/yum.repos.d/vendor.repo").read_text()
-    settings = world.settings | {"mirror": f"{world.inside.url}/9", "ask_mirror": True}
+    install_repo_rpm(1)
+    original_repo_text = (root / "etc/yum.repos.d/vendor.repo").read_text()
+    settings = testbed.settings | {"mirror": f"{testbed.inside.url}/9", "ask_mirror": True}
     apply(settings, root)
-    own = root / "etc/yum.repos.d/own.repo"
+    own_repo = root / "etc/yum.repos.d/own.repo"
     params = {"gpg_key": "/key", "signed_metadata": False}
-    own.write_bytes(package_source._dnf_files(params, own, f"{world.inside.url}/own", "")[own][0])
-    update(2)
+    own_repo.write_bytes(
+        package_source._dnf_files(params, own_repo, f"{testbed.inside.url}/own", "")[own_repo][0]
+    )
+    install_repo_rpm(2)
     assert apply(settings, root) == []
-    assert dnf() == {
+    assert fetched_repos() == {
         ("inside", False, "/9/BaseOS/x86_64/os"),
         ("inside", False, "/9/CRB/x86_64/os"),
         ("inside", False, "/own"),
         ("outside", True, "/vendor"),  # extras, which the mirror lacks
     }
-    apply(NOTHING, root)
-    assert dnf() == {("outside", False, "/vendor"), ("inside", False, "/own")}
-    assert (root / "etc/yum.repos.d/vendor.repo").read_text() == vendors
-    assert (root / "etc/dnf/dnf.conf").read_text() == main
+    apply(EMPTY_SETTINGS, root)
+    assert fetched_repos() == {("outside", False, "/vendor"), ("inside", False, "/own")}
+    assert (root / "etc/yum.repos.d/vendor.repo").read_text() == original_repo_text
+    assert (root / "etc/dnf/dnf.conf").read_text() == dnf_conf
 
 
-def test_the_precheck_takes_the_way_that_the_node_will_have(world: World) -> None:
-    url = f"{world.inside.url}/to/{world.outside.url[8:]}/file"
-    assert precheck.repository_error(url, 60, "", world.settings) == ""
-    assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
+def test_precheck_uses_the_nodes_future_proxy_and_ca_settings(testbed: ProxyTestbed) -> None:
+    """The inside server redirects to the outside one; only that hop uses the proxy."""
+    url = f"{testbed.inside.url}/to/{testbed.outside.url[8:]}/file"
+    assert precheck.repository_error(url, 60, "", testbed.settings) == ""
+    assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
     assert "CERTIFICATE_VERIFY_FAILED" in precheck.repository_error(
-        url, 60, "", {"proxy": world.proxy}
+        url, 60, "", {"proxy": testbed.proxy}
     )
 
 
-def test_a_command_downloads_as_its_site_says(
-    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_command_downloads_with_proxy_and_ca_from_site_file(
+    testbed: ProxyTestbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
-    url = f"{world.outside.url}/to/{world.inside.url[8:]}/file"
+    """The settings last only for the command, and ``https_proxy`` overrides the proxy."""
+    load_with_ca(tmp_path, site_text_with(f"proxy: {testbed.proxy}\n  trust: [ca.pem]"))
+    url = f"{testbed.outside.url}/to/{testbed.inside.url[8:]}/file"
 
     @click.command()
     @site_argument
@@ -256,45 +274,46 @@ def test_a_command_downloads_as_its_site_says(
         click.echo(Client().get_small_file(url))
 
     assert CliRunner().invoke(fetch, [str(tmp_path)]).output == "content\n"
-    assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
+    assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
     with pytest.raises(B2ctError, match="no trusted TLS"):
         Client().get_small_file(url)
     monkeypatch.setenv("https_proxy", "")
     assert CliRunner().invoke(fetch, [str(tmp_path)]).output == "content\n"
-    assert world.outside.ways() == {"direct"}
+    assert testbed.outside.pop_routes() == {"direct"}
 
 
-def test_the_apt_of_an_image_has_the_proxy_and_the_image_has_not(
-    world: World, tmp_path: Path
+def test_image_build_uses_proxy_but_leaves_no_proxy_settings_in_image(
+    testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
-    load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}\n  trust: [ca.pem]"))
-    suites = ((world.inside.url, "a"), (world.outside.url, "b"))
+    """Run mmdebstrap's hooks by hand, in order, on an empty root directory."""
+    load_with_ca(tmp_path, site_text_with(f"proxy: {testbed.proxy}\n  trust: [ca.pem]"))
+    suites = ((testbed.inside.url, "a"), (testbed.outside.url, "b"))
     with downloads_for(lambda: load_site(tmp_path)):
         argv = with_proxy_and_cas(
             ["mmdebstrap", "a", "-", "-"], AptArchive(suites, b"", None), tmp_path
         )
     root = tmp_path / "root"
     (root / "etc/apt/apt.conf.d").mkdir(parents=True)
-    setup, *customize, last = (word.partition("=")[2] for word in argv[1:-3])
-    run("sh", "-c", setup, "hook", root)
-    apt_update(root, world)
-    assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
-    for hook in customize:
+    setup_hook, *customize_hooks, cleanup_hook = (option.partition("=")[2] for option in argv[1:-3])
+    run("sh", "-c", setup_hook, "hook", root)
+    apt_update(root, testbed)
+    assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
+    for hook in customize_hooks:
         run("sh", "-c", hook, "hook", root)
-    inside = (root / "etc/apt/apt.conf.d/99b2ct-route").read_text()
-    assert PEM in (root / re.findall(r'CaInfo "/(.*)"', inside)[0]).read_text()
-    run("sh", "-c", last, "hook", root)
-    assert [one.name for one in root.glob("etc/**/*") if one.is_file()] == ["sources.list"]
+    apt_conf = (root / "etc/apt/apt.conf.d/99b2ct-route").read_text()
+    assert PEM in (root / re.findall(r'CaInfo "/(.*)"', apt_conf)[0]).read_text()
+    run("sh", "-c", cleanup_hook, "hook", root)
+    assert [path.name for path in root.glob("etc/**/*") if path.is_file()] == ["sources.list"]
 
 
-def test_check_mode_and_verify_name_what_this_machine_lacks(tmp_path: Path) -> None:
+def test_check_mode_and_verify_report_missing_proxy_file_and_package(tmp_path: Path) -> None:
     variables = {"base_proxy": "http://127.0.0.1:9", "base_packages": ["dash", "b2ct-missing"]}
     tasks = [
         {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "access"}},
         {"debug": {"var": "__base_access.files"}},
     ]
-    own = variables | {"ansible_python_interpreter": sys.executable}
-    play = {"hosts": "localhost", "gather_facts": False, "vars": own, "tasks": tasks}
+    play_vars = variables | {"ansible_python_interpreter": sys.executable}
+    play = {"hosts": "localhost", "gather_facts": False, "vars": play_vars, "tasks": tasks}
     (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
     argv = (sys.executable, "-m", "ansible", "playbook", "play.yml", "--check")
     assert "/etc/apt/apt.conf.d/90b2ct-proxy" in run(*argv, cwd=tmp_path, stdin=subprocess.DEVNULL)
@@ -306,27 +325,35 @@ def test_check_mode_and_verify_name_what_this_machine_lacks(tmp_path: Path) -> N
         checks.test_further_packages(host, variables)
 
 
-def test_the_curl_of_oned_has_the_proxy(world: World, tmp_path: Path) -> None:
-    site = load_with_ca(tmp_path, site_text_with(f"proxy: {world.proxy}"))
-    own = inventory(site).host_variables[next(iter(site.nodes))]
-    variables = {name: value for name, value in own.items() if "_frontend_proxy" in name}
+def test_curl_in_oned_environment_uses_proxy_only_for_outside_hosts(
+    testbed: ProxyTestbed, tmp_path: Path
+) -> None:
+    site = load_with_ca(tmp_path, site_text_with(f"proxy: {testbed.proxy}"))
+    host_vars = inventory(site).host_variables[next(iter(site.nodes))]
+    variables = {name: value for name, value in host_vars.items() if "_frontend_proxy" in name}
     source = "etc/systemd/system/opennebula-proxy.conf.j2"
     unit = template(tmp_path, "opennebula_frontend", source, variables)
     environment = dict(re.findall(r"(?m)^Environment=(\w+)=(\S+)$", unit))
-    for server in (world.inside, world.outside):
+    for server in (testbed.inside, testbed.outside):
         run("/usr/bin/curl", "-f", "--cacert", tmp_path / "ca.pem", server.url, env=environment)
-    assert (world.inside.ways(), world.outside.ways()) == ({"direct"}, {"proxy"})
+    assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
 
 
-def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Path) -> None:
-    """In a network of its own, because the cache refuses servers on loopback."""
+def test_squid_uses_parent_proxy_only_for_outside_hosts(
+    tinyproxy_root: Path, tmp_path: Path
+) -> None:
+    """Squid runs in a network namespace, because it refuses servers on loopback."""
     (tmp_path / "debs").mkdir()
     debs = unpack_with_dependencies(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
     site = load_with_ca(
         tmp_path,
         site_text_with("proxy: {url: 'http://192.0.2.8:8888', direct: [a.test, b.a.test]}"),
     )
-    variables = {k: v for k, v in inventory(site).site_variables.items() if "squid_parent" in k}
+    variables = {
+        name: value
+        for name, value in inventory(site).site_variables.items()
+        if "squid_parent" in name
+    }
     variables |= {
         "squid_further_hosts": ["10.20.0.5", "b.a.test", "192.0.2.80"],
         "squid_client_networks": ["10.20.0.0/24"],
@@ -334,10 +361,10 @@ def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Pa
         "__squid_size": 1 << 30,
         "__squid_chosen": {"user": "nobody", "cache": str(tmp_path), "logs": str(tmp_path)},
     }
-    filled = template(tmp_path, "squid", "etc/squid/squid.conf.j2", variables)
+    squid_conf = template(tmp_path, "squid", "etc/squid/squid.conf.j2", variables)
     share = debs / "usr/share/squid"
     (tmp_path / "squid.conf").write_text(
-        re.sub(r"(?m)^(cache_dir|cache_effective_user) .*", "", filled)
+        re.sub(r"(?m)^(cache_dir|cache_effective_user) .*", "", squid_conf)
         + f"pid_filename none\nmime_table {share}/mime.conf\nicon_directory {share}/icons\n"
         f"error_directory {debs}/usr/share/squid-langpack/templates\nnetdb_filename none\n"
         f"unlinkd_program {debs}/usr/lib/squid/unlinkd\nhosts_file {tmp_path}/hosts\n"
@@ -349,7 +376,7 @@ def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Pa
     script = f"""
         ip link set lo up
         for one in 192.0.2.8 192.0.2.9 192.0.2.80 10.20.0.5; do ip address add $one dev lo; done
-        {programs}/usr/bin/tinyproxy -d -c parent.conf >/dev/null &
+        {tinyproxy_root}/usr/bin/tinyproxy -d -c parent.conf >/dev/null &
         {shlex.quote(sys.executable)} -m http.server 8080 >/dev/null 2>served &
         get() {{ curl -fsS -o /dev/null --retry 60 --retry-delay 1 --retry-connrefused "$@"; }}
         get -x 192.0.2.8:8888 --retry-all-errors http://192.0.2.80:8080/parent.conf
@@ -360,6 +387,6 @@ def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Pa
         done
     """
     run("unshare", "-rnmpf", "sh", "-ec", f"mount -t tmpfs shm /dev/shm\n{script}", cwd=tmp_path)
-    seen = re.findall(r"(?m)^(\S+) .*/hosts\?(\S+)", (tmp_path / "served").read_text())
-    assert [host for source, host in seen if source == "192.0.2.9"] == ["192.0.2.80"]
-    assert len(seen) == 3
+    requests = re.findall(r"(?m)^(\S+) .*/hosts\?(\S+)", (tmp_path / "served").read_text())
+    assert [host for source, host in requests if source == "192.0.2.9"] == ["192.0.2.80"]
+    assert len(requests) == 3

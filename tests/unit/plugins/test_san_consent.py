@@ -1,4 +1,4 @@
-"""What a disk of the SAN may lose: the programs' own answers, with wipefs and LVM on real disks."""
+"""Tests of the consent to erase a SAN disk, with the real wipefs and LVM on loop devices."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ def format_disk(disk: str) -> None:
     subprocess.run(["mke2fs", "-q", "-F", "-L", "home", disk], check=True)
 
 
-def told_line(refusal: str) -> dict[str, str]:
-    """Read the line that the refusal tells an admin to write."""
+def suggested_consent(refusal: str) -> dict[str, str]:
+    """Parse the ``erase`` setting that the refusal tells the admin to add to site.yml."""
     return yaml.safe_load(refusal.partition("in site.yml: ")[2])["erase"]
 
 
-def test_consent_is_for_one_content_once(san: San) -> None:
+def test_erase_consent_applies_only_to_the_content_it_was_given_for(san: San) -> None:
     disk = san.disks["disk1"]
     format_disk(disk)
     refusal = san.refused({})
     assert f"disk1 ({disk}) holds a signature of ext2, labelled home, UUID " in refusal
-    consent = told_line(refusal)
+    consent = suggested_consent(refusal)
     assert list(consent) == ["disk1"]
     san.make(consent)
     assert run("vgs", "--noheadings", "--options", "vg_name", "vg-san")[1].split() == ["vg-san"]
@@ -45,23 +45,23 @@ def test_consent_is_for_one_content_once(san: San) -> None:
     assert (
         "holds a physical volume of LVM, of the volume group vg-san: a volume group is" in refusal
     )
-    # The disk is given back, and somebody else puts data on it.
+    # The disk is returned to the storage array, and somebody else puts data on it.
     subprocess.run(["vgremove", "--quiet", "vg-san"], check=True)
     subprocess.run(["pvremove", "--quiet", disk], check=True)
     format_disk(disk)
     refusal = san.refused(consent)
     assert f"and the consent in site.yml is for {consent['disk1']!r}" in refusal
-    assert told_line(refusal) != consent
+    assert suggested_consent(refusal) != consent
 
 
-def test_a_volume_group_is_not_erased_with_any_consent(san: San) -> None:
+def test_volume_group_is_not_erased_even_with_consent(san: San) -> None:
     san.make({})
-    held = read_contents(run, "disk1", san.disks["disk1"])
-    assert held.mark.startswith("LVM2_member ")
-    assert "never erased" in san.refused({"disk1": held.mark}, "vg-other")
+    disk_contents = read_contents(run, "disk1", san.disks["disk1"])
+    assert disk_contents.mark.startswith("LVM2_member ")
+    assert "never erased" in san.refused({"disk1": disk_contents.mark}, "vg-other")
 
 
-def test_a_volume_group_is_seen_where_lvm_has_a_list_without_its_disk(san: San) -> None:
+def test_volume_group_is_detected_when_lvm_devices_file_omits_its_disk(san: San) -> None:
     san.make({})
     mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     san.configure_lvm(listed=True)
@@ -69,46 +69,49 @@ def test_a_volume_group_is_seen_where_lvm_has_a_list_without_its_disk(san: San) 
     assert "of the volume group vg-san" in san.refused({"disk1": mark}, "vg-other")
 
 
-def test_a_physical_volume_that_lvm_may_not_read_is_not_erased(san: San) -> None:
+def test_physical_volume_hidden_by_lvm_filter_is_not_erased(san: San) -> None:
     san.make({})
     mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     (san.folder / "lvm.conf").write_text('devices { global_filter = ["r|.*|"] }\n')
     assert "its volume group cannot be read" in san.refused({"disk1": mark}, "vg-other")
 
 
-def test_a_disk_in_use_is_not_erased(san: San) -> None:
+def test_mounted_or_open_disk_is_not_erased(san: San) -> None:
     disk = san.disks["disk1"]
     format_disk(disk)
-    consent = told_line(san.refused({}))
-    place = san.folder / "mounted"
-    place.mkdir()
-    # In a namespace of its own: one that another test creates meanwhile would keep the mount.
+    consent = suggested_consent(san.refused({}))
+    mount_point = san.folder / "mounted"
+    mount_point.mkdir()
+    # Use a private mount namespace. Otherwise a namespace that another test creates meanwhile would
+    # inherit the mount and keep it.
     script = 'mount -o ro "$0" "$1" && echo && read -r _; umount "$1"'
-    argv = ["unshare", "--mount", "sh", "-c", script, disk, place]
-    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as mounted:
-        assert mounted.stdout.readline()
+    argv = ["unshare", "--mount", "sh", "-c", script, disk, mount_point]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as mount_process:
+        assert mount_process.stdout.readline()
         assert "not erased while a mounted file system uses it" in san.refused(consent)
-    # As a virtual machine has it.
-    with Path(disk).open("rb") as opened:
-        machine = subprocess.Popen(["sleep", "1000"], stdin=opened)
+    # Hold the disk open, as a VM does.
+    with Path(disk).open("rb") as disk_file:
+        fake_vm = subprocess.Popen(["sleep", "1000"], stdin=disk_file)
     try:
-        assert f"while sleep (process {machine.pid}) uses it" in san.refused(consent)
+        assert f"while sleep (process {fake_vm.pid}) uses it" in san.refused(consent)
     finally:
-        machine.kill()
-        machine.wait()
+        fake_vm.kill()
+        fake_vm.wait()
     san.make(consent)
 
 
-def test_a_partition_table_is_told_from_another_one(san: San) -> None:
+def test_consent_for_one_partition_table_does_not_match_another(san: San) -> None:
     for disk in san.disks.values():
         subprocess.run(["sgdisk", "--new", "1:0:+8M", disk], check=True)
-    first, second = (told_line(san.refused({}, disk=name))[name] for name in san.disks)
-    assert first.startswith("gpt PMBR ")
-    san.refused({"disk1": second})
-    san.make({"disk1": first})
+    disk1_mark, disk2_mark = (
+        suggested_consent(san.refused({}, disk=name))[name] for name in san.disks
+    )
+    assert disk1_mark.startswith("gpt PMBR ")
+    san.refused({"disk1": disk2_mark})
+    san.make({"disk1": disk1_mark})
 
 
-def test_lvm_itself_refuses_what_came_after_the_look(san: San) -> None:
+def test_vgcreate_fails_on_disk_formatted_after_the_check(san: San) -> None:
     (step,) = group_steps(run, SharedVolume("vg-san", san.disks, ""), {})
     format_disk(san.disks["disk1"])
     assert run(*step.argv)[0] != 0

@@ -1,4 +1,4 @@
-"""A member logs in to the targets that each portal offers. iscsiadm is a test double."""
+"""Tests of iSCSI logins to the targets that each portal offers, with a fake iscsiadm."""
 
 from __future__ import annotations
 
@@ -11,12 +11,18 @@ from ansible_collections.b2ct.cloud.plugins.modules import san_iscsi
 
 PORTALS = ["192.0.2.1", "192.0.2.11"]
 TARGETS = ["iqn.2001-04.org.example:a", "iqn.2001-04.org.example:b"]
-ONE_EACH = [f"{portal}:3260,1 {target}" for portal, target in zip(PORTALS, TARGETS, strict=True)]
-ALL_ON_ALL = [f"{portal}:3260,1 {target}" for portal in PORTALS for target in TARGETS]
+ONE_TARGET_PER_PORTAL = [
+    f"{portal}:3260,1 {target}" for portal, target in zip(PORTALS, TARGETS, strict=True)
+]
+ALL_PAIRS = [f"{portal}:3260,1 {target}" for portal in PORTALS for target in TARGETS]
 
 
-def iscsiadm(offered, sessions=(), down=()):
-    """Like most arrays, each portal also lists the targets of the other portals."""
+def fake_iscsiadm(offered, sessions=(), down=()):
+    """Return a fake command runner that answers session and discovery queries.
+
+    As on most arrays, each portal also lists the targets of the other portals. Discovery times out
+    on the portals in ``down``.
+    """
 
     def run(*argv):
         if "session" in argv:
@@ -27,22 +33,34 @@ def iscsiadm(offered, sessions=(), down=()):
     return run
 
 
-def test_one_target_on_each_portal():
-    assert missing_logins(iscsiadm(ONE_EACH), PORTALS, TARGETS) == [
+def test_each_portal_needs_login_only_to_its_own_target():
+    assert missing_logins(fake_iscsiadm(ONE_TARGET_PER_PORTAL), PORTALS, TARGETS) == [
         *map(IscsiLogin, PORTALS, TARGETS)
     ]
-    assert missing_logins(iscsiadm(ONE_EACH, ONE_EACH), PORTALS, TARGETS) == []
-    assert missing_logins(iscsiadm(ONE_EACH, ONE_EACH, PORTALS[:1]), PORTALS, TARGETS) == []
+    assert (
+        missing_logins(
+            fake_iscsiadm(ONE_TARGET_PER_PORTAL, ONE_TARGET_PER_PORTAL), PORTALS, TARGETS
+        )
+        == []
+    )
+    assert (
+        missing_logins(
+            fake_iscsiadm(ONE_TARGET_PER_PORTAL, ONE_TARGET_PER_PORTAL, PORTALS[:1]),
+            PORTALS,
+            TARGETS,
+        )
+        == []
+    )
 
 
-def test_all_targets_on_all_portals():
-    assert len(missing_logins(iscsiadm(ALL_ON_ALL), PORTALS, TARGETS)) == 4
-    lost_session = iscsiadm(ALL_ON_ALL, ALL_ON_ALL[1:])
+def test_every_offered_portal_target_pair_needs_a_login():
+    assert len(missing_logins(fake_iscsiadm(ALL_PAIRS), PORTALS, TARGETS)) == 4
+    lost_session = fake_iscsiadm(ALL_PAIRS, ALL_PAIRS[1:])
     assert missing_logins(lost_session, PORTALS, TARGETS) == [IscsiLogin(PORTALS[0], TARGETS[0])]
 
 
 @pytest.mark.parametrize(
-    ("portal", "listed"),
+    ("portal", "listed_as"),
     [
         ("192.0.2.1:3261", "192.0.2.1:3261"),
         ("[2001:db8:0::1]", "[2001:db8::1]:3260"),
@@ -50,20 +68,28 @@ def test_all_targets_on_all_portals():
         ("localhost", "127.0.0.1:3260"),
     ],
 )
-def test_spellings_of_a_portal(portal, listed):
-    offered = [f"{listed},1 {TARGETS[0]}"]
-    assert missing_logins(iscsiadm(offered), [portal], TARGETS[:1]) == [
+def test_portal_matches_iscsiadm_output_in_any_address_notation(portal, listed_as):
+    offered = [f"{listed_as},1 {TARGETS[0]}"]
+    assert missing_logins(fake_iscsiadm(offered), [portal], TARGETS[:1]) == [
         IscsiLogin(portal, TARGETS[0])
     ]
-    assert missing_logins(iscsiadm(offered, offered), [portal], TARGETS[:1]) == []
+    assert missing_logins(fake_iscsiadm(offered, offered), [portal], TARGETS[:1]) == []
 
 
 @pytest.mark.parametrize(
     ("run", "targets", "message"),
     [
-        (iscsiadm(ONE_EACH), [*TARGETS, "iqn.typo"], "no portal offers iqn.typo"),
-        (iscsiadm(ONE_EACH), TARGETS[:1], f"192.0.2.11 offers none of the .*, but {TARGETS[1]}"),
-        (iscsiadm(ONE_EACH, down=PORTALS[1:]), TARGETS, "192.0.2.11 lists no targets: timed out"),
+        (fake_iscsiadm(ONE_TARGET_PER_PORTAL), [*TARGETS, "iqn.typo"], "no portal offers iqn.typo"),
+        (
+            fake_iscsiadm(ONE_TARGET_PER_PORTAL),
+            TARGETS[:1],
+            f"192.0.2.11 offers none of the .*, but {TARGETS[1]}",
+        ),
+        (
+            fake_iscsiadm(ONE_TARGET_PER_PORTAL, down=PORTALS[1:]),
+            TARGETS,
+            "192.0.2.11 lists no targets: timed out",
+        ),
     ],
 )
 def test_a_portal_or_target_without_any_login_is_refused(run, targets, message):
@@ -72,18 +98,27 @@ def test_a_portal_or_target_without_any_login_is_refused(run, targets, message):
 
 
 @pytest.mark.parametrize(
-    ("sessions", "check_mode", "ports"),
-    [([], False, [0, 1]), (ONE_EACH[:1], False, [1]), (ONE_EACH, False, []), ([], True, [])],
+    ("sessions", "check_mode", "login_indexes"),
+    [
+        ([], False, [0, 1]),
+        (ONE_TARGET_PER_PORTAL[:1], False, [1]),
+        (ONE_TARGET_PER_PORTAL, False, []),
+        ([], True, []),
+    ],
 )
-def test_the_module_logs_in_only_to_offered_pairs(monkeypatch, sessions, check_mode, ports):
+def test_module_logs_in_only_to_offered_targets_without_session(
+    monkeypatch, sessions, check_mode, login_indexes
+):
     module = mock.Mock(params={"portals": PORTALS, "targets": TARGETS}, check_mode=check_mode)
     monkeypatch.setattr(san_iscsi, "AnsibleModule", lambda **_: module)
-    monkeypatch.setattr(san_iscsi, "run", iscsiadm(ONE_EACH, sessions))
+    monkeypatch.setattr(san_iscsi, "run", fake_iscsiadm(ONE_TARGET_PER_PORTAL, sessions))
     san_iscsi.main()
-    commands = [f"discovery --type sendtargets --portal {PORTALS[port]}" for port in ports]
-    for port in ports:
-        commands.append(f"node --targetname {TARGETS[port]} --portal {PORTALS[port]} --login")
+    commands = [
+        f"discovery --type sendtargets --portal {PORTALS[index]}" for index in login_indexes
+    ]
+    for index in login_indexes:
+        commands.append(f"node --targetname {TARGETS[index]} --portal {PORTALS[index]} --login")
     assert module.run_command.call_args_list == [
         mock.call(["iscsiadm", "--mode", *command.split()], check_rc=True) for command in commands
     ]
-    assert module.exit_json.call_args.kwargs["changed"] == (sessions != ONE_EACH)
+    assert module.exit_json.call_args.kwargs["changed"] == (sessions != ONE_TARGET_PER_PORTAL)

@@ -1,4 +1,4 @@
-"""The disks of a SAN: what is counted, told, refused and made, with the programs' own answers."""
+"""Tests of the SAN modules with canned program output: paths, contents, LVM, GFS2, rescans."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import (
     volume_steps,
 )
 
-LISTING = """\
+MULTIPATH_OUTPUT = """\
 disk1 (3600508b400105e210000900000490000) dm-2 HP,HSV210
 size=500G features='1 queue_if_no_path' hwhandler='1 alua' wp=rw
 |-+- policy='service-time 0' prio=50 status=active
@@ -43,28 +43,29 @@ size=500G features='1 queue_if_no_path' hwhandler='1 alua' wp=rw
   |- 2:0:1:1 sdc 8:32  failed faulty running
   `- 3:0:1:1 sde 8:64  active ready running
 """
-FOREIGN = """\
+WIPEFS_EXT4_OUTPUT = """\
 {"signatures": [
   {"device": "dm-2", "offset": "0x438", "type": "ext4", "uuid": "a4e1", "label": "home"}]}
 """
 
 
-class Programs:
-    """Answers by the beginning of the command line; anything else fails."""
+class FakeCommands:
+    """Fake command runner that answers by command-line prefix; other commands fail."""
 
     def __init__(self, answers: Mapping[str, tuple[int, str]]) -> None:
         self.answers = answers
 
     def __call__(self, *argv: str) -> tuple[int, str, str]:
-        line = " ".join(argv)
-        for beginning, (rc, out) in self.answers.items():
-            if line.startswith(beginning):
-                return rc, out, ""
+        command_line = " ".join(argv)
+        for prefix, (rc, stdout) in self.answers.items():
+            if command_line.startswith(prefix):
+                return rc, stdout, ""
         return 5, "", "not found"
 
 
-def wanted(**said: object) -> SharedVolume:
-    given: dict = {
+def desired_volume(**overrides: object) -> SharedVolume:
+    """Return a two-disk shared volume, with ``overrides`` replacing the default fields."""
+    defaults: dict = {
         "group": "vg-san",
         "disks": {name: f"/dev/mapper/{name}" for name in ("disk1", "disk2")},
         "cluster": "example",
@@ -72,15 +73,15 @@ def wanted(**said: object) -> SharedVolume:
         "journals": 4,
         "mount": "/var/lib/one/datastores",
     }
-    return SharedVolume(**(given | said))
+    return SharedVolume(**(defaults | overrides))
 
 
-def test_only_working_paths_count() -> None:
-    assert active_paths(LISTING) == 3
+def test_active_paths_excludes_failed_paths() -> None:
+    assert active_paths(MULTIPATH_OUTPUT) == 3
     assert active_paths("") == 0
 
 
-def test_where_a_disk_of_one_path_is() -> None:
+def test_single_path_disk_is_looked_up_by_its_by_id_names() -> None:
     lun = Lun("disk1", "3600508b400105e210000900000490000", 1)
     assert [path.name for path in udev_links(lun)] == [
         "scsi-3600508b400105e210000900000490000",
@@ -92,96 +93,102 @@ def test_where_a_disk_of_one_path_is() -> None:
     ]
 
 
-def held(folder: Path, listing: str, group: str = "") -> DiskContents:
-    """Look at a disk on which ``wipefs`` finds these signatures."""
+def contents_from_wipefs(folder: Path, wipefs_output: str, group: str = "") -> DiskContents:
+    """Return the contents of a disk for which ``wipefs`` prints ``wipefs_output``."""
     disk = folder / "disk"
     disk.touch()
-    programs = Programs({"wipefs --json": (0, listing), "pvs": (0, f"  {group}\n")})
-    return read_contents(programs, "disk1", str(disk))
+    commands = FakeCommands({"wipefs --json": (0, wipefs_output), "pvs": (0, f"  {group}\n")})
+    return read_contents(commands, "disk1", str(disk))
 
 
-def test_what_a_disk_holds_in_words(tmp_path: Path) -> None:
-    found = held(tmp_path, FOREIGN)
-    assert found == DiskContents(
+def test_disk_contents_describe_file_system_or_lvm_signature(tmp_path: Path) -> None:
+    disk_contents = contents_from_wipefs(tmp_path, WIPEFS_EXT4_OUTPUT)
+    assert disk_contents == DiskContents(
         ("a signature of ext4, labelled home, UUID a4e1",), group="", mark="ext4 a4e1"
     )
-    assert held(tmp_path, "").signatures == ()
-    member = '{"signatures": [{"type": "LVM2_member", "uuid": "x"}]}'
-    found = held(tmp_path, member, "vg-old")
-    assert found.signatures == ("a physical volume of LVM, of the volume group vg-old",)
-    assert found.group == "vg-old"
+    assert contents_from_wipefs(tmp_path, "").signatures == ()
+    lvm_signature = '{"signatures": [{"type": "LVM2_member", "uuid": "x"}]}'
+    disk_contents = contents_from_wipefs(tmp_path, lvm_signature, "vg-old")
+    assert disk_contents.signatures == ("a physical volume of LVM, of the volume group vg-old",)
+    assert disk_contents.group == "vg-old"
 
 
 EXT4 = DiskContents(("a signature of ext4",), mark="ext4 a4e1")
 GPT = DiskContents(("a partition table (gpt)",), mark="gpt PMBR 0f3c")
 
 
-def test_what_may_be_lost_is_told_in_one_line(tmp_path: Path) -> None:
-    seen = {
-        name: InspectedLun(f"/dev/mapper/{name}", 2, 10, found)
-        for name, found in (("disk1", EXT4), ("disk2", GPT), ("disk3", DiskContents()))
+def test_refusal_suggests_one_erase_setting_for_all_non_empty_disks(tmp_path: Path) -> None:
+    seen_disks = {
+        name: InspectedLun(f"/dev/mapper/{name}", 2, 10, disk_contents)
+        for name, disk_contents in (("disk1", EXT4), ("disk2", GPT), ("disk3", DiskContents()))
     }
-    first, second = volume_group_refusals(seen, "vg-san", {}, "example", "")
-    assert first == "disk1 (/dev/mapper/disk1) holds a signature of ext4"
-    assert second == (
+    disk1_message, disk2_message = volume_group_refusals(seen_disks, "vg-san", {}, "example", "")
+    assert disk1_message == "disk1 (/dev/mapper/disk1) holds a signature of ext4"
+    assert disk2_message == (
         "disk2 (/dev/mapper/disk2) holds a partition table (gpt). If that may be lost, write under"
         " san in site.yml: erase: {disk1: 'ext4 a4e1', disk2: 'gpt PMBR 0f3c'}"
     )
     consent = {"disk1": "ext4 a4e1", "disk2": "gpt PMBR 0f3c"}
-    assert volume_group_refusals(seen, "vg-san", consent, "example", "") == []
+    assert volume_group_refusals(seen_disks, "vg-san", consent, "example", "") == []
 
 
-def test_another_cluster_s_group_is_refused_even_with_consent() -> None:
-    group = DiskContents(("a physical volume of LVM",), group="vg-san", mark="LVM2_member x")
-    seen = {"disk1": InspectedLun("/dev/mapper/disk1", 2, 10, group)}
-    assert volume_group_refusals(seen, "vg-san", {}, "example", "example") == []
-    (told,) = volume_group_refusals(seen, "vg-san", {"disk1": "LVM2_member x"}, "example", "other")
-    assert told.startswith(
+def test_volume_group_of_other_cluster_is_refused_even_with_consent() -> None:
+    lvm_contents = DiskContents(("a physical volume of LVM",), group="vg-san", mark="LVM2_member x")
+    seen_disks = {"disk1": InspectedLun("/dev/mapper/disk1", 2, 10, lvm_contents)}
+    assert volume_group_refusals(seen_disks, "vg-san", {}, "example", "example") == []
+    (message,) = volume_group_refusals(
+        seen_disks, "vg-san", {"disk1": "LVM2_member x"}, "example", "other"
+    )
+    assert message.startswith(
         "the volume group vg-san belongs to the cluster 'other', this one is 'example'"
     )
-    (told,) = volume_group_refusals(seen, "vg-san", {}, "example", "")
-    assert "belongs to no cluster" in told
+    (message,) = volume_group_refusals(seen_disks, "vg-san", {}, "example", "")
+    assert "belongs to no cluster" in message
 
 
-def test_who_owns_a_group() -> None:
-    assert lock_owner(Programs({"vgs": (0, "  dlm 1.0.0:example\n")}), "vg-san") == "example"
-    assert lock_owner(Programs({"vgs": (0, "  \n")}), "vg-san") == ""
-    assert lock_owner(Programs({}), "vg-san") == ""
+def test_lock_owner_is_cluster_name_from_vgs_or_empty() -> None:
+    assert lock_owner(FakeCommands({"vgs": (0, "  dlm 1.0.0:example\n")}), "vg-san") == "example"
+    assert lock_owner(FakeCommands({"vgs": (0, "  \n")}), "vg-san") == ""
+    assert lock_owner(FakeCommands({}), "vg-san") == ""
 
 
-def disks(folder: Path) -> dict[str, str]:
-    """Make two disks on which nothing is found."""
+def empty_disks(folder: Path) -> dict[str, str]:
+    """Create two empty files that act as disks, and return their paths by name."""
     for name in ("disk1", "disk2"):
         (folder / name).touch()
     return {name: str(folder / name) for name in ("disk1", "disk2")}
 
 
-def test_a_new_group_is_shared(tmp_path: Path) -> None:
-    made = disks(tmp_path)
-    empty = Programs({"wipefs --json": (0, "")})
-    (step,) = group_steps(empty, wanted(disks=made), {})
+def test_new_volume_group_is_shared_only_in_a_cluster(tmp_path: Path) -> None:
+    disk_paths = empty_disks(tmp_path)
+    no_signatures = FakeCommands({"wipefs --json": (0, "")})
+    (step,) = group_steps(no_signatures, desired_volume(disks=disk_paths), {})
     assert step.argv[:2] == ("vgcreate", "--shared")
-    assert step.argv[-3:] == ("vg-san", *made.values())
-    assert "--shared" not in group_steps(empty, wanted(disks=made, cluster=""), {})[0].argv
+    assert step.argv[-3:] == ("vg-san", *disk_paths.values())
+    assert (
+        "--shared"
+        not in group_steps(no_signatures, desired_volume(disks=disk_paths, cluster=""), {})[0].argv
+    )
 
 
-def test_a_disk_more_extends_the_group(tmp_path: Path) -> None:
-    made = disks(tmp_path)
-    first, second = made.values()
-    programs = Programs(
+def test_additional_disk_extends_the_volume_group(tmp_path: Path) -> None:
+    disk_paths = empty_disks(tmp_path)
+    old_disk, new_disk = disk_paths.values()
+    commands = FakeCommands(
         {
-            "vgs": (0, f"  {first}\n"),
-            f"pvs --noheadings --options pv_name {first}": (0, f" {first}\n"),
+            "vgs": (0, f"  {old_disk}\n"),
+            f"pvs --noheadings --options pv_name {old_disk}": (0, f" {old_disk}\n"),
             "wipefs --json": (0, ""),
         }
     )
-    (step,) = group_steps(programs, wanted(disks=made), {})
-    assert step.argv == ("vgextend", "vg-san", second)
-    assert step.description == f"add {second} to the volume group vg-san"
+    (step,) = group_steps(commands, desired_volume(disks=disk_paths), {})
+    assert step.argv == ("vgextend", "vg-san", new_disk)
+    assert step.description == f"add {new_disk} to the volume group vg-san"
 
 
-def test_a_disk_that_has_grown_is_used() -> None:
-    programs = Programs(
+def test_grown_disk_gets_pvresize() -> None:
+    """disk1 grew from 100 to 200 GiB; disk2 is only 4 MiB larger than its physical volume."""
+    commands = FakeCommands(
         {
             "vgs": (0, "  /dev/mapper/disk1\n  /dev/mapper/disk2\n"),
             "pvs --noheadings --nosuffix --units b --options dev_size,pv_size /dev/mapper/disk1": (
@@ -191,86 +198,104 @@ def test_a_disk_that_has_grown_is_used() -> None:
             "pvs --noheadings --nosuffix": (0, f"  {100 << 30} {(100 << 30) - (4 << 20)}\n"),
         }
     )
-    (step,) = group_steps(programs, wanted(), {})
+    (step,) = group_steps(commands, desired_volume(), {})
     assert step.argv == ("pvresize", "/dev/mapper/disk1")
 
 
-def test_a_new_volume_gets_a_file_system_with_the_cluster_s_name() -> None:
-    volume, files = volume_steps(Programs({}), wanted())
-    assert volume.argv[-3:] == ("--name", "one", "vg-san")
-    assert volume.argv[6:8] == ("--extents", "100%FREE")
-    assert files.description == (
+def test_new_volume_gets_gfs2_with_cluster_name_in_lock_table() -> None:
+    lvcreate, mkfs = volume_steps(FakeCommands({}), desired_volume())
+    assert lvcreate.argv[-3:] == ("--name", "one", "vg-san")
+    assert lvcreate.argv[6:8] == ("--extents", "100%FREE")
+    assert mkfs.description == (
         "create the GFS2 file system example:one with 4 journals on /dev/vg-san/one"
     )
-    assert files.argv[4:8] == ("lock_dlm", "-t", "example:one", "-j")
+    assert mkfs.argv[4:8] == ("lock_dlm", "-t", "example:one", "-j")
 
 
-def lvs(size: int, free: int, blkid: tuple[int, str]) -> Programs:
-    return Programs({"lvs": (0, f"  {size} {free}\n"), "blkid": blkid})
+def fake_lvs(size: int, free: int, blkid: tuple[int, str]) -> FakeCommands:
+    """Return fake commands that report the volume size, free bytes and ``blkid`` result."""
+    return FakeCommands({"lvs": (0, f"  {size} {free}\n"), "blkid": blkid})
 
 
-OURS = (0, "DEVNAME=/dev/vg-san/one\nLABEL=example:one\nTYPE=gfs2\n")
+OWN_GFS2_BLKID = (0, "DEVNAME=/dev/vg-san/one\nLABEL=example:one\nTYPE=gfs2\n")
 
 
-def test_a_volume_as_wanted_is_left_alone() -> None:
-    assert volume_steps(lvs(100 << 30, 0, OURS), wanted()) == []
-    assert volume_steps(lvs(100 << 30, 50 << 30, OURS), wanted(size=100 << 30)) == []
+def test_volume_in_desired_state_needs_no_steps() -> None:
+    assert volume_steps(fake_lvs(100 << 30, 0, OWN_GFS2_BLKID), desired_volume()) == []
+    assert (
+        volume_steps(fake_lvs(100 << 30, 50 << 30, OWN_GFS2_BLKID), desired_volume(size=100 << 30))
+        == []
+    )
 
 
-def test_room_in_the_group_is_taken_and_a_volume_never_shrinks() -> None:
-    (step,) = volume_steps(lvs(100 << 30, 50 << 30, OURS), wanted())
+def test_volume_grows_into_free_space_and_never_shrinks() -> None:
+    (step,) = volume_steps(fake_lvs(100 << 30, 50 << 30, OWN_GFS2_BLKID), desired_volume())
     assert step.argv == ("lvextend", "--extents", "+100%FREE", "vg-san/one")
     assert step.description == "grow the volume vg-san/one by 51200 MiB"
-    assert volume_steps(lvs(100 << 30, 50 << 30, OURS), wanted(size=10 << 30)) == []
+    assert (
+        volume_steps(fake_lvs(100 << 30, 50 << 30, OWN_GFS2_BLKID), desired_volume(size=10 << 30))
+        == []
+    )
 
 
-def test_a_volume_interrupted_before_its_file_system_gets_it() -> None:
-    (step,) = volume_steps(lvs(100 << 30, 0, (2, "")), wanted())
+def test_existing_volume_without_file_system_is_formatted() -> None:
+    (step,) = volume_steps(fake_lvs(100 << 30, 0, (2, "")), desired_volume())
     assert step.argv[0] == "mkfs.gfs2"
 
 
 def test_a_file_system_of_another_cluster_is_refused() -> None:
     blkid = (0, "LABEL=other:one\nTYPE=gfs2\n")
     with pytest.raises(SanError, match=r"of the cluster 'other'.*this one is 'example'"):
-        volume_steps(lvs(100 << 30, 0, blkid), wanted())
+        volume_steps(fake_lvs(100 << 30, 0, blkid), desired_volume())
 
 
-def test_something_else_on_the_volume_is_refused() -> None:
+def test_volume_with_non_gfs2_file_system_is_refused() -> None:
     with pytest.raises(
         SanError, match="contains xfs, not GFS2; remove the volume if its data may be"
     ):
-        volume_steps(lvs(100 << 30, 0, (0, "TYPE=xfs\n")), wanted())
+        volume_steps(fake_lvs(100 << 30, 0, (0, "TYPE=xfs\n")), desired_volume())
 
 
-JINDEX = "1: journal0\n 2: journal1\n 3: journal2\n"
+THREE_JOURNALS = "1: journal0\n 2: journal1\n 3: journal2\n"
 
 
-def test_journals_are_counted_and_added() -> None:
-    programs = Programs({"gfs2_edit -p jindex": (0, JINDEX)})
-    assert count_journals(programs, "/dev/vg-san/one") == 3
-    (step,) = grow_file_system_steps(programs, wanted(), 99 << 30, 100 << 30, has_grown=False)
+def test_missing_gfs2_journals_are_added() -> None:
+    commands = FakeCommands({"gfs2_edit -p jindex": (0, THREE_JOURNALS)})
+    assert count_journals(commands, "/dev/vg-san/one") == 3
+    (step,) = grow_file_system_steps(
+        commands, desired_volume(), 99 << 30, 100 << 30, has_grown=False
+    )
     assert step.argv == ("gfs2_jadd", "-j", "1", "-J", "128", "/var/lib/one/datastores")
-    assert grow_file_system_steps(programs, wanted(journals=3), 99 << 30, 100 << 30, False) == []
-
-
-def test_a_volume_that_grew_grows_its_file_system() -> None:
-    programs = Programs({"gfs2_edit -p jindex": (0, JINDEX)})
-    few = wanted(journals=3)
-    for room, grown in ((50 << 30, False), (99 << 30, True)):
-        (step,) = grow_file_system_steps(programs, few, room, 100 << 30, has_grown=grown)
-        assert step.argv == ("gfs2_grow", "/var/lib/one/datastores")
-
-
-def test_unreadable_journals_are_left_alone() -> None:
     assert (
-        grow_file_system_steps(Programs({}), wanted(), 99 << 30, 100 << 30, has_grown=False) == []
+        grow_file_system_steps(commands, desired_volume(journals=3), 99 << 30, 100 << 30, False)
+        == []
     )
 
 
-class Kernel:
-    """A disk on two paths below a folder that stands for /dev/mapper and /sys/class/block."""
+def test_file_system_is_grown_after_volume_grew() -> None:
+    """Growth shows in a file system far smaller than the volume, or in ``has_grown``."""
+    commands = FakeCommands({"gfs2_edit -p jindex": (0, THREE_JOURNALS)})
+    volume = desired_volume(journals=3)
+    for file_system_size, has_grown in ((50 << 30, False), (99 << 30, True)):
+        (step,) = grow_file_system_steps(
+            commands, volume, file_system_size, 100 << 30, has_grown=has_grown
+        )
+        assert step.argv == ("gfs2_grow", "/var/lib/one/datastores")
 
-    def __init__(self, folder: Path, mapped: int, **paths: int) -> None:
+
+def test_no_journals_are_added_when_journal_index_is_unreadable() -> None:
+    assert (
+        grow_file_system_steps(
+            FakeCommands({}), desired_volume(), 99 << 30, 100 << 30, has_grown=False
+        )
+        == []
+    )
+
+
+class FakeMultipathDisk:
+    """A multipath disk in fake /dev/mapper and /sys/class/block trees; sizes are in MiB."""
+
+    def __init__(self, folder: Path, map_size: int, **path_sizes: int) -> None:
         self.mapper = folder / "mapper"
         self.block = folder / "block"
         self.mapper.mkdir()
@@ -278,8 +303,8 @@ class Kernel:
         (self.mapper / "disk1").symlink_to(folder / "dm-2")
         slaves = self.block / "dm-2" / "slaves"
         slaves.mkdir(parents=True)
-        (self.block / "dm-2" / "size").write_text(f"{mapped * 2048}\n")
-        for name, size in paths.items():
+        (self.block / "dm-2" / "size").write_text(f"{map_size * 2048}\n")
+        for name, size in path_sizes.items():
             (self.block / name / "device").mkdir(parents=True)
             (self.block / name / "device" / "rescan").touch()
             (self.block / name / "size").write_text(f"{size * 2048}\n")
@@ -291,67 +316,67 @@ class Kernel:
         )
 
 
-def test_every_path_is_asked_and_a_disk_of_the_same_size_left(tmp_path: Path) -> None:
-    kernel = Kernel(tmp_path, 100, sda=100, sdb=100)
-    assert kernel.rescan() == []
+def test_rescan_triggers_every_path_and_does_not_resize_unchanged_disk(tmp_path: Path) -> None:
+    disk = FakeMultipathDisk(tmp_path, 100, sda=100, sdb=100)
+    assert disk.rescan() == []
     for name in ("sda", "sdb"):
-        assert (kernel.block / name / "device" / "rescan").read_text() == "1\n"
+        assert (disk.block / name / "device" / "rescan").read_text() == "1\n"
 
 
-def test_a_disk_that_has_grown_is_taken_over(tmp_path: Path) -> None:
-    (step,) = Kernel(tmp_path, 100, sda=150, sdb=150).rescan()
+def test_rescan_resizes_multipath_map_of_grown_disk(tmp_path: Path) -> None:
+    (step,) = FakeMultipathDisk(tmp_path, 100, sda=150, sdb=150).rescan()
     assert step.description == "resize disk1, which has grown by 50 MiB"
     assert step.argv == ("multipathd", "resize", "map", "disk1")
 
 
 @pytest.mark.parametrize(
-    ("sizes", "told"),
+    ("sizes", "message"),
     [
         ({"sda": 150, "sdb": 100}, "different sizes on its paths: sda 150 MiB, sdb 100 MiB"),
         ({"sda": 90, "sdb": 90}, "has become smaller in the array, 90 MiB instead of 100 MiB"),
     ],
 )
-def test_sizes_that_do_not_fit_are_refused(
-    tmp_path: Path, sizes: dict[str, int], told: str
+def test_rescan_refuses_shrunk_disk_or_differing_path_sizes(
+    tmp_path: Path, sizes: dict[str, int], message: str
 ) -> None:
-    with pytest.raises(SanError, match=told):
-        Kernel(tmp_path, 100, **sizes).rescan()
+    with pytest.raises(SanError, match=message):
+        FakeMultipathDisk(tmp_path, 100, **sizes).rescan()
 
 
-def test_a_disk_that_is_not_there_is_not_judged_here(tmp_path: Path) -> None:
-    kernel = Kernel(tmp_path, 100, sda=100)
-    unknown = Lun("disk9", "3600508b400105e210000900000499999", 2)
-    assert not has_device(unknown, kernel.mapper)
-    assert rescan_size(unknown, kernel.mapper, kernel.block) == []
+def test_rescan_ignores_missing_disk(tmp_path: Path) -> None:
+    disk = FakeMultipathDisk(tmp_path, 100, sda=100)
+    missing_lun = Lun("disk9", "3600508b400105e210000900000499999", 2)
+    assert not has_device(missing_lun, disk.mapper)
+    assert rescan_size(missing_lun, disk.mapper, disk.block) == []
 
 
-def test_every_controller_is_asked_for_new_disks(tmp_path: Path) -> None:
+def test_scan_triggers_every_scsi_host_and_waits_for_udev(tmp_path: Path) -> None:
     for name in ("host0", "host3"):
         (tmp_path / name).mkdir()
-    ran: list[tuple[str, ...]] = []
+    commands_run: list[tuple[str, ...]] = []
 
     def run(*argv: str) -> tuple[int, str, str]:
-        ran.append(argv)
+        commands_run.append(argv)
         return 0, "", ""
 
     (tmp_path / "disk1").touch()
     scan_scsi_hosts(run, ["disk1"], tmp_path, tmp_path)
     assert [file.read_text() for file in sorted(tmp_path.glob("*/scan"))] == ["- - -\n"] * 2
-    assert [argv[:2] for argv in ran] == [("udevadm", "settle")]
+    assert [argv[:2] for argv in commands_run] == [("udevadm", "settle")]
 
 
 @pytest.mark.parametrize(
-    ("known", "loads"),
+    ("blockdev_result", "is_refreshed"),
     [((0, "1073741824\n"), True), ((0, "3217031168\n"), False), ((1, ""), False)],
 )
-def test_a_volume_that_another_member_extended_is_loaded_anew(
-    known: tuple[int, str], *, loads: bool
+def test_volume_extended_by_another_node_is_refreshed(
+    blockdev_result: tuple[int, str], *, is_refreshed: bool
 ) -> None:
-    """One that is not active has no device, and is left."""
-    programs = Programs({"lvs": (0, "  3217031168\n"), "blockdev": known})
-    steps = refresh_steps(programs, "vg-san", "one")
-    assert [step.argv for step in steps] == [("lvchange", "--refresh", "vg-san/one")] * loads
+    """An inactive volume has no device, so ``blockdev`` fails and nothing is refreshed."""
+    commands = FakeCommands({"lvs": (0, "  3217031168\n"), "blockdev": blockdev_result})
+    steps = refresh_steps(commands, "vg-san", "one")
+    assert [step.argv for step in steps] == [("lvchange", "--refresh", "vg-san/one")] * is_refreshed
 
 
-def test_a_volume_that_is_still_to_be_made_is_not_loaded() -> None:
-    assert refresh_steps(Programs({}), "vg-san", "one") == []
+def test_volume_that_does_not_exist_yet_is_not_refreshed() -> None:
+    assert refresh_steps(FakeCommands({}), "vg-san", "one") == []

@@ -1,4 +1,4 @@
-"""SBD's disks and watchdogs: what is told, refused and done, with the programs' own answers."""
+"""Tests of SBD disk and watchdog handling, with canned program output."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from jinja2 import Environment
 from tests.support.ansible.templates import evaluate, load
 
 ROLE = Path(__file__).parents[3] / "roles/cluster"
-WANTED = SbdHeader(30, 60)
-DUMP = """\
+DESIRED_HEADER = SbdHeader(30, 60)
+SBD_DUMP_OUTPUT = """\
 ==Dumping header on disk {device}
 Header version     : 2.1
 UUID               : 4eb2641a-d8a1-4bb3-bae3-6561d7e7bf84
@@ -35,48 +35,55 @@ Timeout (loop)     : 1
 Timeout (msgwait)  : {msgwait}
 ==Header on disk {device} is dumped
 """
-BEGINNING = bytes.fromhex("5342445f5342445f02ff00000000020000") + bytes(495)
-EMPTY = '{"signatures": []}'
-EXT4 = '{"signatures": [{"type": "ext4", "uuid": "a4e1", "label": "home"}]}'
-GROUP = '{"signatures": [{"type": "LVM2_member", "uuid": "x"}]}'
+SBD_HEADER_SECTOR = bytes.fromhex("5342445f5342445f02ff00000000020000") + bytes(495)
+WIPEFS_EMPTY = '{"signatures": []}'
+WIPEFS_EXT4 = '{"signatures": [{"type": "ext4", "uuid": "a4e1", "label": "home"}]}'
+WIPEFS_LVM = '{"signatures": [{"type": "LVM2_member", "uuid": "x"}]}'
 LUN = Lun("sbd1", "350000b2c70000001", 1)
 
 
-class Member:
-    """A member with one disk: what is on it, and the answers of programs that look at it."""
+class FakeClusterNode:
+    """Fake command runner for a node with one disk; ``first_bytes`` start that disk."""
 
-    def __init__(self, folder: Path, beginning: bytes, found: str = EMPTY, group: str = "") -> None:
+    def __init__(
+        self, folder: Path, first_bytes: bytes, wipefs_output: str = WIPEFS_EMPTY, group: str = ""
+    ) -> None:
         self.device = folder / "scsi-350000b2c70000001"
-        self.device.write_bytes(beginning + bytes(sbd.SBD_SECTORS * 512 - len(beginning)))
-        self.found = found
+        self.device.write_bytes(first_bytes + bytes(sbd.SBD_SECTORS * 512 - len(first_bytes)))
+        self.wipefs_output = wipefs_output
         self.group = group
-        self.dump = (0, DUMP.format(device=self.device, watchdog=30, msgwait=60))
-        self.asked: list[tuple[str, ...]] = []
+        self.sbd_dump_result = (
+            0,
+            SBD_DUMP_OUTPUT.format(device=self.device, watchdog=30, msgwait=60),
+        )
+        self.calls: list[tuple[str, ...]] = []
 
     def __call__(self, *argv: str) -> tuple[int, str, str]:
-        self.asked.append(argv)
+        self.calls.append(argv)
         answers = {
             ("blockdev", "--getsize64"): (0, "8388608\n"),
             ("blockdev", "--getss"): (0, "512\n"),
-            ("wipefs", "--json"): (0, self.found),
+            ("wipefs", "--json"): (0, self.wipefs_output),
             ("pvs", "--config"): (0, f"  {self.group}\n"),
-            ("sbd", "-d"): self.dump,
+            ("sbd", "-d"): self.sbd_dump_result,
         }
-        rc, out = answers.get(argv[:2], (0, ""))
-        return rc, out, "" if rc == 0 else out
+        rc, stdout = answers.get(argv[:2], (0, ""))
+        return rc, stdout, "" if rc == 0 else stdout
 
 
 @pytest.fixture(autouse=True)
-def _by_id(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def _fake_by_id_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(san, "BY_ID", tmp_path)
 
 
-def seen(member: Member) -> SbdDisk:
-    return inspect_sbd_disk(member, LUN)
+def inspect_disk(node: FakeClusterNode) -> SbdDisk:
+    return inspect_sbd_disk(node, LUN)
 
 
-def test_the_times_and_slots_of_a_disk() -> None:
-    assert read_header(DUMP.format(device="/dev/x", watchdog=15, msgwait=30)) == SbdHeader(15, 30)
+def test_timeouts_and_slots_are_parsed_from_sbd_output() -> None:
+    assert read_header(
+        SBD_DUMP_OUTPUT.format(device="/dev/x", watchdog=15, msgwait=30)
+    ) == SbdHeader(15, 30)
     assert (
         read_header("==Dumping header on disk /dev/x\n==Header on disk /dev/x NOT dumped\n") is None
     )
@@ -86,131 +93,134 @@ def test_the_times_and_slots_of_a_disk() -> None:
     }
 
 
-def test_a_disk_that_is_ready_is_left_alone(tmp_path: Path) -> None:
-    member = Member(tmp_path, BEGINNING)
-    disk = seen(member)
-    assert (disk.device, disk.size, disk.header) == (str(member.device), 8388608, WANTED)
-    assert header_refusals({"sbd1": disk}, WANTED, {}, ["node1"]) == []
-    assert foreign_disks({"sbd1": disk}, WANTED) == {}
-    assert header_steps("sbd1", disk, WANTED) == []
-    # Another member may have written it: what this one remembers of it is not looked at.
-    assert ("blockdev", "--flushbufs", disk.device) in member.asked
+def test_disk_with_desired_header_needs_no_steps(tmp_path: Path) -> None:
+    node = FakeClusterNode(tmp_path, SBD_HEADER_SECTOR)
+    disk = inspect_disk(node)
+    assert (disk.device, disk.size, disk.header) == (str(node.device), 8388608, DESIRED_HEADER)
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {}, ["node1"]) == []
+    assert foreign_disks({"sbd1": disk}, DESIRED_HEADER) == {}
+    assert header_steps("sbd1", disk, DESIRED_HEADER) == []
+    # Another node may have written the header, so this node must flush its cached blocks.
+    assert ("blockdev", "--flushbufs", disk.device) in node.calls
 
 
-def test_an_empty_disk_is_prepared_without_consent(tmp_path: Path) -> None:
-    disk = seen(Member(tmp_path, b""))
+def test_empty_disk_is_initialized_without_consent(tmp_path: Path) -> None:
+    disk = inspect_disk(FakeClusterNode(tmp_path, b""))
     assert (disk.header, disk.contents.signatures) == (None, ())
-    assert header_refusals({"sbd1": disk}, WANTED, {}, []) == []
-    (step,) = header_steps("sbd1", disk, WANTED)
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {}, []) == []
+    (step,) = header_steps("sbd1", disk, DESIRED_HEADER)
     assert step.description == f"initialize sbd1 ({disk.device}) with watchdog 30 s, msgwait 60 s"
     assert step.argv == ("sbd", "-d", disk.device, "-1", "30", "-4", "60", "create")
 
 
 @pytest.mark.parametrize(
-    ("beginning", "found", "told", "mark"),
+    ("first_bytes", "wipefs_output", "description", "mark"),
     [
-        (b"", EXT4, "a signature of ext4, labelled home, UUID a4e1", "ext4 a4e1"),
-        # No signature at all, and not empty: a virtual machine's raw disk, for instance.
-        (bytes(200 * 512) + b"x", EMPTY, "unknown data", "data be9f112edd70"),
+        (b"", WIPEFS_EXT4, "a signature of ext4, labelled home, UUID a4e1", "ext4 a4e1"),
+        # No signature, but not empty: for example, the raw disk of a VM.
+        (bytes(200 * 512) + b"x", WIPEFS_EMPTY, "unknown data", "data be9f112edd70"),
     ],
 )
-def test_a_disk_that_holds_something_is_refused_and_named(
-    beginning: bytes, found: str, told: str, mark: str, tmp_path: Path
+def test_disk_with_data_is_erased_only_with_matching_consent(
+    first_bytes: bytes, wipefs_output: str, description: str, mark: str, tmp_path: Path
 ) -> None:
-    disk = seen(Member(tmp_path, beginning, found))
-    assert header_refusals({"sbd1": disk}, WANTED, {}, []) == [
-        f"sbd1 ({disk.device}) holds {told}. If that may be lost, write under cluster, sbd in"
-        f" site.yml: erase: {{sbd1: '{mark}'}}"
+    disk = inspect_disk(FakeClusterNode(tmp_path, first_bytes, wipefs_output))
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {}, []) == [
+        f"sbd1 ({disk.device}) holds {description}. If that may be lost, write under cluster, sbd"
+        f" in site.yml: erase: {{sbd1: '{mark}'}}"
     ]
-    assert header_refusals({"sbd1": disk}, WANTED, {"sbd1": "ext4 0f3c"}, []) != []
-    assert header_refusals({"sbd1": disk}, WANTED, {"sbd1": mark}, []) == []
-    erased, prepared = header_steps("sbd1", disk, WANTED)
-    assert erased.argv == ("wipefs", "--all", disk.device)
-    assert prepared.argv[0] == "sbd"
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {"sbd1": "ext4 0f3c"}, []) != []
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {"sbd1": mark}, []) == []
+    erase_step, create_step = header_steps("sbd1", disk, DESIRED_HEADER)
+    assert erase_step.argv == ("wipefs", "--all", disk.device)
+    assert create_step.argv[0] == "sbd"
 
 
 def test_a_volume_group_is_never_erased(tmp_path: Path) -> None:
-    disk = seen(Member(tmp_path, b"", GROUP, "vg-old"))
-    (told,) = header_refusals({"sbd1": disk}, WANTED, {"sbd1": disk.contents.mark}, [])
-    assert "of the volume group vg-old: a volume group is never erased" in told
+    disk = inspect_disk(FakeClusterNode(tmp_path, b"", WIPEFS_LVM, "vg-old"))
+    (message,) = header_refusals({"sbd1": disk}, DESIRED_HEADER, {"sbd1": disk.contents.mark}, [])
+    assert "of the volume group vg-old: a volume group is never erased" in message
 
 
-def test_other_times_are_replaced_with_consent_and_with_the_cluster_down(tmp_path: Path) -> None:
-    member = Member(tmp_path, BEGINNING)
-    member.dump = (0, DUMP.format(device=member.device, watchdog=5, msgwait=10))
-    disk = seen(member)
-    (told,) = header_refusals({"sbd1": disk}, WANTED, {}, [])
+def test_changing_timeouts_needs_consent_and_a_stopped_cluster(tmp_path: Path) -> None:
+    node = FakeClusterNode(tmp_path, SBD_HEADER_SECTOR)
+    node.sbd_dump_result = (0, SBD_DUMP_OUTPUT.format(device=node.device, watchdog=5, msgwait=10))
+    disk = inspect_disk(node)
+    (message,) = header_refusals({"sbd1": disk}, DESIRED_HEADER, {}, [])
     mark = "SBD 4eb2641a-d8a1-4bb3-bae3-6561d7e7bf84"
-    assert told == (
+    assert message == (
         f"sbd1 ({disk.device}) holds a header of SBD with watchdog 5 s, msgwait 10 s. If that may"
         f" be lost, write under cluster, sbd in site.yml: erase: {{sbd1: '{mark}'}}. Expected is"
         " watchdog 30 s, msgwait 60 s; if no other cluster uses that header, stop the cluster on"
         " all members first: systemctl stop pacemaker corosync"
     )
     consent = {"sbd1": mark}
-    (told,) = header_refusals({"sbd1": disk}, WANTED, consent, ["node1", "node2"])
-    assert "and SBD runs on node1, node2; stop the cluster on all members first" in told
-    assert header_refusals({"sbd1": disk}, WANTED, consent, []) == []
-    assert [step.argv[0] for step in header_steps("sbd1", disk, WANTED)] == ["sbd"]
+    (message,) = header_refusals({"sbd1": disk}, DESIRED_HEADER, consent, ["node1", "node2"])
+    assert "and SBD runs on node1, node2; stop the cluster on all members first" in message
+    assert header_refusals({"sbd1": disk}, DESIRED_HEADER, consent, []) == []
+    assert [step.argv[0] for step in header_steps("sbd1", disk, DESIRED_HEADER)] == ["sbd"]
 
 
-def test_a_header_that_cannot_be_read_is_no_empty_disk(tmp_path: Path) -> None:
-    member = Member(tmp_path, BEGINNING)
-    member.dump = (1, "==Header on disk NOT dumped\n")
+def test_unreadable_sbd_header_is_an_error_not_an_empty_disk(tmp_path: Path) -> None:
+    node = FakeClusterNode(tmp_path, SBD_HEADER_SECTOR)
+    node.sbd_dump_result = (1, "==Header on disk NOT dumped\n")
     with pytest.raises(SanError, match="has a header that SBD cannot read"):
-        seen(member)
+        inspect_disk(node)
 
 
-def test_a_disk_that_is_not_seen(tmp_path: Path) -> None:
-    member = Member(tmp_path, b"")
+def test_missing_disk_is_an_error(tmp_path: Path) -> None:
+    node = FakeClusterNode(tmp_path, b"")
     with pytest.raises(SanError, match=r"sbd2 \(350000b2c70000002\) is not seen"):
-        inspect_sbd_disk(member, Lun("sbd2", "350000b2c70000002", 1))
+        inspect_sbd_disk(node, Lun("sbd2", "350000b2c70000002", 1))
 
 
-def test_a_disk_of_sbd_is_no_disk_for_data(tmp_path: Path) -> None:
-    """No program knows its header, so the SAN looks for it."""
-    found = san_contents.inspect_lun(Member(tmp_path, BEGINNING), LUN)
-    assert found.contents.signatures == ("a header of SBD, which a cluster uses for fencing",)
-    assert found.contents.mark.startswith("SBD ")
-    assert san_contents.inspect_lun(Member(tmp_path, b""), LUN).contents.signatures == ()
+def test_san_check_does_not_take_sbd_disk_for_empty(tmp_path: Path) -> None:
+    """No standard tool recognizes an SBD header, so the SAN code checks for it itself."""
+    disk = san_contents.inspect_lun(FakeClusterNode(tmp_path, SBD_HEADER_SECTOR), LUN)
+    assert disk.contents.signatures == ("a header of SBD, which a cluster uses for fencing",)
+    assert disk.contents.mark.startswith("SBD ")
+    assert san_contents.inspect_lun(FakeClusterNode(tmp_path, b""), LUN).contents.signatures == ()
 
 
-def kernel(folder: Path, *found: tuple[str, str]) -> dict[str, watchdog.Watchdog]:
-    for number, (identity, state) in enumerate(found):
-        place = folder / f"watchdog{number}"
-        place.mkdir()
+def fake_watchdogs(folder: Path, *devices: tuple[str, str]) -> dict[str, watchdog.Watchdog]:
+    """Create a fake sysfs with one watchdog per (identity, state), and parse it."""
+    for index, (identity, state) in enumerate(devices):
+        device_folder = folder / f"watchdog{index}"
+        device_folder.mkdir()
         for name, text in (("identity", identity), ("state", state), ("timeout", "60")):
-            (place / name).write_text(f"{text}\n")
+            (device_folder / name).write_text(f"{text}\n")
     return watchdog.watchdogs(folder)
 
 
-def test_softdog_stands_in_where_there_is_no_hardware(tmp_path: Path) -> None:
+def test_softdog_is_used_when_there_is_no_hardware_watchdog(tmp_path: Path) -> None:
     assert watchdog.watchdogs(tmp_path / "none") == {}
     assert watchdog.module_for("", {}) == "softdog"
-    found = kernel(tmp_path, ("Software Watchdog", "active"))
-    assert found["watchdog0"] == watchdog.Watchdog("watchdog0", "Software Watchdog", True, 60)
-    # It stays written down at the second run.
-    assert watchdog.module_for("", found) == "softdog"
-    assert watchdog.module_for("ipmi_watchdog", found) == "ipmi_watchdog"
+    watchdogs = fake_watchdogs(tmp_path, ("Software Watchdog", "active"))
+    assert watchdogs["watchdog0"] == watchdog.Watchdog("watchdog0", "Software Watchdog", True, 60)
+    # On the second run softdog is already loaded, and must stay configured.
+    assert watchdog.module_for("", watchdogs) == "softdog"
+    assert watchdog.module_for("ipmi_watchdog", watchdogs) == "ipmi_watchdog"
 
 
-def test_hardware_needs_no_module(tmp_path: Path) -> None:
-    found = kernel(tmp_path, ("Software Watchdog", "inactive"), ("i6300ESB timer", "active"))
-    assert watchdog.module_for("", found) == ""
-    assert watchdog.watchdog_for_device("/dev/watchdog", found) == found["watchdog0"]
-    named = watchdog.watchdog_for_device("/dev/watchdog1", found)
-    assert named is not None
-    assert not named.is_software
-    assert watchdog.watchdog_for_device("/dev/watchdog7", found) is None
+def test_hardware_watchdog_needs_no_kernel_module(tmp_path: Path) -> None:
+    watchdogs = fake_watchdogs(
+        tmp_path, ("Software Watchdog", "inactive"), ("i6300ESB timer", "active")
+    )
+    assert watchdog.module_for("", watchdogs) == ""
+    assert watchdog.watchdog_for_device("/dev/watchdog", watchdogs) == watchdogs["watchdog0"]
+    hardware_watchdog = watchdog.watchdog_for_device("/dev/watchdog1", watchdogs)
+    assert hardware_watchdog is not None
+    assert not hardware_watchdog.is_software
+    assert watchdog.watchdog_for_device("/dev/watchdog7", watchdogs) is None
 
 
-def test_a_module_that_is_loaded(tmp_path: Path) -> None:
+def test_loaded_kernel_module_is_detected_with_dash_in_name(tmp_path: Path) -> None:
     (tmp_path / "ipmi_watchdog").mkdir()
     assert watchdog.is_module_loaded("ipmi-watchdog", tmp_path)
     assert not watchdog.is_module_loaded("softdog", tmp_path)
 
 
-def test_the_file_of_the_daemon() -> None:
+def test_sbd_daemon_config_has_devices_node_name_and_start_delay() -> None:
     environment = Environment(trim_blocks=True, keep_trailing_newline=True)
     environment.filters["comment"] = "# {}".format
     text = environment.from_string((ROLE / "templates/etc/default/sbd.j2").read_text()).render(
@@ -227,7 +237,7 @@ def test_the_file_of_the_daemon() -> None:
     assert "SBD_PACEMAKER=yes" in lines
 
 
-def test_pacemaker_knows_disks_and_how_long_a_pill_takes() -> None:
+def test_fence_sbd_options_have_devices_and_timeout_above_msgwait() -> None:
     variables = load(ROLE / "vars/main.yml") | {
         "cluster_sbd_disks": {"sbd1": {"wwid": LUN.wwid, "paths": 1}},
         "cluster_sbd_msgwait": 60,

@@ -1,7 +1,7 @@
-"""What roles ask of SELinux' policy, by SELinux' own programs on a small policy of the tests'.
+"""Tests of the roles' SELinux settings, with the real SELinux tools and a small test policy.
 
-A kernel without SELinux lets them change a policy, its ports, booleans and the labels of files.
-Only whether SELinux is on, the value of a boolean and ``restorecon`` are played.
+The tools can change a policy, its ports, its booleans and file labels even on a kernel without
+SELinux. Only ``selinuxenabled``, ``getsebool`` and ``restorecon`` are faked.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ import yaml
 from tests.support.ansible.templates import evaluate, load
 
 ROOT = Path(__file__).parents[3]
-GALERA = (ROOT / "roles/mariadb/files/b2ct_galera.cil").read_text()
+GALERA_POLICY = (ROOT / "roles/mariadb/files/b2ct_galera.cil").read_text()
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(os.geteuid() != 0, reason="labels of files need root"),
 ]
 
-#: Types, port labels and the boolean as the policy of EL 9 has them.
+#: The types, port labels and booleans match those in the EL 9 policy.
 POLICY = """
 (handleunknown allow)
 (mls true)
@@ -124,25 +124,25 @@ POLICY = """
 DATABASE_LABEL = "system_u:object_r:mysqld_db_t:s0"
 IMAGE_LABEL = "system_u:object_r:virt_image_t:s0"
 MODULE = "b2ct.cloud.selinux"
-PROGRAMS = {
+FAKE_PROGRAMS = {
     "selinuxenabled": "exit 0",
     "getsebool": """semanage boolean -l -n | sed -n "s/^$1 *(\\([a-z]*\\) .*/$1 --> \\1/p" """,
-    # As restorecon does, it looks at a folder alone unless it is told to go through all it holds.
+    # Like the real restorecon, this handles a folder's contents only with -R.
     "restorecon": """
         labels=/etc/selinux/default/contexts/files/file_contexts
         [ "$1" = -R ] && exec setfiles "$labels" "$2"
         setfiles -n -v "$labels" "$3" | grep " $3 from "
     """,
 }
-CALL = """
+RUN_MODULE_SCRIPT = """
 import json, runpy, sys
 from ansible.module_utils import basic
 basic._ANSIBLE_ARGS = json.dumps({"ANSIBLE_MODULE_ARGS": json.loads(sys.argv[1])}).encode()
 basic._ANSIBLE_PROFILE = "legacy"
 runpy.run_module("ansible_collections.b2ct.cloud.plugins.modules.selinux", run_name="__main__")
 """
-#: Whether the policy allows something: a process of a type, on a type or on a port.
-ALLOWED = """
+#: Prints whether the policy grants a source type a permission on a target type or TCP port.
+QUERY_POLICY_SCRIPT = """
 import glob, setools, sys
 source, target, kind, permission = sys.argv[1:]
 policy = setools.SELinuxPolicy(glob.glob("/etc/selinux/default/policy/policy.*")[0])
@@ -170,18 +170,18 @@ def tasks(role: str, file: str = "main.yml") -> Iterator[dict[str, Any]]:
 
 
 @dataclass(frozen=True)
-class Machine:
-    """A machine with a policy of its own."""
+class SelinuxNode:
+    """A simulated node with its own SELinux policy store in ``folder``."""
 
     folder: Path
 
     def run(self, *argv: str) -> str:
-        """Run a program where the machine's policy is that of the system."""
+        """Run a program in a mount namespace where this node's policy is the system policy."""
         script = f"""
             mount --bind {self.folder}/store /var/lib/selinux &&
             mount --bind {self.folder}/etc /etc/selinux && exec "$@"
         """
-        done = subprocess.run(
+        result = subprocess.run(
             ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", *argv],
             env=os.environ | {"PATH": f"{self.folder}/bin:{os.environ['PATH']}:/usr/sbin:/sbin"},
             cwd=self.folder,
@@ -189,28 +189,34 @@ class Machine:
             capture_output=True,
             text=True,
         )
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
 
-    def module(self, *, check: bool = False, **arguments: Any) -> list[str]:
-        """Call the module; return its steps."""
-        given = {"_ansible_check_mode": check, "_ansible_remote_tmp": str(self.folder), **arguments}
-        answer = json.loads(self.run(sys.executable, "-c", CALL, json.dumps(given)))
-        assert answer["changed"] == bool(answer["steps"])
-        return list(answer["steps"])
+    def run_module(self, *, check: bool = False, **arguments: Any) -> list[str]:
+        """Run the ``b2ct.cloud.selinux`` module and return the steps that it reports."""
+        module_args = {
+            "_ansible_check_mode": check,
+            "_ansible_remote_tmp": str(self.folder),
+            **arguments,
+        }
+        result = json.loads(
+            self.run(sys.executable, "-c", RUN_MODULE_SCRIPT, json.dumps(module_args))
+        )
+        assert result["changed"] == bool(result["steps"])
+        return list(result["steps"])
 
-    def set_up(self, role: str, **variables: Any) -> None:
-        """Do what a role asks of SELinux, from the task on that mounts volumes if it has one."""
-        found = list(tasks(role))
-        mounts = ["b2ct.cloud.pacemaker_configuration" in task for task in found]
+    def apply_role(self, role: str, **variables: Any) -> None:
+        """Run a role's SELinux tasks; skip those before the task that mounts volumes."""
+        all_tasks = list(tasks(role))
+        is_mount_task = ["b2ct.cloud.pacemaker_configuration" in task for task in all_tasks]
         variables["ansible_search_path"] = [str(ROOT / "roles" / role)]
-        for task in found[mounts.index(True) if any(mounts) else 0 :]:
+        for task in all_tasks[is_mount_task.index(True) if any(is_mount_task) else 0 :]:
             if "b2ct.cloud.selinux" in task:
-                self.module(**evaluate(task["b2ct.cloud.selinux"], variables))
+                self.run_module(**evaluate(task["b2ct.cloud.selinux"], variables))
 
-    def allows(self, *what: str) -> bool:
-        """Whether the policy allows it; see ALLOWED."""
-        return self.run("/usr/bin/python3", "-c", ALLOWED, *what) == "True\n"
+    def allows(self, *access: str) -> bool:
+        """Return whether the policy allows (source, target or port, class, permission)."""
+        return self.run("/usr/bin/python3", "-c", QUERY_POLICY_SCRIPT, *access) == "True\n"
 
     def label(self, path: Path) -> str:
         """Return the label of a file; empty if it has none."""
@@ -221,49 +227,51 @@ class Machine:
 
 
 @pytest.fixture
-def machine(tmp_path: Path) -> Machine:
+def node(tmp_path: Path) -> SelinuxNode:
+    """Provide a simulated node with SELinux enabled and the test policy installed."""
     for name in ("store", "etc", "bin", "database"):
         (tmp_path / name).mkdir()
     (tmp_path / "etc/config").write_text("SELINUX=enforcing\nSELINUXTYPE=default\n")
     (tmp_path / "etc/semanage.conf").write_text("module-store = direct\n")
-    for name, text in PROGRAMS.items():
+    for name, text in FAKE_PROGRAMS.items():
         (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / "bin" / name).chmod(0o755)
     (tmp_path / "base.cil").write_text(POLICY)
-    found = Machine(tmp_path)
-    found.run("semodule", "-i", "base.cil")
-    return found
+    selinux_node = SelinuxNode(tmp_path)
+    selinux_node.run("semodule", "-i", "base.cil")
+    return selinux_node
 
 
-def test_the_policy_allows_what_the_roles_set_up(machine: Machine) -> None:
-    (machine.folder / "database/ibdata1").touch()
-    wanted: dict[str, Any] = {
+def test_module_applies_booleans_ports_policies_and_labels_idempotently(node: SelinuxNode) -> None:
+    (node.folder / "database/ibdata1").touch()
+    arguments: dict[str, Any] = {
         "booleans": ["httpd_can_network_connect"],
-        # Within a range of another type, by itself of another type, and already of this one.
+        # 11443 is in a range of another type, 9443 itself has another type, and 8443 already has
+        # this type.
         "ports": {"11443": "http_port_t", "9443": "http_port_t", "8443": "http_port_t"},
-        "policies": {"b2ct_galera": GALERA},
-        "paths": [str(machine.folder / "database"), str(machine.folder / "missing")],
+        "policies": {"b2ct_galera": GALERA_POLICY},
+        "paths": [str(node.folder / "database"), str(node.folder / "missing")],
     }
     steps = [
         "switch the boolean httpd_can_network_connect on",
         "label port 11443 as http_port_t",
         "label port 9443 as http_port_t",
         "install the policy module b2ct_galera",
-        f"restore the labels of {machine.folder}/database",
+        f"restore the labels of {node.folder}/database",
     ]
-    assert machine.module(check=True, **wanted) == steps
-    assert machine.module(**wanted) == steps, "check mode has changed something"
-    assert machine.module(**wanted) == []
+    assert node.run_module(check=True, **arguments) == steps
+    assert node.run_module(**arguments) == steps, "check mode has changed something"
+    assert node.run_module(**arguments) == []
     assert "http_port_t tcp 9443, 11443, 8443" in " ".join(
-        machine.run("semanage", "port", "-l", "-n").split()
+        node.run("semanage", "port", "-l", "-n").split()
     )
-    assert machine.label(machine.folder / "database/ibdata1") == DATABASE_LABEL
+    assert node.label(node.folder / "database/ibdata1") == DATABASE_LABEL
 
 
 @pytest.mark.parametrize(
-    ("role", "variables", "needed"),
+    ("role", "variables", "access"),
     [
-        # A joining member of Galera gets the data through rsync in stunnel.
+        # A node that joins Galera receives the data through rsync over stunnel.
         ("mariadb", {}, ("mysqld_t", "stunnel_exec_t", "file", "execute")),
         ("drbd", {}, ("drbd_t", "drbd_t", "netlink_generic_socket", "create")),
         ("rocci", {"rocci_port": 11443}, ("httpd_t", "11443", "tcp_socket", "name_bind")),
@@ -274,62 +282,68 @@ def test_the_policy_allows_what_the_roles_set_up(machine: Machine) -> None:
         ),
     ],
 )
-def test_the_roles_allow_their_services_what_the_distribution_does_not(
-    machine: Machine, role: str, variables: dict[str, Any], needed: tuple[str, ...]
+def test_roles_grant_permissions_missing_from_distribution_policy(
+    node: SelinuxNode, role: str, variables: dict[str, Any], access: tuple[str, ...]
 ) -> None:
-    assert not machine.allows(*needed)
-    machine.set_up(role, **variables)
-    assert machine.allows(*needed)
+    assert not node.allows(*access)
+    node.apply_role(role, **variables)
+    assert node.allows(*access)
 
 
 @pytest.mark.parametrize(
     ("role", "label"), [("pair_pacemaker", DATABASE_LABEL), ("san", IMAGE_LABEL)]
 )
-def test_a_new_volume_gets_its_labels_once_it_is_mounted(
-    machine: Machine, role: str, label: str
+def test_new_volume_is_labelled_after_it_is_mounted(
+    node: SelinuxNode, role: str, label: str
 ) -> None:
-    volume = machine.folder / "database"
-    assert machine.label(volume) == ""
-    machine.set_up(role, pair_pacemaker_volumes=[{"mount": str(volume)}], san_mount=str(volume))
-    assert machine.label(volume) == label
+    volume = node.folder / "database"
+    assert node.label(volume) == ""
+    node.apply_role(role, pair_pacemaker_volumes=[{"mount": str(volume)}], san_mount=str(volume))
+    assert node.label(volume) == label
 
 
 @pytest.mark.parametrize(
-    ("by_opennebula", "findmnt", "state"), [(False, 1, "off"), (True, 1, "on"), (False, 0, "on")]
+    ("nfs_datastore", "findmnt_rc", "virt_use_nfs"),
+    [(False, 1, "off"), (True, 1, "on"), (False, 0, "on")],
 )
-def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_some(
-    machine: Machine, by_opennebula: bool, findmnt: int, state: str
+def test_host_labels_datastores_persistently_and_allows_nfs_only_if_used(
+    node: SelinuxNode, nfs_datastore: bool, findmnt_rc: int, virt_use_nfs: str
 ) -> None:
-    volume = machine.folder / "big.1"
-    link = machine.folder / "datastores"
+    volume = node.folder / "big.1"
+    link = node.folder / "datastores"
     volume.mkdir()
     link.symlink_to(volume)
     (volume / "disk.0").touch()
-    (task,) = (t for b in tasks("opennebula_node") for t in b.get("block", ()) if MODULE in t)
+    (task,) = (
+        subtask
+        for block in tasks("opennebula_node")
+        for subtask in block.get("block", ())
+        if MODULE in subtask
+    )
     variables = {
         "opennebula_node_datastore_folders": [str(link)],
-        "opennebula_node_nfs": by_opennebula,
-        "__opennebula_node_nfs_mounts": {"rc": findmnt},
+        "opennebula_node_nfs": nfs_datastore,
+        "__opennebula_node_nfs_mounts": {"rc": findmnt_rc},
     }
     arguments = evaluate(task[MODULE], variables)
-    assert machine.module(**arguments)
-    assert machine.module(**arguments) == []
-    machine.run("restorecon", "-R", str(volume))
-    assert machine.label(volume / "disk.0") == IMAGE_LABEL
+    assert node.run_module(**arguments)
+    assert node.run_module(**arguments) == []
+    node.run("restorecon", "-R", str(volume))
+    assert node.label(volume / "disk.0") == IMAGE_LABEL
     # QEMU must read the link, too.
     assert os.getxattr(link, "security.selinux", follow_symlinks=False).startswith(
         IMAGE_LABEL.encode()
     )
-    assert machine.run("getsebool", "virt_use_nfs").split()[-1] == state
+    assert node.run("getsebool", "virt_use_nfs").split()[-1] == virt_use_nfs
 
 
-def test_a_director_may_check_any_port(machine: Machine) -> None:
-    machine.set_up("lvs")
-    assert machine.run("getsebool", "keepalived_connect_any").split()[-1] == "on"
+def test_lvs_role_lets_keepalived_connect_to_any_port(node: SelinuxNode) -> None:
+    node.apply_role("lvs")
+    assert node.run("getsebool", "keepalived_connect_any").split()[-1] == "on"
 
 
-def test_nginx_may_serve_the_status_page_and_nrpe_may_answer(machine: Machine) -> None:
-    page = machine.folder / "status/index.html"
+def test_monitoring_role_allows_nginx_status_page_and_nrpe(node: SelinuxNode) -> None:
+    page = node.folder / "status/index.html"
     page.parent.mkdir()
     page.touch()
     variables = {
@@ -343,36 +357,36 @@ def test_nginx_may_serve_the_status_page_and_nrpe_may_answer(machine: Machine) -
     labels = {}
     for task in (*load(f"{folder}/page.yml"), *load(f"{folder}/nrpe.yml")):
         arguments = evaluate(task.get(MODULE, {}), variables)
-        # These paths are the host's own here, so they are only looked up.
+        # These paths would be real files of the test host, so only look up their labels.
         paths = arguments.pop("paths", [])
         if arguments:
-            machine.module(**arguments)
-        labels |= {path: machine.run("matchpathcon", "-n", path).split(":")[2] for path in paths}
+            node.run_module(**arguments)
+        labels |= {path: node.run("matchpathcon", "-n", path).split(":")[2] for path in paths}
     assert labels == {
         "/etc/nagios/b2ct-nrpe.cfg": "nrpe_etc_t",
         "/etc/nagios/b2ct-prometheus.password": "nrpe_etc_t",
         "/var/lib/b2ct/metrics": "b2ct_metrics_t",
     }
-    assert machine.label(page) == "system_u:object_r:httpd_sys_content_t:s0"
-    assert machine.allows("httpd_t", "9443", "tcp_socket", "name_bind")
-    assert machine.allows("nrpe_t", "11444", "tcp_socket", "name_bind")
-    assert machine.allows("nrpe_t", "9090", "tcp_socket", "name_connect")
-    assert machine.allows("nrpe_t", "b2ct_metrics_t", "file", "read")
+    assert node.label(page) == "system_u:object_r:httpd_sys_content_t:s0"
+    assert node.allows("httpd_t", "9443", "tcp_socket", "name_bind")
+    assert node.allows("nrpe_t", "11444", "tcp_socket", "name_bind")
+    assert node.allows("nrpe_t", "9090", "tcp_socket", "name_connect")
+    assert node.allows("nrpe_t", "b2ct_metrics_t", "file", "read")
 
 
-def test_a_new_text_of_a_policy_module_replaces_the_old_one(machine: Machine) -> None:
-    assert machine.module(policies={"b2ct_galera": "(type b2ct_t)"})
-    assert machine.module(policies={"b2ct_galera": GALERA})
-    assert machine.module(policies={"b2ct_galera": GALERA}) == []
+def test_changed_policy_module_replaces_installed_version(node: SelinuxNode) -> None:
+    assert node.run_module(policies={"b2ct_galera": "(type b2ct_t)"})
+    assert node.run_module(policies={"b2ct_galera": GALERA_POLICY})
+    assert node.run_module(policies={"b2ct_galera": GALERA_POLICY}) == []
 
 
-def test_nothing_is_done_where_selinux_is_off(machine: Machine) -> None:
-    (machine.folder / "bin/selinuxenabled").write_text("#!/bin/sh\nexit 1\n")
-    assert machine.module(booleans=["httpd_can_network_connect"], policies={"x": "(no CIL"}) == []
+def test_module_changes_nothing_when_selinux_is_disabled(node: SelinuxNode) -> None:
+    (node.folder / "bin/selinuxenabled").write_text("#!/bin/sh\nexit 1\n")
+    assert node.run_module(booleans=["httpd_can_network_connect"], policies={"x": "(no CIL"}) == []
 
 
-def test_the_real_findmnt_says_when_there_is_no_nfs() -> None:
-    tasks = (ROOT / "roles/opennebula_node/tasks/selinux.yml").read_text()
-    argv = yaml.safe_load(re.findall(r"argv: (\[findmnt.*)", tasks)[0])
-    done = subprocess.run([*argv[:-1], "unknown"], check=False)
-    assert (argv[-1], done.returncode) == ("nfs,nfs4", 1)
+def test_roles_findmnt_command_exits_with_1_when_no_mount_matches() -> None:
+    tasks_text = (ROOT / "roles/opennebula_node/tasks/selinux.yml").read_text()
+    argv = yaml.safe_load(re.findall(r"argv: (\[findmnt.*)", tasks_text)[0])
+    result = subprocess.run([*argv[:-1], "unknown"], check=False)
+    assert (argv[-1], result.returncode) == ("nfs,nfs4", 1)

@@ -1,4 +1,4 @@
-"""From a site to oned and back: its datastores, its secrets, and the checks of `b2ct verify`."""
+"""Tests that deploy a site's datastores and secrets to a simulated oned and verify them."""
 
 from __future__ import annotations
 
@@ -24,10 +24,13 @@ __all__ = ["cloud", "make_oned"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
+RESTIC_DATASTORE = (
+    "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
+)
 
 
-def drivers(cloud: ModuleCloud, name: str) -> tuple[Any, ...]:
+def type_and_drivers(cloud: ModuleCloud, name: str) -> tuple[Any, ...]:
+    """Return a datastore's TYPE, DS_MAD and TM_MAD."""
     attributes = cloud.attributes("datastore", name)
     return attributes["TYPE"], attributes.get("DS_MAD"), attributes["TM_MAD"]
 
@@ -40,7 +43,7 @@ def test_built_in_datastores_keep_their_types(
     names = ("system", "default", "files")
     file = write_site(tmp_path, *(f"datastores: {{{name}: {section}}}" for name in names))
     assert deploy(cloud, file)
-    assert [drivers(cloud, name) for name in names] == [
+    assert [type_and_drivers(cloud, name) for name in names] == [
         ("SYSTEM_DS", None, "shared"),
         ("IMAGE_DS", "fs", "shared"),
         ("FILE_DS", "fs", "shared"),
@@ -48,7 +51,7 @@ def test_built_in_datastores_keep_their_types(
     assert deploy(cloud, file) == []
 
 
-def test_transfer_driver_follows_the_datastore_driver(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_default_tm_mad_follows_ds_mad(cloud: ModuleCloud, tmp_path: Path) -> None:
     file = write_site(
         tmp_path,
         "datastores: {a: {ds_mad: ceph, attributes: {DISK_TYPE: RBD, BRIDGE_LIST: node1}}}",
@@ -57,66 +60,83 @@ def test_transfer_driver_follows_the_datastore_driver(cloud: ModuleCloud, tmp_pa
         "datastores: {e: {ds_mad: fs}}",
     )
     deploy(cloud, file)
-    assert [drivers(cloud, name)[2] for name in "abcde"] == ["ceph", "lvm", "dev", "-", "local"]
-    assert drivers(cloud, "d")[0] == "BACKUP_DS"
+    assert [type_and_drivers(cloud, name)[2] for name in "abcde"] == [
+        "ceph",
+        "lvm",
+        "dev",
+        "-",
+        "local",
+    ]
+    assert type_and_drivers(cloud, "d")[0] == "BACKUP_DS"
     assert deploy(cloud, file) == []
 
 
-def test_datastores_of_6_10_keep_ssh(make_oned: Callable[..., Oned], tmp_path: Path) -> None:
-    stores = "datastores: {a: {ds_mad: fs}, b: {type: system}, default: {mode: '644'}}"
+def test_datastores_created_on_6_10_keep_ssh_driver_after_upgrade(
+    make_oned: Callable[..., Oned], tmp_path: Path
+) -> None:
+    datastores = "datastores: {a: {ds_mad: fs}, b: {type: system}, default: {mode: '644'}}"
     for version in ("6.10", "7.4"):
         with make_oned(version=f"{version}.0", state=tmp_path / "state") as oned:
             cloud = ModuleCloud(oned, tmp_path / "one_auth")
-            changes = deploy(cloud, write_site(tmp_path, f"version: '{version}'", stores))
+            changes = deploy(cloud, write_site(tmp_path, f"version: '{version}'", datastores))
             assert bool(changes) == (version == "6.10")
-            assert {drivers(cloud, name)[2] for name in ("a", "b", "default")} == {"ssh"}
+            assert {type_and_drivers(cloud, name)[2] for name in ("a", "b", "default")} == {"ssh"}
 
 
-def test_opennebulas_own_users_keep_driver_and_groups(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_built_in_and_ldap_users_keep_auth_driver_and_groups(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
     users = "users: {oneadmin: {attributes: {A: b}}, serveradmin: {}, ada: {auth_driver: ldap}}"
     file = write_site(tmp_path, users)
     deploy(cloud, file)
     assert cloud.find_object("user", "serveradmin")["driver"] == "server_cipher"
     assert cloud.find_object("user", "oneadmin")["groups"] == [0]
-    cloud.find_object("user", "ada").update(gid=0, groups=[0])  # as the driver does at a login
+    cloud.find_object("user", "ada").update(gid=0, groups=[0])  # as the LDAP driver does at login
     assert deploy(cloud, file) == []
 
 
 # -- the vault
 
 
-def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:
-    own = "attributes: {A: '{{ vault_a }}', B: [{C: '{{vault_b}}', D: '{{ vault_a }}!'}]}"
+def test_attributes_of_every_object_kind_can_refer_to_vault_variables(tmp_path: Path) -> None:
+    attributes = "attributes: {A: '{{ vault_a }}', B: [{C: '{{vault_b}}', D: '{{ vault_a }}!'}]}"
     rule = "rules: [{protocol: all, direction: inbound}]"
     file = write_site(
         tmp_path,
-        *(f"{kind}: {{a: {{{own}}}}}" for kind in ("clusters", "templates", "groups", "users")),
-        f"hosts: {{node1: {{{own}}}}}\ndatastores: {{files: {{{own}}}}}",
-        f"virtual_networks: {{private: {{{own}}}}}\nimages: {{a: {{size: 1GiB, {own}}}}}",
-        f"security_groups: {{a: {{{rule}, {own}}}}}",
-        f"datastores: {{safe: {{ds_mad: rsync}}}}\nbackup_jobs: {{a: {{datastore: safe, {own}}}}}",
-        f"hooks: {{a: {{command: a, type: api, call: one.vm.allocate, {own}}}}}",
+        *(
+            f"{kind}: {{a: {{{attributes}}}}}"
+            for kind in ("clusters", "templates", "groups", "users")
+        ),
+        f"hosts: {{node1: {{{attributes}}}}}\ndatastores: {{files: {{{attributes}}}}}",
+        f"virtual_networks: {{private: {{{attributes}}}}}\nimages:"
+        f" {{a: {{size: 1GiB, {attributes}}}}}",
+        f"security_groups: {{a: {{{rule}, {attributes}}}}}",
+        "datastores: {safe: {ds_mad: rsync}}\nbackup_jobs:"
+        f" {{a: {{datastore: safe, {attributes}}}}}",
+        f"hooks: {{a: {{command: a, type: api, call: one.vm.allocate, {attributes}}}}}",
         "settings: {LOG: {SYSTEM: '{{ vault_c }}'}}",
     )
-    found = inventory(load_site(file))
+    site_inventory = inventory(load_site(file))
     for kind in XML_TAGS:
-        one = found.site_variables[f"opennebula_objects_{kind}"][0]
-        assert one["attributes"]["A"] == Secret("vault_a", lines=True)
-        assert one["attributes"]["B"] == [
+        first_object = site_inventory.site_variables[f"opennebula_objects_{kind}"][0]
+        assert first_object["attributes"]["A"] == Secret("vault_a", lines=True)
+        assert first_object["attributes"]["B"] == [
             {"C": Secret("vault_b", lines=True), "D": "{{ vault_a }}!"}
         ]
-        assert one["secret_attributes"] == ["A", "C"]
-    front = found.host_variables["control1"]
-    assert front["opennebula_frontend_settings"]["LOG"] == {"SYSTEM": Secret("vault_c", lines=True)}
-    assert front["opennebula_frontend_secret_settings"]
+        assert first_object["secret_attributes"] == ["A", "C"]
+    frontend_vars = site_inventory.host_variables["control1"]
+    assert frontend_vars["opennebula_frontend_settings"]["LOG"] == {
+        "SYSTEM": Secret("vault_c", lines=True)
+    }
+    assert frontend_vars["opennebula_frontend_secret_settings"]
     assert {"vault_a", "vault_b", "vault_c"} <= {
-        need.name for need in needed_secrets(load_site(file))
+        secret.name for secret in needed_secrets(load_site(file))
     }
 
 
-def test_check_reports_a_missing_variable(tmp_path: Path) -> None:
-    # Its name is one letter away from that of root's password.
-    file = write_site(tmp_path, RESTIC.replace("vault_a", "vault_boot_password"))
+def test_check_reports_vault_variable_missing_for_an_attribute(tmp_path: Path) -> None:
+    # The name differs by one letter from vault_root_password.
+    file = write_site(tmp_path, RESTIC_DATASTORE.replace("vault_a", "vault_boot_password"))
     options = ("--vault-password-file", str(PASSWORD_FILE))
     write_vault(tmp_path)
     (problem,), _ = check_site(file, *options)
@@ -126,22 +146,28 @@ def test_check_reports_a_missing_variable(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_secrets_reach_oned_and_no_output(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_vault_secrets_reach_oned_but_never_appear_in_output(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
     context = "{CONTEXT: {KEY: '{{ vault_b }}', TEXT: '{{ 1 + 1 }}'}}"
-    own = "attributes: {A: '{{ vault_a }}'}"
-    others = f"{{hosts: {{node2: {{{own}}}}}, groups: {{a: {{{own}}}}}}}"
-    write_site(tmp_path, RESTIC, f"templates: {{a: {{attributes: {context}}}}}", others)
-    hidden = ("first-word", "second-word")
-    for word, changes in zip((*hidden, hidden[1]), (True, True, False), strict=True):
-        write_vault(tmp_path, vault_a=word, vault_b=f"{{{{ x }}}}\n{word}\n")
-        told = run_objects_role(
-            cloud, tmp_path, site=tmp_path, extra_variables={}, other_secrets=hidden
+    attributes = "attributes: {A: '{{ vault_a }}'}"
+    host_and_group = f"{{hosts: {{node2: {{{attributes}}}}}, groups: {{a: {{{attributes}}}}}}}"
+    write_site(
+        tmp_path, RESTIC_DATASTORE, f"templates: {{a: {{attributes: {context}}}}}", host_and_group
+    )
+    secrets = ("first-word", "second-word")
+    for secret, expect_change in zip((*secrets, secrets[1]), (True, True, False), strict=True):
+        write_vault(tmp_path, vault_a=secret, vault_b=f"{{{{ x }}}}\n{secret}\n")
+        play_stats = run_objects_role(
+            cloud, tmp_path, site=tmp_path, extra_variables={}, other_secrets=secrets
         )
-        assert bool(told["control1"]["changed"]) is changes
-        assert cloud.attributes("datastore", "safe")["RESTIC_PASSWORD"] == word
-        assert cloud.attributes("host", "node2")["A"] == cloud.attributes("group", "a")["A"] == word
+        assert bool(play_stats["control1"]["changed"]) is expect_change
+        assert cloud.attributes("datastore", "safe")["RESTIC_PASSWORD"] == secret
+        assert (
+            cloud.attributes("host", "node2")["A"] == cloud.attributes("group", "a")["A"] == secret
+        )
         assert cloud.attributes("template", "a")["CONTEXT"] == {
-            "KEY": f"{{{{ x }}}}\n{word}",
+            "KEY": f"{{{{ x }}}}\n{secret}",
             "TEXT": "{{ 1 + 1 }}",
         }
 
@@ -159,22 +185,22 @@ def test_secrets_reach_oned_and_no_output(cloud: ModuleCloud, tmp_path: Path) ->
 def test_check_verify_and_oned_agree_on_placement(
     cloud: ModuleCloud, tmp_path: Path, name: str
 ) -> None:
-    parts, reason = PLACEMENT_CASES[name]
+    parts, placement_problem = PLACEMENT_CASES[name]
     file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL_TEMPLATE, *parts)
     deploy(cloud, file)
-    failed = verify_failures(cloud, file)
-    assert list(failed) == ([] if reason is None else ["templates_can_be_placed"])
-    login = cloud.auth_file.read_text().strip()
-    answer = cloud.oned.call("one.template.instantiate", [login, 0, "a"])
+    failed_checks = verify_failures(cloud, file)
+    assert list(failed_checks) == ([] if placement_problem is None else ["templates_can_be_placed"])
+    credentials = cloud.auth_file.read_text().strip()
+    answer = cloud.oned.call("one.template.instantiate", [credentials, 0, "a"])
     if name == "network_elsewhere":
         assert "Incompatible clusters in NIC" in answer
         return
-    machine = cloud.find_object("vm", "a")
-    until("the scheduler decides", lambda: bool(machine["history"] or machine["template"]))
-    assert bool(machine["history"]) == (reason is None)
+    vm = cloud.find_object("vm", "a")
+    until("the scheduler decides", lambda: bool(vm["history"] or vm["template"]))
+    assert bool(vm["history"]) == (placement_problem is None)
 
 
-def test_verify_finds_what_was_changed_by_hand(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_verify_reports_manually_changed_objects(cloud: ModuleCloud, tmp_path: Path) -> None:
     parts = (
         "datastores: {a: {ds_mad: fs, tm_mad: ssh, clusters: [default]}}",
         "users: {ada: {auth_driver: ldap, enabled: true}}",
@@ -182,16 +208,16 @@ def test_verify_finds_what_was_changed_by_hand(cloud: ModuleCloud, tmp_path: Pat
     )
     file = write_site(tmp_path, IMAGE, SMALL_TEMPLATE, *parts)
     deploy(cloud, file)
-    asked = (cloud, file, role_variables_of(file))
-    assert verify_failures(*asked) == {}
+    verify_args = (cloud, file, role_variables_of(file))
+    assert verify_failures(*verify_args) == {}
     cloud.run_ok("datastore", name="a", tm_mad="local")
     cloud.run_ok("network", name="private", vn_mad="bridge")
     cloud.run_ok("template", name="small", mode="600")
     cloud.run_ok("user", name="ada", enabled=False)
     cloud.run_ok("host", name="node1", vm_mad="qemu")
     cloud.find_object("datastore", "a")["monitored"] = float("inf")
-    found = "\n".join(verify_failures(*asked).values())
-    for words in (
+    messages = "\n".join(verify_failures(*verify_args).values())
+    for expected in (
         "oned cannot measure a:",
         "a has tm_mad 'local' instead of 'ssh'",
         "private has vn_mad 'bridge' instead of 'fw'",
@@ -199,15 +225,19 @@ def test_verify_finds_what_was_changed_by_hand(cloud: ModuleCloud, tmp_path: Pat
         "ada has enabled False instead of True",
         "node1 has drivers 'qemu' instead of 'kvm'",
     ):
-        assert words in found
-    del asked[2]["opennebula_objects_users"]  # as with a locked vault
-    assert "attributes from the vault" in verify_failures(*asked)["people_are_there"]
+        assert expected in messages
+    del verify_args[2]["opennebula_objects_users"]  # as with a locked vault
+    assert "attributes from the vault" in verify_failures(*verify_args)["people_are_there"]
 
 
-def test_oned_takes_the_datastores_of_the_section_ceph(cloud: ModuleCloud, tmp_path: Path) -> None:
-    stores = "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}, more: {ds_mad: ceph}}"
+def test_ceph_datastores_get_driver_and_monitors_from_ceph_section(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
+    datastores = (
+        "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}, more: {ds_mad: ceph}}"
+    )
     ceph = "{monitors: [mon1], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
-    file = write_site(tmp_path, stores, ceph=ceph)
+    file = write_site(tmp_path, datastores, ceph=ceph)
     assert deploy(cloud, file)
     for name in ("system", "default", "more"):
         attributes = cloud.attributes("datastore", name)

@@ -1,4 +1,4 @@
-"""Who could log in with a key: every reason why sshd would say no."""
+"""Tests of the ssh_key_logins module: every reason why sshd would refuse a user's key."""
 
 from __future__ import annotations
 
@@ -16,13 +16,16 @@ MODULE = runpy.run_path(
     str(Path(__file__).parents[3] / "plugins" / "modules" / "ssh_key_logins.py"), run_name="module"
 )
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a"
-OTHER = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM9gA26Vp2BLOiiblXk/jrQLTJLTeWxg9tGHob7gIvXA"
-SSHD = "pubkeyauthentication yes\nauthorizedkeysfile .ssh/authorized_keys .ssh/authorized_keys2\n"
-Ask = Callable[..., str | None]
+OTHER_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM9gA26Vp2BLOiiblXk/jrQLTJLTeWxg9tGHob7gIvXA"
+SSHD_CONFIG = (
+    "pubkeyauthentication yes\nauthorizedkeysfile .ssh/authorized_keys .ssh/authorized_keys2\n"
+)
+LoginProblem = Callable[..., str | None]
 
 
 @pytest.fixture
 def home(tmp_path: Path) -> Path:
+    """Provide a home directory with safe permissions whose authorized_keys lists KEY."""
     (tmp_path / ".ssh").mkdir(mode=0o700)
     keys = tmp_path / ".ssh" / "authorized_keys"
     keys.write_text(f"# the admin's\n{KEY} ada@home\n")
@@ -32,10 +35,15 @@ def home(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def ask(home: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
-    """Ask about ada, whose account is the caller's with another home."""
+def login_problem(home: Path, monkeypatch: pytest.MonkeyPatch) -> LoginProblem:
+    """Provide a function that returns why ada cannot log in, or None.
 
-    def ask(sshd: str = SSHD, shell: str = "/bin/sh", shadow: str = "", keys: Any = (KEY,)) -> Any:
+    Her account has the UID of the test process and the ``home`` fixture as home directory.
+    """
+
+    def check_login(
+        sshd: str = SSHD_CONFIG, shell: str = "/bin/sh", shadow: str = "", keys: Any = (KEY,)
+    ) -> Any:
         account = SimpleNamespace(
             pw_name="ada", pw_dir=str(home), pw_uid=os.getuid(), pw_shell=shell
         )
@@ -44,31 +52,33 @@ def ask(home: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
             {"name": "ada", "ssh_keys": list(keys)}, sshd, ["ada", "wheel"], shadow
         )
 
-    return ask
+    return check_login
 
 
-def test_all_is_well(ask: Ask) -> None:
-    assert ask() is None
+def test_user_with_authorized_key_has_no_login_problem(login_problem: LoginProblem) -> None:
+    assert login_problem() is None
 
 
-def test_a_key_with_options_and_another_comment_counts(ask: Ask, home: Path) -> None:
+def test_key_matches_despite_options_and_different_comment(
+    login_problem: LoginProblem, home: Path
+) -> None:
     (home / ".ssh" / "authorized_keys").write_text(f'from="10.0.0.0/8" {KEY} elsewhere\n')
-    assert ask(keys=[f"{KEY} here"]) is None
+    assert login_problem(keys=[f"{KEY} here"]) is None
 
 
-def test_the_second_file_counts(ask: Ask, home: Path) -> None:
+def test_key_in_authorized_keys2_is_accepted(login_problem: LoginProblem, home: Path) -> None:
     (home / ".ssh" / "authorized_keys").rename(home / ".ssh" / "authorized_keys2")
-    assert ask() is None
+    assert login_problem() is None
 
 
-def test_no_such_account() -> None:
+def test_missing_account_is_reported() -> None:
     user = {"name": "nobody-of-that-name", "ssh_keys": [KEY]}
-    assert MODULE["login_problem"](user, SSHD, [], "") == "the account does not exist"
+    assert MODULE["login_problem"](user, SSHD_CONFIG, [], "") == "the account does not exist"
 
 
 @pytest.mark.parametrize("shell", ["/usr/sbin/nologin", "/bin/false", "/bin/there-is-no-shell"])
-def test_a_shell_for_no_login(ask: Ask, shell: str) -> None:
-    assert "does not allow logins" in str(ask(shell=shell))
+def test_nologin_or_missing_shell_is_reported(login_problem: LoginProblem, shell: str) -> None:
+    assert "does not allow logins" in str(login_problem(shell=shell))
 
 
 @pytest.mark.parametrize(
@@ -80,48 +90,58 @@ def test_a_shell_for_no_login(ask: Ask, shell: str) -> None:
         ("bob:*:19000:0:99999:7::1:\n", False),
     ],
 )
-def test_expiry(ask: Ask, shadow: str, expired: bool) -> None:
-    assert (ask(shadow=shadow) == "the account has expired") is expired
+def test_account_is_expired_only_with_past_date_in_its_shadow_entry(
+    login_problem: LoginProblem, shadow: str, expired: bool
+) -> None:
+    assert (login_problem(shadow=shadow) == "the account has expired") is expired
 
 
 @pytest.mark.parametrize(
-    ("sshd", "words"),
+    ("sshd", "message"),
     [
         ("pubkeyauthentication no\n", "accepts no keys"),
-        (f"{SSHD}allowusers bob\n", "AllowUsers"),
-        (f"{SSHD}denyusers a*\n", "DenyUsers"),
-        (f"{SSHD}allowgroups staff\n", "AllowGroups"),
-        (f"{SSHD}denygroups wheel\n", "DenyGroups"),
+        (f"{SSHD_CONFIG}allowusers bob\n", "AllowUsers"),
+        (f"{SSHD_CONFIG}denyusers a*\n", "DenyUsers"),
+        (f"{SSHD_CONFIG}allowgroups staff\n", "AllowGroups"),
+        (f"{SSHD_CONFIG}denygroups wheel\n", "DenyGroups"),
         ("authorizedkeysfile none\n", "missing"),
         ("authorizedkeysfile /etc/ssh/keys/%u\n", "/etc/ssh/keys/ada is missing"),
     ],
 )
-def test_settings_of_sshd(ask: Ask, sshd: str, words: str) -> None:
-    assert words in str(ask(sshd=sshd))
+def test_sshd_setting_that_blocks_the_login_is_reported(
+    login_problem: LoginProblem, sshd: str, message: str
+) -> None:
+    assert message in str(login_problem(sshd=sshd))
 
 
 @pytest.mark.parametrize(
-    "allowed", ["allowusers ada", "allowusers a*@10.0.0.1", "allowgroups wheel"]
+    "allow_setting", ["allowusers ada", "allowusers a*@10.0.0.1", "allowgroups wheel"]
 )
-def test_allowed_by_name(ask: Ask, allowed: str) -> None:
-    assert ask(sshd=f"{SSHD}{allowed}\n") is None
+def test_user_matching_allowusers_or_allowgroups_can_log_in(
+    login_problem: LoginProblem, allow_setting: str
+) -> None:
+    assert login_problem(sshd=f"{SSHD_CONFIG}{allow_setting}\n") is None
 
 
-@pytest.mark.parametrize("part", [".", ".ssh", ".ssh/authorized_keys"])
-def test_what_others_may_write_is_not_trusted(ask: Ask, home: Path, part: str) -> None:
-    (home / part).chmod(0o777)
-    assert "writable for others" in str(ask())
+@pytest.mark.parametrize("path", [".", ".ssh", ".ssh/authorized_keys"])
+def test_world_writable_home_or_key_file_is_reported(
+    login_problem: LoginProblem, home: Path, path: str
+) -> None:
+    (home / path).chmod(0o777)
+    assert "writable for others" in str(login_problem())
 
 
-def test_another_key_does_not_count(ask: Ask, home: Path) -> None:
-    (home / ".ssh" / "authorized_keys").write_text(f"{OTHER}\n#{KEY}\n")
-    assert "none of the user's keys" in str(ask())
+def test_other_or_commented_out_key_is_not_accepted(
+    login_problem: LoginProblem, home: Path
+) -> None:
+    (home / ".ssh" / "authorized_keys").write_text(f"{OTHER_KEY}\n#{KEY}\n")
+    assert "none of the user's keys" in str(login_problem())
 
 
-def test_no_file(ask: Ask, home: Path) -> None:
+def test_missing_authorized_keys_file_is_reported(login_problem: LoginProblem, home: Path) -> None:
     (home / ".ssh" / "authorized_keys").unlink()
-    assert "authorized_keys is missing" in str(ask())
+    assert "authorized_keys is missing" in str(login_problem())
 
 
-def test_no_keys_at_all(ask: Ask) -> None:
-    assert "none of the user's keys" in str(ask(keys=["not a key"]))
+def test_user_without_a_valid_key_is_reported(login_problem: LoginProblem) -> None:
+    assert "none of the user's keys" in str(login_problem(keys=["not a key"]))

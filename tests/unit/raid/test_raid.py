@@ -1,7 +1,7 @@
-"""A new disk joins a degraded RAID, on a machine made of files.
+"""Tests of adding a new disk to a degraded RAID, on a server simulated with files.
 
-The installers' functions that choose and judge the disks are the real ones. mdadm and sfdisk are
-stand-ins that change the machine's sysfs; tests/boot/test_mirror_install.py has the real ones.
+The installers' functions that select and validate disks are the real ones. mdadm and sfdisk are
+fakes that change the server's sysfs; tests/boot/test_mirror_install.py uses the real programs.
 """
 
 from __future__ import annotations
@@ -31,16 +31,19 @@ from tests.support.verify.clients import HOST
 
 pytestmark = pytest.mark.integration
 
-RAID = "A19D880F-05FC-4D3B-A006-743F0F84911E"
-ESP = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
-#: The arrays by the numbers of their partitions.
+RAID_TYPE_GUID = "A19D880F-05FC-4D3B-A006-743F0F84911E"
+ESP_TYPE_GUID = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B"
+#: The name of the array that each partition number belongs to.
 ARRAYS = {2: "md125", 3: "md126", 4: "md127"}
 BY_PATH = {"members": [{"by_path": "slot0"}, {"by_path": "slot1"}]}
 BY_RULE = {"rule": {"type": "ssd"}, "count": 2}
-MARKED = f'/dev/sdb4 : start=3149824, size=204800000, type={RAID}, name="b2ct-replacing"\n'
-SHARED = "5000c500a1b2c3d9"
-#: Begins each program that changes something: the run is killed when `left` has come to 0.
-CUT = """\
+MARKED_TABLE = (
+    f'/dev/sdb4 : start=3149824, size=204800000, type={RAID_TYPE_GUID}, name="b2ct-replacing"\n'
+)
+SAN_LUN_WWN = "5000c500a1b2c3d9"
+#: Prefix of each fake program that changes something. It logs the change, or simulates a kill once
+#: the counter in the file `left` has reached 0.
+KILL_COUNTDOWN = """\
 cd "$B2CT_ROOT"
 case "$*" in *--json* | *--dump* | *--part-uuid* | --verbose) ;; *)
     read -r left <left
@@ -49,7 +52,7 @@ case "$*" in *--json* | *--dump* | *--part-uuid* | --verbose) ;; *)
     echo "${0##*/} $*" >>changes ;;
 esac
 """
-MDADM = """\
+FAKE_MDADM = """\
 md=sys/block/${1#/dev/}/md part=${3#/dev/}
 holders=sys/block/${part%?}/$part/holders
 case $2,$3 in
@@ -62,7 +65,7 @@ case $2,$3 in
     cp joins "$md/dev-$part/state" ;;
 esac
 """
-SFDISK = """\
+FAKE_SFDISK = """\
 for word; do case $word in /dev/* | "$B2CT_ROOT"/dev/*) disk=${word##*/} ;; esac; done
 case "$*" in
 *--json*) sed "s/DISK/$disk/g" table.json ;;
@@ -81,94 +84,113 @@ esac
 """
 
 
-class Server(FakeServer):
-    """node1, whose mirror has lost the disk in its second slot."""
+class DegradedServer(FakeServer):
+    """A simulated node1 whose RAID 1 has lost the disk in its second slot."""
 
     def __post_init__(self):
         super().__post_init__()
         self.disk("sda", 100, serial="HEALTHY", by_path="slot0")
-        sizes = {1: 1, 2: 512, 3: 1024, 4: 100000}
+        sizes_mib = {1: 1, 2: 512, 3: 1024, 4: 100000}
         start = 2048
         table = []
-        for number, mib in sizes.items():
-            kind = ESP if number == 2 else RAID
+        for partition_number, mib in sizes_mib.items():
+            type_guid = ESP_TYPE_GUID if partition_number == 2 else RAID_TYPE_GUID
             table.append(
-                {"node": f"/dev/DISK{number}", "start": start, "size": mib << 11, "type": kind}
+                {
+                    "node": f"/dev/DISK{partition_number}",
+                    "start": start,
+                    "size": mib << 11,
+                    "type": type_guid,
+                }
             )
             start += mib << 11
         self.write(
             "table.json", json.dumps({"partitiontable": {"label": "gpt", "partitions": table}})
         )
-        for number, name in ARRAYS.items():
-            facts = {"level": "raid1", "raid_disks": 2, "degraded": 1, "array_state": "clean"}
-            facts |= {"sync_action": "idle", "component_size": (sizes[number] - 129) << 10}
-            for file, value in facts.items():
+        for partition_number, name in ARRAYS.items():
+            md_attributes = {
+                "level": "raid1",
+                "raid_disks": 2,
+                "degraded": 1,
+                "array_state": "clean",
+            }
+            md_attributes |= {
+                "sync_action": "idle",
+                "component_size": (sizes_mib[partition_number] - 129) << 10,
+            }
+            for file, value in md_attributes.items():
                 self.write(f"sys/block/{name}/md/{file}", f"{value}\n")
-            self.member("sda", number, "in_sync")
+            self.add_member("sda", partition_number, "in_sync")
         self.write("left", "1000\n")
         self.write("joins", "in_sync\n")
         self.program("pvs", 'case "$*" in *pv_name*) echo "  b2ct /dev/md127" ;; esac')
         self.program("flock", 'shift; exec "$@"')
         self.program("udevadm", "exit 0")
-        for name, body in (("mdadm", MDADM), ("sfdisk", SFDISK), ("grub-install", "")):
-            self.program(name, CUT + body)
-        self.program("debconf-set-selections", CUT + "cat >debconf")
+        for name, body in (("mdadm", FAKE_MDADM), ("sfdisk", FAKE_SFDISK), ("grub-install", "")):
+            self.program(name, KILL_COUNTDOWN + body)
+        self.program("debconf-set-selections", KILL_COUNTDOWN + "cat >debconf")
 
-    def member(self, disk, number, state):
-        name = f"{disk}{number}"
-        array = ARRAYS[number]
-        self.partition(disk, number, 10)
+    def add_member(self, disk, partition_number, state):
+        """Create a partition on ``disk`` and make it a member of its array, in ``state``."""
+        name = f"{disk}{partition_number}"
+        array = ARRAYS[partition_number]
+        self.partition(disk, partition_number, 10)
         (self.root / f"sys/block/{disk}/{name}/holders/{array}").mkdir(parents=True)
         for file, value in (("state", state), ("offset", 264192), ("block/size", 1)):
             self.write(f"sys/block/{array}/md/dev-{name}/{file}", f"{value}\n")
 
-    def new(self, gib=100, **how):
+    def insert_new_disk(self, gib=100, **how):
+        """Put a new disk, sdb, into the second slot."""
         self.disk("sdb", gib, **{"serial": "NEW", "by_path": "slot1", **how})
 
     def changes(self):
+        """Return the log of all commands that changed the server."""
         path = self.root / "changes"
         return path.read_text() if path.exists() else ""
 
     def shell(self, script):
+        """Run a script with the server's fake programs, in place of SSH to the node."""
         environment = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "B2CT_ROOT": str(self.root)}
-        done = subprocess.run(
+        result = subprocess.run(
             ["sh", "-c", script], env=environment, capture_output=True, text=True, check=False
         )
-        text = done.stdout + (done.stderr if done.returncode else "")
-        return CommandResult(done.returncode, text.strip())
+        text = result.stdout + (result.stderr if result.returncode else "")
+        return CommandResult(result.returncode, text.strip())
 
-    def replace(self, disk=BY_PATH, *, dry_run=False, progress=silent, **more):
-        raw = yaml.safe_load(EXAMPLE.read_text())
-        raw["hardware"]["hypervisor"]["disk"] = {"raid": 1, **disk, **more}
-        raw["nodes"]["node1"].pop("disk", None)
-        next(iter(raw["san"]["luns"].values()))["wwid"] = f"3{SHARED}"
-        site = Site.model_validate(raw)
+    def replace(self, selector=BY_PATH, *, dry_run=False, progress=silent, **disk_settings):
+        """Run the disk replacement, with these disk settings in the example site."""
+        site_data = yaml.safe_load(EXAMPLE.read_text())
+        site_data["hardware"]["hypervisor"]["disk"] = {"raid": 1, **selector, **disk_settings}
+        site_data["nodes"]["node1"].pop("disk", None)
+        next(iter(site_data["san"]["luns"].values()))["wwid"] = f"3{SAN_LUN_WWN}"
+        site = Site.model_validate(site_data)
         node = RunningNode(site, site.resolved["node1"], self.shell)
         return replace_disks(node, progress, dry_run=dry_run)
 
-    def refused(self, words, *disk, **more):
-        with pytest.raises(B2ctError, match=words):
-            self.replace(*disk, **more)
+    def assert_refused(self, message, *selector, **options):
+        """Assert that the replacement fails with ``message`` and changes nothing."""
+        with pytest.raises(B2ctError, match=message):
+            self.replace(*selector, **options)
         assert self.changes() == ""
 
 
 @pytest.fixture
 def server(tmp_path, monkeypatch):
     monkeypatch.setattr(replace_module, "POLL_INTERVAL_S", 0)
-    return Server(tmp_path)
+    return DegradedServer(tmp_path)
 
 
-def test_the_healthy_member_is_never_taken(server):
-    """Both selectors lead to it, and everything may be erased."""
+def test_healthy_member_is_never_used_as_replacement(server):
+    """Both by-path selectors resolve to the healthy disk, and ``erase`` allows anything."""
     server.link("by-path", "slot1", "sda")
     server.disk("sdb", 100, serial="ELSEWHERE")
-    server.refused("(?s)no new disk.*ELSEWHERE.*does not select it", erase="anything")
+    server.assert_refused("(?s)no new disk.*ELSEWHERE.*does not select it", erase="anything")
 
 
 @pytest.mark.parametrize(
-    ("how", "words"),
+    ("disk_options", "message"),
     [
-        ({"attributes": {"device/wwid": f"naa.{SHARED}"}}, "site.yml lists it in san.luns"),
+        ({"attributes": {"device/wwid": f"naa.{SAN_LUN_WWN}"}}, "site.yml lists it in san.luns"),
         ({"bus": "pci0/host1/rport-1:0-0"}, "Fibre Channel"),
         ({"attributes": {"holders/dm-3/dm/name": "vg-data"}}, "in use: vg-data lies on sdb"),
         ({"attributes": {"holders/md9/x": ""}}, "belongs to md9"),
@@ -176,78 +198,80 @@ def test_the_healthy_member_is_never_taken(server):
         ({"attributes": {"queue/logical_block_size": 4096}}, "sectors of 4096 bytes"),
     ],
 )
-def test_a_disk_that_no_consent_allows(server, how, words):
-    server.new(**how)
-    server.refused(words, erase="anything")
+def test_unsuitable_disk_is_refused_even_with_erase_anything(server, disk_options, message):
+    server.insert_new_disk(**disk_options)
+    server.assert_refused(message, erase="anything")
 
 
-def test_a_disk_that_is_mounted_or_open(server):
-    server.new()
+def test_mounted_or_open_disk_is_refused(server):
+    server.insert_new_disk()
     server.write("proc/mounts", "/dev/sdb /mnt xfs rw 0 0\n")
-    server.refused("sdb is mounted", erase="anything")
+    server.assert_refused("sdb is mounted", erase="anything")
     server.write("proc/mounts", "")
     server.write("proc/77/comm", "qemu-kvm\n")
     (server.root / "proc/77/fd").mkdir()
     (server.root / "proc/77/fd/9").symlink_to("/dev/sdb")
-    server.refused("a program has opened sdb", erase="anything")
+    server.assert_refused("a program has opened sdb", erase="anything")
 
 
 @pytest.mark.main_path
-def test_data_need_the_consent(server):
-    server.new(content=b"the data of a year")
-    server.refused("is not blank, and site.yml has erase: b2ct", erase="b2ct")
+def test_disk_with_data_is_used_only_with_erase_anything(server):
+    server.insert_new_disk(content=b"the data of a year")
+    server.assert_refused("is not blank, and site.yml has erase: b2ct", erase="b2ct")
     assert not server.replace(erase="anything").problems
 
 
 @pytest.mark.slow
-def test_a_former_member_needs_the_consent_and_kept_data_stay(server):
-    server.new()
+def test_former_member_needs_consent_and_keep_volumes_are_never_erased(server):
+    server.insert_new_disk()
     server.partition("sdb", 4, 100000, content=raid_members("b2ct", 1, physical_volume("b2ct"))[1])
-    server.refused("is not blank, and site.yml has erase: blank")
+    server.assert_refused("is not blank, and site.yml has erase: blank")
     assert server.replace(erase="b2ct", dry_run=True).joined
-    kept = raid_members("b2ct", 1, physical_volume("b2ct", "b2ct-keep-images"))[1]
-    (server.root / "dev/sdb4").write_bytes(kept)
-    server.refused("has data to keep on: images", erase="anything")
+    with_keep_volume = raid_members("b2ct", 1, physical_volume("b2ct", "b2ct-keep-images"))[1]
+    (server.root / "dev/sdb4").write_bytes(with_keep_volume)
+    server.assert_refused("has data to keep on: images", erase="anything")
 
 
-def test_two_disks_for_one_place_are_refused(server):
-    server.new()
+def test_two_candidate_disks_for_one_missing_member_are_refused(server):
+    server.insert_new_disk()
     server.disk("sdc", 100)
-    server.refused("lacks 1, but site.yml selects 2 other disks", BY_RULE)
+    server.assert_refused("lacks 1, but site.yml selects 2 other disks", BY_RULE)
 
 
-def test_the_failed_disk_is_not_taken_again_and_makes_room(server):
-    """It has failed only in the array that was written to."""
+def test_failed_disk_is_not_reused_and_is_removed_from_all_arrays(server):
+    """The old disk is marked faulty only in the one array that was written to."""
     server.disk("sdc", 100, serial="DYING")
-    for number in ARRAYS:
-        server.member("sdc", number, "faulty" if number == 4 else "in_sync")
-    server.refused("DYING.*has failed, and is still in the server", BY_RULE, erase="anything")
-    server.new()
+    for partition_number in ARRAYS:
+        server.add_member("sdc", partition_number, "faulty" if partition_number == 4 else "in_sync")
+    server.assert_refused(
+        "DYING.*has failed, and is still in the server", BY_RULE, erase="anything"
+    )
+    server.insert_new_disk()
     assert not server.replace(BY_RULE).problems
     assert "mdadm /dev/md126 --fail /dev/sdc3 --remove /dev/sdc3" in server.changes()
 
 
-def test_the_only_copy_of_boot_is_not_given_up(server):
-    server.new()
-    server.member("sdb", 3, "in_sync")
+def test_disk_with_only_working_copy_of_boot_is_not_erased(server):
+    server.insert_new_disk()
+    server.add_member("sdb", 3, "in_sync")
     server.write("sys/block/md126/md/dev-sda3/state", "faulty\n")
-    server.refused("none of the disks that stay has its data", erase="anything")
+    server.assert_refused("none of the disks that stay has its data", erase="anything")
 
 
 @pytest.mark.slow
-def test_it_is_killed_before_every_change(server):
-    """No run needs a consent for what the one before has left."""
-    server.new()
+def test_replace_resumes_after_being_killed_before_any_change(server):
+    """A rerun needs no erase consent for what the killed run left on the new disk."""
+    server.insert_new_disk()
     assert "sdb (MODEL X, serial NEW, 107 GB) would join" in server.replace(dry_run=True).as_text()
     assert server.changes() == ""
-    for cuts in range(20):
-        server.write("left", f"{cuts}\n")
+    for allowed_changes in range(20):
+        server.write("left", f"{allowed_changes}\n")
         try:
             report = server.replace()
             break
         except B2ctError as error:
             assert "run the command again" in error.hint
-    assert cuts > 8 and report.as_text().endswith("Every RAID is complete.\n")
+    assert allowed_changes > 8 and report.as_text().endswith("Every RAID is complete.\n")
     changes = server.changes()
     assert "/dev/sda" not in changes
     assert changes.index("grub-install --target=i386-pc /dev/sdb") < changes.index(
@@ -256,11 +280,11 @@ def test_it_is_killed_before_every_change(server):
     assert (server.root / "debconf").read_text().count("by-path/slot") == 2
 
 
-def test_a_run_that_was_cut_after_the_last_add_loses_its_mark(server):
-    server.new()
-    for number in ARRAYS:
-        server.member("sdb", number, "in_sync")
-    server.write("table.sdb", MARKED)
+def test_rerun_clears_replacing_label_left_after_last_mdadm_add(server):
+    server.insert_new_disk()
+    for partition_number in ARRAYS:
+        server.add_member("sdb", partition_number, "in_sync")
+    server.write("table.sdb", MARKED_TABLE)
     server.replace(dry_run=True)
     assert server.changes() == ""
     server.replace()
@@ -268,7 +292,7 @@ def test_a_run_that_was_cut_after_the_last_add_loses_its_mark(server):
 
 
 @pytest.mark.parametrize(
-    ("content", "words"),
+    ("content", "message"),
     [
         (
             raid_members("b2ct", 1, physical_volume("b2ct", "b2ct-keep-images"))[1],
@@ -279,28 +303,33 @@ def test_a_run_that_was_cut_after_the_last_add_loses_its_mark(server):
     ],
     ids=["mirror", "raid5", "plain"],
 )
-def test_data_outweigh_the_mark(server, content, words):
-    server.new()
+def test_disk_with_raid_or_lvm_data_is_refused_despite_replacing_label(server, content, message):
+    server.insert_new_disk()
     server.partition("sdb", 4, 100000, content=content)
-    server.write("table.sdb", MARKED)
-    server.refused(words)
+    server.write("table.sdb", MARKED_TABLE)
+    server.assert_refused(message)
 
 
-@pytest.mark.parametrize("number", [4, 5], ids=["on the marked partition", "on an added one"])
-def test_a_file_system_outweighs_the_mark(server, number):
-    server.new()
-    for partition in {4, number}:
+@pytest.mark.parametrize(
+    "partition_number", [4, 5], ids=["on the marked partition", "on an added one"]
+)
+def test_disk_with_file_system_is_refused_despite_replacing_label(server, partition_number):
+    server.insert_new_disk()
+    for partition in {4, partition_number}:
         server.partition("sdb", partition, 500)
-    server.program("blkid", f"""case $1 in *sdb{number}) echo ': TYPE="ext4"' ;; esac""")
-    server.write("table.sdb", MARKED)
-    server.refused("is not blank")
+    server.program("blkid", f"""case $1 in *sdb{partition_number}) echo ': TYPE="ext4"' ;; esac""")
+    server.write("table.sdb", MARKED_TABLE)
+    server.assert_refused("is not blank")
 
 
 @pytest.mark.parametrize("installer", ["debian", "anaconda"])
-def test_with_uefi_the_firmware_learns_of_the_new_disk(server, installer):
-    server.new()
-    if installer == "anaconda":  # it gives every member the type of a RAID
-        server.write("table.json", (server.root / "table.json").read_text().replace(ESP, RAID))
+def test_uefi_boot_entry_of_lost_disk_is_replaced_by_one_for_new_disk(server, installer):
+    server.insert_new_disk()
+    if installer == "anaconda":  # Anaconda gives the RAID type to every member, also the ESP
+        server.write(
+            "table.json",
+            (server.root / "table.json").read_text().replace(ESP_TYPE_GUID, RAID_TYPE_GUID),
+        )
         server.write(
             "proc/mounts", "/dev/md126 /boot xfs rw 0 0\n/dev/md125 /boot/efi vfat rw 0 0\n"
         )
@@ -313,7 +342,7 @@ def test_with_uefi_the_firmware_learns_of_the_new_disk(server, installer):
         r"Boot0003* Other	HD(1,GPT,cc,0x800,0x100000)/File(\EFI\other\shimx64.efi)",
     ]
     server.write("entries", "\n".join(entries))
-    server.program("efibootmgr", CUT + '[ "$1" != --verbose ] || cat entries')
+    server.program("efibootmgr", KILL_COUNTDOWN + '[ "$1" != --verbose ] || cat entries')
     report = server.replace().as_json()
     assert report["disks"][0]["arrays"] == ["md125", "md126", "md127"]
     assert "--bootnum 0002 --delete-bootnum" in server.changes()
@@ -322,36 +351,36 @@ def test_with_uefi_the_firmware_learns_of_the_new_disk(server, installer):
     assert "b2ct-replacing" not in (server.root / "table.sdb").read_text()
 
 
-def test_a_disk_that_came_back_joins_the_small_arrays(server):
-    server.new()
-    server.member("sdb", 4, "in_sync")
-    for number in (2, 3):
-        server.partition("sdb", number, 10)
+def test_returned_disk_rejoins_missing_arrays_without_repartitioning(server):
+    server.insert_new_disk()
+    server.add_member("sdb", 4, "in_sync")
+    for partition_number in (2, 3):
+        server.partition("sdb", partition_number, 10)
     assert not server.replace().problems
     assert "--add /dev/sdb3" in server.changes() and "sfdisk" not in server.changes()
 
 
-def test_a_rebuild_is_followed_and_its_failure_reported(server):
-    server.new()
-    for number in ARRAYS:
-        server.member("sdb", number, "spare" if number == 4 else "in_sync")
+def test_rebuild_progress_and_failure_are_reported(server):
+    server.insert_new_disk()
+    for partition_number in ARRAYS:
+        server.add_member("sdb", partition_number, "spare" if partition_number == 4 else "in_sync")
     server.write("sys/block/md127/md/sync_action", "recover\n")
     server.write("sys/block/md127/md/sync_completed", "2048 / 204535808\n")
-    seen = []
+    progress_reports = []
 
     def progress(*step):
-        seen.append(step)
+        progress_reports.append(step)
         server.write("sys/block/md127/md/sync_action", "idle\n")
 
-    server.refused("the rebuild has failed", progress=progress)
-    assert seen[0] == ("rebuilding md127", 1 << 20, (100000 - 129) << 20)
+    server.assert_refused("the rebuild has failed", progress=progress)
+    assert progress_reports[0] == ("rebuilding md127", 1 << 20, (100000 - 129) << 20)
 
 
-def test_verify_sees_a_disk_that_was_pulled(server, monkeypatch):
+def test_verify_reports_degraded_array_after_disk_is_pulled(server, monkeypatch):
     monkeypatch.setenv("B2CT_ROOT", str(server.root))
-    server.new()
-    for number in ARRAYS:
-        server.member("sdb", number, "in_sync")
+    server.insert_new_disk()
+    for partition_number in ARRAYS:
+        server.add_member("sdb", partition_number, "in_sync")
     test_system.test_no_raid_is_degraded(HOST, pytest.fail)
     shutil.rmtree(server.root / "sys/block/md127/md/dev-sdb4/block")
     with pytest.raises(AssertionError, match=r"md127 \(RAID 1 on sda4\) is degraded"):
@@ -359,7 +388,7 @@ def test_verify_sees_a_disk_that_was_pulled(server, monkeypatch):
 
 
 @pytest.mark.main_path
-@pytest.mark.parametrize(("node", "words"), [("nod1", "node1"), ("cache1", "has no RAID")])
-def test_bad_input(node, words):
-    done = CliRunner().invoke(main, ["disk", "replace", str(EXAMPLE), node])
-    assert done.exit_code == 2 and words in done.output
+@pytest.mark.parametrize(("node", "message"), [("nod1", "node1"), ("cache1", "has no RAID")])
+def test_disk_replace_rejects_unknown_node_and_node_without_raid(node, message):
+    result = CliRunner().invoke(main, ["disk", "replace", str(EXAMPLE), node])
+    assert result.exit_code == 2 and message in result.output

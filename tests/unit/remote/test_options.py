@@ -1,4 +1,7 @@
-"""The real Ansible and ssh get b2ct's options. tests/contract/test_passed_options.py lists them."""
+"""Tests that the real Ansible and ssh receive the options that b2ct passes.
+
+tests/contract/test_passed_options.py lists those options.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,8 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.ansible_release
-def test_ansible_playbook_gets_its_options(tmp_path: Path, monkeypatch) -> None:
+def test_ansible_playbook_receives_every_option_of_the_call(tmp_path: Path, monkeypatch) -> None:
+    """The playbook report.yml prints its settings; conflicting ANSIBLE_* variables lose."""
     folder = tmp_path / "my site"
     (folder / "group_vars").mkdir(parents=True)
     (folder / "hosts").write_text("node1 ansible_user=other\nnode2\n")
@@ -62,8 +66,8 @@ def test_ansible_playbook_gets_its_options(tmp_path: Path, monkeypatch) -> None:
     )
     log = io.StringIO()
     with debug.enabled(), contextlib.closing(playbook.AnsibleProcess(call)) as ansible:
-        ended = ansible.run(Path(__file__).with_name("report.yml"), log, Redactor([]), print)
-    assert ended.code == 0, log.getvalue()
+        result = ansible.run(Path(__file__).with_name("report.yml"), log, Redactor([]), print)
+    assert result.code == 0, log.getvalue()
     assert "\x1b" not in log.getvalue()
     report = json.JSONDecoder().raw_decode(log.getvalue().partition('"msg": ')[2])[0]
     assert {name: str(value) for name, value in report.items()} == {
@@ -83,12 +87,12 @@ def test_ansible_playbook_gets_its_options(tmp_path: Path, monkeypatch) -> None:
     }
 
 
-def test_ansible_vault_gets_its_options(tmp_path: Path, monkeypatch) -> None:
+def test_vault_commands_pass_password_options_to_ansible_vault(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("my vault.yml").write_text("name: value\n")
     Path("old password").write_text("old\n")
     Path("new password").write_text("new\n")
-    for verb, *options in (
+    for subcommand, *options in (
         ("encrypt", "--vault-id", "site@old password"),
         (
             "rekey",
@@ -97,32 +101,36 @@ def test_ansible_vault_gets_its_options(tmp_path: Path, monkeypatch) -> None:
             "--new-vault-password-file=new password",
         ),
     ):
-        assert CliRunner().invoke(main, ["vault", verb, "my vault.yml", *options]).exit_code == 0
-    # Without a terminal, Ansible reads the answer from its standard input.
-    view = [sys.executable, "-c", "from b2ct.cli import main; main()", "vault", "view"]
-    done = subprocess.run(
-        [*view, "my vault.yml", "-J"],
+        assert (
+            CliRunner().invoke(main, ["vault", subcommand, "my vault.yml", *options]).exit_code == 0
+        )
+    # Without a terminal, Ansible reads the password from standard input.
+    view_argv = [sys.executable, "-c", "from b2ct.cli import main; main()", "vault", "view"]
+    result = subprocess.run(
+        [*view_argv, "my vault.yml", "-J"],
         input=b"new\n",
         capture_output=True,
         start_new_session=True,
         check=True,
     )
-    assert done.stdout == b"name: value\n"
+    assert result.stdout == b"name: value\n"
 
 
-def test_ssh_gets_ansible_s_settings(site: Path, node: Node, tmp_path: Path, monkeypatch) -> None:
+def test_ssh_uses_ansible_ssh_settings_from_host_vars(
+    site: Path, node: Node, tmp_path: Path, monkeypatch
+) -> None:
     (site / "host_vars/node1/more.yml").write_text(
         "ansible_ssh_timeout: 77\nansible_ssh_host_key_checking: false\n"
         "ansible_ssh_common_args: -o ControlMaster=auto -o ControlPersist=60\n"
     )
     (tmp_path / "ssh_config").write_text("UserKnownHostsFile /dev/null\nIdentityAgent none\n")
-    with tempfile.TemporaryDirectory(prefix="a b", dir="/tmp") as temporary:
-        monkeypatch.setattr(tempfile, "tempdir", temporary)
-        connection = connection_lookup(
+    with tempfile.TemporaryDirectory(prefix="a b", dir="/tmp") as temp_dir:
+        monkeypatch.setattr(tempfile, "tempdir", temp_dir)
+        connection_to = connection_lookup(
             site / "site.yml", VaultOptions((), (PASSWORD,)), Login("bob")
         )
         with socket_folder() as sockets:
-            backend = NodeBackend(connection("node1"), sockets, LONG_TIMEOUT_S)
+            backend = NodeBackend(connection_to("node1"), sockets, LONG_TIMEOUT_S)
             with contextlib.closing(backend):
                 assert backend.run("echo $SUDO_USER").stdout == "bob\n"
                 assert len(list(sockets.iterdir())) == 1
@@ -130,9 +138,11 @@ def test_ssh_gets_ansible_s_settings(site: Path, node: Node, tmp_path: Path, mon
     assert {"connecttimeout 77", "batchmode yes", "identitiesonly yes"} <= {*settings}
 
 
-def test_ssh_takes_any_key_of_a_new_system(node: Node, tmp_path: Path) -> None:
-    known = tmp_path / "known_hosts"
-    config = node.ssh_config(tmp_path / "ssh_config", f"UserKnownHostsFile {known}")
+def test_new_system_is_probed_without_checking_or_storing_its_host_key(
+    node: Node, tmp_path: Path
+) -> None:
+    known_hosts = tmp_path / "known_hosts"
+    config = node.ssh_config(tmp_path / "ssh_config", f"UserKnownHostsFile {known_hosts}")
     connection = Connection("127.0.0.1", user="bob", port=node.port, key=str(node.key))
     assert probe_with_any_host_key(replace(connection, options=("-F", str(config)))).ssh_error == ""
-    assert not known.exists()
+    assert not known_hosts.exists()

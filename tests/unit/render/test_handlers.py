@@ -1,4 +1,4 @@
-"""A handler that is used again judges as a new one would."""
+"""Tests that a reused pykickstart handler validates like a fresh one."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from tests.support.installers.cases import rendered_kickstart
 pytestmark = pytest.mark.integration
 
 parse = importlib.import_module("b2ct.render.el.parse")
-BASE = rendered_kickstart("almalinux-9", Kind.HYPERVISOR).text
-TEXTS = [
-    BASE,
-    BASE.replace("selinux --enforcing", "selinux --nonsense"),
-    BASE.replace("rootpw", "rootpw --plaintext", 1),
+VALID_KICKSTART = rendered_kickstart("almalinux-9", Kind.HYPERVISOR).text
+KICKSTARTS = [
+    VALID_KICKSTART,
+    VALID_KICKSTART.replace("selinux --enforcing", "selinux --nonsense"),
+    VALID_KICKSTART.replace("rootpw", "rootpw --plaintext", 1),
     "network --device=eth0 --bootproto=dhcp\nnetwork --device=eth0 --bootproto=dhcp\n",
     "autopart\npart / --size=1\n",
     "part / --size=1\nautopart\n",
@@ -37,12 +37,12 @@ TEXTS = [
 
 
 @pytest.mark.parametrize("version", ["RHEL6", "RHEL7", "RHEL8", "RHEL9", "RHEL10"])
-def test_used_handler_judges_as_a_new_one(version, monkeypatch):
+def test_reused_pykickstart_handler_reports_same_errors_as_fresh_one(version, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(parse, "handler_of", makeVersion)
-        new = {text: parse._validate(version, text.splitlines()) for text in TEXTS}
-    assert len(set(new.values())) > 8, "the texts differ in what is wrong with them"
-    order = TEXTS * 3
-    random.Random(1).shuffle(order)
-    for text in order:
-        assert parse._validate(version, text.splitlines()) == new[text]
+        fresh_results = {text: parse._validate(version, text.splitlines()) for text in KICKSTARTS}
+    assert len(set(fresh_results.values())) > 8, "the texts differ in what is wrong with them"
+    shuffled = KICKSTARTS * 3
+    random.Random(1).shuffle(shuffled)
+    for text in shuffled:
+        assert parse._validate(version, text.splitlines()) == fresh_results[text]

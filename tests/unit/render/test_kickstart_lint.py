@@ -1,4 +1,4 @@
-"""Bad kickstarts, each with the message that is promised for it."""
+"""Tests of the kickstart linter: faulty kickstarts and the message expected for each."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from tests.support.installers.cases import rendered_kickstart
 
 pytestmark = pytest.mark.integration
 
-GOOD = rendered_kickstart("almalinux-9", Kind.CONTROL).text
-CENTOS7 = rendered_kickstart("centos-7", Kind.CONTROL).text
-HASH = f'"$6$saltsalt${"root":x<86}"'
+VALID_KICKSTART = rendered_kickstart("almalinux-9", Kind.CONTROL).text
+CENTOS7_KICKSTART = rendered_kickstart("centos-7", Kind.CONTROL).text
+ROOT_HASH = f'"$6$saltsalt${"root":x<86}"'
 
-#: What is changed, into what, and what is said of it.
-BAD = [
+#: Each entry has the text to replace, its replacement, and part of the expected message.
+FAULTY_EDITS = [
     # pykickstart itself, with warnings as errors
     ("selinux --enforcing", "selinux --enforce", "unrecognized arguments: --enforce"),
     ("skipx", "skipy", "Unknown command: skipy"),
@@ -47,10 +47,14 @@ BAD = [
     ("        put storage.ks \\", "        put store.ks \\", "%include /tmp/b2ct/storage.ks: no"),
     ("skipx", "%include https://x.example/y.ks", "from the network: that server decides"),
     # secrets
-    (f"rootpw --iscrypted {HASH}", "rootpw secret", "the password of root stands here in plain"),
-    (f"rootpw --iscrypted {HASH}", "rootpw --plaintext secret", "the password of root stands"),
-    (f"rootpw --iscrypted {HASH}", "rootpw --iscrypted secret", "is marked as a hash, but"),
-    (f"rootpw --iscrypted {HASH}", 'rootpw --iscrypted "$1$a$b"', "is of a weak kind"),
+    (
+        f"rootpw --iscrypted {ROOT_HASH}",
+        "rootpw secret",
+        "the password of root stands here in plain",
+    ),
+    (f"rootpw --iscrypted {ROOT_HASH}", "rootpw --plaintext secret", "the password of root stands"),
+    (f"rootpw --iscrypted {ROOT_HASH}", "rootpw --iscrypted secret", "is marked as a hash, but"),
+    (f"rootpw --iscrypted {ROOT_HASH}", 'rootpw --iscrypted "$1$a$b"', "is of a weak kind"),
     ("user --name=ada", "user --name=eve --password=x\nuser --name=ada", "the password of eve"),
     ("--iscrypted --password=", "--password=", "the password of ada stands here in plaintext"),
     ("skipx", "bootloader --password=x --boot-drive=a", "boot loader's password stands here"),
@@ -88,7 +92,7 @@ BAD = [
     ("R=${B2CT_ROOT-}\nrm -f", "setenforce 0\nrm -f", "a script switches SELinux off"),
     ("firewall --enabled", "firewall --disabled", "the firewall is switched off"),
     ("lang en_US.UTF-8\n", "", "the installer will ask for the language: lang is missing"),
-    (f"rootpw --iscrypted {HASH}\n", "", "the installer will ask for root's password"),
+    (f"rootpw --iscrypted {ROOT_HASH}\n", "", "the installer will ask for root's password"),
     # scripts
     ("%pre --erroronfail", "%pre", "continues when %pre fails"),
     ("%post --erroronfail", "%post", "continues when %post fails"),
@@ -98,14 +102,14 @@ BAD = [
 ]
 
 
-@pytest.mark.parametrize(("old", "new", "promised"), BAD)
-def test_bad(old, new, promised):
-    assert old in GOOD
-    text = GOOD.replace(old, new)
-    found = text_problems("x.ks", text, 9)
-    said = [str(problem) for problem in found]
-    assert any(promised in line for line in said), said
-    for problem in found:
+@pytest.mark.parametrize(("old", "new", "expected"), FAULTY_EDITS)
+def test_linter_reports_each_faulty_edit_with_expected_message(old, new, expected):
+    assert old in VALID_KICKSTART
+    text = VALID_KICKSTART.replace(old, new)
+    problems = text_problems("x.ks", text, 9)
+    messages = [str(problem) for problem in problems]
+    assert any(expected in message for message in messages), messages
+    for problem in problems:
         assert problem.file == "x.ks"
         assert 0 <= problem.line <= len(text.splitlines())
         assert (
@@ -117,7 +121,7 @@ def test_bad(old, new, promised):
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line_of"),
+    ("old", "new", "marker"),
     [
         ("skipx", "skipy", "skipy"),
         ("timezone Europe/Rome --utc", "timezone Europe/Rome --isUtc", "--isUtc"),
@@ -128,48 +132,56 @@ def test_bad(old, new, promised):
         ("=@{disk} --timeout=5", "=@{disk} --timeout=five", "--timeout=five"),
     ],
 )
-def test_the_line_is_the_files_own(old, new, line_of):
-    """Also for what stands in a fragment that %pre writes."""
-    text = GOOD.replace(old, new)
+def test_problem_line_number_points_to_faulty_line_in_kickstart(old, new, marker):
+    """This also holds for lines inside a fragment that %pre writes."""
+    text = VALID_KICKSTART.replace(old, new)
     lines = text.splitlines()
-    found = [problem for problem in text_problems("x.ks", text, 9) if problem.line]
-    assert found
-    for problem in found:
-        assert line_of in lines[problem.line - 1], problem
+    problems = [problem for problem in text_problems("x.ks", text, 9) if problem.line]
+    assert problems
+    for problem in problems:
+        assert marker in lines[problem.line - 1], problem
 
 
-@pytest.mark.parametrize("call", ["        last_screen && break\n", "    run_dialog\n"])
-def test_an_unknown_machine_needs_its_consent(call):
-    whole = rendered_kickstart("almalinux-9", None).text
-    assert call in whole
-    (found,) = text_problems("x.ks", whole.replace(call, ""), 9)
-    assert "%pre writes clearpart without asking whether" in found.message
+@pytest.mark.parametrize("dialog_call", ["        last_screen && break\n", "    run_dialog\n"])
+def test_site_kickstart_without_confirmation_dialog_is_reported(dialog_call):
+    site_kickstart = rendered_kickstart("almalinux-9", None).text
+    assert dialog_call in site_kickstart
+    (problem,) = text_problems("x.ks", site_kickstart.replace(dialog_call, ""), 9)
+    assert "%pre writes clearpart without asking whether" in problem.message
 
 
-@pytest.mark.parametrize("name", ["*", "wwn-1,sda", "wwn-1|wwn-2", "../by-path/pci-1"])
-def test_only_exact_ids_may_be_erased_unchecked(name):
-    def erasing(disks):
+@pytest.mark.parametrize("inexact_id", ["*", "wwn-1,sda", "wwn-1|wwn-2", "../by-path/pci-1"])
+def test_unchecked_clearpart_is_allowed_only_for_exact_disk_ids(inexact_id):
+    def erase_problems(disks):
         commands = f"ignoredisk --only-use=/dev/disk/by-id/{disks}\nclearpart --all"
-        found = text_problems("their.ks", FOREIGN.replace("bootloader", commands), 9)
-        return [problem for problem in found if "erases a disk" in problem.message]
+        problems = text_problems("their.ks", FOREIGN_KICKSTART.replace("bootloader", commands), 9)
+        return [problem for problem in problems if "erases a disk" in problem.message]
 
-    assert erasing(name)
-    assert not erasing("wwn-1")
+    assert erase_problems(inexact_id)
+    assert not erase_problems("wwn-1")
 
 
-def test_all_problems_in_one_run():
-    text = GOOD
-    for old, new, _ in (BAD[1], BAD[5], BAD[17], BAD[32], BAD[38]):
+def test_linter_reports_several_problems_in_one_run():
+    text = VALID_KICKSTART
+    for old, new, _ in (
+        FAULTY_EDITS[1],
+        FAULTY_EDITS[5],
+        FAULTY_EDITS[17],
+        FAULTY_EDITS[32],
+        FAULTY_EDITS[38],
+    ):
         text = text.replace(old, new, 1)
     assert len(text_problems("x.ks", text, 9)) >= 4
 
 
-def test_a_release_is_judged_by_its_own_rules():
-    """What EL 9 takes is not what EL 7 takes."""
-    assert any("timesource" in str(problem) for problem in text_problems("x.ks", GOOD, 7))
+def test_el9_command_is_reported_when_linted_as_el7():
+    """EL 9 accepts ``timesource``, but EL 7 does not."""
+    assert any(
+        "timesource" in str(problem) for problem in text_problems("x.ks", VALID_KICKSTART, 7)
+    )
 
 
-def test_old_installer_needs_http():
+def test_https_mirror_is_reported_for_el6_installer():
     text = rendered_kickstart("centos-6", Kind.CONTROL).text.replace(
         "http://mirror", "https://mirror"
     )
@@ -178,21 +190,21 @@ def test_old_installer_needs_http():
     assert first.line and second.line
 
 
-def test_a_group_of_another_release_is_unknown():
-    text = CENTOS7.replace("@^minimal\n", "@^minimal-environment\n")
+def test_package_environment_of_other_release_is_reported():
+    text = CENTOS7_KICKSTART.replace("@^minimal\n", "@^minimal-environment\n")
     assert any("EL 7 has no environment minimal-environment" in str(problem)
                for problem in text_problems("x.ks", text, 7))  # fmt: skip
 
 
-def test_vlan_twice_is_still_refused():
-    """The exception for a VLAN on its parent does not cover the same VLAN twice."""
+def test_same_vlan_defined_twice_is_reported():
+    """A VLAN may repeat its parent's device name, but the same VLAN may not appear twice."""
     line = "network --device=bond0 --vlanid=9 --noipv4 --noipv6"
-    text = GOOD.replace("skipx", f"{line}\n{line}")
-    assert any("bond0 has already been defined" in str(found)
-               for found in text_problems("x.ks", text, 9))  # fmt: skip
+    text = VALID_KICKSTART.replace("skipx", f"{line}\n{line}")
+    assert any("bond0 has already been defined" in str(problem)
+               for problem in text_problems("x.ks", text, 9))  # fmt: skip
 
 
-FOREIGN = """\
+FOREIGN_KICKSTART = """\
 # A kickstart that b2ct did not write.
 text
 url --url=https://mirror.example.org/9
@@ -217,13 +229,13 @@ rm -f /root/anaconda-ks.cfg
 """
 
 
-def test_foreign_kickstart():
-    (found,) = text_problems("their.ks", FOREIGN, 9)
-    assert "ask for the partitions: autopart or part or partition is missing" in found.message
+def test_foreign_kickstart_is_reported_only_for_missing_partitions():
+    (problem,) = text_problems("their.ks", FOREIGN_KICKSTART, 9)
+    assert "ask for the partitions: autopart or part or partition is missing" in problem.message
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "promised"),
+    ("old", "new", "expected"),
     [
         ("> /tmp/part.ks", "> /tmp/other.ks", "their.ks:11: %include /tmp/part.ks: no %pre"),
         ("bootloader", "clearpart --all", "clearpart takes every disk, the USB key included"),
@@ -231,45 +243,48 @@ def test_foreign_kickstart():
         ("network --activate", "", "no network line has --activate"),
     ],
 )
-def test_bad_foreign_kickstart(old, new, promised):
-    found = [str(problem) for problem in text_problems("their.ks", FOREIGN.replace(old, new), 9)]
-    assert any(promised in line for line in found), found
+def test_linter_reports_faulty_edits_of_foreign_kickstart(old, new, expected):
+    messages = [
+        str(problem)
+        for problem in text_problems("their.ks", FOREIGN_KICKSTART.replace(old, new), 9)
+    ]
+    assert any(expected in message for message in messages), messages
 
 
 @settings(max_examples=60)
 @given(st.text(st.characters(codec="utf-8"), max_size=300), st.sampled_from([6, 7, 8, 9, 10]))
-def test_any_text_is_judged_without_a_traceback(text, major):
+def test_linter_does_not_crash_on_arbitrary_text(text, major):
     for problem in text_problems("x.ks", text, major):
         assert str(problem).startswith("x.ks")
 
 
 @settings(max_examples=40)
 @given(data=st.data())
-def test_cut_and_mixed_kickstarts_are_judged_without_a_traceback(data):
-    lines = GOOD.splitlines()
+def test_linter_does_not_crash_on_removed_and_inserted_lines(data):
+    lines = VALID_KICKSTART.splitlines()
     start = data.draw(st.integers(0, len(lines)))
     stop = data.draw(st.integers(start, min(len(lines), start + 60)))
-    where = data.draw(st.integers(0, len(lines)))
+    insert_at = data.draw(st.integers(0, len(lines)))
     mixed = [*lines[:start], *lines[stop:]]
-    mixed[where:where] = data.draw(st.lists(st.sampled_from(lines), max_size=5))
+    mixed[insert_at:insert_at] = data.draw(st.lists(st.sampled_from(lines), max_size=5))
     for problem in text_problems("x.ks", "\n".join(mixed), 9):
         assert 0 <= problem.line <= len(mixed)
 
 
-#: Texts that the model lets through in free fields, made to break out of a line or a word.
-NASTY = st.text(
+#: Texts that the model accepts in free-text fields, chosen to escape from a line or an argument.
+HOSTILE_TEXT = st.text(
     st.characters(exclude_categories=("Cc", "Cs", "Zl", "Zp"), exclude_characters=":\"'\\$`"),
     max_size=30,
 ) | st.sampled_from(["; reboot", "%end", "#x", "--lock --x", "*", "@{disk}", "{{ x }}", "| a"])
 
 
 @settings(max_examples=25)
-@given(comment=NASTY)
-def test_no_value_breaks_out(comment, example_site):
-    """Whatever an admin is called, the text has the same lines and the value is one word."""
+@given(comment=HOSTILE_TEXT)
+def test_admin_full_name_cannot_inject_kickstart_lines_or_options(comment, example_site):
+    """For any full name, the line count stays the same and the name parses as one value."""
     admin = example_site.site.admins[0].model_copy(update={"full_name": comment})
-    general = example_site.site.model_copy(update={"admins": (admin,)})
-    site = Site.model_construct(**{**dict(example_site), "site": general})
+    site_section = example_site.site.model_copy(update={"admins": (admin,)})
+    site = Site.model_construct(**{**dict(example_site), "site": site_section})
     node = site.resolved["control1"]
     from pykickstart.parser import KickstartParser
     from pykickstart.version import makeVersion

@@ -1,7 +1,7 @@
-"""NetworkManager takes every connection that an installation hands to it.
+"""Tests that NetworkManager accepts every connection that an installation configures.
 
-It refuses a whole connection for one property, and an installer without network ends there. The
-judge is its own library, libnm.
+NetworkManager rejects a whole connection for one invalid property, and an installer without a
+network stops. The tests validate with NetworkManager's own library, libnm.
 """
 
 from __future__ import annotations
@@ -23,33 +23,33 @@ NO_IPV4 = "ipv4.dns: this property is not allowed for 'method=disabled'"
 
 @EVERY_MAJOR
 @pytest.mark.parametrize(
-    ("words", "reason"),
+    ("options", "reason"),
     [
         (f"{STATIC} --noipv6 --nameserver=192.0.2.53,2001:db8::53", NO_IPV6),
         ("--bootproto=dhcp --noipv6 --nameserver=2001:db8::53", NO_IPV6),
         ("--noipv4 --ipv6=auto --nameserver=192.0.2.53,2001:db8::53", NO_IPV4),
     ],
 )
-def test_a_name_server_that_the_line_cannot_ask_is_refused(major, words, reason):
-    made = anaconda_keyfiles(f"network --device=eno1 {words} --mtu=9000 --activate\n", major)
-    assert rejected_keyfiles(made) == {"eno1": [reason]}
+def test_libnm_rejects_name_server_of_disabled_address_family(major, options, reason):
+    keyfiles = anaconda_keyfiles(f"network --device=eno1 {options} --mtu=9000 --activate\n", major)
+    assert rejected_keyfiles(keyfiles) == {"eno1": [reason]}
 
 
-def test_a_misspelt_key_is_found():
+def test_misspelt_keyfile_property_is_reported():
     keyfile = "[connection]\nid=eno1\ntype=ethernet\n[ethernet]\nmtu=1500\nmac=52:54:00:20:01:11\n"
     assert rejected_keyfiles({"eno1": keyfile}) == {"eno1": ["unknown: ethernet.mac"]}
 
 
 @EVERY_MAJOR
-def test_the_lines_of_the_example(major):
-    """Its nodes, and unknown machines by all that the dialog may answer."""
-    found = fragment_sets(rendered_kickstart(f"almalinux-{major}", None).text.splitlines())
+def test_libnm_accepts_all_network_lines_of_example_site(major):
+    """This covers the site's nodes, and unknown servers with every answer in the dialog."""
+    all_sets = fragment_sets(rendered_kickstart(f"almalinux-{major}", None).text.splitlines())
     texts = {
-        "\n".join(line.text for line in kept_lines(one.fragments["network.ks"], variant))
-        for one in found
+        "\n".join(line.text for line in kept_lines(fragment_set.fragments["network.ks"], variant))
+        for fragment_set in all_sets
         for variant in VARIANTS
     }
-    assert len(texts) > len(found)
+    assert len(texts) > len(all_sets)
     assert rejected_keyfiles(
         {
             f"{text} -> {device}": keyfile
@@ -61,13 +61,13 @@ def test_the_lines_of_the_example(major):
 
 @EVERY_MAJOR
 @pytest.mark.filterwarnings("ignore:A network device with the name bond0")
-def test_the_lines_of_every_kind_of_network(major):
-    made = {}
+def test_libnm_accepts_network_lines_of_every_network_layout(major):
+    keyfiles = {}
     for name in NETWORK_LAYOUTS:
         site = site_with_layout(name, f"almalinux-{major}")
         lines = network_lines(FACTS[major], site, site.resolved["node1"])
         for device, keyfile in anaconda_keyfiles(
             fill_placeholders("\n".join(lines)), major
         ).items():
-            made[f"{name}: {device}"] = keyfile
-    assert rejected_keyfiles(made) == {}
+            keyfiles[f"{name}: {device}"] = keyfile
+    assert rejected_keyfiles(keyfiles) == {}

@@ -1,4 +1,4 @@
-"""Preseed texts: golden files for each release and kind, and what must be true of all."""
+"""Tests of preseed files: golden files per release and node kind, and rules for all of them."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from tests.support.installers.preseed import HASH, RootOnlyHashes, debian_site, 
 pytestmark = pytest.mark.integration
 
 RELEASE_IDS = (ReleaseId.DEBIAN_12, ReleaseId.DEBIAN_13)
-#: Parts of the script that are the same for everybody; the golden files only name them.
-_SHARED = sorted(
+#: Script parts that are the same in every preseed. The golden files show only their names.
+_SHARED_PARTS = sorted(
     path.relative_to(data_folder("kickstart_templates"))
     for folder in ("pre", "debian")
     for path in (data_folder("kickstart_templates") / "partials" / folder).glob("*.sh")
@@ -28,8 +28,8 @@ _SHARED = sorted(
 
 
 def shortened(text):
-    """The text with the shared parts of its script named instead of written out."""
-    for name in _SHARED:
+    """Replace the shared script parts with their names, and the version with a marker."""
+    for name in _SHARED_PARTS:
         part = carried((data_folder("kickstart_templates") / name).read_text())
         if part in text:
             text = text.replace(part, f"[{name}]\n")
@@ -39,8 +39,8 @@ def shortened(text):
 @pytest.mark.parametrize(
     ("kind", "node"), [("control", "control1"), ("hypervisor", "node1"), ("site", None)]
 )
-def test_golden(kind, node, compare_golden):
-    """The texts are the golden ones; of Debian 13 the file holds what differs from Debian 12."""
+def test_preseed_matches_golden_file(kind, node, compare_golden):
+    """The Debian 13 golden file is a diff against Debian 12."""
     texts = []
     for release in RELEASE_IDS:
         site = debian_site(release)
@@ -62,50 +62,51 @@ def site_script():
 
 
 @pytest.mark.parametrize("shell", ["dash", "busybox sh", "bash --posix"])
-def test_the_script_is_sound_for_every_shell(site_script, shell):
-    done = subprocess.run(
+def test_preseed_script_has_valid_syntax_in_every_shell(site_script, shell):
+    result = subprocess.run(
         [*shell.split(), "-n"], check=False, input=site_script, text=True, capture_output=True
     )
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (result.returncode, result.stderr) == (0, "")
 
 
-def test_shellcheck_finds_nothing(site_script, tmp_path):
+def test_preseed_script_passes_shellcheck(site_script, tmp_path):
     assert shutil.which("shellcheck")
     file = tmp_path / "script"
-    # Facts are set in one part and used in another; the recipe's $words are partman's.
+    # Variables are set in one script part and used in another. The $ tokens in the recipe belong to
+    # partman.
     file.write_text("#!/bin/sh\n# shellcheck disable=SC2016,SC2034,SC2317\n" + site_script)
-    done = subprocess.run(
+    result = subprocess.run(
         ["shellcheck", "-s", "sh", file], check=False, capture_output=True, text=True
     )
-    assert done.stdout == ""
+    assert result.stdout == ""
 
 
-def test_shellcheck_finds_nothing_in_what_the_initrd_runs(tmp_path):
-    """The initrd's init has set rootmnt, and the archive beside this text the image's facts."""
+def test_initrd_script_passes_shellcheck(tmp_path):
+    """The initrd's init sets ``rootmnt``, and a sourced file sets the image's variables."""
     text = raw("partials/image/initrd.sh")
     file = tmp_path / "script"
     file.write_text("#!/bin/sh\n# shellcheck disable=SC2154,SC1091\n" + text)
-    done = subprocess.run(
+    result = subprocess.run(
         ["shellcheck", "-s", "sh", file], check=False, capture_output=True, text=True
     )
-    assert done.stdout == ""
+    assert result.stdout == ""
 
 
-def test_the_installer_sees_no_answer_in_the_script():
-    """Its own reader drops comments first (debconf-set-selections of preseed-common)."""
+def test_embedded_script_is_not_parsed_as_debconf_answers():
+    """The installer's debconf-set-selections (preseed-common) drops comment lines first."""
     text = render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
-    seen = [line for line in text.splitlines() if not re.match(r"#|\s*$", line)]
-    assert seen and all(line.startswith("d-i ") for line in seen)
-    assert not [line for line in seen if line.endswith("\\")]
+    answer_lines = [line for line in text.splitlines() if not re.match(r"#|\s*$", line)]
+    assert answer_lines and all(line.startswith("d-i ") for line in answer_lines)
+    assert not [line for line in answer_lines if line.endswith("\\")]
 
 
-def test_no_hash_is_an_answer():
+def test_password_hash_is_only_in_script_not_in_debconf_answers():
     text = render_all(debian_site(ReleaseId.DEBIAN_12), RootOnlyHashes(), ["control1"])[0].text
     assert [line for line in text.splitlines() if HASH in line] == [f"{SCRIPT_MARK}root:{HASH}"]
 
 
-def test_busybox_takes_the_script_out(tmp_path):
-    """The command of the preseed itself, on the interpreter of the installer."""
+def test_early_command_extracts_embedded_script_under_busybox(tmp_path):
+    """Run the preseed's own ``early_command`` in the shell that the installer uses."""
     text = render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
     command = next(line for line in text.splitlines() if "preseed/early_command" in line)
     command = command.split(" string ", 1)[1].partition(" && sh ")[0]
@@ -121,7 +122,7 @@ VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", 
 
 
 @pytest.mark.parametrize(
-    ("changes", "found"),
+    ("changes", "expected"),
     [
         ({}, ["mirror/protocol select https", "mirror/https/directory string /debian"]),
         (
@@ -174,24 +175,25 @@ VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", 
             },
             ["'vlan bond0 20'", "'address bond0.20 10.20.0.21/24'", "'VLAN=bond0.20'"],
         ),
-        # Without a volume for the rest, the last one must not get it.
+        # If no volume has the size "rest", the last volume must not get the remaining space.
         (
             {"nodes__node1__volumes": VOLUMES, "hardware__hypervisor__volumes": {}},
             ["guided_size string 25770 MB"],
         ),
     ],
 )
-def test_what_the_site_says_is_in_the_text(changes, found):
+def test_site_settings_appear_in_preseed(changes, expected):
     text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), NoHashes(), ["node1"])[0].text
-    for piece in found:
-        assert piece in text
+    for snippet in expected:
+        assert snippet in text
 
 
-def test_partman_gets_whole_extents():
+def test_partman_volume_size_is_rounded_up_to_whole_extents():
     volumes = {**VOLUMES, "odd": {"size": "1025MiB", "mount": "/srv", "purpose": "data"}}
     site = debian_site(ReleaseId.DEBIAN_13, hardware__hypervisor__volumes=volumes)
     text = render_node(site, site.resolved["node1"], NoHashes()).text
-    # 1028 MiB are 257 extents of 4 MiB and 1,077,936,128 bytes; partman cuts to whole extents.
+    # 1025 MiB round up to 257 extents of 4 MiB, or 1,077,936,128 bytes. partman rounds down to
+    # whole extents.
     assert " 1078 1078 1078 ext4 $lvmok{ } in_vg{ b2ct } lv_name{ odd } " in text
 
 
@@ -203,7 +205,7 @@ def test_partman_gets_whole_extents():
         ({"hardware__hypervisor__volumes": {"a": {"size": "1GiB", "mount": "/a"}}}, "mounted on /"),
     ],
 )
-def test_what_cannot_be_installed_is_refused(changes, message):
+def test_node_without_disk_address_or_root_volume_is_refused(changes, message):
     site = debian_site(ReleaseId.DEBIAN_13, **changes)
     with pytest.raises(B2ctError, match=message):
         render_node(site, site.resolved["node1"], NoHashes())

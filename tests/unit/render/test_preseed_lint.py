@@ -1,4 +1,4 @@
-"""Bad preseeds, and the words in which each is refused."""
+"""Tests of the preseed linter: faulty preseeds and the message expected for each."""
 
 from __future__ import annotations
 
@@ -14,36 +14,42 @@ from tests.support.installers.preseed import debian_site
 
 pytestmark = pytest.mark.integration
 
-WEAK = "$1$c6gY9e2h$7xL0zqH0R5m4V0yqk1Jw1."
-STRONG = "$6$c6gY9e2hVv0.ZzNf$" + "x" * 86
+WEAK_HASH = "$1$c6gY9e2h$7xL0zqH0R5m4V0yqk1Jw1."
+STRONG_HASH = "$6$c6gY9e2hVv0.ZzNf$" + "x" * 86
 
 
 @pytest.fixture(scope="module")
-def good():
+def valid_preseed():
     return render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
 
 
 @pytest.fixture(scope="module")
-def with_hashes():
+def preseed_with_hashes():
+    """Provide a valid preseed with password hashes and additional repositories."""
+
     class OneHash:
         def hashed(self, account):
-            return STRONG
+            return STRONG_HASH
 
     site = debian_site(ReleaseId.DEBIAN_13, install__repositories=REPOSITORIES)
     return render_all(site, OneHash(), ["node1"])[0].text
 
 
-def problems(text):
-    return [f"{p.line}: {p.message}; {p.hint}" for p in lint.problems("x.preseed", text)]
+def lint_messages(text):
+    """Lint a preseed and return each problem as ``line: message; hint``."""
+    return [
+        f"{problem.line}: {problem.message}; {problem.hint}"
+        for problem in lint.problems("x.preseed", text)
+    ]
 
 
-def test_what_b2ct_writes_has_no_problem(good, with_hashes):
-    assert problems(good) == []
-    assert problems(with_hashes) == []
+def test_rendered_preseeds_pass_the_linter(valid_preseed, preseed_with_hashes):
+    assert lint_messages(valid_preseed) == []
+    assert lint_messages(preseed_with_hashes) == []
 
 
-#: (what is added before the script, or a pair to replace, words of the problem)
-ADDED = [
+#: Each entry has a line to insert before the embedded script, and part of the expected message.
+FAULTY_LINES = [
     ("d-i foo bogus x", "'foo' is not a valid name of a question"),
     ("d-i netcfg/choose_interface", "is not a valid line for debconf"),
     ("d-i netcfg/choose_interface picklist auto", "'picklist' is not a type that debconf knows"),
@@ -63,14 +69,17 @@ ADDED = [
     ("d-i passwd/user-password-again password secret", "a password stands here in plaintext"),
     ("d-i network-console/password password secret", "a password stands here in plaintext"),
     (
-        f"d-i passwd/root-password-crypted password {WEAK}",
+        f"d-i passwd/root-password-crypted password {WEAK_HASH}",
         "is not a strong password hash but a weak one",
     ),
     (
         "d-i passwd/root-password-crypted password hunter2",
         "is not a strong password hash but plain text",
     ),
-    (f"d-i passwd/user-password-crypted password {STRONG}", "saves its answers, this hash too"),
+    (
+        f"d-i passwd/user-password-crypted password {STRONG_HASH}",
+        "saves its answers, this hash too",
+    ),
     ("d-i debian-installer/allow_unauthenticated boolean true", "switches a security check off"),
     (
         "d-i debian-installer/allow_unauthenticated_ssl boolean true",
@@ -101,19 +110,21 @@ ADDED = [
 ]
 
 
-@pytest.mark.parametrize(("line", "words"), ADDED)
-def test_added_line_is_refused(good, line, words):
-    head, mark, rest = good.partition("\n#b2ct|")
-    number = head.count("\n") + 2
-    text = f"{head}\n{line}{mark}{rest}"
-    found = [problem for problem in problems(text) if words in problem]
-    assert found, problems(text)
-    own = [problem for problem in found if not problem.startswith("0:")]
-    last = number + line.count("\n")
-    assert not own or own[0].startswith((f"{number}:", f"{last}:")), (number, own)
+@pytest.mark.parametrize(("line", "expected"), FAULTY_LINES)
+def test_faulty_added_line_is_reported_with_its_line_number(valid_preseed, line, expected):
+    answers, script_mark, script = valid_preseed.partition("\n#b2ct|")
+    first_line = answers.count("\n") + 2
+    text = f"{answers}\n{line}{script_mark}{script}"
+    matching = [problem for problem in lint_messages(text) if expected in problem]
+    assert matching, lint_messages(text)
+    with_line_number = [problem for problem in matching if not problem.startswith("0:")]
+    last_line = first_line + line.count("\n")
+    assert not with_line_number or with_line_number[0].startswith(
+        (f"{first_line}:", f"{last_line}:")
+    ), (first_line, with_line_number)
 
 
-REPLACED = [
+FAULTY_EDITS = [
     ("        guard_disk\n", "        :\n", "nothing calls guard_disk"),
     ("last_screen && break", "break", "nothing calls last_screen"),
     ("check-scrub", "look", "nothing checks that no copy of the preseed is left"),
@@ -140,38 +151,46 @@ REPLACED = [
 ]
 
 
-@pytest.mark.parametrize(("old", "new", "words"), REPLACED)
-def test_broken_text_is_refused(with_hashes, old, new, words):
-    assert old in with_hashes
-    changed = with_hashes.replace(old, new)
-    assert [problem for problem in problems(changed) if words in problem], problems(changed)
+@pytest.mark.parametrize(("old", "new", "expected"), FAULTY_EDITS)
+def test_linter_reports_each_faulty_edit_with_expected_message(
+    preseed_with_hashes, old, new, expected
+):
+    assert old in preseed_with_hashes
+    changed = preseed_with_hashes.replace(old, new)
+    assert [problem for problem in lint_messages(changed) if expected in problem], lint_messages(
+        changed
+    )
 
 
-def test_plain_http_is_for_the_site_s_own_mirror_only():
+def test_plain_http_is_allowed_only_for_the_sites_own_mirror():
     changes = {"install__mirrors": {"debian-13": {"url": "http://mirror.example.org/debian"}}}
     text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), NoHashes(), ["node1"])[0].text
-    assert problems(text) == []
-    other = text.replace("repository string http://mirror.", "repository string http://other.")
-    assert [p for p in problems(other) if "without encryption" in p]
+    assert lint_messages(text) == []
+    with_other_host = text.replace(
+        "repository string http://mirror.", "repository string http://other."
+    )
+    assert [
+        problem for problem in lint_messages(with_other_host) if "without encryption" in problem
+    ]
 
 
-def test_all_problems_are_told_at_once(good):
-    head, mark, rest = good.partition("\n#b2ct|")
-    text = f"{head}\nd-i x\nd-i passwd/root-password password secret\n{mark}{rest}"
-    assert len(problems(text)) >= 2
+def test_linter_reports_several_problems_in_one_run(valid_preseed):
+    answers, script_mark, script = valid_preseed.partition("\n#b2ct|")
+    text = f"{answers}\nd-i x\nd-i passwd/root-password password secret\n{script_mark}{script}"
+    assert len(lint_messages(text)) >= 2
 
 
-def test_debconf_s_own_reader_is_asked(good):
+def test_linter_also_checks_with_debconf_set_selections(valid_preseed):
     assert shutil.which("debconf-set-selections")
     parse._run_debconf_check.cache_clear()
-    head, mark, rest = good.partition("\n#b2ct|")
-    found = lint.problems("x.preseed", f"{head}\nd-i only-two{mark}{rest}")
-    assert any("debconf-set-selections" in problem.hint for problem in found)
+    answers, script_mark, script = valid_preseed.partition("\n#b2ct|")
+    problems_found = lint.problems("x.preseed", f"{answers}\nd-i only-two{script_mark}{script}")
+    assert any("debconf-set-selections" in problem.hint for problem in problems_found)
 
 
-def test_without_debconf_our_own_reader_must_do(good, monkeypatch, tmp_path):
+def test_linter_finds_syntax_error_without_debconf_installed(valid_preseed, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     parse._run_debconf_check.cache_clear()
-    assert problems(good) == []
-    assert problems(good.replace("\n#b2ct|", "\nd-i only-two\n#b2ct|", 1))
+    assert lint_messages(valid_preseed) == []
+    assert lint_messages(valid_preseed.replace("\n#b2ct|", "\nd-i only-two\n#b2ct|", 1))
     parse._run_debconf_check.cache_clear()

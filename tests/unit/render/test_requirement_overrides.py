@@ -1,4 +1,4 @@
-"""The installers require of the hardware what the precheck requires, whatever the variables."""
+"""Tests that installers and precheck share hardware requirements, also when overridden."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from b2ct.render import NoHashes, render_node
 from tests.support.sites.variable_files import example_site_with, variable_by_node, vault_encrypted
 
 
-def required(site: Site, name: str) -> tuple[int, bool]:
+def installer_requirements(site: Site, name: str) -> tuple[int, bool]:
+    """Return what the node's installer requires: (memory in MB, virtualization needed)."""
     text = render_node(site, site.resolved[name], NoHashes()).text
     memory, virtualization = re.findall(r"NEED_MEMORY_MB=(\d+) NEED_VIRTUALIZATION=(\w+)", text)[0]
     return int(memory), virtualization == "true"
 
 
 @pytest.mark.slow
-def test_the_variables_count_in_the_order_of_ansible(tmp_path):
+def test_requirement_overrides_follow_ansible_variable_precedence(tmp_path):
     files = {
         "group_vars/all.yml": "precheck_memory_mb: 1",
         "group_vars/hypervisor.yml": "precheck_memory_mb: 2\nprecheck_virtualization: no",
@@ -34,7 +35,7 @@ def test_the_variables_count_in_the_order_of_ansible(tmp_path):
     assert len(set(memory.values())) > 2
     site = load_site(file)
     for name in site.nodes:
-        assert required(site, name) == (memory[name], virtualization[name]), name
+        assert installer_requirements(site, name) == (memory[name], virtualization[name]), name
 
 
 @pytest.mark.parametrize(
@@ -47,15 +48,16 @@ def test_the_variables_count_in_the_order_of_ansible(tmp_path):
     ],
     ids=["templates", "strings", "broken", "encrypted"],
 )
-def test_odd_files(tmp_path, text, expected):
+def test_installer_requirements_with_templated_or_unreadable_host_vars(tmp_path, text, expected):
+    """A Jinja template turns the requirement off; an unreadable file leaves the default."""
     site = load_site(example_site_with(tmp_path, {"host_vars/node1.yml": text}))
-    assert required(site, "node1") == expected
+    assert installer_requirements(site, "node1") == expected
 
 
-def test_the_vms_of_a_rehearsal_need_not_be_as_large_as_the_servers(tmp_path):
+def test_rehearsal_vms_are_exempt_from_hardware_requirements(tmp_path):
     site = load_site(
         example_site_with(tmp_path, {"host_vars/node3.yml": "precheck_memory_mb: 64000"})
     )
     rehearsed = as_rehearsed(site, (), site.site.admins[0].ssh_keys[0])
-    assert required(rehearsed.narrowed(["node3"]), "node3") == (0, False)
-    assert required(site, "node3") == (64000, True)
+    assert installer_requirements(rehearsed.narrowed(["node3"]), "node3") == (0, False)
+    assert installer_requirements(site, "node3") == (64000, True)

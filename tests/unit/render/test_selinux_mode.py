@@ -1,4 +1,4 @@
-"""``install.selinux`` reaches the installer and the role base, and is warned about."""
+"""Tests that ``install.selinux`` reaches the installer and the base role, with a warning."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.sites.site_texts import BASE, notes_of
 PERMISSIVE = BASE.replace("\ninstall:\n", "\ninstall:\n  selinux: permissive\n")
 
 
-def test_a_permissive_site_is_installed_and_deployed_so_with_a_warning(tmp_path):
+def test_permissive_selinux_reaches_kickstart_and_role_with_warning(tmp_path):
     (note,) = [note for note in notes_of(tmp_path, PERMISSIVE) if "install.selinux" in note]
     assert "confines neither services nor VMs" in note
     site = read_site(tmp_path).site
@@ -22,7 +22,7 @@ def test_a_permissive_site_is_installed_and_deployed_so_with_a_warning(tmp_path)
     assert host_variables(site, node)["base_selinux"] == "permissive"
 
 
-def test_without_the_setting_a_deployment_leaves_the_mode_alone(tmp_path):
+def test_deploy_leaves_selinux_mode_alone_when_not_set(tmp_path):
     assert not [note for note in notes_of(tmp_path, BASE) if "selinux" in note.lower()]
     site = read_site(tmp_path).site
     assert "base_selinux" not in host_variables(site, site.resolved["node1"])

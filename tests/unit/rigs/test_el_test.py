@@ -1,4 +1,4 @@
-"""``make el-test`` without a machine: its site, and what it refuses."""
+"""Tests of ``make el-test`` that need no VM: its generated site, and the input it refuses."""
 
 from __future__ import annotations
 
@@ -40,40 +40,46 @@ from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.integration
 
-MODERN = [one.id for one in RELEASES.values() if one.family is Family.EL and not one.legacy]
-#: Nothing listens there.
+MODERN_EL_RELEASES = [
+    release.id
+    for release in RELEASES.values()
+    if release.family is Family.EL and not release.legacy
+]
+#: SSH ports on which nothing listens.
 PORTS = {"control1": 1, "node1": 2}
 
 
-def written(folder: Path, release: ReleaseId = ReleaseId.ALMALINUX_9) -> Path:
+def write_test_site(folder: Path, release: ReleaseId = ReleaseId.ALMALINUX_9) -> Path:
     return write_site(folder, release, PORTS, time_server="time.example.org", mirror="")
 
 
-@pytest.mark.parametrize("release", MODERN)
-def test_the_site_and_its_vault_pass_the_check(release: ReleaseId, tmp_path: Path) -> None:
-    file = written(tmp_path / "site", release)
+@pytest.mark.parametrize("release", MODERN_EL_RELEASES)
+def test_generated_site_and_vault_are_valid_for_every_release(
+    release: ReleaseId, tmp_path: Path
+) -> None:
+    file = write_test_site(tmp_path / "site", release)
     site = load_site(file)
     passwords = VaultOptions(password_files=(str(password_file(file.parent)),))
     assert check_vault(file.parent, site, passwords) == ()
     assert {site.resolved[name].release.id for name in NODES} == {release}
 
 
-def entries(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield each leaf of nested data with its place."""
+def leaf_values(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield (dotted path, JSON value) for each leaf of nested dictionaries."""
     if isinstance(value, dict):
-        for key, one in value.items():
-            yield from entries(one, f"{path}.{key}" if path else key)
+        for key, child in value.items():
+            yield from leaf_values(child, f"{path}.{key}" if path else key)
     else:
         yield path, json.dumps(value)
 
 
-def test_little_of_the_example_is_changed() -> None:
-    """tests/el/README.md lists exactly these."""
+def test_generated_site_differs_from_example_only_in_documented_settings() -> None:
+    """tests/el/README.md lists exactly these settings."""
     example = yaml.safe_load(EXAMPLE.read_text())
     site = adapt_example_site(
         example, ReleaseId.ALMALINUX_9, "ssh-ed25519 AAAA", "time.example.org", ""
     )
-    changed = {place for place, _ in set(entries(example)) ^ set(entries(site))}
+    changed = {setting for setting, _ in set(leaf_values(example)) ^ set(leaf_values(site))}
     assert changed == {
         "nodes.node1.kernel_arguments",
         "nodes.node1.serial_console",
@@ -88,8 +94,8 @@ def test_little_of_the_example_is_changed() -> None:
     }
 
 
-def test_ssh_finds_the_machines_by_the_site_s_names(tmp_path: Path) -> None:
-    file = written(tmp_path / "site folder")
+def test_ssh_reaches_vms_by_node_name_through_forwarded_ports(tmp_path: Path) -> None:
+    file = write_test_site(tmp_path / "site folder")
     vault = VaultOptions(password_files=(str(password_file(file.parent)),))
     control, _ = fleet(file, NODES, vault).targets
     assert (control.connection.address, control.connection.user) == ("10.20.0.11", "ada")
@@ -98,36 +104,36 @@ def test_ssh_finds_the_machines_by_the_site_s_names(tmp_path: Path) -> None:
     assert f'UserKnownHostsFile="{file.parent}/known_hosts"' in options
 
 
-def test_machines_have_the_disks_that_the_site_s_rules_look_for(tmp_path: Path) -> None:
-    site = load_site(written(tmp_path / "site"))
+def test_vms_have_the_disks_and_nics_that_the_site_expects(tmp_path: Path) -> None:
+    site = load_site(write_test_site(tmp_path / "site"))
     control, node = (ServerVm(site.resolved[name], tmp_path, PORTS[name]) for name in NODES)
     control.make_disk()
     assert control.disk.stat().st_size == 480 * 10**9
     assert control.disk.stat().st_blocks == 0
     assert [drive.bus for drive in control.spec(Path("key.img")).drives] == ["usb", "ssd"]
     assert [drive.bus for drive in node.spec().drives] == ["nvme"]
-    # ssh comes in over the first card of a bond, so no other card may be the active one.
-    assert [bool(card.forwards) for card in control.spec().networks] == [True, False]
+    # SSH arrives on the first NIC of a bond, so no other NIC may become the active one.
+    assert [bool(nic.forwards) for nic in control.spec().networks] == [True, False]
     assert control.idle_cables == ("net1",)
-    assert [bool(card.forwards) for card in node.spec().networks] == [True, False, False]
+    assert [bool(nic.forwards) for nic in node.spec().networks] == [True, False, False]
     assert node.idle_cables == ()
 
 
 @pytest.mark.slow
-def test_a_server_that_is_not_there_fails_the_deployment(
+def test_unreachable_servers_fail_deploy_and_skip_verify(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    assert not deploy_and_verify(written(tmp_path / "site"))
-    told = capfd.readouterr().out
+    assert not deploy_and_verify(write_test_site(tmp_path / "site"))
+    output = capfd.readouterr().out
     for port in PORTS.values():
-        assert f"127.0.0.1 port {port}: Connection refused" in told
-    assert "b2ct verify" not in told
+        assert f"127.0.0.1 port {port}: Connection refused" in output
+    assert "b2ct verify" not in output
     assert list((tmp_path / "b2ct").rglob("deploy-*.log"))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "labels"),
+    ("case_name", "labels"),
     [
         ("iso", ["B2CT-EXAMPL"]),
         ("unknown", ["B2CT-EXAMPL"]),
@@ -135,15 +141,15 @@ def test_a_server_that_is_not_there_fails_the_deployment(
         ("worker", ["vendor", "CONTEXT", "OEMDRV"]),
     ],
 )
-def test_the_media_of_a_case(
-    name: str, labels: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_each_case_boots_installer_with_expected_media_and_firmware(
+    case_name: str, labels: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    case = cases.CASES[name]
+    case = cases.CASES[case_name]
     iso = cached_base("el9", label="vendor")
     ((node, firmware),) = case.firmware.items()
     site_file = write_site(tmp_path / "site", ReleaseId.ALMALINUX_9, {node: 1},
                            time_server="192.0.2.1", mirror="", disks=case.disks)  # fmt: skip
-    base = verify_iso(iso, read_product(iso), digest(iso), silent)
+    base = verify_iso(iso, read_product(iso), sha256_of(iso), silent)
     run = cases.InstallContext(load_site(site_file), NoHashes(), base, tmp_path)
     server = ServerVm(run.site.resolved[node], tmp_path, 1, firmware)
     specs = []
@@ -158,17 +164,17 @@ def test_the_media_of_a_case(
     offsets = {"usb": fattools.PARTITION_OFFSET, "ahci-cd": 0}
     assert [fattools.probe(drive.path, offsets[drive.bus])["LABEL"] for drive in media] == labels
     assert ("inst.stage2=hd:LABEL=vendor " in installer.append) == ("vendor" in labels)
-    known = {card.mac for card in installer.networks} & set(server.node.macs.values())
-    assert bool(known) == (name != "unknown")
+    known_macs = {nic.mac for nic in installer.networks} & set(server.node.macs.values())
+    assert bool(known_macs) == (case_name != "unknown")
 
 
 # --- what is refused -----------------------------------------------------------------------
 
 
-def refused(**given: str | Path) -> str:
-    """Run the command, which must refuse; return its words."""
+def error_output(**variables: str | Path) -> str:
+    """Run el-test with these environment variables; expect an error and return stderr."""
     environment = dict.fromkeys(("ISO", "SHA256", "MIRROR", "MIRROR_CA", "CASE", "UNTIL")) | {
-        name: str(value) for name, value in given.items()
+        name: str(value) for name, value in variables.items()
     }
     result = CliRunner().invoke(command, [], env=environment)
     assert result.exit_code == 2, result.output
@@ -177,25 +183,27 @@ def refused(**given: str | Path) -> str:
 
 
 @pytest.fixture(autouse=True)
-def own_store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def temporary_base_store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
 
 
-def digest(file: Path) -> str:
+def sha256_of(file: Path) -> str:
     return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
-def test_an_iso_must_be_named_and_be_there(tmp_path: Path) -> None:
-    assert "no ISO is named\n  hint: make el-test ISO=" in refused()
-    assert f"there is no ISO {tmp_path}/none.iso" in refused(ISO=tmp_path / "none.iso")
+def test_missing_or_nonexistent_iso_is_refused(tmp_path: Path) -> None:
+    assert "no ISO is named\n  hint: make el-test ISO=" in error_output()
+    assert f"there is no ISO {tmp_path}/none.iso" in error_output(ISO=tmp_path / "none.iso")
 
 
-def test_an_iso_of_another_release_is_refused(tmp_path: Path) -> None:
+def test_legacy_iso_or_non_iso_file_is_refused(tmp_path: Path) -> None:
     for style in ("el6", "el7"):
-        assert "of a release that is not tested here: 'CentOS" in refused(ISO=cached_base(style))
-    text = tmp_path / "text.iso"
-    text.write_text("no ISO")
-    assert f"{text} is not an ISO image" in refused(ISO=text)
+        assert "of a release that is not tested here: 'CentOS" in error_output(
+            ISO=cached_base(style)
+        )
+    text_file = tmp_path / "text.iso"
+    text_file.write_text("no ISO")
+    assert f"{text_file} is not an ISO image" in error_output(ISO=text_file)
 
 
 @pytest.mark.parametrize(
@@ -204,98 +212,110 @@ def test_an_iso_of_another_release_is_refused(tmp_path: Path) -> None:
         ("Rocky-10-1-x86_64-boot", "rocky-10", "Rocky 10", False),
         ("CentOS-Stream-9-BaseOS-x86_64", "centos-stream-9", "CentOS Stream 9", False),
         ("RHEL-8-10-0-BaseOS-x86_64", "rocky-8", "RHEL 8", True),
-        ("no name", "almalinux-9", "AlmaLinux 9", False),  # as its boot menu says
+        ("no name", "almalinux-9", "AlmaLinux 9", False),  # detected from the boot menu
     ],
 )
-def test_the_release_of_an_iso(label: str, release: str, title: str, is_rhel: bool) -> None:
+def test_release_is_detected_from_iso_label_or_boot_menu(
+    label: str, release: str, title: str, is_rhel: bool
+) -> None:
     product = read_product(cached_base("el9", label=label))
     assert (product.release.id, product.title, product.is_rhel) == (release, title, is_rhel)
 
 
-def test_an_iso_with_another_checksum_is_refused() -> None:
+def test_wrong_or_malformed_iso_checksum_is_refused() -> None:
     iso = cached_base("el9")
-    assert f"SHA256 is {digest(iso)}, you gave {'0' * 64}" in refused(ISO=iso, SHA256="0" * 64)
-    assert "a SHA256 is 64 hex digits" in refused(ISO=iso, SHA256="0123")
+    assert f"SHA256 is {sha256_of(iso)}, you gave {'0' * 64}" in error_output(
+        ISO=iso, SHA256="0" * 64
+    )
+    assert "a SHA256 is 64 hex digits" in error_output(ISO=iso, SHA256="0123")
 
 
-def test_packages_that_do_not_answer_are_told_before_anything_begins() -> None:
+def test_unreachable_or_unencrypted_mirror_is_refused_up_front() -> None:
     iso = cached_base("el10")
-    told = refused(ISO=iso, SHA256=digest(iso), MIRROR="https://127.0.0.1:1/almalinux/10")
-    assert "the packages of AlmaLinux 10 do not answer" in told
-    assert "MIRROR=https://" in told
-    assert "must be encrypted" in refused(ISO=iso, MIRROR="http://127.0.0.1:1")
+    stderr = error_output(ISO=iso, SHA256=sha256_of(iso), MIRROR="https://127.0.0.1:1/almalinux/10")
+    assert "the packages of AlmaLinux 10 do not answer" in stderr
+    assert "MIRROR=https://" in stderr
+    assert "must be encrypted" in error_output(ISO=iso, MIRROR="http://127.0.0.1:1")
 
 
-def test_a_mirror_with_a_private_ca(tmp_path: Path) -> None:
-    authority = trustme.CA()
-    file = tmp_path / "ca.pem"
-    authority.cert_pem.write_to_path(str(file))
+def test_mirror_with_private_ca_works_only_with_valid_ca_file(tmp_path: Path) -> None:
+    ca = trustme.CA()
+    ca_file = tmp_path / "ca.pem"
+    ca.cert_pem.write_to_path(str(ca_file))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("localhost").configure_cert(context)
+    ca.issue_cert("localhost").configure_cert(context)
     product = read_product(cached_base("el9"))
     with serve(context) as server:
         server.put("/BaseOS/x86_64/os/.treeinfo", b"[general]\n")
         with pytest.raises(B2ctError, match="do not answer"):
             check_mirror(product, server.url)
-        check_mirror(product, server.url, str(file))
+        check_mirror(product, server.url, str(ca_file))
     site_file = write_site(tmp_path / "site", product.release.id, PORTS, time_server="192.0.2.1",
-                           mirror="", authority=read_mirror_ca(str(file)))  # fmt: skip
-    assert load_site(site_file).site.trust == (file.read_text(),)
-    for wrong in (tmp_path / "none.pem", site_file):
-        assert "is not a readable certificate" in refused(ISO="x.iso", MIRROR_CA=wrong)
+                           mirror="", authority=read_mirror_ca(str(ca_file)))  # fmt: skip
+    assert load_site(site_file).site.trust == (ca_file.read_text(),)
+    for bad_ca_file in (tmp_path / "none.pem", site_file):
+        assert "is not a readable certificate" in error_output(ISO="x.iso", MIRROR_CA=bad_ca_file)
 
 
-def test_red_hat_s_own_needs_a_checksum_and_a_mirror() -> None:
+def test_rhel_iso_needs_checksum_and_mirror() -> None:
     iso = cached_base("el9", label="RHEL-9-6-0-BaseOS-x86_64")
-    assert "give the SHA256 that Red Hat's download page shows" in refused(ISO=iso)
-    assert "for subscribers only" in refused(ISO=iso, SHA256=digest(iso))
+    assert "give the SHA256 that Red Hat's download page shows" in error_output(ISO=iso)
+    assert "for subscribers only" in error_output(ISO=iso, SHA256=sha256_of(iso))
 
 
-def test_what_this_machine_cannot_end_is_not_begun(
+def test_workstation_lacking_memory_space_or_suitable_ansible_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(el_test, "RUNS", tmp_path / "runs")
     monkeypatch.setattr(el_test, "version", lambda _: "2.19.1")
-    for style, limits, told in (
+    for style, memory_and_space, expected in (
         ("el8", (0, 0), "ansible-core 2.19.1 cannot manage the packages of AlmaLinux 8"),
         ("el9", (1 << 40, 0), "MiB of memory, and"),
         ("el9", (0, 1 << 60), f"below {tmp_path}/runs, and"),
     ):
         iso = cached_base(style)
-        monkeypatch.setattr(el_test, "FREE_MIB", limits[0])
-        monkeypatch.setattr(el_test, "REQUIRED_DISK_BYTES", limits[1])
+        monkeypatch.setattr(el_test, "FREE_MIB", memory_and_space[0])
+        monkeypatch.setattr(el_test, "REQUIRED_DISK_BYTES", memory_and_space[1])
         with pytest.raises(B2ctError) as refusal:
             el_test.check_host_requirements(read_product(iso), iso)
-        assert told in refusal.value.message
+        assert expected in refusal.value.message
 
 
 # --- the console ---------------------------------------------------------------------------
 
 
-def test_the_last_line_of_a_console() -> None:
+def test_last_line_of_console_skips_trailing_blank_lines() -> None:
     assert last_line("") == ""
     assert last_line("Starting installer, one moment...\r\n\r\n") == (
         "Starting installer, one moment..."
     )
 
 
-def test_the_bar_of_anaconda_s_tmux_is_not_taken_for_the_last_line(tmp_path: Path) -> None:
-    """Anaconda draws through tmux, which writes where it likes and its bar last of all."""
-    lines = "printf 'Starting package installation\\nInstalling kernel (123/401)\\n'"
-    server = ["tmux", "-S", str(tmp_path / "tmux"), "-f", "/dev/null"]
-    session = [*server, "new-session", "-s", "anaconda", "-n", "main", f"{lines}; sleep 600"]
+def test_last_line_of_console_ignores_tmux_status_bar(tmp_path: Path) -> None:
+    """Anaconda runs in tmux, which moves the cursor freely and draws its status bar last."""
+    print_command = "printf 'Starting package installation\\nInstalling kernel (123/401)\\n'"
+    tmux_argv = ["tmux", "-S", str(tmp_path / "tmux"), "-f", "/dev/null"]
+    session_argv = [
+        *tmux_argv,
+        "new-session",
+        "-s",
+        "anaconda",
+        "-n",
+        "main",
+        f"{print_command}; sleep 600",
+    ]
     master, slave = pty.openpty()
     termios.tcsetwinsize(slave, (24, 80))
     screen = b""
     with subprocess.Popen(
-        session, stdin=slave, stdout=slave, env=os.environ | {"TERM": "vt100"}
+        session_argv, stdin=slave, stdout=slave, env=os.environ | {"TERM": "vt100"}
     ) as client:
         try:
             while b"401" not in screen or b"main*" not in screen:
                 assert select.select([master], [], [], LONG_TIMEOUT_S)[0], screen
                 screen += os.read(master, 65536)
         finally:
-            subprocess.run([*server, "kill-server"], check=True)
+            subprocess.run([*tmux_argv, "kill-server"], check=True)
             client.kill()
     os.close(master)
     os.close(slave)

@@ -1,4 +1,4 @@
-"""tools/setup-system, with apt's files in a folder of the test's own, and with dnf."""
+"""Tests of tools/setup-system, with the real apt in a temporary folder and with a fake dnf."""
 
 import fcntl
 import os
@@ -15,13 +15,13 @@ TOOL = Path(__file__).parents[3] / "tools" / "setup-system"
 
 
 @pytest.mark.slow
-def test_it_waits_for_another_program_that_installs_packages(tmp_path: Path) -> None:
+def test_setup_system_waits_for_apt_lock_held_by_another_process(tmp_path: Path) -> None:
     lists = tmp_path / "lists"
     (lists / "partial").mkdir(parents=True)
     status = tmp_path / "status"
     status.touch()
-    settings = tmp_path / "apt.conf"
-    settings.write_text(
+    apt_conf = tmp_path / "apt.conf"
+    apt_conf.write_text(
         f'Dir::State::lists "{lists}";\nDir::State::status "{status}";\nDir::Cache "{tmp_path}";\n'
         'Dir::Etc::SourceList "/dev/null";\nDir::Etc::SourceParts "/dev/null";\n'
     )
@@ -30,30 +30,30 @@ def test_it_waits_for_another_program_that_installs_packages(tmp_path: Path) -> 
     output = tmp_path / "output"
     with (lists / "lock").open("w") as lock, output.open("w") as file:
         fcntl.lockf(lock, fcntl.LOCK_EX)
-        tool = subprocess.Popen(
+        process = subprocess.Popen(
             [TOOL, packages],
-            env={**os.environ, "APT_CONFIG": str(settings)},
+            env={**os.environ, "APT_CONFIG": str(apt_conf)},
             stdout=file,
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
         try:
             until("it says that it waits", lambda: "Waiting for another" in output.read_text())
-            assert tool.poll() is None
+            assert process.poll() is None
             fcntl.lockf(lock, fcntl.LOCK_UN)
-            assert tool.wait(600) == 1
+            assert process.wait(600) == 1
         finally:
-            if tool.poll() is None:
-                os.killpg(tool.pid, signal.SIGKILL)
-                tool.wait()
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
     text = output.read_text()
     assert f"process {os.getpid()} " in text
     assert "Unable to locate package b2ct-no-such-package" in text
 
 
 @pytest.fixture
-def programs(tmp_path: Path) -> Path:
-    """Make a folder with what a system without apt has; the package mtools is installed."""
+def bin_folder(tmp_path: Path) -> Path:
+    """Provide the PATH folder of a system with dnf, without apt, and with mtools."""
     folder = tmp_path / "bin"
     folder.mkdir()
     for name in ("sh", "sed", "dirname", "basename", "id"):
@@ -68,39 +68,40 @@ def programs(tmp_path: Path) -> Path:
     return folder
 
 
-def setup_system(programs: Path, packages: str) -> subprocess.CompletedProcess[str]:
-    argv = [programs / "sh", TOOL, TOOL.parent / packages]
+def run_setup_system(bin_folder: Path, package_list: str) -> subprocess.CompletedProcess[str]:
+    """Run the tool on a package list in tools/, with only ``bin_folder`` in PATH."""
+    argv = [bin_folder / "sh", TOOL, TOOL.parent / package_list]
     return subprocess.run(
-        argv, env={"PATH": str(programs)}, capture_output=True, text=True, check=False
+        argv, env={"PATH": str(bin_folder)}, capture_output=True, text=True, check=False
     )
 
 
-def test_dnf_installs_what_is_missing(programs: Path) -> None:
-    done = setup_system(programs, "apt-run.txt")
-    assert done.returncode == 0, done.stderr
-    assert "dnf --quiet --assumeyes install dosfstools gnupg2 openssh-clients" in done.stdout
-    assert "mtools" not in done.stdout
+def test_dnf_installs_only_missing_packages(bin_folder: Path) -> None:
+    result = run_setup_system(bin_folder, "apt-run.txt")
+    assert result.returncode == 0, result.stderr
+    assert "dnf --quiet --assumeyes install dosfstools gnupg2 openssh-clients" in result.stdout
+    assert "mtools" not in result.stdout
 
 
-def test_the_tests_need_debian(programs: Path) -> None:
-    done = setup_system(programs, "apt-test.txt")
-    assert done.returncode == 1
-    assert "dnf-test.txt does not exist: the packages are not available" in done.stderr
+def test_installing_test_packages_fails_on_dnf_system(bin_folder: Path) -> None:
+    result = run_setup_system(bin_folder, "apt-test.txt")
+    assert result.returncode == 1
+    assert "dnf-test.txt does not exist: the packages are not available" in result.stderr
 
 
-def test_fedora_with_apt_still_uses_dnf(programs: Path) -> None:
-    (programs / "apt-get").symlink_to(shutil.which("false"))
-    done = setup_system(programs, "apt-run.txt")
-    assert done.returncode == 0, done.stderr
-    assert "dnf --quiet" in done.stdout
-    assert "need a Debian workstation" in done.stdout
+def test_fedora_with_apt_still_uses_dnf(bin_folder: Path) -> None:
+    (bin_folder / "apt-get").symlink_to(shutil.which("false"))
+    result = run_setup_system(bin_folder, "apt-run.txt")
+    assert result.returncode == 0, result.stderr
+    assert "dnf --quiet" in result.stdout
+    assert "need a Debian workstation" in result.stdout
 
 
-def test_without_apt_and_dnf_only_the_setup_goes_on(programs: Path) -> None:
-    (programs / "dnf").unlink()
-    done = setup_system(programs, "apt-run.txt")
-    assert done.returncode == 0
-    assert "note: without apt or dnf" in done.stderr
-    refused = setup_system(programs, "apt-test.txt")
+def test_without_apt_or_dnf_runtime_list_warns_and_test_list_fails(bin_folder: Path) -> None:
+    (bin_folder / "dnf").unlink()
+    result = run_setup_system(bin_folder, "apt-run.txt")
+    assert result.returncode == 0
+    assert "note: without apt or dnf" in result.stderr
+    refused = run_setup_system(bin_folder, "apt-test.txt")
     assert refused.returncode == 1
     assert "run it on Debian" in refused.stderr

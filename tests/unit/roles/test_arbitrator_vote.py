@@ -1,4 +1,4 @@
-"""A server of Galera may stop only if the arbitrator really votes."""
+"""Tests of the check that the arbitrator has a vote before a Galera server may stop."""
 
 from __future__ import annotations
 
@@ -7,21 +7,24 @@ from pathlib import Path
 
 import pytest
 
-MEMBER = Path(__file__).resolve().parents[3] / "roles/mariadb/files/member.sh"
+MEMBER_SCRIPT = Path(__file__).resolve().parents[3] / "roles/mariadb/files/member.sh"
 
 
 @pytest.mark.parametrize(
-    ("pid", "age", "later", "votes"),
+    ("pid", "age_s", "pid_after_sleep", "votes"),
     [("7", 500, "", True), ("7", 5, "7", True), ("7", 5, "8", False), ("7", 5, "", False),
      ("", 0, "7", False)],
     ids=["old", "young and stays", "started again", "ended", "not running"],
 )  # fmt: skip
-def test_only_an_arbitrator_that_stays_votes(tmp_path, pid, age, later, votes) -> None:
+def test_arbitrator_counts_as_voting_only_if_its_process_keeps_running(
+    tmp_path, pid, age_s, pid_after_sleep, votes
+) -> None:
     (tmp_path / "pid").write_text(pid)
-    stand_ins = (
-        f"pgrep() {{ grep . pid; }}; ps() {{ echo '  {age}'; }}; sleep() {{ echo {later} >pid; }}"
+    fake_commands = (
+        f"pgrep() {{ grep . pid; }}; ps() {{ echo '  {age_s}'; }}; sleep()"
+        f" {{ echo {pid_after_sleep} >pid; }}"
     )
-    done = subprocess.run(
-        ["sh", "-c", f"{stand_ins}; set votes; . {MEMBER}"], cwd=tmp_path, check=False
+    result = subprocess.run(
+        ["sh", "-c", f"{fake_commands}; set votes; . {MEMBER_SCRIPT}"], cwd=tmp_path, check=False
     )
-    assert (done.returncode == 0) is votes
+    assert (result.returncode == 0) is votes

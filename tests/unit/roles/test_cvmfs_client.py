@@ -1,4 +1,4 @@
-"""The configuration of CVMFS, written by the role's own templates and read as CVMFS reads it."""
+"""Tests that render the role's CVMFS configuration and source it in a shell, as CVMFS does."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.support.sites.site_texts import BASE, alter_site_text
 
-ROLE = Path(__file__).resolve().parents[3] / "roles/cvmfs_client/templates/etc/cvmfs"
+TEMPLATE_FOLDER = Path(__file__).resolve().parents[3] / "roles/cvmfs_client/templates/etc/cvmfs"
 KEY = "-----BEGIN PUBLIC KEY-----\nMIIBIjANBgkqhkiG9w0B\n-----END PUBLIC KEY-----"
-SECTION = """\
+CVMFS_SECTION = """\
 cvmfs:
   clients: [hypervisor]
   quota: 4GiB
@@ -28,7 +28,7 @@ cvmfs:
           MIIBIjANBgkqhkiG9w0B
           -----END PUBLIC KEY-----
 """
-CACHES = """\
+CACHE_NODES = """\
   cache1:
     roles: [cache]
     hardware: box
@@ -44,34 +44,38 @@ CACHES = """\
 """
 
 
-def read(folder: Path, template: str, variables: dict[str, object], *names: str) -> list[str]:
-    """Let Ansible write a file, and a shell source it."""
+def rendered_values(
+    folder: Path, template: str, variables: dict[str, object], *names: str
+) -> list[str]:
+    """Render a template with Ansible, source it, and return the named variables' values."""
     target = folder / Path(template).stem
     subprocess.run(
         [Path(sys.executable).parent / "ansible", "localhost", "-i", "localhost,", "-c", "local",
          "-e", json.dumps(variables),
          "-e", json.dumps({"ansible_python_interpreter": sys.executable}),
-         "-m", "ansible.builtin.template", "-a", f"src='{ROLE / template}' dest={target}"],
+         "-m", "ansible.builtin.template", "-a", (
+f"src='{TEMPLATE_FOLDER / template}' dest={target}"
+)],
         check=True, capture_output=True, cwd=folder,
     )  # fmt: skip
     script = f". {target}\n" + "".join(f'echo "${name}"\n' for name in names)
-    done = subprocess.run(["sh", "-euc", script], check=True, capture_output=True, text=True)
-    return done.stdout.splitlines()
+    result = subprocess.run(["sh", "-euc", script], check=True, capture_output=True, text=True)
+    return result.stdout.splitlines()
 
 
 @pytest.mark.slow
-def test_what_the_client_reads(tmp_path: Path) -> None:
-    text, _ = alter_site_text("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
-    (tmp_path / "site.yml").write_text(text + CACHES)
-    described = inventory(load_site(tmp_path))
-    groups = {group.name: group.hosts for group in described.groups}
+def test_client_config_has_repositories_proxies_quota_servers_and_keys(tmp_path: Path) -> None:
+    text, _ = alter_site_text("hardware:\n  box:", f"{CVMFS_SECTION}hardware:\n  box:")
+    (tmp_path / "site.yml").write_text(text + CACHE_NODES)
+    site_inventory = inventory(load_site(tmp_path))
+    groups = {group.name: group.hosts for group in site_inventory.groups}
     assert groups["cvmfs"] == ("node1",)
     variables = {
         key: value
-        for key, value in described.site_variables.items()
+        for key, value in site_inventory.site_variables.items()
         if key.startswith("cvmfs_client_")
     }
-    assert read(
+    assert rendered_values(
         tmp_path, "default.local.j2", variables,
         *("CVMFS_REPOSITORIES", "CVMFS_HTTP_PROXY", "CVMFS_QUOTA_LIMIT", "CVMFS_CACHE_BASE"),
     ) == [
@@ -81,9 +85,9 @@ def test_what_the_client_reads(tmp_path: Path) -> None:
         "/var/lib/cvmfs",
     ]  # fmt: skip
     assert variables["cvmfs_client_domains"]["kek.jp"]["keys"] == [KEY]
-    ours = {"__cvmfs_client_domain": "kek.jp", "__cvmfs_client_keys": [KEY, KEY]}
-    assert read(
-        tmp_path, "domain.d/domain.local.j2", variables | ours,
+    domain_variables = {"__cvmfs_client_domain": "kek.jp", "__cvmfs_client_keys": [KEY, KEY]}
+    assert rendered_values(
+        tmp_path, "domain.d/domain.local.j2", variables | domain_variables,
         "CVMFS_SERVER_URL", "CVMFS_PUBLIC_KEY",
     ) == [
         "http://one.kek.jp:80/cvmfs/@fqrn@;http://two.kek.jp/cvmfs/@fqrn@",
@@ -91,14 +95,16 @@ def test_what_the_client_reads(tmp_path: Path) -> None:
     ]  # fmt: skip
 
 
-def test_the_cache_may_fetch_from_the_servers_of_own_domains(tmp_path: Path) -> None:
-    text, _ = alter_site_text("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
-    (tmp_path / "site.yml").write_text(text + CACHES)
+def test_squid_allows_servers_of_custom_cvmfs_domains(tmp_path: Path) -> None:
+    text, _ = alter_site_text("hardware:\n  box:", f"{CVMFS_SECTION}hardware:\n  box:")
+    (tmp_path / "site.yml").write_text(text + CACHE_NODES)
     hosts = inventory(load_site(tmp_path)).site_variables["squid_stratum_ones"]
     assert {"one.kek.jp", "two.kek.jp"} <= set(hosts)
 
 
-def test_without_a_cache_the_servers_are_asked_directly(tmp_path: Path) -> None:
+def test_cvmfs_proxy_is_direct_without_cache_nodes(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE)
     variables = dict(inventory(load_site(tmp_path)).site_variables)
-    assert read(tmp_path, "default.local.j2", variables, "CVMFS_HTTP_PROXY") == ["DIRECT"]
+    assert rendered_values(tmp_path, "default.local.j2", variables, "CVMFS_HTTP_PROXY") == [
+        "DIRECT"
+    ]

@@ -1,4 +1,4 @@
-"""The programs that dump and restore the database, and the how-to's script, on their worst days."""
+"""Tests of the database dump and restore programs, including their failure cases."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.node.node_programs import install_program
 
 ROOT = Path(__file__).parents[3]
 #: The database is the file ``data``; it cannot be dumped while there is a file ``damaged``.
-PROGRAMS = {
+FAKE_PROGRAMS = {
     "systemctl": "exit 3",
     "crm_resource": '[ -e "$HERE/pacemaker" ]',
     "mariadb-dump": '[ ! -e "$HERE/damaged" ] && cat "$HERE/data" && echo "-- Dump completed"',
@@ -31,15 +31,16 @@ PROGRAMS = {
 }
 
 
-def program(file: Path, text: str) -> None:
+def write_program(file: Path, text: str) -> None:
     file.write_text(text)
     file.chmod(0o755)
 
 
 @pytest.fixture
-def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    for name, text in PROGRAMS.items():
-        program(tmp_path / name, f"#!/bin/sh\n{text}\n")
+def workdir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Install the programs, dump a database "yesterday", and then change it to "today"."""
+    for name, text in FAKE_PROGRAMS.items():
+        write_program(tmp_path / name, f"#!/bin/sh\n{text}\n")
     jinja = Environment()
     jinja.filters |= {"comment": "# {}".format, "quote": shlex.quote}
     for file in (ROOT / "roles/mariadb/templates/usr/local/sbin").iterdir():
@@ -49,7 +50,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             mariadb_backup_keep=1,
             __mariadb_receipts=str(tmp_path / "receipts.json"),
         )
-        program(tmp_path / file.stem, text.replace("/usr/local/sbin", str(tmp_path)))
+        write_program(tmp_path / file.stem, text.replace("/usr/local/sbin", str(tmp_path)))
     for name in ("dumps", "receipts"):
         install_program(f"database_{name}", tmp_path / f"b2ct-database-{name}")
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
@@ -65,12 +66,12 @@ def run(*argv: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(argv, capture_output=True, text=True, check=False)
 
 
-def restore(*options: str) -> subprocess.CompletedProcess[str]:
+def restore_daily_dump(*options: str) -> subprocess.CompletedProcess[str]:
     (daily,) = Path().glob("*-daily-*.gz")
     return run("b2ct-database-restore", "--replace-database", *options, daily.name)
 
 
-#: As mariadb-dump writes it: older releases put the rows of a statement on one line.
+#: A dump as mariadb-dump writes it. Older releases put all rows of a statement on one line.
 DUMP = r"""CREATE TABLE `vm_pool` (
   `oid` int(11) NOT NULL,
   `body` mediumtext DEFAULT NULL,
@@ -88,57 +89,65 @@ INSERT INTO `history` VALUES (0,'a');
 """
 
 
-def test_without_a_name_the_dumps_are_shown_and_none_is_taken(here: Path) -> None:
-    whole = gzip.compress(DUMP.encode())
-    (here / "opennebula-daily-20200101T013000.123Z.sql.gz").write_bytes(whole)
-    (here / "opennebula-daily-20200102T013000.123Z.sql.gz").write_bytes(whole[:-30])
-    done = run("b2ct-database-restore", "--replace-database")
-    assert (done.returncode, "today" in (here / "data").read_text()) == (1, True)
-    full, damaged, empty, demand = done.stderr.splitlines()
-    assert full.startswith("2020-01-01 01:30 UTC  opennebula-daily-20200101T013000.123Z.sql.gz")
-    assert "machines: 2, users: 3, images: 0" in full
-    assert damaged.endswith("DAMAGED")
-    assert "machines: 0, users: 0" in empty
-    assert "no dump is named" in demand
+def test_restore_without_dump_name_lists_dumps_and_restores_nothing(workdir: Path) -> None:
+    intact_dump = gzip.compress(DUMP.encode())
+    (workdir / "opennebula-daily-20200101T013000.123Z.sql.gz").write_bytes(intact_dump)
+    (workdir / "opennebula-daily-20200102T013000.123Z.sql.gz").write_bytes(intact_dump[:-30])
+    result = run("b2ct-database-restore", "--replace-database")
+    assert (result.returncode, "today" in (workdir / "data").read_text()) == (1, True)
+    intact_line, damaged_line, empty_line, error_line = result.stderr.splitlines()
+    assert intact_line.startswith(
+        "2020-01-01 01:30 UTC  opennebula-daily-20200101T013000.123Z.sql.gz"
+    )
+    assert "machines: 2, users: 3, images: 0" in intact_line
+    assert damaged_line.endswith("DAMAGED")
+    assert "machines: 0, users: 0" in empty_line
+    assert "no dump is named" in error_line
 
 
-def test_the_receipts_go_before_the_database_does(here: Path) -> None:
-    """Those of all roles that call OpenNebula's modules."""
-    tasks = (ROOT / "roles").glob("*/tasks/*.yml")
-    module = re.compile(r"b2ct\.cloud\.opennebula_\w+:")
-    roles = {f"opennebula/{file.parts[-3]}" for file in tasks if module.search(file.read_text())}
+def test_opennebula_receipts_are_removed_before_database_is_dropped(workdir: Path) -> None:
+    """This applies to the receipt of every role that calls an OpenNebula module."""
+    task_files = (ROOT / "roles").glob("*/tasks/*.yml")
+    module_pattern = re.compile(r"b2ct\.cloud\.opennebula_\w+:")
+    roles = {
+        f"opennebula/{file.parts[-3]}"
+        for file in task_files
+        if module_pattern.search(file.read_text())
+    }
     assert roles
-    kept = {"base/base": {"hash": "1", "files": {}}}
-    on_host.write_json(here / "receipts.json", kept | dict.fromkeys(roles, kept["base/base"]))
-    assert restore().returncode == 0
-    assert json.loads((here / "at-drop").read_text()) == kept
+    kept_receipts = {"base/base": {"hash": "1", "files": {}}}
+    on_host.write_json(
+        workdir / "receipts.json", kept_receipts | dict.fromkeys(roles, kept_receipts["base/base"])
+    )
+    assert restore_daily_dump().returncode == 0
+    assert json.loads((workdir / "at-drop").read_text()) == kept_receipts
     assert (
         f"receipts: {receipts.RECEIPTS_FILE}\n"
         in (ROOT / "roles/mariadb/vars/main.yml").read_text()
     )
 
 
-def test_the_program_says_how_to_start_opennebula(here: Path) -> None:
-    assert restore().stderr.endswith("start it: systemctl start opennebula\n")
-    (here / "pacemaker").touch()
-    (here / "damaged").touch()
-    assert restore().stderr.endswith("--meta --delete-parameter target-role\n")
+def test_restore_prints_start_command_for_systemd_or_pacemaker(workdir: Path) -> None:
+    assert restore_daily_dump().stderr.endswith("start it: systemctl start opennebula\n")
+    (workdir / "pacemaker").touch()
+    (workdir / "damaged").touch()
+    assert restore_daily_dump().stderr.endswith("--meta --delete-parameter target-role\n")
 
 
-def test_a_restore_is_undone_although_only_one_dump_is_kept(here: Path) -> None:
-    assert restore().returncode == 0
-    assert "yesterday" in (here / "data").read_text()
-    (before,) = here.glob("*-before-restore-*.gz")
-    done = run("b2ct-database-restore", "--replace-database", before.name)
-    assert done.returncode == 0, done.stderr
-    assert "today" in (here / "data").read_text()
-    assert before.exists()
+def test_restore_can_be_undone_even_when_only_one_dump_is_kept(workdir: Path) -> None:
+    assert restore_daily_dump().returncode == 0
+    assert "yesterday" in (workdir / "data").read_text()
+    (safety_dump,) = workdir.glob("*-before-restore-*.gz")
+    result = run("b2ct-database-restore", "--replace-database", safety_dump.name)
+    assert result.returncode == 0, result.stderr
+    assert "today" in (workdir / "data").read_text()
+    assert safety_dump.exists()
 
 
-def test_a_database_that_cannot_be_dumped_is_replaced_only_with_consent(here: Path) -> None:
-    (here / "damaged").touch()
-    refused = restore()
+def test_a_database_that_cannot_be_dumped_is_replaced_only_with_consent(workdir: Path) -> None:
+    (workdir / "damaged").touch()
+    refused = restore_daily_dump()
     assert (refused.returncode, "add --discard-current" in refused.stderr) == (1, True)
-    assert "today" in (here / "data").read_text()
-    assert restore("--discard-current").returncode == 0
-    assert "yesterday" in (here / "data").read_text()
+    assert "today" in (workdir / "data").read_text()
+    assert restore_daily_dump("--discard-current").returncode == 0
+    assert "yesterday" in (workdir / "data").read_text()

@@ -1,4 +1,7 @@
-"""dlm's fence helper gets the library that it asks for. The lab's host_stays_dead shows why."""
+"""Tests that dlm's fence helper, dlm_stonith, finds the libstonithd that it loads.
+
+The lab scenario host_stays_dead shows why this matters.
+"""
 
 import subprocess
 from pathlib import Path
@@ -12,24 +15,25 @@ SCRIPT = Path(__file__).parents[3] / "roles/cluster/files/fence-library.sh"
 
 
 @pytest.mark.parametrize("folder", ["usr/lib/x86_64-linux-gnu", "usr/lib64"])
-def test_a_link_is_needed_only_while_the_name_is_missing(tmp_path, folder):
-    def needed():
+def test_symlink_is_proposed_only_while_required_library_name_is_missing(tmp_path, folder):
+    def proposed_link():
+        """Return the link to create and its target, or an empty list."""
         return subprocess.check_output(["sh", SCRIPT, tmp_path], text=True).splitlines()
 
     library = tmp_path / folder / "libstonithd.so.56"
     library.parent.mkdir(parents=True)
     library.touch()
-    assert needed() == []
+    assert proposed_link() == []
     program = tmp_path / "usr/sbin/dlm_stonith"
     program.parent.mkdir()
     program.write_bytes(b"\x7fELF\0libstonithd.so.26\0stonith_api_time\0")
     link = library.with_name("libstonithd.so.26")
-    assert needed() == [str(link), str(library)]
+    assert proposed_link() == [str(link), str(library)]
     link.symlink_to(library)
-    assert needed() == []
+    assert proposed_link() == []
 
 
-def test_verify_needs_the_helper_its_library_and_both_functions(tmp_path, monkeypatch):
+def test_verify_needs_dlm_stonith_its_library_and_both_api_functions(tmp_path, monkeypatch):
     def verify():
         host = testinfra.get_host("local://")
         test_cluster.test_dlm_learns_of_fencing(host, {"cluster_locks": True})

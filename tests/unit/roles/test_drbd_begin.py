@@ -1,7 +1,7 @@
-"""When the volumes of a failover pair are formatted, by Ansible itself with DRBD's own metadata.
+"""Tests of when an HA pair's DRBD volumes are formatted, with real Ansible and DRBD metadata.
 
-ssh is a stand-in that runs each machine's commands on this one. DRBD's kernel module is played:
-the generations of the data, and what they say of the copy, are read by its program drbdmeta.
+A fake ssh runs each node's commands locally. The DRBD kernel module is simulated: the real drbdmeta
+reads the generation identifiers and the disk state of each replica.
 """
 
 from __future__ import annotations
@@ -19,14 +19,17 @@ import pytest
 
 ROOT = Path(__file__).parents[3]
 NODES = ("control1", "control2")
-#: Minors from here on are no machine's: drbdmeta has a lock and remembers a size for each.
+#: No real system uses minors this high. drbdmeta keeps a lock file and a stored size for each
+#: minor.
 FIRST_MINOR = 983000
-#: What a copy has while it is filled, and after it broke off: the source's number, not consistent.
-HALF_FILLED = "8A3BC1D2E4F50616:0000000000000000:5F3BC1D2E4F50614:0000000000000000:0:0:0:0:0:0:0"
-#: What both copies have once the first one was declared whole and the other one filled.
-WHOLE = "8A3BC1D2E4F50616:0000000000000000:0000000000000000:0000000000000000:1:1:0:0:0:0:0"
+#: Generation identifiers during a sync, or after an aborted one: the source's UUID, marked
+#: inconsistent.
+HALF_SYNCED_GI = "8A3BC1D2E4F50616:0000000000000000:5F3BC1D2E4F50614:0000000000000000:0:0:0:0:0:0:0"
+#: Generation identifiers of both replicas after the first was declared consistent and the second
+#: was synced.
+CONSISTENT_GI = "8A3BC1D2E4F50616:0000000000000000:0000000000000000:0000000000000000:1:1:0:0:0:0:0"
 VOLUME = {"name": "database", "minor": 0, "filesystem": "ext4", "mount": "/var/lib/mysql"}
-PROGRAMS = {
+FAKE_PROGRAMS = {
     "ssh": 'for last; do :; done; exec env "NODE=$B2CT_NODE" sh -c "$last"',
     "drbdadm": """
         meta() { drbdmeta $(cat "{folder}/disk-$1") internal "$2"; }
@@ -67,35 +70,37 @@ pytestmark = [
 
 
 @dataclass(frozen=True)
-class Pair:
-    """Two machines with one replicated volume, each on a disk of its own."""
+class DrbdPair:
+    """Two simulated nodes with one DRBD volume; each replica is on its own loop device."""
 
     folder: Path
 
     @property
-    def unformatted(self) -> Path:
-        """Return where the role notes which volumes have no file system yet."""
+    def unformatted_markers(self) -> Path:
+        """Return the folder in which the role marks volumes that have no file system yet."""
         return self.folder / "unformatted"
 
-    def metadata(self, node: str, *command: str) -> str:
-        """Run a command of drbdmeta on a machine's copy; return what it prints."""
+    def drbdmeta(self, node: str, *command: str) -> str:
+        """Run a drbdmeta command on a node's replica and return its output."""
         disk = (self.folder / f"disk-{node}").read_text().split()
         return subprocess.run(
             ["drbdmeta", "--force", *disk, "internal", *command],
             check=True, capture_output=True, text=True,
         ).stdout  # fmt: skip
 
-    def declare_whole(self) -> None:
+    def mark_consistent(self) -> None:
         for node in NODES:
-            self.metadata(node, "set-gi", WHOLE)
+            self.drbdmeta(node, "set-gi", CONSISTENT_GI)
 
-    def begin(self) -> tuple[int, str, list[str]]:
-        """Run the role's part that formats; give its exit code, its words, and what was called."""
+    def run_initialize(self) -> tuple[int, str, list[str]]:
+        """Run initialize.yml; return the exit code, the output and the logged commands."""
         hosts = {
             node: {
                 "ansible_ssh_executable": str(self.folder / f"ssh-{node}"),
                 "ansible_python_interpreter": sys.executable,
-                "drbd_nodes": [{"host": one, "name": one, "address": "127.0.0.1"} for one in NODES],
+                "drbd_nodes": [
+                    {"host": peer, "name": peer, "address": "127.0.0.1"} for peer in NODES
+                ],
                 "drbd_resources": [VOLUME],
             }
             for node in NODES
@@ -103,11 +108,11 @@ class Pair:
         inventory = self.folder / "inventory.json"
         inventory.write_text(json.dumps({"ha": {"hosts": hosts}}))
         (self.folder / "play.yml").write_text(PLAY)
-        done = subprocess.run(
+        result = subprocess.run(
             [
                 str(Path(sys.executable).with_name("ansible-playbook")),
                 *("-i", str(inventory), str(self.folder / "play.yml")),
-                *("-e", f"__drbd_unformatted={self.unformatted}"),
+                *("-e", f"__drbd_unformatted={self.unformatted_markers}"),
             ],
             env=os.environ
             | {
@@ -122,19 +127,19 @@ class Pair:
             text=True,
             check=False,
         )
-        calls = self.folder / "calls"
-        called = calls.read_text().splitlines() if calls.exists() else []
-        return done.returncode, " ".join((done.stdout + done.stderr).split()), called
+        calls_file = self.folder / "calls"
+        calls = calls_file.read_text().splitlines() if calls_file.exists() else []
+        return result.returncode, " ".join((result.stdout + result.stderr).split()), calls
 
 
 @pytest.fixture
-def pair(tmp_path: Path) -> Iterator[Pair]:
-    for name, text in PROGRAMS.items():
+def pair(tmp_path: Path) -> Iterator[DrbdPair]:
+    for name, text in FAKE_PROGRAMS.items():
         file = tmp_path / name
         file.write_text(f"#!/bin/sh\n{text.replace('{folder}', str(tmp_path))}\n")
         file.chmod(0o755)
-    found = Pair(tmp_path)
-    with ExitStack() as end:
+    drbd_pair = DrbdPair(tmp_path)
+    with ExitStack() as cleanup:
         for node in NODES:
             file = tmp_path / f"ssh-{node}"
             file.write_text(f'#!/bin/sh\nB2CT_NODE={node} exec {tmp_path}/ssh "$@"\n')
@@ -142,60 +147,65 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
             image = tmp_path / f"{node}.img"
             image.touch()
             os.truncate(image, 4 << 20)
-            done = subprocess.check_output(["losetup", "--find", "--show", image], text=True)
-            disk = done.strip()
-            end.callback(subprocess.run, ["losetup", "--detach", disk], check=True)
+            losetup_output = subprocess.check_output(
+                ["losetup", "--find", "--show", image], text=True
+            )
+            disk = losetup_output.strip()
+            cleanup.callback(subprocess.run, ["losetup", "--detach", disk], check=True)
             minor = FIRST_MINOR + int(disk.removeprefix("/dev/loop"))
-            for left in (f"/var/lib/drbd/drbd-minor-{minor}.lkbd", f"/var/lock/drbd-147-{minor}"):
-                end.callback(Path(left).unlink, missing_ok=True)
+            for drbdmeta_file in (
+                f"/var/lib/drbd/drbd-minor-{minor}.lkbd",
+                f"/var/lock/drbd-147-{minor}",
+            ):
+                cleanup.callback(Path(drbdmeta_file).unlink, missing_ok=True)
             (tmp_path / f"disk-{node}").write_text(f"{minor} v08 {disk}")
-            found.metadata(node, "create-md")
-        yield found
+            drbd_pair.drbdmeta(node, "create-md")
+        yield drbd_pair
 
 
-def test_a_volume_that_is_new_on_both_machines_is_formatted(pair: Pair) -> None:
-    code, words, called = pair.begin()
-    assert code == 0, words
-    assert called == [
+def test_volume_that_is_new_on_both_nodes_is_formatted(pair: DrbdPair) -> None:
+    exit_code, output, calls = pair.run_initialize()
+    assert exit_code == 0, output
+    assert calls == [
         "control1: drbdadm primary --force database",
         "control1: mkfs.ext4 -q /dev/drbd0",
         "control1: drbdadm secondary database",
     ]
 
 
-def test_a_run_that_was_killed_before_it_formatted_is_made_good(pair: Pair) -> None:
-    """DRBD takes the first copy for whole from then on, and nothing would ever format it."""
+def test_rerun_formats_volume_after_run_was_killed_during_mkfs(pair: DrbdPair) -> None:
+    """DRBD already considers the replica consistent, so nothing else would format it."""
     (pair.folder / "stop").touch()
-    code, words, _ = pair.begin()
-    assert code == 2, words
+    exit_code, output, _ = pair.run_initialize()
+    assert exit_code == 2, output
     (pair.folder / "stop").unlink()
-    pair.declare_whole()
+    pair.mark_consistent()
     (pair.folder / "calls").unlink()
-    code, words, called = pair.begin()
-    assert code == 0, words
-    assert called == [
+    exit_code, output, calls = pair.run_initialize()
+    assert exit_code == 0, output
+    assert calls == [
         "control1: drbdadm primary database",
         "control1: mkfs.ext4 -q /dev/drbd0",
         "control1: drbdadm secondary database",
     ]
-    assert not list(pair.unformatted.iterdir())
+    assert not list(pair.unformatted_markers.iterdir())
     (pair.folder / "calls").unlink()
-    assert pair.begin()[2] == []
+    assert pair.run_initialize()[2] == []
 
 
-def test_with_selinux_a_volume_has_labels_before_the_pair_gets_it(pair: Pair) -> None:
-    """Even if a run is killed meanwhile. `mount` refuses this namespace, where that would last."""
+def test_new_volume_gets_selinux_labels_even_after_killed_run(pair: DrbdPair) -> None:
+    """The fake ``mount`` fails in the test's own namespace, where a mount would persist."""
     (pair.folder / "selinux").touch()
     (pair.folder / "namespace").write_text(str(Path("/proc/self/ns/mnt").readlink()))
     (pair.folder / "stop-labelling").touch()
-    code, words, called = pair.begin()
-    assert (code, called[-1]) == (2, "control1: restorecon -R /var/lib/mysql/"), words
+    exit_code, output, calls = pair.run_initialize()
+    assert (exit_code, calls[-1]) == (2, "control1: restorecon -R /var/lib/mysql/"), output
     (pair.folder / "stop-labelling").unlink()
     (pair.folder / "calls").unlink()
-    pair.declare_whole()
-    code, words, called = pair.begin()
-    assert code == 0, words
-    assert called == [
+    pair.mark_consistent()
+    exit_code, output, calls = pair.run_initialize()
+    assert exit_code == 0, output
+    assert calls == [
         "control1: drbdadm primary database",
         "control1: mount -o X-mount.mkdir /dev/drbd0 /var/lib/mysql",
         "control1: restorecon -R /var/lib/mysql/",
@@ -204,32 +214,34 @@ def test_with_selinux_a_volume_has_labels_before_the_pair_gets_it(pair: Pair) ->
     ]
 
 
-def test_what_a_killed_run_has_formatted_is_not_formatted_again(pair: Pair) -> None:
-    pair.unformatted.mkdir()
-    (pair.unformatted / "database").touch()
+def test_volume_formatted_by_killed_run_is_not_formatted_again(pair: DrbdPair) -> None:
+    pair.unformatted_markers.mkdir()
+    (pair.unformatted_markers / "database").touch()
     (pair.folder / "formatted").touch()
-    pair.declare_whole()
-    code, words, called = pair.begin()
-    assert code == 0, words
-    assert not [call for call in called if "mkfs" in call]
-    assert not list(pair.unformatted.iterdir())
+    pair.mark_consistent()
+    exit_code, output, calls = pair.run_initialize()
+    assert exit_code == 0, output
+    assert not [call for call in calls if "mkfs" in call]
+    assert not list(pair.unformatted_markers.iterdir())
 
 
 @pytest.mark.parametrize("node", NODES)
-def test_the_last_copy_is_not_formatted_though_it_is_not_whole(pair: Pair, node: str) -> None:
-    """The other machine, from which it was being filled, was replaced by a new one.
+def test_only_replica_with_data_is_not_formatted_even_if_inconsistent(
+    pair: DrbdPair, node: str
+) -> None:
+    """The peer from which the replica was syncing has been replaced by a new node.
 
-    What a run that was killed long ago has noted does not count.
+    An "unformatted" marker left by a run that was killed long ago must be ignored.
     """
-    pair.unformatted.mkdir()
-    (pair.unformatted / "database").touch()
-    pair.metadata(node, "set-gi", HALF_FILLED)
-    code, words, called = pair.begin()
-    assert called == []
-    assert code == 2, words
-    assert f"Neither copy of database is whole, and the one of {node} has held data" in words
-    assert "See docs/guides/repair-the-ha-pair.md, Neither copy is whole" in words
-    # What the runbook says for data that are given up makes the copy a new one.
-    new = "control2" if node == "control1" else "control1"
-    pair.metadata(node, "create-md")
-    assert pair.metadata(node, "get-gi") == pair.metadata(new, "get-gi")
+    pair.unformatted_markers.mkdir()
+    (pair.unformatted_markers / "database").touch()
+    pair.drbdmeta(node, "set-gi", HALF_SYNCED_GI)
+    exit_code, output, calls = pair.run_initialize()
+    assert calls == []
+    assert exit_code == 2, output
+    assert f"Neither copy of database is whole, and the one of {node} has held data" in output
+    assert "See docs/guides/repair-the-ha-pair.md, Neither copy is whole" in output
+    # The runbook's command for giving up the data (create-md) makes the replica look new.
+    new_node = "control2" if node == "control1" else "control1"
+    pair.drbdmeta(node, "create-md")
+    assert pair.drbdmeta(node, "get-gi") == pair.drbdmeta(new_node, "get-gi")

@@ -1,4 +1,4 @@
-"""The consent to erase a volume for DRBD names its contents, as the real wipefs reads them."""
+"""Tests that consent to erase a DRBD volume names its contents, as the real wipefs sees them."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ PLAY = """\
 """
 
 
-def deploy(folder: Path, *consents: str) -> tuple[int, str]:
-    """Prepare the volume ``database``, which is the file ``disk``; return exit code and output."""
+def run_metadata_tasks(folder: Path, *consents: str) -> tuple[int, str]:
+    """Prepare the volume ``database`` on the file ``disk``; return exit code and output."""
     (folder / "play.yml").write_text(PLAY)
     (folder / "drbdadm").write_text("#!/bin/sh\n")
     (folder / "drbdadm").chmod(0o755)
@@ -34,13 +34,13 @@ def deploy(folder: Path, *consents: str) -> tuple[int, str]:
         "drbd_resources": [volume],
         "drbd_erase": consents,
     }
-    done = subprocess.run(
+    result = subprocess.run(
         [Path(sys.executable).with_name("ansible-playbook"), "-i", "control1,", "-c", "local",
          "-e", json.dumps(variables), folder / "play.yml"],
         env=os.environ | FAST | {"ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.default"},
         capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL,
     )  # fmt: skip
-    return done.returncode, " ".join((done.stdout + done.stderr).replace("\\", "").split())
+    return result.returncode, " ".join((result.stdout + result.stderr).replace("\\", "").split())
 
 
 def signatures(disk: Path) -> str:
@@ -51,36 +51,36 @@ def format_disk(disk: Path) -> None:
     subprocess.run(["mkfs.ext4", "-q", "-F", disk, "8M"], check=True)
 
 
-def test_a_consent_erases_what_it_names_and_nothing_later(tmp_path: Path) -> None:
+def test_consent_erases_the_named_file_system_but_not_a_later_one(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     format_disk(disk)
-    code, output = deploy(tmp_path, "database")
-    assert code == 2 and "ext4" in signatures(disk)
+    exit_code, output = run_metadata_tasks(tmp_path, "database")
+    assert exit_code == 2 and "ext4" in signatures(disk)
     assert "The name of a volume alone is no consent" in output
     (consent,) = set(re.findall(r'"drbd_erase": \["(database ext4 [0-9a-f-]{36})"\]', output))
 
-    code, output = deploy(tmp_path, consent)
-    assert (code, signatures(disk)) == (0, ""), output
+    exit_code, output = run_metadata_tasks(tmp_path, consent)
+    assert (exit_code, signatures(disk)) == (0, ""), output
 
     format_disk(disk)
-    code, output = deploy(tmp_path, consent)
-    assert code == 2 and "ext4" in signatures(disk)
+    exit_code, output = run_metadata_tasks(tmp_path, consent)
+    assert exit_code == 2 and "ext4" in signatures(disk)
 
 
-def test_contents_without_a_uuid_are_told_apart(tmp_path: Path) -> None:
+def test_different_contents_without_uuid_need_different_consents(tmp_path: Path) -> None:
     consents = set()
-    for filling in (b"a", b"b"):
-        table = filling * 400 + bytes(110) + b"\x55\xaa"
-        (tmp_path / "disk").write_bytes(table + bytes(4 << 20))
-        consents |= set(re.findall(r'\["(database dos \w+)"\]', deploy(tmp_path)[1]))
+    for boot_code_byte in (b"a", b"b"):
+        mbr = boot_code_byte * 400 + bytes(110) + b"\x55\xaa"
+        (tmp_path / "disk").write_bytes(mbr + bytes(4 << 20))
+        consents |= set(re.findall(r'\["(database dos \w+)"\]', run_metadata_tasks(tmp_path)[1]))
     assert len(consents) == 2
 
 
-def test_a_new_volume_hides_no_files_and_needs_no_mount_point(tmp_path):
+def test_mount_point_of_new_volume_may_be_missing_but_not_contain_files(tmp_path):
     (tmp_path / "disk").write_bytes(bytes(1 << 20))
-    code, said = deploy(tmp_path)
-    assert code == 0 and "Skipped '" not in said, said
+    exit_code, output = run_metadata_tasks(tmp_path)
+    assert exit_code == 0 and "Skipped '" not in output, output
     (tmp_path / "m").mkdir()
     (tmp_path / "m/ibdata1").touch()
-    code, said = deploy(tmp_path)
-    assert code == 2 and "would hide" in said
+    exit_code, output = run_metadata_tasks(tmp_path)
+    assert exit_code == 2 and "would hide" in output

@@ -1,4 +1,7 @@
-"""What DRBD and Heartbeat call, from the roles drbd and pair_heartbeat, with stand-ins."""
+"""Tests of the scripts that DRBD and Heartbeat call, from the roles drbd and pair_heartbeat.
+
+The programs that these scripts call are fakes.
+"""
 
 from __future__ import annotations
 
@@ -15,25 +18,25 @@ import yaml
 from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.waiting import until
 
-PLUGIN = ROLE.parent / "pair_heartbeat/templates/usr/lib/stonith/plugins/external/b2ct.j2"
-AGENT = ROLE.parent / "pair_heartbeat/templates/etc/ha.d/resource.d/b2ct-agent.j2"
-ALONE = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-alone.j2"
-WAIT = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-wait.j2"
-UNIT = ROLE.parent / "pair_heartbeat/templates/etc/systemd/system/b2ct-ha-alone.service.j2"
-DRBDADM = ROLE.parent / "pair_heartbeat/templates/usr/local/lib/b2ct-ha/drbdadm.j2"
+STONITH_PLUGIN = ROLE.parent / "pair_heartbeat/templates/usr/lib/stonith/plugins/external/b2ct.j2"
+RESOURCE_AGENT = ROLE.parent / "pair_heartbeat/templates/etc/ha.d/resource.d/b2ct-agent.j2"
+HA_ALONE_SCRIPT = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-alone.j2"
+HA_WAIT_SCRIPT = ROLE.parent / "pair_heartbeat/templates/usr/local/sbin/b2ct-ha-wait.j2"
+HA_ALONE_UNIT = ROLE.parent / "pair_heartbeat/templates/etc/systemd/system/b2ct-ha-alone.service.j2"
+DRBDADM_WRAPPER = ROLE.parent / "pair_heartbeat/templates/usr/local/lib/b2ct-ha/drbdadm.j2"
 NODES = [
     {"name": "control1.example.org", "host": "control1", "address": "10.0.0.1"},
     {"name": "control2.example.org", "host": "control2", "address": "10.0.0.2"},
 ]
-#: What DRBD's programs go by.
-ASKED = """\
+#: Prints the node names that DRBD's handlers rely on.
+FAKE_HANDLER = """\
 #!/bin/bash
 echo "$(uname -n) ${DRBD_NODE_ID_0-} ${DRBD_NODE_ID_1-} ${DRBD_PEER-} $(uname -s)"
 exit 4
 """
 
 
-def test_the_volumes_start_after_their_backing_devices() -> None:
+def test_drbd_unit_starts_after_its_backing_devices() -> None:
     disks = ["/dev/b2ct/database", "/dev/data-1/images+old"]
     variables = {"__drbd_resources": [{"disk": disk} for disk in disks], "ansible_managed": ""}
     drop_in = rendered(ROLE / "templates/etc/systemd/system/backing-devices.conf.j2", variables)
@@ -41,63 +44,75 @@ def test_the_volumes_start_after_their_backing_devices() -> None:
         assert f"\nWants={unit}\nAfter={unit}\n" in drop_in
 
 
-@pytest.mark.parametrize(("here", "peer"), [("control1", ""), ("control2", "control1.example.org")])
-def test_pacemaker_s_handlers_know_machines_by_the_names_of_the_cluster(
-    tmp_path: Path, here: str, peer: str
+@pytest.mark.parametrize(
+    ("local_node", "peer_fqdn"), [("control1", ""), ("control2", "control1.example.org")]
+)
+def test_handler_wrapper_translates_fqdns_to_pacemaker_node_names(
+    tmp_path: Path, local_node: str, peer_fqdn: str
 ) -> None:
     program = tmp_path / "crm-fence-peer.9.sh"
-    program.write_text(ASKED)
+    program.write_text(FAKE_HANDLER)
     program.chmod(0o755)
     variables = {
         "drbd_nodes": NODES,
-        "inventory_hostname": here,
-        "__drbd_peer": next(node for node in NODES if node["host"] != here),
+        "inventory_hostname": local_node,
+        "__drbd_peer": next(node for node in NODES if node["host"] != local_node),
         "ansible_managed": "managed",
     }
     script = rendered(ROLE / "templates/usr/local/sbin/b2ct-drbd-cluster.j2", variables)
     script = script.replace("/usr/lib/drbd/", f"{tmp_path}/")
-    done = subprocess.run(
+    result = subprocess.run(
         ["bash", "-c", script, "b2ct-drbd-cluster", program.name],
         env={
             "PATH": "/usr/bin:/bin",
             "DRBD_NODE_ID_0": "control1.example.org",
             "DRBD_NODE_ID_1": "control2.example.org",
-            "DRBD_PEER": peer,
+            "DRBD_PEER": peer_fqdn,
         },
         capture_output=True,
         text=True,
         check=False,
     )
-    told = "control1" if peer else ""
-    assert done.stdout == f"{here} control1 control2 {told} Linux\n", done.stderr
-    assert done.returncode == 4, "DRBD judges by the exit code"
+    peer_name = "control1" if peer_fqdn else ""
+    assert result.stdout == f"{local_node} control1 control2 {peer_name} Linux\n", result.stderr
+    assert result.returncode == 4, "DRBD judges by the exit code"
 
 
 @pytest.mark.parametrize("family", ["Debian", "RedHat"])
-def test_every_handler_of_pacemaker_goes_through_it(family: str) -> None:
-    found = yaml.safe_load((ROLE / f"vars/{family}.yml").read_text())["__drbd_handlers_pacemaker"]
-    assert len(found) == 2
-    for command in found.values():
+def test_every_pacemaker_handler_runs_through_b2ct_drbd_cluster(family: str) -> None:
+    handlers = yaml.safe_load((ROLE / f"vars/{family}.yml").read_text())[
+        "__drbd_handlers_pacemaker"
+    ]
+    assert len(handlers) == 2
+    for command in handlers.values():
         assert shlex.split(command)[0] == "/usr/local/sbin/b2ct-drbd-cluster"
 
 
 @dataclass
-class Standby:
-    """A machine whose peer is control1, with stand-ins for what the pair's programs call."""
+class StandbyNode:
+    """A simulated HA node whose peer is control1, with fakes for the programs it calls.
+
+    DRBD's fence-peer handler exits with 7 if the peer is fenced, and with 4 if the peer's replica
+    is outdated.
+    """
 
     folder: Path
 
-    def says(self, program: str, code: int, word: str = "") -> None:
+    def fake_program(self, program: str, exit_code: int, output: str = "") -> None:
+        """Install a fake program that logs its call, prints ``output`` and exits."""
         file = self.folder / program
         file.write_text(
-            f'#!/bin/sh\necho "{program} $*" >> {self.folder}/calls\necho "{word}"\nexit {code}\n'
+            f'#!/bin/sh\necho "{program} $*" >> {self.folder}/calls\necho "{output}"\nexit {exit_code}\n'
         )
         file.chmod(0o755)
 
-    def has_volume(self, role: str, state: str, outdated: str = "", notices: int = 0) -> None:
-        """Let DRBD tell a volume's state, and another one once its copy shall be outdated.
+    def set_drbd_state(
+        self, role: str, state: str, state_after_outdate: str = "", connected_polls: int = 0
+    ) -> None:
+        """Install a fake drbdadm that reports this role and disk state.
 
-        :param notices: how often it tells that it is connected before it has noticed that it is not
+        ``state_after_outdate`` is the disk state after ``drbdadm outdate``. ``connected_polls`` is
+        how many times ``cstate`` reports Connected before DRBD notices the lost connection.
         """
         file = self.folder / "drbdadm"
         file.write_text(
@@ -108,12 +123,12 @@ case $1 in
     dstate) cat $state ;;
     cstate)
         echo x >> {self.folder}/asked
-        [ $(wc -l < {self.folder}/asked) -gt {notices} ] && echo WFConnection || echo Connected
+        [ $(wc -l < {self.folder}/asked) -gt {connected_polls} ] && echo WFConnection || echo Connected
         ;;
     *)
         echo "drbdadm $*" >> {self.folder}/calls
         if [ "$1" = outdate ]; then
-            [ -z "{outdated}" ] || echo "{outdated}" > $state
+            [ -z "{state_after_outdate}" ] || echo "{state_after_outdate}" > $state
         fi
         ;;
 esac
@@ -122,23 +137,23 @@ esac
         file.chmod(0o755)
         (self.folder / "state").write_text(f"{state}\n")
 
-    def has_links(self, route: str, held: str = "") -> None:
-        """Let the kernel tell the route to the address, and whether the address is here."""
+    def set_network(self, route: str, local_address: str = "") -> None:
+        """Install a fake ``ip`` that prints the route to the VIP, and the VIP if it is local."""
         file = self.folder / "ip"
         file.write_text(
-            f'#!/bin/sh\ncase $* in *addr*) echo "{held}" ;; *) echo "{route}" ;; esac\n'
+            f'#!/bin/sh\ncase $* in *addr*) echo "{local_address}" ;; *) echo "{route}" ;; esac\n'
         )
         file.chmod(0o755)
 
-    def calls(self) -> list[str]:
-        """Return what was called since the last time."""
+    def pop_calls(self) -> list[str]:
+        """Return the calls logged since the last time, except ``logger`` and ``cl_status``."""
         file = self.folder / "calls"
-        found = file.read_text().splitlines() if file.exists() else []
+        lines = file.read_text().splitlines() if file.exists() else []
         file.unlink(missing_ok=True)
-        return [line for line in found if not line.startswith(("logger", "cl_status"))]
+        return [line for line in lines if not line.startswith(("logger", "cl_status"))]
 
-    def placed(self, template: Path, **variables: object) -> str:
-        """Render a template, with the machine's folders below this one."""
+    def render_script(self, template: Path, **variables: object) -> str:
+        """Render a template and redirect its system paths into ``folder``."""
         text = rendered(template, {"ansible_managed": "managed", **variables})
         text = text.replace("/run/b2ct-ha", str(self.folder / "run"))
         for folder in ("/usr/libexec/heartbeat/", "/usr/local/sbin/", "/sbin/"):
@@ -147,225 +162,230 @@ esac
 
     def run(self, template: Path, *arguments: str, **variables: object) -> int:
         return subprocess.run(
-            ["bash", "-c", self.placed(template, **variables), template.stem, *arguments],
+            ["bash", "-c", self.render_script(template, **variables), template.stem, *arguments],
             env={"PATH": f"{self.folder}:/usr/bin:/bin", "DRBD_RESOURCE": "database",
                  "hostlist": "control1,control2"},
             check=False,
         ).returncode  # fmt: skip
 
-    def drbd_asks(self) -> int:
-        """Call DRBD's handler for a lost peer."""
+    def run_drbd_fence_peer(self) -> int:
+        """Run DRBD's fence-peer handler and return its exit code."""
         program = ROLE / "templates/usr/local/sbin/b2ct-drbd-fence-peer.j2"
         return self.run(
             program, __drbd_peer={"name": "control1", "host": "control1"}, __drbd_ask_s=10
         )
 
-    def heartbeat_asks(self) -> int:
-        """Call Heartbeat's plugin."""
+    def run_stonith_plugin(self) -> int:
+        """Run Heartbeat's STONITH plugin to reset the peer, and return its exit code."""
         volumes = [{"resource": "database"}]
         return self.run(
-            PLUGIN, "reset", "control1", pair_heartbeat_volumes=volumes, pair_heartbeat_deadtime=20,
+            STONITH_PLUGIN, "reset", (
+"control1"
+), pair_heartbeat_volumes=volumes, pair_heartbeat_deadtime=20,
             pair_heartbeat_address="10.77.0.5/24",
         )  # fmt: skip
 
-    def admin_says(self, *arguments: str) -> int:
-        """Call b2ct-ha-alone; systemd's part is played as far as the unit asks for it."""
-        pair = {
+    def run_ha_alone(self, *arguments: str) -> int:
+        """Run b2ct-ha-alone, with a fake systemctl that runs its unit; return the exit code."""
+        variables = {
             "pair_heartbeat_volumes": [{"resource": "database"}],
             "__pair_heartbeat_peer": {"name": "control1", "host": "control1"},
         }
         program = self.folder / "b2ct-ha-wait"
-        program.write_text(self.placed(WAIT, **pair))
+        program.write_text(self.render_script(HA_WAIT_SCRIPT, **variables))
         program.chmod(0o755)
         unit = dict(
-            line.split("=", 1) for line in self.placed(UNIT, **pair).splitlines() if "=" in line
+            line.split("=", 1)
+            for line in self.render_script(HA_ALONE_UNIT, **variables).splitlines()
+            if "=" in line
         )
         assert unit["RuntimeDirectory"] == "b2ct-ha-alone"
         systemctl = self.folder / "systemctl"
         systemctl.write_text(
             f"""#!/bin/sh
 [ "$*" = "restart b2ct-ha-alone.service" ] || exit 1
-mkdir {self.said}
+mkdir {self.declaration_folder}
 touch {self.folder}/watched
-{{ {unit["ExecStart"]}; rm -r {self.said} {self.folder}/watched; }} > /dev/null 2>&1 &
+{{ {unit["ExecStart"]}; rm -r {self.declaration_folder} {self.folder}/watched; }} > /dev/null 2>&1 &
 """
         )
         systemctl.chmod(0o755)
-        return self.run(ALONE, *arguments, **pair)
+        return self.run(HA_ALONE_SCRIPT, *arguments, **variables)
 
     @property
-    def said(self) -> Path:
-        """Where it lies what an admin has said."""
+    def declaration_folder(self) -> Path:
+        """Return the folder that holds the admin's declaration that the peer is off."""
         return self.folder / "run-alone"
 
-    def dopd_asks(self) -> int:
-        """Call what dopd calls when the other machine wants this copy outdated."""
-        return self.run(DRBDADM, "outdate", "database")
+    def run_dopd_outdate(self) -> int:
+        """Run the drbdadm wrapper as dopd does when the peer wants this replica outdated."""
+        return self.run(DRBDADM_WRAPPER, "outdate", "database")
 
 
-LINKED = "10.77.0.0/24 dev lan0 proto kernel scope link src 10.77.0.12"
+CLIENT_ROUTE = "10.77.0.0/24 dev lan0 proto kernel scope link src 10.77.0.12"
 
 
 @pytest.fixture
-def standby(tmp_path: Path) -> Iterator[Standby]:
-    found = Standby(tmp_path)
+def standby(tmp_path: Path) -> Iterator[StandbyNode]:
+    """Provide a DRBD secondary that has lost its peer, and whose fencing works."""
+    node = StandbyNode(tmp_path)
     for program in ("logger", "b2ct-fence"):
-        found.says(program, 0)
-    found.says("drbd-peer-outdater", 5)
-    found.says("cl_status", 0, "dead")
-    found.says("sleep", 0)
-    found.says("systemd-run", 0)
-    found.has_links(LINKED)
-    found.has_volume("Secondary/Unknown", "UpToDate/DUnknown")
-    yield found
-    found.says("cl_status", 0, "active")
+        node.fake_program(program, 0)
+    node.fake_program("drbd-peer-outdater", 5)
+    node.fake_program("cl_status", 0, "dead")
+    node.fake_program("sleep", 0)
+    node.fake_program("systemd-run", 0)
+    node.set_network(CLIENT_ROUTE)
+    node.set_drbd_state("Secondary/Unknown", "UpToDate/DUnknown")
+    yield node
+    node.fake_program("cl_status", 0, "active")
     until("nothing runs any more", lambda: not (tmp_path / "watched").exists())
 
 
-ASKED_TO_OUTDATE = "drbd-peer-outdater -r database -p control1 -t 10"
-SWITCHED_OFF = "b2ct-fence control1 reboot"
+OUTDATE_PEER = "drbd-peer-outdater -r database -p control1 -t 10"
+FENCE_PEER = "b2ct-fence control1 reboot"
 
 
-def test_what_heartbeat_has_switched_off_drbd_believes_once(standby: Standby) -> None:
-    assert standby.heartbeat_asks() == 0
-    assert standby.calls() == [SWITCHED_OFF]
-    assert standby.drbd_asks() == 7
-    assert standby.calls() == []
-    assert standby.drbd_asks() == 7
-    assert standby.calls() == [ASKED_TO_OUTDATE, SWITCHED_OFF]
+def test_drbd_skips_fencing_once_after_heartbeat_fenced_the_peer(standby: StandbyNode) -> None:
+    assert standby.run_stonith_plugin() == 0
+    assert standby.pop_calls() == [FENCE_PEER]
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.pop_calls() == []
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.pop_calls() == [OUTDATE_PEER, FENCE_PEER]
 
 
-def test_a_machine_that_came_back_since_is_switched_off_again(standby: Standby) -> None:
-    assert standby.heartbeat_asks() == 0
-    standby.calls()
-    standby.says("cl_status", 0, "active")
-    assert standby.drbd_asks() == 7
-    assert standby.calls() == [ASKED_TO_OUTDATE, SWITCHED_OFF]
+def test_peer_that_returned_after_fencing_is_fenced_again(standby: StandbyNode) -> None:
+    assert standby.run_stonith_plugin() == 0
+    standby.pop_calls()
+    standby.fake_program("cl_status", 0, "active")
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.pop_calls() == [OUTDATE_PEER, FENCE_PEER]
 
 
-def test_a_machine_that_is_alive_outdates_its_copy(standby: Standby) -> None:
-    standby.says("drbd-peer-outdater", 4)
-    assert standby.drbd_asks() == 4
-    assert standby.calls() == [ASKED_TO_OUTDATE]
+def test_reachable_peer_is_outdated_instead_of_fenced(standby: StandbyNode) -> None:
+    standby.fake_program("drbd-peer-outdater", 4)
+    assert standby.run_drbd_fence_peer() == 4
+    assert standby.pop_calls() == [OUTDATE_PEER]
 
 
-def test_what_drbd_has_switched_off_heartbeat_leaves_alone_once(standby: Standby) -> None:
-    assert standby.drbd_asks() == 7
-    assert standby.calls() == [ASKED_TO_OUTDATE, SWITCHED_OFF]
-    assert standby.heartbeat_asks() == 0
-    assert standby.calls() == []
-    assert standby.heartbeat_asks() == 0
-    assert standby.calls() == [SWITCHED_OFF]
+def test_heartbeat_skips_fencing_once_after_drbd_fenced_the_peer(standby: StandbyNode) -> None:
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.pop_calls() == [OUTDATE_PEER, FENCE_PEER]
+    assert standby.run_stonith_plugin() == 0
+    assert standby.pop_calls() == []
+    assert standby.run_stonith_plugin() == 0
+    assert standby.pop_calls() == [FENCE_PEER]
 
 
-def test_what_was_switched_off_long_ago_does_not_count(standby: Standby) -> None:
-    assert standby.heartbeat_asks() == 0
-    assert standby.drbd_asks() == 7
+def test_old_fencing_timestamp_does_not_prevent_new_fencing(standby: StandbyNode) -> None:
+    assert standby.run_stonith_plugin() == 0
+    assert standby.run_drbd_fence_peer() == 7
     for stamp in (standby.folder / "run").iterdir():
         os.utime(stamp, (stamp.stat().st_atime - 400, stamp.stat().st_mtime - 400))
-    standby.calls()
-    assert standby.drbd_asks() == 7
-    assert standby.calls() == [ASKED_TO_OUTDATE, SWITCHED_OFF]
+    standby.pop_calls()
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.pop_calls() == [OUTDATE_PEER, FENCE_PEER]
 
 
-def test_without_fencing_writes_wait_unless_the_admin_says_so(standby: Standby) -> None:
-    standby.says("b2ct-fence", 1)
-    assert standby.drbd_asks() == 1
-    assert standby.heartbeat_asks() == 1
-    standby.said.mkdir()
-    (standby.said / "peer-is-off").touch()
-    assert standby.drbd_asks() == 7
-    assert standby.heartbeat_asks() == 0
+def test_failed_fencing_blocks_takeover_until_admin_declares_peer_off(standby: StandbyNode) -> None:
+    standby.fake_program("b2ct-fence", 1)
+    assert standby.run_drbd_fence_peer() == 1
+    assert standby.run_stonith_plugin() == 1
+    standby.declaration_folder.mkdir()
+    (standby.declaration_folder / "peer-is-off").touch()
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.run_stonith_plugin() == 0
 
 
-def test_what_an_admin_said_before_the_machines_were_connected_is_not_believed(
-    standby: Standby,
+def test_peer_is_off_declaration_is_ignored_on_primary_node(
+    standby: StandbyNode,
 ) -> None:
-    """DRBD asks a machine that has the volume in use only when it loses a connection."""
-    standby.says("b2ct-fence", 1)
-    standby.said.mkdir()
-    (standby.said / "peer-is-off").touch()
-    standby.has_volume("Primary/Unknown", "UpToDate/DUnknown")
-    assert standby.drbd_asks() == 1
-    assert standby.heartbeat_asks() == 1
+    """On a primary, DRBD calls the handler only for a lost connection: the peer was up."""
+    standby.fake_program("b2ct-fence", 1)
+    standby.declaration_folder.mkdir()
+    (standby.declaration_folder / "peer-is-off").touch()
+    standby.set_drbd_state("Primary/Unknown", "UpToDate/DUnknown")
+    assert standby.run_drbd_fence_peer() == 1
+    assert standby.run_stonith_plugin() == 1
 
 
-@pytest.mark.parametrize("sign", ["its copy is connected", "Heartbeat hears it"])
-def test_what_an_admin_said_ends_when_the_other_machine_is_seen(
-    standby: Standby, sign: str
+@pytest.mark.parametrize("sign_of_peer", ["its copy is connected", "Heartbeat hears it"])
+def test_peer_is_off_declaration_expires_when_peer_reappears(
+    standby: StandbyNode, sign_of_peer: str
 ) -> None:
     (standby.folder / "sleep").unlink()
-    standby.says("b2ct-fence", 1)
-    assert standby.admin_says("--peer-is-off") == 0
-    assert standby.drbd_asks() == 7
-    assert standby.heartbeat_asks() == 0
-    if sign == "Heartbeat hears it":
-        standby.says("cl_status", 0, "active")
+    standby.fake_program("b2ct-fence", 1)
+    assert standby.run_ha_alone("--peer-is-off") == 0
+    assert standby.run_drbd_fence_peer() == 7
+    assert standby.run_stonith_plugin() == 0
+    if sign_of_peer == "Heartbeat hears it":
+        standby.fake_program("cl_status", 0, "active")
     else:
-        standby.has_volume("Secondary/Secondary", "UpToDate/UpToDate", notices=1000000)
-    until("the word is gone", lambda: not standby.said.exists())
-    # Weeks later.
-    standby.says("cl_status", 0, "dead")
-    standby.has_volume("Secondary/Unknown", "UpToDate/DUnknown")
+        standby.set_drbd_state("Secondary/Secondary", "UpToDate/UpToDate", connected_polls=1000000)
+    until("the word is gone", lambda: not standby.declaration_folder.exists())
+    # Weeks later, the peer is lost again.
+    standby.fake_program("cl_status", 0, "dead")
+    standby.set_drbd_state("Secondary/Unknown", "UpToDate/DUnknown")
     (standby.folder / "run/fenced-control1").unlink()
-    assert standby.drbd_asks() == 1
-    assert standby.heartbeat_asks() == 1
+    assert standby.run_drbd_fence_peer() == 1
+    assert standby.run_stonith_plugin() == 1
 
 
-def test_nobody_is_alone_while_a_copy_is_connected(standby: Standby) -> None:
-    standby.has_volume("Secondary/Secondary", "UpToDate/UpToDate", notices=1000000)
-    assert standby.admin_says("--peer-is-off") == 1
-    assert not standby.said.exists()
+def test_peer_is_off_is_refused_while_drbd_is_connected(standby: StandbyNode) -> None:
+    standby.set_drbd_state("Secondary/Secondary", "UpToDate/UpToDate", connected_polls=1000000)
+    assert standby.run_ha_alone("--peer-is-off") == 1
+    assert not standby.declaration_folder.exists()
 
 
-@pytest.mark.parametrize("told", ["", f"{LINKED} linkdown"])
-def test_a_machine_without_a_link_to_the_clients_switches_nobody_off(
-    standby: Standby, told: str
+@pytest.mark.parametrize("route", ["", f"{CLIENT_ROUTE} linkdown"])
+def test_node_without_link_to_clients_does_not_fence_peer(standby: StandbyNode, route: str) -> None:
+    """Heartbeat retries the plugin until the link is back."""
+    standby.set_network(route)
+    assert standby.run_stonith_plugin() == 1
+    assert standby.pop_calls() == ["sleep 5"]
+
+
+def test_after_link_returns_node_waits_and_fences_still_missing_peer(standby: StandbyNode) -> None:
+    standby.set_network("")
+    assert standby.run_stonith_plugin() == 1
+    standby.pop_calls()
+    standby.set_network(CLIENT_ROUTE)
+    assert standby.run_stonith_plugin() == 0
+    assert standby.pop_calls() == ["sleep 3"] * 5 + [FENCE_PEER]
+
+
+def test_after_link_returns_node_restarts_heartbeat_if_peer_is_alive(standby: StandbyNode) -> None:
+    standby.set_network("")
+    assert standby.run_stonith_plugin() == 1
+    standby.pop_calls()
+    standby.set_network(CLIENT_ROUTE)
+    standby.set_drbd_state("Secondary/Primary", "UpToDate/UpToDate", connected_polls=1000)
+    assert standby.run_stonith_plugin() == 1
+    assert standby.pop_calls() == [RESTART_HEARTBEAT, "sleep 10"]
+
+
+def test_node_with_outdated_replica_restarts_heartbeat_instead_of_fencing(
+    standby: StandbyNode,
 ) -> None:
-    """Heartbeat asks again until the cable is back."""
-    standby.has_links(told)
-    assert standby.heartbeat_asks() == 1
-    assert standby.calls() == ["sleep 5"]
+    """The replication link fails first, and the other link fails later."""
+    standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
+    assert standby.run_stonith_plugin() == 1
+    assert standby.pop_calls() == [RESTART_HEARTBEAT, "sleep 10"]
 
 
-def test_when_the_cable_is_back_it_shoots_only_if_the_other_one_is_away(standby: Standby) -> None:
-    standby.has_links("")
-    assert standby.heartbeat_asks() == 1
-    standby.calls()
-    standby.has_links(LINKED)
-    assert standby.heartbeat_asks() == 0
-    assert standby.calls() == ["sleep 3"] * 5 + [SWITCHED_OFF]
+def test_node_with_the_vip_does_not_restart_heartbeat(standby: StandbyNode) -> None:
+    standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
+    standby.set_network(CLIENT_ROUTE, local_address="2: lan0 inet 10.77.0.5/24")
+    assert standby.run_stonith_plugin() == 1
+    assert standby.pop_calls() == []
 
 
-def test_when_only_this_machine_was_away_it_starts_anew(standby: Standby) -> None:
-    standby.has_links("")
-    assert standby.heartbeat_asks() == 1
-    standby.calls()
-    standby.has_links(LINKED)
-    standby.has_volume("Secondary/Primary", "UpToDate/UpToDate", notices=1000)
-    assert standby.heartbeat_asks() == 1
-    assert standby.calls() == [START_ANEW, "sleep 10"]
-
-
-def test_a_machine_whose_copy_was_outdated_switches_nobody_off(standby: Standby) -> None:
-    """The replication breaks first, and the other link later."""
-    standby.has_volume("Secondary/Unknown", "Outdated/DUnknown")
-    assert standby.heartbeat_asks() == 1
-    assert standby.calls() == [START_ANEW, "sleep 10"]
-
-
-def test_a_machine_that_holds_the_address_does_not_start_anew(standby: Standby) -> None:
-    standby.has_volume("Secondary/Unknown", "Outdated/DUnknown")
-    standby.has_links(LINKED, held="2: lan0 inet 10.77.0.5/24")
-    assert standby.heartbeat_asks() == 1
-    assert standby.calls() == []
-
-
-START_ANEW = (
+RESTART_HEARTBEAT = (
     "systemd-run --quiet --collect sh -c"
     " systemctl kill --signal KILL heartbeat; systemctl --no-block restart heartbeat"
 )
-HEAD_START = "sleep 20"
+FENCE_DELAY = "sleep 20"
 
 
 @pytest.mark.parametrize(
@@ -377,46 +397,48 @@ HEAD_START = "sleep 20"
         ("Primary/Unknown", "UpToDate/Outdated", False),
     ],
 )
-def test_a_machine_that_could_not_take_over_lets_the_active_one_shoot_first(
-    standby: Standby, role: str, state: str, *, waits: bool
+def test_node_without_usable_replica_delays_fencing_so_active_node_wins(
+    standby: StandbyNode, role: str, state: str, *, waits: bool
 ) -> None:
-    """Its copy was catching up when both lost each other."""
-    standby.has_volume(role, state)
-    assert standby.heartbeat_asks() == 0
-    assert standby.calls() == [*([HEAD_START] if waits else []), SWITCHED_OFF]
+    """The node's replica was still resyncing when the two nodes lost contact."""
+    standby.set_drbd_state(role, state)
+    assert standby.run_stonith_plugin() == 0
+    assert standby.pop_calls() == [*([FENCE_DELAY] if waits else []), FENCE_PEER]
 
 
-OUTDATE = "drbdadm outdate database"
+OUTDATE_LOCAL = "drbdadm outdate database"
 
 
-def test_a_copy_is_outdated_once_drbd_has_noticed_that_it_is_alone(standby: Standby) -> None:
-    standby.has_volume("Secondary/Primary", "UpToDate/UpToDate", "Outdated/DUnknown", notices=3)
-    assert standby.dopd_asks() == 0
-    assert standby.calls() == ["sleep 1", "sleep 1", "sleep 1", OUTDATE]
+def test_outdate_waits_until_drbd_notices_the_lost_connection(standby: StandbyNode) -> None:
+    standby.set_drbd_state(
+        "Secondary/Primary", "UpToDate/UpToDate", "Outdated/DUnknown", connected_polls=3
+    )
+    assert standby.run_dopd_outdate() == 0
+    assert standby.pop_calls() == ["sleep 1", "sleep 1", "sleep 1", OUTDATE_LOCAL]
 
 
-def test_success_that_changed_nothing_is_none(standby: Standby) -> None:
-    """What `drbdadm outdate` says while DRBD still thinks that it is connected."""
-    standby.has_volume("Secondary/Primary", "UpToDate/UpToDate", notices=1000)
-    assert standby.dopd_asks() == 1
-    assert standby.calls() == ["sleep 1"] * 8 + [OUTDATE]
+def test_outdate_fails_if_replica_is_still_up_to_date_afterwards(standby: StandbyNode) -> None:
+    """``drbdadm outdate`` exits with 0 but does nothing while DRBD seems connected."""
+    standby.set_drbd_state("Secondary/Primary", "UpToDate/UpToDate", connected_polls=1000)
+    assert standby.run_dopd_outdate() == 1
+    assert standby.pop_calls() == ["sleep 1"] * 8 + [OUTDATE_LOCAL]
 
 
-def test_a_volume_in_use_is_not_outdated(standby: Standby) -> None:
-    standby.has_volume("Primary/Unknown", "UpToDate/DUnknown")
-    assert standby.dopd_asks() == 17
-    assert standby.calls() == []
+def test_primary_replica_is_not_outdated(standby: StandbyNode) -> None:
+    standby.set_drbd_state("Primary/Unknown", "UpToDate/DUnknown")
+    assert standby.run_dopd_outdate() == 17
+    assert standby.pop_calls() == []
 
 
-def test_a_machine_that_comes_back_during_the_head_start_is_left_on(standby: Standby) -> None:
-    standby.has_volume("Secondary/Unknown", "Inconsistent/DUnknown")
-    standby.says("cl_status", 0, "active")
-    assert standby.heartbeat_asks() == 1
-    assert standby.calls() == [HEAD_START]
+def test_peer_that_returns_during_fencing_delay_is_not_fenced(standby: StandbyNode) -> None:
+    standby.set_drbd_state("Secondary/Unknown", "Inconsistent/DUnknown")
+    standby.fake_program("cl_status", 0, "active")
+    assert standby.run_stonith_plugin() == 1
+    assert standby.pop_calls() == [FENCE_DELAY]
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "expected"),
     [
         (["Filesystem", "proc", "/proc", "proc", "status"], "running"),
         (["Filesystem", "/dev/drbd0", "/proc", "ext4", "status"], "stopped"),
@@ -426,22 +448,22 @@ def test_a_machine_that_comes_back_during_the_head_start_is_left_on(standby: Sta
         (["IPaddr2", "192.0.2.1/24", "stop"], "agent: 192.0.2.1/24 stop"),
     ],
 )
-def test_the_kernel_tells_the_status_and_the_agent_does_the_rest(
-    tmp_path: Path, arguments: list[str], said: str
+def test_agent_wrapper_gets_status_from_kernel_and_delegates_start_stop(
+    tmp_path: Path, arguments: list[str], expected: str
 ) -> None:
     for name in ("Filesystem", "IPaddr2"):
         (tmp_path / name).write_text('#!/bin/sh\necho "agent: $*"\n')
         (tmp_path / name).chmod(0o755)
-    script = rendered(AGENT, {"ansible_managed": "managed"})
+    script = rendered(RESOURCE_AGENT, {"ansible_managed": "managed"})
     script = script.replace("/etc/ha.d/resource.d", str(tmp_path))
-    done = subprocess.run(
+    result = subprocess.run(
         ["sh", "-c", script, "b2ct-agent", *arguments],
         env={"PATH": "/usr/bin:/bin:/usr/sbin:/sbin"},
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert done.stdout.strip() == said, done.stderr
-    # What LSB says of a service that does not run.
-    assert done.returncode == (3 if said == "stopped" else 0)
+    assert result.stdout.strip() == expected, result.stderr
+    # 3 is the LSB exit code for a service that is not running.
+    assert result.returncode == (3 if expected == "stopped" else 0)
 
 
 @pytest.mark.parametrize(
@@ -452,7 +474,7 @@ def test_the_kernel_tells_the_status_and_the_agent_does_the_rest(
         ('in_ccm="true" crmd="offline"', 'in_ccm="true" crmd="offline"'),
     ],
 )
-def test_the_fence_handler_gets_node_states_as_words(tmp_path, reported, expected):
+def test_wrapper_converts_numeric_cib_node_states_for_fence_handler(tmp_path, reported, expected):
     (tmp_path / "handler").write_text("cibadmin -Ql")
     (tmp_path / "cibadmin").write_text(f"#!/bin/sh\necho '<node_state {reported}>'; exit 7")
     (tmp_path / "cibadmin").chmod(0o755)
@@ -460,21 +482,24 @@ def test_the_fence_handler_gets_node_states_as_words(tmp_path, reported, expecte
     template = ROLE / "templates/usr/local/sbin/b2ct-drbd-cluster.j2"
     script = rendered(template, variables | {"ansible_managed": ""})
     argv = ["bash", "-c", script.replace("/usr/lib/drbd", str(tmp_path)), "wrapper", "handler"]
-    done = subprocess.run(
+    result = subprocess.run(
         argv, env={"PATH": f"{tmp_path}:/usr/bin"}, capture_output=True, text=True, check=False
     )
-    assert (done.stdout, done.returncode) == (f"<node_state {expected}>\n", 7)
+    assert (result.stdout, result.returncode) == (f"<node_state {expected}>\n", 7)
 
 
 @pytest.mark.parametrize(
-    ("handler", "is_locked", "code"),
+    ("handler", "is_locked", "exit_code"),
     [
         ("crm-fence-peer.sh", True, 7),
         ("crm-fence-peer.sh", False, 5),
         ("crm-unfence-peer.sh", True, 5),
     ],
 )
-def test_the_peer_counts_as_fenced_only_during_a_lone_start(tmp_path, handler, is_locked, code):
+def test_peer_counts_as_fenced_only_while_peer_fenced_lock_is_held(
+    tmp_path, handler, is_locked, exit_code
+):
+    """b2ct-ha-alone holds this lock after it has fenced the peer."""
     (tmp_path / handler).write_text("exit 5")
     lock = tmp_path / "b2ct-peer-fenced"
     lock.touch()
@@ -487,5 +512,8 @@ def test_the_peer_counts_as_fenced_only_during_a_lone_start(tmp_path, handler, i
     script = rendered(ROLE / "templates/usr/local/sbin/b2ct-drbd-cluster.j2", variables)
     for folder in ("/usr/lib/drbd/", "/run/"):
         script = script.replace(folder, f"{tmp_path}/")
-    holder = ["flock", lock] if is_locked else []
-    assert subprocess.call([*holder, "bash", "-c", script, "b2ct-drbd-cluster", handler]) == code
+    flock_prefix = ["flock", lock] if is_locked else []
+    assert (
+        subprocess.call([*flock_prefix, "bash", "-c", script, "b2ct-drbd-cluster", handler])
+        == exit_code
+    )

@@ -1,4 +1,4 @@
-"""DRBD's speed options from site.yml to the real drbdadm, with the parsers of 8.4 and 9."""
+"""Tests that DRBD tuning options get from site.yml to the real drbdadm of DRBD 8.4 and 9."""
 
 from __future__ import annotations
 
@@ -17,57 +17,63 @@ from b2ct.model.clusters.ha import DRBD_TUNING
 from tests.support.sites.site_texts import problems_of
 
 ROOT = Path(__file__).parents[3]
-SMALLEST = {
+MINIMUM_SETTINGS = {
     "c_min_rate": "1KiB", "c_fill_target": "1KiB", "c_plan_ahead": 0, "al_extents": 67,
     "max_buffers": 32, "max_epoch_size": 1, "sndbuf_size": "32KiB", "rcvbuf_size": "32KiB",
 }  # fmt: skip
-LARGEST = {
+MAXIMUM_SETTINGS = {
     "c_min_rate": "4GiB/s", "c_fill_target": "512MiB", "c_plan_ahead": 300, "al_extents": 6433,
     "max_buffers": 131072, "max_epoch_size": 20000, "sndbuf_size": "10MiB", "rcvbuf_size": "10MiB",
 }  # fmt: skip
 
 
 def site_text(settings):
+    """Return the site.yml of the lab site ha2p, with ``settings`` added under ``ha``."""
     site = yaml.safe_load((ROOT / "tests/lab/sites/ha2p/site.yml").read_text())
     site["ha"] |= settings
     return yaml.safe_dump(site, sort_keys=False)
 
 
-def resource_file(folder, settings, family):
+def write_resource_file(folder, settings, family):
+    """Render control1's DRBD resource file for an OS family, and return its path."""
     (folder / "site.yml").write_text(site_text(settings))
     site = load_site(folder)
-    values = host_variables(site, site.resolved["control1"])
-    values |= yaml.safe_load((ROOT / f"roles/drbd/vars/{family}.yml").read_text())
-    values["drbd_nodes"][0]["name"] = os.uname().nodename
-    values |= {"item": values["drbd_resources"][0], "__drbd_password": "x", "ansible_managed": ""}
-    values["__drbd_read"] = {"stdout": ""}
+    variables = host_variables(site, site.resolved["control1"])
+    variables |= yaml.safe_load((ROOT / f"roles/drbd/vars/{family}.yml").read_text())
+    variables["drbd_nodes"][0]["name"] = os.uname().nodename
+    variables |= {
+        "item": variables["drbd_resources"][0],
+        "__drbd_password": "x",
+        "ansible_managed": "",
+    }
+    variables["__drbd_read"] = {"stdout": ""}
     environment = Environment(trim_blocks=True)
     environment.filters["comment"] = str
-    environment.tests["version"] = lambda line, least, _: float(line) >= float(least)
+    environment.tests["version"] = lambda version, minimum, _: float(version) >= float(minimum)
     template = (ROOT / "roles/drbd/templates/etc/drbd.d/resource.res.j2").read_text()
     file = folder / "database.res"
-    file.write_text(environment.from_string(template).render(values))
+    file.write_text(environment.from_string(template).render(variables))
     return file
 
 
 @pytest.mark.parametrize(("family", "version"), [("Debian", "0x08040b"), ("RedHat", "0x090303")])
-@pytest.mark.parametrize("settings", [SMALLEST, LARGEST])
-def test_drbdadm_passes_every_option_on(tmp_path, family, version, settings):
+@pytest.mark.parametrize("settings", [MINIMUM_SETTINGS, MAXIMUM_SETTINGS])
+def test_drbdadm_accepts_every_tuning_option_at_its_limits(tmp_path, family, version, settings):
     assert settings.keys() == DRBD_TUNING
     program = "/lib/drbd/drbdadm-84" if family == "Debian" else "drbdadm"
-    file = resource_file(tmp_path, settings, family)
-    done = subprocess.run(
+    file = write_resource_file(tmp_path, settings, family)
+    result = subprocess.run(
         [program, "--dry-run", "--config-file", file, "up", "database"],
         env=os.environ | {"DRBD_DRIVER_VERSION_OVERRIDE": version},
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert done.returncode == 0, done.stderr
-    assert ("new-peer" in done.stdout) == (family == "RedHat"), "the parser of that version"
-    passed = dict(re.findall(r"--([\w-]+)=(\S+)", done.stdout))
-    assert passed["protocol"] == "C"
-    assert passed["max-buffers"] == str(settings["max_buffers"])
-    assert passed["c-min-rate"] == ("1k" if settings is SMALLEST else "4194304k")
-    assert {name.replace("_", "-") for name in settings} <= passed.keys()
+    assert result.returncode == 0, result.stderr
+    assert ("new-peer" in result.stdout) == (family == "RedHat"), "the parser of that version"
+    drbdsetup_options = dict(re.findall(r"--([\w-]+)=(\S+)", result.stdout))
+    assert drbdsetup_options["protocol"] == "C"
+    assert drbdsetup_options["max-buffers"] == str(settings["max_buffers"])
+    assert drbdsetup_options["c-min-rate"] == ("1k" if settings is MINIMUM_SETTINGS else "4194304k")
+    assert {name.replace("_", "-") for name in settings} <= drbdsetup_options.keys()
 
 
 @pytest.mark.parametrize(
@@ -78,6 +84,6 @@ def test_drbdadm_passes_every_option_on(tmp_path, family, version, settings):
         ("protocol", "A", "unknown setting"),
     ],
 )
-def test_bad_options_are_refused(tmp_path, name, value, message):
+def test_unknown_or_too_large_tuning_option_is_refused(tmp_path, name, value, message):
     (problem,) = problems_of(tmp_path, site_text({name: value}))
     assert name in problem and message in problem

@@ -1,4 +1,4 @@
-"""The weekly verification ends when DRBD has compared the copies. drbdadm is a test double."""
+"""Tests, with a fake drbdadm, that the weekly DRBD verification waits for the comparison."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import pytest
 from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.doubles.node_commands import run_with_fake_programs
 
-#: As DRBD 9, whose connection is Connected during a verification. Each sleep is a step of time.
-DRBDADM = """time=$(cat "${0%%/*}/time")
+#: Behaves like DRBD 9, whose connection state stays Connected during a verification. Each sleep
+#: advances the clock by appending an x to the file `time`.
+FAKE_DRBDADM = """time=$(cat "${0%%/*}/time")
 case $1:$time in
 role:*) echo Primary ;;
 cstate:*) echo Connected ;;
@@ -19,18 +20,22 @@ esac"""
 
 
 @pytest.mark.parametrize(
-    ("disks", "output"),
+    ("final_disk_states", "expected"),
     [
         ("UpToDate/UpToDate", "database: compared\n0"),
         ("UpToDate/DUnknown", "database: the comparison was interrupted\n1"),
     ],
 )
-def test_it_waits_for_the_end(tmp_path, disks, output):
+def test_verify_script_waits_for_comparison_and_reports_its_result(
+    tmp_path, final_disk_states, expected
+):
     variables = {"drbd_resources": [{"name": "database"}], "ansible_managed": ""}
     script = tmp_path / "verify"
     script.write_text(rendered(ROLE / "templates/usr/local/sbin/b2ct-drbd-verify.j2", variables))
-    time = tmp_path / "time"
-    time.touch()
-    programs = {"drbdadm": DRBDADM % disks, "sleep": f"printf x >>{time}"}
-    assert run_with_fake_programs(f"bash {script} 2>&1; echo $?", tmp_path, programs).text == output
-    assert time.read_text() == "xxx"
+    clock_file = tmp_path / "time"
+    clock_file.touch()
+    programs = {"drbdadm": FAKE_DRBDADM % final_disk_states, "sleep": f"printf x >>{clock_file}"}
+    assert (
+        run_with_fake_programs(f"bash {script} 2>&1; echo $?", tmp_path, programs).text == expected
+    )
+    assert clock_file.read_text() == "xxx"

@@ -1,4 +1,4 @@
-"""Debian 12's package of fence agents does not depend on the programs that they run."""
+"""Tests that the fence role installs the tools that Debian 12's fence agents do not depend on."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ ROLE = Path(__file__).parents[3] / "roles/fence"
 
 
 @pytest.mark.parametrize(
-    ("system", "agents", "packages"),
+    ("vars_file", "agents", "packages"),
     [
         ("Debian", ["fence_ipmilan", "fence_idrac", "fence_apc_snmp"], ["ipmitool", "snmp"]),
         ("Debian", ["fence_redfish"], []),
@@ -18,8 +18,8 @@ ROLE = Path(__file__).parents[3] / "roles/fence"
         ("RedHat", ["fence_ipmilan"], []),
     ],
 )
-def test_agents_get_their_programs(system, agents, packages):
-    variables = load(ROLE / "vars/main.yml") | load(ROLE / f"vars/{system}.yml")
+def test_tools_needed_by_fence_agents_are_installed_only_on_debian_12(vars_file, agents, packages):
+    variables = load(ROLE / "vars/main.yml") | load(ROLE / f"vars/{vars_file}.yml")
     variables["fence_nodes"] = {"node1": [[{"agent": agent}] for agent in agents]}
     task = load(ROLE / "tasks/agents.yml")[-1]
     assert evaluate(task["b2ct.cloud.package"]["name"], variables) == packages

@@ -1,4 +1,4 @@
-"""The logins of the transfer drivers as verify tries them, with real ssh servers and an agent."""
+"""Tests of verify's check of the transfer drivers' SSH logins, with real sshd and ssh-agent."""
 
 from __future__ import annotations
 
@@ -26,8 +26,11 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Iterator[Path]:
-    """Run the servers ``front`` and ``kvm1``; both accept ``key``, which no client has as file."""
+def ssh_folder(tmp_path: Path) -> Iterator[Path]:
+    """Run the SSH servers ``front`` and ``kvm1``, and provide the folder with their files.
+
+    Both accept ``key``, which clients can get only from the agent. The host ``off`` is down.
+    """
     for name in ("host_key", "key"):
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(tmp_path / name)]
         subprocess.run(keygen, check=True)
@@ -44,8 +47,8 @@ def folder(tmp_path: Path) -> Iterator[Path]:
     with contextlib.ExitStack() as stack:
         for name in ("front", "kvm1"):
             shutil.copy(tmp_path / "key.pub", tmp_path / f"{name}.keys")
-            where = {"address": "127.0.0.1", "port": ports[name], "folder": tmp_path}
-            text = _SSHD_CONFIG.format(**where, number=name)
+            server_settings = {"address": "127.0.0.1", "port": ports[name], "folder": tmp_path}
+            text = _SSHD_CONFIG.format(**server_settings, number=name)
             (tmp_path / name).write_text(f"{text}SetEnv PATH={tmp_path}:/usr/bin:/bin\n")
             argv = [str(sshd), "-D", "-e", "-f", str(tmp_path / name)]
             if os.getuid() == 0:
@@ -55,53 +58,58 @@ def folder(tmp_path: Path) -> Iterator[Path]:
         yield tmp_path
 
 
-def failed(folder: Path, *hosts: str) -> list[str]:
-    """Return the logins that fail."""
+def failed_logins(folder: Path, *hosts: str) -> list[str]:
+    """Run verify's login script for these hosts, and return the logins that fail."""
     script = f"ssh-add -q {folder}/key\n{TRANSFER}"
-    done = subprocess.run(
+    result = subprocess.run(
         ["ssh-agent", "sh", "-c", script, "sh", "front", *hosts],
         env={"PATH": f"{folder}:/usr/bin:/bin"},
         capture_output=True,
         text=True,
         check=True,
     )
-    return sorted(line.partition(":")[0] for line in done.stdout.splitlines())
+    return sorted(line.partition(":")[0] for line in result.stdout.splitlines())
 
 
-def test_each_way_of_an_image_is_tried(folder: Path) -> None:
-    assert failed(folder, "kvm1") == []
-    assert failed(folder, "off", "kvm1") == ["to off"]
-    (folder / "front.keys").write_text("")
-    assert failed(folder, "kvm1") == ["from kvm1 to front", "from the front-end to itself"]
+def test_check_tries_every_login_that_an_image_transfer_needs(ssh_folder: Path) -> None:
+    assert failed_logins(ssh_folder, "kvm1") == []
+    assert failed_logins(ssh_folder, "off", "kvm1") == ["to off"]
+    (ssh_folder / "front.keys").write_text("")
+    assert failed_logins(ssh_folder, "kvm1") == [
+        "from kvm1 to front",
+        "from the front-end to itself",
+    ]
 
 
-def test_the_way_of_a_migration_is_tried(folder: Path) -> None:
-    config = folder / "config"
+def test_check_tries_host_to_host_login_that_a_migration_needs(ssh_folder: Path) -> None:
+    config = ssh_folder / "config"
     config.write_text(config.read_text().replace("Host kvm1", "Host kvm1 kvm2"))
-    assert failed(folder, "kvm1", "kvm2") == []
+    assert failed_logins(ssh_folder, "kvm1", "kvm2") == []
     # Only the front-end knows the host key of kvm2.
-    remote = 'Match originalhost kvm2 exec "printenv SSH_CONNECTION"\nHostKeyAlias unknown\n'
-    config.write_text(f"{remote}Match all\n{config.read_text()}")
-    assert failed(folder, "kvm1", "kvm2") == ["from kvm1 to kvm2"]
+    remote_only_config = (
+        'Match originalhost kvm2 exec "printenv SSH_CONNECTION"\nHostKeyAlias unknown\n'
+    )
+    config.write_text(f"{remote_only_config}Match all\n{config.read_text()}")
+    assert failed_logins(ssh_folder, "kvm1", "kvm2") == ["from kvm1 to kvm2"]
 
 
-def test_fewer_hypervisors_log_in_at_once_than_sshd_takes() -> None:
-    calls = []
+def test_hosts_are_checked_in_batches_below_sshd_maxstartups() -> None:
+    batches = []
 
-    def check_output(command: str, *words: str) -> str:
+    def check_output(command: str, *args: str) -> str:
         if not command.startswith("runuser"):
             return "front"
-        calls.append(words[words.index("front") + 1 :])
+        batches.append(args[args.index("front") + 1 :])
         return "from the front-end to itself: denied"
 
-    names = tuple(f"kvm{number}" for number in range(49))
-    site = SimpleNamespace(opennebula=SimpleNamespace(hosts={}), with_role=lambda _: names)
+    host_names = tuple(f"kvm{index}" for index in range(49))
+    site = SimpleNamespace(opennebula=SimpleNamespace(hosts={}), with_role=lambda _: host_names)
     with pytest.raises(AssertionError) as caught:
         checks.test_drivers_log_in(
             SimpleNamespace(check_output=check_output), SimpleNamespace(site=site), None
         )
     assert str(caught.value).partition("assert")[0].count("denied") == 1
-    assert sorted(sum(calls, ())) == sorted(names)
-    assert min(map(len, calls)) > 1, "one alone tries no migration"
+    assert sorted(sum(batches, ())) == sorted(host_names)
+    assert min(map(len, batches)) > 1, "one alone tries no migration"
     # MaxStartups is 10:30:100, and the front-end logs in to itself, too.
-    assert max(map(len, calls)) + 1 < 10
+    assert max(map(len, batches)) + 1 < 10

@@ -1,6 +1,7 @@
-"""Which changes the role mariadb refuses: Ansible itself, on data folders without a server.
+"""Tests of the Galera changes that the mariadb role refuses, to protect existing data.
 
-The scenario galera_conversion has the real MariaDB and Galera.
+The real Ansible runs on data folders without a database server. The scenario galera_conversion uses
+the real MariaDB and Galera.
 """
 
 import json
@@ -13,25 +14,29 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
-TABLE = {"opennebula/vm_pool.frm": ""}
-GALERA = {"defaults": "--wsrep-cluster-address=gcomm://192.0.2.1", "galera.cache": ""}
-MEMBER = TABLE | GALERA | {"grastate.dat": "uuid:    aaaa\nsafe_to_bootstrap: 0\n"}
-PRIMARY = "wsrep_cluster_status\tPrimary\nwsrep_cluster_state_uuid\taaaa\n"
-#: The files of a data folder. The test doubles print ``defaults`` and ``status``.
-NODES = {
+TABLE_FILES = {"opennebula/vm_pool.frm": ""}
+GALERA_FILES = {"defaults": "--wsrep-cluster-address=gcomm://192.0.2.1", "galera.cache": ""}
+MEMBER_FILES = (
+    TABLE_FILES | GALERA_FILES | {"grastate.dat": "uuid:    aaaa\nsafe_to_bootstrap: 0\n"}
+)
+PRIMARY_STATUS = "wsrep_cluster_status\tPrimary\nwsrep_cluster_state_uuid\taaaa\n"
+#: The files in each kind of data folder. The fake mariadbd prints ``defaults``, and the fake
+#: mariadb prints ``status``.
+DATA_FOLDERS = {
     "empty": {"mysql/user.frm": "", "sys/version.frm": ""},
     "uninstalled": {},
-    "single": TABLE,
+    "single": TABLE_FILES,
     "wiki": {"wiki/page.frm": ""},
-    "configured": TABLE | {"defaults": GALERA["defaults"]},
-    "unsynced": TABLE | GALERA,
-    "stopped": MEMBER,
-    "last": MEMBER | {"grastate.dat": "uuid:    aaaa\nsafe_to_bootstrap: 1\n"},
-    "running": MEMBER | {"status": PRIMARY},
-    "foreign": MEMBER | {"grastate.dat": "uuid:    bbbb\n"},
-    "former": MEMBER | {"defaults": ""},
+    "configured": TABLE_FILES | {"defaults": GALERA_FILES["defaults"]},
+    "unsynced": TABLE_FILES | GALERA_FILES,
+    "stopped": MEMBER_FILES,
+    "last": MEMBER_FILES | {"grastate.dat": "uuid:    aaaa\nsafe_to_bootstrap: 1\n"},
+    "running": MEMBER_FILES | {"status": PRIMARY_STATUS},
+    "foreign": MEMBER_FILES | {"grastate.dat": "uuid:    bbbb\n"},
+    "former": MEMBER_FILES | {"defaults": ""},
 }
-#: The servers in their order, other variables, and the beginning of the refusal.
+#: Each case has the servers in order, extra variables, and the start of the refusal (None if the
+#: change is accepted).
 CASES = {
     "new": ("uninstalled empty", {}, None),
     "data_first": ("single empty", {}, None),
@@ -64,7 +69,8 @@ CASES = {
 }
 
 
-def play(case, hosts):
+def play_for_case(case, hosts):
+    """Return a play that runs the data guard and prints each host's refusal or seed node."""
     guard = {"name": "b2ct.cloud.mariadb", "tasks_from": "protect_data.yml"}
     variables = {"mariadb_galera": True, "mariadb_galera_servers": dict.fromkeys(hosts, "")}
     verdict = {"msg": "VERDICT {{ inventory_hostname }} {{ ansible_failed_result.msg }}"}
@@ -80,16 +86,17 @@ def play(case, hosts):
 
 
 @pytest.fixture(scope="module")
-def output(tmp_path_factory):
+def playbook_output(tmp_path_factory):
+    """Run the plays of all cases in one check-mode run, and provide its output."""
     folder = tmp_path_factory.mktemp("guard")
     for program, file in (("mariadb", "status"), ("mariadbd", "defaults")):
         (folder / program).write_text(f'#!/bin/sh\ncat "$DATA/{file}"\n')
         (folder / program).chmod(0o755)
     plays = []
     for case, (servers, _, _) in CASES.items():
-        plays.append(play(case, [f"{case}-{kind}" for kind in servers.split()]))
+        plays.append(play_for_case(case, [f"{case}-{kind}" for kind in servers.split()]))
         for kind in servers.split():
-            for name, text in NODES[kind].items():
+            for name, text in DATA_FOLDERS[kind].items():
                 file = folder / f"{case}-{kind}" / name
                 file.parent.mkdir(parents=True, exist_ok=True)
                 file.write_text(text)
@@ -117,17 +124,17 @@ def output(tmp_path_factory):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_all_servers_come_to_the_expected_verdict(case, output):
+def test_all_servers_accept_or_refuse_the_galera_change_as_expected(case, playbook_output):
     servers, _, refusal = CASES[case]
     for kind in servers.split():
         if refusal:
-            assert f"VERDICT {case}-{kind} {case}-{refusal}" in output
+            assert f"VERDICT {case}-{kind} {case}-{refusal}" in playbook_output
         else:
-            assert f"ok: [{case}-{kind}]" in output
-            assert f"VERDICT {case}-{kind} " not in output
+            assert f"ok: [{case}-{kind}]" in playbook_output
+            assert f"VERDICT {case}-{kind} " not in playbook_output
 
 
-def test_a_new_cluster_starts_where_the_tables_are(output):
-    assert "SEED data_last-uninstalled data_last-single" in output
-    assert "SEED data_last-single data_last-single" in output
-    assert "SEED new-empty new-uninstalled" in output
+def test_new_cluster_bootstraps_from_the_server_that_has_tables(playbook_output):
+    assert "SEED data_last-uninstalled data_last-single" in playbook_output
+    assert "SEED data_last-single data_last-single" in playbook_output
+    assert "SEED new-empty new-uninstalled" in playbook_output

@@ -1,4 +1,4 @@
-"""Heartbeat's resource for a systemd unit whose start fails."""
+"""Tests of Heartbeat's resource script for a systemd unit that fails to start."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.render.role import role_file
 
-SYSTEMCTL = """#!/bin/sh
+FAKE_SYSTEMCTL = """#!/bin/sh
 case $1 in
     show) echo loaded ;;
     is-active) echo {state} ;;
@@ -18,13 +18,18 @@ esac
 
 
 @pytest.mark.parametrize(
-    ("failures", "state", "starts", "code"),
+    ("failing_starts", "state", "expected_starts", "exit_code"),
     [(0, "active", 1, 0), (2, "activating", 3, 0), (9, "activating", 3, 1), (1, "failed", 1, 1)],
 )
-def test_it_waits_while_systemd_tries_again(tmp_path, failures, state, starts, code) -> None:
-    (tmp_path / "systemctl").write_text(SYSTEMCTL.format(failures=failures, state=state))
+def test_unit_start_is_tried_up_to_three_times_while_activating(
+    tmp_path, failing_starts, state, expected_starts, exit_code
+) -> None:
+    (tmp_path / "systemctl").write_text(FAKE_SYSTEMCTL.format(failures=failing_starts, state=state))
     (tmp_path / "systemctl").chmod(0o755)
     script = role_file("pair_heartbeat", "etc/ha.d/resource.d/b2ct-unit", {})
     argv = ["sh", "-c", script, "b2ct-unit", "opennebula.service", "start"]
-    done = subprocess.run(argv, cwd=tmp_path, env={"PATH": f"{tmp_path}:/usr/bin"}, check=False)
-    assert (len((tmp_path / "starts").read_text()), done.returncode) == (starts, code)
+    result = subprocess.run(argv, cwd=tmp_path, env={"PATH": f"{tmp_path}:/usr/bin"}, check=False)
+    assert (len((tmp_path / "starts").read_text()), result.returncode) == (
+        expected_starts,
+        exit_code,
+    )

@@ -1,4 +1,4 @@
-"""The settings that the role writes, used by the driver's own library against a real slapd."""
+"""Tests of the role's LDAP settings, with the LDAP driver's library and a real slapd."""
 
 from __future__ import annotations
 
@@ -23,29 +23,31 @@ pytestmark = pytest.mark.integration
 
 ROLE = ROOT / "roles/identity"
 FILES = ROOT / "extensions/molecule/opennebula_cloud/files"
-BASE = "dc=example,dc=org"
+BASE_DN = "dc=example,dc=org"
 PASSWORD = 'not: "a" real #one\\'
-ACCOUNTS = f"cn=accounts,{BASE}"
-#: As in FreeIPA, people have a copy without groups below cn=compat. Ada's comes first, Kim's last.
-FREEIPA = "\n".join(
-    f"dn: {dn}\nobjectClass: {kind}\n{dn.partition(',')[0].replace('=', ': ')}\n{more}"
-    for dn, kind, more in (
-        (f"cn=compat,{BASE}", "applicationProcess", ""),
-        (f"uid=ada,cn=compat,{BASE}", "account", ""),
-        (ACCOUNTS, "applicationProcess", ""),
-        (f"uid=ada,{ACCOUNTS}", "account", f"memberOf: cn=ipa,{ACCOUNTS}\n"),
-        (f"cn=ipa,{ACCOUNTS}", "groupOfNames", f"member: uid=ada,{ACCOUNTS}\n"),
-        (f"uid=kim,{ACCOUNTS}", "account", ""),
-        (f"uid=kim,cn=compat,{BASE}", "account", ""),
-        (f"cn=lucky,{ACCOUNTS}", "groupOfNames", f"member: uid=kim,{ACCOUNTS}\n"),
-        (f"cn=outside,{ACCOUNTS}", "groupOfNames", f"member: uid=grace,{BASE}\n"),
+ACCOUNTS_DN = f"cn=accounts,{BASE_DN}"
+#: As in FreeIPA, each user has a duplicate entry without groups below cn=compat. Ada's duplicate
+#: comes before her real entry, Kim's comes after.
+FREEIPA_LDIF = "\n".join(
+    f"dn: {dn}\nobjectClass:"
+    f" {object_class}\n{dn.partition(',')[0].replace('=', ': ')}\n{extra_lines}"
+    for dn, object_class, extra_lines in (
+        (f"cn=compat,{BASE_DN}", "applicationProcess", ""),
+        (f"uid=ada,cn=compat,{BASE_DN}", "account", ""),
+        (ACCOUNTS_DN, "applicationProcess", ""),
+        (f"uid=ada,{ACCOUNTS_DN}", "account", f"memberOf: cn=ipa,{ACCOUNTS_DN}\n"),
+        (f"cn=ipa,{ACCOUNTS_DN}", "groupOfNames", f"member: uid=ada,{ACCOUNTS_DN}\n"),
+        (f"uid=kim,{ACCOUNTS_DN}", "account", ""),
+        (f"uid=kim,cn=compat,{BASE_DN}", "account", ""),
+        (f"cn=lucky,{ACCOUNTS_DN}", "groupOfNames", f"member: uid=kim,{ACCOUNTS_DN}\n"),
+        (f"cn=outside,{ACCOUNTS_DN}", "groupOfNames", f"member: uid=grace,{BASE_DN}\n"),
     )
 )
 
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory):
-    """Yield the addresses of a slapd, and one that is down."""
+    """Run slapd; provide its LDAPS and StartTLS URLs, and the URL of a server that is down."""
     folder = tmp_path_factory.mktemp("slapd")
     names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
     server = CertificateHolder("directory", root_ca(), names)
@@ -53,14 +55,14 @@ def servers(tmp_path_factory):
     (folder / "key.pem").write_bytes(server.key_pem)
     (folder / "data").mkdir()
     config = ("-f", FILES / "slapd.conf")
-    add = ["/usr/sbin/slapadd", *config, "-l", FILES / "directory.ldif"]
-    subprocess.run(add, cwd=folder, check=True)
-    subprocess.run(add[:-2], input=FREEIPA, text=True, cwd=folder, check=True)
-    # They keep the ports from other tests, and do not listen.
+    slapadd_argv = ["/usr/sbin/slapadd", *config, "-l", FILES / "directory.ldif"]
+    subprocess.run(slapadd_argv, cwd=folder, check=True)
+    subprocess.run(slapadd_argv[:-2], input=FREEIPA_LDIF, text=True, cwd=folder, check=True)
+    # These sockets only reserve the ports against other tests. They do not listen.
     with socket.socket() as tls, socket.socket() as plain, socket.socket() as down:
-        for one in (tls, plain, down):
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            one.bind(("127.0.0.1", 0))
+        for reserved_socket in (tls, plain, down):
+            reserved_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            reserved_socket.bind(("127.0.0.1", 0))
         urls = {
             "tls": "ldaps://{}:{}".format(*tls.getsockname()),
             "starttls": "ldap://{}:{}".format(*plain.getsockname()),
@@ -68,61 +70,65 @@ def servers(tmp_path_factory):
         argv = ["/usr/sbin/slapd", "-d", "0", *config, "-h", " ".join(urls.values())]
         with subprocess.Popen(argv, cwd=folder) as slapd:
 
-            def listens():
+            def is_listening():
                 assert slapd.poll() is None
-                with socket.socket() as trial:
-                    return trial.connect_ex(plain.getsockname()) == 0
+                with socket.socket() as probe:
+                    return probe.connect_ex(plain.getsockname()) == 0
 
             try:
-                until("slapd listens", listens)
+                until("slapd listens", is_listening)
                 yield urls | {"down": "ldaps://{}:{}".format(*down.getsockname())}
             finally:
                 slapd.kill()
 
 
 @pytest.fixture
-def ask(tmp_path, servers):
-    """Return a function that writes a standby's files, and gives the problems and warnings."""
+def check_ldap(tmp_path, servers):
+    """Provide a function that checks LDAP settings and returns (problems, warnings).
 
-    def ask(group="belle", password=PASSWORD, edit=("", ""), **changes):
+    It renders the role's files as on a standby node, applies the text replacement ``edit`` to them,
+    and runs directory.rb.
+    """
+
+    def render_and_check(group="belle", password=PASSWORD, edit=("", ""), **changes):
         ldap = {
             "servers": [servers["tls"], servers["starttls"]],
             "authority": root_ca().pem,
-            "base": BASE,
-            "bind_dn": f"cn=cloud,{BASE}",
-            "groups": {f"CN={group}, {BASE}": "users"},
+            "base": BASE_DN,
+            "bind_dn": f"cn=cloud,{BASE_DN}",
+            "groups": {f"CN={group}, {BASE_DN}": "users"},
         }
         ldap = {key: value for key, value in (ldap | changes).items() if value}
         site = load_site(write_site(tmp_path, identity=json.dumps({"ldap": ldap})))
         ldap = inventory(site).host_variables["control1"]["identity_ldap"]
         (tmp_path / "ca.pem").write_text(ldap.get("authority", ""))
-        answers = {"standby": {"skipped": True}, "active": {"id": 1}}
+        group_lookups = {"standby": {"skipped": True}, "active": {"id": 1}}
         variables = load(ROLE / "vars/main.yml") | {
             "ansible_managed": "",
             "identity_ldap": ldap,
             "identity_ldap_password": password,
             "__identity_ca_file": str(tmp_path / "ca.pem"),
-            "ansible_play_hosts": list(answers),
+            "ansible_play_hosts": list(group_lookups),
             "hostvars": {
-                name: {"__identity_asked": {"results": [one | {"item": ldap["groups"][0]}]}}
-                for name, one in answers.items()
+                name: {"__identity_asked": {"results": [lookup | {"item": ldap["groups"][0]}]}}
+                for name, lookup in group_lookups.items()
             },
         }
         for template in ROLE.glob("templates/**/*ldap*.j2"):
             text = evaluate(template.read_text(), variables)
             (tmp_path / template.stem).write_text(text.replace(*edit))
         argv = [ROLE / "files/directory.rb", tmp_path / "ldap_auth.conf", tmp_path]
-        done = subprocess.run(argv, capture_output=True, text=True, check=False)
-        assert done.returncode == bool(done.stderr)
-        assert password not in done.stderr
-        return done.stderr, done.stdout
+        result = subprocess.run(argv, capture_output=True, text=True, check=False)
+        assert result.returncode == bool(result.stderr)
+        assert password not in result.stderr
+        return result.stderr, result.stdout
 
-    return ask
+    return render_and_check
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("membership", "group", "other"),
+    ("membership", "group", "other_group"),
     [
         ("member", "belle", "posix"),
         ("uniqueMember", "unique", "belle"),
@@ -130,44 +136,50 @@ def ask(tmp_path, servers):
         ("memberOf", "belle", "posix"),
     ],
 )
-def test_members_are_found(ask, membership, group, other):
-    assert ask(group, membership=membership) == ("", "")
-    assert "shows no member of" in ask(other, membership=membership)[1]
+def test_group_members_are_found_only_with_matching_membership_attribute(
+    check_ldap, membership, group, other_group
+):
+    assert check_ldap(group, membership=membership) == ("", "")
+    assert "shows no member of" in check_ldap(other_group, membership=membership)[1]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("membership", ["member", "memberOf"])
-def test_a_copy_that_hides_a_member_is_found(ask, membership):
-    problems, _ = ask("ipa,cn=accounts", membership=membership)
-    assert f'for "ada", and OpenNebula takes the first: "uid=ada,cn=compat,{BASE}"' in problems
-    assert ask("ipa,cn=accounts", membership=membership, base=ACCOUNTS) == ("", "")
+def test_compat_entry_that_shadows_a_group_member_is_a_problem(check_ldap, membership):
+    problems, _ = check_ldap("ipa,cn=accounts", membership=membership)
+    assert f'for "ada", and OpenNebula takes the first: "uid=ada,cn=compat,{BASE_DN}"' in problems
+    assert check_ldap("ipa,cn=accounts", membership=membership, base=ACCOUNTS_DN) == ("", "")
 
 
-def test_a_later_copy_and_a_member_outside_of_the_base_are_warnings(ask):
-    problems, warnings = ask("lucky,cn=accounts")
+def test_later_duplicate_entry_and_member_outside_base_are_warnings(check_ldap):
+    problems, warnings = check_ldap("lucky,cn=accounts")
     assert not problems and 'several entries for "kim"' in warnings
-    problems, warnings = ask("outside,cn=accounts", base=ACCOUNTS)
+    problems, warnings = check_ldap("outside,cn=accounts", base=ACCOUNTS_DN)
     assert not problems and "outside of identity.ldap.base" in warnings
 
 
-def test_the_programs_for_nodes_use_no_method_that_is_newer_than_ruby_2_5():
-    """That is the Ruby of OpenNebula 6.10 on EL 8: share/install_gems/AlmaLinux8/Gemfile.lock."""
-    newer = re.compile(r"\.to_h *(\{|do\b)|\.(filter|filter_map|tally|then|except)\b")
+def test_ruby_programs_use_no_method_newer_than_ruby_2_5():
+    """OpenNebula 6.10 on EL 8 uses Ruby 2.5: share/install_gems/AlmaLinux8/Gemfile.lock."""
+    newer_methods = re.compile(r"\.to_h *(\{|do\b)|\.(filter|filter_map|tally|then|except)\b")
     programs = list(ROOT.glob("roles/*/files/**/*.rb"))
-    assert programs and not [one for one in programs if newer.search(one.read_text())]
+    assert programs and not [
+        program for program in programs if newer_methods.search(program.read_text())
+    ]
 
 
-def test_the_certificate_is_verified(ask, servers, tmp_path, monkeypatch):
-    assert ask(authority=None)[0].count("certificate verify failed") == 2
+def test_ldap_server_certificate_and_host_name_are_verified(
+    check_ldap, servers, tmp_path, monkeypatch
+):
+    assert check_ldap(authority=None)[0].count("certificate verify failed") == 2
     (tmp_path / "system.pem").write_text(root_ca().pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
-    assert ask(authority=None) == ("", "")
-    assert ask(authority=root_ca("foreign").pem)[0].count("certificate verify failed") == 2
-    assert ask(edit=("127.0.0.1", "localhost"))[0].count("the server's name") == 2
+    assert check_ldap(authority=None) == ("", "")
+    assert check_ldap(authority=root_ca("foreign").pem)[0].count("certificate verify failed") == 2
+    assert check_ldap(edit=("127.0.0.1", "localhost"))[0].count("the server's name") == 2
 
 
-def test_a_replica_that_is_down_is_named(ask, servers):
-    (problem,) = ask(servers=[servers["down"], servers["tls"]])[0].splitlines()
+def test_unreachable_ldap_replica_is_reported(check_ldap, servers):
+    (problem,) = check_ldap(servers=[servers["down"], servers["tls"]])[0].splitlines()
     assert f"{servers['down'].removeprefix('ldaps://')}: Connection refused" in problem
 
 
@@ -178,10 +190,10 @@ def test_a_replica_that_is_down_is_named(ask, servers):
         ({"bind_dn": None}, "shows nobody with uid"),
         ({"login_attribute": "mail"}, "shows nobody with mail"),
         ({"group": "bele"}, "has no group CN=bele,"),
-        ({"group": " belle"}, f"as cn=belle,{BASE}; write it so"),
+        ({"group": " belle"}, f"as cn=belle,{BASE_DN}; write it so"),
         ({"edit": (":verify_mode: 1", ":verify_mode: 0")}, "certificate is not verified"),
         ({"edit": (":mapping_default: false", "")}, "without a mapped group get in"),
     ],
 )
-def test_wrong_settings_are_found(ask, change, problem):
-    assert problem in ask(**change)[0]
+def test_wrong_or_insecure_ldap_settings_are_reported(check_ldap, change, problem):
+    assert problem in check_ldap(**change)[0]

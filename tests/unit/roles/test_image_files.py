@@ -1,4 +1,4 @@
-"""Images from files of the workstation: the role copies, checks, imports and cleans up."""
+"""Tests of importing an image file from the workstation: copy, checksum, import and cleanup."""
 
 from __future__ import annotations
 
@@ -21,35 +21,44 @@ __all__ = ["cloud"]  # for pytest
 
 ROOT = Path(__file__).parents[3]
 PLAY = "- {hosts: all, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}\n"
-DATA = b"QFI\xfb" + b"a disk" * 1000
+IMAGE_DATA = b"QFI\xfb" + b"a disk" * 1000
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
-def no_copies(tmp_path: Path) -> Iterator[None]:
-    """No copy is left on the front-end, whatever a test does."""
+def assert_no_copies_left(tmp_path: Path) -> Iterator[None]:
+    """Assert after each test that no temporary copy is left on the front-end."""
     yield
-    assert copies(tmp_path) == []
+    assert temporary_copies(tmp_path) == []
 
 
-def copies(folder: Path) -> list[Path]:
+def temporary_copies(folder: Path) -> list[Path]:
     return sorted(folder.glob("b2ct-image.*"))
 
 
 @pytest.fixture
-def file(tmp_path: Path) -> Path:
+def image_file(tmp_path: Path) -> Path:
     path = tmp_path / "worker.qcow2"
-    path.write_bytes(DATA)
+    path.write_bytes(IMAGE_DATA)
     return path
 
 
-def image(file: Path, **more: Any) -> dict[str, Any]:
-    sha256 = hashlib.sha256(DATA).hexdigest()
-    return {"name": "worker", "datastore": "default", "file": str(file), "sha256": sha256, **more}
+def image_entry(file: Path, **overrides: Any) -> dict[str, Any]:
+    """Return an entry of ``opennebula_objects_images`` that imports ``file``."""
+    sha256 = hashlib.sha256(IMAGE_DATA).hexdigest()
+    return {
+        "name": "worker",
+        "datastore": "default",
+        "file": str(file),
+        "sha256": sha256,
+        **overrides,
+    }
 
 
-def play(cloud: ModuleCloud, folder: Path, one: dict[str, Any], *options: str) -> tuple[int, str]:
+def run_role(
+    cloud: ModuleCloud, folder: Path, entry: dict[str, Any], *options: str
+) -> tuple[int, str]:
     """Run the role for one image; return the exit code, and the output without line breaks."""
     (folder / "play.yml").write_text(PLAY)
     variables = {
@@ -58,9 +67,9 @@ def play(cloud: ModuleCloud, folder: Path, one: dict[str, Any], *options: str) -
         "opennebula_objects_endpoint": cloud.oned.endpoint,
         "opennebula_objects_auth_file": str(cloud.auth_file),
         "opennebula_objects_copy_folder": str(folder),
-        "opennebula_objects_images": [one],
+        "opennebula_objects_images": [entry],
     }
-    done = subprocess.run(
+    result = subprocess.run(
         [
             str(Path(sys.executable).with_name("ansible-playbook")),
             *("-i", "control1,", "-e", json.dumps(variables), *options, str(folder / "play.yml")),
@@ -78,24 +87,26 @@ def play(cloud: ModuleCloud, folder: Path, one: dict[str, Any], *options: str) -
         text=True,
         check=False,
     )
-    return done.returncode, " ".join((done.stdout + done.stderr).split())
+    return result.returncode, " ".join((result.stdout + result.stderr).split())
 
 
-def test_a_file_is_imported_once(cloud: ModuleCloud, tmp_path: Path, file: Path) -> None:
-    one = image(file, attributes={"DEV_PREFIX": "vd"}, mode="644")
-    code, output = play(cloud, tmp_path, one, "--check")
-    assert (code, cloud.oned.changes()) == (0, []), output
+def test_image_file_is_imported_only_once(
+    cloud: ModuleCloud, tmp_path: Path, image_file: Path
+) -> None:
+    entry = image_entry(image_file, attributes={"DEV_PREFIX": "vd"}, mode="644")
+    exit_code, output = run_role(cloud, tmp_path, entry, "--check")
+    assert (exit_code, cloud.oned.changes()) == (0, []), output
     assert "changed=1 " in output
 
-    code, output = play(cloud, tmp_path, one)
-    assert code == 0, output
-    assert copies(tmp_path) == []
-    made = cloud.find_object("image", "worker")
-    assert made is not None
-    assert made["path"].startswith(f"{tmp_path}/b2ct-image.")
+    exit_code, output = run_role(cloud, tmp_path, entry)
+    assert exit_code == 0, output
+    assert temporary_copies(tmp_path) == []
+    imported = cloud.find_object("image", "worker")
+    assert imported is not None
+    assert imported["path"].startswith(f"{tmp_path}/b2ct-image.")
     assert cloud.attributes("image", "worker")["DEV_PREFIX"] == "vd"
 
-    names = [
+    list_images_argv = [
         sys.executable,
         "-c",
         IMAGE_NAMES_SCRIPT,
@@ -103,45 +114,51 @@ def test_a_file_is_imported_once(cloud: ModuleCloud, tmp_path: Path, file: Path)
         str(cloud.auth_file),
         "",
     ]
-    assert json.loads(subprocess.check_output(names)) == ["worker"]
+    assert json.loads(subprocess.check_output(list_images_argv)) == ["worker"]
 
-    # Neither the file nor another build of it matters from now on.
-    file.unlink()
-    code, output = play(cloud, tmp_path, {**one, "sha256": "0" * 64})
-    assert code == 0, output
+    # Once the image exists, neither a missing file nor a different checksum changes anything.
+    image_file.unlink()
+    exit_code, output = run_role(cloud, tmp_path, {**entry, "sha256": "0" * 64})
+    assert exit_code == 0, output
     assert "changed=0 " in output
 
 
-def test_after_a_kill_the_next_run_cleans_up(
-    cloud: ModuleCloud, tmp_path: Path, file: Path
+def test_next_run_removes_copy_left_by_killed_run(
+    cloud: ModuleCloud, tmp_path: Path, image_file: Path
 ) -> None:
-    """Killed while it copied; and killed after the import, before the copy was removed."""
+    """The first round simulates a kill during the copy, the second one after the import."""
     for _ in range(2):
-        left = tmp_path / "b2ct-image.killed"
-        left.mkdir()
-        (left / "part").write_bytes(DATA[:100])
-        code, output = play(cloud, tmp_path, image(file))
-        assert code == 0, output
-        assert copies(tmp_path) == []
+        stale_copy = tmp_path / "b2ct-image.killed"
+        stale_copy.mkdir()
+        (stale_copy / "part").write_bytes(IMAGE_DATA[:100])
+        exit_code, output = run_role(cloud, tmp_path, image_entry(image_file))
+        assert exit_code == 0, output
+        assert temporary_copies(tmp_path) == []
         assert len(cloud.oned.world.pool("image")) == 1
 
 
-def test_a_wrong_file_is_not_imported(cloud: ModuleCloud, tmp_path: Path, file: Path) -> None:
-    file.write_bytes(DATA + b"x")
-    code, output = play(cloud, tmp_path, image(file))
-    assert code == 2
-    assert f"{file} is not the expected file: its SHA256 on the front-end is" in output
+def test_file_with_wrong_checksum_is_not_imported(
+    cloud: ModuleCloud, tmp_path: Path, image_file: Path
+) -> None:
+    image_file.write_bytes(IMAGE_DATA + b"x")
+    exit_code, output = run_role(cloud, tmp_path, image_entry(image_file))
+    assert exit_code == 2
+    assert f"{image_file} is not the expected file: its SHA256 on the front-end is" in output
     assert cloud.find_object("image", "worker") is None
 
 
-def test_an_image_made_by_hand_needs_no_file(cloud: ModuleCloud, tmp_path: Path) -> None:
-    code, output = play(cloud, tmp_path, {"name": "os", "existing": True})
-    assert code == 2
+def test_image_marked_existing_fails_if_opennebula_lacks_it(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
+    exit_code, output = run_role(cloud, tmp_path, {"name": "os", "existing": True})
+    assert exit_code == 2
     assert "has existing: true, but OpenNebula does not have it" in output
 
 
-def test_a_missing_cloud_image_names_the_command(cloud: ModuleCloud, tmp_path: Path) -> None:
-    one = {"name": "debian-13", "datastore": "default", "cloud_image": "debian-13-cloud"}
-    code, output = play(cloud, tmp_path, one)
-    assert code == 2
+def test_missing_cloud_image_error_names_the_fetch_command(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
+    entry = {"name": "debian-13", "datastore": "default", "cloud_image": "debian-13-cloud"}
+    exit_code, output = run_role(cloud, tmp_path, entry)
+    assert exit_code == 2
     assert "Download it with: b2ct base fetch debian-13-cloud, or without internet" in output

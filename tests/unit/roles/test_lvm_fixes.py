@@ -1,4 +1,4 @@
-"""The corrections of OpenNebula's LVM drivers, with mocks of their scripts."""
+"""Tests of b2ct's fixes to OpenNebula's LVM drivers, with mocks of the driver scripts."""
 
 import os
 from pathlib import Path
@@ -7,32 +7,34 @@ import pytest
 
 from b2ct.node.programs.storage_step.step import Step
 
-DRIVERS = Path(__file__).parents[2] / "support/doubles/lvm_drivers"
-FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
+MOCK_DRIVERS = Path(__file__).parents[2] / "support/doubles/lvm_drivers"
+ROLE_FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
 
 
 @pytest.fixture(autouse=True)
-def _beside_the_fixes(monkeypatch):
-    monkeypatch.setattr("sys.argv", [str(FILES / "storage_step")])
-    monkeypatch.setenv("RUBYLIB", str(DRIVERS))
+def _run_from_role_files(monkeypatch):
+    """Let storage_step find the fixes next to itself, and Ruby find the mock drivers."""
+    monkeypatch.setattr("sys.argv", [str(ROLE_FILES / "storage_step")])
+    monkeypatch.setenv("RUBYLIB", str(MOCK_DRIVERS))
 
 
-def copy(script, folder):
-    return Step(str(DRIVERS / script), [str(folder / "volume"), str(folder / "image")]).run()
+def run_copy_driver(script, folder):
+    """Run a driver script that copies ``volume`` to ``image``; return its exit code."""
+    return Step(str(MOCK_DRIVERS / script), [str(folder / "volume"), str(folder / "image")]).run()
 
 
 @pytest.mark.parametrize("script", ["datastore/lvm/clone", "tm/lvm/cpds"])
 def test_a_copy_succeeds_only_if_the_volume_is_readable(script, tmp_path):
-    assert copy(script, tmp_path) == 1
+    assert run_copy_driver(script, tmp_path) == 1
     (tmp_path / "volume").write_text("data")
-    assert copy(script, tmp_path) == 0
+    assert run_copy_driver(script, tmp_path) == 0
     assert (tmp_path / "image").read_text() == "data"
 
 
 def test_a_temporary_snapshot_is_removed_under_the_lock(tmp_path, monkeypatch, capfd):
     (tmp_path / "sudo").symlink_to("/bin/echo")
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    assert copy("tm/lvm/cpds.live", tmp_path) == 0
+    assert run_copy_driver("tm/lvm/cpds.live", tmp_path) == 0
     assert capfd.readouterr().out.splitlines() == [
         "copied",
         "lock vg-one-1",
@@ -42,12 +44,12 @@ def test_a_temporary_snapshot_is_removed_under_the_lock(tmp_path, monkeypatch, c
 
 
 def test_a_failed_copy_is_reported_after_its_volumes_are_deactivated(tmp_path, capfd):
-    assert copy("tm/lvm/cpds", tmp_path) == 1
+    assert run_copy_driver("tm/lvm/cpds", tmp_path) == 1
     assert capfd.readouterr().out == "deactivated\n"
 
 
-def test_a_new_image_is_zeroed_before_the_copy_on_the_chosen_bridge(capfd):
-    assert Step(str(DRIVERS / "datastore/lvm/cp"), []).run(bridge="node2") == 0
+def test_new_image_volume_is_zeroed_before_copy_on_chosen_bridge_host(capfd):
+    assert Step(str(MOCK_DRIVERS / "datastore/lvm/cp"), []).run(bridge="node2") == 0
     assert capfd.readouterr().out.splitlines() == [
         "node2: lvcreate",
         "node2: blkdiscard --force --zeroout /dev/vg/image",
@@ -56,5 +58,5 @@ def test_a_new_image_is_zeroed_before_the_copy_on_the_chosen_bridge(capfd):
 
 
 def test_an_import_is_staged_in_the_given_folder(capfd):
-    assert Step(str(DRIVERS / "datastore/lvm/cp.download"), []).run(staging="/big") == 0
+    assert Step(str(MOCK_DRIVERS / "datastore/lvm/cp.download"), []).run(staging="/big") == 0
     assert capfd.readouterr().out == "/var/tmp/source of=/big/one_img7.0a1b2c3d\n"

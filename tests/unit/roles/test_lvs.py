@@ -1,4 +1,4 @@
-"""Service addresses: who is told what, and what keepalived, nft and sh make of the role's files."""
+"""Tests of LVS virtual IPs: inventory variables, and the role's files in keepalived, nft and sh."""
 
 from __future__ import annotations
 
@@ -14,11 +14,13 @@ from b2ct.verify.checks.test_base import _parse_nft_rule, _required_rules
 from tests.support.network.lvs_rules import ROLE, run_in_new_netns, site_inventory, write_firewall
 from tests.support.sites.lvs import PORTAL, SITE
 
-MARK = "/usr/libexec/keepalived/b2ct-lvs-mark"
-#: node1 directs and answers.
-BOTH = SITE.replace("directors: [control1, control2]", "directors: [control1, node1]")
-#: A network of one's own, with a card that keepalived finds.
-NETWORK = """\
+MARK_SCRIPT = "/usr/libexec/keepalived/b2ct-lvs-mark"
+#: A site in which node1 is both a director and a real server.
+DIRECTOR_IS_SERVER_SITE = SITE.replace(
+    "directors: [control1, control2]", "directors: [control1, node1]"
+)
+#: Sets up the network namespace with the NIC that keepalived expects.
+NETWORK_SETUP = """\
 set -eu
 ip link set lo up
 ip link add eno1 type veth peer name other
@@ -27,15 +29,15 @@ ip link set eno1 up
 """
 
 
-def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
-    """Return a file of the role as a host gets it."""
-    given = site_inventory(folder, text).host_variables[host]
+def render_role_file(folder: Path, host: str, name: str, site_text: str = SITE) -> str:
+    """Render a template of the role with a host's inventory variables."""
+    host_vars = site_inventory(folder, site_text).host_variables[host]
     variables: dict[str, Any] = {
         **yaml.safe_load((ROLE / "defaults/main.yml").read_text()),
-        **given,
+        **host_vars,
         "inventory_hostname": host,
         "ansible_managed": "managed",
-        "__lvs_mark": MARK,
+        "__lvs_mark": MARK_SCRIPT,
         "__lvs_label": "lo:b2ct",
         "__lvs_modules": ["ip_vs", "ip_vs_wlc"],
     }
@@ -48,15 +50,15 @@ def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
     return environment.from_string(source).render(variables)
 
 
-# -- what the inventory tells
+# -- inventory variables
 
 
-def test_the_group_has_directors_and_servers(tmp_path: Path) -> None:
+def test_lvs_group_contains_directors_and_real_servers(tmp_path: Path) -> None:
     groups = {group.name: group.hosts for group in site_inventory(tmp_path).groups}
     assert groups["lvs"] == ("control1", "control2", "node1", "cache1", "cache2")
 
 
-def test_a_director_knows_all_and_holds_nothing(tmp_path: Path) -> None:
+def test_director_gets_instances_and_services_but_no_loopback_vip(tmp_path: Path) -> None:
     variables = site_inventory(tmp_path).host_variables["control2"]
     assert variables["lvs_director"] is True
     assert variables["lvs_held_addresses"] == []
@@ -92,13 +94,13 @@ def test_a_director_knows_all_and_holds_nothing(tmp_path: Path) -> None:
     assert portal["mark"] != proxy["mark"]
 
 
-def test_both_directors_are_told_the_same(tmp_path: Path) -> None:
+def test_both_directors_get_same_services_and_first_has_higher_priority(tmp_path: Path) -> None:
     hosts = site_inventory(tmp_path).host_variables
     assert hosts["control1"]["lvs_services"] == hosts["control2"]["lvs_services"]
     assert hosts["control1"]["lvs_instances"][0]["priority"] == 150
 
 
-def test_a_server_holds_its_addresses_once(tmp_path: Path) -> None:
+def test_real_server_gets_each_vip_once_and_no_director_settings(tmp_path: Path) -> None:
     hosts = site_inventory(tmp_path).host_variables
     for name in ("cache1", "node1"):
         assert hosts[name]["lvs_held_addresses"] == ["10.20.0.6"]
@@ -106,76 +108,79 @@ def test_a_server_holds_its_addresses_once(tmp_path: Path) -> None:
         assert "lvs_services" not in hosts[name]
 
 
-def test_another_question_has_another_answer(tmp_path: Path) -> None:
-    text = SITE.replace("address: cache}", "address: cache, check: {path: /x}}")
-    (proxy, _) = site_inventory(tmp_path, text).host_variables["control1"]["lvs_services"]
+def test_custom_check_path_drops_default_expected_status(tmp_path: Path) -> None:
+    site_text = SITE.replace("address: cache}", "address: cache, check: {path: /x}}")
+    (proxy, _) = site_inventory(tmp_path, site_text).host_variables["control1"]["lvs_services"]
     assert proxy["path"] == "/x"
     assert "status" not in proxy
 
 
-def test_the_firewall_lets_in_the_other_director_and_clients_only(tmp_path: Path) -> None:
+def test_firewall_admits_only_peer_director_and_clients(tmp_path: Path) -> None:
     hosts = site_inventory(tmp_path).host_variables
 
-    def of_lvs(name: str) -> dict[str, dict[str, Any]]:
+    def lvs_rules(name: str) -> dict[str, dict[str, Any]]:
         rules = hosts[name]["base_firewall_rules"]
         return {rule["name"]: rule for rule in rules if rule["name"].startswith("LVS")}
 
-    found = of_lvs("control1")
-    assert found["LVS directors"] == {
+    director_rules = lvs_rules("control1")
+    assert director_rules["LVS directors"] == {
         "name": "LVS directors",
         "protocol": "vrrp",
         "ports": [],
         "sources": ["10.20.0.12"],
     }
-    assert found["LVS connections"]["sources"] == ["10.20.0.12"]
+    assert director_rules["LVS connections"]["sources"] == ["10.20.0.12"]
     subnets = ["10.20.0.0/24", "198.51.100.0/24", "2001:db8:40::/64"]
-    assert found["LVS proxy"]["sources"] == subnets
-    assert set(of_lvs("node1")) == {"LVS portal"}
-    # squid's port is open already, by its own role; the directors ask from its networks.
-    assert set(of_lvs("cache1")) == {"LVS portal"}
-    assert of_lvs("cache1")["LVS portal"]["sources"] == [*subnets, "10.20.0.11", "10.20.0.12"]
+    assert director_rules["LVS proxy"]["sources"] == subnets
+    assert set(lvs_rules("node1")) == {"LVS portal"}
+    # The squid role already opens squid's port, to networks that include the directors.
+    assert set(lvs_rules("cache1")) == {"LVS portal"}
+    assert lvs_rules("cache1")["LVS portal"]["sources"] == [*subnets, "10.20.0.11", "10.20.0.12"]
 
 
-def test_clients_of_a_service_of_one_s_own(tmp_path: Path) -> None:
-    text = SITE.replace(PORTAL, PORTAL.replace("}", ", clients: [192.0.2.0/24]}"))
-    rules = site_inventory(tmp_path, text).host_variables["control1"]["base_firewall_rules"]
+def test_clients_setting_limits_firewall_sources_of_custom_service(tmp_path: Path) -> None:
+    site_text = SITE.replace(PORTAL, PORTAL.replace("}", ", clients: [192.0.2.0/24]}"))
+    rules = site_inventory(tmp_path, site_text).host_variables["control1"]["base_firewall_rules"]
     (portal,) = [rule for rule in rules if rule["name"] == "LVS portal"]
     assert portal["sources"] == ["192.0.2.0/24"]
 
 
-def test_a_node_without_a_part_is_told_nothing(tmp_path: Path) -> None:
-    text = SITE.replace("servers: [cache, node1]", "servers: [cache]")
-    variables = site_inventory(tmp_path, text).host_variables["node1"]
+def test_node_outside_lvs_gets_no_lvs_variables(tmp_path: Path) -> None:
+    site_text = SITE.replace("servers: [cache, node1]", "servers: [cache]")
+    variables = site_inventory(tmp_path, site_text).host_variables["node1"]
     assert not [name for name in variables if name.startswith("lvs")]
 
 
 def load_firewall(folder: Path, host: str) -> set[tuple[str, str, str]]:
-    """Let nft load the firewall of the role ``base``; give what verify's check reads of it."""
+    """Load the ``base`` role's firewall with nft; return the rules as verify parses them."""
     file = write_firewall(folder, host)
-    done = run_in_new_netns(f"nft --file {file} && nft --json list chain inet b2ct input")
-    assert done.returncode == 0, done.stderr
-    parts = json.loads(done.stdout)["nftables"]
+    result = run_in_new_netns(f"nft --file {file} && nft --json list chain inet b2ct input")
+    assert result.returncode == 0, result.stderr
+    entries = json.loads(result.stdout)["nftables"]
     return {
-        found for part in parts if "rule" in part for found in _parse_nft_rule(part["rule"]["expr"])
+        opening
+        for entry in entries
+        if "rule" in entry
+        for opening in _parse_nft_rule(entry["rule"]["expr"])
     }
 
 
-def test_nft_and_the_check_know_vrrp(tmp_path: Path) -> None:
-    found = load_firewall(tmp_path, "control1")
-    assert {rule for rule in found if rule[0] == "vrrp"} == {("vrrp", "", "10.20.0.12")}
-    wanted = _required_rules(site_inventory(tmp_path).host_variables["control1"])
-    assert found - {("tcp", "22", "")} == wanted
+def test_vrrp_rule_loads_in_nft_and_matches_what_verify_expects(tmp_path: Path) -> None:
+    loaded_rules = load_firewall(tmp_path, "control1")
+    assert {rule for rule in loaded_rules if rule[0] == "vrrp"} == {("vrrp", "", "10.20.0.12")}
+    expected_rules = _required_rules(site_inventory(tmp_path).host_variables["control1"])
+    assert loaded_rules - {("tcp", "22", "")} == expected_rules
 
 
-def test_a_firewall_without_vrrp_lets_none_in(tmp_path: Path) -> None:
+def test_firewall_of_real_server_has_no_vrrp_rule(tmp_path: Path) -> None:
     assert not [rule for rule in load_firewall(tmp_path, "cache1") if rule[0] == "vrrp"]
 
 
-# -- what the role writes
+# -- files that the role writes
 
 
 @pytest.mark.parametrize(
-    ("service", "question"),
+    ("service", "check_type"),
     [
         ("{kind: squid, address: cache}", "HTTP_GET"),
         ("{kind: fireedge, address: cache}", "SSL_GET"),
@@ -187,95 +192,126 @@ def test_a_firewall_without_vrrp_lets_none_in(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_keepalived_takes_the_configuration(tmp_path: Path, service: str, question: str) -> None:
-    text = SITE.replace("{kind: squid, address: cache}", service)
-    written = rendered(tmp_path, "control1", "etc/keepalived/keepalived.conf", text)
-    assert f"        {question} {{\n" in written
+def test_keepalived_accepts_config_for_each_health_check_type(
+    tmp_path: Path, service: str, check_type: str
+) -> None:
+    site_text = SITE.replace("{kind: squid, address: cache}", service)
+    config = render_role_file(tmp_path, "control1", "etc/keepalived/keepalived.conf", site_text)
+    assert f"        {check_type} {{\n" in config
     file = tmp_path / "keepalived.conf"
-    # The program that is told of changes must be there.
-    file.write_text(written.replace(MARK, "/bin/true"))
-    done = run_in_new_netns(f"{NETWORK}keepalived --config-test --use-file {file}")
-    assert (done.returncode, done.stdout + done.stderr) == (0, "")
-    # The test sees faults at all.
-    file.write_text(written.replace(MARK, "/bin/true").replace("delay_loop", "delay_lop"))
-    assert run_in_new_netns(f"{NETWORK}keepalived --config-test --use-file {file}").returncode != 0
+    # keepalived requires its notify script to exist.
+    file.write_text(config.replace(MARK_SCRIPT, "/bin/true"))
+    result = run_in_new_netns(f"{NETWORK_SETUP}keepalived --config-test --use-file {file}")
+    assert (result.returncode, result.stdout + result.stderr) == (0, "")
+    # Control case: the config test does detect errors.
+    file.write_text(config.replace(MARK_SCRIPT, "/bin/true").replace("delay_loop", "delay_lop"))
+    assert (
+        run_in_new_netns(f"{NETWORK_SETUP}keepalived --config-test --use-file {file}").returncode
+        != 0
+    )
 
 
-def marks(folder: Path, host: str, text: str, *steps: str) -> list[set[str]]:
-    """Run the marking program step by step; give the marked addresses and ports after each."""
+def marked_after_steps(folder: Path, host: str, site_text: str, *steps: str) -> list[set[str]]:
+    """Run the mark script for each step; return the marked "address port" pairs of each."""
     program = folder / "mark"
-    program.write_text(rendered(folder, host, "usr/libexec/keepalived/b2ct-lvs-mark", text))
+    program.write_text(
+        render_role_file(folder, host, "usr/libexec/keepalived/b2ct-lvs-mark", site_text)
+    )
     script = "set -eu\n"
     for step in steps:
         script += f"sh {program} {step}\nnft list ruleset\necho ===\n"
-    done = run_in_new_netns(script)
-    assert done.returncode == 0, done.stderr
+    result = run_in_new_netns(script)
+    assert result.returncode == 0, result.stderr
     return [
         {
             " ".join(line.split()[5:9:3])
-            for line in part.splitlines()
+            for line in ruleset.splitlines()
             if line.strip().startswith('iifname != "lo" ip daddr')
             and "notrack" in line
             and "meta mark set 0x0b2c7" in line
         }
-        for part in done.stdout.split("===\n")[:-1]
+        for ruleset in result.stdout.split("===\n")[:-1]
     ]
 
 
-def test_a_director_marks_from_the_start_on(tmp_path: Path) -> None:
-    """Before it is told to be active, too: the first packet after a take-over is passed on."""
+def test_director_marks_packets_in_every_state_until_stopped(tmp_path: Path) -> None:
+    """It marks even as BACKUP, so that the first packet after a failover is forwarded."""
     steps = ("start", "INSTANCE service BACKUP 100", "INSTANCE service MASTER 100", "again", "stop")
-    both = {"10.20.0.6 3128", "10.20.0.6 8080"}
-    assert marks(tmp_path, "control1", SITE, *steps) == [both, both, both, both, set()]
+    both_services = {"10.20.0.6 3128", "10.20.0.6 8080"}
+    assert marked_after_steps(tmp_path, "control1", SITE, *steps) == [
+        both_services,
+        both_services,
+        both_services,
+        both_services,
+        set(),
+    ]
 
 
-def test_a_director_that_answers_marks_only_while_it_is_active(tmp_path: Path) -> None:
-    """What the active director sends the other one is for it, and not passed on once more."""
+def test_director_marks_service_it_also_serves_only_while_master(tmp_path: Path) -> None:
+    """Otherwise the backup would forward again the packets that the master sends to it."""
     steps = (
         *("start", "again", "INSTANCE service MASTER 100", "again"),
         *("INSTANCE service BACKUP 100", "INSTANCE service FAULT 100", "stop"),
     )
-    less = {"10.20.0.6 3128"}
-    both = {"10.20.0.6 3128", "10.20.0.6 8080"}
-    assert marks(tmp_path, "node1", BOTH, *steps) == [less, less, both, both, less, less, set()]
+    proxy_only = {"10.20.0.6 3128"}
+    both_services = {"10.20.0.6 3128", "10.20.0.6 8080"}
+    assert marked_after_steps(tmp_path, "node1", DIRECTOR_IS_SERVER_SITE, *steps) == [
+        proxy_only,
+        proxy_only,
+        both_services,
+        both_services,
+        proxy_only,
+        proxy_only,
+        set(),
+    ]
 
 
-def test_parameters_come_before_the_addresses(tmp_path: Path) -> None:
-    """Else the network would be told of an address on lo for a moment."""
-    unit = rendered(tmp_path, "cache1", "etc/systemd/system/b2ct-lvs-held.service")
-    started = [line for line in unit.splitlines() if line.startswith("ExecStart=")]
-    assert "sysctl" in started[0]
-    assert started[-1] == (
+def test_arp_sysctls_are_applied_before_vip_is_added_to_loopback(tmp_path: Path) -> None:
+    """Otherwise the server would briefly answer ARP requests for the VIP on lo."""
+    unit = render_role_file(tmp_path, "cache1", "etc/systemd/system/b2ct-lvs-held.service")
+    exec_starts = [line for line in unit.splitlines() if line.startswith("ExecStart=")]
+    assert "sysctl" in exec_starts[0]
+    assert exec_starts[-1] == (
         "ExecStart=/sbin/ip address replace 10.20.0.6/32 dev lo scope host label lo:b2ct"
     )
-    parameters = rendered(tmp_path, "cache1", "etc/sysctl.d/65-b2ct-lvs.conf")
-    assert "arp_ignore = 1" in parameters
-    assert "net.ipv4.vs" not in parameters
+    sysctls = render_role_file(tmp_path, "cache1", "etc/sysctl.d/65-b2ct-lvs.conf")
+    assert "arp_ignore = 1" in sysctls
+    assert "net.ipv4.vs" not in sysctls
 
 
-def test_addresses_are_held_and_those_of_before_are_gone(tmp_path: Path) -> None:
-    """The unit's commands, run one after the other."""
-    unit = rendered(tmp_path, "cache1", "etc/systemd/system/b2ct-lvs-held.service")
-    begin = [
+def test_unit_adds_vips_to_loopback_and_removes_stale_ones(tmp_path: Path) -> None:
+    """Run the unit's start commands twice, and then its stop command."""
+    unit = render_role_file(tmp_path, "cache1", "etc/systemd/system/b2ct-lvs-held.service")
+    start_commands = [
         line.partition("=")[2].lstrip("-")
         for line in unit.splitlines()
         if line.startswith("ExecStart=") and "/ip " in line
     ]
-    stop = unit.partition("ExecStop=-")[2].partition("\n")[0]
-    show = "ip -oneline -4 address show dev lo"
-    old = "ip address add 10.20.0.9/32 dev lo label lo:b2ct"
-    commands = [NETWORK, old, *begin, show, *begin, show, "echo ===", stop, show]
-    done = run_in_new_netns("\n".join(commands))
-    assert done.returncode == 0, done.stderr
-    before, after = done.stdout.split("===")
-    assert before.count(" 10.20.0.6/32 scope host lo:b2ct") == 2
-    assert "10.20.0.9" not in before
-    assert "127.0.0.1/8" in after
-    assert "10.20.0.6" not in after
+    stop_command = unit.partition("ExecStop=-")[2].partition("\n")[0]
+    show_addresses = "ip -oneline -4 address show dev lo"
+    add_stale_vip = "ip address add 10.20.0.9/32 dev lo label lo:b2ct"
+    commands = [
+        NETWORK_SETUP,
+        add_stale_vip,
+        *start_commands,
+        show_addresses,
+        *start_commands,
+        show_addresses,
+        "echo ===",
+        stop_command,
+        show_addresses,
+    ]
+    result = run_in_new_netns("\n".join(commands))
+    assert result.returncode == 0, result.stderr
+    while_started, after_stop = result.stdout.split("===")
+    assert while_started.count(" 10.20.0.6/32 scope host lo:b2ct") == 2
+    assert "10.20.0.9" not in while_started
+    assert "127.0.0.1/8" in after_stop
+    assert "10.20.0.6" not in after_stop
 
 
-#: Knocks at two ports of a server, of which nobody listens, and says how each one ended.
-KNOCK = """\
+#: Connects to a closed port on the VIP and on the server's own address, and prints each error.
+PROBE_SCRIPT = """\
 import socket
 for address in ("10.20.0.6", "10.20.0.31"):
     try:
@@ -285,7 +321,7 @@ for address in ("10.20.0.6", "10.20.0.31"):
 """
 
 
-#: Lets through what is not tracked at the service address, and what is elsewhere.
+#: Accepts only untracked packets on the VIP, and only tracked packets on 127.0.0.1.
 SITE_RULES = """\
 table inet site {
     chain input {
@@ -300,7 +336,7 @@ table inet site {
     }
 }
 """
-ANSWER = """\
+ECHO_SCRIPT = """\
 import socket
 for address in ("10.20.0.6", "127.0.0.1"):
     with socket.create_server((address, 8080)) as door:
@@ -310,13 +346,13 @@ for address in ("10.20.0.6", "127.0.0.1"):
 """
 
 
-def test_connections_to_the_service_address_are_not_tracked(tmp_path: Path) -> None:
-    """A table of them would be full after some minutes of work."""
+def test_connections_to_the_vip_bypass_conntrack(tmp_path: Path) -> None:
+    """The conntrack table would fill up after a few minutes of load."""
     rules = tmp_path / "held.nft"
-    rules.write_text(rendered(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
+    rules.write_text(render_role_file(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
     (tmp_path / "site.nft").write_text(SITE_RULES)
-    (tmp_path / "answer.py").write_text(ANSWER)
-    done = run_in_new_netns(
+    (tmp_path / "answer.py").write_text(ECHO_SCRIPT)
+    result = run_in_new_netns(
         f"""
         set -eu
         ip link set lo up
@@ -328,15 +364,15 @@ def test_connections_to_the_service_address_are_not_tracked(tmp_path: Path) -> N
         ! python3 {tmp_path}/answer.py 2> /dev/null
         """
     )
-    assert done.stdout.split() == ["x", "x"], done.stderr
+    assert result.stdout.split() == ["x", "x"], result.stderr
 
 
-def test_a_dead_service_is_silent_at_the_service_address_only(tmp_path: Path) -> None:
-    """Asked at the server's own address, as the director does, it refuses at once."""
+def test_dead_service_times_out_on_vip_but_refuses_on_own_address(tmp_path: Path) -> None:
+    """The director checks the server's own address, so it gets the refusal at once."""
     rules = tmp_path / "held.nft"
-    rules.write_text(rendered(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
-    (tmp_path / "knock.py").write_text(KNOCK)
-    done = run_in_new_netns(
+    rules.write_text(render_role_file(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
+    (tmp_path / "knock.py").write_text(PROBE_SCRIPT)
+    result = run_in_new_netns(
         f"""
         set -eu
         unshare --net sleep 20 & server=$!
@@ -354,4 +390,4 @@ def test_a_dead_service_is_silent_at_the_service_address_only(tmp_path: Path) ->
         kill $server
         """
     )
-    assert done.stdout.split() == ["TimeoutError", "ConnectionRefusedError"], done.stderr
+    assert result.stdout.split() == ["TimeoutError", "ConnectionRefusedError"], result.stderr

@@ -1,6 +1,7 @@
-"""The front-end downloads any address for a user, so nothing on its loopback may tell secrets.
+"""Tests that monitoring services on the front-end's loopback interface reveal no secrets.
 
-The scenario ``monitoring`` has the real Prometheus and Alertmanager.
+This matters because the front-end downloads any URL on behalf of a user. The scenario
+``monitoring`` uses the real Prometheus and Alertmanager.
 """
 
 from __future__ import annotations
@@ -26,35 +27,38 @@ ROOT = Path(__file__).parents[3]
 TEMPLATES = ROOT / "roles/monitoring/templates/etc"
 
 
-def password(file: Path, *, check: bool = False) -> dict[str, Any]:
+def run_web_password(file: Path, *, check: bool = False) -> dict[str, Any]:
+    """Run the web_password module and return its result, which must lack the password."""
     group = grp.getgrgid(os.getgid()).gr_name
-    given = {"path": str(file), "group": group, "_ansible_check_mode": check}
-    done = subprocess.run(
+    module_args = {"path": str(file), "group": group, "_ansible_check_mode": check}
+    result = subprocess.run(
         [sys.executable, ROOT / "plugins/modules/web_password.py"],
-        input=json.dumps({"ANSIBLE_MODULE_ARGS": given}),
+        input=json.dumps({"ANSIBLE_MODULE_ARGS": module_args}),
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert not file.exists() or file.read_text() not in done.stdout
-    return json.loads(done.stdout)
+    assert not file.exists() or file.read_text() not in result.stdout
+    return json.loads(result.stdout)
 
 
-def test_a_password_is_made_once_on_the_node(tmp_path: Path) -> None:
+def test_web_password_is_generated_once_and_only_its_hash_is_returned(tmp_path: Path) -> None:
     file = tmp_path / "password"
-    assert password(file, check=True)["changed"] and not file.exists()
-    first = password(file)
-    again = password(file)
-    assert (first["changed"], again["changed"], again["hash"]) == (True, False, first["hash"])
+    assert run_web_password(file, check=True)["changed"] and not file.exists()
+    first = run_web_password(file)
+    second = run_web_password(file)
+    assert (first["changed"], second["changed"], second["hash"]) == (True, False, first["hash"])
     assert bcrypt.checkpw(file.read_bytes(), first["hash"].encode())
     assert file.stat().st_mode & 0o777 == 0o640
-    assert password(tmp_path / "other")["hash"] != first["hash"]
+    assert run_web_password(tmp_path / "other")["hash"] != first["hash"]
 
 
 @pytest.mark.parametrize("unit", ["prometheus", "prometheus-alertmanager"])
-def test_the_servers_ask_for_it(unit: str) -> None:
+def test_prometheus_and_alertmanager_units_load_web_auth_config(unit: str) -> None:
     assert "--web.config.file=" in (TEMPLATES / f"systemd/system/{unit}.service.j2").read_text()
 
 
-def test_the_status_page_and_nagios_give_it(tmp_path: Path) -> None:
+def test_status_program_sends_password_to_prometheus(tmp_path: Path) -> None:
+    """The status page and the Nagios check share this client. The server echoes the login."""
+
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             login = base64.b64decode(self.headers.get("Authorization", "").removeprefix("Basic "))
@@ -69,6 +73,6 @@ def test_the_status_page_and_nagios_give_it(tmp_path: Path) -> None:
         assert client.get("alerts") == "b2ct:secret"
 
 
-def test_squid_shows_only_its_counters() -> None:
+def test_squid_cache_manager_exposes_only_counters_and_info() -> None:
     text = (ROOT / "roles/squid/templates/etc/squid/squid.conf.j2").read_text()
     assert re.findall(r"(?m)^cachemgr_passwd (.*)", text) == ["none counters info", "disable all"]

@@ -1,4 +1,4 @@
-"""The role base adds mount options to the fstab of an installed server."""
+"""Tests that the base role adds mount options to the fstab of an installed server."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ FSTAB = (
 )
 
 
-def test_options_reach_fstab_only_if_the_kernel_takes_them(tmp_path):
+def test_mount_options_are_written_to_fstab_only_if_remount_succeeds(tmp_path):
     (tmp_path / "play.yml").write_text(PLAY)
     fstab = tmp_path / "fstab"
-    mount = tmp_path / "mount"
+    fake_mount = tmp_path / "mount"
     fstab.write_text(FSTAB)
-    mount.write_text('#!/bin/sh\n[ "$*" = "--options remount,noatime /srv" ]\n')
-    mount.chmod(0o755)
+    fake_mount.write_text('#!/bin/sh\n[ "$*" = "--options remount,noatime /srv" ]\n')
+    fake_mount.chmod(0o755)
 
-    def run(*options):
+    def run_role(*options):
         variables = {
             "__base_mount": {"key": "/srv", "value": options},
             "__base_fstab": str(fstab),
@@ -46,7 +46,7 @@ def test_options_reach_fstab_only_if_the_kernel_takes_them(tmp_path):
             capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL,
         ).stdout  # fmt: skip
 
-    assert "failed=1" in run("noatmie") and fstab.read_text() == FSTAB
-    assert "changed=2 " in run("nodev", "noatime")
+    assert "failed=1" in run_role("noatmie") and fstab.read_text() == FSTAB
+    assert "changed=2 " in run_role("nodev", "noatime")
     assert fstab.read_text() == FSTAB.replace("nodev", "nodev,noatime")
-    assert "changed=0 " in run("nodev", "noatime")
+    assert "changed=0 " in run_role("nodev", "noatime")

@@ -1,4 +1,4 @@
-"""The files that the role network writes, for all shapes of networks."""
+"""Tests of the files that the network role writes, for every network layout."""
 
 from __future__ import annotations
 
@@ -20,48 +20,50 @@ from tests.support.sites.network_sites import NETWORK_LAYOUTS, site_with_layout
 pytestmark = pytest.mark.integration
 
 
-@pytest.mark.parametrize("name", NETWORK_LAYOUTS)
+@pytest.mark.parametrize("layout", NETWORK_LAYOUTS)
 @pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
-def test_golden_files(name: str, family: Family, compare_golden: Callable[..., None]) -> None:
-    files = files_of_layout(name, family)
+def test_network_files_match_golden_files(
+    layout: str, family: Family, compare_golden: Callable[..., None]
+) -> None:
+    files = files_of_layout(layout, family)
     text = "".join(f"==> {path} {mode}\n{body}\n" for path, (mode, body) in files.items())
-    compare_golden(f"network/{name}.{family.value}", text)
+    compare_golden(f"network/{layout}.{family.value}", text)
 
 
-@pytest.mark.parametrize("name", NETWORK_LAYOUTS)
+@pytest.mark.parametrize("layout", NETWORK_LAYOUTS)
 @pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
-def test_the_variables_describe_what_the_media_write(name: str, family: Family) -> None:
-    site = site_with_layout(name, RELEASES[family])
+def test_role_writes_same_network_files_as_the_installer(layout: str, family: Family) -> None:
+    site = site_with_layout(layout, RELEASES[family])
     devices = interfaces(site, site.resolved["node1"])
     macs = {device.name: device.mac or "" for device in devices}
-    media = (keyfiles if family is Family.EL else debian_files)(devices)
-    role = files_of_layout(name, family)
-    assert {file.path: (file.mode, file.text(macs)) for file in media} == {
+    installer_files = (keyfiles if family is Family.EL else debian_files)(devices)
+    files_from_role = files_of_layout(layout, family)
+    assert {file.path: (file.mode, file.text(macs)) for file in installer_files} == {
         path: (mode, text.partition("\n")[2])
-        for path, (mode, text) in role.items()
+        for path, (mode, text) in files_from_role.items()
         if path != "/etc/resolv.conf" and not path.endswith("10-b2ct.conf")
     }
 
 
-def test_network_manager_takes_every_file() -> None:
+def test_network_manager_accepts_every_keyfile() -> None:
     keyfiles = {
-        f"{name}: {path}": text
-        for name in NETWORK_LAYOUTS
-        for path, (_mode, text) in files_of_layout(name, Family.EL).items()
+        f"{layout}: {path}": text
+        for layout in NETWORK_LAYOUTS
+        for path, (_mode, text) in files_of_layout(layout, Family.EL).items()
         if path.endswith(".nmconnection")
     }
     assert rejected_keyfiles(keyfiles) == {}
 
 
-def test_every_file_says_who_wrote_it() -> None:
+def test_every_file_starts_with_managed_by_b2ct_comment() -> None:
     files = files_of_layout("vlan-on-lacp-bond", Family.EL) | files_of_layout(
         "vlan-on-lacp-bond", Family.DEBIAN
     )
     assert all(text.startswith("# Managed by b2ct") for _mode, text in files.values())
 
 
-def by_hand(**device: Any) -> dict[str, Any]:
-    """Variables of a host that no site.yml describes."""
+def manual_variables(**device: Any) -> dict[str, Any]:
+    """Return the role variables of a host with one interface and no site.yml."""
     return {
         "network_interfaces": [{"name": "eth0", "type": "card"} | device],
         "network_dns_servers": [],
@@ -69,8 +71,8 @@ def by_hand(**device: Any) -> dict[str, Any]:
     }
 
 
-def test_a_host_of_no_b2ct_site_gets_its_own_uuid() -> None:
-    variables = by_hand(ipv4={"method": "dhcp"})
+def test_host_without_site_file_gets_generated_uuid_and_defaults() -> None:
+    variables = manual_variables(ipv4={"method": "dhcp"})
     ((_mode, text), *_rest) = role_files(variables, "NetworkManager").values()
     assert re.search(r"^uuid=[0-9a-f-]{36}$", text, re.M)
     assert "interface-name=eth0" in text
@@ -87,6 +89,8 @@ def test_a_host_of_no_b2ct_site_gets_its_own_uuid() -> None:
         ({"controller": "br0"}, "br0, the controller of eth0, is not listed"),
     ],
 )
-def test_devices_that_cannot_be_set_up(device: dict[str, Any], message: str) -> None:
+def test_invalid_or_incomplete_interface_definition_is_refused(
+    device: dict[str, Any], message: str
+) -> None:
     with pytest.raises(AnsibleFilterError, match=f"^network_interfaces of node1: {message}"):
-        role_files(by_hand(**device), "networkd")
+        role_files(manual_variables(**device), "networkd")

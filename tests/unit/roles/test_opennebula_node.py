@@ -1,4 +1,4 @@
-"""What the role ``opennebula_node`` does to libvirt and AppArmor, by Ansible itself."""
+"""Tests of the ``opennebula_node`` role's libvirt and AppArmor tasks, with the real Ansible."""
 
 from __future__ import annotations
 
@@ -18,29 +18,35 @@ __all__ = ["node_folder"]  # for pytest
 
 pytestmark = pytest.mark.slow
 
-MODULAR = (
+MODULAR_UNITS = (
     "virtinterfaced.socket virtproxyd.socket virtqemud-ro.socket virtqemud.service"
     " virtqemud.socket virtstoraged.service"
 )
 
 
-def socket_of_virsh(machine: Path) -> str:
-    return run_in_sandbox(machine, "virsh", "--readonly", "version").stderr.split("'")[1]
+def virsh_socket_path(node_root: Path) -> str:
+    """Return the socket that virsh tries to connect to, taken from its error message."""
+    return run_in_sandbox(node_root, "virsh", "--readonly", "version").stderr.split("'")[1]
 
 
-def test_libvirt_s_modular_daemons_give_way_to_libvirtd(node_folder: Path) -> None:
+def test_modular_libvirt_daemons_are_replaced_by_libvirtd(node_folder: Path) -> None:
     (node_folder / "etc/sysconfig").mkdir()
     (node_folder / "etc/sysconfig/libvirtd").write_text('LIBVIRTD_ARGS="--timeout 120"\nOTHER=1\n')
     calls = run_node_tasks(node_folder, "libvirt")
-    assert calls[:4] == [f"stop {MODULAR}", f"mask {MODULAR}", "daemon-reload", "enable libvirtd"]
-    assert socket_of_virsh(node_folder) == "/run/libvirt/libvirt-sock-ro"
+    assert calls[:4] == [
+        f"stop {MODULAR_UNITS}",
+        f"mask {MODULAR_UNITS}",
+        "daemon-reload",
+        "enable libvirtd",
+    ]
+    assert virsh_socket_path(node_folder) == "/run/libvirt/libvirt-sock-ro"
     drop_in = (node_folder / "etc/systemd/system/libvirtd.service.d/b2ct.conf").read_text()
     assert "\n[Service]\nEnvironment=LIBVIRTD_ARGS=\n" in drop_in
     assert (node_folder / "etc/sysconfig/libvirtd").read_text() == "OTHER=1\n"
     assert run_node_tasks(node_folder, "libvirt") == []
 
 
-def test_libvirtd_comes_back_after_a_package_has_masked_it(node_folder: Path) -> None:
+def test_libvirtd_is_unmasked_and_started_after_a_package_masked_it(node_folder: Path) -> None:
     (node_folder / "units").write_text(
         EL_9_UNITS.replace("libvirtd.service disabled", "libvirtd.service masked")
     )
@@ -49,16 +55,16 @@ def test_libvirtd_comes_back_after_a_package_has_masked_it(node_folder: Path) ->
     ]
 
 
-def test_sockets_of_daemons_that_were_masked_while_they_ran_are_removed(node_folder: Path) -> None:
-    run_in_sandbox(node_folder, "systemctl", "mask", "--now", *MODULAR.split())
-    assert socket_of_virsh(node_folder) == "/run/libvirt/virtqemud-sock-ro"
+def test_stale_sockets_of_masked_modular_daemons_are_removed(node_folder: Path) -> None:
+    run_in_sandbox(node_folder, "systemctl", "mask", "--now", *MODULAR_UNITS.split())
+    assert virsh_socket_path(node_folder) == "/run/libvirt/virtqemud-sock-ro"
     assert not [call for call in run_node_tasks(node_folder, "libvirt") if "virtqemud" in call]
-    assert socket_of_virsh(node_folder) == "/run/libvirt/libvirt-sock-ro"
-    # Running machines write their logs through virtlogd.
+    assert virsh_socket_path(node_folder) == "/run/libvirt/libvirt-sock-ro"
+    # The sockets of virtlogd and virtlockd stay. Running VMs write their logs through virtlogd.
     assert {path.name for path in (node_folder / "run/libvirt").iterdir()} == set(SOCKETS[2:])
 
 
-def test_apparmor_allows_the_datastores_and_keeps_the_admin_s_rules(node_folder: Path) -> None:
+def test_apparmor_allows_datastores_and_keeps_admins_rules(node_folder: Path) -> None:
     file = node_folder / "etc/apparmor.d/local/abstractions/libvirt-qemu"
     file.parent.mkdir(parents=True)
     file.write_text("/dev/sev rw,\n")
@@ -69,7 +75,7 @@ def test_apparmor_allows_the_datastores_and_keeps_the_admin_s_rules(node_folder:
     assert (node_folder / "lib/one/datastores").is_dir()
 
 
-def test_the_datastores_are_linked_to_their_volume_for_apparmor_too(node_folder: Path) -> None:
+def test_datastores_symlink_to_volume_and_apparmor_allows_the_target(node_folder: Path) -> None:
     run_node_tasks(node_folder, "datastores", "Debian", opennebula_node_datastore_volume="/mnt")
     assert (node_folder / "lib/one/datastores").readlink() == Path("/mnt/datastores")
     rules = (node_folder / "etc/apparmor.d/local/abstractions/libvirt-qemu").read_text()
@@ -86,24 +92,24 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(node_folder: Path
     assert file.read_text() == before
 
 
-def test_a_front_end_s_masks_end_after_an_installation_that_has_failed(node_folder: Path) -> None:
-    front = {
+def test_frontend_units_masked_by_failed_install_are_unmasked_on_rerun(node_folder: Path) -> None:
+    frontend_vars = {
         "role": "opennebula_frontend",
         "opennebula_frontend_version": "7.4",
         "ansible_facts": {"pkg_mgr": "apt"},
         "ansible_package_use": "ansible.builtin.fail",
     }
-    query = node_folder / "bin/dpkg-query"
-    query.write_text("#!/bin/sh\nexit 1\n")
-    query.chmod(0o755)
+    dpkg_query = node_folder / "bin/dpkg-query"
+    dpkg_query.write_text("#!/bin/sh\nexit 1\n")
+    dpkg_query.chmod(0o755)
     with pytest.raises(AssertionError, match="Install OpenNebula's packages"):
-        run_node_tasks(node_folder, "packages", "main", **front)
-    (masked,) = (node_folder / "calls").read_text().splitlines()
-    assert masked.startswith("mask --runtime opennebula opennebula-hem ")
+        run_node_tasks(node_folder, "packages", "main", **frontend_vars)
+    (mask_call,) = (node_folder / "calls").read_text().splitlines()
+    assert mask_call.startswith("mask --runtime opennebula opennebula-hem ")
     (node_folder / "etc/one").mkdir()
     (node_folder / "etc/one/oned.conf").touch()
-    query.write_text("#!/bin/sh\necho install ok installed\n")
-    assert run_node_tasks(node_folder, "packages", "main", **front) == [f"un{masked}"]
-    assert run_node_tasks(node_folder, "packages", "main", **front) == [], (
+    dpkg_query.write_text("#!/bin/sh\necho install ok installed\n")
+    assert run_node_tasks(node_folder, "packages", "main", **frontend_vars) == [f"un{mask_call}"]
+    assert run_node_tasks(node_folder, "packages", "main", **frontend_vars) == [], (
         "later masks are the admin's"
     )

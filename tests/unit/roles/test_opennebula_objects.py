@@ -1,4 +1,4 @@
-"""The role ``opennebula_objects`` and its modules through Ansible itself, with the example site."""
+"""Tests of the ``opennebula_objects`` role, run by the real Ansible with the example site."""
 
 from __future__ import annotations
 
@@ -14,17 +14,19 @@ __all__ = ["cloud"]  # for pytest
 
 
 @pytest.mark.slow
-def test_example_site_twice_through_ansible(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_role_creates_example_sites_objects_and_is_idempotent(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
     oned: Oned = cloud.oned
-    told = run_objects_role(cloud, tmp_path, "--check")
-    assert told["control1"]["changed"] > 10
+    stats = run_objects_role(cloud, tmp_path, "--check")
+    assert stats["control1"]["changed"] > 10
     assert oned.changes() == []
-    # Ansible's own strategy shows more commands, and no password may be in them.
-    first = run_objects_role(cloud, tmp_path, strategy={})
-    assert first["control1"]["changed"] > 10
-    assert first["control2"]["changed"] == 0, "only the first front-end speaks to oned"
+    # Ansible's default strategy logs more commands, and none of them may contain a password.
+    first_stats = run_objects_role(cloud, tmp_path, strategy={})
+    assert first_stats["control1"]["changed"] > 10
+    assert first_stats["control2"]["changed"] == 0, "only the first front-end speaks to oned"
     world = oned.world
-    assert {one["name"] for one in world.pool("host").values()} == {"node1", "node2", "node3"}
+    assert {host["name"] for host in world.pool("host").values()} == {"node1", "node2", "node3"}
     public = cloud.find_object("vn", "public")
     assert public is not None
     assert public["ranges"][0]["IP"] == "198.51.100.100"
@@ -38,14 +40,16 @@ def test_example_site_twice_through_ansible(cloud: ModuleCloud, tmp_path: Path) 
     assert cloud.find_object("image", "scratch")["size"] == 20480
     assert cloud.attributes("hook", "host_error")["STATE"] == "ERROR"
     oned.calls.clear()
-    second = run_objects_role(cloud, tmp_path)
-    assert second["control1"]["changed"] == 0
+    second_stats = run_objects_role(cloud, tmp_path)
+    assert second_stats["control1"]["changed"] == 0
     assert oned.changes() == []
     assert run_objects_role(cloud, tmp_path, "--check")["control1"]["changed"] == 0
 
 
 @pytest.mark.slow
-def test_first_check_before_opennebula_is_installed(cloud: ModuleCloud, tmp_path: Path) -> None:
+def test_check_mode_makes_no_api_calls_before_opennebula_is_installed(
+    cloud: ModuleCloud, tmp_path: Path
+) -> None:
     cloud.auth_file.unlink()
     cloud.oned.calls.clear()
     assert run_objects_role(cloud, tmp_path, "--check")["control1"]["changed"] == 0
@@ -53,7 +57,7 @@ def test_first_check_before_opennebula_is_installed(cloud: ModuleCloud, tmp_path
 
 
 @pytest.mark.slow
-def test_in_a_pair_only_the_machine_with_its_address_speaks_to_oned(
+def test_in_ha_pair_only_the_node_with_the_vip_calls_oned(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
     cloud.oned.calls.clear()
@@ -64,12 +68,12 @@ def test_in_a_pair_only_the_machine_with_its_address_speaks_to_oned(
         code=2,
         expected_output="no control node has the address 10.",
     )
-    standby = "control2: OpenNebula does not run here, so its objects are left as they are"
+    standby_message = "control2: OpenNebula does not run here, so its objects are left as they are"
     run_objects_role(
-        cloud, tmp_path, "--limit", "control2", extra_variables={}, expected_output=standby
+        cloud, tmp_path, "--limit", "control2", extra_variables={}, expected_output=standby_message
     )
     assert cloud.oned.calls == [], "nobody holds the example's failover address here"
-    address = {"opennebula_objects_failover_address": "127.0.0.1"}
-    told = run_objects_role(cloud, tmp_path, "--limit", "control1", extra_variables=address)
-    assert told["control1"]["changed"] > 10
+    local_vip = {"opennebula_objects_failover_address": "127.0.0.1"}
+    stats = run_objects_role(cloud, tmp_path, "--limit", "control1", extra_variables=local_vip)
+    assert stats["control1"]["changed"] > 10
     assert cloud.oned.world.named("host", "node1") is not None

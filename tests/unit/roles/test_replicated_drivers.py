@@ -1,4 +1,4 @@
-"""drivers.sh with the real dpkg, and a volume that is mounted over the package's files."""
+"""Tests of drivers.sh with the real dpkg, and a volume mounted over the package's files."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ from b2ct.maintain.site import role_script_command
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mount namespaces need root")
 
-FILES = ("VERSION", "tm/local/mv", "etc/kvmrc")
-CHECK = role_script_command("opennebula_frontend", "drivers.sh", "check")
-REPAIR = role_script_command("opennebula_frontend", "drivers.sh", "repair")
+DRIVER_FILES = ("VERSION", "tm/local/mv", "etc/kvmrc")
+CHECK_COMMAND = role_script_command("opennebula_frontend", "drivers.sh", "check")
+REPAIR_COMMAND = role_script_command("opennebula_frontend", "drivers.sh", "repair")
 
 
-class Node:
+class HaFrontend:
+    """A simulated HA front-end; while it is active, its volume covers /var/lib/one."""
+
     def __init__(self, folder):
         self.folder = folder
         self.drivers = folder / "volume/remotes"
@@ -24,14 +26,16 @@ class Node:
             (folder / name).mkdir(parents=True)
 
     def run(self, command, *, active=True):
+        """Run a shell command as the active or the standby node; return the output lines."""
         mounts = "mount -n --bind lib /var/lib; mount -n -t tmpfs run /run;"
         mounts += "mount -n --bind volume /var/lib/one;" if active else ""
         argv = ["unshare", "--mount", "sh", "-ec", mounts + command]
         return subprocess.check_output(argv, cwd=self.folder, text=True).splitlines()
 
     def install(self, version, *, active):
+        """Build and install an opennebula package whose files contain their version."""
         control = f"Package: opennebula\nVersion: {version}-1\nArchitecture: all\n"
-        texts = {f"var/lib/one/remotes/{name}": version for name in FILES}
+        texts = {f"var/lib/one/remotes/{name}": version for name in DRIVER_FILES}
         texts["DEBIAN/control"] = f"{control}Maintainer: x\nDescription: x\n"
         for name, text in texts.items():
             file = self.folder / version / name
@@ -43,59 +47,60 @@ class Node:
         self.run(f"{build}; dpkg --log=/dev/null --install new.deb", active=active)
 
     def contents(self):
-        return [(self.drivers / name).read_text() for name in FILES]
+        """Return the contents of ``DRIVER_FILES`` on the volume."""
+        return [(self.drivers / name).read_text() for name in DRIVER_FILES]
 
 
 @pytest.fixture
 def node(tmp_path):
-    return Node(tmp_path)
+    return HaFrontend(tmp_path)
 
 
-def test_the_volume_gets_what_was_installed_on_the_standby(node):
+def test_repair_copies_drivers_installed_while_standby_to_the_volume(node):
     node.install("7.4.0", active=False)
-    assert "missing /var/lib/one/remotes/tm/local/mv" in node.run(CHECK)
-    assert node.run(REPAIR)[-1].endswith("/VERSION")
+    assert "missing /var/lib/one/remotes/tm/local/mv" in node.run(CHECK_COMMAND)
+    assert node.run(REPAIR_COMMAND)[-1].endswith("/VERSION")
     assert node.contents() == ["7.4.0"] * 3
     assert (node.drivers / "tm/ssh").is_symlink()
     assert os.access(node.drivers / "tm/local/mv", os.X_OK)
-    assert node.run(CHECK) == node.run(REPAIR) == []
+    assert node.run(CHECK_COMMAND) == node.run(REPAIR_COMMAND) == []
 
 
-def test_drivers_of_another_release_are_replaced_but_not_their_settings(node):
+def test_repair_replaces_older_drivers_but_keeps_their_settings(node):
     node.install("7.2.0", active=True)
     node.install("7.4.0", active=False)
-    assert "release 7.2.0" in node.run(CHECK)
-    node.run(REPAIR)
+    assert "release 7.2.0" in node.run(CHECK_COMMAND)
+    node.run(REPAIR_COMMAND)
     assert node.contents() == ["7.4.0", "7.4.0", "7.2.0"]
 
 
 def test_an_edited_driver_is_reported_and_kept(node):
     node.install("7.4.0", active=False)
-    node.run(REPAIR)
+    node.run(REPAIR_COMMAND)
     (node.drivers / "tm/local/mv").write_text("edited")
     (node.drivers / "VERSION").write_text("7.4.0.1")
-    assert node.run(REPAIR) == []
-    assert [line.split()[0] for line in node.run(CHECK)] == ["changed", "changed"]
+    assert node.run(REPAIR_COMMAND) == []
+    assert [line.split()[0] for line in node.run(CHECK_COMMAND)] == ["changed", "changed"]
 
 
 def test_newer_drivers_are_reported_and_kept(node):
     node.install("7.4.0", active=True)
     node.install("7.2.0", active=False)
-    assert node.run(REPAIR) == []
-    assert "release 7.4.0" in node.run(CHECK)
+    assert node.run(REPAIR_COMMAND) == []
+    assert "release 7.4.0" in node.run(CHECK_COMMAND)
 
 
-def test_an_old_release_below_the_mount_point_is_never_copied(node):
+def test_repair_never_copies_older_drivers_hidden_by_the_mount(node):
     node.install("7.2.0", active=False)
     node.install("7.4.0", active=True)
     (node.drivers / "tm/local/mv").unlink()
-    assert node.run(REPAIR) == []
-    assert node.run(CHECK) == ["missing /var/lib/one/remotes/tm/local/mv"]
+    assert node.run(REPAIR_COMMAND) == []
+    assert node.run(CHECK_COMMAND) == ["missing /var/lib/one/remotes/tm/local/mv"]
 
 
-def test_nothing_is_written_through_a_link(node, tmp_path):
+def test_repair_does_not_write_through_a_symlink(node, tmp_path):
     node.install("7.4.0", active=False)
     (tmp_path / "elsewhere").mkdir()
     node.drivers.symlink_to(tmp_path / "elsewhere")
-    node.run(REPAIR)
+    node.run(REPAIR_COMMAND)
     assert not list((tmp_path / "elsewhere").iterdir())

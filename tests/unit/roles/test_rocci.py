@@ -1,4 +1,4 @@
-"""rOCCI-server: what site.yml may say, what the role refuses, and what it writes."""
+"""Tests of rOCCI-server: its site.yml settings, the role's validation, and its files."""
 
 from __future__ import annotations
 
@@ -21,45 +21,47 @@ pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[3]
 ROLE = ROOT / "roles/rocci"
-ON = "rocci: {enabled: true} #!\ninstall:\n"
+ROCCI_ENABLED = "rocci: {enabled: true} #!\ninstall:\n"
 SHA256 = "5a" * 32
-ANSIBLE = Path(sys.executable).parent
+ANSIBLE_BIN = Path(sys.executable).parent
 
 
-def test_its_node_gets_the_system_that_was_built(
+def test_control_node_gets_rocci_variables_and_the_built_archive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
-    text, _ = alter_site_text("install:\n", ON)
+    text, _ = alter_site_text("install:\n", ROCCI_ENABLED)
     (tmp_path / "site.yml").write_text(text)
     variables = inventory(load_site(tmp_path)).host_variables
     assert variables["control1"]["rocci_enabled"] is True
     assert variables["control1"]["rocci_clients"] == ["10.20.0.0/24"]
     assert not [name for name in variables["node1"] if name.startswith("rocci_")]
 
-    built = tmp_path / "store/rocci" / f"rocci-{SHA256}.tar.gz"
-    built.parent.mkdir(parents=True)
-    built.touch()
+    archive = tmp_path / "store/rocci" / f"rocci-{SHA256}.tar.gz"
+    archive.parent.mkdir(parents=True)
+    archive.touch()
     site = load_site(tmp_path)
     assert "rocci_system" not in inventory(site).site_variables
     variables = inventory(site, local_files(site)).site_variables
-    assert (variables["rocci_system"], variables["rocci_sha256"]) == (str(built), SHA256)
+    assert (variables["rocci_system"], variables["rocci_sha256"]) == (str(archive), SHA256)
 
 
-def test_check_refuses_another_node(tmp_path: Path) -> None:
-    text, line = alter_site_text("install:\n", ON.replace("enabled", "node: node1, enabled"))
-    (said,) = problems_of(tmp_path, text)
-    assert said == f"{line}: rocci.node: 'node1' is not a control node; choose from: control1"
+def test_check_refuses_rocci_on_non_control_node(tmp_path: Path) -> None:
+    text, line = alter_site_text(
+        "install:\n", ROCCI_ENABLED.replace("enabled", "node: node1, enabled")
+    )
+    (problem,) = problems_of(tmp_path, text)
+    assert problem == f"{line}: rocci.node: 'node1' is not a control node; choose from: control1"
 
 
-def test_it_is_off_by_default(tmp_path: Path) -> None:
+def test_rocci_is_disabled_by_default(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(BASE)
     variables = inventory(load_site(tmp_path)).host_variables
     assert variables["control1"]["rocci_enabled"] is False
 
 
-def _run(folder: Path, tasks: list[dict[str, Any]], family: str) -> str:
-    """Run tasks on this machine with the facts of another system."""
+def _run_tasks(folder: Path, tasks: list[dict[str, Any]], family: str) -> str:
+    """Run tasks locally with a faked OS family; return the exit code, then the output."""
     facts = {"ansible_os_family": family}
     (folder / "library").mkdir()
     (folder / "library/other_system.py").write_text(
@@ -68,16 +70,16 @@ def _run(folder: Path, tasks: list[dict[str, Any]], family: str) -> str:
     )
     play = {"hosts": "localhost", "gather_facts": False, "tasks": [{"other_system": None}, *tasks]}
     (folder / "play.yml").write_text(yaml.safe_dump([play]))
-    done = subprocess.run(  # noqa: PLW1510
-        [ANSIBLE / "ansible-playbook", "-i", "localhost,", "-c", "local", folder / "play.yml",
+    result = subprocess.run(  # noqa: PLW1510
+        [ANSIBLE_BIN / "ansible-playbook", "-i", "localhost,", "-c", "local", folder / "play.yml",
          "-e", json.dumps({"ansible_python_interpreter": sys.executable})],
         capture_output=True, text=True, cwd=folder,
         env={**os.environ, "ANSIBLE_NOCOLOR": "1", "ANSIBLE_ROLES_PATH": str(ROLE.parent)},
     )  # fmt: skip
-    return f"{done.returncode}\n{done.stdout}{done.stderr}"
+    return f"{result.returncode}\n{result.stdout}{result.stderr}"
 
 
-WANTED = {
+VALID_VARIABLES = {
     "rocci_enabled": True,
     "rocci_names": ["cloud.example.org"],
     "rocci_certificate": "/etc/b2ct/tls/opennebula",
@@ -88,18 +90,20 @@ WANTED = {
 
 
 @pytest.mark.parametrize("family", ["RedHat", "Debian"])
-def test_role_says_how_to_build_the_system(tmp_path: Path, family: str) -> None:
-    missing = WANTED | {"rocci_system": "", "rocci_sha256": ""}
-    task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": missing}
-    said = " ".join(_run(tmp_path, [task], family).split())
-    assert said.startswith("2 ")
-    assert "Nothing was changed. Build it with: b2ct image build SITE --rocci" in said
-    assert "changed=0" in said
-    assert "Install nginx" not in said
+def test_role_without_archive_fails_and_names_the_build_command(
+    tmp_path: Path, family: str
+) -> None:
+    without_archive = VALID_VARIABLES | {"rocci_system": "", "rocci_sha256": ""}
+    task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": without_archive}
+    output = " ".join(_run_tasks(tmp_path, [task], family).split())
+    assert output.startswith("2 ")
+    assert "Nothing was changed. Build it with: b2ct image build SITE --rocci" in output
+    assert "changed=0" in output
+    assert "Install nginx" not in output
 
 
-def test_without_the_archive_the_system_in_use_stays(tmp_path: Path) -> None:
-    """Not that of an update which was interrupted before the unit was written."""
+def test_role_without_archive_keeps_root_directory_of_current_unit(tmp_path: Path) -> None:
+    """The other folders are left by updates interrupted before the unit was written."""
     home = tmp_path / "rocci"
     unit = tmp_path / "rocci.service"
     for name in (SHA256, "00" * 32, "ff" * 32):
@@ -108,32 +112,38 @@ def test_without_the_archive_the_system_in_use_stays(tmp_path: Path) -> None:
     role = {"name": "rocci", "tasks_from": "validate", "public": True}
     paths = {"__rocci_home": str(home), "__rocci_unit_file": str(unit)}
     tasks = [
-        {"ansible.builtin.set_fact": WANTED | paths | {"rocci_system": "", "rocci_sha256": ""}},
+        {
+            "ansible.builtin.set_fact": VALID_VARIABLES
+            | paths
+            | {"rocci_system": "", "rocci_sha256": ""}
+        },
         {"ansible.builtin.include_role": role},
         {"ansible.builtin.debug": {"msg": "root={{ __rocci_root }}"}},
     ]
-    output = _run(tmp_path, tasks, "Debian")
+    output = _run_tasks(tmp_path, tasks, "Debian")
     assert output.startswith("0") and f"root={home}/{SHA256}" in output, output
 
 
 @pytest.mark.parametrize(
-    "bad",
+    "overrides",
     [
         {"rocci_clients": ["0.0.0.0/0"]},
         {"rocci_clients": ["all"]},
         {"rocci_keystone": "http://keystorm.example.org/"},
         {"rocci_certificate": ""},
     ],
-    ids=lambda bad: next(iter(bad)),
+    ids=lambda overrides: next(iter(overrides)),
 )
-def test_role_refuses_a_service_without_protection(tmp_path: Path, bad: dict[str, Any]) -> None:
-    task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": WANTED | bad}
-    said = " ".join(_run(tmp_path, [task], "RedHat").split())
-    assert said.startswith("2 ")
-    assert "rOCCI-server needs rocci_names, rocci_certificate and rocci_clients" in said
+def test_role_refuses_open_client_list_or_missing_tls(
+    tmp_path: Path, overrides: dict[str, Any]
+) -> None:
+    task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": VALID_VARIABLES | overrides}
+    output = " ".join(_run_tasks(tmp_path, [task], "RedHat").split())
+    assert output.startswith("2 ")
+    assert "rOCCI-server needs rocci_names, rocci_certificate and rocci_clients" in output
 
 
-def written(folder: Path, **more: str) -> tuple[str, str]:
+def render_unit_and_nginx(folder: Path, **overrides: str) -> tuple[str, str]:
     """Return the unit and nginx's configuration, as the role writes them on Debian."""
     variables = {}
     for name in ("defaults/main", "vars/main", "vars/Debian"):
@@ -146,39 +156,41 @@ def written(folder: Path, **more: str) -> tuple[str, str]:
                 "dest": str(folder / Path(name).name),
                 "mode": "0644",
             },
-            "vars": variables | WANTED | more,
+            "vars": variables | VALID_VARIABLES | overrides,
         }
         for name in names
     ]
-    said = _run(folder, tasks, "Debian")
-    assert said.startswith("0\n"), said
-    unit, front = ((folder / Path(name).name).read_text() for name in names)
-    return unit, front
+    output = _run_tasks(folder, tasks, "Debian")
+    assert output.startswith("0\n"), output
+    unit, nginx_conf = ((folder / Path(name).name).read_text() for name in names)
+    return unit, nginx_conf
 
 
-def test_what_the_role_writes(tmp_path: Path) -> None:
-    unit, front = written(tmp_path, rocci_client_authorities="/etc/b2ct/clients.pem")
+def test_unit_is_sandboxed_and_nginx_restricts_clients(tmp_path: Path) -> None:
+    unit, nginx_conf = render_unit_and_nginx(
+        tmp_path, rocci_client_authorities="/etc/b2ct/clients.pem"
+    )
     for line in (
         "User=rocci", "Group=www-data", f"RootDirectory=/opt/b2ct/rocci/{SHA256}",
         "ProtectSystem=strict", "PrivateTmp=yes", "NoNewPrivileges=yes", "IPAddressDeny=any",
         "IPAddressAllow=localhost", "CapabilityBoundingSet=",
         "Requires=b2ct-rocci-firewall.service",
-        # The levels below it write the users' passwords into the journal.
+        # Lower log levels write the users' passwords to the journal.
         "Environment=ROCCI_SERVER_LOG_LEVEL=warn",
     ):  # fmt: skip
         assert line in unit.splitlines()
     assert "KEYSTONE" not in unit
-    assert "ssl_protocols TLSv1.2 TLSv1.3;" in front
-    assert "allow 10.20.0.0/24;\n    deny all;" in front
-    assert "zone=b2ct_rocci:1m rate=20r/s;" in front
-    assert "limit_req zone=b2ct_rocci burst=200;" in front
-    assert "ssl_verify_client on;" in front
-    assert "listen 11443 ssl;" in front
-    assert "add_header WWW-Authenticate $b2ct_rocci_challenge always;" in front
+    assert "ssl_protocols TLSv1.2 TLSv1.3;" in nginx_conf
+    assert "allow 10.20.0.0/24;\n    deny all;" in nginx_conf
+    assert "zone=b2ct_rocci:1m rate=20r/s;" in nginx_conf
+    assert "limit_req zone=b2ct_rocci burst=200;" in nginx_conf
+    assert "ssl_verify_client on;" in nginx_conf
+    assert "listen 11443 ssl;" in nginx_conf
+    assert "add_header WWW-Authenticate $b2ct_rocci_challenge always;" in nginx_conf
 
 
-def test_with_keystorm_clients_are_sent_there(tmp_path: Path) -> None:
+def test_keystone_setting_replaces_basic_auth_challenge(tmp_path: Path) -> None:
     keystone = "https://keystorm.example.org:5000/"
-    unit, front = written(tmp_path, rocci_keystone=keystone)
+    unit, nginx_conf = render_unit_and_nginx(tmp_path, rocci_keystone=keystone)
     assert f"Environment=ROCCI_SERVER_KEYSTONE_URI={keystone}" in unit.splitlines()
-    assert "Basic realm" not in front
+    assert "Basic realm" not in nginx_conf

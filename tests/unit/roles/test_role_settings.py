@@ -1,4 +1,4 @@
-"""Node programs get the same settings from their roles with each release of ansible-core."""
+"""Tests that node programs get the same settings from their roles with every ansible-core."""
 
 import base64
 import io
@@ -21,20 +21,24 @@ from tests.support.ansible.role_settings import ROLES, WRITERS
 from tests.support.ansible.templates import trusted
 from tests.support.sites.site_texts import BASE
 
-TLS = "tls/{{ item.name }}/service"
+TLS_SETTINGS = "tls/{{ item.name }}/service"
 
 
-def test_each_configuration_file_of_a_role_is_rendered_for_a_test():
-    tasks = "".join(file.read_text() for file in ROLES.glob("*/tasks/*.yml"))
-    names = {*re.findall(r"dest: /etc/b2ct/(.+)\.json", tasks)} - {"{{ companion_name }}"}
-    names.update(re.findall(r"companion_name: (\S+)", tasks))
-    assert names == set(WRITERS)
+def test_every_settings_file_of_a_role_is_rendered_by_some_test():
+    tasks_text = "".join(file.read_text() for file in ROLES.glob("*/tasks/*.yml"))
+    settings_names = {*re.findall(r"dest: /etc/b2ct/(.+)\.json", tasks_text)} - {
+        "{{ companion_name }}"
+    }
+    settings_names.update(re.findall(r"companion_name: (\S+)", tasks_text))
+    assert settings_names == set(WRITERS)
     files = [*ROLES.parent.glob("tests/unit/**/*.py"), *ROLES.parent.glob("tests/support/**/*.py")]
-    tests = "".join(file.read_text() for file in files)
-    assert names == set(re.findall(r'role_settings\.settings(?:_text)?\(\s*"(.+?)"', tests))
+    tests_text = "".join(file.read_text() for file in files)
+    assert settings_names == set(
+        re.findall(r'role_settings\.settings(?:_text)?\(\s*"(.+?)"', tests_text)
+    )
 
 
-@pytest.mark.parametrize("given", [12, "12", "{{ 3 * 4 }}"])
+@pytest.mark.parametrize("value", [12, "12", "{{ 3 * 4 }}"])
 @pytest.mark.parametrize(
     ("file", "key", "variable"),
     [
@@ -43,16 +47,16 @@ def test_each_configuration_file_of_a_role_is_rendered_for_a_test():
         ("ban-list", "max_age_days", "ban_list_max_age_days"),
         ("metrics", "certificate_days", "monitoring_certificate_days"),
         ("metrics", "squid_port", "monitoring_squid_port"),
-        (TLS, "renew_days", "tls_renew_days"),
-        (TLS, "port", "tls_publish_port"),
+        (TLS_SETTINGS, "renew_days", "tls_renew_days"),
+        (TLS_SETTINGS, "port", "tls_publish_port"),
     ],
 )
-def test_a_number_stays_a_number(file, key, variable, given):
-    variables = {variable: given, "inventory_hostname": "node1", "item": {"hosts": []}}
+def test_numeric_setting_is_rendered_as_json_number(file, key, variable, value):
+    variables = {variable: value, "inventory_hostname": "node1", "item": {"hosts": []}}
     assert role_settings.settings(file, **variables)[key] == 12
 
 
-def test_a_script_that_looks_like_a_list_stays_a_text():
+def test_script_that_looks_like_a_list_stays_a_string():
     assert role_settings.settings("jail", jail_check="[ 1 ]")["check"] == "[ 1 ]"
 
 
@@ -98,7 +102,8 @@ def test_the_fence_agent_gets_its_options_and_password(tmp_path, monkeypatch):
     assert (tmp_path / "agent.input").read_text() == "ipport=623\npassword=[1,2]\naction=status\n"
 
 
-def test_the_hook_of_the_quarantine_knows_its_bridges(tmp_path, monkeypatch):
+def test_quarantine_hook_reads_its_bridges_from_role_settings(tmp_path, monkeypatch):
+    """The hook rejects the NIC's second TARGET only if it knows that ``br`` is its bridge."""
     text = role_settings.settings_text("jail-gate", jail_bridges=["br"])
     (tmp_path / "jail-gate.json").write_text(text)
     nic = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"

@@ -1,4 +1,4 @@
-"""Single task files with real Ansible: SELinux's mode, and errors that no_log would hide."""
+"""Tests of single task files with the real Ansible: SELinux mode, and errors under no_log."""
 
 from __future__ import annotations
 
@@ -18,28 +18,29 @@ pytestmark = [
 ]
 
 SECRET = "not-a-real-secret"
-#: In the play's namespace, the folders of the same name in the current folder replace these.
+#: In the play's mount namespace, ./fs replaces /sys/fs and ./etc overlays /etc.
 MOUNTS = "mount --bind fs /sys/fs; mount -t overlay -o lowerdir=etc:/etc etc /etc"
 
 
-def run_tasks(folder, role, tasks, variables, programs, mounts="true"):
+def run_tasks(folder, role, tasks_from, variables, fake_programs, mounts="true"):
+    """Run a role's task file in a mount namespace with fake programs; return the output."""
     play = {"hosts": "all", "gather_facts": False, "vars": variables}
-    play["tasks"] = [{"import_role": {"name": f"b2ct.cloud.{role}", "tasks_from": tasks}}]
+    play["tasks"] = [{"import_role": {"name": f"b2ct.cloud.{role}", "tasks_from": tasks_from}}]
     (folder / "play.yml").write_text(json.dumps([play]))
-    for name, script in programs.items():
+    for name, script in fake_programs.items():
         (folder / name).write_text(f"#!/bin/sh\n{script}\n")
         (folder / name).chmod(0o755)
-    playbook = Path(sys.executable).with_name("ansible-playbook")
-    done = subprocess.run(
-        ["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$@"', "sh", playbook, "-i", "node1,",
+    ansible_playbook = Path(sys.executable).with_name("ansible-playbook")
+    result = subprocess.run(
+        ["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$@"', "sh", ansible_playbook, "-i", "node1,",
          "-c", "local", "-e", f"ansible_python_interpreter={sys.executable}", "play.yml"],
         cwd=folder, env=os.environ | FAST | {"PATH": f"{folder}:{os.environ['PATH']}"},
         capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL,
     )  # fmt: skip
-    return done.stdout + done.stderr
+    return result.stdout + result.stderr
 
 
-def test_selinux_gets_its_mode_now_and_at_boot_unless_it_is_disabled(tmp_path):
+def test_selinux_mode_is_set_at_runtime_and_in_config_unless_disabled(tmp_path):
     config = tmp_path / "etc/selinux/config"
     enforce = tmp_path / "fs/selinux/enforce"
     for file, text in ((config, "SELINUX=enforcing\nSELINUXTYPE=targeted\n"), (enforce, "1")):
@@ -61,17 +62,17 @@ def test_selinux_gets_its_mode_now_and_at_boot_unless_it_is_disabled(tmp_path):
     assert "changed=0 " in set_mode("enforcing") and "permissive" in config.read_text()
 
 
-def test_mariadb_s_error_is_shown_without_the_password(tmp_path):
-    client = f"""grep -q {SECRET} || exit 0
+def test_mariadb_error_is_shown_without_the_password(tmp_path):
+    fake_client = f"""grep -q {SECRET} || exit 0
         echo "CREATE USER x IDENTIFIED BY '{SECRET}'" >&2
         echo "ERROR 1290 (HY000) at line 1: read-only, near '{SECRET[4:]}'" >&2; exit 1"""
     variables = {"mariadb_password": SECRET}
-    output = run_tasks(tmp_path, "mariadb", "contents", variables, {"mariadb": client})
+    output = run_tasks(tmp_path, "mariadb", "contents", variables, {"mariadb": fake_client})
     assert "ERROR 1290 (HY000) at line 1: read-only" in output and "failed=1" in output
     assert SECRET[4:] not in output
 
 
-def test_drbd_s_error_is_shown_without_the_secret(tmp_path):
+def test_drbd_error_is_shown_without_the_shared_secret(tmp_path):
     drbdadm = f"""echo "Failure: (102) Local address(port) already in use." >&2
         echo "Command 'drbdsetup connect --shared-secret={SECRET}' terminated" >&2; exit 10"""
     variables = {"drbd_resources": [{"name": "database"}]}

@@ -1,4 +1,4 @@
-"""Multipath settings from site.yml to Debian's real multipath, and to `b2ct verify`."""
+"""Tests of multipath settings, from site.yml to Debian's real multipath and ``b2ct verify``."""
 
 from __future__ import annotations
 
@@ -20,70 +20,71 @@ from tests.support.sites.san_cluster import VALID_SAN_SITE
 from tests.support.sites.site_texts import problems_of
 
 ROLE = Path(__file__).parents[3] / "roles/san"
-EVERYTHING = """{no_path_retry: 30, path_selector: round-robin 0, path_grouping_policy: multibus,
+ALL_SETTINGS = """{no_path_retry: 30, path_selector: round-robin 0, path_grouping_policy: multibus,
     prio: alua, prio_args: exclusive_pref_bit, failback: 30, features: 2 pg_init_retries 50,
     rr_weight: priorities, rr_min_io_rq: 8, max_sectors_kb: 1024, path_checker: directio,
     detect_checker: true, fast_io_fail_tmo: off, dev_loss_tmo: infinity, eh_deadline: 10}"""
-WITH_CONFIGURATION = 'mount -n -t overlay -o "lowerdir=$0:/etc" etc /etc && exec "$@"'
+OVERLAY_ETC = 'mount -n -t overlay -o "lowerdir=$0:/etc" etc /etc && exec "$@"'
 
 
 def site_text(settings):
     return VALID_SAN_SITE.replace("  luns:\n", f"  multipath: {settings}\n  luns:\n")
 
 
-def variables(folder, settings):
+def role_variables(folder, settings):
     (folder / "site.yml").write_text(site_text(settings))
     site = load_site(folder)
     defaults = yaml.safe_load((ROLE / "defaults/main.yml").read_text())
     return defaults | host_variables(site, site.resolved["node1"])
 
 
-def configuration(folder, settings, built_in=""):
-    values = variables(folder, settings) | yaml.safe_load((ROLE / "vars/main.yml").read_text())
+def multipath_conf(folder, settings, built_in=""):
+    """Render multipath.conf; ``built_in`` is multipath's dump of its built-in settings."""
+    values = role_variables(folder, settings) | yaml.safe_load((ROLE / "vars/main.yml").read_text())
     values |= {"__san_named": values["san_luns"], "__san_built_in": {"stdout": built_in}}
     return rendered(ROLE / "templates/etc/multipath.conf.j2", values | {"ansible_managed": ""})
 
 
 @pytest.fixture(scope="module")
-def multipath(tmp_path_factory):
-    """Return a function that gives the overrides and the LUNs' sections as multipath reads them."""
+def effective_config(tmp_path_factory):
+    """Provide a function that returns the overrides and LUN sections of ``multipath -t``."""
     if os.geteuid():
         pytest.skip("mount namespaces need root")
     debs = unpack_with_dependencies(tmp_path_factory.mktemp("debs"), "multipath-tools")
     libraries = ":".join({str(file.parent) for file in debs.rglob("*.so*")})
 
     def read(folder, settings):
-        (folder / "multipath.conf").write_text(configuration(folder, settings))
+        (folder / "multipath.conf").write_text(multipath_conf(folder, settings))
         program = next(debs.rglob("sbin/multipath"))
-        done = subprocess.run(
-            ["unshare", "--mount", "sh", "-c", WITH_CONFIGURATION, folder, program, "-t"],
+        result = subprocess.run(
+            ["unshare", "--mount", "sh", "-c", OVERLAY_ETC, folder, program, "-t"],
             env=os.environ | {"LD_LIBRARY_PATH": libraries},
             capture_output=True, text=True, check=True,
         )  # fmt: skip
-        assert not re.search("multipath.conf|invalid", done.stdout + done.stderr)
-        sections = done.stdout.partition("\noverrides {")[2].split("\tmultipath {")
+        assert not re.search("multipath.conf|invalid", result.stdout + result.stderr)
+        sections = result.stdout.partition("\noverrides {")[2].split("\tmultipath {")
         return [dict(re.findall(r'(?m)^\t+(\w+) "?([^"\n]*)', section)) for section in sections]
 
     return read
 
 
 @pytest.mark.slow
-def test_queueing_is_limited_where_it_outranks_the_table_of_arrays(multipath, tmp_path):
-    overrides, *luns = multipath(tmp_path, "{}")
+def test_no_path_retry_is_set_per_lun_to_override_built_in_defaults(effective_config, tmp_path):
+    overrides, *luns = effective_config(tmp_path, "{}")
     assert overrides == {}
     assert [lun["no_path_retry"] for lun in luns] == ["12", "12"]
 
 
 @pytest.mark.slow
-def test_multipath_takes_every_setting(multipath, tmp_path):
-    overrides, first, _ = multipath(tmp_path, EVERYTHING)
-    expected = {name: str(value) for name, value in yaml.safe_load(EVERYTHING).items()}
+def test_multipath_accepts_every_setting(effective_config, tmp_path):
+    overrides, first_lun, _ = effective_config(tmp_path, ALL_SETTINGS)
+    expected = {name: str(value) for name, value in yaml.safe_load(ALL_SETTINGS).items()}
     expected |= {"fast_io_fail_tmo": "off", "detect_checker": "yes", "detect_prio": "no"}
-    assert overrides | first == expected | {"wwid": first["wwid"], "alias": "disk1"}
+    assert overrides | first_lun == expected | {"wwid": first_lun["wwid"], "alias": "disk1"}
 
 
-def test_a_newer_multipath_does_not_detect_another_grouping(tmp_path):
-    text = configuration(tmp_path, "{path_grouping_policy: multibus}", 'detect_pgpolicy "yes"')
+def test_grouping_policy_disables_detect_pgpolicy_on_newer_multipath(tmp_path):
+    text = multipath_conf(tmp_path, "{path_grouping_policy: multibus}", 'detect_pgpolicy "yes"')
     assert 'overrides {\n    detect_pgpolicy "no"\n}' in text
 
 
@@ -97,7 +98,7 @@ def test_a_newer_multipath_does_not_detect_another_grouping(tmp_path):
         ("{failback: soon}", "immediate"),
     ],
 )
-def test_bad_settings_are_refused(tmp_path, settings, message):
+def test_invalid_multipath_settings_are_refused(tmp_path, settings, message):
     (problem,) = problems_of(tmp_path, site_text(settings))
     assert message in problem
 
@@ -111,8 +112,10 @@ def test_bad_settings_are_refused(tmp_path, settings, message):
         ("{no_path_retry: fail}", "off", True),
     ],
 )
-def test_verify_reads_the_value_in_effect(tmp_path, settings, in_effect, passes):
-    values = variables(tmp_path, settings)
+def test_verify_compares_no_path_retry_with_the_value_in_effect(
+    tmp_path, settings, in_effect, passes
+):
+    values = role_variables(tmp_path, settings)
     maps = f"3600aaaa on\n{values['san_luns']['disk2']['wwid']} {in_effect}"
     host = SimpleNamespace(check_output=lambda *_: maps)
     if passes:

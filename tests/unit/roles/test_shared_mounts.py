@@ -1,4 +1,4 @@
-"""A file server cannot give anybody root on the machines that mount its folders."""
+"""Tests that shared file systems are mounted nosuid,nodev, so a file server cannot grant root."""
 
 from __future__ import annotations
 
@@ -11,36 +11,44 @@ import yaml
 ROLES = Path(__file__).parents[3] / "roles"
 
 
-def rendered(file: str, start: str, **values: object) -> str:
-    (line,) = (one for one in (ROLES / file).read_text().splitlines() if start in one)
+def render_line(file: str, marker: str, **values: object) -> str:
+    """Render the only line of a role's template that contains ``marker``."""
+    (line,) = (
+        candidate for candidate in (ROLES / file).read_text().splitlines() if marker in candidate
+    )
     return jinja2.Template(line).render(values)
 
 
 @pytest.mark.parametrize(
     ("options", "expected"), [([], "nofail,nosuid,nodev"), (["suid"], "nofail,nosuid,nodev,suid")]
 )
-def test_nfs(options: list[str], expected: str) -> None:
-    """Of two opposite options, mount takes the last."""
+def test_nfs_mount_is_nosuid_nodev_unless_site_overrides_it(
+    options: list[str], expected: str
+) -> None:
+    """When two options conflict, mount uses the last one."""
     unit = "nfs_client/templates/etc/systemd/system/nfs.mount.j2"
     values = {"__nfs_client_mount": {"options": options}}
-    assert rendered(unit, "Options=", **values) == f"Options={expected}"
+    assert render_line(unit, "Options=", **values) == f"Options={expected}"
 
 
-def test_the_homes_on_a_worker() -> None:
-    line = rendered("batch/templates/worker.cloud-config.j2", " nfs4 ", ansible_facts={})
+def test_worker_mounts_home_directories_nosuid_nodev() -> None:
+    line = render_line("batch/templates/worker.cloud-config.j2", " nfs4 ", ansible_facts={})
     assert ",nosuid,nodev " in line
 
 
 @pytest.mark.parametrize(
-    ("resources", "expected"),
+    ("cib_resources", "expected"),
     [
         ("<resources/>", "noatime,nosuid,nodev"),
         ('<primitive id="shared-files"><nvpair value="noatime,nosuid,nodev"/>', None),
         ('<primitive id="shared-files"><nvpair value="noatime"/>', "noatime"),
     ],
 )
-def test_gfs2_unless_pacemaker_would_mount_it_again(resources: str, expected: str | None) -> None:
-    (shared,) = yaml.safe_load((ROLES / "san/vars/main.yml").read_text())["__san_resources"]
-    options = jinja2.Template(shared["members"][1]["parameters"]["options"])
-    found = options.render({"__san_configured": {"stdout": resources}})
-    assert found == (expected or "noatime,nosuid,nodev")
+def test_gfs2_is_nosuid_nodev_unless_that_would_force_a_remount(
+    cib_resources: str, expected: str | None
+) -> None:
+    """Pacemaker would remount the file system if an existing resource's options changed."""
+    (resource_group,) = yaml.safe_load((ROLES / "san/vars/main.yml").read_text())["__san_resources"]
+    options_template = jinja2.Template(resource_group["members"][1]["parameters"]["options"])
+    options = options_template.render({"__san_configured": {"stdout": cib_resources}})
+    assert options == (expected or "noatime,nosuid,nodev")

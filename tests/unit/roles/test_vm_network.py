@@ -1,7 +1,7 @@
-"""The network of virtual machines with NAT: its rules, its variables, and the real thing.
+"""Tests of the VM network with NAT: validation, role variables, and real packet flow.
 
-The role's files run in network namespaces: a control node, two hypervisors with a virtual machine
-each, and a server outside.
+The role's files run in network namespaces: a control node, two hypervisors with one VM each, and a
+server outside the site.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from tests.support.network.vm_network import (
 from tests.support.sites.site_texts import InvalidCase, alter_site_text, problems_of
 from tests.support.waiting import until
 
-APPLES = [
+INVALID_EDITS = [
     InvalidCase(
         "a_second_one",
         "install:\n",
@@ -81,28 +81,36 @@ APPLES = [
 ]
 
 
-@pytest.mark.parametrize("apple", APPLES, ids=lambda apple: apple.name)
-def test_a_network_that_cannot_work_is_refused(apple: InvalidCase, tmp_path: Path) -> None:
-    text, line = alter_site_text(apple.old, apple.new, SITE)
-    assert f"{line}: {apple.message}" in problems_of(tmp_path, text)
+@pytest.mark.parametrize("edit", INVALID_EDITS, ids=lambda edit: edit.name)
+def test_invalid_nat_network_is_refused_with_line_number(edit: InvalidCase, tmp_path: Path) -> None:
+    text, line = alter_site_text(edit.old, edit.new, SITE)
+    assert f"{line}: {edit.message}" in problems_of(tmp_path, text)
 
 
-def test_what_the_nodes_are_told(tmp_path: Path) -> None:
+def test_inventory_has_vxlan_peers_gateway_open_ports_and_vm_network(tmp_path: Path) -> None:
     hosts = variables_by_node(tmp_path)
     control = hosts["control1"]
     assert control["vm_network_peers"] == ["10.20.0.21", "10.20.0.22"]
     assert control["vm_network_gateway"] == "10.213.0.1/22"
     assert not hosts["node1"]["vm_network_gateway"]
     assert not hosts["cache1"]["vm_network_address"]
-    (rule,) = (one for one in hosts["node1"]["base_firewall_rules"] if one["ports"] == ["4789"])
+    (rule,) = (
+        candidate
+        for candidate in hosts["node1"]["base_firewall_rules"]
+        if candidate["ports"] == ["4789"]
+    )
     assert (rule["sources"], rule["protocol"]) == (["10.20.0.11", "10.20.0.22"], "udp")
-    opened = {
-        (one["address"], port) for one in control["vm_network_open_ports"] for port in one["ports"]
+    open_ports = {
+        (opening["address"], port)
+        for opening in control["vm_network_open_ports"]
+        for port in opening["ports"]
     }
-    assert {("192.0.2.53", "53"), ("10.20.0.31", "3128"), ("10.20.0.11", "443")} <= opened
-    assert not {address for address, _ in opened} & {"10.20.0.21", "10.20.0.22"}
+    assert {("192.0.2.53", "53"), ("10.20.0.31", "3128"), ("10.20.0.11", "443")} <= open_ports
+    assert not {address for address, _ in open_ports} & {"10.20.0.21", "10.20.0.22"}
     site = load_site(tmp_path / "site.yml")
-    networks = {one["name"]: one for one in site_variables(site)["opennebula_objects_networks"]}
+    networks = {
+        network["name"]: network for network in site_variables(site)["opennebula_objects_networks"]
+    }
     assert networks["machines"]["bridge"] == "br-vms"
     assert networks["machines"]["attributes"]["GUEST_MTU"] == 1450
     assert networks["machines"]["attributes"]["GATEWAY"] == "10.213.0.1"
@@ -110,31 +118,33 @@ def test_what_the_nodes_are_told(tmp_path: Path) -> None:
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Namespaces]:
-    """The site's nodes on a switch, set up by the role's files; a machine on each hypervisor."""
+    """Provide nodes on a switch, set up by the role's files, with a VM on each hypervisor."""
     hosts = variables_by_node(tmp_path)
-    spaces = Namespaces()
+    namespaces = Namespaces()
     try:
         for name in ("lan", "outside", "control1", "node1", "node2", "vm1", "vm2"):
-            spaces.add(name)
-        spaces.run("lan", "ip link add switch type bridge; ip link set switch up")
-        spaces.plug("outside", "eth0", "lan", "switch", "10.20.0.1/24")
-        spaces.run("outside", "ip address add 198.51.100.1/32 dev lo")
+            namespaces.add(name)
+        namespaces.run("lan", "ip link add switch type bridge; ip link set switch up")
+        namespaces.plug("outside", "eth0", "lan", "switch", "10.20.0.1/24")
+        namespaces.run("outside", "ip address add 198.51.100.1/32 dev lo")
         for name in ("control1", "node1", "node2"):
-            spaces.plug(name, "eno1", "lan", "switch", f"{hosts[name]['vm_network_address']}/24")
-            spaces.run(name, "ip route add default via 10.20.0.1")
-            spaces.run(name, render_template("usr/libexec/b2ct/vm-network", hosts[name]))
-        start_gateway(spaces, tmp_path, hosts["control1"])
-        for number in (1, 2):
-            address = f"10.213.0.1{number}/22"
-            spaces.plug(f"vm{number}", "eth0", f"node{number}", "br-vms", address)
-            spaces.run(f"vm{number}", "ip route add default via 10.213.0.1")
-        yield spaces
+            namespaces.plug(
+                name, "eno1", "lan", "switch", f"{hosts[name]['vm_network_address']}/24"
+            )
+            namespaces.run(name, "ip route add default via 10.20.0.1")
+            namespaces.run(name, render_template("usr/libexec/b2ct/vm-network", hosts[name]))
+        start_gateway(namespaces, tmp_path, hosts["control1"])
+        for index in (1, 2):
+            address = f"10.213.0.1{index}/22"
+            namespaces.plug(f"vm{index}", "eth0", f"node{index}", "br-vms", address)
+            namespaces.run(f"vm{index}", "ip route add default via 10.213.0.1")
+        yield namespaces
     finally:
-        spaces.close()
+        namespaces.close()
 
 
-#: Sends a datagram from a fixed port, and prints the sender that the server has seen.
-ASK = """
+#: Sends a datagram from a fixed port, and prints the source address that the server saw.
+UDP_CLIENT = """
 import socket, sys
 client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 client.bind(("", 5000))
@@ -149,7 +159,7 @@ for _ in range(4):
 else:
     print("no answer")
 """
-SERVE = """
+UDP_SERVER = """
 import socket, sys
 server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 server.bind((sys.argv[1], 9000))
@@ -161,65 +171,70 @@ while True:
 
 
 @contextmanager
-def server(site: Namespaces, address: str) -> Iterator[None]:
-    inside = ["nsenter", f"--net=/proc/{site.pid('outside')}/ns/net"]
-    argv = [*inside, sys.executable, "-c", SERVE, address]
-    with subprocess.Popen(argv, stdout=subprocess.PIPE) as running:
-        assert running.stdout is not None
-        running.stdout.readline()
+def udp_server(site: Namespaces, address: str) -> Iterator[None]:
+    """Run a UDP server on ``outside`` that answers with the sender's address and port."""
+    nsenter_argv = ["nsenter", f"--net=/proc/{site.pid('outside')}/ns/net"]
+    argv = [*nsenter_argv, sys.executable, "-c", UDP_SERVER, address]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        process.stdout.readline()
         yield
-        running.kill()
+        process.kill()
 
 
-def ask(site: Namespaces, machine: str, address: str) -> str:
-    return site.run(machine, f"{sys.executable} -c '{ASK}' {address} 9000")
+def address_seen_by_server(site: Namespaces, source: str, address: str) -> str:
+    """Send a datagram from ``source``; return its address after NAT, or "no answer"."""
+    return site.run(source, f"{sys.executable} -c '{UDP_CLIENT}' {address} 9000")
 
 
-def test_virtual_machines_reach_each_other_and_the_internet(site: Namespaces) -> None:
+def test_vms_reach_each_other_and_internet_also_after_migration(site: Namespaces) -> None:
     assert ping(site, "vm1", "10.213.0.12"), "a machine on another hypervisor"
     assert ping(site, "control1", "10.213.0.11"), "the way of b2ct vm try"
-    with server(site, "198.51.100.1"):
-        assert ask(site, "vm1", "198.51.100.1") == "10.20.0.11:5000"
+    with udp_server(site, "198.51.100.1"):
+        assert address_seen_by_server(site, "vm1", "198.51.100.1") == "10.20.0.11:5000"
 
-        # It moves to the other hypervisor: same address and card, and its connections stay.
-        card = site.run("vm1", "ip -o link show eth0 | sed 's/.*ether \\([^ ]*\\).*/\\1/'")
+        # The VM migrates to the other hypervisor with the same IP and MAC, and keeps its
+        # connections.
+        mac = site.run("vm1", "ip -o link show eth0 | sed 's/.*ether \\([^ ]*\\).*/\\1/'")
         site.run("node1", "ip link delete vm1-eth0")
         site.add("moved")
         site.plug("moved", "eth0", "node2", "br-vms", "10.213.0.11/22")
-        script = f"ip link set eth0 address {card}; ip route add default via 10.213.0.1"
+        script = f"ip link set eth0 address {mac}; ip route add default via 10.213.0.1"
         site.run("moved", script)
-        assert ask(site, "moved", "198.51.100.1") == "10.20.0.11:5000"
+        assert address_seen_by_server(site, "moved", "198.51.100.1") == "10.20.0.11:5000"
 
 
 @pytest.mark.slow
-def test_virtual_machines_do_not_reach_the_nodes(site: Namespaces) -> None:
+def test_vms_are_isolated_from_nodes_and_from_inbound_traffic(site: Namespaces) -> None:
     assert ping(site, "node1", "10.20.0.22")
     assert not ping(site, "vm1", "10.20.0.22")
-    with server(site, "10.20.0.1"):
-        assert ask(site, "control1", "10.20.0.1") == "10.20.0.11:5000"
-        assert ask(site, "vm1", "10.20.0.1") == "no answer"
-    # Nor with the address of a node as sender.
+    with udp_server(site, "10.20.0.1"):
+        assert address_seen_by_server(site, "control1", "10.20.0.1") == "10.20.0.11:5000"
+        assert address_seen_by_server(site, "vm1", "10.20.0.1") == "no answer"
+    # A VM cannot spoof the source address of a node either.
     site.run("vm1", "ip address add 10.20.0.21/32 dev eth0")
     assert ping(site, "vm1", "10.213.0.1")
     site.run("control1", "ip route add 10.20.0.21 dev b2ct-gateway")
     assert not ping(site, "vm1", "-I 10.20.0.21 10.213.0.1")
-    # And nobody outside reaches them through the control node.
+    # Nobody outside can reach the VMs through the control node.
     site.run("outside", "ip route add 10.213.0.0/22 via 10.20.0.11")
     assert not ping(site, "outside", "10.213.0.12")
 
 
-def test_security_groups_see_a_machine_beside_the_gateway(site: Namespaces) -> None:
-    """They see only what crosses a bridge, which passes connection tracking before NAT does."""
+def test_security_groups_apply_to_vm_on_the_gateway_node(site: Namespaces) -> None:
+    """Security groups see only bridged traffic, which passes conntrack before NAT does."""
     site.add("beside")
     site.plug("beside", "eth0", "control1", "br-vms", "10.213.0.13/22")
     site.run("beside", "ip route add default via 10.213.0.1")
-    bridged = "iptables -A FORWARD -m physdev --physdev-is-bridged"
-    site.run("control1", f"{bridged} --physdev-in beside-eth0 -p icmp -j DROP")
-    site.run("control1", f"{bridged} --physdev-out beside-eth0 -m state --state NEW -j DROP")
+    add_bridged_rule = "iptables -A FORWARD -m physdev --physdev-is-bridged"
+    site.run("control1", f"{add_bridged_rule} --physdev-in beside-eth0 -p icmp -j DROP")
+    site.run(
+        "control1", f"{add_bridged_rule} --physdev-out beside-eth0 -m state --state NEW -j DROP"
+    )
     assert not ping(site, "beside", "198.51.100.1")
-    with server(site, "198.51.100.1"):
-        assert ask(site, "beside", "198.51.100.1") == "10.20.0.11:5000"
-    # Nor is there a way around them, to the bridge's own address.
+    with udp_server(site, "198.51.100.1"):
+        assert address_seen_by_server(site, "beside", "198.51.100.1") == "10.20.0.11:5000"
+    # Sending to the bridge's own MAC address does not bypass the security groups either.
     mac = site.run("control1", "ip -brief link show br-vms").split()[2]
     site.run("beside", f"ip neighbour replace 10.213.0.1 lladdr {mac} dev eth0")
     site.run(
@@ -230,7 +245,9 @@ def test_security_groups_see_a_machine_beside_the_gateway(site: Namespaces) -> N
     assert "packets 0 " in site.run("outside", "nft list table ip t")
 
 
-def test_machines_follow_the_gateway_to_a_new_device(site: Namespaces, tmp_path: Path) -> None:
+def test_starting_gateway_updates_stale_arp_entries_of_vms(
+    site: Namespaces, tmp_path: Path
+) -> None:
     site.run("vm1", "ip neighbour replace 10.213.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale")
     site.run("control1", "ip address add 10.213.0.1/22 dev br-vms")
     start_gateway(site, tmp_path, variables_by_node(tmp_path)["control1"])
@@ -239,17 +256,19 @@ def test_machines_follow_the_gateway_to_a_new_device(site: Namespaces, tmp_path:
 
 
 @pytest.mark.slow
-def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: Path) -> None:
+def test_vms_stay_connected_after_second_run_until_gateway_stops(
+    site: Namespaces, tmp_path: Path
+) -> None:
     hosts = variables_by_node(tmp_path)
     site.run("node1", render_template("usr/libexec/b2ct/vm-network", hosts["node1"]))
     start_gateway(site, tmp_path, hosts["control1"])
     assert ping(site, "vm1", "10.213.0.12")
     assert ping(site, "vm1", "198.51.100.1")
-    who_has = (
+    arp_probe = (
         f"{sys.executable} -c {shlex.quote(ARP_PROBE_SCRIPT)} br-vms 10.213.0.1 2>&1 && echo answer"
     )
-    assert [site.run(name, who_has) for name in ("node1", "control1")] == ["answer"] * 2
+    assert [site.run(name, arp_probe) for name in ("node1", "control1")] == ["answer"] * 2
     unit = render_template("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     site.run("control1", unit_commands(unit, "ExecStopPost"))
     assert not ping(site, "vm1", "10.213.0.1")
-    assert site.run("node1", who_has, check=False) == "no answer"
+    assert site.run("node1", arp_probe, check=False) == "no answer"

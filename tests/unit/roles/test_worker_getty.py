@@ -1,4 +1,4 @@
-"""A batch worker starts a serial getty only if its VM has a serial port."""
+"""Tests that a batch worker starts a serial getty only if its VM has a serial port."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.doubles.remote_clouds import control_node_variables, worker_f
 
 
 @pytest.mark.parametrize(("uart_type", "exit_code"), [("0", 1), ("4", 0), ("10", 0)])
-def test_the_getty_needs_a_uart(tmp_path, uart_type, exit_code):
+def test_serial_getty_starts_only_if_port_has_a_uart(tmp_path, uart_type, exit_code):
     files = worker_files(control_node_variables(tmp_path))
     unit = files["/etc/systemd/system/serial-getty@ttyS0.service.d/b2ct.conf"]
     command = unit.partition("ExecCondition=")[2].replace("/sys/class/tty/%I", str(tmp_path))

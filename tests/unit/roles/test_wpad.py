@@ -1,4 +1,4 @@
-"""wpad.dat, written by the role's own template and evaluated by pacparser, as CVMFS does it."""
+"""Tests of wpad.dat, rendered from the role's template and run by pacparser, as in CVMFS."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[3]
 PROXIES = ["10.20.0.31:3128", "10.20.0.32:3128"]
-HOSTS = ["cvmfs-stratum-one.cern.ch", ".openhtc.io", "belle2db.sdcc.bnl.gov"]
-BOTH = ("PROXY 10.20.0.31:3128; PROXY 10.20.0.32:3128; DIRECT",
+CACHED_HOSTS = ["cvmfs-stratum-one.cern.ch", ".openhtc.io", "belle2db.sdcc.bnl.gov"]
+PROXY_ORDERS = ("PROXY 10.20.0.31:3128; PROXY 10.20.0.32:3128; DIRECT",
         "PROXY 10.20.0.32:3128; PROXY 10.20.0.31:3128; DIRECT")  # fmt: skip
 
-Answer = Callable[[str, str], str]
+FindProxy = Callable[[str, str], str]
 
 
 @pytest.fixture(scope="module")
-def script(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Let Ansible write the file."""
+def pac_script(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Render wpad.dat with Ansible and return its text."""
     folder = tmp_path_factory.mktemp("wpad")
     template = ROOT / "roles/wpad/templates/srv/b2ct/www/wpad.dat.j2"
     subprocess.run(
         [Path(sys.executable).parent / "ansible", "localhost", "-i", "localhost,", "-c", "local",
-         "-e", json.dumps({"wpad_proxies": PROXIES, "wpad_hosts": HOSTS}),
+         "-e", json.dumps({"wpad_proxies": PROXIES, "wpad_hosts": CACHED_HOSTS}),
          "-e", json.dumps({"ansible_python_interpreter": sys.executable}),
          "-m", "ansible.builtin.template", "-a", f"src={template} dest={folder}/wpad.dat"],
         check=True, capture_output=True, cwd=folder,
@@ -38,15 +38,16 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 @pytest.fixture
-def answer(script: str) -> Iterator[Answer]:
+def find_proxy(pac_script: str) -> Iterator[FindProxy]:
+    """Provide a function that returns the PAC result for a URL and a client address."""
     pacparser.init()
-    pacparser.parse_pac_string(script)
+    pacparser.parse_pac_string(pac_script)
 
-    def ask(url: str, client: str = "10.20.0.21") -> str:
+    def evaluate_pac(url: str, client: str = "10.20.0.21") -> str:
         pacparser.setmyip(client)
         return str(pacparser.find_proxy(url))
 
-    yield ask
+    yield evaluate_pac
     pacparser.cleanup()
 
 
@@ -60,8 +61,8 @@ def answer(script: str) -> Iterator[Answer]:
         "http://belle2db.sdcc.bnl.gov/b2s/rest/v2/globalTags",
     ],
 )
-def test_what_the_caches_fetch_is_asked_through_them(url: str, answer: Answer) -> None:
-    assert answer(url, "10.20.0.22") in BOTH
+def test_http_urls_of_cached_hosts_use_the_proxies(url: str, find_proxy: FindProxy) -> None:
+    assert find_proxy(url, "10.20.0.22") in PROXY_ORDERS
 
 
 @pytest.mark.parametrize(
@@ -75,12 +76,12 @@ def test_what_the_caches_fetch_is_asked_through_them(url: str, answer: Answer) -
         "ftp://cvmfs-stratum-one.cern.ch/",
     ],
 )
-def test_all_else_is_asked_directly(url: str, answer: Answer) -> None:
-    assert answer(url, "10.20.0.22") == "DIRECT"
+def test_other_hosts_and_schemes_go_direct(url: str, find_proxy: FindProxy) -> None:
+    assert find_proxy(url, "10.20.0.22") == "DIRECT"
 
 
-def test_clients_are_spread_over_the_caches(answer: Answer) -> None:
+def test_clients_are_spread_over_the_caches(find_proxy: FindProxy) -> None:
     url = "http://cvmfs-stratum-one.cern.ch/"
-    found = {answer(url, f"10.20.0.{host}") for host in (21, 22)}
-    assert found == set(BOTH)
-    assert answer(url, "2001:db8::zz") in BOTH
+    results = {find_proxy(url, f"10.20.0.{last_octet}") for last_octet in (21, 22)}
+    assert results == set(PROXY_ORDERS)
+    assert find_proxy(url, "2001:db8::zz") in PROXY_ORDERS

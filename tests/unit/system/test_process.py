@@ -1,4 +1,4 @@
-"""No process that was started within ``contained()`` outlives it."""
+"""Tests that no process started within ``contained()`` outlives the block."""
 
 from __future__ import annotations
 
@@ -14,9 +14,11 @@ from b2ct.system import process as processes
 from b2ct.system.process import Process, contained, process
 from tests.support.waiting import until
 
-#: A daemon: its parent has ended, and it has a session of its own.
-DAEMON = "setsid sh -c 'echo $$ > part; mv part pid; exec sleep 1h' < /dev/null > /dev/null 2>&1 &"
-DEAF = DAEMON.replace("setsid sh -c '", 'setsid sh -c \'trap "" TERM; ')
+#: Starts a daemon: its parent exits, and it runs in its own session.
+DAEMON_SCRIPT = (
+    "setsid sh -c 'echo $$ > part; mv part pid; exec sleep 1h' < /dev/null > /dev/null 2>&1 &"
+)
+IGNORES_SIGTERM = DAEMON_SCRIPT.replace("setsid sh -c '", 'setsid sh -c \'trap "" TERM; ')
 
 
 def start_daemon(folder: Path, script: str) -> Process:
@@ -27,53 +29,55 @@ def start_daemon(folder: Path, script: str) -> Process:
     return daemon
 
 
-def test_a_daemon_ends_with_the_block(tmp_path: Path) -> None:
+def test_daemon_is_stopped_and_reaped_when_contained_block_ends(tmp_path: Path) -> None:
     with contained():
-        daemon = start_daemon(tmp_path, DAEMON)
+        daemon = start_daemon(tmp_path, DAEMON_SCRIPT)
         assert daemon.alive
     assert not daemon.alive
     assert process(daemon.pid) != daemon, "a zombie is left"
 
 
-def test_a_process_that_does_not_listen_is_killed(
+def test_process_that_ignores_sigterm_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(processes, "_EXIT_TIMEOUT_S", 0.5)
     with contained():
-        daemon = start_daemon(tmp_path, DEAF)
+        daemon = start_daemon(tmp_path, IGNORES_SIGTERM)
     until("it was killed", lambda: not daemon.alive)
 
 
-def test_what_ran_before_goes_on() -> None:
-    before = subprocess.Popen(["sleep", "1h"])
+def test_process_started_before_the_block_keeps_running() -> None:
+    earlier_process = subprocess.Popen(["sleep", "1h"])
     try:
         with contained():
-            within = subprocess.Popen(["sleep", "1h"])
-        assert before.poll() is None
-        assert process(within.pid) is None
+            inner_process = subprocess.Popen(["sleep", "1h"])
+        assert earlier_process.poll() is None
+        assert process(inner_process.pid) is None
     finally:
-        before.kill()
-        before.wait()
+        earlier_process.kill()
+        earlier_process.wait()
 
 
 @pytest.fixture(params=[signal.SIGTERM, signal.SIGHUP])
-def request_to_end(request: pytest.FixtureRequest) -> Iterator[signal.Signals]:
-    """A signal as a program at a terminal has it, however the tests were started."""
-    former = signal.signal(request.param, signal.SIG_DFL)
+def stop_signal(request: pytest.FixtureRequest) -> Iterator[signal.Signals]:
+    """Provide SIGTERM or SIGHUP with its default handler, however pytest was started."""
+    previous_handler = signal.signal(request.param, signal.SIG_DFL)
     yield request.param
-    signal.signal(request.param, former)
+    signal.signal(request.param, previous_handler)
 
 
-def test_a_request_to_end_is_an_interrupt(tmp_path: Path, request_to_end: signal.Signals) -> None:
+def test_sigterm_or_sighup_raises_keyboard_interrupt_and_stops_daemon(
+    tmp_path: Path, stop_signal: signal.Signals
+) -> None:
     with pytest.raises(KeyboardInterrupt), contained():
-        daemon = start_daemon(tmp_path, DAEMON)
-        os.kill(os.getpid(), request_to_end)
+        daemon = start_daemon(tmp_path, DAEMON_SCRIPT)
+        os.kill(os.getpid(), stop_signal)
         signal.pause()
     assert not daemon.alive
-    assert signal.getsignal(request_to_end) == signal.SIG_DFL
+    assert signal.getsignal(stop_signal) == signal.SIG_DFL
 
 
-def test_nohup_is_respected(request_to_end: signal.Signals) -> None:
-    signal.signal(request_to_end, signal.SIG_IGN)
+def test_signal_ignored_by_nohup_stays_ignored_in_the_block(stop_signal: signal.Signals) -> None:
+    signal.signal(stop_signal, signal.SIG_IGN)
     with contained():
-        os.kill(os.getpid(), request_to_end)
+        os.kill(os.getpid(), stop_signal)

@@ -1,4 +1,4 @@
-"""Workstations other than the tests' own: another locale, no Linux, no Debian, an old setpriv."""
+"""Tests of unusual workstations: another locale, no Linux, no Debian, an old setpriv."""
 
 from __future__ import annotations
 
@@ -49,12 +49,12 @@ def test_only_a_locale_that_ansible_refuses_is_replaced(settings, is_usable, mon
 @pytest.mark.slow
 def test_the_vault_opens_in_the_c_locale(monkeypatch, capfd) -> None:
     monkeypatch.setenv("LC_ALL", "C")
-    words = ["vault", "view", str(EXAMPLE), "--vault-password-file", PASSWORD]
-    assert CliRunner().invoke(main, words).exit_code == 0
+    argv = ["vault", "view", str(EXAMPLE), "--vault-password-file", PASSWORD]
+    assert CliRunner().invoke(main, argv).exit_code == 0
     assert "vault_root_password" in capfd.readouterr().out
 
 
-def test_ssh_sends_a_locale_that_nodes_have(monkeypatch) -> None:
+def test_commands_that_log_in_use_c_utf8_locale_and_restore_the_old_one(monkeypatch) -> None:
     @click.command()
     @login_options
     def command(**_: object) -> None:
@@ -66,20 +66,20 @@ def test_ssh_sends_a_locale_that_nodes_have(monkeypatch) -> None:
 
 
 @pytest.mark.slow
-def test_a_site_is_described_without_linux(tmp_path: Path) -> None:
+def test_site_authoring_commands_work_without_linux(tmp_path: Path) -> None:
     site = "inventories/torino"
-    new = ["new", "torino", "--domain", "example.org", "--ssh-key", SSH_KEY, "--disk", "only"]
-    example = [str(EXAMPLE), "--vault-password-file", PASSWORD]
+    new_argv = ["new", "torino", "--domain", "example.org", "--ssh-key", SSH_KEY, "--disk", "only"]
+    example_args = [str(EXAMPLE), "--vault-password-file", PASSWORD]
     commands = [
-        [*new, "--release", "debian-13", "--yes"],
+        [*new_argv, "--release", "debian-13", "--yes"],
         ["show", site],
         ["show", site, "-o", "site.html", "--format", "html"],
-        ["check", *example],
-        ["kickstart", *example, "-o", "kickstarts"],
+        ["check", *example_args],
+        ["kickstart", *example_args, "-o", "kickstarts"],
         ["schema"],
         ["base", "list"],
     ]
-    done = subprocess.run(
+    result = subprocess.run(
         [
             sys.executable,
             Path(__file__).parents[2] / "support/deploy/without_linux.py",
@@ -91,26 +91,30 @@ def test_a_site_is_described_without_linux(tmp_path: Path) -> None:
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     assert (tmp_path / "site.html").exists()
     assert list((tmp_path / "kickstarts").glob("*.ks"))
 
 
 @pytest.mark.parametrize(
-    ("line", "way"),
+    ("command_line", "alternative"),
     [("deploy . -K", "ansible-playbook -i"), ("status .", "VM"), ("usb list", "VM")],
 )
-def test_a_command_that_needs_linux_says_so_at_once(line: str, way: str, monkeypatch) -> None:
-    assert CliRunner().invoke(main, [*line.split(), "--help"]).exit_code == 0
+def test_linux_only_command_fails_early_and_suggests_an_alternative(
+    command_line: str, alternative: str, monkeypatch
+) -> None:
+    assert CliRunner().invoke(main, [*command_line.split(), "--help"]).exit_code == 0
     monkeypatch.setattr(sys, "platform", "darwin")
-    done = CliRunner().invoke(main, line.split())
-    assert done.exit_code == 2
-    assert done.output.startswith(f"error: b2ct {line.split(maxsplit=1)[0]} needs Linux\n")
-    assert way in done.output
-    assert CliRunner().invoke(main, [*line.split(), "--help"]).exit_code == 0
+    result = CliRunner().invoke(main, command_line.split())
+    assert result.exit_code == 2
+    assert result.output.startswith(
+        f"error: b2ct {command_line.split(maxsplit=1)[0]} needs Linux\n"
+    )
+    assert alternative in result.output
+    assert CliRunner().invoke(main, [*command_line.split(), "--help"]).exit_code == 0
 
 
-def test_without_debian_nobody_is_sent_to_apt(monkeypatch) -> None:
+def test_missing_program_hint_does_not_mention_apt_outside_debian(monkeypatch) -> None:
     monkeypatch.setattr(bootstrap, "is_debian", lambda: False)
     with pytest.raises(B2ctError) as refusal:
         bootstrap.require_programs({"no-such-program": "its-package"})
@@ -118,17 +122,17 @@ def test_without_debian_nobody_is_sent_to_apt(monkeypatch) -> None:
     assert "apt" not in refusal.value.hint
 
 
-def test_a_setpriv_that_is_too_old_is_named(tmp_path: Path, monkeypatch) -> None:
+def test_setpriv_without_pdeathsig_is_reported(tmp_path: Path, monkeypatch) -> None:
     (tmp_path / "setpriv").write_text("#!/bin/sh\necho ' --reuid <uid>'\n")
     (tmp_path / "setpriv").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(MediaError, match="lacks --pdeathsig"):
         tied(["true"])
-    done = CliRunner().invoke(main, ["deploy", "no-such-site"])
-    assert (done.exit_code, "lacks --pdeathsig" in done.stderr) == (2, True)
+    result = CliRunner().invoke(main, ["deploy", "no-such-site"])
+    assert (result.exit_code, "lacks --pdeathsig" in result.stderr) == (2, True)
 
 
-def test_a_missing_ssh_is_named(tmp_path: Path, monkeypatch) -> None:
+def test_missing_ssh_program_is_reported(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(NotReachableError, match="ssh is not installed"):
         NodeBackend(Connection("127.0.0.1"), None, 1).run("true")

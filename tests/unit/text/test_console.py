@@ -1,4 +1,4 @@
-"""Progress for a terminal, a log and a program."""
+"""Tests of progress output for a terminal, for a log file and as JSON."""
 
 from __future__ import annotations
 
@@ -11,26 +11,27 @@ from b2ct.text import console
 from b2ct.text.console import ProgressPrinter, human_size, human_time
 
 
-class Clock:
+class FakeClock:
     now = 100.0
 
     def monotonic(self) -> float:
         return self.now
 
 
-class Terminal(io.StringIO):
+class FakeTerminal(io.StringIO):
     def isatty(self) -> bool:
         return True
 
 
 @pytest.fixture
-def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
-    made = Clock()
-    monkeypatch.setattr(console, "time", made)
-    return made
+def clock(monkeypatch: pytest.MonkeyPatch) -> FakeClock:
+    fake_clock = FakeClock()
+    monkeypatch.setattr(console, "time", fake_clock)
+    return fake_clock
 
 
-def run(printer: ProgressPrinter, clock: Clock) -> None:
+def simulate_copy(printer: ProgressPrinter, clock: FakeClock) -> None:
+    """Report a 100 MB copy at 8 MB/s, and then a check whose total is unknown."""
     with printer as progress:
         for step in range(101):
             progress("copying", step * 1_000_000, 100_000_000)
@@ -38,9 +39,9 @@ def run(printer: ProgressPrinter, clock: Clock) -> None:
         progress("checking", 5, 0)
 
 
-def test_a_log_gets_a_line_at_every_tenth(clock: Clock) -> None:
+def test_log_gets_a_progress_line_every_ten_percent(clock: FakeClock) -> None:
     log = io.StringIO()
-    run(ProgressPrinter(stream=log), clock)
+    simulate_copy(ProgressPrinter(stream=log), clock)
     lines = log.getvalue().splitlines()
     assert len(lines) == 10
     assert lines[0] == "copying: 16 % of 100 MB, 8.0 MB/s, 10 s left"
@@ -48,7 +49,7 @@ def test_a_log_gets_a_line_at_every_tenth(clock: Clock) -> None:
     assert lines[-1] == "copying: 100 % of 100 MB, 8.0 MB/s"
 
 
-def test_what_is_counted_has_its_name(clock: Clock) -> None:
+def test_progress_shows_custom_unit_in_total_and_rate(clock: FakeClock) -> None:
     log = io.StringIO()
     with ProgressPrinter(stream=log, unit="nodes") as progress:
         progress("rendering", 0, 5000)
@@ -57,7 +58,7 @@ def test_what_is_counted_has_its_name(clock: Clock) -> None:
     assert log.getvalue() == "rendering: 20 % of 5000 nodes, 250 nodes/s, 16 s left\n"
 
 
-def test_seconds_have_no_rate(clock: Clock) -> None:
+def test_progress_in_seconds_shows_no_rate(clock: FakeClock) -> None:
     log = io.StringIO()
     with ProgressPrinter(stream=log, unit="s") as progress:
         progress("waiting for ssh", 0, 0)
@@ -66,7 +67,7 @@ def test_seconds_have_no_rate(clock: Clock) -> None:
     assert log.getvalue() == "waiting for ssh: 11 % of 60 s, 53 s left\n"
 
 
-def test_a_log_is_not_told_of_short_work(clock: Clock) -> None:
+def test_log_gets_no_progress_for_short_task(clock: FakeClock) -> None:
     log = io.StringIO()
     with ProgressPrinter(stream=log) as progress:
         for step in range(11):
@@ -75,7 +76,7 @@ def test_a_log_is_not_told_of_short_work(clock: Clock) -> None:
     assert log.getvalue() == ""
 
 
-def test_a_log_is_told_of_long_work_of_unknown_length(clock: Clock) -> None:
+def test_log_gets_progress_for_long_task_with_unknown_total(clock: FakeClock) -> None:
     log = io.StringIO()
     with ProgressPrinter(stream=log) as progress:
         for step in range(30):
@@ -84,21 +85,21 @@ def test_a_log_is_told_of_long_work_of_unknown_length(clock: Clock) -> None:
     assert log.getvalue().splitlines() == ["unpacking: 16 B, 8 B/s"]
 
 
-def test_a_terminal_gets_one_line_that_renews_itself(clock: Clock) -> None:
-    screen = Terminal()
-    run(ProgressPrinter(stream=screen), clock)
-    first, second, rest = screen.getvalue().split("\n")
-    assert rest == ""
-    shown = first.split("\r")[1:]
-    assert 30 < len(shown) < 60
-    assert {len(text) for text in shown} == {79}
-    assert shown[-1].rstrip() == "copying: 100 % of 100 MB, 8.0 MB/s"
-    assert second.strip() == "checking: 5 B"
+def test_terminal_progress_rewrites_one_line_per_task(clock: FakeClock) -> None:
+    screen = FakeTerminal()
+    simulate_copy(ProgressPrinter(stream=screen), clock)
+    copy_line, check_line, trailing = screen.getvalue().split("\n")
+    assert trailing == ""
+    updates = copy_line.split("\r")[1:]
+    assert 30 < len(updates) < 60
+    assert {len(text) for text in updates} == {79}
+    assert updates[-1].rstrip() == "copying: 100 % of 100 MB, 8.0 MB/s"
+    assert check_line.strip() == "checking: 5 B"
 
 
-def test_a_program_gets_an_object_a_second(clock: Clock) -> None:
+def test_json_progress_emits_about_one_event_per_second(clock: FakeClock) -> None:
     log = io.StringIO()
-    run(ProgressPrinter(as_json=True, stream=log), clock)
+    simulate_copy(ProgressPrinter(as_json=True, stream=log), clock)
     events = [json.loads(line) for line in log.getvalue().splitlines()]
     assert 10 < len(events) < 20
     assert events[-2] == {
@@ -113,16 +114,16 @@ def test_a_program_gets_an_object_a_second(clock: Clock) -> None:
     ("count", "text"),
     [(0, "0 B"), (999, "999 B"), (1500, "1.5 kB"), (790_000_000, "790 MB"), (13.4e12, "13.4 TB")],
 )
-def test_sizes(count: float, text: str) -> None:
+def test_human_size_uses_decimal_units(count: float, text: str) -> None:
     assert human_size(count) == text
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(45, "45 s"), (200, "3:20"), (3720, "1:02:00")])
-def test_times(seconds: float, text: str) -> None:
+def test_human_time_formats_seconds_minutes_and_hours(seconds: float, text: str) -> None:
     assert human_time(seconds) == text
 
 
-def test_a_share_is_told_without_its_whole(clock: Clock) -> None:
+def test_progress_in_percent_shows_no_total_or_rate(clock: FakeClock) -> None:
     log = io.StringIO()
     with ProgressPrinter(stream=log, unit="%") as progress:
         for percent in (0, 50):

@@ -1,4 +1,4 @@
-"""b2ct --debug logs each remote command and API call with its duration, and no secret."""
+"""Tests that ``b2ct --debug`` logs remote commands and API calls with durations, no secrets."""
 
 import contextlib
 import re
@@ -23,64 +23,66 @@ from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT, SECRET
 from tests.support.doubles.oned import Oned
 from tests.support.sites.site_texts import BASE
 
-LOCAL = Connection("node1", local=True, become=False, become_password="it's sesame")
+LOCAL_CONNECTION = Connection("node1", local=True, become=False, become_password="it's sesame")
 
 
-def calls(text):
+def logged_calls(text):
+    """Return the calls in a debug log, after asserting that the test secret is absent."""
     assert "sesame" not in text
     return re.findall(r"^debug: \d+\.\d{3} s (.*)", text, re.M)
 
 
 @pytest.fixture
-def front(tmp_path):
-    login = tmp_path / "one_auth"
-    login.write_text("oneadmin:open-sesame\n")
-    with Oned(login) as oned:
-        yield Frontend("node1", oned.endpoint, str(login), "")
+def frontend(tmp_path):
+    """Provide a front-end with a simulated oned."""
+    auth_file = tmp_path / "one_auth"
+    auth_file.write_text("oneadmin:open-sesame\n")
+    with Oned(auth_file) as oned:
+        yield Frontend("node1", oned.endpoint, str(auth_file), "")
 
 
 def test_nothing_is_logged_by_default(capsys):
-    assert NodeBackend(LOCAL, None, 60).run("echo $B2CT_CALL_LOG").stdout == "\n"
+    assert NodeBackend(LOCAL_CONNECTION, None, 60).run("echo $B2CT_CALL_LOG").stdout == "\n"
     assert capsys.readouterr().err == ""
 
 
 def test_a_command_is_logged_without_input_output_and_secrets(capsys):
     with debug.enabled():
-        backend = NodeBackend(LOCAL, None, 60)
+        backend = NodeBackend(LOCAL_CONNECTION, None, 60)
         assert backend.run("cat; exit 3", feed="sesame").stdout == "sesame\n"
-        backend.run(": %s https://ada:sesame@host/a?token=sesame", LOCAL.become_password)
+        backend.run(": %s https://ada:sesame@host/a?token=sesame", LOCAL_CONNECTION.become_password)
         with pytest.raises(CommandTimeoutError):
-            NodeBackend(LOCAL, None, 0.01).run("exec sleep 60")
-    assert calls(capsys.readouterr().err) == [
+            NodeBackend(LOCAL_CONNECTION, None, 0.01).run("exec sleep 60")
+    assert logged_calls(capsys.readouterr().err) == [
         "ssh node1: cat; exit 3 -> exit code 3",
         "ssh node1: : '[secret]' https://[secret]@host/a?[secret] -> exit code 0",
         "ssh node1: exec sleep 60 -> TooSlowError",
     ]
 
 
-def test_the_duration_is_that_of_the_call(capsys, monkeypatch):
-    with monkeypatch.context() as clock, debug.enabled():
-        clock.setattr(debug.time, "monotonic", lambda: 10.0)
+def test_logged_duration_is_the_elapsed_time_of_the_call(capsys, monkeypatch):
+    with monkeypatch.context() as patch, debug.enabled():
+        patch.setattr(debug.time, "monotonic", lambda: 10.0)
         with debug.timed("ssh", "node1", "true"):
-            clock.setattr(debug.time, "monotonic", lambda: 12.5)
+            patch.setattr(debug.time, "monotonic", lambda: 12.5)
     assert capsys.readouterr().err == "debug: 2.500 s ssh node1: true -> done\n"
 
 
-def test_shortening_leaves_no_part_of_a_secret(capsys):
+def test_truncated_log_line_contains_no_part_of_a_secret(capsys):
     with debug.enabled():
         debug.hide(["sesame" * 40])
         debug.log("ssh", "node1", "sesame" * 40 + " word" * 1000, 1, "done")
-    (line,) = calls(capsys.readouterr().err)
+    (line,) = logged_calls(capsys.readouterr().err)
     assert len(line) < 400
 
 
-def test_calls_of_oned_are_logged_without_arguments(front, tmp_path, capsys):
-    hosts = RemoteHosts(None, {"node1": LOCAL}, tmp_path)
-    with debug.enabled(), open_oned(hosts, front) as oned:
+def test_calls_of_oned_are_logged_without_arguments(frontend, tmp_path, capsys):
+    hosts = RemoteHosts(None, {"node1": LOCAL_CONNECTION}, tmp_path)
+    with debug.enabled(), open_oned(hosts, frontend) as oned:
         oned.call("one.user.allocate", "ada", "open-sesame", "core", [1])
         with pytest.raises(RefusedError):
             oned.call("one.user.info", 99)
-    *api_calls, relay = calls(capsys.readouterr().err)
+    *api_calls, relay = logged_calls(capsys.readouterr().err)
     assert api_calls == [
         "oned node1: one.user.allocate -> done",
         "oned node1: one.user.info -> RefusedError",
@@ -88,17 +90,17 @@ def test_calls_of_oned_are_logged_without_arguments(front, tmp_path, capsys):
     assert relay.startswith("ssh node1: python3 -c ")
 
 
-@pytest.mark.parametrize("kind", [NodeBackend, SessionBackend])
-def test_calls_inside_a_remote_program_are_logged(front, tmp_path, capsys, kind):
+@pytest.mark.parametrize("backend_class", [NodeBackend, SessionBackend])
+def test_calls_inside_a_remote_program_are_logged(frontend, tmp_path, capsys, backend_class):
     program = inline("oned_session") + (
         "from b2ct_node.oned_session import OnedSession\n"
         "OnedSession().client.info('one.hostpool.info')\nraise SystemExit('its own error')"
     )
-    words = (sys.executable, program, front.endpoint, front.auth_file)
+    args = (sys.executable, program, frontend.endpoint, frontend.auth_file)
     with debug.enabled():
-        result = kind(LOCAL, tmp_path, 60).run("%s -c %s %s %s", *words)
+        result = backend_class(LOCAL_CONNECTION, tmp_path, 60).run("%s -c %s %s %s", *args)
     assert result.stderr == "its own error"
-    api_call, command = calls(capsys.readouterr().err)
+    api_call, command = logged_calls(capsys.readouterr().err)
     assert api_call == "oned node1: one.hostpool.info -> done"
     assert command.endswith("exit code 1")
 
@@ -112,18 +114,18 @@ def test_a_request_is_logged_without_credentials(capsys, monkeypatch, path):
         host = f"127.0.0.1:{server.server_port}"
         with debug.enabled(), contextlib.suppress(B2ctError):
             Client(Retries(attempts=1)).get_small_file(f"http://ada:sesame@{host}{path}")
-    assert calls(capsys.readouterr().err) == [f"http {host}: GET /Sessions/ -> 501"]
+    assert logged_calls(capsys.readouterr().err) == [f"http {host}: GET /Sessions/ -> 501"]
 
 
-def test_each_module_that_starts_ssh_itself_logs_it():
+def test_every_module_that_starts_ssh_directly_uses_debug_timed():
     sources = {file: file.read_text() for file in ROOT.glob("b2ct/**/*.py")}
-    starting = [file for file, text in sources.items() if re.search(r"typed = .*\.call\(", text)]
-    assert len(starting) > 5
-    assert [file for file in starting if "debug.timed(" not in sources[file]] == []
+    ssh_callers = [file for file, text in sources.items() if re.search(r"typed = .*\.call\(", text)]
+    assert len(ssh_callers) > 5
+    assert [file for file in ssh_callers if "debug.timed(" not in sources[file]] == []
 
 
 @pytest.mark.slow
-def test_the_option_logs_the_commands_of_checks_without_vault_values(tmp_path):
+def test_debug_option_logs_verify_commands_without_vault_values(tmp_path):
     (tmp_path / "site.yml").write_text(BASE)
     shutil.copy(EXAMPLE / "vault.yml", tmp_path)
     for folder in ("group_vars", "checks"):
@@ -134,8 +136,8 @@ def test_the_option_logs_the_commands_of_checks_without_vault_values(tmp_path):
     )
     argv = [Path(sys.executable).with_name("b2ct"), "--debug", "verify", tmp_path, "node1"]
     argv += ["--only", "own", "--vault-password-file", PASSWORD]
-    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "ssh localhost: : [secret] -> exit code 0" in calls(done.stderr)
-    assert SECRET not in done.stderr
-    assert "debug:" not in done.stdout
+    result = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "ssh localhost: : [secret] -> exit code 0" in logged_calls(result.stderr)
+    assert SECRET not in result.stderr
+    assert "debug:" not in result.stdout

@@ -1,4 +1,4 @@
-"""What the failure of a check means, and what it stops."""
+"""Tests of the cause assigned to a failed check, and of which failures stop an operation."""
 
 from __future__ import annotations
 
@@ -19,21 +19,23 @@ from b2ct.verify.needed_units import is_needed
 from b2ct.verify.worker import cause_of
 from tests.containers.places import ROOT
 
-DOWN = "the tunnel to b is down"
-HOURS = Problem("the hours are used up", Cause.LIMIT)
+TUNNEL_DOWN = "the tunnel to b is down"
+HOURS_USED_UP = Problem("the hours are used up", Cause.LIMIT)
 
 
 @pytest.fixture(scope="module")
-def builtin():
+def builtin_areas():
     return {area.name: area for area in areas([BUILTIN_CHECKS])}
 
 
-def host_that_says(text):
-    answer = SimpleNamespace(stdout=text, rc=0)
-    return SimpleNamespace(run=lambda *_: answer, check_output=lambda *_: text)
+def host_with_output(text):
+    """Return a fake host on which every command prints ``text``."""
+    result = SimpleNamespace(stdout=text, rc=0)
+    return SimpleNamespace(run=lambda *_: result, check_output=lambda *_: text)
 
 
-def cause(check, *arguments):
+def failure_cause(check, *arguments):
+    """Run a check that must fail, and return the cause of its failure."""
     with pytest.raises(CheckError) as caught:
         check(*arguments)
     return caught.value.cause
@@ -42,40 +44,45 @@ def cause(check, *arguments):
 @pytest.mark.parametrize(
     ("program", "problems", "expected"),
     [
-        ("vpn", [DOWN], Cause.OUTSIDE),
-        ("overflow", [HOURS], Cause.LIMIT),
-        ("overflow", [HOURS, "its machines cannot be listed"], Cause.OUTSIDE),
-        ("overflow", [HOURS, Problem("Slurm does not answer")], Cause.SITE),
-        ("vpn", [DOWN, OneError("wg has failed")], Cause.SITE),
+        ("vpn", [TUNNEL_DOWN], Cause.OUTSIDE),
+        ("overflow", [HOURS_USED_UP], Cause.LIMIT),
+        ("overflow", [HOURS_USED_UP, "its machines cannot be listed"], Cause.OUTSIDE),
+        ("overflow", [HOURS_USED_UP, Problem("Slurm does not answer")], Cause.SITE),
+        ("vpn", [TUNNEL_DOWN, OneError("wg has failed")], Cause.SITE),
         ("a-new-program", ["something"], Cause.SITE),
     ],
 )
-def test_the_check_has_the_cause_of_the_round(tmp_path, monkeypatch, program, problems, expected):
-    def work():
+def test_check_takes_its_cause_from_helper_services_last_round(
+    tmp_path, monkeypatch, program, problems, expected
+):
+    def run_round():
         for problem in problems:
             if isinstance(problem, OneError):
                 raise problem
             yield problem
 
-    def stop(_seconds):
+    def stop_after_round(_seconds):
         raise StopIteration
 
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}")
-    monkeypatch.setattr(rounds, "time", SimpleNamespace(time=lambda: 0, sleep=stop))
+    monkeypatch.setattr(rounds, "time", SimpleNamespace(time=lambda: 0, sleep=stop_after_round))
     with pytest.raises(StopIteration):
-        rounds.run_forever(program, work, 1)
-    host = host_that_says(f"0\n{(tmp_path / program).read_text()}")
-    assert cause(companions.last_round_is_good, host, program) is expected
+        rounds.run_forever(program, run_round, 1)
+    host = host_with_output(f"0\n{(tmp_path / program).read_text()}")
+    assert failure_cause(companions.last_round_is_good, host, program) is expected
 
 
 @pytest.mark.parametrize(("now", "expected"), [(1, Cause.OUTSIDE), (3, Cause.SITE)])
-def test_the_state_of_an_earlier_release_and_one_that_is_stale(now, expected):
-    host = host_that_says(f"{now}\n" + json.dumps({"problems": [DOWN], "due": 2}))
-    assert cause(companions.last_round_is_good, host, "vpn") is expected
+def test_state_without_cause_blames_outside_unless_it_is_stale(now, expected):
+    """An earlier release wrote this state without a cause. Its next update is due at 2."""
+    host = host_with_output(f"{now}\n" + json.dumps({"problems": [TUNNEL_DOWN], "due": 2}))
+    assert failure_cause(companions.last_round_is_good, host, "vpn") is expected
 
 
-def test_a_program_that_does_not_run_is_the_sites_fault():
-    assert cause(companions.last_round_is_good, host_that_says("0\n"), "vpn") is Cause.SITE
+def test_helper_service_without_state_file_is_the_sites_fault():
+    assert (
+        failure_cause(companions.last_round_is_good, host_with_output("0\n"), "vpn") is Cause.SITE
+    )
 
 
 @pytest.mark.parametrize(
@@ -86,25 +93,30 @@ def test_a_program_that_does_not_run_is_the_sites_fault():
         ("it reaches this node's ssh port through the tunnel", Cause.SITE),
     ],
 )
-def test_the_faults_of_a_tunnel(fault, expected):
+def test_tunnel_fault_is_blamed_on_site_only_for_open_ssh_port(fault, expected):
     assert fault in tunnels.PROBE_SCRIPT.replace("\\'", "'")
-    assert cause(tunnels.assert_sound, host_that_says(fault), {"b": "192.0.2.1"}) is expected
+    assert (
+        failure_cause(tunnels.assert_sound, host_with_output(fault), {"b": "192.0.2.1"}) is expected
+    )
 
 
-def test_a_unit_that_fails_for_somebody_elses_server_hides_no_other():
+def test_unit_failing_for_outside_cause_does_not_hide_other_failed_units():
     check = test_system.test_no_unit_has_failed
-    assert cause(check, host_that_says("b2ct-apel.service"), print) is Cause.OUTSIDE
-    assert cause(check, host_that_says("b2ct-apel.service\nsquid.service"), print) is Cause.SITE
+    assert failure_cause(check, host_with_output("b2ct-apel.service"), print) is Cause.OUTSIDE
+    assert (
+        failure_cause(check, host_with_output("b2ct-apel.service\nsquid.service"), print)
+        is Cause.SITE
+    )
 
 
 @pytest.mark.parametrize("unit", ["mcelog.service", "NetworkManager-wait-online.service"])
-def test_a_failed_unit_that_the_site_does_not_need_is_a_warning(unit):
+def test_failed_unit_that_site_does_not_need_is_only_a_warning(unit):
     warnings = []
-    test_system.test_no_unit_has_failed(host_that_says(unit), warnings.append)
+    test_system.test_no_unit_has_failed(host_with_output(unit), warnings.append)
     assert warnings == [f"failed, but b2ct does not need it: {unit}"]
 
 
-def test_every_unit_that_a_role_installs_or_changes_is_needed():
+def test_every_unit_that_a_role_installs_or_changes_counts_as_needed():
     files = ROOT.glob("roles/*/*/etc/systemd/system/*")
     units = {file.name.removesuffix(".j2").removesuffix(".d") for file in files}
     # These templates get another name on the node.
@@ -117,14 +129,14 @@ def test_every_unit_that_a_role_installs_or_changes_is_needed():
     ("label", "expected"),
     [({"cause": "limit"}, Cause.LIMIT), ({}, Cause.SITE), ({"cause": "other"}, Cause.SITE)],
 )
-def test_an_alert_has_the_cause_of_its_label(monkeypatch, label, expected):
+def test_alert_takes_cause_from_its_label_and_defaults_to_site(monkeypatch, label, expected):
     labels = {"alertname": "A"} | label
     alert = {"state": "firing", "labels": labels, "annotations": {"summary": "a"}}
     monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": [alert]})
-    assert cause(test_monitoring.test_no_alert_is_raised, None, print) is expected
+    assert failure_cause(test_monitoring.test_no_alert_is_raised, None, print) is expected
 
 
-def test_the_alert_of_a_unit_that_the_site_does_not_need_is_a_warning(monkeypatch):
+def test_alert_for_unit_that_site_does_not_need_is_only_a_warning(monkeypatch):
     labels = {"alertname": "UnitFailed", "unit": "mcelog.service", "cause": "site"}
     alert = {"state": "firing", "labels": labels, "annotations": {"summary": "it has failed"}}
     monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": [alert]})
@@ -132,11 +144,11 @@ def test_the_alert_of_a_unit_that_the_site_does_not_need_is_a_warning(monkeypatc
     test_monitoring.test_no_alert_is_raised(None, warnings.append)
     assert warnings == ["it has failed"]
     labels["unit"] = "squid.service"
-    assert cause(test_monitoring.test_no_alert_is_raised, None, print) is Cause.SITE
+    assert failure_cause(test_monitoring.test_no_alert_is_raised, None, print) is Cause.SITE
 
 
-def test_a_bug_in_a_check_is_never_blamed_on_others(builtin):
-    area = builtin["identity"]
+def test_unexpected_exception_in_check_is_never_blamed_on_outside(builtin_areas):
+    area = builtin_areas["identity"]
     name = "test_the_directory_answers"
     assert cause_of(area, name, AssertionError()) is Cause.OUTSIDE
     assert cause_of(area, name, KeyError()) is Cause.SITE
@@ -144,7 +156,7 @@ def test_a_bug_in_a_check_is_never_blamed_on_others(builtin):
 
 
 @pytest.mark.parametrize(
-    ("ident", "ignored", "needs", "stops"),
+    ("check_id", "ignored", "needed_areas", "stops"),
     [
         ("system.test_no_unit_has_failed", (), (), True),
         ("system.test_no_unit_has_failed", (), ("cluster",), False),
@@ -159,19 +171,21 @@ def test_a_bug_in_a_check_is_never_blamed_on_others(builtin):
         ("connection.reachable", ("connection.reachable",), ("cluster",), True),
     ],
 )
-def test_what_stops_a_step(builtin, ident, ignored, needs, stops):
-    area, _, name = ident.partition(".")
+def test_failed_check_stops_step_unless_ignored_or_irrelevant(
+    builtin_areas, check_id, ignored, needed_areas, stops
+):
+    area, _, name = check_id.partition(".")
     check = Check("node1", area, name, "", Outcome.FAILED, 0, 0)
-    assert (not gate.excuse_in_step(check, builtin.get(area), ignored, needs)) == stops
+    assert (not gate.excuse_in_step(check, builtin_areas.get(area), ignored, needed_areas)) == stops
 
 
-@pytest.mark.parametrize("typed", ["test_no_unit_has_failed", "system.no_unit_has_failed"])
-def test_an_unknown_check_cannot_be_ignored(builtin, typed):
+@pytest.mark.parametrize("mistyped_id", ["test_no_unit_has_failed", "system.no_unit_has_failed"])
+def test_an_unknown_check_cannot_be_ignored(builtin_areas, mistyped_id):
     with pytest.raises(B2ctError, match="unknown check") as caught:
-        gate.refuse_unknown([typed], builtin.values())
+        gate.refuse_unknown([mistyped_id], builtin_areas.values())
     assert "system.test_no_unit_has_failed" in caught.value.hint
 
 
-def test_a_sites_own_check_may_have_a_limit_of_another_kind(tmp_path):
+def test_unrelated_limit_constant_in_sites_own_check_is_ignored(tmp_path):
     (tmp_path / "test_own.py").write_text('GROUPS = ("all",)\nLIMIT = 90\n')
     assert areas([tmp_path])[0].limit == ()

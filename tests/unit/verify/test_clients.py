@@ -1,4 +1,4 @@
-"""Checks that must fail while a service runs but is of no use to its clients."""
+"""Tests of checks that must fail when a service runs but is useless to its clients."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ __all__ = ["fake_program"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-DENIED: Answer = (403, {"X-Squid-Error": "ERR_ACCESS_DENIED 0"}, "")
-BLOCKED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
+ACCESS_DENIED: Answer = (403, {"X-Squid-Error": "ERR_ACCESS_DENIED 0"}, "")
+CONNECT_FAILED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
 
 
 @pytest.mark.parametrize(
-    ("answer", "resolves", "outcome"),
+    ("response", "resolves", "expected_exception"),
     [
         ((404, {}, ""), True, None),
-        (DENIED, False, CheckError),
-        (BLOCKED, True, CheckError),
-        (BLOCKED, False, pytest.skip.Exception),
+        (ACCESS_DENIED, False, CheckError),
+        (CONNECT_FAILED, True, CheckError),
+        (CONNECT_FAILED, False, pytest.skip.Exception),
     ],
 )
-def test_a_cache_that_fetches_nothing(
-    fake_program: Program, answer: Answer, resolves: bool, outcome: Any
+def test_squid_check_fails_if_fetch_fails_and_skips_without_dns(
+    fake_program: Program, response: Answer, resolves: bool, expected_exception: Any
 ) -> None:
     fake_program("getent", "true" if resolves else "false")
     kinds = ("conditions_servers", "package_hosts", "image_hosts", "further_hosts")
@@ -55,35 +55,43 @@ def test_a_cache_that_fetches_nothing(
     }
     with (
         http_server(
-            lambda asked: answer if asked.path == "http://b.example:80/" else DENIED
+            lambda request: response if request.path == "http://b.example:80/" else ACCESS_DENIED
         ) as port,
-        pytest.raises(outcome) if outcome else contextlib.nullcontext(),
+        pytest.raises(expected_exception) if expected_exception else contextlib.nullcontext(),
     ):
         test_squid.test_fetches(HOST, variables | {"squid_port": port})
 
 
 @pytest.mark.parametrize(
-    ("last", "answer", "said"),
+    ("failing_path", "response", "expected_error"),
     [
-        ("b.example/cvmfs/y.example", BLOCKED, None),
-        ("b.example/cvmfs/y.example", DENIED, "refuses b.example: add"),
-        ("b.example/cvmfs/config.example", DENIED, "refuses b.example: add"),
-        ("/cvmfs/y.example", BLOCKED, "no server of y.example answers through"),
+        ("b.example/cvmfs/y.example", CONNECT_FAILED, None),
+        ("b.example/cvmfs/y.example", ACCESS_DENIED, "refuses b.example: add"),
+        ("b.example/cvmfs/config.example", ACCESS_DENIED, "refuses b.example: add"),
+        ("/cvmfs/y.example", CONNECT_FAILED, "no server of y.example answers through"),
     ],
 )
-def test_each_cache_is_asked_for_each_server_of_cvmfs(
-    fake_program: Program, last: str, answer: Answer, said: str | None
+def test_cvmfs_check_requests_each_server_through_each_cache(
+    fake_program: Program, failing_path: str, response: Answer, expected_error: str | None
 ) -> None:
     servers = "http://a.example/cvmfs/@fqrn@;http://b.example/cvmfs/@fqrn@"
-    shown = f"CVMFS_SERVER_URL='{servers}'    # from /x\nCVMFS_CONFIG_REPOSITORY=config.example"
-    fake_program("cvmfs2", f'echo "{shown}"')
+    cvmfs_config = (
+        f"CVMFS_SERVER_URL='{servers}'    # from /x\nCVMFS_CONFIG_REPOSITORY=config.example"
+    )
+    fake_program("cvmfs2", f'echo "{cvmfs_config}"')
     with (
-        http_server(lambda _: (200, {}, "")) as good,
-        http_server(lambda asked: answer if last in asked.path else (200, {}, "")) as other,
-        pytest.raises(AssertionError, match=said) if said else contextlib.nullcontext(),
+        http_server(lambda _: (200, {}, "")) as good_port,
+        http_server(
+            lambda request: response if failing_path in request.path else (200, {}, "")
+        ) as faulty_port,
+        pytest.raises(AssertionError, match=expected_error)
+        if expected_error
+        else contextlib.nullcontext(),
     ):
         variables = {
-            "cvmfs_client_proxies": [f"http://127.0.0.1:{port}" for port in (good, other)],
+            "cvmfs_client_proxies": [
+                f"http://127.0.0.1:{port}" for port in (good_port, faulty_port)
+            ],
             "cvmfs_client_repositories": ["x.example", "y.example"],
         }
         test_cvmfs_client.test_caches_answer(HOST, variables)
@@ -93,7 +101,7 @@ def test_each_cache_is_asked_for_each_server_of_cvmfs(
     ("proxy", "failovers"),
     [("http://c:3128", 0), ("http://c:3128", 2), ("DIRECT", 0), ("http://backup:3126", 1)],
 )
-def test_a_client_of_cvmfs_that_goes_past_the_cache(
+def test_cvmfs_client_bypassing_cache_fails_but_failover_only_warns(
     fake_program: Program, proxy: str, failovers: int
 ) -> None:
     fake_program("mountpoint", "true")
@@ -110,28 +118,31 @@ def test_a_client_of_cvmfs_that_goes_past_the_cache(
             test_cvmfs_client.test_repositories(HOST, variables, warnings.append)
 
 
-def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
+def test_squid_check_fails_when_cache_denies_one_cvmfs_server() -> None:
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
-    with http_server(lambda _: BLOCKED) as port:
+    with http_server(lambda _: CONNECT_FAILED) as port:
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
     with (
-        http_server(lambda asked: DENIED if "nikhef" in asked.path else (200, {}, "")) as port,
+        http_server(
+            lambda request: ACCESS_DENIED if "nikhef" in request.path else (200, {}, "")
+        ) as port,
         pytest.raises(AssertionError, match=r"it refuses cvmfs01\.nikhef\.nl, so"),
     ):
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
 
 
-def test_a_403_that_is_not_the_caches_own_gets_no_advice_about_its_lists() -> None:
+def test_upstream_403_is_not_blamed_on_squids_allow_list() -> None:
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
     with (
-        http_server(lambda asked: (403 if "nikhef" in asked.path else 200, {}, "")) as port,
+        http_server(lambda request: (403 if "nikhef" in request.path else 200, {}, "")) as port,
         pytest.raises(AssertionError, match=r"^it allows cvmfs01\.nikhef\.nl, but gets 403"),
     ):
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
 
 
 @pytest.mark.parametrize("fallback", ["", ";DIRECT"])
-def test_a_client_of_cvmfs_that_an_earlier_release_has_deployed(fallback: str) -> None:
+def test_cvmfs_config_without_direct_fallback_warns_but_wrong_proxy_fails(fallback: str) -> None:
+    """Earlier releases configured the client without the DIRECT fallback."""
     node: Any = SimpleNamespace(check_output=lambda _: f"x.y\nhttp://c:3128{fallback}")
     variables = {"cvmfs_client_proxies": ["http://c:3128"], "cvmfs_client_repositories": ["x.y"]}
     warnings: list[str] = []
@@ -142,24 +153,24 @@ def test_a_client_of_cvmfs_that_an_earlier_release_has_deployed(fallback: str) -
         test_cvmfs_client.test_configuration(node, variables, warnings.append)
 
 
-@pytest.mark.parametrize("raised", ["SquidRefuses", "SquidHitsLow", "VmFailed", "VmsNotPlaced"])
-def test_a_user_cannot_fail_verify_by_raising_an_alert(
-    monkeypatch: pytest.MonkeyPatch, raised: str
+@pytest.mark.parametrize("alert_name", ["SquidRefuses", "SquidHitsLow", "VmFailed", "VmsNotPlaced"])
+def test_alerts_that_users_can_trigger_are_only_warnings(
+    monkeypatch: pytest.MonkeyPatch, alert_name: str
 ) -> None:
     def alert(name: str) -> dict[str, Any]:
         return {"state": "firing", "labels": {"alertname": name}, "annotations": {"summary": name}}
 
-    alerts = [alert(raised)]
+    alerts = [alert(alert_name)]
     warnings = list[str]()
     monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": alerts})
     test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
-    assert warnings == [raised]
+    assert warnings == [alert_name]
     alerts.append(alert("SquidDown"))
     with pytest.raises(AssertionError, match=r"^SquidDown\b"):
         test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
 
 
-def test_a_queue_whose_nodes_are_down(fake_program: Program) -> None:
+def test_batch_check_fails_for_partition_that_cannot_start_jobs(fake_program: Program) -> None:
     fake_program("sinfo", "echo a up down~; echo a up idle~")
     test_batch.test_partitions_take_jobs(HOST, {})
     fake_program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
@@ -167,7 +178,7 @@ def test_a_queue_whose_nodes_are_down(fake_program: Program) -> None:
         test_batch.test_partitions_take_jobs(HOST, {})
 
 
-def test_only_a_paused_cloud_is_excused(fake_program: Program) -> None:
+def test_batch_check_tolerates_drained_nodes_only_for_paused_cloud(fake_program: Program) -> None:
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
     fake_program("sinfo", "echo a up drained~; echo b up drained~; echo b up drained%")
     test_batch.test_partitions_take_jobs(HOST, variables)
@@ -180,7 +191,7 @@ def test_only_a_paused_cloud_is_excused(fake_program: Program) -> None:
 
 
 @pytest.mark.parametrize(
-    ("home", "remote", "cause"),
+    ("local_state", "remote_state", "cause"),
     [
         ("up idle~", "up down", "outside"),
         ("up idle~", "up inval", "outside"),
@@ -189,33 +200,35 @@ def test_only_a_paused_cloud_is_excused(fake_program: Program) -> None:
         ("up down", "up inval", "site"),
     ],
 )
-def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(fake_program, home, remote, cause):
+def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(
+    fake_program, local_state, remote_state, cause
+):
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
-    fake_program("sinfo", f"echo a {home}; echo b {remote}")
+    fake_program("sinfo", f"echo a {local_state}; echo b {remote_state}")
     with pytest.raises(AssertionError) as failure:
         test_batch.test_partitions_take_jobs(HOST, variables)
     assert getattr(failure.value, "cause", "site") == cause
 
 
-def test_a_database_that_refuses_oned(
+def test_mariadb_check_fails_when_password_in_oned_conf_is_refused(
     fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    file = tmp_path / "oned.conf"
-    monkeypatch.setattr(test_mariadb, "ONED_CONF", str(file))
-    refuse = 'echo "ERROR 1045 (28000): Access denied" >&2; exit 1'
+    oned_conf = tmp_path / "oned.conf"
+    monkeypatch.setattr(test_mariadb, "ONED_CONF", str(oned_conf))
+    deny_access = 'echo "ERROR 1045 (28000): Access denied" >&2; exit 1'
     fake_program(
-        "mariadb", f"""[ "$MYSQL_PWD" = 'a"], b' ] || {{ {refuse}; }}; echo "$@" | grep -v ]"""
+        "mariadb", f"""[ "$MYSQL_PWD" = 'a"], b' ] || {{ {deny_access}; }}; echo "$@" | grep -v ]"""
     )
     text = '# DB = [ BACKEND = "x" ]\nDB = [\n BACKEND = "mysql", SERVER = "localhost", PORT = 0,\n'
     text += ' USER = "oneadmin", PASSWD = "a\\"], b", DB_NAME = "opennebula" ]\n'
-    file.write_text(text)
+    oned_conf.write_text(text)
     test_mariadb.test_oned_logs_in(HOST)
-    file.write_text(text.replace(", b", ""))
+    oned_conf.write_text(text.replace(", b", ""))
     with pytest.raises(AssertionError, match="Access denied"):
         test_mariadb.test_oned_logs_in(HOST)
 
 
-def test_nrpe_without_its_plugin(
+def test_nrpe_check_fails_when_a_plugin_is_missing(
     fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake_program("runuser", 'shift 3; exec "$@"')
@@ -229,22 +242,22 @@ def test_nrpe_without_its_plugin(
         test_monitoring.test_nrpe_commands_give_a_state(HOST, {"monitoring_nrpe_hosts": ["a"]})
 
 
-def test_a_renewed_certificate_that_is_not_in_use(
+def test_tls_check_fails_when_server_still_uses_old_certificate(
     fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    old, new = (trustme.CA().issue_cert("localhost") for _ in range(2))
+    old_cert, new_cert = (trustme.CA().issue_cert("localhost") for _ in range(2))
     services = ({"name": "opennebula", "folder": str(tmp_path)},)
-    with http_server(lambda _: (200, {}, ""), old) as port:
+    with http_server(lambda _: (200, {}, ""), old_cert) as port:
         monkeypatch.setattr(test_tls, "TLS_PORTS", (port,))
         fake_program("ss", f"echo LISTEN 0 5 127.0.0.1:{port} 0.0.0.0:*")
-        old.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
+        old_cert.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
         test_tls.test_certificates_are_in_use(HOST, services)
-        new.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
+        new_cert.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
         with pytest.raises(AssertionError, match="shows another one"):
             test_tls.test_certificates_are_in_use(HOST, services)
 
 
-def test_an_inner_port_on_the_service_network(fake_program: Program) -> None:
+def test_check_fails_when_internal_port_listens_outside_loopback(fake_program: Program) -> None:
     fake_program(
         "ss", "echo 'LISTEN 0 5 127.0.0.1:2633 0.0.0.0:*'; echo 'LISTEN 0 5 [::1]:2616 *:*'"
     )
@@ -255,14 +268,14 @@ def test_an_inner_port_on_the_service_network(fake_program: Program) -> None:
 
 
 @pytest.mark.parametrize("option", ["rw", "ro"])
-def test_a_file_system_that_is_read_only(option: str) -> None:
-    class Mounted:
-        """Runs commands where /var/log is a file system of its own."""
+def test_check_fails_only_for_read_only_file_system(option: str) -> None:
+    class HostWithMount:
+        """A fake host that runs commands with a separate tmpfs mounted on /var/log."""
 
         def run(self, command: str, folder: str) -> Any:
             script = f"mount -t tmpfs -o {option} none /var/log && {command % '/var/log'}"
-            done = run_in_new_netns(f"unshare --mount sh -c '{script}'")
-            return type("Done", (), {"rc": done.returncode})
+            result = run_in_new_netns(f"unshare --mount sh -c '{script}'")
+            return type("Done", (), {"rc": result.returncode})
 
     with pytest.raises(AssertionError) if option == "ro" else contextlib.nullcontext():
-        test_system.test_nothing_went_read_only(Mounted())  # type: ignore[arg-type]
+        test_system.test_nothing_went_read_only(HostWithMount())  # type: ignore[arg-type]

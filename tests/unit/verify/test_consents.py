@@ -1,4 +1,4 @@
-"""Consents and marks that outlive their occasion are reported."""
+"""Tests that verify reports leftover erase consents and markers of unfinished steps."""
 
 from __future__ import annotations
 
@@ -12,19 +12,23 @@ from tests.support.verify.clients import HOST, Program, fake_program
 __all__ = ["fake_program"]
 
 
-def warnings(**variables: Any) -> list[str]:
-    given: list[str] = []
-    test_consents.test_no_consent_stands(variables, given.append)
-    return given
+def consent_warnings(**variables: Any) -> list[str]:
+    """Run the check for leftover consents with these variables, and return its warnings."""
+    warnings: list[str] = []
+    test_consents.test_no_consent_stands(variables, warnings.append)
+    return warnings
 
 
 def test_a_site_without_consents_gets_no_warning() -> None:
-    assert warnings(b2ct_disk=None) == []
-    assert warnings(b2ct_disk={"erase": "blank"}, san_erase={}, mariadb_restore_consent="no") == []
+    assert consent_warnings(b2ct_disk=None) == []
+    assert (
+        consent_warnings(b2ct_disk={"erase": "blank"}, san_erase={}, mariadb_restore_consent="no")
+        == []
+    )
 
 
 @pytest.mark.parametrize(
-    ("variables", "named"),
+    ("variables", "expected"),
     [
         ({"b2ct_disk": {"erase": "anything"}}, "erase: anything"),
         ({"b2ct_disk": {"erase": "b2ct"}}, "erase: b2ct"),
@@ -36,12 +40,14 @@ def test_a_site_without_consents_gets_no_warning() -> None:
         ({"mariadb_restore_discard": "yes"}, "mariadb_restore_discard"),
     ],
 )
-def test_each_consent_is_named(variables: dict[str, Any], named: str) -> None:
-    (warning,) = warnings(**variables)
-    assert named in warning
+def test_each_consent_left_in_site_file_gets_a_warning(
+    variables: dict[str, Any], expected: str
+) -> None:
+    (warning,) = consent_warnings(**variables)
+    assert expected in warning
 
 
-def test_the_mark_of_an_unfinished_installation_is_reported(fake_program: Program) -> None:
+def test_volume_group_tagged_as_unfinished_is_reported(fake_program: Program) -> None:
     fake_program("vgs", "echo '  b2ct,b2ct-site-a,b2ct-keep-images'")
     test_consents.test_the_installation_has_ended(HOST)
     fake_program("vgs", "echo '  b2ct,b2ct-site-a' '  b2ct_data,b2ct-unfinished,b2ct-site-a'")
@@ -49,37 +55,37 @@ def test_the_mark_of_an_unfinished_installation_is_reported(fake_program: Progra
         test_consents.test_the_installation_has_ended(HOST)
 
 
-def test_a_kept_volume_outside_the_group_is_reported(fake_program: Program) -> None:
-    given: list[str] = []
+def test_kept_volume_missing_from_volume_group_gets_a_warning(fake_program: Program) -> None:
+    warnings: list[str] = []
     fake_program("lvs", "exit 5")
     variables = {"base_keep_volumes": {"root": False, "images": True}}
-    test_consents.test_kept_volumes_are_protected(HOST, variables, given.append)
-    assert len(given) == 1 and "images" in given[0] and "root" not in given[0]
+    test_consents.test_kept_volumes_are_protected(HOST, variables, warnings.append)
+    assert len(warnings) == 1 and "images" in warnings[0] and "root" not in warnings[0]
 
 
 def test_a_volume_whose_formatting_was_interrupted_is_reported(fake_program: Program) -> None:
-    given: list[str] = []
+    warnings: list[str] = []
     fake_program("ls", "exit 2")
-    test_consents.test_no_step_was_left_out(HOST, given.append)
-    assert given == []
+    test_consents.test_no_step_was_left_out(HOST, warnings.append)
+    assert warnings == []
     fake_program("ls", "echo database")
-    fake_program("grep", "exit 0")  # and no check-scrub says that the disk is clean
-    test_consents.test_no_step_was_left_out(HOST, given.append)
-    assert "database" in given[0] and "check-scrub" in given[1]
+    fake_program("grep", "exit 0")  # also, no check-scrub has confirmed that the disk is clean
+    test_consents.test_no_step_was_left_out(HOST, warnings.append)
+    assert "database" in warnings[0] and "check-scrub" in warnings[1]
 
 
-def test_a_volume_on_the_wrong_disk_or_without_its_options_is_reported(
-    fake_program: Program,
-) -> None:
+def test_volume_on_wrong_disk_or_without_mount_options_is_reported(fake_program: Program) -> None:
     variables = {
         "b2ct_volumes": {"images": {"disk": "data"}},
         "base_mount_options": {"/srv": ["noatime", "nodev"]},
     }
-    given: list[str] = []
+    warnings: list[str] = []
     fake_program("lvs", "echo '  b2ct,images'")
     fake_program("findmnt", "exit 1")
-    test_consents.test_volumes_are_as_described(HOST, variables, given.append)
-    assert "images in the volume group b2ct_data" in given[0] and "no line for /srv" in given[1]
+    test_consents.test_volumes_are_as_described(HOST, variables, warnings.append)
+    assert (
+        "images in the volume group b2ct_data" in warnings[0] and "no line for /srv" in warnings[1]
+    )
     fake_program("lvs", "echo '  b2ct_data,images'")
     fake_program("findmnt", "echo defaults,nodev")
     with pytest.raises(AssertionError, match="lacks noatime for /srv"):

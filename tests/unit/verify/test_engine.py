@@ -1,4 +1,7 @@
-"""Checks on this machine, through Ansible's own inventory: what they find and what they hide."""
+"""Tests of the verify engine on the local host: outcomes, reports and hidden secrets.
+
+The hosts and their variables come from Ansible's own inventory.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ EXAMPLE = ROOT / "inventories" / "example"
 VAULT = VaultOptions(password_files=(str(EXAMPLE / "vault-password.example"),))
 SECRET = "example-root-7f3kq9wz"
 
-CHECKS = '''
+SAMPLE_CHECKS = '''
 import time
 import pytest
 
@@ -101,6 +104,7 @@ def test_slow(host):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Provide a site folder with local connections and ``SAMPLE_CHECKS`` as its checks."""
     folder = tmp_path_factory.mktemp("site")
     (folder / "site.yml").write_text(BASE)
     shutil.copy(EXAMPLE / "vault.yml", folder)
@@ -112,22 +116,23 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "my_password: '{{ vault_root_password }}'\n"
     )
     (folder / "checks").mkdir()
-    (folder / "checks" / "test_own.py").write_text(CHECKS)
+    (folder / "checks" / "test_own.py").write_text(SAMPLE_CHECKS)
     return folder
 
 
 @pytest.fixture(scope="module")
 def report(site: Path) -> Report:
-    ships = fleet(site / "site.yml", ["node1"], VAULT)
-    return verify(load_site(site), ships, find_areas(site, ["own"]), Limits(command_s=2))
+    """Provide the report of the sample checks on node1, with a command timeout of 2 s."""
+    hosts = fleet(site / "site.yml", ["node1"], VAULT)
+    return verify(load_site(site), hosts, find_areas(site, ["own"]), Limits(command_s=2))
 
 
-def test_every_outcome_is_told(report: Report) -> None:
+def test_each_kind_of_check_result_has_its_outcome_and_detail(report: Report) -> None:
     (host,) = report.hosts
-    told = {check.name: (check.outcome.value, check.detail) for check in host.checks}
-    assert told.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:65)")
-    assert told.pop("test_leaks")[0] == "failed"
-    assert told == {
+    results = {check.name: (check.outcome.value, check.detail) for check in host.checks}
+    assert results.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:65)")
+    assert results.pop("test_leaks")[0] == "failed"
+    assert results == {
         "reachable": ("passed", ""),
         "test_good": ("passed", ""),
         "test_bad": ("failed", "<service b2ct-no-such>.is_running is False"),
@@ -152,28 +157,28 @@ def test_every_outcome_is_told(report: Report) -> None:
     assert not report.good
 
 
-def test_words_are_those_of_the_docstrings(report: Report) -> None:
-    words = [check.title for check in report.checks]
-    assert "The table of accounts is there" in words
-    assert "Alike checks (small)" in words
+def test_check_titles_come_from_docstrings(report: Report) -> None:
+    titles = [check.title for check in report.checks]
+    assert "The table of accounts is there" in titles
+    assert "Alike checks (small)" in titles
 
 
-def test_no_form_of_the_report_shows_a_secret(report: Report) -> None:
-    for shown in (text(report), json_text(report), junit(report)):
-        assert SECRET not in shown
-        assert "[secret]" in shown
+def test_no_report_format_shows_a_secret(report: Report) -> None:
+    for output in (text(report), json_text(report), junit(report)):
+        assert SECRET not in output
+        assert "[secret]" in output
 
 
-def test_the_text_names_host_check_and_verdict(report: Report) -> None:
-    shown = text(report)
-    assert shown.startswith("node1 (localhost; el, el9, hardware_box, hypervisor)\n")
-    assert "  FAILED  own: A unit that does not exist runs\n" in shown
-    assert "  skipped  own: A check that does not apply: nothing here\n" in shown
-    assert shown.splitlines()[-1].startswith("unit: NOT accepted: 14 checks on 1 host in ")
-    assert "4 passed, 9 failed, 1 skipped" in shown
+def test_text_report_shows_host_checks_and_verdict(report: Report) -> None:
+    output = text(report)
+    assert output.startswith("node1 (localhost; el, el9, hardware_box, hypervisor)\n")
+    assert "  FAILED  own: A unit that does not exist runs\n" in output
+    assert "  skipped  own: A check that does not apply: nothing here\n" in output
+    assert output.splitlines()[-1].startswith("unit: NOT accepted: 14 checks on 1 host in ")
+    assert "4 passed, 9 failed, 1 skipped" in output
 
 
-def test_json_and_junit_count_alike(report: Report) -> None:
+def test_json_and_junit_reports_have_the_same_counts(report: Report) -> None:
     data = json.loads(json_text(report))
     assert data["counts"] == {"passed": 4, "failed": 9, "skipped": 1}
     assert data["accepted"] is False
@@ -183,99 +188,109 @@ def test_json_and_junit_count_alike(report: Report) -> None:
     assert len(suite.findall("testcase/failure")) == 9
 
 
-@pytest.mark.parametrize(("lab", "limit"), [(False, "within 2 s"), (True, "within 20 s")])
-def test_a_server_of_the_lab_has_more_time(
-    site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lab: bool, limit: str
+@pytest.mark.parametrize(("is_lab", "expected"), [(False, "within 2 s"), (True, "within 20 s")])
+def test_lab_server_gets_ten_times_the_command_timeout(
+    site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_lab: bool, expected: str
 ) -> None:
     shutil.copytree(site, tmp_path / "s")
-    (tmp_path / "s/group_vars/hypervisor.yml").write_text(f"b2ct_lab: {lab}\n")
+    (tmp_path / "s/group_vars/hypervisor.yml").write_text(f"b2ct_lab: {is_lab}\n")
     monkeypatch.setattr(LineProgram, "read", Mock(side_effect=TimeoutError))
-    ships = fleet(tmp_path / "s/site.yml", ["node1"], VAULT)
-    report = verify(load_site(site), ships, find_areas(site, ["own"]), Limits(command_s=2))
-    assert limit in report.failed[0].detail
+    hosts = fleet(tmp_path / "s/site.yml", ["node1"], VAULT)
+    report = verify(load_site(site), hosts, find_areas(site, ["own"]), Limits(command_s=2))
+    assert expected in report.failed[0].detail
 
 
 def test_a_host_without_checks_is_not_accepted(site: Path) -> None:
-    ships = fleet(site / "site.yml", [], VAULT)
-    found = find_areas(site, ["own"])
-    report = verify(load_site(site), ships, found, Limits(command_s=2))
+    hosts = fleet(site / "site.yml", [], VAULT)
+    own_areas = find_areas(site, ["own"])
+    report = verify(load_site(site), hosts, own_areas, Limits(command_s=2))
     control = next(host for host in report.hosts if host.host == "control1")
     assert [check.outcome for check in control.checks] == [Outcome.PASSED, Outcome.FAILED]
     assert "no check applies to this host" in control.checks[1].detail
 
 
-def test_a_host_that_the_chosen_areas_do_not_concern_is_left_out(site: Path) -> None:
-    ships = fleet(site / "site.yml", [], VAULT)
+def test_narrow_run_omits_hosts_to_which_chosen_areas_do_not_apply(site: Path) -> None:
+    hosts = fleet(site / "site.yml", [], VAULT)
     limits = Limits(command_s=2, narrow=True)
-    report = verify(load_site(site), ships, find_areas(site, ["own"]), limits)
+    report = verify(load_site(site), hosts, find_areas(site, ["own"]), limits)
     assert [host.host for host in report.hosts] == ["node1"]
 
 
 @pytest.mark.parametrize("count", [1, 5])
-def test_equal_parts_of_a_plan_run_each_check_once(site: Path, tmp_path: Path, count: int) -> None:
-    names = [f"test_{number}" for number in range(count)]
+def test_duplicate_plan_entries_split_the_checks_between_them(
+    site: Path, tmp_path: Path, count: int
+) -> None:
+    names = [f"test_{index}" for index in range(count)]
     (tmp_path / "checks").mkdir()
     (tmp_path / "checks/test_own.py").write_text(
         'GROUPS = ("all",)\n' + "".join(f"def {name}(): pass\n" for name in names)
     )
     hosts = fleet(site / "site.yml", ["node1"], VAULT)
     plan = [(hosts.targets[0], find_areas(tmp_path, ["own"]))] * 2
-    halves = run_areas(load_site(site), hosts, plan, Limits())
-    ran = [[one.name for one in half.checks if one.name != "reachable"] for half in halves]
-    assert ran == [names[: count // 2], names[count // 2 :]]
+    results = run_areas(load_site(site), hosts, plan, Limits())
+    checks_run = [
+        [check.name for check in result.checks if check.name != "reachable"] for result in results
+    ]
+    assert checks_run == [names[: count // 2], names[count // 2 :]]
 
 
-def test_no_checks_at_all_is_an_error(site: Path) -> None:
-    ships = fleet(site / "site.yml", ["control1"], VAULT)
+def test_area_that_applies_to_no_selected_host_is_an_error(site: Path) -> None:
+    hosts = fleet(site / "site.yml", ["control1"], VAULT)
     with pytest.raises(B2ctError, match="these checks do not apply to any of the hosts: own"):
-        verify(load_site(site), ships, find_areas(site, ["own"]))
+        verify(load_site(site), hosts, find_areas(site, ["own"]))
 
 
-def test_a_host_that_does_not_answer_is_a_failure(site: Path, tmp_path: Path) -> None:
+def test_unreachable_host_is_a_failed_connection_check(site: Path, tmp_path: Path) -> None:
     shutil.copytree(site, tmp_path / "s")
     (tmp_path / "s" / "host_vars").mkdir()
     (tmp_path / "s" / "host_vars" / "node1.yml").write_text(
         "ansible_connection: ssh\nansible_host: 127.0.0.1\nansible_port: 9\n"
     )
-    found = find_areas(tmp_path / "s", ["own"])
-    report = verify(load_site(site), fleet(tmp_path / "s" / "site.yml", ["node1"], VAULT), found)
+    own_areas = find_areas(tmp_path / "s", ["own"])
+    report = verify(
+        load_site(site), fleet(tmp_path / "s" / "site.yml", ["node1"], VAULT), own_areas
+    )
     (check,) = report.checks
     assert (check.area, check.outcome) == ("connection", Outcome.FAILED)
     assert "Connection refused" in check.detail
 
 
 @pytest.mark.parametrize(
-    ("content", "told"),
+    ("content", "message"),
     [
         ("def test_x():\n    pass\n", "does not name the groups that it checks"),
         ("GROUPS = 'cache'\n", "GROUPS must be a tuple of strings"),
         ("GROUPS = (\n", "cannot read the checks"),
     ],
 )
-def test_a_file_of_checks_without_sense_is_refused(tmp_path: Path, content: str, told: str) -> None:
+def test_check_file_with_syntax_error_or_bad_groups_is_refused(
+    tmp_path: Path, content: str, message: str
+) -> None:
     (tmp_path / "checks").mkdir()
     (tmp_path / "checks" / "test_x.py").write_text(content)
-    with pytest.raises(B2ctError, match=told):
+    with pytest.raises(B2ctError, match=message):
         find_areas(tmp_path, [])
 
 
-def test_a_file_that_cannot_be_imported_is_a_failure(site: Path, tmp_path: Path) -> None:
+def test_check_file_with_import_error_is_a_failed_check(site: Path, tmp_path: Path) -> None:
     shutil.copytree(site, tmp_path / "s")
     (tmp_path / "s/checks/test_own.py").write_text("GROUPS = ('all',)\nimport b2ct_no_such\n")
-    found = find_areas(tmp_path / "s", ["own"])
-    report = verify(load_site(site), fleet(tmp_path / "s" / "site.yml", ["node1"], VAULT), found)
-    bad = report.checks[-1]
-    assert (bad.area, bad.outcome) == ("own", Outcome.FAILED)
-    assert "b2ct_no_such" in bad.detail
+    own_areas = find_areas(tmp_path / "s", ["own"])
+    report = verify(
+        load_site(site), fleet(tmp_path / "s" / "site.yml", ["node1"], VAULT), own_areas
+    )
+    last_check = report.checks[-1]
+    assert (last_check.area, last_check.outcome) == ("own", Outcome.FAILED)
+    assert "b2ct_no_such" in last_check.detail
 
 
-def test_a_name_that_is_no_host_is_refused(site: Path) -> None:
+def test_unknown_host_name_is_refused_with_a_suggestion(site: Path) -> None:
     with pytest.raises(B2ctError) as caught:
         fleet(site / "site.yml", ["nodee1"], VAULT)
     assert caught.value.hint == "did you mean 'node1'?"
 
 
-def command(site: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_verify(site: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [Path(sys.executable).parent / "b2ct", "verify", site, *arguments],
         capture_output=True,
@@ -285,7 +300,9 @@ def command(site: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_the_command_exits_with_what_was_found(site: Path, tmp_path: Path) -> None:
+def test_verify_exits_0_if_accepted_1_on_failures_2_on_bad_input(
+    site: Path, tmp_path: Path
+) -> None:
     (tmp_path / "site.yml").write_text(BASE)
     shutil.copytree(site / "group_vars", tmp_path / "group_vars")
     (tmp_path / "checks").mkdir()
@@ -293,25 +310,25 @@ def test_the_command_exits_with_what_was_found(site: Path, tmp_path: Path) -> No
         'GROUPS = ("all",)\ndef test_x(host):\n    """Something true"""\n'
         '    assert host.file("/flag").exists or True\n'
     )
-    only = ("--only", "own")
-    good = command(tmp_path, *only, "--junit", str(tmp_path / "j.xml"))
-    assert good.returncode == 0, good.stdout + good.stderr
-    assert "unit: accepted: 4 checks on 2 hosts" in good.stdout
+    only_own = ("--only", "own")
+    accepted = run_verify(tmp_path, *only_own, "--junit", str(tmp_path / "j.xml"))
+    assert accepted.returncode == 0, accepted.stdout + accepted.stderr
+    assert "unit: accepted: 4 checks on 2 hosts" in accepted.stdout
     assert ElementTree.parse(tmp_path / "j.xml").getroot().get("failures") == "0"
     (tmp_path / "checks/test_own.py").write_text(
         'GROUPS = ("all",)\ndef test_x(host):\n    """Something true"""\n    assert not host\n'
     )
-    bad = command(tmp_path, *only, "--json")
-    assert bad.returncode == 1
-    assert json.loads(bad.stdout)["counts"]["failed"] == 2
-    wrong = command(tmp_path, "--only", "owl")
-    assert wrong.returncode == 2
-    assert "unknown area of checks 'owl'" in wrong.stderr
+    failed = run_verify(tmp_path, *only_own, "--json")
+    assert failed.returncode == 1
+    assert json.loads(failed.stdout)["counts"]["failed"] == 2
+    bad_input = run_verify(tmp_path, "--only", "owl")
+    assert bad_input.returncode == 2
+    assert "unknown area of checks 'owl'" in bad_input.stderr
 
 
-@pytest.mark.parametrize("place", ["torino", "torino/../torino"])
-def test_own_checks_of_a_site_with_a_relative_path(
-    place: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("relative_path", ["torino", "torino/../torino"])
+def test_sites_own_checks_run_when_site_path_is_relative(
+    relative_path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     folder = Path("torino")
@@ -320,7 +337,7 @@ def test_own_checks_of_a_site_with_a_relative_path(
     (folder / "site.yml").write_text(BASE)
     (folder / "group_vars/all.yml").write_text("ansible_connection: local\nansible_become: false\n")
     (folder / "checks/test_own.py").write_text('GROUPS = ("all",)\ndef test_x(host): pass\n')
-    file = Path(place, "site.yml")
+    file = Path(relative_path, "site.yml")
     hosts = fleet(file, ("node1",), VaultOptions())
     report = verify(load_site(file), hosts, find_areas(file.parent, ("own",)), Limits(narrow=True))
     assert report.good, text(report)

@@ -1,4 +1,4 @@
-"""`b2ct verify` with an inventory that has no site.yml. The one host is the local machine."""
+"""Tests of ``b2ct verify`` with an Ansible inventory that has no site.yml, on the local host."""
 
 from __future__ import annotations
 
@@ -35,7 +35,8 @@ def test_secret(variables): assert not variables["mariadb_password"]
 """
 
 
-def write(folder: Path, name: str) -> Path:
+def write_inventory(folder: Path, name: str) -> Path:
+    """Write an inventory with its group_vars and checks; return the inventory's path."""
     files = {name: INVENTORIES[name], "group_vars/all.yml": VARIABLES, "checks/test_own.py": CHECKS}
     for path, text in files.items():
         (folder / path).parent.mkdir(exist_ok=True)
@@ -43,37 +44,41 @@ def write(folder: Path, name: str) -> Path:
     return folder / name
 
 
-def verify(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+def run_verify(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     argv = [Path(sys.executable).with_name("b2ct"), "verify", *arguments, "--only", "own"]
     return subprocess.run(argv, capture_output=True, text=True, check=False)
 
 
 @pytest.mark.parametrize("name", INVENTORIES)
-def test_an_inventory_is_found_unless_its_folder_has_a_site(tmp_path: Path, name: str) -> None:
-    file = write(tmp_path, name)
+def test_inventory_is_found_in_folder_unless_it_has_a_site_file(tmp_path: Path, name: str) -> None:
+    file = write_inventory(tmp_path, name)
     assert plain.inventory_file(tmp_path) == file
     (tmp_path / "site.yml").touch()
     assert plain.inventory_file(tmp_path) is None
     assert plain.inventory_file(file) == file
 
 
-def test_a_site_under_another_name_is_no_plain_inventory(tmp_path: Path) -> None:
+def test_site_file_with_another_name_is_not_a_plain_inventory(tmp_path: Path) -> None:
     (tmp_path / "torino.yml").write_text("plugin: b2ct.cloud.site\nopennebula:\n  hosts: {}\n")
     assert plain.inventory_file(tmp_path / "torino.yml") is None
 
 
 def test_optional_roles_are_checked_if_a_variable_is_set(tmp_path: Path) -> None:
-    (target,) = plain_fleet(write(tmp_path, "hosts.ini"), (), VaultOptions(), Login()).targets
+    (target,) = plain_fleet(
+        write_inventory(tmp_path, "hosts.ini"), (), VaultOptions(), Login()
+    ).targets
     areas = [area for area in find_areas(tmp_path, ()) if area.concerns(target.groups)]
     used = {area.name for area in areas if plain.is_used(area, target)}
     assert used == {"own", "squid", "system", "tls"}
 
 
-def test_the_debug_log_hides_a_password_that_is_not_named_vault(
+def test_debug_log_hides_password_variable_without_vault_prefix(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with debug.enabled():
-        plain.prepared(plain_fleet(write(tmp_path, "hosts.ini"), (), VaultOptions(), Login()))
+        plain.prepared(
+            plain_fleet(write_inventory(tmp_path, "hosts.ini"), (), VaultOptions(), Login())
+        )
         debug.log("ssh", "proxy1", "mariadb -pnot-for-the-report", 1, "done")
     assert "mariadb -p[secret]" in capsys.readouterr().err
 
@@ -81,12 +86,12 @@ def test_the_debug_log_hides_a_password_that_is_not_named_vault(
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["hosts.ini", "hosts.yml"])
 def test_checks_run_against_a_plain_inventory(tmp_path: Path, name: str) -> None:
-    done = verify(write(tmp_path, name))
-    assert done.returncode == 1, done.stderr
-    assert "ok own: name" in " ".join(done.stdout.split())
-    assert "this check needs a site.yml" in done.stdout
-    assert "squid_parent is not set, or depends on facts" in done.stdout
-    assert "not-for-the-report" not in done.stdout
+    result = run_verify(write_inventory(tmp_path, name))
+    assert result.returncode == 1, result.stderr
+    assert "ok own: name" in " ".join(result.stdout.split())
+    assert "this check needs a site.yml" in result.stdout
+    assert "squid_parent is not set, or depends on facts" in result.stdout
+    assert "not-for-the-report" not in result.stdout
 
 
 @pytest.mark.slow
@@ -99,9 +104,9 @@ def test_checks_run_against_a_plain_inventory(tmp_path: Path, name: str) -> None
     ],
 )
 def test_bad_input_is_refused(tmp_path: Path, text: str, options: tuple, message: str) -> None:
-    file = write(tmp_path, "hosts.ini")
+    file = write_inventory(tmp_path, "hosts.ini")
     file.write_text(text)
-    done = verify(file, *options)
-    assert done.returncode == 2
-    assert message in done.stderr
-    assert "Traceback" not in done.stderr
+    result = run_verify(file, *options)
+    assert result.returncode == 2
+    assert message in result.stderr
+    assert "Traceback" not in result.stderr

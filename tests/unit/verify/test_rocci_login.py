@@ -1,4 +1,4 @@
-"""verify logs in to rOCCI-server as a temporary, ordinary user."""
+"""Tests that verify logs in to rOCCI-server as a temporary, unprivileged user."""
 
 from __future__ import annotations
 
@@ -24,43 +24,44 @@ from tests.support.verify.clients import HOST, http_server
 pytestmark = pytest.mark.integration
 
 occi = runpy.run_path(str(SCENARIOS / "rocci/files/puma"))["occi"]
-BUILT_IN = ["oneadmin", "serveradmin"]
+BUILT_IN_USERS = ["oneadmin", "serveradmin"]
 
 
 @pytest.fixture
 def oned(tmp_path, monkeypatch):
+    """Provide a client, logged in as oneadmin, of a simulated oned."""
     auth_file = tmp_path / ".one/one_auth"
     auth_file.parent.mkdir()
     auth_file.write_text("oneadmin:with:a:colon\n")
     monkeypatch.setattr(test_rocci, "ONEADMIN_HOME", str(tmp_path))
-    with Oned(auth_file) as running:
-        yield Client(running.endpoint, str(auth_file))
+    with Oned(auth_file) as simulated_oned:
+        yield Client(simulated_oned.endpoint, str(auth_file))
 
 
-def users(oned):
+def user_names(oned):
     return sorted(name.text for name in oned.info("one.userpool.info").findall("USER/NAME"))
 
 
 @pytest.fixture
 def rocci(oned, tmp_path, monkeypatch):
-    """A mock rOCCI-server; ``check`` runs verify's check against it."""
-    authority = trustme.CA()
-    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    """Provide a mock rOCCI-server; its ``check`` returns "passed" or the skip reason."""
+    ca = trustme.CA()
+    ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(test_rocci, "SOCKET", "socket")
     mock = SimpleNamespace(answer=lambda path, token: occi(path, token, oned.endpoint))
 
-    def check(certificate="127.0.0.1", **changed):
-        use_socket = "rocci_client_authorities" in changed
+    def check(certificate="127.0.0.1", **overrides):
+        use_socket = "rocci_client_authorities" in overrides
 
-        def answer(request):
+        def respond(request):
             header = request.headers["X-Auth-Token" if use_socket else "Authorization"]
             status, text = mock.answer(request.path, header.removeprefix("Basic "))
             return status, {}, text
 
-        tls = None if use_socket else authority.issue_cert(certificate)
-        with http_server(answer, tls, "socket" if use_socket else "") as port:
+        tls = None if use_socket else ca.issue_cert(certificate)
+        with http_server(respond, tls, "socket" if use_socket else "") as port:
             variables = {
                 "rocci_enabled": True,
                 "rocci_names": ["127.0.0.1"],
@@ -73,7 +74,7 @@ def rocci(oned, tmp_path, monkeypatch):
                 "opennebula_frontend_active": True,
             }
             try:
-                test_rocci.test_user_logs_in(HOST, variables | changed)
+                test_rocci.test_user_logs_in(HOST, variables | overrides)
             except pytest.skip.Exception as skipped:
                 return skipped.msg
         return "passed"
@@ -82,7 +83,7 @@ def rocci(oned, tmp_path, monkeypatch):
     return mock
 
 
-def test_the_mock_refuses_users_who_see_several_groups(oned):
+def test_mock_rocci_refuses_users_who_see_several_groups(oned):
     group = oned.call("one.group.allocate", "belle")
     oned.call("one.user.allocate", "ada", "secret", "core", [1])
     oned.call("one.user.allocate", "bob", "secret", "core", [1, group])
@@ -92,14 +93,14 @@ def test_the_mock_refuses_users_who_see_several_groups(oned):
         assert occi("/-/", token, oned.endpoint)[0] == status
 
 
-@pytest.mark.parametrize("changed", [{}, {"rocci_client_authorities": "/etc/users.pem"}])
-def test_it_passes_and_leaves_no_user(rocci, oned, changed):
-    assert rocci.check(**changed) == "passed"
-    assert users(oned) == BUILT_IN
+@pytest.mark.parametrize("overrides", [{}, {"rocci_client_authorities": "/etc/users.pem"}])
+def test_successful_login_check_deletes_its_temporary_user(rocci, oned, overrides):
+    assert rocci.check(**overrides) == "passed"
+    assert user_names(oned) == BUILT_IN_USERS
 
 
 @pytest.mark.parametrize(
-    ("answer", "message"),
+    ("response", "message"),
     [
         ((500, "Failed to retrieve requested entities"), "GET /-/ answers 500"),
         ((401, "Not authorized"), "GET /-/ answers 401"),
@@ -107,11 +108,11 @@ def test_it_passes_and_leaves_no_user(rocci, oned, changed):
         ((200, "Category: compute;"), "accepts a wrong password"),
     ],
 )
-def test_it_fails_and_leaves_no_user(rocci, oned, answer, message):
-    rocci.answer = lambda path, token: answer
+def test_failed_login_check_deletes_its_temporary_user(rocci, oned, response, message):
+    rocci.answer = lambda path, token: response
     with pytest.raises(AssertionError, match=message):
         rocci.check()
-    assert users(oned) == BUILT_IN
+    assert user_names(oned) == BUILT_IN_USERS
 
 
 def test_the_second_node_is_checked_after_a_failover(rocci):
@@ -128,12 +129,12 @@ def test_the_standby_of_an_ha_pair_is_skipped(rocci):
     assert "standby" in rocci.check(opennebula_frontend_failover_address="127.0.0.2")
 
 
-def test_a_node_that_never_runs_oned_fails(rocci):
+def test_check_fails_on_node_that_never_runs_oned(rocci):
     with pytest.raises(AssertionError, match="only the oned of its own node"):
         rocci.check(opennebula_frontend_active=False)
 
 
-def test_the_user_is_ordinary_and_may_run_no_vms(oned):
+def test_temporary_user_is_unprivileged_and_cannot_create_vms(oned):
     with temporary_user(oned) as credentials:
         client = Client(oned.endpoint, login=credentials)
         groups = client.info("one.user.info", -1).findall("GROUPS/ID")
@@ -150,10 +151,10 @@ def test_the_next_run_deletes_only_the_user_of_a_killed_run(oned):
         "with temporary_user(Client(*sys.argv[1:])): os._exit(0)"
     )
     subprocess.run([sys.executable, "-c", program, oned.endpoint, oned.auth_file], check=True)
-    assert re.fullmatch("b2ct-verify-[0-9a-f]+", users(oned)[0])
+    assert re.fullmatch("b2ct-verify-[0-9a-f]+", user_names(oned)[0])
     with temporary_user(oned):
         pass
-    assert users(oned) == ["b2ct-verify-mine", *BUILT_IN]
+    assert user_names(oned) == ["b2ct-verify-mine", *BUILT_IN_USERS]
 
 
 def test_concurrent_runs_keep_their_users(oned):
@@ -165,7 +166,8 @@ def test_concurrent_runs_keep_their_users(oned):
         assert all(pool.map(run, range(8)))
 
 
-def test_an_old_system_is_reported_where_disk_sizes_are_restricted(tmp_path):
+def test_rocci_image_without_disk_size_patch_gets_a_warning(tmp_path):
+    """The patch matters because the site restricts DISK/SIZE."""
     host = SimpleNamespace(check_output=lambda _: str(tmp_path), file=HOST.file)
     settings = {"VM_RESTRICTED_ATTR": ["DISK/SIZE"]}
     variables = {"rocci_enabled": True, "opennebula_frontend_settings": settings}

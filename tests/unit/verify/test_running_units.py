@@ -1,4 +1,4 @@
-"""Which units must run, from the output of ``systemctl show``."""
+"""Tests of which units must be running, based on the output of ``systemctl show``."""
 
 from __future__ import annotations
 
@@ -17,32 +17,35 @@ INVENTORIES = Path(__file__).resolve().parents[3] / "inventories"
 
 @cache
 def reference_site():
+    """Return the reference site, and its verify targets by node name."""
     folder = INVENTORIES / "reference"
     vault = VaultOptions(password_files=tuple(map(str, folder.glob("vault-password*"))))
     targets = fleet(folder / "site.yml", (), vault).targets
     return load_site(folder), {target.name: target for target in targets}
 
 
-def stopped(node, changes, *, has_vip=False):
-    """Return the stopped units of a node on which all run, but for some changed properties."""
+def stopped_messages(node, changes, *, has_vip=False):
+    """Return a node's stopped-unit messages; all units are active except in ``changes``."""
     site, targets = reference_site()
-    asked = [word for word in query_command(site, targets[node]).split() if "." in word]
-    units = {name: "ActiveState=active" for name in asked if name[0].isalpha()} | changes
+    queried_units = [
+        argument for argument in query_command(site, targets[node]).split() if "." in argument
+    ]
+    units = {name: "ActiveState=active" for name in queried_units if name[0].isalpha()} | changes
     blocks = [
         "\n".join([f"Id={name}", "LoadState=loaded", *properties.split()])
         for name, properties in units.items()
     ]
-    answer = "HasVip=yes\n" * has_vip + "\n\n".join(blocks)
-    return list(map(str, stopped_units(site, targets[node], answer)))
+    systemctl_output = "HasVip=yes\n" * has_vip + "\n\n".join(blocks)
+    return list(map(str, stopped_units(site, targets[node], systemctl_output)))
 
 
 INACTIVE = "ActiveState=inactive"
 
 
-def test_only_the_active_node_needs_the_pair_s_units_and_the_database_comes_first():
+def test_ha_units_are_required_only_on_active_node_with_database_first():
     changes = dict.fromkeys(["opennebula.service", "mariadb.service"], INACTIVE)
-    assert stopped("control2", changes) == []
-    assert stopped("control2", changes, has_vip=True) == [
+    assert stopped_messages("control2", changes) == []
+    assert stopped_messages("control2", changes, has_vip=True) == [
         "mariadb.service is stopped",
         "opennebula.service is stopped",
     ]
@@ -56,8 +59,8 @@ def test_only_the_active_node_needs_the_pair_s_units_and_the_database_comes_firs
         *(("node1", f"{unit}.service") for unit in ("corosync", "pacemaker", "multipathd")),
     ],
 )
-def test_a_unit_that_site_yml_calls_for_must_run(node, unit):
-    assert stopped(node, {unit: INACTIVE}) == [f"{unit} is stopped"]
+def test_stopped_unit_required_by_site_file_is_reported(node, unit):
+    assert stopped_messages(node, {unit: INACTIVE}) == [f"{unit} is stopped"]
 
 
 ONESHOT = f"{INACTIVE} Type=oneshot WantedBy=multi-user.target"
@@ -77,13 +80,13 @@ ONESHOT = f"{INACTIVE} Type=oneshot WantedBy=multi-user.target"
         (f"{INACTIVE} WantedBy=", None),
     ],
 )
-def test_a_helper_must_run_while_a_running_unit_wants_it(properties, state):
+def test_helper_service_must_run_only_while_a_running_unit_wants_it(properties, state):
     changes = {"opennebula.service": INACTIVE, "b2ct-new.service": properties}
-    assert stopped("control2", changes) == ([f"b2ct-new.service {state}"] if state else [])
+    assert stopped_messages("control2", changes) == ([f"b2ct-new.service {state}"] if state else [])
 
 
 @pytest.mark.parametrize(
-    ("offsets", "wrong"),
+    ("offsets", "wrong_clocks"),
     [
         ({"node1": 3, "node2": -20}, set()),
         ({"node1": -600}, {"node1"}),
@@ -92,5 +95,6 @@ def test_a_helper_must_run_while_a_running_unit_wants_it(properties, state):
         ({}, set()),
     ],
 )
-def test_the_clocks_that_disagree_with_most_others_are_wrong(offsets, wrong):
-    assert outlier_clocks(offsets).keys() == wrong
+def test_clocks_that_disagree_with_the_majority_are_reported(offsets, wrong_clocks):
+    """The offsets are in seconds, relative to the workstation's clock."""
+    assert outlier_clocks(offsets).keys() == wrong_clocks

@@ -1,4 +1,4 @@
-"""What `b2ct verify` says of the nightly updates where the repositories have no errata."""
+"""Tests of the nightly security update check where the repositories have no errata."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from b2ct.verify.checks import test_base as checks
     ("release", "warns"),
     [("CentOS Stream release 9", True), ("AlmaLinux release 9.6 (Sage Margay)", False)],
 )
-def test_a_running_timer_is_not_enough_on_centos_stream(release, warns):
+def test_centos_stream_gets_update_warning_despite_running_timer(release, warns):
     host = SimpleNamespace(
         file=lambda _: SimpleNamespace(exists=True, content_string=f"{release}\n"),
         service=lambda _: SimpleNamespace(is_enabled=True, is_running=True),
@@ -21,4 +21,4 @@ def test_a_running_timer_is_not_enough_on_centos_stream(release, warns):
     )
     warnings = []
     checks.test_security_updates(host, {}, warnings.append)
-    assert ["run b2ct update" in one for one in warnings] == [True] * warns
+    assert ["run b2ct update" in warning for warning in warnings] == [True] * warns

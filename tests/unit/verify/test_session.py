@@ -1,4 +1,4 @@
-"""The backend of the checks: one session for all commands of a host."""
+"""Tests of ``SessionBackend``, which runs all of a host's check commands in one session."""
 
 from __future__ import annotations
 
@@ -13,24 +13,26 @@ from tests.support.waiting import LONG_TIMEOUT_S
 
 @pytest.fixture
 def backend(tmp_path: Path) -> Iterator[SessionBackend]:
-    made = SessionBackend(
+    session_backend = SessionBackend(
         Connection("localhost", local=True, become=False), tmp_path, LONG_TIMEOUT_S
     )
-    yield made
-    if made._session is not None:
-        made._session.close()
+    yield session_backend
+    if session_backend._session is not None:
+        session_backend._session.close()
 
 
-def test_commands_share_a_session(backend: SessionBackend) -> None:
+def test_commands_share_one_shell_and_keep_their_output_and_exit_code(
+    backend: SessionBackend,
+) -> None:
     first = backend.run("echo $PPID; echo %s; echo wrong >&2; exit 3", "it's")
-    shell, text = first.stdout.splitlines()
+    shell_pid, text = first.stdout.splitlines()
     assert (first.rc, text, first.stderr) == (3, "it's", "wrong")
-    assert backend.run("echo $PPID; cat").stdout.split() == [shell]
+    assert backend.run("echo $PPID; cat").stdout.split() == [shell_pid]
     assert backend.run("printf 'a\\377\\n\\n'").stdout == "a\ufffd\n\n"
     assert len(backend.run("head -c 300000 /dev/zero | tr '\\0' x").stdout) == 300_000
 
 
-def test_a_slow_command_ends_the_session_and_the_next_one_has_another(
+def test_command_after_a_timeout_runs_in_a_new_session(
     backend: SessionBackend,
 ) -> None:
     backend.run("true")
@@ -41,7 +43,7 @@ def test_a_slow_command_ends_the_session_and_the_next_one_has_another(
     assert backend.run("echo again").stdout == "again\n"
 
 
-def test_without_a_session_each_command_has_a_call_of_its_own(backend: SessionBackend) -> None:
+def test_command_still_runs_after_session_process_was_killed(backend: SessionBackend) -> None:
     backend.run("true")
     assert backend._session is not None
     backend._session._process.kill()

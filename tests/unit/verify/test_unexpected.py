@@ -1,4 +1,4 @@
-"""What is unusual but does no harm fails no check: consoles, SELinux by choice, a fresh boot."""
+"""Tests that harmless states fail no check: consoles, chosen SELinux mode, a recent boot."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from b2ct.verify.failure import CheckError
 CGROUP = "cgroup:/system.slice/opennebula-fireedge.service"
 
 
-def front_end(port, program):
+def host_with_open_port(port, program):
     """Return a host on which every account reaches a port of a program in FireEdge's unit."""
     socket = f"tcp LISTEN 0 128 127.0.0.1:{port} 0.0.0.0:*"
     host = Mock()
@@ -26,42 +26,46 @@ def front_end(port, program):
     return host
 
 
-def test_the_tunnel_of_a_console_may_be_open_to_local_users():
+def test_ssh_tunnel_of_a_console_may_be_open_to_local_users():
     warnings = []
     frontend_checks.test_local_ports(
-        front_end(5901, "ssh"), {}, ("opennebula-fireedge",), warnings.append
+        host_with_open_port(5901, "ssh"), {}, ("opennebula-fireedge",), warnings.append
     )
     assert warnings == []
 
 
 @pytest.mark.parametrize("port", [2616, 5901])
-def test_a_port_of_fireedge_itself_may_not(port):
+def test_fireedge_port_open_to_local_users_fails_the_check(port):
     with pytest.raises(AssertionError, match=rf"opennebula-fireedge \(tcp {port}\)"):
         frontend_checks.test_local_ports(
-            front_end(port, "node"), {}, ("opennebula-fireedge",), print
+            host_with_open_port(port, "node"), {}, ("opennebula-fireedge",), print
         )
 
 
-def with_selinux(enforce):
+def host_with_selinux(enforce):
+    """Return a fake host whose SELinux ``enforce`` file has this content."""
     host = Mock()
     host.file.return_value = SimpleNamespace(exists=True, content_string=enforce)
     return host
 
 
-def test_a_permissive_selinux_is_a_warning_if_the_site_asks_for_it():
+def test_permissive_selinux_is_only_a_warning_if_site_configures_it():
     warnings = []
-    base_checks.test_selinux(with_selinux("0"), {"base_selinux": "permissive"}, warnings.append)
+    base_checks.test_selinux(
+        host_with_selinux("0"), {"base_selinux": "permissive"}, warnings.append
+    )
     assert "confines neither" in warnings[0]
 
 
 @pytest.mark.parametrize(("enforce", "mode"), [("0", ""), ("0", "enforcing"), ("1", "permissive")])
-def test_another_mode_of_selinux_than_the_site_s_fails(enforce, mode):
+def test_selinux_mode_that_differs_from_site_setting_fails(enforce, mode):
     with pytest.raises(AssertionError, match="permissive"):
-        base_checks.test_selinux(with_selinux(enforce), {"base_selinux": mode}, print)
+        base_checks.test_selinux(host_with_selinux(enforce), {"base_selinux": mode}, print)
 
 
 @pytest.mark.parametrize(("uptime_s", "cause"), [(40, Cause.SITE), (4000, Cause.OUTSIDE)])
-def test_maintenance_waits_for_a_time_server_only_after_a_boot(uptime_s, cause):
+def test_unsynchronised_clock_is_sites_fault_only_shortly_after_boot(uptime_s, cause):
+    """Maintenance therefore waits for a time server only after a boot."""
     host = Mock()
     host.run.return_value.stdout = "00000000,,0,0.0,0.0,0.0"
     host.check_output.return_value = f"{uptime_s}.25 1.00"

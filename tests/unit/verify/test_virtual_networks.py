@@ -1,4 +1,4 @@
-"""`b2ct verify` finds virtual networks and machines that security groups do not filter."""
+"""Tests that ``b2ct verify`` finds networks and VMs that security groups do not filter."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.verify.vm_report import verify_with_template
 
 pytestmark = pytest.mark.slow
 
-NETWORK = {
+FILTERED_NETWORK = {
     "name": "vms",
     "vn_mad": "fw",
     "security_groups": ["ssh"],
@@ -23,66 +23,68 @@ NETWORK = {
 
 @pytest.fixture
 def cloud(tmp_path: Path) -> Iterator[SmallCloud]:
-    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as one:
-        yield one
+    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as simulated_cloud:
+        yield simulated_cloud
 
 
-def checked(cloud: SmallCloud) -> verify.Report:
+def verify_networks(cloud: SmallCloud) -> verify.Report:
+    """Run the virtual network checks, expecting ``FILTERED_NETWORK``; return the report."""
     return verify_with_template(
-        cloud, None, "virtual_networks", opennebula_objects_networks=[NETWORK]
+        cloud, None, "virtual_networks", opennebula_objects_networks=[FILTERED_NETWORK]
     )[0]
 
 
-def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: SmallCloud) -> None:
-    def said() -> str:
-        return " ".join(verify.text(checked(cloud)).split())
+def test_checks_pass_only_once_network_and_all_its_vms_are_filtered(cloud: SmallCloud) -> None:
+    def report_text() -> str:
+        return " ".join(verify.text(verify_networks(cloud)).split())
 
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
-    before = said()
-    for words in ("the driver bridge, not fw", "the security groups default", "lacks FILTER_IP"):
-        assert words in before
-    assert "FILTER_MAC" not in before
+    initial_text = report_text()
+    for expected in ("the driver bridge, not fw", "the security groups default", "lacks FILTER_IP"):
+        assert expected in initial_text
+    assert "FILTER_MAC" not in initial_text
     cloud.call("one.secgroup.allocate", 'NAME="ssh"')
     cloud.call(
         "one.vn.update", 0, 'VN_MAD="fw"\nSECURITY_GROUPS="100"\nFILTER_IP_SPOOFING="YES"', 1
     )
     cloud.call("one.template.instantiate", 0, "new", True, "", False)
-    assert "security groups do not apply to the VMs 0: " in said()
+    assert "security groups do not apply to the VMs 0: " in report_text()
     cloud.call("one.vm.action", "terminate-hard", 0)
-    found = checked(cloud)
-    assert [one.outcome for one in found.checks if one.area == "virtual_networks"] == [
+    final_report = verify_networks(cloud)
+    assert [check.outcome for check in final_report.checks if check.area == "virtual_networks"] == [
         verify.Outcome.PASSED
     ] * 3
 
 
-def test_what_unguarded_changes_have_left_is_found(cloud: SmallCloud) -> None:
+def test_conflicting_bridges_ids_and_outdated_vm_nics_are_reported(cloud: SmallCloud) -> None:
+    """The networks are changed directly through oned, bypassing b2ct's validation."""
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
     cloud.call("one.vn.update", 0, "VN_MAD=fw\nPHYDEV=bond0\nVLAN_ID=30\nBRIDGE=br-new", 1)
     overlay = "NAME=o\nVN_MAD=vxlan\nPHYDEV=bond0\nAUTOMATIC_VLAN_ID=YES\nBRIDGE=br-new"
     cloud.call("one.vn.allocate", overlay, -1)
-    networks = [NETWORK, {"name": "o", "vn_mad": "vxlan", "reserved_ids": [3]}]
-    checks = verify_with_template(
+    networks = [FILTERED_NETWORK, {"name": "o", "vn_mad": "vxlan", "reserved_ids": [3]}]
+    result = verify_with_template(
         cloud, None, "virtual_networks", opennebula_objects_networks=networks
     )[0]
-    text = " ".join(verify.text(checks).split())
+    text = " ".join(verify.text(result).split())
     assert "o has bond0.3 (vxlan) in the bridge br-new" in text
     assert "o has the automatic ID 3" in text
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
 
 
-def test_vms_at_risk_are_found_on_a_network_that_does_not_filter(cloud: SmallCloud) -> None:
+def test_vms_with_outdated_driver_are_reported_on_unfiltered_network(cloud: SmallCloud) -> None:
     cloud.call("one.vn.update", 0, 'VN_MAD="802.1Q"\nPHYDEV=bond0\nVLAN_ID=30', 1)
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
     cloud.call("one.vn.update", 0, "VN_MAD=bridge", 1)
     networks = [{"name": "vms", "vn_mad": "bridge"}]
-    checks = verify_with_template(
+    result = verify_with_template(
         cloud, None, "virtual_networks", opennebula_objects_networks=networks
     )[0]
-    text = " ".join(verify.text(checks).split())
+    text = " ".join(verify.text(result).split())
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
-    assert [check.outcome for check in checks.checks].count(verify.Outcome.SKIPPED) == 2
+    assert [check.outcome for check in result.checks].count(verify.Outcome.SKIPPED) == 2
 
 
 def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
@@ -92,4 +94,4 @@ def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
     nic = "NIC=[NETWORK_ID=1,PARENT_NETWORK_ID=0]"
     cloud.call("one.vm.allocate", f"NAME=old\nCPU=1\nMEMORY=64\n{nic}", True)
     cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
-    assert "do not apply to the VMs 0: " in " ".join(verify.text(checked(cloud)).split())
+    assert "do not apply to the VMs 0: " in " ".join(verify.text(verify_networks(cloud)).split())

@@ -1,4 +1,4 @@
-"""`b2ct verify` starts a virtual machine, and its reports show how long each step took."""
+"""Tests that ``b2ct verify`` starts a trial VM, and reports how long each step took."""
 
 from __future__ import annotations
 
@@ -18,53 +18,53 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[SmallCloud]:
-    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as one:
-        monkeypatch.setitem(try_vm.__kwdefaults__, "port", one.ssh.port)
-        yield one
+    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as simulated_cloud:
+        monkeypatch.setitem(try_vm.__kwdefaults__, "port", simulated_cloud.ssh.port)
+        yield simulated_cloud
 
 
-def test_the_reports_show_the_steps(cloud: SmallCloud) -> None:
-    found, site = verify_with_template(cloud, "small")
-    assert found.good, verify.text(found)
-    check, closed = (check for check in found.checks if check.area == "vm")
-    assert closed.outcome is verify.Outcome.SKIPPED
-    assert "its network has the driver bridge" in verify.json_text(found)
+def test_every_report_format_shows_the_steps_of_the_trial_vm(cloud: SmallCloud) -> None:
+    result, site = verify_with_template(cloud, "small")
+    assert result.good, verify.text(result)
+    check, closed_port_check = (check for check in result.checks if check.area == "vm")
+    assert closed_port_check.outcome is verify.Outcome.SKIPPED
+    assert "its network has the driver bridge" in verify.json_text(result)
     assert [step.title for step in check.steps] == [title for title, _, _ in STEPS]
-    page = verify.html(found, site)
+    page = verify.html(result, site)
     for title, _, _ in STEPS:
-        assert title in verify.text(found)
+        assert title in verify.text(result)
         assert title in page
-        assert title in verify.json_text(found)
+        assert title in verify.json_text(result)
     assert "The first minute of a virtual machine" in page
     assert cloud.vms == []
 
 
-def test_a_machine_that_fails_is_a_failed_check(cloud: SmallCloud) -> None:
+def test_trial_vm_that_fails_to_boot_is_a_failed_check(cloud: SmallCloud) -> None:
     cloud.oned.fate = lambda _: VmBehaviour(fails="boot", words="no KVM here")
-    found, site = verify_with_template(cloud, "small")
-    assert not found.good
-    assert "the hypervisor does not start it: " in verify.text(found)
-    assert "no KVM here" in verify.html(found, site)
+    result, site = verify_with_template(cloud, "small")
+    assert not result.good
+    assert "the hypervisor does not start it: " in verify.text(result)
+    assert "no KVM here" in verify.html(result, site)
 
 
-def test_a_port_that_should_be_closed_is_a_failed_check(cloud: SmallCloud) -> None:
+def test_open_port_that_security_groups_should_block_is_a_failed_check(cloud: SmallCloud) -> None:
     cloud.call("one.vn.update", 0, 'VN_MAD="fw"', 1)
-    found, _ = verify_with_template(cloud, "small")
-    outcomes = [check.outcome for check in found.checks if check.area == "vm"]
+    result, _ = verify_with_template(cloud, "small")
+    outcomes = [check.outcome for check in result.checks if check.area == "vm"]
     assert sorted(outcomes) == sorted([verify.Outcome.PASSED, verify.Outcome.FAILED])
-    assert "its security groups do not filter" in verify.text(found)
+    assert "its security groups do not filter" in verify.text(result)
 
 
-def test_nothing_is_started_unasked(cloud: SmallCloud) -> None:
-    """Without a template, and on a front-end that stands by, the check is left out."""
+def test_no_trial_vm_is_started_without_template_or_on_standby(cloud: SmallCloud) -> None:
+    """Both VM checks are skipped in either case."""
     for template, active in ((None, True), ("small", False)):
-        found, _ = verify_with_template(cloud, template, opennebula_frontend_active=active)
-        assert found.count(verify.Outcome.SKIPPED) == 2
+        result, _ = verify_with_template(cloud, template, opennebula_frontend_active=active)
+        assert result.count(verify.Outcome.SKIPPED) == 2
     assert not cloud.oned.world.pool("vm")
 
 
-def test_the_standby_of_a_pair_is_not_asked_for_objects(cloud: SmallCloud) -> None:
-    address = {"opennebula_frontend_failover_address": "203.0.113.77"}
-    found, _ = verify_with_template(cloud, None, "opennebula_objects", **address)
-    outcomes = {check.outcome for check in found.checks if check.area == "opennebula_objects"}
-    assert outcomes == {verify.Outcome.SKIPPED}, verify.text(found)
+def test_object_checks_are_skipped_on_standby_of_ha_pair(cloud: SmallCloud) -> None:
+    vip_elsewhere = {"opennebula_frontend_failover_address": "203.0.113.77"}
+    result, _ = verify_with_template(cloud, None, "opennebula_objects", **vip_elsewhere)
+    outcomes = {check.outcome for check in result.checks if check.area == "opennebula_objects"}
+    assert outcomes == {verify.Outcome.SKIPPED}, verify.text(result)

@@ -1,4 +1,4 @@
-"""The check that the upgrade page names lists the VMs that a live migration would damage."""
+"""Tests of the check, named in the upgrade guide, for VMs that live migration would damage."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Pat
     with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as cloud:
         cloud.call("one.datastore.update", 0, "TM_MAD=qcow2", 1)
         stage = OnedStage(cloud.oned, "node2")
-        for number, driver in enumerate(("qcow2", "local")):
+        for vm_id, driver in enumerate(("qcow2", "local")):
             stage.add_vm("node2", extra_template="DISK=[IMAGE_ID=0]")
-            vm = cloud.oned.world.get("vm", number)
+            vm = cloud.oned.world.get("vm", vm_id)
             vm["history"][-1] |= {"DS_ID": 0, "TM_MAD": "qcow2"}
             dict(vm["machine"])["DISK"]["TM_MAD"] = driver
-        checks, _ = verify_with_template(cloud, None, "storage_contents")
-    text = " ".join(verify.text(checks).split())
+        result, _ = verify_with_template(cloud, None, "storage_contents")
+    text = " ".join(verify.text(result).split())
     assert "a disk with the driver local on a shared file system: 1 (see" in text, text
