@@ -3,5 +3,8 @@
 - name: Set up the cluster of the HA pair
   hosts: pair_pacemaker
   become: true
-  roles:
-    - role: b2ct.cloud.cluster
+  tasks:
+    # A role under `roles` would get its checks of `b2ct verify`, and those of `cluster` apply only to hypervisors.
+    - name: Set up Corosync and Pacemaker
+      ansible.builtin.import_role:
+        name: b2ct.cloud.cluster
