@@ -49,7 +49,7 @@ def test_el_test_boots_iso_and_reports_that_nothing_was_installed(
 ) -> None:
     """The ISO boots the probe instead of Anaconda: it finds the kickstart and powers off."""
     iso = bootable_base("el9")
-    for name, value in (("RUNS", tmp_path / "runs"), ("ROOM", 0), ("FREE_MIB", 0)):
+    for name, value in (("RUNS", tmp_path / "runs"), ("REQUIRED_DISK_BYTES", 0), ("FREE_MIB", 0)):
         monkeypatch.setattr(el_test, name, value)
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     # The command sets this variable in its process, which is the test's; monkeypatch restores it.
@@ -145,7 +145,7 @@ def test_installer_crash_ends_wait_for_prompt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failure: str
 ) -> None:
     """A prompt printed before the crash is found; waiting for a later prompt fails at once."""
-    for limit in ("_LAST_WORDS_S", "_REPORT_S", "SILENCE_S"):
+    for limit in ("_LAST_WORDS_S", "_REPORT_S", "IDLE_TIMEOUT_S"):
         monkeypatch.setattr(el_vms, limit, 0)
     with QemuVm(PAUSED_VM, tmp_path) as vm:
         vm.console_log.write_text(f"Which role?\r\n{failure}\r\n")

@@ -258,14 +258,14 @@ MEDIA_COMMANDS = "usb image, iso build"
 #: Modules whose hints mention options without a command, each with all commands that can show those
 #: hints.
 SHOWN_BY = {
-    "b2ct/board/": "install",
+    "b2ct/bmc/": "install",
     "b2ct/opennebula/workers/access.py": "workers handover, workers probe",
     "b2ct/opennebula/workers/send_image.py": "workers send-image",
     "b2ct/opennebula/desktop/exporting.py": "vm export",
     "b2ct/opennebula/desktop/importing.py": "vm import",
     "b2ct/opennebula/desktop/transfer.py": "vm import, vm export",
     "b2ct/opennebula/images.py": "deploy",
-    "b2ct/opennebula/machines/placement.py": MIGRATING_COMMANDS,
+    "b2ct/opennebula/vms/placement.py": MIGRATING_COMMANDS,
     "b2ct/commands/_image.py": "image build",
     "b2ct/deploy/receipts.py": "plan, deploy",
     "b2ct/verify/formats.py": "verify",
@@ -279,7 +279,7 @@ SHOWN_BY = {
     "b2ct/maintain/access/ban.py": "user ban",
     "b2ct/maintain/evacuation/drain.py": "node drain",
     "b2ct/maintain/evacuation/evacuate.py": "evacuate",
-    "b2ct/maintain/switching/power_machines.py": "shutdown",
+    "b2ct/maintain/switching/power_vms.py": "shutdown",
     "b2ct/maintain/evacuation/remove.py": "node remove",
     "b2ct/maintain/backups/restore_dump.py": "database restore",
     "b2ct/maintain/backups/restore": "restore",

@@ -104,7 +104,7 @@ def version_violations(text: str, oldest: tuple[int, int]) -> str:
     ("programs", "example"),
     [
         (role_scripts, "roles/usage/files/b2ct-cpu-probe"),
-        (sent_programs, "b2ct/opennebula/desktop/courier.py"),
+        (sent_programs, "b2ct/opennebula/desktop/on_frontend.py"),
         (python_in_shell_scripts, "roles/network/files/network-transaction"),
         (ansible_programs, "plugins/modules/network_stage.py"),
     ],

@@ -40,8 +40,8 @@ TESTED_OPTIONS = {
         "unit/commands/test_vault_command.py::test_vault_can_be_created_edited_rekeyed_and_viewed": """
             --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
         "unit/new/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
-        "unit/remote/test_logins.py::test_ansible_offers_only": "ANSIBLE_SSH_EXTRA_ARGS",
-        "unit/remote/test_logins.py::test_ansible_gets_the_sudo_password": """
+        "unit/remote/test_logins.py::test_ansible_uses_only": "ANSIBLE_SSH_EXTRA_ARGS",
+        "unit/remote/test_logins.py::test_ansible_gets_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",
         "unit/deploy/test_mitogen.py::test_plan_is_identical_with_mitogen_and_plain_ssh": """
             ANSIBLE_STRATEGY ANSIBLE_STRATEGY_PLUGINS ANSIBLE_INJECT_INVOCATION""",
@@ -55,7 +55,7 @@ TESTED_OPTIONS = {
             UserKnownHostsFile GlobalKnownHostsFile ForwardAgent ClearAllForwardings""",
         "unit/deploy/test_site_lock.py::test_a_run_that_was_killed_releases_the_lock": """
             ControlMaster ControlPersist""",
-        "unit/maintain/test_rotate_ssh.py::test_the_old_keys_stay_known": """
+        "unit/maintain/test_rotate_ssh.py::test_old_host_key_stays_trusted": """
             HostKeyAlias UpdateHostKeys""",
         "unit/opennebula/test_vm_try.py::test_script_runs_on_the_trial_vm_and_its_output_is_returned": """
             -F -T IdentityAgent LogLevel PreferredAuthentications""",
@@ -72,7 +72,7 @@ TESTED_OPTIONS = {
     "installer": {
         "boot/test_debian_installer.py::test_known_server": "DEBIAN_FRONTEND TERM",
         "boot/test_image_install.py::test_usb_key_installs_image_and_server_accepts_ssh_login": "boot",
-        "el/cases.py::from_key": "inst.ks",
+        "el/cases.py::install_from_usb_key": "inst.ks",
     },
 }
 #: The options that no test gives to the real program, and why.

@@ -8,7 +8,6 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 #: The folders of tests/unit that are not named after a package of b2ct.
 OTHER_SOURCES = {
-    "bmc": "b2ct/board",
     "iso_builder": "iso_builder",
     "kickstart_templates": "kickstart_templates",
     "plugins": "plugins",

@@ -36,12 +36,11 @@ from b2ct.maintain.updates.upgrade_steps import Fact, UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
 from b2ct.node import rounds
 from b2ct.node.capacity import VmResources
-from b2ct.node.programs import usage
+from b2ct.node.programs import trial_frontend, usage
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.programs.ec2.gateway import ACTIONS
 from b2ct.node.programs.jail import record as quarantine
 from b2ct.node.programs.overflow import ledger
-from b2ct.opennebula.trial import on_frontend
 from b2ct.remote.record import Entry
 from b2ct.support.gather import Gathered
 from b2ct.system.process import Process
@@ -141,7 +140,7 @@ def stored_files() -> dict[str, list[Any]]:
 
 def exchanged_data() -> dict[str, list[Any]]:
     """Return what one side names by a field or a function, and the other side by a string."""
-    requests = [name for name in vars(on_frontend.Machine) if not name.startswith("_")]
+    requests = [name for name in vars(trial_frontend.TrialVm) if not name.startswith("_")]
     return {
         "deployed, result": [fields_of(NodeState), {"edits": [example(Edit)._asdict()]}],
         "EC2 actions": [dict.fromkeys(ACTIONS)],

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
         def devices(self) -> "tuple[dict[str, str], ...]": ...
 
 
-Worker = TypeVar("Worker", bound="Guest")
+Worker = TypeVar("Worker", bound="HasVmResources")
 _PCI_MODEL_KEYS = ("VENDOR", "DEVICE", "CLASS")
 
 

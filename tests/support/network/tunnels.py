@@ -32,7 +32,7 @@ while True:
         subprocess.Popen(["bash", "-c", sys.argv[1]], stdin=link, stdout=link, env=variables)
 """
 _TUNNEL_PRELUDE = """
-from b2ct.node.programs.overflow.tunnel import SignOfLife, Tunnel
+from b2ct.node.programs.overflow.tunnel import Keepalive, Tunnel
 tunnel = Tunnel("b2ct-workers", "10.99.0.0/22")
 """
 

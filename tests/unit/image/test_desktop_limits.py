@@ -28,9 +28,9 @@ from tests.support.media.desktops import (
 pytestmark = pytest.mark.integration
 
 READ_SCRIPT = (
-    "import pathlib, sys; from b2ct.image.desktop import machine, scratch;"
+    "import pathlib, sys; from b2ct.image.desktop import scratch, vm;"
     " files = scratch.scratch_files();"
-    " machine.read_machine([pathlib.Path(sys.argv[1])], files.__enter__(), lambda *_: None)"
+    " vm.read_desktop_vm([pathlib.Path(sys.argv[1])], files.__enter__(), lambda *_: None)"
 )
 #: 16 MiB of zeros. Concatenated gzip streams count as one file, so this can be repeated.
 GZIPPED_ZEROS = gzip.compress(bytes(16 * MIB))

@@ -215,8 +215,8 @@ def test_build_stopped_by_sigterm_removes_its_temp_folder(tmp_path: Path) -> Non
     """The unpacked system has several hundred megabytes."""
     program = """if True:
         import os, pathlib, signal, sys, time
-        from b2ct.image.bootstrap import workplace
-        with workplace(pathlib.Path(sys.argv[1])) as place:
+        from b2ct.image.bootstrap import build_directory
+        with build_directory(pathlib.Path(sys.argv[1])) as place:
             print(len(list(place.iterdir())), flush=True)
             os.kill(os.getpid(), signal.SIGTERM)
             time.sleep(600)

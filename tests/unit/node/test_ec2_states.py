@@ -83,7 +83,7 @@ def run_ec2_action(oned_state: str, action, **request):
         f"<VM><ID>1</ID><UID>2</UID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></VM>"
     )
     account = SimpleNamespace(
-        number=2, oned=SimpleNamespace(user="ada", call=call, info=lambda *_: vm)
+        user_id=2, oned=SimpleNamespace(user="ada", call=call, info=lambda *_: vm)
     )
     try:
         response = action(account, {"InstanceIds": ["i-00000001"], **request})

@@ -356,7 +356,7 @@ def hook(number, bridge, more=""):
     card = f"<NIC>{more}<NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE>"
     card += f"<TARGET>one-{number}-0</TARGET></NIC>"
     text = f"<VM><ID>{number}</ID><TEMPLATE>{card}</TEMPLATE></VM>"
-    gate.shut(base64.b64encode(text.encode()), ["br"])
+    gate.block_nics(base64.b64encode(text.encode()), ["br"])
 
 def paths():
     pairs = [(1, 2, 80), (2, 1, 80), (1, 3, 80), (3, 1, 80),
@@ -417,7 +417,7 @@ def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
         (tmp_path / f"{name}.xml").write_text(f"<!-- generated -->\n{text}")
     desired = {"free": ["one-5-0"], "bridges": ["br"], "held": [], "near": [], "scanners": []}
     update_code = (
-        f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
+        f"from b2ct.node.programs.jail import gate\ngate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
         f"gate.update({desired | {'mirrors': []}}, [])"
     )
     script = """for name in one-1-0 one-5-0 one-3-0 vnet0; do ip link add $name up type bridge; done
@@ -439,7 +439,7 @@ def test_released_nic_unknown_to_oned_stays_released_while_its_guest_runs(tmp_pa
     before = empty | {"free": [f"one-{vm_id}-0" for vm_id in (1, 2, 3, 4)]}
     after = empty | {"bridges": ["br"], "held": [["one-3-0", "10.0.0.3"]], "unfit": ["one-4-0"]}
     update_code = (
-        f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
+        f"from b2ct.node.programs.jail import gate\ngate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
         f"for wish in {[before, after, after]}: gate.update(wish, [])"
     )
     commands = '"$0" -c "$1"; nft list set bridge b2ct_jail free'

@@ -293,13 +293,13 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 from pathlib import Path
 from b2ct.load import load_site
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.trial.machine import try_machine
+from b2ct.opennebula.trial.vm import try_vm
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
 site, endpoint, auth_file, sockets = sys.argv[1:]
 here = {"front": Connection("front", local=True, become=False)}
 hosts = RemoteHosts(load_site(Path(site)), here, Path(sockets))
-try_machine(hosts, Frontend("front", endpoint, auth_file, ""), "small")
+try_vm(hosts, Frontend("front", endpoint, auth_file, ""), "small")
 """
 
 

@@ -249,7 +249,7 @@ def test_worker_powers_off_without_keepalive_from_the_site(workers):
     def start_keepalive(last_slurm_reply):
         """Start the controller's keepalive server in the background; return its PID."""
         code = (
-            f"import os, time\nsign = SignOfLife('10.99.0.1', 4482, {last_slurm_reply})\n"
+            f"import os, time\nsign = Keepalive('10.99.0.1', 4482, {last_slurm_reply})\n"
             "if child := os.fork():\n    print(child)\n"
             "else:\n    os.closerange(0, 3)\n    sign.run()"
         )
