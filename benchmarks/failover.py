@@ -66,7 +66,7 @@ def table(reports_by_kind: dict[str, list[DrillReport]]) -> str:
     headers = ["what", "drills", *_STEPS, "worst of both", "as before", "acknowledged", "lost"]
     lines = [f"| {' | '.join(headers)} |", f"|{'---|' * len(headers)}"]
     for kind, reports in reports_by_kind.items():
-        steps = [_median([drill_report.phases[step] for drill_report in reports if step in drill_report.phases])
+        steps = [_median([drill.phases[step] for drill in reports if step in drill.phases])
                  for step in _STEPS]  # fmt: skip
         worst = f"{_worst(reports, 'address answers')} / {_worst(reports, 'first answer')}"
         recovery = _median(

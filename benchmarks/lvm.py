@@ -104,7 +104,8 @@ END
 #: Creates the image as a file, half filled with data, and as the logical volume into which the
 #: driver lvm would import it.
 IMPORT_SCRIPT = f"""
-{{ base64 -d; head -c {IMAGE_MIB // 2}M /dev/urandom; }} >{IMAGE} && truncate -s {IMAGE_MIB}M {IMAGE} &&
+{{ base64 -d; head -c {IMAGE_MIB // 2}M /dev/urandom; }} >{IMAGE} && \
+truncate -s {IMAGE_MIB}M {IMAGE} &&
 volume=vg-one-100/img-one-1 && sudo lvcreate -W n -L {IMAGE_MIB}M -n $volume -ky &&
 sudo lvchange -K -ay $volume && dd if={IMAGE} of=/dev/$volume bs=1M conv=fsync &&
 sudo lvchange -an $volume

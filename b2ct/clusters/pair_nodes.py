@@ -254,7 +254,7 @@ def _parse_volume(output: str) -> Volume:
     """Parse a line of DRBD's role, connection state and disk states, and maybe "mounted"."""
     fields = output.split()
     mounted = "mounted" in fields
-    fields = [token for token in fields if token != "mounted"]
+    fields = [word for word in fields if word != "mounted"]
     if len(fields) < 3:
         return Volume(mounted=mounted)
     # DRBD 9 prints one word for each connection; the pair has a single one.

@@ -36,8 +36,9 @@ def read_plays(source: Path | str) -> list[dict[str, Any]]:
     """Parse a playbook, given as a file or as YAML text, into its plays."""
     text = source if isinstance(source, str) else source.read_text(encoding="utf-8")
     parsed_plays: list[dict[str, Any]] = yaml.load(
-        text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-    )  # noqa: S506 - a safe loader
+        text,
+        getattr(yaml, "CSafeLoader", yaml.SafeLoader),  # noqa: S506 - a safe loader
+    )
     return parsed_plays
 
 

@@ -30,8 +30,10 @@ FILE_WRITING_MODULES: Final = frozenset(
 
 
 def counts_as_changed(
-    unfinished_by_host: Mapping[str, UnfinishedStage], host: str, task: Any
-) -> bool:  # noqa: ANN401 - Ansible has no types
+    unfinished_by_host: Mapping[str, UnfinishedStage],
+    host: str,
+    task: Any,  # noqa: ANN401 - Ansible has no types
+) -> bool:
     """Return whether a task may have changed something on a host in the unfinished run.
 
     Where no record of written files can tell, only tasks that notify a handler count, because a

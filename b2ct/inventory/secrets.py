@@ -18,11 +18,11 @@ from b2ct.model.service import Secret
 from b2ct.text.console import human_count
 from b2ct.text.suggest import quoted
 
-ROOT_PASSWORD: Final = "vault_root_password"
+ROOT_PASSWORD: Final = "vault_root_password"  # noqa: S105 - its name in the vault
 ADMIN_PASSWORDS: Final = "vault_admin_passwords"
-BOOTLOADER_PASSWORD: Final = "vault_bootloader_password"
+BOOTLOADER_PASSWORD: Final = "vault_bootloader_password"  # noqa: S105 - its name in the vault
 BMC_PASSWORDS: Final = "vault_board_passwords"
-BACKUP_PASSWORD: Final = "vault_backup_password"
+BACKUP_PASSWORD: Final = "vault_backup_password"  # noqa: S105 - its name in the vault
 FENCE_PASSWORDS: Final = "vault_fence_passwords"
 VPN_KEY: Final = "vault_vpn_key"
 CLOUD_PASSWORDS: Final = "vault_cloud_passwords"

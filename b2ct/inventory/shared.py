@@ -84,7 +84,10 @@ class SharedValueStore:
         extra_arguments = "".join(
             f", {key}={option_value!r}" for key, option_value in options.items() if option_value
         )
-        template = f"{{{{ lookup('b2ct.cloud.shared', {value.name!r}, site={SITE_FILE}{extra_arguments}) }}}}"
+        template = (
+            f"{{{{ lookup('b2ct.cloud.shared', {value.name!r},"
+            f" site={SITE_FILE}{extra_arguments}) }}}}"
+        )
         self.references[template] = value
         return Reference(template)
 

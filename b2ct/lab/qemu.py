@@ -217,7 +217,10 @@ def gateway_argv(
     if ":" in subnet:
         args.append(f"--ipv6={','.join([gateway, dns, *ports])}")
         ipv4_subnet = translate.SUBNET
-        user_netdev = f"user,net={ipv4_subnet},host={ipv4_subnet[translate.HOST]},dns={ipv4_subnet[translate.NAME_SERVER_INDEX]}"
+        user_netdev = (
+            f"user,net={ipv4_subnet},host={ipv4_subnet[translate.HOST]}"
+            f",dns={ipv4_subnet[translate.NAME_SERVER_INDEX]}"
+        )
         user_netdev += f",ipv6-net={subnet},ipv6-host={dns}"
         numbered = enumerate(ports.values(), translate.FIRST_SERVER_INDEX)
         ports = {str(ipv4_subnet[index]): port for index, port in numbered}

@@ -1,9 +1,9 @@
 """The supervisor: a lab's main process, which starts the guests and is their power switch.
 
-``python -m b2ct.lab.supervisor FOLDER`` runs it. Every guest is its child and ends with it. It accepts
-requests at a TCP port on the loopback for fence agents (10.0.2.2 for the guests), as lines ``TOKEN
-ACTION NODE``; and at a Unix socket that only the lab's owner can use, as lines ``ACTION NODE``. The
-answer is ``OK TEXT`` or ``ERROR TEXT``.
+``python -m b2ct.lab.supervisor FOLDER`` runs it. Every guest is its child and ends with it. It
+accepts requests at a TCP port on the loopback for fence agents (10.0.2.2 for the guests), as lines
+``TOKEN ACTION NODE``; and at a Unix socket that only the lab's owner can use, as lines
+``ACTION NODE``. The answer is ``OK TEXT`` or ``ERROR TEXT``.
 
 The supervisor has a single thread, because the kernel ends a guest together with the thread that
 started it.

@@ -87,8 +87,11 @@ class _SpellingNormalizer:
         return self._text_as_list(value, annotation, path) if is_text else value
 
     def _split_endpoint_port(
-        self, section: dict[str, Any], annotation: Any, path: YamlPath
-    ) -> dict[str, Any]:  # noqa: ANN401 - a type
+        self,
+        section: dict[str, Any],
+        annotation: Any,  # noqa: ANN401 - a type
+        path: YamlPath,
+    ) -> dict[str, Any]:
         """Split an ``endpoint: HOST:PORT``, as WireGuard writes it, in a section with a port."""
         match = _HOST_AND_PORT.fullmatch(str(section.get("endpoint")).strip())
         if match is None or shape.child_type(annotation, "port")[1] is None:

@@ -51,10 +51,9 @@ def with_quoted_secrets(plaintext: bytes, file: str, needed: Collection[str]) ->
     ]
     lines = LINE_END.split(text)
     for line_index, end_column, scalar in sorted(_non_string_scalars(secret_nodes), reverse=True):
-        if lines[line_index][:end_column].endswith(scalar):
-            lines[line_index] = (
-                f"{lines[line_index][: end_column - len(scalar)]}'{scalar}'{lines[line_index][end_column:]}"
-            )
+        line = lines[line_index]
+        if line[:end_column].endswith(scalar):
+            lines[line_index] = f"{line[: end_column - len(scalar)]}'{scalar}'{line[end_column:]}"
     return "".join(lines)
 
 

@@ -44,9 +44,7 @@ class Field:
     question: str
     help: str
     check: AnswerCheck
-    default: Callable[[WorkstationDefaults, Mapping[str, str]], str] = lambda workstation, answers: (
-        ""
-    )
+    default: Callable[[WorkstationDefaults, Mapping[str, str]], str] = lambda workstation, _: ""
     conflict: Callable[[Mapping[str, str]], str] = lambda answers: ""
     suggestion: Callable[[WorkstationDefaults], str] = lambda workstation: ""
     preface: tuple[str, ...] = ()

@@ -26,13 +26,13 @@ from b2ct.text.redact import forms_of
 HIDDEN: Final = "[hidden]"
 #: Programs truncate what they log, so a secret is also recognised by this many leading characters.
 _SECRET_PREFIX_LENGTH: Final = 12
-_SECRET_NAME: Final = (
+_SENSITIVE_NAME: Final = (
     r"(?i:passw\w*|passphrase|secret\w*|token\w*|credentials?|authorization|cookie"
     r"|(?:pass|pwd?|keys?|login)(?![a-z])|(?<![a-z])(?:pin|auth|context|script|raw|user_(?:data|inputs))(?![a-z]))"
 )
 #: The rest of a line is hidden after these.
 _BEFORE_SECRET: Final = re.compile(
-    rf"""(?:{_SECRET_NAME}[\\"']*(?:\s*[:=]|\s+(?=["']))
+    rf"""(?:{_SENSITIVE_NAME}[\\"']*(?:\s*[:=]|\s+(?=["']))
     | \b[A-Z][A-Z0-9_]*\ ?= | <(?=[A-Za-z!?][\w\[]*[\ >\[]) | Error\ parsing:
     | \brootpw\b | --[\w-]*(?:pass|secret|token)[\w-]* | \bpasswd/ | \w\?(?=\w+=)
     | \ -[pP](?![a-z]*\ -) | \ -u\ ?\w+: | \[hidden\])""",
@@ -89,7 +89,7 @@ class TextFilter:
             return {
                 self._filter_key(key, position): self._filter_value(
                     item,
-                    is_secret=is_secret or bool(re.search(f"{_SECRET_NAME}|^attributes$", key)),
+                    is_secret=is_secret or bool(re.search(f"{_SENSITIVE_NAME}|^attributes$", key)),
                 )
                 for position, (key, item) in enumerate(value.items(), 1)
             }

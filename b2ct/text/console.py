@@ -153,9 +153,8 @@ class ProgressPrinter:
         elif self._tty:
             if is_new_activity or is_finished or now - self._printed_at >= _TTY_INTERVAL_S:
                 self._printed_at = now
-                self._stream.write(
-                    f"\r{self._format_progress(now, done, total)[:_PROGRESS_WIDTH]:<{_PROGRESS_WIDTH}}"
-                )
+                progress = self._format_progress(now, done, total)[:_PROGRESS_WIDTH]
+                self._stream.write(f"\r{progress:<{_PROGRESS_WIDTH}}")
                 self._stream.flush()
                 self._is_line_open = True
         else:

@@ -92,7 +92,8 @@ def slowest_checks_chart(report: Report) -> str:
             f' width="{bar_width:.1f}" height="12"/>'
         )
         parts.append(
-            f'<text class="v-quiet" x="{bar_width + 8:.1f}" y="{y + 29}">{check.seconds:.2f} s</text>'
+            f'<text class="v-quiet" x="{bar_width + 8:.1f}" y="{y + 29}">'
+            f"{check.seconds:.2f} s</text>"
         )
     return _svg(parts, _TOP_MARGIN + 42 * len(checks), "The checks that took longest")
 
@@ -130,7 +131,9 @@ def _time_axis(total_s: float, left: float, scale: float, bottom: int) -> Iterat
     )
     for tick in range(int(total_s / interval_s) + 1):
         x = left + tick * interval_s * scale
-        yield f'<line class="v-grid" x1="{x:.1f}" y1="{_TOP_MARGIN}" x2="{x:.1f}" y2="{bottom + 4}"/>'
+        yield (
+            f'<line class="v-grid" x1="{x:.1f}" y1="{_TOP_MARGIN}" x2="{x:.1f}" y2="{bottom + 4}"/>'
+        )
         label = f"{tick * interval_s:g} s"
         yield f'<text class="v-quiet" x="{x:.1f}" y="{bottom + 20}">{label}</text>'
 
@@ -143,7 +146,8 @@ def _timeline_row(host: HostResult, y: int, left: float, scale: float) -> Iterat
         width = max(check.seconds * scale, 1.5)
         yield (
             f'<rect class="v-{check.outcome.value}" x="{x:.1f}" y="{y + 5}" rx="2"'
-            f' width="{width:.1f}" height="{_ROW_HEIGHT - 10}"><title>{_tooltip(check)}</title></rect>'
+            f' width="{width:.1f}" height="{_ROW_HEIGHT - 10}">'
+            f"<title>{_tooltip(check)}</title></rect>"
         )
 
 

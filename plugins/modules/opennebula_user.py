@@ -104,8 +104,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries impo
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_PASSWORD_MATCHES = "as given"
-_PASSWORD_DIFFERS = "another"
+_CREDENTIAL_MATCHES = "as given"
+_CREDENTIAL_DIFFERS = "another"
 
 
 class User(BulkKind):
@@ -191,9 +191,9 @@ class User(BulkKind):
             password = hashlib.sha256(password.encode("utf-8")).hexdigest()
         return {
             "auth_driver": driver,
-            "password": _PASSWORD_MATCHES
+            "password": _CREDENTIAL_MATCHES
             if password == text_of(element, "PASSWORD")
-            else _PASSWORD_DIFFERS,
+            else _CREDENTIAL_DIFFERS,
             "groups": [names_by_id.get(primary_group_id, str(primary_group_id)), *secondary_groups],
             "enabled": number_of(element, "ENABLED") == 1,
         }
@@ -205,7 +205,7 @@ class User(BulkKind):
             requested["auth_driver"] = self.params["auth_driver"]
         update = self.params["update_password"]
         if self.params["password"] is not None and update == "always":
-            requested["password"] = _PASSWORD_MATCHES
+            requested["password"] = _CREDENTIAL_MATCHES
         groups = self.params["groups"]
         if groups:
             requested["groups"] = [groups[0], *sorted(set(groups[1:]) - {groups[0]})]

@@ -316,7 +316,8 @@ def update(state: Path) -> Path:
                 version = package.version or next((versions[deb] for deb in package.from_), "1")
                 rpm = _Rpm(
                     name, version, tree, requires, package.provides, _config_files(tree),
-                    pre=_useradd_script(package) + package.pre, **_post_scriptlet(tree, package.post),
+                    pre=_useradd_script(package) + package.pre,
+                    **_post_scriptlet(tree, package.post),
                 )  # fmt: skip
                 to_build.append((rpm, pool_entry))
         _build_into_pool(to_build, work, base_folders)

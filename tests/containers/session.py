@@ -152,11 +152,10 @@ class Session:
             # slirp4netns exits when the pipe's write end, which PID 1 holds, is closed.
             slirp = subprocess.Popen(
                 ["slirp4netns", "--configure", "--mtu=65520", "--disable-host-loopback",
-                 f"--exit-fd={exit_read_fd}", (
-f"--ready-fd={ready_write_fd}"
-), str(self.init), "tap0"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[exit_read_fd, ready_write_fd],
-                start_new_session=True,
+                 f"--exit-fd={exit_read_fd}", f"--ready-fd={ready_write_fd}",
+                 str(self.init), "tap0"],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                pass_fds=[exit_read_fd, ready_write_fd], start_new_session=True,
             )  # fmt: skip
             os.close(exit_read_fd)
             os.close(ready_write_fd)

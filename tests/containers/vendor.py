@@ -227,8 +227,9 @@ class Vendor:
             files = sorted((work / "out").rglob("*.rpm"))
             with exclusive_gpg_agent(self._gpg_home):
                 run(
-                    "rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
-                    f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.signer}", "--define",
+                    "rpmsign", "--define", f"__gpg {shutil.which('gpg')}",
+                    "--define", f"_gpg_path {self._gpg_home}",
+                    "--define", f"_gpg_name {self.signer}", "--define",
                     "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
                     "--define", f"_dbpath {work}/db", "--addsign", *map(str, files),
                 )  # fmt: skip

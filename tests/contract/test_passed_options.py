@@ -35,9 +35,9 @@ TESTED_OPTIONS = {
             ANSIBLE_ASK_VAULT_PASS ANSIBLE_BECOME_ASK_PASS ANSIBLE_FORCE_COLOR ANSIBLE_NOCOLOR
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
-        "unit/remote/test_options.py::test_vault_commands_pass_password_options_to_ansible_vault": """
+        "unit/remote/test_options.py::test_vault_commands_pass_password_options": """
             --vault-password-file --new-vault-password-file --ask-vault-pass""",
-        "unit/commands/test_vault_command.py::test_vault_can_be_created_edited_rekeyed_and_viewed": """
+        "unit/commands/test_vault_command.py::test_vault_can_be_created": """
             --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
         "unit/new/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
         "unit/remote/test_logins.py::test_ansible_uses_only": "ANSIBLE_SSH_EXTRA_ARGS",
@@ -45,33 +45,33 @@ TESTED_OPTIONS = {
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",
         "unit/deploy/test_mitogen.py::test_plan_is_identical_with_mitogen_and_plain_ssh": """
             ANSIBLE_STRATEGY ANSIBLE_STRATEGY_PLUGINS ANSIBLE_INJECT_INVOCATION""",
-        "unit/deploy/test_mitogen.py::test_mitogen_debug_log_contains_no_secret": "MITOGEN_LOG_LEVEL",
+        "unit/deploy/test_mitogen.py::test_mitogen_debug_log": "MITOGEN_LOG_LEVEL",
     },
     "ssh": {
         "unit/remote/test_options.py::test_ssh_uses_ansible_ssh_settings_from_host_vars": """
             -o -p -l -i -O ControlPath BatchMode IdentitiesOnly ConnectTimeout
             StrictHostKeyChecking""",
-        "unit/remote/test_options.py::test_new_system_is_probed_without_checking_or_storing_its_host_key": """
+        "unit/remote/test_options.py::test_new_system_is_probed": """
             UserKnownHostsFile GlobalKnownHostsFile ForwardAgent ClearAllForwardings""",
         "unit/deploy/test_site_lock.py::test_a_run_that_was_killed_releases_the_lock": """
             ControlMaster ControlPersist""",
         "unit/maintain/test_rotate_ssh.py::test_old_host_key_stays_trusted": """
             HostKeyAlias UpdateHostKeys""",
-        "unit/opennebula/test_vm_try.py::test_script_runs_on_the_trial_vm_and_its_output_is_returned": """
+        "unit/opennebula/test_vm_try.py::test_script_runs_on_the_trial_vm": """
             -F -T IdentityAgent LogLevel PreferredAuthentications""",
         "boot/test_rehearse.py::test_single_server_cloud_passes_rehearsal": "ProxyJump",
         "lab/test_ha.py::test_drills_in_a_row_lose_nothing": """
             HostName Port ProxyCommand ServerAliveInterval ServerAliveCountMax""",
     },
     "restic": {
-        "unit/maintain/test_backup.py::test_first_backup_needs_init_and_is_readable_with_restic": """
+        "unit/maintain/test_backup.py::test_first_backup_needs_init": """
             --repo --password-file --host --tag --stdin --stdin-filename --time --json --quiet --add
             --no-lock""",
-        "unit/maintain/test_backup_days.py::test_reading_a_backup_needs_no_repository_lock": "--no-cache",
+        "unit/maintain/test_backup_days.py::test_reading_a_backup_needs_no": "--no-cache",
     },
     "installer": {
         "boot/test_debian_installer.py::test_known_server": "DEBIAN_FRONTEND TERM",
-        "boot/test_image_install.py::test_usb_key_installs_image_and_server_accepts_ssh_login": "boot",
+        "boot/test_image_install.py::test_usb_key_installs_image": "boot",
         "el/cases.py::install_from_usb_key": "inst.ks",
     },
 }

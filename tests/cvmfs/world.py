@@ -47,7 +47,8 @@ _CLONE_NEWNET = 0x40000000
 _NETWORK_SCRIPT = f"""
 ip link set lo up
 ip link add site type bridge
-for one in 10.20.0.1/24 10.30.0.1/16 {NAME_SERVER} {ORIGIN_ADDRESS}; do ip address add $one dev site; done
+for one in 10.20.0.1/24 10.30.0.1/16 {NAME_SERVER} {ORIGIN_ADDRESS}; \
+do ip address add $one dev site; done
 ip link set site address 02:00:00:00:00:01 up
 echo 1 >/proc/sys/net/ipv4/ip_forward
 """

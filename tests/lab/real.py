@@ -52,7 +52,8 @@ def _debian_dependencies(site: Site, *packages: str) -> set[str]:
     """Return the Debian packages that these OpenNebula packages depend on."""
     folder = which.folder()
     index_url = (
-        f"{folder.as_uri() if folder else which.repository_setting('address')}/{site.opennebula.version}"
+        f"{folder.as_uri() if folder else which.repository_setting('address')}"
+        f"/{site.opennebula.version}"
         f"/Debian/{RELEASE.major}/dists/stable/opennebula/binary-amd64/Packages"
     )
     with urllib.request.urlopen(index_url, timeout=60) as response:

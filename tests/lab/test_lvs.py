@@ -106,7 +106,8 @@ class LoadResult:
             f" {Counter(failure.responder for failure in self.failures)} at {failure_times} s;"
             " answered by"
             f" {Counter(success.responder for success in self.requests if not success.failed)};"
-            f" half within {durations[len(durations) // 2] * 1000:.0f} ms, the slowest {durations[-1]:.1f} s\n"
+            f" half within {durations[len(durations) // 2] * 1000:.0f} ms,"
+            f" the slowest {durations[-1]:.1f} s\n"
         )
 
     def assert_few_failures(self, scenario: str, within_s: float) -> None:

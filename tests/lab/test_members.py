@@ -42,7 +42,8 @@ exec nsenter --all --target $(cat $NODES/$host/pid) env PATH=$NODES/bin:/usr/bin
 """
 #: Sets up a node in its namespaces. The control node stays in the host's network, where the mock
 #: oned listens.
-NODE_INIT_SCRIPT = """cd "$0" && hostname $(cat name) && mkdir -p disk && mount -n -t tmpfs none disk
+NODE_INIT_SCRIPT = """cd "$0" && hostname $(cat name) && mkdir -p disk && \
+mount -n -t tmpfs none disk
 mkdir disk/etc disk/work && cp -a etc/. disk/etc
 for folder in run var; do mount -n --bind $folder /$folder; done
 mount -n --bind boot_id /proc/sys/kernel/random/boot_id && mount -n -t tmpfs none /dev/shm

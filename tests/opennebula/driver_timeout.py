@@ -20,7 +20,10 @@ int select(int n, fd_set *r, fd_set *w, fd_set *e, struct timeval *t) {
 """
 _PRELOAD_LIBRARY = "/usr/local/lib/patience.so"
 #: The drivers add 19 to oned's nice value, and would get no CPU time while a test is polling.
-_DROP_IN = f"[Service]\\nEnvironment=LD_PRELOAD={_PRELOAD_LIBRARY}\\nTimeoutStartSec=infinity\\nNice=-19\\n"
+_DROP_IN = (
+    f"[Service]\\nEnvironment=LD_PRELOAD={_PRELOAD_LIBRARY}\\n"
+    f"TimeoutStartSec=infinity\\nNice=-19\\n"
+)
 _DROP_IN_DIR = "/etc/systemd/system/opennebula.service.d"
 
 

@@ -97,7 +97,8 @@ def chromium(home: Path, ca_file: Path) -> Iterator[Browser]:
                 re.search(r"successfully on port (\d+)", line) for line in driver.stdout
             )
             url = f"http://127.0.0.1:{next(filter(None, port_matches))[1]}/session"
-            session = f"{url}/{_webdriver_post(url, capabilities={'alwaysMatch': capabilities})['sessionId']}"
+            created = _webdriver_post(url, capabilities={"alwaysMatch": capabilities})
+            session = f"{url}/{created['sessionId']}"
             try:
                 yield Browser(session)
             finally:

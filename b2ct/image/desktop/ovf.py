@@ -240,7 +240,10 @@ def write_ovf(name: str, hardware: Hardware, disks: Sequence[DiskFile]) -> str:
             AddressOnParent=index,
             HostResource=f"ovf:/disk/d{index}",
         )
-        files_xml += f'    <File ovf:id="f{index}" ovf:href={quoteattr(disk.name)} ovf:size="{disk.size}"/>\n'
+        files_xml += (
+            f'    <File ovf:id="f{index}" ovf:href={quoteattr(disk.name)}'
+            f' ovf:size="{disk.size}"/>\n'
+        )
         disks_xml += (
             f'    <Disk ovf:diskId="d{index}" ovf:fileRef="f{index}" ovf:capacity="{disk.capacity}"'
             f' ovf:format="{_STREAM_VMDK_FORMAT}"/>\n'

@@ -18,7 +18,7 @@ from b2ct.vendor.proof import read_small_file
 from b2ct.vendor.signature import SignatureError
 
 #: The environment variable with the password of the secret key.
-_PASSWORD_VARIABLE: Final = "B2CT_MINISIGN_PASSWORD"
+_UNLOCK_VARIABLE: Final = "B2CT_MINISIGN_PASSWORD"
 #: The file descriptor of standard error.
 _STDERR: Final = 2
 
@@ -53,7 +53,7 @@ def sign(document: bytes, name: str, secret_key_file: Path) -> bytes:
 
     minisign asks for the key's password, unless the environment has it.
     """
-    password = os.environ.get(_PASSWORD_VARIABLE)
+    password = os.environ.get(_UNLOCK_VARIABLE)
     with tempfile.TemporaryDirectory(prefix="b2ct-minisign-") as temporary:
         file = Path(temporary, name)
         signature = Path(temporary, "signature")
@@ -77,7 +77,7 @@ def sign(document: bytes, name: str, secret_key_file: Path) -> bytes:
         if result.returncode:
             raise B2ctError(
                 f"minisign has not signed with {secret_key_file}: see its message above",
-                f"it asks for the key's password in a terminal; scripts set {_PASSWORD_VARIABLE}",
+                f"it asks for the key's password in a terminal; scripts set {_UNLOCK_VARIABLE}",
             )
         return signature.read_bytes()
 

@@ -365,7 +365,10 @@ class _RestoreSteps(RestorePlan):
             return failures
         authorized_keys = restore_keys.AUTHORIZED_KEYS
         run = self.running.run
-        append_key = f'read -r key && {{ grep -qF "$key" {authorized_keys} || echo "$key" >>{authorized_keys}; }}'
+        append_key = (
+            f'read -r key && {{ grep -qF "$key" {authorized_keys}'
+            f' || echo "$key" >>{authorized_keys}; }}'
+        )
         for name in self.skipped_hypervisors:
             for control_node in self._control_nodes:
                 key = run(control_node, "read oneadmin's key", f"cat {restore_keys.PUBLIC_KEY}")

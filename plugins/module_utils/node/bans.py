@@ -97,8 +97,11 @@ class BanManager:
     """
 
     def __init__(
-        self, oned: Any, error_type: "type[Any]", report: "Callable[[str], object]"
-    ) -> None:  # noqa: ANN401
+        self,
+        oned: Any,  # noqa: ANN401
+        error_type: "type[Any]",
+        report: "Callable[[str], object]",
+    ) -> None:
         self._oned = oned
         self._error_type = error_type
         self._report = report

@@ -23,7 +23,8 @@ STARTED_RESOURCE = f"""\
 <lrm_resource id="{{name}}" class="{{kind}}" type="{{agent}}"><lrm_rsc_op id="{{name}}_last_0"
  operation_key="{{name}}_start_0" operation="start" crm_feature_set="3.16.2" call-id="5"
  interval="0"
- transition-key="{TRANSITION_KEY}" transition-magic="0:0;{TRANSITION_KEY}" rc-code="0" op-status="0"/></lrm_resource>
+ transition-key="{TRANSITION_KEY}" transition-magic="0:0;{TRANSITION_KEY}"\
+ rc-code="0" op-status="0"/></lrm_resource>
 """
 
 

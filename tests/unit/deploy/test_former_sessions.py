@@ -12,8 +12,9 @@ from tests.support.deploy.leftovers import node, prune  # noqa: F401 - a fixture
 
 
 def test_locking_accounts_kills_their_sessions_except_that_of_the_run(
-    b2ct: Run, node: Node
-) -> None:  # noqa: F811 - the fixture
+    b2ct: Run,
+    node: Node,  # noqa: F811 - the fixture
+) -> None:
     node.admin("bob")
     node.admin("cy")
     node.batch_user("phys")

@@ -259,7 +259,8 @@ def test_output_reports_column_meanings_and_skipped_lines(admin: Admin) -> None:
         "NetBox's import of interfaces": "device,name,type,mac_address\n"
         f"node4,idrac,1000base-t,{BMC_MAC}\nnode4,eno1,1000base-t,{MAC_A}\nnode4,eno2,1000base-t,{MAC_B}",
         "NetBox's interfaces": "ID,Name,Device,Enabled,Type,Management Only,MAC Addresses,"
-        f'Primary MAC,IP Addresses\n1,eno2,node4,True,1000BASE-T (1GE),False,"{MAC_B}, {MAC_D}",{MAC_B},\n'
+        f"Primary MAC,IP Addresses\n"
+        f'1,eno2,node4,True,1000BASE-T (1GE),False,"{MAC_B}, {MAC_D}",{MAC_B},\n'
         f"2,eno1,node4,True,1000BASE-T (1GE),False,{MAC_A},{MAC_A},\n"
         f"3,up,node4,True,Link Aggregation Group (LAG),False,{MAC_A},{MAC_A},10.20.0.22/24\n"
         f"4,eth0,node4,True,1000BASE-T (1GE),True,{BMC_MAC},{BMC_MAC},10.30.0.4/24\n"

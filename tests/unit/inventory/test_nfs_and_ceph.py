@@ -173,7 +173,10 @@ def test_template_with_tm_mad_system_ceph_lifts_compatible_sys_ds(
     tmp_path, fake_cloud, extra_attribute, expected
 ):
     image = "images: {a: {path: /var/tmp/a}}"
-    template = f"templates: {{a: {{attributes: {{CPU: 1, MEMORY: 512, DISK: [{{IMAGE: a}}], {extra_attribute}}}}}}}"
+    template = (
+        f"templates: {{a: {{attributes: {{CPU: 1, MEMORY: 512, DISK: [{{IMAGE: a}}],"
+        f" {extra_attribute}}}}}}}"
+    )
     file = write_site(tmp_path, CEPH_DATASTORES, image, template, ceph=CEPH)
     assert [note for note in check_site(file)[1] if "scheduler" in note] == []
     deploy_datastores(fake_cloud, file)

@@ -198,10 +198,11 @@ class TestPostNochroot:
         site = Site.model_validate(site_data)
         install = start_install(render_node(site, site.resolved["control1"], NoHashes()))
         assert install.run_post_nochroot(0) == 0, install.server.log()
-        lvcreate_args = [line.split((
-"signatures y "
-))[1] for line in install.server.calls().splitlines()
-                if "lvcreate" in line]  # fmt: skip
+        lvcreate_args = [
+            line.split("signatures y ")[1]
+            for line in install.server.calls().splitlines()
+            if "lvcreate" in line
+        ]
         assert lvcreate_args == [
             "--size 1024m --name meta b2ct",
             "--extents 100%FREE --name database b2ct",

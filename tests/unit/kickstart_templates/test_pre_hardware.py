@@ -134,8 +134,11 @@ def test_unknown_server_must_meet_requirements_of_chosen_role(fake_server, conso
 @pytest.mark.parametrize("step", ["early", "image"])
 @pytest.mark.usefixtures("installer")
 def test_debian_refuses_too_little_memory_and_no_virtualization(
-    fake_server, console, preseed, step
-):  # noqa: F811 - a fixture
+    fake_server,
+    console,
+    preseed,  # noqa: F811 - a fixture
+    step,
+):
     fake_server.disk("nvme0n1", 894)
     set_memory_and_cpu(fake_server, 2000, FLAGS_WITHOUT_VIRT)
     FakeDebianInstaller(fake_server, preseed, "bash").start(step)

@@ -20,7 +20,8 @@ SHRINKING_TAR = f"""#!/bin/sh
 cat >/run/names
 if grep -q {HOME_ROOT} /run/names && [ ! -e /run/once ]; then
     : >/run/once
-    set -- "$@" --checkpoint=3 '--checkpoint-action=exec=truncate -s 100001 /{HOME_ROOT}/anna/output'
+    set -- "$@" --checkpoint=3 \
+'--checkpoint-action=exec=truncate -s 100001 /{HOME_ROOT}/anna/output'
 fi
 exec /usr/bin/tar --sort=name "$@" </run/names
 """

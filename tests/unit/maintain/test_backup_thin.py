@@ -91,7 +91,10 @@ class ThinGroup(VolumeGroup):
             xml += f'<device dev_id="{device_id}" mapped_blocks="{len(blocks)}" transaction="0"'
             xml += ' creation_time="0" snap_time="0">'
             for volume_block, pool_block in sorted(blocks.items()):
-                xml += f'<single_mapping origin_block="{volume_block}" data_block="{pool_block}" time="0"/>'
+                xml += (
+                    f'<single_mapping origin_block="{volume_block}"'
+                    f' data_block="{pool_block}" time="0"/>'
+                )
             xml += "</device>"
         source = self.folder / "metadata.xml"
         binary = self.folder / "metadata"

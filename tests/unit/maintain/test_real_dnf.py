@@ -36,7 +36,8 @@ OLD_PACKAGES = [f"opennebula{suffix}-6.10.5" for suffix in ("", "-common", "-sun
 NEW_PACKAGES = [f"opennebula{suffix}-7.4.0" for suffix in ("", "-common", "-migration")]
 #: A symlink to a folder in EL's npm (nodejs.spec), but a real folder in NodeSource's nodejs.
 NPM_MAN = "/opt/npm/man"
-ENTER_CHROOT = """mount -n -t overlay -o "lowerdir=$1/usr:/usr" usr usr && mount -n -t proc proc proc &&
+ENTER_CHROOT = """mount -n -t overlay -o "lowerdir=$1/usr:/usr" usr usr && \
+mount -n -t proc proc proc &&
 for one in null urandom; do touch dev/$one && mount -n --bind /dev/$one dev/$one || exit; done &&
 exec chroot . env -i PATH=/opt/bin:/usr/bin:/usr/sbin PYTHONPYCACHEPREFIX=/pyc sh -c "$0"
 """

@@ -92,10 +92,12 @@ ONED_LOG = f"""\
 {TIMESTAMP} [Z0][ONE][E]: Error parsing: DISK_ID=0@^_^@X={WEAK_PASSWORD} $NIC[ Zq7. syntax error
 {TIMESTAMP} [Z0][ONE][E]: Error parsing: {WEAK_PASSWORD} $Zq7[. syntax error, unexpected EOA
 {TIMESTAMP} [Z0][ImM][I]: cannot access 'https://ada:Zq7@127.0.0.1:9/x?sig=Zq7' (Permission denied)
-{TIMESTAMP} [Z0][SCM][E]: Cannot dispatch VM: Error in SCHED_REQUIREMENTS: '( X="{WEAK_PASSWORD}" & & )'
+{TIMESTAMP} [Z0][SCM][E]: Cannot dispatch VM: Error in SCHED_REQUIREMENTS: \
+'( X="{WEAK_PASSWORD}" & & )'
 {TIMESTAMP} [Z0][MKP][I]: Command execution failed (exit code: 1): /var/lib/one/remotes/market/one\
 /monitor PE1BUktFVF9EUklWRVJfQUNUSU9OX0RBVEE+Zq7
-{TIMESTAMP} [Z0][ONE][E]: SQL command was: UPDATE vm_pool SET body = '<VM><X><![CDATA[{WEAK_PASSWORD}
+{TIMESTAMP} [Z0][ONE][E]: SQL command was: UPDATE vm_pool SET body = \
+'<VM><X><![CDATA[{WEAK_PASSWORD}
 {WEAK_PASSWORD}]]></X></VM>', error 1205
 {TIMESTAMP} [Z0][VMM][I]: MY_LOGIN='{WEAK_PASSWORD}'
 {TIMESTAMP} [Z0][VMM][I]: <graphics type='vnc' passwd='{WEAK_PASSWORD}'/>

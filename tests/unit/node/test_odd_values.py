@@ -55,7 +55,8 @@ def vm_xml(vm_id: int, value: str = "1", name: str = "A", depth: int = 1) -> str
     return (
         f"<VM><ID>{vm_id}</ID>{elements('NAME', 'UNAME')}<STATE>3</STATE><LCM_STATE>3</LCM_STATE>"
         f"<TEMPLATE>{elements('CPU', 'VCPU', 'MEMORY')}{disk}</TEMPLATE>"
-        f"<USER_TEMPLATE>{user_attributes}{f'<{name}>' * depth}YES{f'</{name}>' * depth}</USER_TEMPLATE>"
+        f"<USER_TEMPLATE>{user_attributes}"
+        f"{f'<{name}>' * depth}YES{f'</{name}>' * depth}</USER_TEMPLATE>"
         "<HISTORY_RECORDS><HISTORY><HID>0</HID><DS_ID>0</DS_ID></HISTORY></HISTORY_RECORDS></VM>"
     )
 

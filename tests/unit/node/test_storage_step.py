@@ -287,7 +287,10 @@ def staged_import(site, path, driver="ceph"):
     }
     site.cloud.run_ok("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
     datastore_xml = site.client.call("one.datastore.info", 100)
-    stdin = f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{datastore_xml}</DS_DRIVER_ACTION_DATA>"
+    stdin = (
+        f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>"
+        f"{datastore_xml}</DS_DRIVER_ACTION_DATA>"
+    )
     return site.run(f"datastore/{driver}/cp", 7, stdin=stdin)
 
 

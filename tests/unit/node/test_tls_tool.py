@@ -179,7 +179,8 @@ def test_ca_creation_resumes_after_a_kill_and_keeps_an_existing_key(
     killing_openssl = tmp_path / "bin/openssl"
     killing_openssl.parent.mkdir()
     killing_openssl.write_text(
-        f'#!/bin/sh\n[ "$1" = {openssl_command} ] && kill -9 $PPID\nexec {shutil.which("openssl")} "$@"\n'
+        f'#!/bin/sh\n[ "$1" = {openssl_command} ] && kill -9 $PPID\n'
+        f'exec {shutil.which("openssl")} "$@"\n'
     )
     killing_openssl.chmod(0o755)
     search_path = host.environment["PATH"] = f"{killing_openssl.parent}:{os.environ['PATH']}"

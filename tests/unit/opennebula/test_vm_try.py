@@ -382,7 +382,8 @@ def test_hypervisor_logs_in_to_a_vm_over_a_bridge_without_an_ip_address(
             ip address add 10.30.1.5/24 dev eth0
             ip link set eth0 up
             {sshd} -D -f {tmp_path}/sshd.conf' & server=$!
-        {sys.executable} -c {shlex.quote(packing.script(HYPERVISOR_PROGRAM.stem))} < {tmp_path}/wanted
+        {sys.executable} -c {shlex.quote(packing.script(HYPERVISOR_PROGRAM.stem))} \
+< {tmp_path}/wanted
         kill $server $machine
         sleep 0.5
         ip -oneline link show master br-vms

@@ -156,7 +156,8 @@ def apt_update(root: Path, world: ProxyTestbed, extra_config: str = "") -> None:
     (root / "etc/apt/sources.list").write_text("".join(lines))
     (root / "apt.conf").write_text(
         f'Dir::Etc "{root}/etc/apt"; Dir::State::lists "{root}/lists"; Dir::Cache "{root}/lists";'
-        f'Dir::State::status "/dev/null"; APT::Sandbox::User "root"; Acquire::Retries "0";{extra_config}\n'
+        f'Dir::State::status "/dev/null"; APT::Sandbox::User "root";'
+        f' Acquire::Retries "0";{extra_config}\n'
     )
     run("apt-get", "update", "--error-on=any", env=os.environ | {"APT_CONFIG": f"{root}/apt.conf"})
 

@@ -102,7 +102,8 @@ class StandbyNode:
         """Install a fake program that logs its call, prints ``output`` and exits."""
         file = self.folder / program
         file.write_text(
-            f'#!/bin/sh\necho "{program} $*" >> {self.folder}/calls\necho "{output}"\nexit {exit_code}\n'
+            f'#!/bin/sh\necho "{program} $*" >> {self.folder}/calls\n'
+            f'echo "{output}"\nexit {exit_code}\n'
         )
         file.chmod(0o755)
 
@@ -123,7 +124,8 @@ case $1 in
     dstate) cat $state ;;
     cstate)
         echo x >> {self.folder}/asked
-        [ $(wc -l < {self.folder}/asked) -gt {connected_polls} ] && echo WFConnection || echo Connected
+        [ $(wc -l < {self.folder}/asked) -gt {connected_polls} ] \
+&& echo WFConnection || echo Connected
         ;;
     *)
         echo "drbdadm $*" >> {self.folder}/calls

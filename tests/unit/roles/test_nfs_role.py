@@ -30,7 +30,8 @@ show)
     [ -e "/mnt/active-$2" ] && echo ActiveState=active || echo ActiveState=inactive ;;
 start)
     touch "/mnt/active-$2"
-    [ "${{2##*.}}" = automount ] || mount -t tmpfs -o "mode=750,$OWNER" {NFS_EXPORT} {MOUNT_POINT} ;;
+    [ "${{2##*.}}" = automount ] || \
+mount -t tmpfs -o "mode=750,$OWNER" {NFS_EXPORT} {MOUNT_POINT} ;;
 esac
 """
 PLAY = "- {hosts: all, gather_facts: false, roles: [b2ct.cloud.nfs_client]}\n"

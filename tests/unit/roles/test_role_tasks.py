@@ -32,8 +32,9 @@ def run_tasks(folder, role, tasks_from, variables, fake_programs, mounts="true")
         (folder / name).chmod(0o755)
     ansible_playbook = Path(sys.executable).with_name("ansible-playbook")
     result = subprocess.run(
-        ["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$@"', "sh", ansible_playbook, "-i", "node1,",
-         "-c", "local", "-e", f"ansible_python_interpreter={sys.executable}", "play.yml"],
+        ["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$@"', "sh", ansible_playbook,
+         "-i", "node1,", "-c", "local",
+         "-e", f"ansible_python_interpreter={sys.executable}", "play.yml"],
         cwd=folder, env=os.environ | FAST | {"PATH": f"{folder}:{os.environ['PATH']}"},
         capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL,
     )  # fmt: skip

@@ -119,7 +119,9 @@ def test_a_request_is_logged_without_credentials(capsys, monkeypatch, path):
 
 def test_every_module_that_starts_ssh_directly_uses_debug_timed():
     sources = {file: file.read_text() for file in ROOT.glob("b2ct/**/*.py")}
-    ssh_callers = [file for file, text in sources.items() if re.search(r"argv, \w+ = .*\.call\(", text)]
+    ssh_callers = [
+        file for file, text in sources.items() if re.search(r"argv, \w+ = .*\.call\(", text)
+    ]
     assert len(ssh_callers) > 5
     assert [file for file in ssh_callers if "debug.timed(" not in sources[file]] == []
 

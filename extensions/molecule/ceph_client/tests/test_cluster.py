@@ -40,7 +40,8 @@ def boot_vm_from_clone(name: str) -> None:
     """Boot a VM from an RBD clone of the image, with the disk XML that oned would write."""
     as_oneadmin(f"rbd {CEPH_OPTIONS} clone one/one-1@snap one/{name}")
     disk = f"""<disk type="network"><driver name="qemu" type="raw"/><target dev="vda"/>
-<source protocol="rbd" name="one/{name}"><host name="{DATASTORE["CEPH_HOST"]}" port="6789"/></source>
+<source protocol="rbd" name="one/{name}">\
+<host name="{DATASTORE["CEPH_HOST"]}" port="6789"/></source>
 <auth username="{DATASTORE["CEPH_USER"]}">
 <secret type="ceph" uuid="{DATASTORE["CEPH_SECRET"]}"/></auth></disk>"""
     log = f"/var/log/libvirt/qemu/{name}.serial"

@@ -311,9 +311,8 @@ def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
     until("the workers fill the cloud", is_full, pause_s=3)
     running_before = worker_ids(running)
     user_vm = Guest(as_user("ada", "onetemplate instantiate debian-13 --cpu 1").stdout.split()[-1])
-    print(
-        f"runs after {until('it runs', lambda: user_vm.xml_value('LCM_STATE') == '3', pause_s=3):.0f} s"
-    )
+    waited_s = until("it runs", lambda: user_vm.xml_value("LCM_STATE") == "3", pause_s=3)
+    print(f"runs after {waited_s:.0f} s")
     (preempted_id,) = running_before - worker_ids(running)
     assert f" {preempted_id} " in run_on("control1", "journalctl -u b2ct-dispatcher")
     worker_count -= 1

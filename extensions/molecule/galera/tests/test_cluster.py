@@ -51,7 +51,8 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
         # Like oned, the client waits for each commit. It prints only the IDs of acknowledged
         # commits.
         script = (
-            f'i={first_id}; while mariadb -e "INSERT INTO opennebula.ledger VALUES ($i)" 2>/dev/null;'
+            f'i={first_id}; while mariadb -e "INSERT INTO opennebula.ledger VALUES ($i)"'
+            f" 2>/dev/null;"
             " do echo $i; i=$((i + 1)); [ ! -e /tmp/stop ] || exit 0; done"
         )
         result = node(name).run("rm -f /tmp/stop; timeout 900 sh -c %s", script)

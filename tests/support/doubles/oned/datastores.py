@@ -233,8 +233,10 @@ def datastore_xml(world: World, datastore: Any, extended: bool = True) -> str:
         f"{attrs.cdata('TM_MAD', tm)}"
         f"{attrs.cdata('BASE_PATH', world.datastore_location + '/' + str(datastore['id']))}"
         f"<TYPE>{datastore['kind']}</TYPE><DISK_TYPE>{datastore['disk']}</DISK_TYPE><STATE>0</STATE>"
-        f"{world.ids('CLUSTERS', datastore['clusters'])}<TOTAL_MB>{capacity_mb(datastore)}</TOTAL_MB>"
-        f"<FREE_MB>{capacity_mb(datastore)}</FREE_MB><USED_MB>0</USED_MB>{world.ids('IMAGES', image_ids)}"
+        f"{world.ids('CLUSTERS', datastore['clusters'])}"
+        f"<TOTAL_MB>{capacity_mb(datastore)}</TOTAL_MB>"
+        f"<FREE_MB>{capacity_mb(datastore)}</FREE_MB><USED_MB>0</USED_MB>"
+        f"{world.ids('IMAGES', image_ids)}"
         f"{attrs.to_xml(datastore['template'])}</DATASTORE>"
     )
 

@@ -337,7 +337,8 @@ def _perform_action(vm: Any, action_name: str, events: list[Any]) -> None:
     elif not (action_name.startswith("reboot") and state == "RUNNING"):
         raise RefusalError(
             ACTION,
-            f'Error performing action "{action_name}": This action is not available for state {state}',
+            f'Error performing action "{action_name}":'
+            f" This action is not available for state {state}",
         )
 
 

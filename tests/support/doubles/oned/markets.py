@@ -22,7 +22,8 @@ def allocate(oned: Any, user: Any, template_text: str) -> int:
 def xml(world: World, market: Any, extended: bool = True) -> str:
     return (
         f"<MARKETPLACE>{world.head(market)}<STATE>0</STATE>"
-        f"<MARKET_MAD>{attrs.get(market['template'], 'MARKET_MAD')}</MARKET_MAD><ZONE_ID>0</ZONE_ID>"
+        f"<MARKET_MAD>{attrs.get(market['template'], 'MARKET_MAD')}</MARKET_MAD>"
+        f"<ZONE_ID>0</ZONE_ID>"
         "<TOTAL_MB>0</TOTAL_MB><FREE_MB>0</FREE_MB><USED_MB>0</USED_MB><MARKETPLACEAPPS/>"
         f"{world.permissions(market)}{attrs.to_xml(market['template'])}</MARKETPLACE>"
     )

@@ -166,7 +166,8 @@ def vn_xml(world: World, network: Any, extended: bool = True) -> str:
     parent_xml = _optional_xml("PARENT_NETWORK_ID", str(network.get("parent", "")))
     template_id_xml = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
     return (
-        f"<VNET>{world.head(network)}{world.permissions(network)}{world.ids('CLUSTERS', network['clusters'])}"
+        f"<VNET>{world.head(network)}{world.permissions(network)}"
+        f"{world.ids('CLUSTERS', network['clusters'])}"
         f"{attrs.cdata('BRIDGE', attrs.get(template, 'BRIDGE'))}"
         f"{attrs.cdata('BRIDGE_TYPE', network['bridge_type'])}{attrs.cdata('STATE', str(state))}"
         f"{attrs.cdata('PREV_STATE', str(state))}{parent_xml}{template_id_xml}"

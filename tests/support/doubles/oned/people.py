@@ -153,9 +153,11 @@ def refuse_name_in_use(world: World, kind: str, name: str, full_stop: str) -> No
 def user_xml(world: World, account: Any, extended: bool = True) -> str:
     group = world.pool("group").get(str(account["gid"]), {"name": ""})
     xml = (
-        f"<USER><ID>{account['id']}</ID><GID>{account['gid']}</GID>{world.ids('GROUPS', account['groups'])}"
+        f"<USER><ID>{account['id']}</ID><GID>{account['gid']}</GID>"
+        f"{world.ids('GROUPS', account['groups'])}"
         f"<GNAME>{group['name']}</GNAME><NAME>{account['name']}</NAME>"
-        f"{attrs.cdata('PASSWORD', account['password'])}{attrs.cdata('AUTH_DRIVER', account['driver'])}"
+        f"{attrs.cdata('PASSWORD', account['password'])}"
+        f"{attrs.cdata('AUTH_DRIVER', account['driver'])}"
         f"<ENABLED>{int(account['enabled'])}</ENABLED>{attrs.to_xml(account['template'])}"
     )
     if extended:

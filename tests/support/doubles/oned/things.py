@@ -24,7 +24,8 @@ def cluster_xml(world: World, cluster: Any, extended: bool = True) -> str:
         f"<CLUSTER><ID>{oid}</ID><NAME>{cluster['name']}</NAME>"
         f"{world.ids('HOSTS', world.members('host', oid))}"
         f"{world.ids('DATASTORES', world.members('datastore', oid))}"
-        f"{world.ids('VNETS', world.members('vn', oid))}{attrs.to_xml(cluster['template'])}</CLUSTER>"
+        f"{world.ids('VNETS', world.members('vn', oid))}"
+        f"{attrs.to_xml(cluster['template'])}</CLUSTER>"
     )
 
 

@@ -68,8 +68,8 @@ def vm_allocate(oned: Any, user: Any, template_text: str, hold: bool = False) ->
     )
 
 
-def _create_vm(oned: Any, user: Any, template: attrs.Template, name: str, name_prefix: str, hold: bool,
-         error_noun: str) -> int:  # fmt: skip
+def _create_vm(oned: Any, user: Any, template: attrs.Template, name: str, name_prefix: str,
+               hold: bool, error_noun: str) -> int:  # fmt: skip
     """Validate a template, store the new VM, start its life cycle and return its ID."""
     world: World = oned.world
     oid = world.data["last"].get("vm", -1) + 1
@@ -452,7 +452,8 @@ def vm_xml(world: World, vm: Any, extended: bool = True, in_pool: bool = False) 
         else ""
     )
     return (
-        f"<VM>{world.head(vm)}{world.permissions(vm)}{_xml_elements(states | previous_states | times)}{lock}"
+        f"<VM>{world.head(vm)}{world.permissions(vm)}"
+        f"{_xml_elements(states | previous_states | times)}{lock}"
         f"<MONITORING/>{world.ids('SCHED_ACTIONS', (action['ID'] for action in vm['scheduled']))}"
         f"{template}{attrs.to_xml(vm['template'], 'USER_TEMPLATE')}"
         + (f"<HISTORY_RECORDS>{records}</HISTORY_RECORDS>" if records else "<HISTORY_RECORDS/>")

@@ -41,7 +41,9 @@ NOTES = {
     "templates: {a: {attributes: {UNAME: ada}}}": "templates.a.attributes.UNAME: has no effect",
     "groups: {a: {attributes: {ADMINS: ada}}}": "groups.a.attributes.ADMINS: has no effect",
     "users: {a: {attributes: {GROUPS: users}}}": "users.a.attributes.GROUPS: has no effect",
-    f"hooks: {{a: {{{HOOK_SETTINGS}, attributes: {{STATE: INIT}}}}}}": "hooks.a.attributes.STATE: has no",
+    f"hooks: {{a: {{{HOOK_SETTINGS}, attributes: {{STATE: INIT}}}}}}": (
+        "hooks.a.attributes.STATE: has no"
+    ),
     f"hooks: {{a: {{{HOOK_SETTINGS}, call: one.vm.deploy}}}}": "hooks.a.call: has no effect",
     "templates: {a: {attributes: {URL: 'x/{{ vault_a }}'}}}": "templates.a.attributes.URL: stays as"
     " it is written",

@@ -78,8 +78,11 @@ def render_page(prometheus: Prometheus, title: str, now: float) -> "tuple[str, b
     try:
         alerts = prometheus.alerts()
         sections = [
-            render_banner(alerts), render_alerts(alerts), render_node_table(prometheus), render_cloud_table(prometheus),
-        ]  # fmt: skip
+            render_banner(alerts),
+            render_alerts(alerts),
+            render_node_table(prometheus),
+            render_cloud_table(prometheus),
+        ]
         answered = True
     except StatusError as error:
         sections = [
