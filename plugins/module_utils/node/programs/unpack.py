@@ -62,7 +62,7 @@ def read_members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfil
     previous_end = 0
     invalid_before = 0
     for member in iter(tar.next, None):
-        del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
+        del tar.members[:]  # type: ignore[attr-defined]  # home directories may have millions
         if member.offset != previous_end:
             damaged.append(f"/{previous_name}")
         previous_name = member.name
