@@ -178,15 +178,15 @@ def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Ite
             "without --disk, each server must have exactly one fixed disk of 100GB or more,"
             " or the installer stops and erases nothing; see disk: in site.yml"
         )
-    if answers.boards and values["boards"] is None:
+    if answers.bmcs and values["boards"] is None:
         yield (
             f"without --boards, the HA pair expects its BMCs at"
-            f" {' and '.join(answers.boards.values())}; see fence: in site.yml"
+            f" {' and '.join(answers.bmcs.values())}; see fence: in site.yml"
         )
     if answers.san and values["hypervisor_boards"] is None:
         yield (
             "without --hypervisor-boards, the hypervisors' BMCs are expected at"
-            f" {answers.san.board_pattern}; see fence: in site.yml"
+            f" {answers.san.bmc_pattern}; see fence: in site.yml"
         )
     if answers.san and answers.san.networks and values["san_cards"] is None:
         nics = ", ".join(network.nic for network in answers.san.networks)

@@ -143,7 +143,7 @@ class NameResolver:
 
     def __init__(self, site: Site, column_options: Mapping[str, str]) -> None:
         self.site = site
-        nics = [nic for node in site.resolved.values() for nic in (*node.nics, *node.used_cards)]
+        nics = [nic for node in site.resolved.values() for nic in (*node.nics, *node.used_nics)]
         self.site_nics = {nic.casefold(): nic for nic in nics}
         self._column_options = column_options
         #: The keys of the ``--column`` options that have matched nothing in the list so far.

@@ -31,7 +31,7 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
     listed_nics = [*server.macs, *server.empty_cards]
     ports = [port_number(nic) for nic in listed_nics]
     macs = {}
-    for nic in node.used_cards:
+    for nic in node.used_nics:
         candidates = [nic] if nic in listed_nics else []
         if not candidates and 0 not in ports:
             # The kernel numbers onboard ports like the firmware does, so NIC2 is eno2 or em2.
@@ -41,7 +41,7 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
             ]
         if (
             not candidates
-            and len(listed_nics) == len(node.used_cards) == 1
+            and len(listed_nics) == len(node.used_nics) == 1
             and is_generic_nic_name(listed_nics[0])
         ):
             candidates = listed_nics

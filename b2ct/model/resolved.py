@@ -158,7 +158,7 @@ class ResolvedNode:
         return self.groups[0].kept if self.release.family is Family.EL else self.kept
 
     @property
-    def used_cards(self) -> tuple[str, ...]:
+    def used_nics(self) -> tuple[str, ...]:
         """The Ethernet NICs that the node's networks use; installers do not see InfiniBand."""
         ethernet = (link.device for link in self.links if link.network.infiniband is None)
         devices = (*ethernet, *self.trunks)

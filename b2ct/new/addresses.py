@@ -169,7 +169,7 @@ class PrivateNetwork:
         return self.subnet[1]
 
     @property
-    def machines(self) -> VmRange:
+    def vm_range(self) -> VmRange:
         """The address range for VMs."""
         return VmRange(self.subnet[_FIRST_VM_OFFSET], self.subnet[-2])
 

@@ -91,7 +91,7 @@ class Answers:
     disk: str
     controls: int
     #: The BMC address of each node of an HA pair; empty without HA.
-    boards: Mapping[str, str]
+    bmcs: Mapping[str, str]
     board_user: str
     ha_link: HaLink | None
     hypervisors: int
@@ -102,7 +102,7 @@ class Answers:
     plan: AddressPlan
 
     @property
-    def machines(self) -> str:
+    def vm_network_name(self) -> str:
         """The name of the network for VMs; empty without hypervisors."""
         return "service" if self.vm_range else "machines" if self.private else ""
 
@@ -479,7 +479,7 @@ def check_answers(
         uplink=uplink(answers),
         disk=answers["disk"],
         controls=int(answers["controls"]),
-        boards={
+        bmcs={
             f"control{index}": address
             for index, address in enumerate(answers.get("boards", "").split(), 1)
         },

@@ -56,12 +56,12 @@ class StorageNetwork:
 
 @dataclass(frozen=True)
 class NewSan:
-    """The SAN of a new site. ``boards`` has each hypervisor's BMC, or one name with ``{node}``."""
+    """The SAN of a new site. ``bmcs`` has each hypervisor's BMC, or one name with ``{node}``."""
 
     transport: str
     wwids: tuple[str, ...]
     paths: int
-    boards: tuple[str, ...]
+    bmcs: tuple[str, ...]
     portals: tuple[str, ...]
     targets: tuple[str, ...]
     initiator: str
@@ -69,9 +69,9 @@ class NewSan:
     networks: tuple[StorageNetwork, ...]
 
     @property
-    def board_pattern(self) -> str:
+    def bmc_pattern(self) -> str:
         """The BMC name with ``{node}``; empty if each hypervisor's BMC is listed instead."""
-        return self.boards[0] if NODE_PLACEHOLDER in self.boards[0] else ""
+        return self.bmcs[0] if NODE_PLACEHOLDER in self.bmcs[0] else ""
 
 
 def new_san(answers: Mapping[str, str]) -> NewSan | None:
@@ -93,7 +93,7 @@ def new_san(answers: Mapping[str, str]) -> NewSan | None:
         transport=answers["san"],
         wwids=answer_values(answers, "luns"),
         paths=int(answers["paths"]),
-        boards=answer_values(answers, "hypervisor_boards"),
+        bmcs=answer_values(answers, "hypervisor_boards"),
         portals=answer_values(answers, "portals"),
         targets=answer_values(answers, "targets"),
         initiator=answers.get("initiator", ""),

@@ -52,7 +52,7 @@ def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
         label=_volume_label(answers.name),
         image=_FIRST_VM_IMAGE,
         version=lines_published_for(release)[-1],
-        elrepo=ELREPO if answers.boards and release.family is Family.EL else "",
+        elrepo=ELREPO if answers.bmcs and release.family is Family.EL else "",
         disk=disk_lines(answers.disk),
         replicated=replicated_gib(answers.disk, with_cache="squid" in answers.services),
         cache_gib=CACHE_GIB,

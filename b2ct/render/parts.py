@@ -168,7 +168,7 @@ def member_mib(disk: Disk, mib: int) -> int:
 
 def node_nic_entries(node: ResolvedNode) -> tuple[str, ...]:
     """Return ``NAME=MAC`` for every NIC in use; MAC is empty if it is not known."""
-    return tuple(f"{name}={node.macs.get(name, '')}" for name in node.used_cards)
+    return tuple(f"{name}={node.macs.get(name, '')}" for name in node.used_nics)
 
 
 def size_mib(volume: Volume) -> int:

@@ -90,7 +90,7 @@ class Installation:
 class NodeView(Installation):
     """How the installer recognises one node, and how it installs it.
 
-    ``cards`` has ``NAME=MAC`` for every NIC in use; MAC is empty if it is not known. ``disk_rows``
+    ``nics`` has ``NAME=MAC`` for every NIC in use; MAC is empty if it is not known. ``disk_rows``
     is empty if the node has one disk.
     """
 
@@ -98,7 +98,7 @@ class NodeView(Installation):
     kind: Kind
     serial: str
     macs: tuple[str, ...]
-    cards: tuple[str, ...]
+    nics: tuple[str, ...]
     disk: DiskSelector
     disk_rows: tuple[str, ...]
     required: Requirements
@@ -260,7 +260,7 @@ def _node_view(site: Site, node: ResolvedNode, installation: Installation) -> No
         kind=node.kind,
         serial=node.serial or "",
         macs=tuple(node.macs.values()),
-        cards=node_nic_entries(node),
+        nics=node_nic_entries(node),
         disk=install_disk_selector(node),
         disk_rows=disk_rows(node, installation.need_mib),
         required=_hardware_requirements(site, node),

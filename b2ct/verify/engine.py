@@ -107,7 +107,7 @@ def verify(
     has_reach = plain.has_site(site) and any(area.name == reach.AREA for area in available)
     return Report(
         site=site.site.name,
-        begun=started_at,
+        started_at=started_at,
         seconds=time.time() - epoch,
         version=__version__,
         hosts=hosts,

@@ -171,7 +171,7 @@ def json_text(report: Report) -> str:
     document = {
         "site": report.site,
         "accepted": report.good,
-        "begun": report.begun.isoformat(timespec="seconds"),
+        "begun": report.started_at.isoformat(timespec="seconds"),
         "seconds": round(report.seconds, 3),
         "b2ct": report.version,
         "counts": {outcome.value: report.count(outcome) for outcome in Outcome},
@@ -226,7 +226,7 @@ def _junit_suite(host: HostResult, report: Report) -> Xml.Element:
         {
             "name": host.host,
             "hostname": host.host,
-            "timestamp": report.begun.strftime("%Y-%m-%dT%H:%M:%S"),
+            "timestamp": report.started_at.strftime("%Y-%m-%dT%H:%M:%S"),
             **_junit_counts(cases),
         },
     )

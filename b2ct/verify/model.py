@@ -174,7 +174,7 @@ class Report:
     """The results of one verification of a site."""
 
     site: str
-    begun: datetime
+    started_at: datetime
     seconds: float
     version: str
     hosts: tuple[HostResult, ...]

@@ -38,8 +38,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     other_hosts_ids = (
         [pci_id for pci_id in site_ids if pci_id not in own_ids] if uses_site_filter else []
     )
-    used_macs = [node.macs[nic] for nic in node.used_cards if nic in node.macs]
-    used_nics = [*node.used_cards, *used_macs]
+    used_macs = [node.macs[nic] for nic in node.used_nics if nic in node.macs]
+    used_nics = [*node.used_nics, *used_macs]
     variables = {
         "hardware_kernel_arguments": list(node.kernel.arguments),
         "hardware_passthrough": list(own_ids),

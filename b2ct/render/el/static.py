@@ -131,7 +131,7 @@ def _placeholder_values(node: ResolvedNode) -> dict[str, str]:
         "@{disk}": next(iter(disks.values())),
         "@{disk:erased}": ",".join(disks.values()),
         "@{kickstart_sha256}": "unknown",
-        **{nic_placeholder(name): name for name in node.used_cards},
+        **{nic_placeholder(name): name for name in node.used_nics},
         **{mac_placeholder(name): mac for name, mac in node.macs.items()},
     }
 

@@ -51,7 +51,7 @@ class KickstartView(InstallView):
     trees: tuple[str, ...]
     proxy: str
     consoles: tuple[str, ...]
-    unused_cards_down: TargetFile = UNUSED_NICS_DOWN
+    unused_nics_down: TargetFile = UNUSED_NICS_DOWN
 
 
 def kickstart_view(

@@ -30,7 +30,7 @@ def set_up_as_node1(fake_server, site, nic):
     node = site.resolved["node1"]
     fake_server.dmi("PE", "R640", node.serial or "none")
     fake_server.nic(nic, node.macs["eno1"])
-    for index, name in enumerate(used_nic for used_nic in node.used_cards if used_nic != "eno1"):
+    for index, name in enumerate(used_nic for used_nic in node.used_nics if used_nic != "eno1"):
         fake_server.nic(name, f"52:54:00:00:00:0{index}")
     fake_server.key()
     fake_server.disk("nvme0n1", 894, serial="X")

@@ -223,7 +223,7 @@ def test_warning_appears_in_every_format_and_site_is_still_accepted() -> None:
         "node1", "consents", "No consent", Outcome.PASSED, 0.0, detail="take it back"
     )
     host = HostResult("node1", ("all",), "10.20.0.21", (warned_check,))
-    warned_report = Report("example", sample_report().begun, 1.5, "0.1.0", (host,))
+    warned_report = Report("example", sample_report().started_at, 1.5, "0.1.0", (host,))
     short_text = text(warned_report, verbose=False)
     assert "  warning  consents: No consent\n" in short_text and "1 with a warning" in short_text
     assert warned_report.good

@@ -118,7 +118,7 @@ def test_vlan_trunk_device_is_configured_only_on_hypervisors(
     )
     assert set(kvm1) - set(front) == added
     assert {(kvm1[name]["mtu"], kvm1[name].get("ipv4")) for name in added} == {(9000, None)}
-    assert added - {"bond1"} <= set(site.resolved["kvm1"].used_cards)
+    assert added - {"bond1"} <= set(site.resolved["kvm1"].used_nics)
     files = network_files(interfaces(site, site.resolved["kvm1"]))
     keep_master_files = [file.path for file in files if "KeepMaster=yes" in file.lines]
     assert sorted(path.rpartition("-")[2] for path in keep_master_files) == sorted(
