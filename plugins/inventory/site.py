@@ -260,7 +260,7 @@ class InventoryModule(BaseInventoryPlugin):
             return {}
         if is_fully_encrypted:
             # Read the same strings as the installer gets: 0123 must not become the number 83.
-            plaintext = self.loader._load_vault.decrypt(raw.strip())
+            plaintext = self.loader._vault.decrypt(raw.strip())
             text = with_quoted_secrets(
                 plaintext, str(file), [need.name for need in needed_secrets(site)]
             )
@@ -278,5 +278,5 @@ class InventoryModule(BaseInventoryPlugin):
 
     def _has_vault_password(self) -> bool:
         # DataLoader has no public method for it; these attributes exist in 2.16 to 2.22.
-        vault = getattr(self.loader, "_load_vault", None)
+        vault = getattr(self.loader, "_vault", None)
         return bool(getattr(vault, "secrets", None))

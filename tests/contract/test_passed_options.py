@@ -20,7 +20,7 @@ FLAG = r"--[a-z][a-z-]+"
 CALLERS = {
     "ansible": (r"ANSIBLE_[A-Z]|--extra-vars|\.play\(", rf"{FLAG}|-i$|(ANSIBLE|MITOGEN)_[A-Z_]+$"),
     "ssh": (
-        r'"-o", f?"[A-Z]|"-o\{|\["ssh", |"-o", one',
+        r'"-o", f?"[A-Z]|"-o\{|\["ssh", |"-o", option',
         r"[A-Z][a-z]+([A-Z][A-Za-z]+)*(?==)|-[A-Za-z]$",
     ),
     "restic": (r'restic\.(run|snapshots)\(|\["restic", ', FLAG),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import re
 import subprocess
 from pathlib import Path
@@ -70,7 +71,13 @@ def test_feature_table_lists_exactly_the_node_programs() -> None:
     folder = ROOT / "plugins/module_utils/node/programs"
     modules = {file.stem for file in folder.glob("[!_]*.py")}
     packages = {file.parent.name for file in folder.glob("*/__init__.py")}
-    assert names_in_column("node program") == modules | packages
+    programs = modules | packages
+    listed = set()
+    for pattern in names_in_column("node program"):
+        matching = fnmatch.filter(programs, pattern)
+        assert matching, pattern
+        listed.update(matching)
+    assert listed == programs
 
 
 def test_feature_table_lists_exactly_the_check_areas() -> None:

@@ -175,7 +175,7 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
 
     Python's tarfile would fill the holes of sparse files, which most images are.
 
-    :raises DamagedError: a header is wrong, or data follow the end mark.
+    :raises DamagedArchiveError: a header is wrong, or data follow the end mark.
     """
     stream = _ChunkReader(chunks)
     headers = b""

@@ -37,11 +37,11 @@ class ScriptedMembers(ClusterMembers):
     def __init__(self, reply: Reply) -> None:
         super().__init__(SITE, {}, Path("/tmp"))
         object.__setattr__(self, "reply", reply)
-        object.__setattr__(self, "message", [])
+        object.__setattr__(self, "commands", [])
 
     def run(self, name: str, command: str, *args: str, **_: object) -> CommandResult:
         line = command % args if args else command
-        self.message.append((name, line))
+        self.commands.append((name, line))
         return self.reply(name, line)
 
 

@@ -48,7 +48,7 @@ class EmulatedBmcs:
 
     def system(self, name: str) -> dict:
         """Return the emulator's record of a server, with its power state and boot device."""
-        return main.app.systems._get_following_redirects(_uuid(name))
+        return main.app.systems._get(_uuid(name))
 
     def set_power(self, name: str, state: str) -> None:
         main.app.systems._update(_uuid(name), power_state=state)

@@ -49,7 +49,7 @@ class GuardedFrontend:
             serveradmin.GUARD_ENDPOINT: self.guard,
         }
         replacements |= oned_replacements(oned.endpoint, folder / "one_auth") | {
-            "KNOWN_S = 5.0": "KNOWN_S = 0"
+            "GROUP_CACHE_S = 5.0": "GROUP_CACHE_S = 0"
         }
         self.program = install_program("guard", folder / "b2ct-guard", replacements)
         driver = folder / "auth/server_b2ct/authenticate"

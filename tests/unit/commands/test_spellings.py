@@ -30,7 +30,7 @@ def test_rehearse_json_keeps_stage_output_off_stdout(
 ) -> None:
     """The lab and its VMs are mocks."""
     lab = MagicMock(folder=tmp_path)
-    for name in ("rehearse.lock_rehearsal", "rehearse.equip", "inventory.write_inventory"):
+    for name in ("rehearse.lock_rehearsal", "rehearse.equip_servers", "inventory.write_inventory"):
         monkeypatch.setattr(f"b2ct.lab.{name}", MagicMock())
     monkeypatch.setattr("b2ct.lab.rehearse.open_rehearsal", lambda *_, **__: lab)
     monkeypatch.setattr("b2ct.lab.rehearse.install_servers", lambda *_: {"node1": 3.0})

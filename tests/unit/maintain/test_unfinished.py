@@ -255,7 +255,7 @@ def test_evacuate_lost_and_shutdown_may_run_during_backup(bench, monkeypatch, co
     with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
         patch.setattr(lock, "this_process", lambda: holder)
         stack.enter_context(lock.hold(bench.folder, bench.folder))
-        for planner in ("evacuation.evacuate.after_loss", "switching.shutdown.shutdown"):
+        for planner in ("evacuation.evacuate.recover_building", "switching.shutdown.shutdown"):
             patch.setattr(f"b2ct.maintain.{planner}", lambda *_, **__: Work())
         bench.b2ct(command, *arguments)
 

@@ -313,8 +313,8 @@ def test_crl_with_a_lower_number_or_earlier_date_is_refused(frontend, ada):
 
 
 def test_slow_crl_servers_time_out_without_blocking_other_cas(frontend, ada):
-    assert "ANSWER_S = 30" in frontend.program
-    frontend.program = frontend.program.replace("ANSWER_S = 30", "ANSWER_S = 2")
+    assert "DOWNLOAD_TIMEOUT_S = 30" in frontend.program
+    frontend.program = frontend.program.replace("DOWNLOAD_TIMEOUT_S = 30", "DOWNLOAD_TIMEOUT_S = 2")
     frontend.settings["authorities"] = {
         path[1:]: frontend.lab | {"revocation_list": frontend.url + path}
         for path in ENDLESS_RESPONSES

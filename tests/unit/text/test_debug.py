@@ -56,7 +56,7 @@ def test_a_command_is_logged_without_input_output_and_secrets(capsys):
     assert logged_calls(capsys.readouterr().err) == [
         "ssh node1: cat; exit 3 -> exit code 3",
         "ssh node1: : '[secret]' https://[secret]@host/a?[secret] -> exit code 0",
-        "ssh node1: exec sleep 60 -> TooSlowError",
+        "ssh node1: exec sleep 60 -> CommandTimeoutError",
     ]
 
 

@@ -51,7 +51,8 @@ def service(request: pytest.FixtureRequest) -> Iterator[str]:
         on(host, f"systemctl stop corosync heartbeat; systemctl start {request.param}")
     yield request.param
     for host in PAIR:
-        on(host, f"systemctl stop {request.param}")
+        # Heartbeat never finishes its shutdown if its peer stops while it is starting.
+        on(host, f"systemctl kill --signal=KILL {request.param}; systemctl stop {request.param}")
 
 
 def test_change_that_interrupts_both_links_at_once_is_refused(service, tmp_path):

@@ -1,6 +1,7 @@
 """Usage counting continues, whatever a user writes into a VM."""
 
 import time
+from xml.sax.saxutils import escape
 
 import pytest
 from hypothesis import example, given, settings
@@ -126,7 +127,8 @@ def test_arbitrary_values_in_one_vm_break_neither_count_nor_apel_records(cloud, 
     cloud.now += 1
     odd_vm = cloud.vms[2]
     for key in ("VCPU", "MEMORY"):
-        attrs.put(odd_vm["machine"], key, values[key])
+        # oned copies these into the pool's XML unescaped, and refuses a VM if the result is invalid.
+        attrs.put(odd_vm["machine"], key, escape(values[key]))
     odd_vm["samples"].clear()
     probe_value = "1 {process} {age} {cpu}".format(**values)
     monitor(odd_vm, cloud.now, B2CT_CPU=probe_value, NETRX=values["NETRX"], NETTX=values["NETTX"])
