@@ -52,7 +52,7 @@ def check_nodes(report: Report) -> None:
         report.problem(
             ("ha", "nodes") if site.ha.nodes else ("ha",),
             f"an HA pair is two nodes, not {len(site.ha_nodes)}",
-            "name the two under nodes; for three or more use OpenNebula's own high availability",
+            "name the two under nodes, or give exactly two nodes the role control",
             depends_on=[("nodes",)],
         )
         return

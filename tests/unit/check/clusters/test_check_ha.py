@@ -23,8 +23,8 @@ ERROR_CASES = [
         "one_node",
         ADDRESS_LINE,
         "  address: control\n  nodes: [control1] #!\n",
-        "ha.nodes: an HA pair is two nodes, not 1; name the two under nodes; for three or"
-        " more use OpenNebula's own high availability",
+        "ha.nodes: an HA pair is two nodes, not 1; name the two under nodes, or give"
+        " exactly two nodes the role control",
     ),
     InvalidCase(
         "unknown_node",

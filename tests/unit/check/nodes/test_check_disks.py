@@ -40,9 +40,8 @@ REFUSED = [
     ("disk: data", "disk: {by_path: c}", "as disks: {data: {by_path: …}}, and write disk: data"),
     (IMAGES_VOLUME, "size: 9GB, mount: /var/lib/one", "no volume lies on this disk"),
     ("mount: /}", "mount: /, disk: data}", "/ must be on the system's disk"),
-    (IMAGES_VOLUME, IMAGES_VOLUME.replace("rest", "17TB"), (
-"the RAID 6 of 6 disks of 3.6 TiB has 14.6 TiB"
-)),
+    (IMAGES_VOLUME, IMAGES_VOLUME.replace("rest", "17TB"),
+     "the RAID 6 of 6 disks of 3.6 TiB has 14.6 TiB"),
     ("size: 40GiB", "size: 600GB", "the RAID 1 of 2 disks of 447.0 GiB has 447.0 GiB"),
     ("[nodev, nosuid]", "[ro]", "with ro the installer and the services cannot write"),
     ("disk: data", "disk: data, options: [noexec]", "programs in /var/lib/one do not work"),
@@ -50,9 +49,8 @@ REFUSED = [
     ("almalinux-9", "centos-7\n  allow_legacy: true", "CentOS 7.9 on one disk only"),
     ("disk: data}", "disk: data, keep: true}\n      x: {size: 1GB, mount: /x, disk: data}",
      "keeps all volumes of a further disk or none, and disk data also has x"),
-    (NODE1_SERIAL, (
-f"{NODE1_SERIAL}    disk: {{serial: X}}\n"
-), "RAID 1 needs 2 disks or more, not 1"),
+    (NODE1_SERIAL, f"{NODE1_SERIAL}    disk: {{serial: X}}\n",
+     "RAID 1 needs 2 disks or more, not 1"),
     (NODE1_SERIAL, f"{NODE1_SERIAL}    disks: {{date: none}}\n", "has no disk 'date' to leave out"),
 ]  # fmt: skip
 

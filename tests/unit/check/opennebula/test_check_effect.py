@@ -94,34 +94,28 @@ NOTES = {
     with_attributes("groups", "SUNSTONE: {VIEWS: cloud}"): "write it below FIREEDGE",
     with_attributes("clusters", "PIN_POLICY: PINNED"): "it counts in hosts",
     with_attributes("hosts", "RESERVED_MEM: 8GB", "node1"): "does not understand '8GB' here",
-    with_attributes("virtual_networks", "VLAN_ID: 4", "private"): (
-"it counts with the driver 802.1Q"
-),
+    with_attributes("virtual_networks", "VLAN_ID: 4",
+                    "private"): "it counts with the driver 802.1Q",
     with_attributes("virtual_networks", "DNS: [192.0.2.1, 192.0.2.2]", "private"):
         "reads only the first of these",
     with_attributes("datastores", "CEPH_HOST: a", "default"): "it counts with the driver ceph",
     with_attributes("datastores", "NFS_AUTO_HOST: filer", "system"): "or with the driver qcow2, or",
     with_attributes("datastores", "SAFE_DIRS: /srv", "system"): "it counts in an image datastore",
-    with_attributes("datastores", "CACHE_PATH: /srv", "system"): (
-"image datastore with the driver local"
-),
-    with_attributes("datastores", "CONTEXT_DISK_TYPE: BLOCK", "default"): (
-"it counts in a system datastore"
-),
-    with_attributes("datastores", "REPLICA_HOST: a", "default"): (
-"in a system datastore with the driver ssh"
-),
-    with_attributes("datastores", "DS_LIVE_MIGRATE: false", "system"): (
-"oned takes it from TM_MAD_CONF"
-),
+    with_attributes("datastores", "CACHE_PATH: /srv",
+                    "system"): "image datastore with the driver local",
+    with_attributes("datastores", "CONTEXT_DISK_TYPE: BLOCK",
+                    "default"): "it counts in a system datastore",
+    with_attributes("datastores", "REPLICA_HOST: a",
+                    "default"): "in a system datastore with the driver ssh",
+    with_attributes("datastores", "DS_LIVE_MIGRATE: false",
+                    "system"): "oned takes it from TM_MAD_CONF",
     "images: {a: {path: /var/tmp/a, format: raw}}": "oned takes the format of the file",
     "images: {a: {path: /var/tmp/a, attributes: {FS: ext4}}}": "counts only for an empty image",
     "images: {a: {type: datablock, size: 1GiB, attributes: {MD5: a}}}": "counts only for a file",
     "images: {a: {path: /var/tmp/a, attributes: {PERSISTENT_TYPE: shareable}}}":
         "counts only for an image with persistent: true",
-    with_attributes("datastores", "COMPATIBLE_SYS_DS: 0", "system"): (
-"only for a datastore of images"
-),
+    with_attributes("datastores", "COMPATIBLE_SYS_DS: 0",
+                    "system"): "only for a datastore of images",
     "hooks: {a: {type: api, call: one.vm.allocate, command: a, remote: true}}":
         "this hook never runs",
     "hooks: {a: {resource: IMAGE, state: READY, command: a, remote: true}}": "this hook never runs",
@@ -139,12 +133,10 @@ NOTES = {
     template("NIC: {NETWORK: private, BRIDGE: br9}"): "BRIDGE: has no effect beside NETWORK",
     template("DISK: [{IMAGE_ID: 0, DRIVER: qcow2}]"): "DRIVER: has no effect beside IMAGE_ID",
     template("CONTEXT: {NETWORK: true, ETH0_DNS: 192.0.2.1}"): "has no effect beside NETWORK",
-    with_attributes("datastores", (
-"COMPATIBLE_SYS_DS: 0 100"
-), "default"): "with commas between them",
-    with_attributes("datastores", (
-"COMPATIBLE_SYS_DS: [0, 100]"
-), "default"): "one text, with commas",
+    with_attributes("datastores", "COMPATIBLE_SYS_DS: 0 100",
+                    "default"): "with commas between them",
+    with_attributes("datastores", "COMPATIBLE_SYS_DS: [0, 100]",
+                    "default"): "one text, with commas",
 }  # fmt: skip
 
 
