@@ -126,9 +126,8 @@ def _build_iso_head(
             "-isohybrid-mbr", str(mbr), "-iso_mbr_part_type", "0x00",
             "-partition_cyl_align", "off", "-c", f"{syslinux.CD_FOLDER}/boot.cat",
             "-b", syslinux.CD_LOADER, "-no-emul-boot", "-boot-load-size", "4", "-boot-info-table",
-            "-eltorito-alt-boot", "-e", _EFI_IMAGE, "-no-emul-boot", (
-f"/={_escape_graft_point(tree)}"
-),
+            "-eltorito-alt-boot", "-e", _EFI_IMAGE, "-no-emul-boot",
+            f"/={_escape_graft_point(tree)}",
         ]  # fmt: skip
         for path, file in large_files.items():
             argv += [f"{path}={_escape_graft_point(file.resolve())}", "--sort-weight", "-1", path]

@@ -39,9 +39,8 @@ _SETTING_BY_FOREIGN_KEY = {
     for names, key in (
         ("kernel_arguments kernel_args kernel_params kernel_parameters append cmdline",
          _hardware_or_node_path("kernel_arguments")),
-        ((
-"passthrough pci pci_devices pci_passthrough gpu gpus vfio"
-), _hardware_or_node_path("passthrough")),
+        ("passthrough pci pci_devices pci_passthrough gpu gpus vfio",
+         _hardware_or_node_path("passthrough")),
         ("post post_install postinstall post_script late_command",
          "install.script; for steps after the installation, as site.playbooks"),
     )

@@ -62,17 +62,15 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
         "cvmfs.*", "belle2.*", "tls.*", "monitoring.*", "backup.*", "usage.*", "idle.*", "ec2.*",
         "marketplace.*", "verify.*",
         "machine_secrets.*", "jail.*", "ban_list.*", "rocci.*", "lvs.*", "node_defaults.hardware",
-        *_paths_in("site", (
-"label timezone keyboard language playbooks.* admins.* dns.* time_servers"
-)),
+        *_paths_in("site",
+                   "label timezone keyboard language playbooks.* admins.* dns.* time_servers"),
         *_paths_in("site", "proxy.* trust"),
         *_paths_in("networks.NAME", "purpose allow.* mtu infiniband.* service_addresses"),
         *_paths_in("networks.NAME.ipv4", "subnet routes.*"),
         *_paths_in("networks.NAME.ipv6", "subnet gateway routes.*"),
         *_paths_in("opennebula", "clusters.* hosts.* security_groups.* publishers.* templates.*"),
-        *_paths_in("opennebula", (
-"test_template groups.* users.* acls.* hooks.* backup_jobs.* names"
-)),
+        *_paths_in("opennebula",
+                   "test_template groups.* users.* acls.* hooks.* backup_jobs.* names"),
         *_paths_in("opennebula", "repository repository_login gpg_key gpg_fingerprint settings.*"),
         *_paths_in("opennebula", "starts_per_host image_cache_percent fence_failed_hosts"),
         *_paths_in("opennebula", "server_accounts"),
@@ -111,14 +109,12 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
     _fixed("Datastores"): [
         "opennebula.datastores", *_paths_in("ceph", "pool fsid"),
         *_paths_in(_DATASTORE, "type ds_mad tm_mad"),
-        *_paths_in(f"{_DATASTORE}.attributes", (
-"POOL_NAME ISCSI_HOST GLUSTER_VOLUME LVM_THIN_ENABLE"
-)),
+        *_paths_in(f"{_DATASTORE}.attributes",
+                   "POOL_NAME ISCSI_HOST GLUSTER_VOLUME LVM_THIN_ENABLE"),
         *_paths_in(f"{_DATASTORE}.attributes", "NFS_AUTO_ENABLE NFS_AUTO_HOST NFS_AUTO_PATH"),
         *_paths_in(f"{_DATASTORE}.attributes", "RSYNC_HOST"),
-        *_paths_in(f"{_DATASTORE}.attributes", (
-"RESTIC_BACKEND RESTIC_SFTP_SERVER RESTIC_S3_BUCKET"
-)),
+        *_paths_in(f"{_DATASTORE}.attributes",
+                   "RESTIC_BACKEND RESTIC_SFTP_SERVER RESTIC_S3_BUCKET"),
         *_paths_in(f"{_DATASTORE}.attributes", "RESTIC_S3_ENDPOINT RESTIC_PASSWORD BRIDGE_LIST"),
     ],
     _fixed("Images"): _paths_in(_IMAGE, "datastore path format persistent"),

@@ -26,9 +26,8 @@ def merged(cib: str, requested: Mapping[str, Any]) -> str:
     if configuration is None:
         raise CibError("this is not a configuration of Pacemaker")
     configuration = copy.deepcopy(configuration)
-    properties = _find_or_add_child(_find_or_add_child(configuration, "crm_config"), (
-"cluster_property_set"
-),
+    properties = _find_or_add_child(_find_or_add_child(configuration, "crm_config"),
+                                    "cluster_property_set",
                         "cib-bootstrap-options")  # fmt: skip
     _set_nvpairs(properties, requested.get("properties") or {})
     if requested.get("resource_defaults"):

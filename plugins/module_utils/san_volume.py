@@ -121,9 +121,8 @@ def volume_steps(run: CommandRunner, volume: SharedVolume) -> list[Step]:
     size_options = ("--size", f"{volume.size}b") if volume.size else ("--extents", "100%FREE")
     sizes = _lvm_sizes(run, "lvs", "lv_size,vg_free", path)
     if not sizes:
-        lvcreate_argv = ("lvcreate", "--yes", (
-"--wipesignatures"
-), "n", "--activate", "sy", *size_options,
+        lvcreate_argv = ("lvcreate", "--yes", "--wipesignatures", "n", "--activate", "sy",
+                         *size_options,
                 "--name", volume.name, volume.group)  # fmt: skip
         return [Step(f"create the volume {path}", lvcreate_argv), _mkfs_step(volume)]
     lock_table = _read_lock_table(run, volume)

@@ -234,9 +234,8 @@ def _sign(files: list[Path], work: Path) -> None:
     key_file()
     with exclusive_gpg_agent(_GPG_HOME):
         result = subprocess.run(
-            ["rpmsign", "--define", (
-f"__gpg {shutil.which('gpg')}"
-), "--define", f"_gpg_path {_GPG_HOME}",
+            ["rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
+             f"_gpg_path {_GPG_HOME}",
              "--define", "_gpg_name b2ct tests", "--define",
              "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
              "--define", f"_dbpath {work}/db", "--addsign", *map(str, files)],

@@ -139,9 +139,8 @@ class Session:
             # With --kill-child, PID 1 dies with unshare, and so with this process unless the
             # session is kept.
             unshare = subprocess.Popen(
-                [*die_with_parent, (
-"unshare"
-), "--mount", "--net", "--pid", "--ipc", "--uts", "--fork",
+                [*die_with_parent, "unshare", "--mount", "--net", "--pid", "--ipc", "--uts",
+                 "--fork",
                  "--kill-child", "--mount-proc", "--propagation", "private",
                  str(_INIT_SCRIPT), str(self.folder)],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=[exit_write_fd],

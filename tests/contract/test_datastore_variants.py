@@ -31,5 +31,7 @@ def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path)
 
 
 def test_guide_contains_every_command_that_datastore_stages_run():
-    command_prefixes = re.findall(r'documented_command\("(.+?)"\)', inspect.getsource(datastore_stages))
+    command_prefixes = re.findall(
+        r'documented_command\("(.+?)"\)', inspect.getsource(datastore_stages)
+    )
     assert command_prefixes and all(map(datastore_stages.documented_command, command_prefixes))

@@ -172,9 +172,8 @@ def _publish(storage: Path, name: str, files: Mapping[str, bytes]) -> None:
         swissknife("create", *name_args, "-o", manifest)
         root_hash = re.findall(r"(?m)^C(\w+)$", manifest.read_text())[0]
         swissknife(*sign_args)
-        swissknife((
-"sync"
-), "-u", new_tree, "-s", new_tree, "-c", empty_tree, "-b", root_hash, "-w", url,
+        swissknife("sync", "-u", new_tree, "-s", new_tree, "-c", empty_tree, "-b", root_hash, "-w",
+                   url,
               "-o", manifest, "-N", name, "-K", key, "-f", "overlayfs",
               "-p", "-l", 4 << 20, "-a", 8 << 20, "-h", 16 << 20)  # fmt: skip
         swissknife(*sign_args)

@@ -104,9 +104,8 @@ def test_both_nodes_see_the_same_lun_over_two_paths(lab: Lab) -> None:
 
 
 def test_logical_volume_for_drbd_exists(lab: Lab) -> None:
-    assert output_of(lab, "node2", (
-"lvs --noheadings -o vg_name,lv_name,lv_size --units m"
-)).split() == [
+    assert output_of(lab, "node2",
+                     "lvs --noheadings -o vg_name,lv_name,lv_size --units m").split() == [
         "b2ct", "database", "64.00m",
     ]  # fmt: skip
 

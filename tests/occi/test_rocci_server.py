@@ -142,9 +142,8 @@ def occi_request(rocci_socket: Path, cloud: OcciCloud) -> SendRequest:
         token = base64.b64encode(f"{user}:{secret}".encode()).decode()
         auth_options = ["--header", f"X-Auth-Token: {token}"] if secret else []
         result = subprocess.run(
-            ["curl", "--silent", "--unix-socket", rocci_socket, "--write-out", (
-"\n%{http_code}"
-), *auth_options,
+            ["curl", "--silent", "--unix-socket", rocci_socket, "--write-out", "\n%{http_code}",
+             *auth_options,
              "--header", "X-Forwarded-Proto: https", "--header", "Accept: text/plain",
              "--header", "Content-Type: text/plain", *options, f"http://localhost{path}"],
             capture_output=True, text=True, check=True,

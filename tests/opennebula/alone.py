@@ -132,9 +132,8 @@ class RealCloud(contextlib.ExitStack):
         common_options = ("--no-defaults", "--user=root", f"--datadir={data_dir}")
         subprocess.run(["mariadb-install-db", *common_options], check=True, capture_output=True)
         self.spawn(
-            "mariadb", "mariadbd", *common_options, (
-f"--socket={data_dir}/socket"
-), "--skip-grant-tables",
+            "mariadb", "mariadbd", *common_options, f"--socket={data_dir}/socket",
+            "--skip-grant-tables",
             "--bind-address=127.0.0.1", "--transaction-isolation=READ-COMMITTED",
             "--character-set-server=utf8mb4",
         )  # fmt: skip

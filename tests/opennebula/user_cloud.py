@@ -197,9 +197,8 @@ class UserCloud(RealCloud):
             "HOME": str(self.folder),
         }
         result = subprocess.run(
-            [self.one_location / (
-"bin"
-) / argv[0], *argv[1:]], input=stdin, env=os.environ | environment,
+            [self.one_location / "bin" / argv[0], *argv[1:]], input=stdin,
+            env=os.environ | environment,
             capture_output=True, text=True, check=False, timeout=300,
         )  # fmt: skip
         if result.returncode:

@@ -15,9 +15,8 @@ import requests
 
 from tests.support.waiting import LONG_TIMEOUT_S
 
-_CHROMIUM_FLAGS = ("--headless", "--disable-gpu", (
-"--disable-quic"
-), "--no-first-run", "--disable-sync",
+_CHROMIUM_FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
+                   "--disable-sync",
           "--disable-background-networking", "--disable-component-update",
           "--window-size=1600,900")  # fmt: skip
 

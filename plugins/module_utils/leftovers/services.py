@@ -198,9 +198,8 @@ SERVICES = {
         live_configs=("/etc/auto.master.d/cvmfs.autofs",), reload=(*_RELOAD_NGINX[:2], "autofs"),
         files=("/etc/profile.d/b2ct-belle2.sh", "/etc/apt/sources.list.d/cernvm.sources",
                "/etc/yum.repos.d/cernvm.repo"), data="/var/lib/cvmfs",
-        busy_checks=(("/proc/mounts", "^cvmfs2 ", (
-"a repository is mounted; run cvmfs_config umount"
-)),)),
+        busy_checks=(("/proc/mounts", "^cvmfs2 ",
+                      "a repository is mounted; run cvmfs_config umount"),)),
     "front-end": Service(
         "control", "/etc/nginx/conf.d/b2ct-opennebula.conf", keys_block="b2ct: this front-end",
         units=("opennebula.service", *(f"opennebula-{name}.service" for name in (
@@ -214,9 +213,8 @@ SERVICES = {
                *(f"/usr/libexec/b2ct/{name}" for name in (
                    "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb",
                    "storage_files.sh"))),
-        live_configs=((
-"/etc/nginx/conf.d/b2ct-opennebula.conf"
-),), reload=_RELOAD_NGINX, data="/etc/b2ct/ca",
+        live_configs=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_RELOAD_NGINX,
+        data="/etc/b2ct/ca",
         busy_checks=(("/proc/[0-9]*/comm", "^oned$", "oned runs; when no VM or image is being"
                " copied, run systemctl disable --now opennebula"),),
         kept_dirs=("/etc/one", "/var/lib/one/.one")),
@@ -234,9 +232,8 @@ SERVICES = {
         live_configs=("/etc/sudoers.d/b2ct_fence", "/etc/b2ct/host-failure.json")),
     "fence-history": Service(
         "hypervisor", "/etc/sudoers.d/b2ct_fence_history", by_base=True,
-        switches=("opennebula_node_fence_history",), live_configs=((
-"/etc/sudoers.d/b2ct_fence_history"
-),)),
+        switches=("opennebula_node_fence_history",),
+        live_configs=("/etc/sudoers.d/b2ct_fence_history",)),
     "hold-volumes": Service(
         "hypervisor", "/usr/local/sbin/b2ct-volumes", by_base=True,
         switches=("opennebula_node_hold_volumes",), units=("b2ct-hold-volumes.service",)),
@@ -284,13 +281,11 @@ SERVICES = {
         busy_checks=(_HEARTBEAT_BUSY, _DRBD_BUSY)),
     # The standby of an HA pair gets a copy of the active node's file.
     "hypervisor": Service(
-        "hypervisor control", _ONEADMIN_KEYS, (
-"b2ct: the front-ends of"
-), keys_block="b2ct: the front-ends of",
+        "hypervisor control", _ONEADMIN_KEYS, "b2ct: the front-ends of",
+        keys_block="b2ct: the front-ends of",
         kept_dirs=("/var/lib/one/datastores",),
-        busy_checks=((_PROCESSES, "^qemu-(system|kvm)", (
-"a virtual machine runs here; move or end it"
-)),
+        busy_checks=((_PROCESSES, "^qemu-(system|kvm)",
+                      "a virtual machine runs here; move or end it"),
               ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
                "other nodes may have the same /var/lib/one; unmount it"))),
     **{name: Service("hypervisor", f"{_UNITS}/b2ct-{name}.service", by_prune=True,
@@ -309,23 +304,19 @@ SERVICES = {
     "arbitrator": Service(
         "database", f"{_UNITS}/garb*.service.d/b2ct-galera.conf", by_prune=True,
         units=("garb.service", "garbd.service"),
-        busy_checks=((_PROCESSES, "^garbd$", (
-"Galera counts its vote; stop it when all servers run"
-)),)),
+        busy_checks=((_PROCESSES, "^garbd$",
+                      "Galera counts its vote; stop it when all servers run"),)),
     "heartbeat": Service(
-        "pair_heartbeat", (
-f"{_UNITS}/b2ct-ha-alone.service"
-), by_prune=True, busy_checks=(_HEARTBEAT_BUSY,),
+        "pair_heartbeat", f"{_UNITS}/b2ct-ha-alone.service", by_prune=True,
+        busy_checks=(_HEARTBEAT_BUSY,),
         units=("heartbeat.service", "b2ct-ha-vip.service"),
-        files=(_HARESOURCES, "/etc/ha.d/ha.cf", (
-"/etc/ha.d/authkeys"
-), *_package_hold_files("heartbeat"))),
+        files=(_HARESOURCES, "/etc/ha.d/ha.cf", "/etc/ha.d/authkeys",
+               *_package_hold_files("heartbeat"))),
     "cluster": Service(
         "cluster pair_pacemaker", "/etc/corosync/corosync.conf", "no\n    timestamp: off\n}",
         by_prune=True, units=("pacemaker.service", "corosync.service"),
-        files=("/etc/corosync/authkey", *_package_hold_files("cluster")), data=(
-"/var/lib/pacemaker/cib"
-),
+        files=("/etc/corosync/authkey", *_package_hold_files("cluster")),
+        data="/var/lib/pacemaker/cib",
         busy_checks=((_PROCESSES, "^corosync$", "the other members count on it; move what runs"
                " here, then run systemctl stop pacemaker corosync"),)),
     "qdevice": Service(
@@ -333,24 +324,21 @@ f"{_UNITS}/b2ct-ha-alone.service"
         units=("corosync-qdevice.service",), files=("/etc/corosync/qdevice/net/nssdb",),
         live_configs=(f"{_UNITS}/pacemaker.service.d/b2ct-qdevice.conf",),
         reload=("systemctl", "daemon-reload"),
-        busy_checks=((_PROCESSES, "^corosync-qdevic", (
-"Corosync counts its vote; stop the cluster"
-)),)),
+        busy_checks=((_PROCESSES, "^corosync-qdevic",
+                      "Corosync counts its vote; stop the cluster"),)),
     "qnetd": Service(
         "qdevice", f"{_UNITS}/corosync-qnetd.service.d/b2ct.conf",
         units=("corosync-qnetd.service",), files=("/etc/corosync/qnetd/nssdb",),
-        busy_checks=(("/proc/net/tcp*", r":151B \S+ 01 ", (
-"a cluster counts its vote; stop that first"
-)),)),
+        busy_checks=(("/proc/net/tcp*", r":151B \S+ 01 ",
+                      "a cluster counts its vote; stop that first"),)),
     "failover-pair": Service(
         "ha", "/etc/sysctl.d/65-b2ct-drbd.conf", by_prune=True, busy_checks=(_DRBD_BUSY,),
         units=("b2ct-drbd-verify.timer",), files=("/etc/modules-load.d/b2ct-drbd.conf",)),
     "san": Service(
         "san", f"{_UNITS}/pacemaker.service.d/b2ct-san.conf",
         files=(f"{_UNITS}/pacemaker.service.d/b2ct-mount-point.conf",),
-        busy_checks=(("/proc/mounts", " gfs2 ", (
-"GFS2 is mounted; let Pacemaker unmount it here"
-)),)),
+        busy_checks=(("/proc/mounts", " gfs2 ",
+                      "GFS2 is mounted; let Pacemaker unmount it here"),)),
     "nfs": Service("nfs_client", "/usr/libexec/b2ct/nfs-probe", by_prune=True),
     "ceph": Service(
         "ceph_client", "/etc/ceph/b2ct.conf", by_prune=True, files=("/etc/ceph/b2ct.key",),
@@ -374,9 +362,8 @@ PER_NAME_FILES = (
           ("/etc/b2ct/packages/*",), "",
           "other software may need it; if not, remove it with apt or dnf. Then remove its file in"
           " /etc/b2ct/packages"),
-    PerNameFiles("volume", "drbd_resources", (
-"a volume of the failover pair"
-), ("/etc/drbd.d/*.res",),
+    PerNameFiles("volume", "drbd_resources", "a volume of the failover pair",
+                 ("/etc/drbd.d/*.res",),
           r"Ansible managed[#\s]*resource \S+ \{\n    device /dev/drbd",
           "it has data; on both nodes, take it down and remove its file in /etc/drbd.d"),
 )

@@ -148,12 +148,10 @@ UNHEALTHY_CASES = [
     (ACTIVE, answer(False, units=unit_states(0, unit_properties("active"), active=False)),
      "control2 has wrong settings for the next boot; run: systemctl enable heartbeat"),
     (ACTIVE, answer(False, peer="dead"), "sees the other node as dead"),
-    (ACTIVE, answer(False, units=unit_states(1, unit_properties("active"), active=False)), (
-"mariadb.service runs"
-)),
-    (answer(True, units=unit_states(1, unit_properties("failed"))), STANDBY, (
-"mariadb.service is failed"
-)),
+    (ACTIVE, answer(False, units=unit_states(1, unit_properties("active"), active=False)),
+     "mariadb.service runs"),
+    (answer(True, units=unit_states(1, unit_properties("failed"))), STANDBY,
+     "mariadb.service is failed"),
     (answer(True, units=unit_states(1, unit_properties("active", "enabled"))), STANDBY,
      "control1 has wrong settings for the next boot; run: systemctl disable mariadb.service"),
     (answer(True, notes="alone"), STANDBY, "control1 runs without the other node: set with"),

@@ -192,9 +192,8 @@ def test_healthy_san_reports_paths_and_usage_without_problems() -> None:
     ("node2_output", "problem"),
     [
         (UNREACHABLE, "node2 does not answer: no route to host"),
-        (member(disk2_paths=MULTIPATH_PATHS[: len(MULTIPATH_PATHS) // 4]), (
-"node2 sees disk2 on 1 of 4 paths"
-)),
+        (member(disk2_paths=MULTIPATH_PATHS[: len(MULTIPATH_PATHS) // 4]),
+         "node2 sees disk2 on 1 of 4 paths"),
         (member(options="ro"),
          "node2 has /var/lib/one/datastores read-only: see its kernel log (dmesg)"),
         (member(used=950000),

@@ -490,9 +490,8 @@ LOOSE_FILE_OPTIONS = {
 def test_usb_key_from_loose_files_has_files_and_grub_and_syslinux_menus(tmp_path):
     files = loose_files(tmp_path)
     result = build_usb_from_files(
-        files, tmp_path / "k", DEBIAN_PLAN, arguments="vga=788", rescue_arguments=(
-"rescue/enable=true"
-),
+        files, tmp_path / "k", DEBIAN_PLAN, arguments="vga=788",
+        rescue_arguments="rescue/enable=true",
         **LOOSE_FILE_OPTIONS,
     )  # fmt: skip
     volume = fattools.cut_partition(result.out, tmp_path / "volume")

@@ -85,9 +85,8 @@ def test_onerror_names_the_unreachable_repository(server_after_pre, consoles, mi
     del mirror.files["/AppStream/x86_64/os/repodata/repomd.xml"]
     server_after_pre.write("tmp/anaconda.log", NO_SOURCE_LOG)
     server_after_pre.start(script(KICKSTART, "%onerror"))
-    assert_failure_shown(server_after_pre, consoles, (
-f"{mirror.url}/AppStream/x86_64/os/ does not answer"
-), "404",
+    assert_failure_shown(server_after_pre, consoles,
+                         f"{mirror.url}/AppStream/x86_64/os/ does not answer", "404",
            "CmdlineError: The following mandatory spokes", "Installation source",
            "No disk has been changed.")  # fmt: skip
     assert "BaseOS" not in server_after_pre.log()
@@ -128,9 +127,8 @@ def test_logs_of_failed_download_are_saved_on_usb_key_without_secrets(
         ),
     )
     server_after_pre.start(script(KICKSTART, "%onerror"))
-    assert_failure_shown(server_after_pre, consoles, (
-"Failed to download kernel.rpm"
-), "needs no new consent",
+    assert_failure_shown(server_after_pre, consoles, "Failed to download kernel.rpm",
+                         "needs no new consent",
            "The logs are on the USB key, in b2ct/logs/control1")  # fmt: skip
     files = usb_key_files(server_after_pre)
     assert files["/b2ct/logs/control1/anaconda.log"] == DOWNLOAD_FAILURE_LOG.encode()
@@ -150,9 +148,8 @@ def test_partitioning_error_is_shown_even_if_logs_cannot_be_saved(server_after_p
         "tmp/anaconda.log", f"{STORAGE_TASK_LOG}10:00:03,000 ERR storage: no room\n"
     )
     server_after_pre.start(script(KICKSTART, "%onerror"))
-    assert_failure_shown(server_after_pre, consoles, "storage: no room", (
-"The disk may be partitioned already"
-),
+    assert_failure_shown(server_after_pre, consoles, "storage: no room",
+                         "The disk may be partitioned already",
            "could not be saved")  # fmt: skip
 
 

@@ -70,10 +70,10 @@ def test_typed_answers_determine_name_network_disk_and_packages(
     dialog.expect_output("Asking the network whether 10.20.0.77 is in use")
     dialog("Gateway (none: no default route) [10.20.0.1]: ", "10.20.0.254")
     dialog("Name servers (commas between them) [192.0.2.53]: ", "192.0.2.1 192.0.2.2")
-    dialog.expect_output((
-"1) nvme0n1: KIOXIA CD6, serial K1, 894.0 GiB (959 GB); on it: nothing: it is blank"
-),
-               "2) sda: ST1000, serial Z1")  # fmt: skip
+    dialog.expect_output(
+        "1) nvme0n1: KIOXIA CD6, serial K1, 894.0 GiB (959 GB); on it: nothing: it is blank",
+        "2) sda: ST1000, serial Z1",
+    )
     dialog("Number [", "2")
     dialog.expect_output(
         "Install head-7.cloud.example.org as control, on network service through NIC eno2",
@@ -121,9 +121,8 @@ def test_unattended_server_with_data_is_not_erased(fake_server, dialog, site_ks,
     add_blank_disk(fake_server)
     fake_server.partition("nvme0n1", 1, 900000)
     fake_server.start(pre_script_with_timeout(site_ks), shell)
-    dialog.expect_output("AND ERASE DISK nvme0n1:", (
-"model KIOXIA CD6, serial K1, 894.0 GiB (959 GB)"
-),
+    dialog.expect_output("AND ERASE DISK nvme0n1:",
+                         "model KIOXIA CD6, serial K1, 894.0 GiB (959 GB)",
                "on it now: nvme0n1p1 unknown content, 878.9 GiB",
                "Type yes to ERASE this disk", "Nobody agreed to erase disk nvme0n1.",
                "Press Enter to leave the installer.")  # fmt: skip
@@ -312,10 +311,11 @@ def test_scripted_answers_of_make_el_test_match_the_prompts(fake_server, site_ks
 def test_unknown_server_is_refused_if_install_ask_is_empty(fake_server, dialog, site_data):
     add_blank_disk(fake_server)
     fake_server.start(pre_script_with_timeout(render_with_questions(site_data)))
-    dialog.expect_output((
-"This server is not in the site file of example, and install.ask allows no"
-),
-               f"eno1 has MAC {MAC};", "Press Enter")  # fmt: skip
+    dialog.expect_output(
+        "This server is not in the site file of example, and install.ask allows no",
+        f"eno1 has MAC {MAC};",
+        "Press Enter",
+    )
 
 
 def test_install_ask_disk_skips_all_other_questions(fake_server, dialog, site_data):

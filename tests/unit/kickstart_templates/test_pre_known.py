@@ -97,9 +97,8 @@ class TestDiskSelection:
         fake_server.disk("sda", 447, serial="ONE")
         fake_server.disk("sdb", 447, serial="TWO")
         fake_server.start(script(site_ks, "%pre"), shell)
-        assert_script_stops(fake_server, console, (
-"Several disks match type ssd"
-), "sda sdb", "serial ONE",
+        assert_script_stops(fake_server, console, "Several disks match type ssd", "sda sdb",
+                            "serial ONE",
                 "serial TWO", "never: this installer runs from it",
                 "Name one of them in site.yml")  # fmt: skip
 
@@ -376,9 +375,8 @@ class TestNodeSelection:
         set_up_control1(fake_server)
         fake_server.cmdline("b2ct.node=control9 console=ttyS0")
         fake_server.start(script(site_ks, "%pre"))
-        assert_script_stops(fake_server, console, (
-"selects node control9, which is not on this USB key or ISO"
-),
+        assert_script_stops(fake_server, console,
+                            "selects node control9, which is not on this USB key or ISO",
                 "Nodes on it: control1 control2 node1 node2")  # fmt: skip
 
     def test_node_argument_matching_hardware_needs_no_confirmation(

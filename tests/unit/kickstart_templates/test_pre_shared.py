@@ -143,9 +143,8 @@ def test_by_path_does_not_select_disk_behind_sas_expander(
         "sda", 900, bus=EXPANDER_BUS, serial="Z1", by_path="pci-0000:03:00.0-sas-phy0-lun-0"
     )
     start_install(release, {"by_path": "pci-0000:03:00.0-sas-phy0-lun-0", "erase": "anything"})
-    assert_script_stops(fake_server, console, (
-"is sda: it is seen over a SAS expander."
-), "serial Z1",
+    assert_script_stops(fake_server, console, "is sda: it is seen over a SAS expander.",
+                        "serial Z1",
             "name exactly this disk in", "with by_id or serial")  # fmt: skip
 
 
@@ -179,9 +178,8 @@ class TestUnknownServer:
     ):
         fake_server.disk("sda", 900, bus=EXPANDER_BUS)
         fake_server.start(pre_script_with_timeout(self.site_installer(site_data, EL)), shell)
-        dialog.expect_output("1) sda: ", (
-"[OTHER SERVERS MAY USE IT: it is seen over a SAS expander]"
-),
+        dialog.expect_output("1) sda: ",
+                             "[OTHER SERVERS MAY USE IT: it is seen over a SAS expander]",
                    "Number [none]: ",
                    "removable or may be used by other servers, and nobody chose one.",
                    "Press Enter to leave the installer.")  # fmt: skip

@@ -198,9 +198,8 @@ def test_fence_agent_reports_bad_options_and_connection_errors(
 
 def test_fence_agent_prints_its_metadata() -> None:
     result = subprocess.run(
-        [sys.executable, str(FENCE_AGENT)], input=(
-"action=metadata\n"
-), capture_output=True, text=True,
+        [sys.executable, str(FENCE_AGENT)], input="action=metadata\n", capture_output=True,
+        text=True,
         check=True,
     )  # fmt: skip
     assert '<resource-agent name="fence_b2ctlab"' in result.stdout

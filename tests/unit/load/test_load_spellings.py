@@ -312,15 +312,13 @@ ERASE = "disk: {erase: anything}"
     [
         (base_with("min_size: 900GB", "min_size: 800G"), "write 800GB, or 800GiB if you mean that"),
         (BASE + "    kernel_arguments: a=1, quiet", "the comma of a=1, goes to the kernel"),
-        (with_node_settings("building: hall-a", "building: Hall-A"), (
-"'Hall-A' and 'hall-a' on line"
-)),
+        (with_node_settings("building: hall-a", "building: Hall-A"),
+         "'Hall-A' and 'hall-a' on line"),
         (BASE + "    volumes: {Swap: {purpose: swap, size: 1GiB}}", "'Swap' and 'swap' on line"),
         (base_with_opennebula("groups: {belle: {}, Belle: {}}"), "'Belle' and 'belle' on line"),
         (base_with_opennebula("groups: {Users: {}}"), "'Users' and 'users' of OpenNebula"),
-        (with_node_settings(OWN_NIC, OWN_NIC, KEPT_VOLUME_SITE), (
-"the server cannot be installed again"
-)),
+        (with_node_settings(OWN_NIC, OWN_NIC, KEPT_VOLUME_SITE),
+         "the server cannot be installed again"),
         (with_node_settings(ERASE, ERASE), "nodes.control1.disk.erase: everything on the disk is"
          " erased without a question (the same for node1);"),
         (PROXY_SITE + "cvmfs: {clients: hypervisor}", "CVMFS clients use only cache nodes"),

@@ -286,9 +286,8 @@ DB_PASSWORD_LINE = "vault_opennebula_db_password: correct-horse\n"
         (DB_PASSWORD_LINE + "vault_oneadmin_password: battery-staple\n", ""),
         (DB_PASSWORD_LINE, "vault.yml: vault_oneadmin_password is missing: the password of"
          " oneadmin, the administrator of OpenNebula; add it with: b2ct vault edit "),
-        (DB_PASSWORD_LINE + "vault_oneadmin_password: short\n", (
-"vault_oneadmin_password is too short"
-)),
+        (DB_PASSWORD_LINE + "vault_oneadmin_password: short\n",
+         "vault_oneadmin_password is too short"),
         (DB_PASSWORD_LINE + "vault_oneadmin_password: with blanks in it\n", "holds a blank"),
         (DB_PASSWORD_LINE + "vault_oneadmin_password: <your password here>\n", "holds a blank"),
         (DB_PASSWORD_LINE + "vault_oneadmin_password: your-new-password\n", "is a placeholder"),

@@ -30,7 +30,9 @@ def test_installers_and_roles_get_no_ipv4_address(tmp_path: Path) -> None:
     for name, node in site.resolved.items():
         installer_text = render_node(site, node, NoHashes()).text
         address_lines = [
-            line for line in installer_text.splitlines() if re.search(r"--ip|\b[Aa]ddress|dns=", line)
+            line
+            for line in installer_text.splitlines()
+            if re.search(r"--ip|\b[Aa]ddress|dns=", line)
         ]
         assert any("2001:db8:1::" in line for line in address_lines), name
         assert not [line for line in address_lines if IPV4.search(line)], name

@@ -124,9 +124,8 @@ def test_workers_check_fails_if_the_second_worker_has_no_cache_hit(check_workers
     assert check_workers(
         (HEALTHY_OUTPUT, "TCP_MISS/200"), (HEALTHY_OUTPUT, "TCP_HIT/200"), code=0
     ) == [[], []]
-    assert check_workers((HEALTHY_OUTPUT, (
-"TCP_MISS/200"
-)), (HEALTHY_OUTPUT, "TCP_MISS/200"), code=1) == [
+    assert check_workers((HEALTHY_OUTPUT, "TCP_MISS/200"), (HEALTHY_OUTPUT, "TCP_MISS/200"),
+                         code=1) == [
         [], ["no cache has logged a hit for it, although another worker has read the same"],
     ]  # fmt: skip
 

@@ -454,9 +454,8 @@ PublicKeyMaterial TagSpecification.1.Tag.1.Key TagSpecification.1.ResourceType D
 UserData.Value InstanceType.Value Value
 Placement.AvailabilityZone KeyName.1 KeyPairId Timestamp . .. Filter.1.Name.."""
 _FUZZ_VALUES = st.text(max_size=8) | st.sampled_from(
-    [*map(str, SINGLE_INSTANCE.values()), "i-00000000", (
-"i-fffffffffffffffff"
-), "-1", "true", "tag:", "instance",
+    [*map(str, SINGLE_INSTANCE.values()), "i-00000000", "i-fffffffffffffffff", "-1", "true", "tag:",
+     "instance",
      "userData", "QQ==", "9" * 30, "0000-99-99T00:00:00Z", "]]>", "*?["]
 )  # fmt: skip
 

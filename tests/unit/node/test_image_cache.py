@@ -63,7 +63,9 @@ class ImageCacheHarness:
                 "/etc/b2ct/image-cache.json": str(root / "settings"),
                 "disk.total * percent": f"{DISK_BYTES} * percent",
                 '.free < request["needed"]': f'.free and Path("{root}/full").exists()',
-                "LOCK_TIMEOUT_S = 600": f'LOCK_TIMEOUT_S = 1 if Path("{root}/busy").exists() else 600',
+                "LOCK_TIMEOUT_S = 600": (
+                    f'LOCK_TIMEOUT_S = 1 if Path("{root}/busy").exists() else 600'
+                ),
             },
         )
 

@@ -407,9 +407,8 @@ def test_nftables_rules_allow_a_quarantined_vm_only_mirror_and_scanner():
 
 def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
     """With oned 7.4.0, a user can forge VN_MAD and TARGET. Unrelated guests are left alone."""
-    nics_by_domain = {"one-1": ("br", (
-"one-1-0"
-)), "one-2": ("br", "one-5-0"), "one-3": ("other", "one-3-0"),
+    nics_by_domain = {"one-1": ("br", "one-1-0"), "one-2": ("br", "one-5-0"),
+                      "one-3": ("other", "one-3-0"),
              "own": ("br", "vnet0")}  # fmt: skip
     for name, (bridge, device) in nics_by_domain.items():
         nic_xml = f"<interface><source bridge='{bridge}'/><target dev='{device}'/></interface>"

@@ -641,7 +641,7 @@ def test_verify_skips_instead_of_failing_for_an_unconstrained_ca(
     module.TLS_FOLDER = str(ca.ca)  # type: ignore[attr-defined]
     with pytest.raises(pytest.skip.Exception, match="can sign for any name"):
         module.test_authority_is_limited(host, SimpleNamespace(advice=True))
-    module.TLS_FOLDER = str(constrained_ca(tmp_path / ("m"), *PERMITTED).ca)  # type: ignore[attr-defined]
+    module.TLS_FOLDER = str(constrained_ca(tmp_path / "m", *PERMITTED).ca)  # type: ignore[attr-defined]
     module.test_authority_is_limited(host, SimpleNamespace(advice=True))
 
 
@@ -676,9 +676,8 @@ def test_verify_probe_detects_which_tls_versions_a_server_accepts(
                     break
             threading.Event().wait(0.05)
         result = subprocess.run(  # noqa: PLW1510
-            [sys.executable, "-c", load_verify_checks().PROBE, probed_version, (
-"127.0.0.1"
-), str(port)],
+            [sys.executable, "-c", load_verify_checks().PROBE, probed_version, "127.0.0.1",
+             str(port)],
             capture_output=True, text=True, timeout=LONG_TIMEOUT_S,
         )  # fmt: skip
     finally:

@@ -32,7 +32,8 @@ def test_timeout_grows_after_a_slow_sudo_but_not_a_failed_connection(
         return "confirmed 1"
 
     fake_action = SimpleNamespace(
-        _run_transaction=fail_first_attempt, _connection=SimpleNamespace(set_option=options.__setitem__)
+        _run_transaction=fail_first_attempt,
+        _connection=SimpleNamespace(set_option=options.__setitem__),
     )
     assert "failed" not in action_class._try(fake_action, "1", "confirmed", 600)
     assert (timeouts[1] > timeouts[0]) is waits_longer

@@ -53,9 +53,8 @@ def rendered_values(
         [Path(sys.executable).parent / "ansible", "localhost", "-i", "localhost,", "-c", "local",
          "-e", json.dumps(variables),
          "-e", json.dumps({"ansible_python_interpreter": sys.executable}),
-         "-m", "ansible.builtin.template", "-a", (
-f"src='{TEMPLATE_FOLDER / template}' dest={target}"
-)],
+         "-m", "ansible.builtin.template", "-a",
+         f"src='{TEMPLATE_FOLDER / template}' dest={target}"],
         check=True, capture_output=True, cwd=folder,
     )  # fmt: skip
     script = f". {target}\n" + "".join(f'echo "${name}"\n' for name in names)

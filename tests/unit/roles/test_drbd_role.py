@@ -181,9 +181,8 @@ esac
         """Run Heartbeat's STONITH plugin to reset the peer, and return its exit code."""
         volumes = [{"resource": "database"}]
         return self.run(
-            STONITH_PLUGIN, "reset", (
-"control1"
-), pair_heartbeat_volumes=volumes, pair_heartbeat_deadtime=20,
+            STONITH_PLUGIN, "reset", "control1", pair_heartbeat_volumes=volumes,
+            pair_heartbeat_deadtime=20,
             pair_heartbeat_address="10.77.0.5/24",
         )  # fmt: skip
 

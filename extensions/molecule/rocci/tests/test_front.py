@@ -74,9 +74,8 @@ def occi_request(node: str, cloud: OcciCloud) -> OcciRequest:
         *arguments: str, path: str = "/", login: bool = True, with_certificate: bool = True
     ) -> tuple[str, str]:
         command = ["curl", "--silent", "--cacert", str(CERT_FOLDER / "server.pem"),
-                   "--resolve", (
-f"{SERVER_NAME}:11443:{NODES[node]}"
-), "--write-out", "\n%{http_code}",
+                   "--resolve", f"{SERVER_NAME}:11443:{NODES[node]}", "--write-out",
+                   "\n%{http_code}",
                    *(["--cert", str(CERT_FOLDER / "user.pem")] if with_certificate else []),
                    *(["--user", "alice:secret"] if login else []),
                    *arguments, f"https://{SERVER_NAME}:11443{path}"]  # fmt: skip

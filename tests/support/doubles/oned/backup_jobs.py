@@ -13,9 +13,8 @@ from .core import ACTION, INTERNAL, RefusalError, World, check_name
 _DEFAULTS = {"KEEP_LAST": "0", "BACKUP_VOLATILE": "NO", "FS_FREEZE": "NONE", "MODE": "FULL",
              "EXECUTION": "SEQUENTIAL", "BACKUP_VMS": ""}  # fmt: skip
 #: The accepted values besides the default. oned replaces any other value with the default.
-_ALLOWED_VALUES = {(
-"BACKUP_VOLATILE"
-): ["YES"], "FS_FREEZE": ["AGENT", "SUSPEND"], "MODE": ["INCREMENT"],
+_ALLOWED_VALUES = {"BACKUP_VOLATILE": ["YES"], "FS_FREEZE": ["AGENT", "SUSPEND"],
+                   "MODE": ["INCREMENT"],
           "EXECUTION": ["PARALLEL"]}  # fmt: skip
 _VM_LIST_TAGS = ("UPDATED_VMS", "OUTDATED_VMS", "BACKING_UP_VMS", "ERROR_VMS")
 
@@ -88,9 +87,8 @@ def schedadd(oned: Any, user: Any, oid: int, text: str) -> int:
         raise RefusalError(ACTION, "Repeat set, but DAYS are empty")
     action = {"ID": oned.world.next_id("action"), "PARENT_ID": oid, "TYPE": "BACKUPJOB",
               "ACTION": "backup", "ARGS": "", "TIME": schedule["TIME"],
-              "REPEAT": schedule.get("REPEAT", -1), "DAYS": schedule.get("DAYS", ""), (
-"END_TYPE"
-): -1,
+              "REPEAT": schedule.get("REPEAT", -1), "DAYS": schedule.get("DAYS", ""),
+              "END_TYPE": -1,
               "END_VALUE": -1, "DONE": -1, "MESSAGE": "", "WARNING": 0}  # fmt: skip
     oned.world.get("backupjob", oid)["actions"].append(action)
     return action["ID"]

@@ -127,7 +127,7 @@ def test_arbitrary_values_in_one_vm_break_neither_count_nor_apel_records(cloud, 
     cloud.now += 1
     odd_vm = cloud.vms[2]
     for key in ("VCPU", "MEMORY"):
-        # oned copies these into the pool's XML unescaped, and refuses a VM if the result is invalid.
+        # oned copies these into its XML unescaped, and refuses a VM if the result is invalid.
         attrs.put(odd_vm["machine"], key, escape(values[key]))
     odd_vm["samples"].clear()
     probe_value = "1 {process} {age} {cpu}".format(**values)

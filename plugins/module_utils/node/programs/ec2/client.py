@@ -15,9 +15,8 @@ def signed_query(url: str, access_key: str, secret: str, action: str) -> str:
     """Return the signed POST body (signature version 2) for an action without parameters."""
     parts = urlsplit(url)
     values = {
-        "Action": action, "Version": "2016-11-15", "AWSAccessKeyId": access_key, (
-"SignatureVersion"
-): "2",
+        "Action": action, "Version": "2016-11-15", "AWSAccessKeyId": access_key,
+        "SignatureVersion": "2",
         "SignatureMethod": "HmacSHA256", "Timestamp": timestamp(time.time()),
     }  # fmt: skip
     values["Signature"] = signature_v2(secret, "POST", parts.netloc, parts.path, values)

@@ -164,9 +164,8 @@ def describe_instance_status(account: Account, request: Values) -> Values:
         if state == "running" or request.get("IncludeAllInstances"):
             statuses.append({
                 "InstanceId": instance_id(instance), "AvailabilityZone": ZONE,
-                "InstanceState": _state_value(state), (
-"InstanceStatus"
-): status, "SystemStatus": status,
+                "InstanceState": _state_value(state), "InstanceStatus": status,
+                "SystemStatus": status,
             })  # fmt: skip
     statuses.sort(key=lambda row: row["InstanceId"])
     return {"InstanceStatuses": apply_filters(statuses, request, _STATUS_FILTERS)}
