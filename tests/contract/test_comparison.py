@@ -41,7 +41,7 @@ def test_each_session_method_that_runs_playbooks_compares_settings():
 def test_each_command_that_changes_a_site_is_classified():
     """Each command that locks a site is listed above as writing settings or not."""
     commands = modules_matching(
-        r"\b(locked|open_session)\(|import .*\bmaintenance_(command|with_checks)\b",
+        r"\b(locked|open_session)\(|\bmaintenance_(command|with_checks)\b",
         "commands/[a-z]*.py",
     )
     assert {Path(name).name for name in commands} == SETTINGS_COMMANDS | OTHER_CHANGING_COMMANDS, (
