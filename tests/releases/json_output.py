@@ -48,7 +48,7 @@ from b2ct.opennebula.accounts import AccountList
 from b2ct.opennebula.desktop.report import Exported, Imported
 from b2ct.opennebula.endorse import Endorsed
 from b2ct.opennebula.staging import Staged
-from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.usage.report import KEYS, Amount, UsageReport
 from b2ct.opennebula.workers.grid_handover import grid_facts
 from b2ct.opennebula.workers.handover import Handover, Handovers
@@ -230,7 +230,7 @@ def cloud_commands() -> dict[str, list[Any]]:
         "user list": [example(AccountList).as_json()],
         "vm export": [example(Exported).as_json()],
         "vm import": [example(Imported).as_json()],
-        "vm try": [example(TrialReport).as_json()],
+        "vm try": [example(VmReport).as_json()],
         "workers check": [example(SoftwareChecks).as_json()],
         "workers handover": [
             Handovers((handover,)).as_json(),

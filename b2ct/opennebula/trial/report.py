@@ -21,7 +21,7 @@ class Step:
 
 
 @dataclass(frozen=True)
-class TrialReport:
+class VmReport:
     """The result of a test VM. ``problem`` says which step failed, ``hint`` where to look.
 
     ``client`` is the node from which ssh was tried. ``leftovers`` are the IDs of VMs from killed

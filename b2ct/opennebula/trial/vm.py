@@ -24,7 +24,7 @@ from b2ct.node.programs.trial_hypervisor import SCRIPT_TIMEOUT_S
 from b2ct.node.user_text import printable, read_xml
 from b2ct.node.vms import Vm
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.trial.report import Step, TrialReport
+from b2ct.opennebula.trial.report import Step, VmReport
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
@@ -155,7 +155,7 @@ def try_vm(
     port: int = _SSH_PORT,
     progress: Progress = silent,
     script: str = "",
-) -> TrialReport:
+) -> VmReport:
     """Start a VM from a template, wait until ssh accepts a new key, and remove the VM.
 
     :param hosts: connections to the front-end and to the hypervisors.
@@ -197,7 +197,7 @@ def try_vm(
     finally:
         progress("removing the VM", 0, 0)
         request.close()
-    return TrialReport(
+    return VmReport(
         template=template,
         number=trial.vm_id,
         host=trial.host,

@@ -21,7 +21,7 @@ from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.packing import script
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
-from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.trial.vm import try_vm
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.text.console import human_count
@@ -147,7 +147,7 @@ def read_logs(
     }
 
 
-def _client_addresses(site: Site, workers: Workers, report: TrialReport) -> list[str]:
+def _client_addresses(site: Site, workers: Workers, report: VmReport) -> list[str]:
     """Return the addresses under which the caches may see a worker: its own, or a NAT gateway's."""
     wiring = wirings(site).get(workers.network)
     site_network = None if wiring is None else wiring.below

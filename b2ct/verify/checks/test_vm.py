@@ -10,7 +10,7 @@ from testinfra.host import Host
 
 from b2ct.model import Role
 from b2ct.opennebula.frontend import Frontend, is_active
-from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.trial.vm import STEPS, try_vm
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import STEP, Job
@@ -22,7 +22,7 @@ ROLES = ()
 
 
 @pytest.fixture(scope="module")
-def report(host: Host, variables: Mapping[str, Any], job: Job) -> TrialReport:
+def report(host: Host, variables: Mapping[str, Any], job: Job) -> VmReport:
     """Start a test VM from ``opennebula.test_template``, and return the report on it."""
     template = job.site.opennebula.test_template
     if template is None:
@@ -34,22 +34,20 @@ def report(host: Host, variables: Mapping[str, Any], job: Job) -> TrialReport:
         return try_vm(hosts, Frontend.of(job.target.name, variables), template)
 
 
-def test_machine_starts(
-    report: TrialReport, record_property: Callable[[str, object], None]
-) -> None:
+def test_machine_starts(report: VmReport, record_property: Callable[[str, object], None]) -> None:
     """A virtual machine starts, and ssh works"""
     for step in report.steps:
         record_property(STEP, step)
     assert report.good or _only_the_filter_failed(report), report.explanation
 
 
-def test_closed_port(report: TrialReport) -> None:
+def test_closed_port(report: VmReport) -> None:
     """Security groups drop a request for a port that they do not open"""
     assert not _only_the_filter_failed(report), report.explanation
     if not report.closed_port:
         pytest.skip(report.filtering or "no VM answered")
 
 
-def _only_the_filter_failed(report: TrialReport) -> bool:
+def _only_the_filter_failed(report: VmReport) -> bool:
     """Return whether the VM reached the last step, but filtering was not confirmed."""
     return len(report.steps) == len(STEPS) and not report.filtering

@@ -23,7 +23,7 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.node import packing
-from b2ct.opennebula.trial.report import TrialReport
+from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.trial.vm import STEPS, try_vm
 from b2ct.system.ssh_keys import new_key
 from tests.support.doubles.oned import Fault, VmBehaviour
@@ -55,7 +55,7 @@ def cloud(sshd: Path, tmp_path: Path) -> Iterator[SmallCloud]:
         yield mock_cloud
 
 
-def try_small_vm(cloud: SmallCloud, **options: Any) -> TrialReport:
+def try_small_vm(cloud: SmallCloud, **options: Any) -> VmReport:
     """Run a trial with the template ``small``, and return its report."""
     options.setdefault("limit_s", LONG_TIMEOUT_S)
     return try_vm(cloud.hosts, cloud.frontend, "small", port=cloud.ssh.port, **options)
@@ -181,7 +181,7 @@ def test_lost_instantiate_response_leaves_no_vm(cloud: SmallCloud) -> None:
 def test_concurrent_trials_do_not_remove_each_others_vms(cloud: SmallCloud) -> None:
     """The second trial starts while the VM of the first exists."""
     cloud.oned.fate = lambda _: VmBehaviour(copied=1.0)
-    reports: list[TrialReport] = []
+    reports: list[VmReport] = []
     threads = [
         threading.Thread(target=lambda: reports.append(try_small_vm(cloud))) for _ in range(2)
     ]
