@@ -26,7 +26,8 @@ def modules_matching(pattern: str, glob: str = "**/*.py") -> set[str]:
 def test_only_a_session_starts_ansible():
     assert modules_matching(r"[\"']ansible(-playbook)?[\"'],") <= {"deploy/start_ansible"}
     assert modules_matching(r"\bAnsibleProcess\(") == {"deploy/run"}
-    assert modules_matching(r"\b_?[Rr]unner\(") == {"deploy/session"}
+    assert modules_matching(r"\bStageRunner\(") == {"deploy/session"}
+    assert modules_matching(r"\b_?runner\(") == {"deploy/session"}
 
 
 def test_each_session_method_that_runs_playbooks_compares_settings():
