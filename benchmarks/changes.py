@@ -23,18 +23,18 @@ MAX_OVERHEAD = 0.10
 
 def measure(arguments: list[str]) -> tuple[float, float]:
     """Run `b2ct deploy`; return its total seconds and the seconds spent comparing settings."""
-    changed_settings = Session._changed_settings
+    compare_settings = Session.compare_settings
     durations = []
 
-    def timed(*args: object) -> object:
+    def timed(*args: object, **kwargs: object) -> object:
         start = time.monotonic()
-        settings = changed_settings(*args)
+        settings = compare_settings(*args, **kwargs)
         durations.append(time.monotonic() - start)
         return settings
 
     start = time.monotonic()
     with (
-        mock.patch.object(Session, "_changed_settings", timed),
+        mock.patch.object(Session, "compare_settings", timed),
         contextlib.redirect_stdout(sys.stderr),
     ):
         try:
