@@ -106,7 +106,8 @@ def plan_nodes(
     free_count = (
         subnet.num_addresses - sum(candidate in subnet for candidate in taken) - len(vm_range or ())
     )
-    if free_count < controls + hypervisors + (controls > 1):
+    vip_count = 1 if controls > 1 else 0
+    if free_count < controls + hypervisors + vip_count:
         return None
 
     def allocate(offset: int) -> IPv4Address:

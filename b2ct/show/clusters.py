@@ -85,7 +85,7 @@ def _san_rows(san: San) -> Iterator[_Row]:
 
 
 def _format_path_count(count: int) -> str:
-    return f"{count} path{'s' * (count != 1)}"
+    return "1 path" if count == 1 else f"{count} paths"
 
 
 def _fence_rows(node: ResolvedNode) -> Iterator[_Row]:

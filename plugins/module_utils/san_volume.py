@@ -174,10 +174,8 @@ def grow_file_system_steps(
     journal_count = count_journals(run, volume.device)
     if 0 < journal_count < volume.journals:
         missing_count = volume.journals - journal_count
-        description = (
-            f"add {missing_count} journal{'s' * (missing_count != 1)} to the file system at"
-            f" {volume.mount}"
-        )
+        noun = "journal" if missing_count == 1 else "journals"
+        description = f"add {missing_count} {noun} to the file system at {volume.mount}"
         journal_mib = str(volume.journal_size >> 20)
         steps.append(
             Step(

@@ -262,7 +262,8 @@ SERVICES = {
         files=("/etc/b2ct/idle.json",)),
     **{name: Service(name.replace("-", "_"), f"{_UNITS}/b2ct-{name}.service",
                      units=(f"b2ct-{name}.service",), live_configs=(f"/etc/b2ct/{name}.json",),
-                     files=(f"/usr/local/sbin/b2ct-{name}",) * (name != "jail"), within="control")
+                     files=() if name == "jail" else (f"/usr/local/sbin/b2ct-{name}",),
+                     within="control")
        for name in ("ec2", "machine-secrets", "jail", "ban-list")},
     "marketplace": Service(
         "marketplace", f"{_UNITS}/b2ct-marketplace.service", units=("b2ct-marketplace.service",),

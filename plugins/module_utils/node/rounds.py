@@ -71,4 +71,6 @@ def problems_from_state(name: str, state_json: str, now: float) -> "list[Problem
     problems = [
         Problem(text, Cause(causes[index])) for index, text in enumerate(published["problems"])
     ]
-    return problems + [Problem("its last round has not ended")] * (now > published["due"])
+    if now > published["due"]:
+        problems.append(Problem("its last round has not ended"))
+    return problems

@@ -69,7 +69,9 @@ def monthly_records(
         if month < settings["open"] and month in sent_digests:
             ended = sent_digests[month].startswith("completed")
         # APEL derives the month from this time, and midnight would belong to the next month.
-        end_time = last["stop"] - (last["stop"] % 86400 == 0)
+        end_time = last["stop"]
+        if end_time % 86400 == 0:
+            end_time -= 1
         fields = {
             "VMUUID": vm_uuid,
             "RecordCreateTime": end_time,

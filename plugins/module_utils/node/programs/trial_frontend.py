@@ -181,9 +181,13 @@ class TrialVm:
         rules = []
         groups_to_detach = [] if closed_port else _security_group_ids(vm)
         if not closed_port:
-            closed_port = _HIGHEST_PROBE_PORT - (ssh_port == _HIGHEST_PROBE_PORT)
+            closed_port = _HIGHEST_PROBE_PORT
+            if closed_port == ssh_port:
+                closed_port -= 1
             rules.append('PROTOCOL="ALL",RULE_TYPE="OUTBOUND"')
-        control_port = closed_port + 1 + (ssh_port == closed_port + 1)
+        control_port = closed_port + 1
+        if control_port == ssh_port:
+            control_port += 1
         ports = f'RANGE="{ssh_port},{control_port}"'
         rules.append(f'PROTOCOL="TCP",RULE_TYPE="INBOUND",{ports},IP="{client_address}",SIZE="1"')
         lines = [f'NAME="{_VM_NAME}-{self._vm_id}"', f'{MARK}="{self._mark}"']

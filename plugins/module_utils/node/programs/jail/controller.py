@@ -250,10 +250,8 @@ class QuarantineController:
             if time.monotonic() >= due_at:
                 with contextlib.suppress(OSError, UnicodeError):
                     addresses = sorted(socket.gethostbyname_ex(host)[2])
-                self._mirror_addresses[host] = (
-                    addresses,
-                    time.monotonic() + _LOOKUP_S * bool(addresses),
-                )
+                cache_s = _LOOKUP_S if addresses else 0
+                self._mirror_addresses[host] = (addresses, time.monotonic() + cache_s)
             if not addresses:
                 reason = (
                     f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"

@@ -103,7 +103,8 @@ def block_nics(vm_base64: bytes, bridges: "list[str]") -> None:
             quarantined_by_nic[_quoted_nic(name)] = (
                 quarantined_by_nic.get(_quoted_nic(name)) or is_quarantined
             )
-            attached += [_quoted_nic(name)] * (nic.find("ATTACH") is not None)
+            if nic.find("ATTACH") is not None:
+                attached.append(_quoted_nic(name))
         elif is_quarantined:
             raise ValueError(f"the name {name} is too long for a device")
     # A name may have belonged to another NIC. nft can delete only existing elements, so add them

@@ -133,9 +133,11 @@ class UsageCollector:
             return
         self._register_vm(vm_id, number_of(vm_xml, "STIME"))
         last_span = self.sql(
-            "SELECT * FROM span WHERE vm = ? ORDER BY start DESC LIMIT 1", (vm_id,)
+            "SELECT start, stop, record, month, uid, user, gid, organisation, cores, memory_mib"
+            " FROM span WHERE vm = ? ORDER BY start DESC LIMIT 1",
+            (vm_id,),
         ).fetchone()
-        last_start, last_stop, last_record = last_span[1:4] if last_span else (0, 0, 0)
+        last_start, last_stop, last_record, *last_month_owner_and_size = last_span or (0, 0, 0)
         stop = (
             self._run_end_time(record, vm_id, start)
             if 0 < start < end and start >= last_record
@@ -159,8 +161,7 @@ class UsageCollector:
         while span_start < stop:
             month, month_end = month_of(span_start // DAY_S)
             span_stop = min(stop, month_end)
-            span_fields = (start, month, *owner_and_size)
-            if last_span and last_span[3:-2] == span_fields:
+            if start == last_record and last_month_owner_and_size == [month, *owner_and_size]:
                 self.sql(
                     "UPDATE span SET stop = ? WHERE vm = ? AND start = ?",
                     (span_stop, vm_id, last_start),
@@ -168,7 +169,7 @@ class UsageCollector:
             else:
                 self.sql(
                     "INSERT INTO span VALUES(?,?,?,?,?,?,?,?,?,?,?,0,0)",
-                    (vm_id, span_start, span_stop, *span_fields),
+                    (vm_id, span_start, span_stop, start, month, *owner_and_size),
                 )
             span_start = span_stop
 
