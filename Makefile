@@ -45,7 +45,7 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/maintain/test_released_state.py \
 	tests/unit/maintain/test_backup_homes.py::test_sparse_file_shrinking_during_backup_loses_no_other_file \
 	tests/unit/deploy/test_commands_lock.py tests/unit/roles/test_san_multipath.py \
-	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
+	$(addprefix tests/unit/changes/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
 	tests/unit/deploy/test_role_guards.py::test_disk_missing_on_one_member_stops_all_members \
 	tests/unit/maintain/test_backup_san.py::test_undeployed_vm_is_saved_with_backing_and_persistent_images \
 	tests/unit/opennebula/test_desktop_vms.py::test_ova_import_export_and_reimport_keep_hardware_and_disk_content \

@@ -83,8 +83,8 @@ def find_device(run: CommandRunner, lun: Lun) -> tuple[str, int]:
             if path_count < lun.paths:
                 raise SanError(
                     f"{lun.name} ({lun.wwid}) is seen on {path_count}"
-                    f" path{'' if path_count == 1 else 's'} of {lun.paths}; look with: multipath -ll"
-                    f" {lun.name}"
+                    f" path{'' if path_count == 1 else 's'} of {lun.paths}; look with:"
+                    f" multipath -ll {lun.name}"
                 )
             return str(multipath_device), path_count
         raise SanError(_not_visible_message(run, lun))
