@@ -48,7 +48,7 @@ class LazyGroup(click.Group):
     """A group that imports a command's module only when the command is used."""
 
     def main(self, *args: Any, **kwargs: Any) -> Any:  # noqa: ANN401 - click's own signature
-        """Run the command line."""
+        """Tune garbage collection and the output's encoding errors, then run the command line."""
         collect_rarely()
         replace_unencodable_text()
         return super().main(*args, **kwargs)
@@ -110,7 +110,10 @@ class LazyGroup(click.Group):
 
 
 def _prepare_command(command: click.Command, name: str) -> None:
-    """Add former option names and an untruncated short help to a command and its subcommands."""
+    """Add former option names and an untruncated short help to a command and its subcommands.
+
+    Lists of commands then show the whole first sentence of each command's help.
+    """
     add_old_options(command, name)
     command.short_help = command.get_short_help_str(sys.maxsize)
     if isinstance(command, click.Group):

@@ -67,7 +67,8 @@ class Fault(Note):
 class ProblemsError(B2ctError):
     """All problems of an input, found in one run, sorted by file and line.
 
-    ``faults`` are the faults found in the same run; only `b2ct check` reports them.
+    ``faults`` are parts of the cloud that cannot work but do not make the site invalid. They were
+    found in the same run, and only `b2ct check` reports them.
     """
 
     def __init__(self, problems: Iterable[Problem], faults: Iterable[Fault] = ()) -> None:

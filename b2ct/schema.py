@@ -43,7 +43,12 @@ def schema_text() -> str:
 
 
 def _accept_guessed_types(subschema: Any) -> None:  # noqa: ANN401 - JSON
-    """Also accept the types that an editor guesses for unquoted values, such as 6.10 and no."""
+    """Widen a schema in place to accept the types that an editor guesses for unquoted values.
+
+    An editor's YAML parser may read the string 6.10 as a number and ``no`` as a boolean, or the
+    reverse, where b2ct does not. A string gets another type only if its pattern matches a sample of
+    that type.
+    """
     if not isinstance(subschema, dict | list):
         return
     for item in subschema.values() if isinstance(subschema, dict) else subschema:
@@ -66,7 +71,11 @@ def _accept_guessed_types(subschema: Any) -> None:  # noqa: ANN401 - JSON
 
 
 def _tidy_schema(subschema: Any) -> None:  # noqa: ANN401 - JSON
-    """Forbid keys that match no pattern, drop pydantic's generated titles, format size defaults."""
+    """Adjust pydantic's JSON Schema in place, recursively.
+
+    Keys that match no pattern are forbidden, the titles that pydantic generates from names are
+    dropped, and default sizes are written as in site.yml.
+    """
     if isinstance(subschema, list):
         for item in subschema:
             _tidy_schema(item)

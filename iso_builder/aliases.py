@@ -20,7 +20,7 @@ def old_member(owner: type, old: str, new: str) -> None:
 
 
 def old_value(member: Enum, old: str) -> None:
-    """Let an enumeration find a member by an old value."""
+    """Make ``TheEnum(old)`` return ``member``, whose value was ``old`` in an earlier release."""
     type(member)._value2member_map_[old] = member
 
 
@@ -36,7 +36,11 @@ def old_argument(owner: type, method: str, old: str, new: str) -> None:
 
 
 def added_arguments(owner: type, method: str, **defaults: object) -> None:
-    """Let a method still accept calls without its newer arguments, also positional ones."""
+    """Keep calls written for an earlier release working after a method gained parameters.
+
+    ``defaults`` names the new parameters, with the values that old calls get. A call that does not
+    fit the new signature is bound to the old one, so that its positional arguments still match.
+    """
     new_signature = inspect.signature(getattr(owner, method))
     old_signature = new_signature.replace(
         parameters=[
@@ -47,6 +51,7 @@ def added_arguments(owner: type, method: str, **defaults: object) -> None:
     )
 
     def fill_defaults(args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Arguments:
+        """Bind a call to the new signature, else the old one; return it as keyword arguments."""
         for signature in (new_signature, old_signature):
             try:
                 return (), {**defaults, **signature.bind(*args, **kwargs).arguments}

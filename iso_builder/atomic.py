@@ -106,9 +106,10 @@ def write_atomically(target: Path, content: str | bytes, *, mode: int = 0o644) -
 def medium_output(
     target: Path, *, base: Path | None = None, mode: int = 0o644
 ) -> contextlib.AbstractContextManager[Path]:
-    """Return :func:`atomic_output` for an image; refuse a pipe, a device and ``base`` itself.
+    """Return :func:`atomic_output` for a boot image; refuse a pipe, a device and ``base``.
 
-    The image must be a file, because it is read again when finished, and gets a manifest beside it.
+    ``base`` is the ISO from which the image is built. The image must be a file, because it is read
+    again when finished, and gets a manifest beside it.
     """
     if _stream_target(target) is not None:
         raise MediaError(
@@ -152,7 +153,11 @@ def _stream_target(target: Path) -> Path | int | None:
 
 
 def _descriptor_number(target: Path) -> int | None:
-    """Return the descriptor that a path such as ``/dev/stdout`` stands for, or None."""
+    """Return the descriptor that a path such as ``/dev/stdout`` stands for, or None.
+
+    Links are followed one by one, because resolving the whole path would pass through
+    ``/proc/PID/fd`` and lose the number.
+    """
     own_fd_folder = Path(f"/proc/{os.getpid()}/fd")
     for _ in range(_MAX_SYMLINKS):
         folder = target.parent.resolve()

@@ -57,7 +57,10 @@ class _EditedMenus:
 
 
 def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _EditedMenus:
-    """Return the medium's boot menus edited for the plan; refuse a base without a UEFI menu."""
+    """Return the medium's boot menus edited for the plan; refuse a base without a UEFI menu.
+
+    A menu file that no boot loader reads (``is_dead``) only gets the new volume label.
+    """
     change = BootChange(
         plan, medium.volume.label, medium.layout.kickstart_argument, media_check=media_check
     )
@@ -86,7 +89,10 @@ def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Edited
 
 
 def _check_free_space(out: Path, part: Path, size: int) -> None:
-    """Raise MediaError unless the file system of ``part`` has ``size`` bytes free."""
+    """Raise MediaError unless the file system of ``part`` has ``size`` bytes free.
+
+    ``part`` is the temporary file that becomes ``out``.
+    """
     fs_stats = os.statvfs(part)
     free_bytes = fs_stats.f_bavail * fs_stats.f_frsize
     if size > free_bytes:
@@ -166,7 +172,9 @@ def _assemble(
 ) -> Implant | None:
     """Write the new ISO to ``part``: the base's data, and a new session with the added files.
 
-    Return the implanted MD5, or None without ``media_check``.
+    Return the implanted MD5, or None without ``media_check``. The base's metadata is copied first,
+    so that xorriso can append its session before the large files are in place. With
+    ``media_check``, those files are copied last, and hashed on the way.
     """
     boot_images = (medium.bios.offset, medium.uefi.offset)
     contents = content_extents(image, medium.volume, boot_images)

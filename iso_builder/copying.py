@@ -28,9 +28,9 @@ def copy_range(
 ) -> int:
     """Copy up to ``size`` bytes between two file descriptors; return the number copied.
 
-    On file systems that share blocks between files (XFS, btrfs), whole blocks are shared if both
-    offsets are equally aligned. ``moved`` is called with the number of bytes copied since its last
-    call.
+    Fewer bytes are copied only if the source ends. On file systems that share blocks between files
+    (XFS, btrfs), whole blocks are shared if both offsets are equally aligned. ``moved`` is called
+    with the number of bytes copied since its last call.
     """
     size = max(0, min(size, os.fstat(source).st_size - source_offset))
     head_bytes = -source_offset % _BLOCK_BYTES

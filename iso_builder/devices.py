@@ -76,7 +76,10 @@ class BlockDevice:
 
     @property
     def stable_name(self) -> Path | None:
-        """A by-id or by-path link that identifies only this disk, or None."""
+        """A by-id or by-path link that identifies only this disk, or None.
+
+        If other USB keys have the same by-id name (``twins``), only a by-path link will do.
+        """
         names = self.by_path if self.twins else self.by_id + self.by_path
         return names[0] if names else None
 
@@ -97,7 +100,11 @@ class BlockDevice:
 
 
 def list_devices(host: Host | None = None) -> tuple[BlockDevice, ...]:
-    """Return every real disk, sorted by name, without loop, RAM and mapped devices."""
+    """Return every real disk, sorted by name, without loop, RAM and mapped devices.
+
+    The mounts, swap areas and holders of a disk include those of its partitions, and of the LVM,
+    RAID and device mapper devices on top of them.
+    """
     host = host or Host()
     mounts = _read_mounts(host)
     swaps = _swap_devices(host)
@@ -296,6 +303,7 @@ def _device_number(folder: Path) -> Number | None:
 
 
 def _read_int(path: Path) -> int:
+    """Return the number in a sysfs file; 0 if it is missing or has no number."""
     text = _read_text(path)
     return int(text) if text.isdecimal() else 0
 

@@ -88,7 +88,11 @@ def _validation_problems(raw: bytes) -> list[str]:
 
 
 def read_catalog(image: Image) -> BootCatalog | None:
-    """Return the boot catalogue; None if the image has no El Torito boot record."""
+    """Return the boot catalogue; None if the image has no El Torito boot record.
+
+    The catalogue has 32-byte entries: a validation entry, the default boot entry, then sections
+    with a header and further boot entries. Defects are listed in the result's ``problems``.
+    """
     boot_record = None
     for _, descriptor in descriptors(image):
         is_boot_record = descriptor[0] == 0

@@ -10,7 +10,10 @@ from iso_builder.programs import run_program
 
 
 def check_room(fat: FatVolume, contents: Mapping[str, bytes]) -> None:
-    """Refuse contents that do not fit the volume; the files that they replace count as free."""
+    """Raise MediaError unless these files (path to content) fit into the FAT volume.
+
+    The space of the existing files that they replace counts as free.
+    """
 
     def allocated_bytes(size: int) -> int:
         return -(-size // fat.cluster) * fat.cluster
@@ -27,7 +30,11 @@ def check_room(fat: FatVolume, contents: Mapping[str, bytes]) -> None:
 
 
 def replace_files(part: int, fat: FatVolume, contents: Mapping[str, bytes], epoch: int) -> None:
-    """Overwrite files in a FAT volume of the image with the file descriptor ``part``."""
+    """Overwrite files (path to content) in a FAT volume inside an image, with mcopy.
+
+    ``part`` is the image's file descriptor. ``epoch`` is the Unix time that the files get, raised
+    to 1980 if it is earlier, as FAT requires.
+    """
     check_room(fat, contents)
     # Name the image by descriptor, because mtools interprets @@ and other characters in a path.
     image = f"/proc/self/fd/{part}@@{fat.extent.offset}"

@@ -48,7 +48,11 @@ class _FatReader:
     """A parser for a FAT12, FAT16 or FAT32 volume at a byte offset of an image."""
 
     def __init__(self, image: Image, offset: int) -> None:
-        """Parse and validate the boot sector, and load the first FAT."""
+        """Parse and validate the boot sector, and load the first FAT.
+
+        The byte offsets are those of the BIOS parameter block. A 16-bit FAT size of 0 means FAT32;
+        otherwise the cluster count tells FAT12 from FAT16.
+        """
         self._image = image
         boot_sector = image.read(offset, 512)
         (self.sector_bytes,) = struct.unpack_from("<H", boot_sector, 11)
@@ -156,7 +160,11 @@ class _FatReader:
         self._walk(extents, "", {0})
 
     def _walk(self, extents: tuple[Extent, ...], path: str, ancestors: set[int]) -> None:
-        """Read one folder's entries; ``ancestors`` are first clusters, to detect loops."""
+        """Read the 32-byte entries of the folder ``path``, and record its files and subfolders.
+
+        Long-name entries come before the 8.3 entry that they name, so they are collected until it
+        appears. ``ancestors`` holds the first clusters of the enclosing folders, to detect loops.
+        """
         raw = b"".join(self._image.read(extent.offset, extent.size) for extent in extents)
         long_name_parts: dict[int, str] = {}
         for position in range(0, len(raw) - 31, 32):

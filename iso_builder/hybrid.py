@@ -108,7 +108,11 @@ def _build_iso_head(
     efi_tree: FatTree,
     large_files: Mapping[str, Path],
 ) -> bytes:
-    """Return the start of the ISO as xorriso writes it, long enough to hold all small files."""
+    """Return the start of the ISO as xorriso writes it, long enough to hold all small files.
+
+    xorriso places the ``large_files`` at the end, and is stopped early. The caller copies them into
+    place itself, which is several times faster.
+    """
     with tempfile.TemporaryDirectory(prefix="b2ct-iso-") as temp_dir:
         tree = Path(temp_dir)
         for path, content in {**small_files, _EFI_IMAGE: b""}.items():
@@ -140,7 +144,7 @@ def _escape_graft_point(path: Path) -> str:
 
 
 def _write_fat(file: Path, tree: FatTree) -> int:
-    """Write the EFI boot image, and return its length."""
+    """Write ``tree`` to ``file`` as the FAT-formatted EFI boot image; return its size in bytes."""
     geometry = choose_geometry(tree, slack=0)
     with file.open("r+b") as handle:
         handle.truncate(geometry.total_sectors * SECTOR)

@@ -139,7 +139,10 @@ class IsoReport:
 
 
 def command_lines(config: ConfigFile, text: str | None = None) -> tuple[CommandLine, ...]:
-    """Return every kernel command line of a boot menu file, or of its edited ``text``."""
+    """Return every kernel command line of a boot menu file, or of its edited ``text``.
+
+    A file of unknown syntax, or one that no boot loader reads (``is_dead``), has none.
+    """
     if config.dialect is None or config.is_dead:
         return ()
     entries = bootconfig.read_entries(config.text if text is None else text, config.dialect)
@@ -268,7 +271,11 @@ def _boot_methods(parts: _BootParts) -> tuple[BootMethod, ...]:
 
 
 def _read_efi_image(image: Image, catalog: BootCatalog | None) -> tuple[FatVolume | None, str]:
-    """Return the EFI boot image's FAT volume and "", or None and the read error, if any."""
+    """Return (FAT volume, error message) for the ISO's EFI boot image.
+
+    The volume is None if the image cannot be read. Without a UEFI boot entry, the result is
+    ``(None, "")``.
+    """
     uefi_entry = catalog.image(Platform.UEFI) if catalog else None
     if uefi_entry is None:
         return None, ""
@@ -281,7 +288,10 @@ def _read_efi_image(image: Image, catalog: BootCatalog | None) -> tuple[FatVolum
 def _appended_efi_partition(
     gpt: Gpt | None, volume: Volume, catalog: BootCatalog | None
 ) -> GptPartition | None:
-    """Return the GPT partition with the EFI boot image, unless that image is an ISO file."""
+    """Return the GPT partition that holds the EFI boot image, as on EL 10; else None.
+
+    Older ISOs have that image as a file in the ISO tree, and give None.
+    """
     uefi_entry = catalog.image(Platform.UEFI) if catalog else None
     if gpt is None or uefi_entry is None:
         return None
@@ -296,7 +306,11 @@ def _appended_efi_partition(
 def _second_tree_label(
     image: Image, gpt: Gpt | None, volume: Volume, problems: list[str]
 ) -> str | None:
-    """Return the label of the ISO tree in partition 1, if any; add mismatches to ``problems``."""
+    """Return the label of the second ISO 9660 tree that EL 10 has in partition 1, or None.
+
+    That tree must have the label and files of the main ``volume``. Mismatches are appended to
+    ``problems``.
+    """
     partition = gpt.partition(1) if gpt else None
     if partition is None or partition.extent.offset == 0 or partition.kind == EFI_SYSTEM:
         return None

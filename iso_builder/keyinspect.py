@@ -45,7 +45,11 @@ class KeyMenu:
 
 @dataclass(frozen=True)
 class KeyFile:
-    """A kickstart or preseed. ``in_manifest``: whether its SHA256 matches; None if unlisted."""
+    """A kickstart or preseed on a USB key.
+
+    ``in_manifest`` says whether its SHA256 matches the key's manifest. It is None if no manifest
+    lists the file.
+    """
 
     path: str
     sha256: str
@@ -69,7 +73,11 @@ class KeyResult:
 
 @dataclass(frozen=True)
 class KeyReport:
-    """The result of :func:`inspect_key`. Offsets and sizes are in bytes."""
+    """The result of :func:`inspect_key`. Offsets and sizes are in bytes.
+
+    ``bios`` says whether the USB key boots with BIOS. ``texts`` are its kickstarts and preseeds,
+    and ``results`` the outcomes that installers have recorded on it.
+    """
 
     path: Path
     size: int
@@ -197,6 +205,7 @@ class _MtoolsVolume:
     """The FAT volume at byte ``start`` of an image, read with mtools."""
 
     def __init__(self, image: Path, start: int) -> None:
+        """Read FAT width, label and backup from the boot sector, and the root folder's label."""
         self._drive = f"{image}@@{start}"
         with image.open("rb") as handle:
             handle.seek(start)
@@ -224,7 +233,7 @@ class _MtoolsVolume:
         return run_program([program, "-i", self._drive, *arguments], _MTOOLS_ENVIRONMENT)
 
     def problems(self) -> list[str]:
-        """Return where the boot sector disagrees with the root folder's label or its backup."""
+        """Return a problem each if the root folder's label or the backup boot sector differs."""
         problems = []
         if self._boot_label != self.label:
             problems.append(
@@ -255,7 +264,10 @@ class _MtoolsVolume:
 def _read_manifest(
     volume: _MtoolsVolume, path_by_lowercase: dict[str, str]
 ) -> tuple[dict[str, str], tuple[str, ...]]:
-    """Return the SHA256 of each kickstart or preseed by its path, and the system images' paths."""
+    """Return ({kickstart or preseed path: SHA256}, system image paths) from the manifest.
+
+    Both are empty if the USB key has no manifest.
+    """
     if _MANIFEST not in path_by_lowercase:
         return {}, ()
     try:

@@ -85,7 +85,11 @@ class ConfigFile:
 
     @property
     def is_dead(self) -> bool:
-        """Whether no boot loader reads the file: lorax leaves a template in isolinux/grub.conf."""
+        """Whether this is a menu file that no boot loader reads.
+
+        lorax, which builds the distributions' ISOs, leaves an unused template in
+        /isolinux/grub.conf.
+        """
         return not self.in_fat and self.path.casefold() == "/isolinux/grub.conf"
 
 
@@ -187,7 +191,7 @@ def check_is_whole(image: Image, volume: Volume) -> None:
 
 
 def _other_system(volume: Volume) -> str:
-    """Return which other system's medium this is, such as Ubuntu's; "" if none is detected."""
+    """Return the name of the non-EL system that this ISO is for, such as Ubuntu; else ""."""
     for marker_paths, description in _OTHER_SYSTEM_MARKERS:
         if any(marker in volume.files or marker in volume.folders for marker in marker_paths):
             return description
@@ -229,7 +233,11 @@ def _major_version(release: str) -> int:
 
 
 def _isolinux_layout(gpt: Gpt | None, dialects: set[Dialect | None], release: str) -> Layout | None:
-    """Tell EL 6, 7/8 and 9 apart by their UEFI menu dialect and GPT; None if unknown."""
+    """Tell EL 6, 7/8 and 9 apart by their UEFI menu dialect and GPT; None if unknown.
+
+    EL 6 uses GRUB legacy for UEFI. EL 7 and 8 have the 128-entry GPT that isohybrid writes, and EL
+    9 has xorriso's.
+    """
     if Dialect.GRUB2 not in dialects:
         return Layout.EL6 if Dialect.GRUB_LEGACY in dialects else None
     if gpt is None:

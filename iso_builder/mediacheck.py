@@ -40,7 +40,11 @@ class CheckState(StrEnum):
 
 @dataclass(frozen=True)
 class Implant:
-    """The implanted checksum: the MD5 of the volume, and the digits of the fragment sums."""
+    """The checksums that isomd5sum embeds in an ISO for the installer's media check.
+
+    ``md5`` covers the volume except its last ``skipped_blocks``. ``fragments`` has three hex digits
+    of the running MD5 after each fragment, so that a check can fail early.
+    """
 
     md5: str
     fragments: str
@@ -48,7 +52,7 @@ class Implant:
     fragment_count: int = _FRAGMENT_COUNT
 
     def area(self) -> bytes:
-        """Return the 512 bytes to write into the application use area."""
+        """Return the 512 bytes for the primary volume descriptor's application use area."""
         text = (
             f"ISO MD5SUM = {self.md5};SKIPSECTORS = {self.skipped_blocks};RHLISOSTATUS=0;"
             f"FRAGMENT SUMS = {self.fragments};FRAGMENT COUNT = {self.fragment_count};"
@@ -63,7 +67,7 @@ def area_offset(descriptor: int) -> int:
 
 
 def hashed_size(volume_size: int) -> int:
-    """Return how many bytes of a volume of ``volume_size`` bytes the sum covers."""
+    """Return how many bytes of a volume the media check's MD5 covers: all but 15 blocks."""
     return volume_size - _SKIPPED_BLOCKS * BLOCK
 
 
@@ -88,7 +92,11 @@ class Digest:
         self._hashed_bytes = 0
 
     def update(self, block: bytes | bytearray | memoryview) -> None:
-        """Hash the next bytes of the volume; ignore those beyond the hashed size."""
+        """Hash the next bytes of the volume; ignore those beyond the hashed size.
+
+        At each checkpoint, the first hex digit of each of the running MD5's first three bytes is
+        recorded, as isomd5sum does.
+        """
         view = memoryview(block)[: self.total - self._hashed_bytes]
         while view:
             checkpoint = self._checkpoints[0] if self._checkpoints else self.total
@@ -104,7 +112,7 @@ class Digest:
                 ]
 
     def implant(self) -> Implant:
-        """Return the finished sum."""
+        """Return the MD5 and fragment sums to embed; raise unless the whole volume was hashed."""
         if self._hashed_bytes != self.total:
             raise MediaError(f"only {self._hashed_bytes} of {self.total} bytes were hashed")
         return Implant(self._md5.hexdigest(), "".join(self._fragment_digits))
@@ -119,7 +127,7 @@ def _primary_descriptor(image: Image) -> tuple[int, bytes]:
 
 
 def read_implant(image: Image) -> Implant | None:
-    """Return the implanted sum, or None."""
+    """Return the checksums that isomd5sum has embedded in the ISO, or None."""
     _, block = _primary_descriptor(image)
     text = block[_AREA_OFFSET : _AREA_OFFSET + AREA_SIZE].decode("ascii", "replace")
     md5 = re.search(r"ISO MD5SUM = ([0-9a-f]{32})", text)

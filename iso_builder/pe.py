@@ -43,7 +43,11 @@ def _certificate_table(raw: bytes) -> bytes | None:
 
 
 def _without_padding(blob: bytes) -> bytes:
-    """Return a DER value without the padding that aligns its table entry to eight bytes."""
+    """Return a DER value without the padding that aligns its table entry to eight bytes.
+
+    The value's length is read from its DER header. A blob without a long-form length (0x81 to 0x84)
+    is returned unchanged.
+    """
     if len(blob) < 2 or not 0x81 <= blob[1] <= 0x84:
         return blob
     length_bytes = blob[1] & 0x7F
@@ -52,7 +56,10 @@ def _without_padding(blob: bytes) -> bytes:
 
 
 def _signer_name(blob: bytes) -> str:
-    """Return the common name of a PKCS #7 signature's leaf certificate; "" if unreadable."""
+    """Return the common name of a PKCS #7 signature's leaf certificate; "" if unreadable.
+
+    The leaf is the certificate that issued no other certificate in the signature.
+    """
     # Imported here, because only an inspection reads signatures.
     from cryptography import x509
     from cryptography.hazmat.primitives.serialization import pkcs7

@@ -53,6 +53,7 @@ def require_setpriv() -> None:
 
 @functools.cache
 def _require_pdeathsig(setpriv: str) -> None:
+    """Raise MediaError if this setpriv is too old for ``--pdeathsig``; cache a success."""
     usage = subprocess.run([setpriv, "--help"], capture_output=True, check=False).stdout
     if b"--pdeathsig" not in usage:
         raise MediaError(
@@ -96,7 +97,11 @@ def run_limited(
     files: Sequence[int] = (),
     limit_s: float | None = None,
 ) -> bytes:
-    """Run a program as :func:`run_program` does; kill it after ``most`` bytes of output."""
+    """Run a program as :func:`run_program` does, and return at most ``most`` bytes of output.
+
+    At that size the program is killed, which is not an error. Because its input may be malicious,
+    it also gets a CPU time limit, and dies with the caller.
+    """
     search_path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
     program = _find_program(argv[0], search_path)
     setpriv = _find_program("setpriv", search_path)
@@ -160,7 +165,7 @@ def _find_program(name: str, search_path: str) -> str:
 
 def _failure_error(name: str, return_code: int, output: bytes) -> MediaError:
     """Return the MediaError for a program that was killed or exited with an error."""
-    # by the kernel: at the CPU time limit, or when out of memory
+    # SIGKILL comes from the kernel: at the CPU time limit, or when out of memory.
     if return_code == -signal.SIGKILL:
         return MediaError(
             f"{name} did not finish: it was killed after {_CPU_LIMIT_S} s of processor time,"

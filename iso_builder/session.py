@@ -35,7 +35,8 @@ class NewFile:
 def session_time(created: str) -> int:
     """Return the Unix time for the session's files: SOURCE_DATE_EPOCH, or the date of the base.
 
-    The same base and plan give the same image, whenever they are built.
+    ``created`` is the base ISO's creation date, as YYYYMMDDHHMMSS…; an invalid one gives 0. The
+    current time is never used, so that the same base and plan always give the same image.
     """
     epoch = os.environ.get("SOURCE_DATE_EPOCH", "")
     if epoch.isdecimal() and len(epoch) < 12:
@@ -56,12 +57,12 @@ def grow(
     disk: uuid.UUID | None = None,
     appended: Extent | None = None,
 ) -> None:
-    """Append a session to ``part``, a copy of the base that may still lack file contents.
+    """Append an ISO session to ``part``, a copy of the base that may still lack file contents.
 
     The new files get their extents and sizes, but not their content: xorriso fills them with
-    arbitrary bytes of ``base``, so that no kickstart is ever written to a temporary file. The same
-    is true for the EFI partition of EL 10; ``appended`` is the old one. ``disk`` is the GUID of the
-    base's GPT, which the new GPT keeps.
+    arbitrary bytes of ``base``, so that no kickstart is ever written to a temporary file. On EL 10,
+    the EFI partition is likewise filled from the base's, whose extent is ``appended``. ``disk`` is
+    the GUID of the base's GPT, which the new GPT keeps.
     """
     argv = ["xorriso", "-no_rc", "-report_about", "WARNING", "-iso_rr_pattern", "off"]
     date_argument = f"={session_time(volume.created)}"
@@ -113,7 +114,11 @@ def place(volume: Volume, file: NewFile) -> int:
 
 
 def write_files(part: int, volume: Volume, contents: Mapping[str, bytes]) -> None:
-    """Write the content of the new files into the extents that xorriso gave them."""
+    """Write the content of the new files into the extents that xorriso gave them.
+
+    ``part`` is the image's file descriptor. xorriso has only reserved the space, so that no
+    kickstart is written to a temporary file.
+    """
     used_offsets: set[int] = set()
     for path, content in contents.items():
         offset = place(volume, NewFile(path, len(content)))

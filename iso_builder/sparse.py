@@ -72,7 +72,11 @@ def gaps_between(extents: Iterable[Extent], end: int) -> list[Extent]:
 
 
 def copy_frame(image: Image, part: int, contents: Iterable[Extent]) -> None:
-    """Copy everything of the image except the ``contents`` extents (the first step)."""
+    """Copy an ISO to the descriptor ``part``, leaving holes for the ``contents`` extents.
+
+    This is the first of two steps. xorriso can add its session to this sparse copy before the large
+    files are filled in.
+    """
     os.ftruncate(part, image.size)
     for gap in gaps_between(contents, image.size):
         copy_range(image.fd, gap.offset, part, gap.offset, gap.size)
@@ -104,7 +108,7 @@ def _copy_piece(image: Image, part: int, piece: Extent) -> None:
 
 
 def copy_contents(image: Image, part: int, contents: Iterable[Extent], progress: Progress) -> None:
-    """Copy the ``contents`` extents (the second step), without computing a checksum."""
+    """Fill the holes that :func:`copy_frame` left in ``part``, without computing a checksum."""
     pieces = _split_extents(contents, _CHUNK_BYTES)
     total_bytes = sum(piece.size for piece in pieces)
     copied_bytes = 0
@@ -115,7 +119,10 @@ def copy_contents(image: Image, part: int, contents: Iterable[Extent], progress:
 
 
 class _Copier(threading.Thread):
-    """A thread that copies pieces in order, at most ``_MAX_CHUNKS_AHEAD`` ahead of ``allow``."""
+    """A thread that copies extents in order, and stays close to the thread that hashes them.
+
+    It starts with ``_MAX_CHUNKS_AHEAD`` permits, and each call of ``allow`` adds one.
+    """
 
     def __init__(self, image: Image, part: int, pieces: list[Extent]) -> None:
         super().__init__(name="copier", daemon=True)
@@ -164,7 +171,7 @@ def copy_and_sum(
     volume: Volume,
     progress: Progress,
 ) -> Implant:
-    """Copy the ``contents`` extents (the second step), and implant the media check's MD5.
+    """Fill the holes that :func:`copy_frame` left, and embed the media check's MD5.
 
     ``volume`` is that of the finished image. A second thread copies, while this one hashes the same
     extents from the base, and the gaps between them from the copy. Both threads stay close

@@ -90,8 +90,8 @@ def menu_text(
     """Return a syslinux.cfg with the same entries as the USB key's UEFI menu.
 
     Entries that start no kernel are left out, because they contain GRUB commands. The entry for the
-    local disk, with the commands ``local``, comes after the plan's entries. For the BIOS, the USB
-    key is the first disk and the local disk the second: ``swap`` exchanges them.
+    local disk, with the commands ``local``, comes after the plan's entries. The default commands
+    boot ``hd1`` and ``swap`` it with the first disk, which for the BIOS is the USB key.
     """
     port = serial_port(plan.serial) if plan.serial else None
     lines = []

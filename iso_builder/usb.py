@@ -215,7 +215,10 @@ def _write_image(
 
 
 def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
-    """Return the ISO's files that go on the USB key; refuse files that FAT cannot store."""
+    """Return the ISO's files that go on the USB key; refuse files that FAT cannot store.
+
+    Files that only boot a CD are left out. A symbolic link becomes a copy of its target.
+    """
     linked, problems = linked_files(medium.volume)
     boot_image_offsets = {medium.bios.offset, medium.uefi.offset}
     sources: dict[str, Source] = {}
@@ -244,7 +247,10 @@ def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
 def _edited_menus(
     base: Path, medium: Medium, plan: MediaPlan
 ) -> tuple[dict[str, Source], tuple[MenuEntry, ...]]:
-    """Return every edited menu that UEFI may read, and the entries of the main one."""
+    """Return the edited UEFI menus by path, and the entries of the main one.
+
+    The main menu is grub.cfg, or else the first one in /EFI/BOOT.
+    """
     menus: dict[str, Source] = {}
     entries: tuple[MenuEntry, ...] = ()
     for config in medium.configs:

@@ -92,7 +92,10 @@ class _ExtentReader:
 def _contents_equal(
     first: _ExtentReader, second: _ExtentReader, size: int, masks: tuple[Extent, ...] = ()
 ) -> bool:
-    """Return whether two contents of ``size`` bytes are equal outside of ``masks``."""
+    """Return whether two contents of ``size`` bytes are equal outside of ``masks``.
+
+    ``masks`` are byte ranges to ignore. They must lie within the first chunk.
+    """
     for offset in range(0, size, _CHUNK_BYTES):
         count = min(_CHUNK_BYTES, size - offset)
         left = first.read(count)
@@ -143,7 +146,11 @@ class _IsoComparison:
         return self._equality_cache[key]
 
     def _classify_change(self, medium: Medium, path: str) -> Change:
-        """Return what a difference in this file of the ISO tree means: menu, boot or damage."""
+        """Return what it means if this file of the ISO tree differs from the base.
+
+        A build edits the menus and the EFI boot image, and xorriso updates the boot catalogue and
+        the BIOS boot image. A difference in any other file is damage.
+        """
         file = medium.volume.files[path]
         if any(config.path == path and not config.in_fat for config in medium.configs):
             return Change.CONFIG
@@ -180,7 +187,7 @@ class _IsoComparison:
             self.problems.append("symbolic links are gone or changed")
 
     def _is_relocated(self, new: VolumeFile, old: VolumeFile) -> bool:
-        """Return whether a BIOS boot image differs only in its stored position."""
+        """Return whether the BIOS boot image differs only in the fields that store its position."""
         if new.size != old.size:
             return False
         masks = (_INFO_TABLE, _GRUB2_INFO) if self.old.layout is Layout.EL10 else (_INFO_TABLE,)

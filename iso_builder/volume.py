@@ -77,7 +77,11 @@ class Volume:
 
 
 class _GuardedReader(io.RawIOBase):
-    """A file object for pycdlib that reads the image from ``start`` on, within limits."""
+    """A file object through which pycdlib reads the image from ``start`` on.
+
+    It limits the reads, because a damaged or malicious ISO can make pycdlib loop endlessly or
+    request gigabytes.
+    """
 
     mode = "rb"
 
@@ -105,7 +109,7 @@ class _GuardedReader(io.RawIOBase):
         return self._position
 
     def read(self, size: int | None = -1) -> bytes:
-        """Read like a file; raise MediaError after too many bytes, or reads of one block."""
+        """Read like a file; raise MediaError after too many bytes or rereads of one block."""
         if size is None or size < 0:
             size = self._image.size
         size = min(size, max(0, self._image.size - self._start - self._position))
@@ -123,7 +127,10 @@ class _GuardedReader(io.RawIOBase):
         return bytes(content)
 
     def _blank_boot_areas(self, content: bytearray) -> None:
-        """Zero the system area and the boot record names in bytes read at this position."""
+        """Zero the system area and the boot record names in bytes read at this position.
+
+        pycdlib would refuse an image for errors in those parts, which this library checks itself.
+        """
         hidden = [Extent(0, _SYSTEM_AREA_BYTES)]
         # pycdlib ignores a boot record without a name.
         hidden += [Extent(offset + 7, 32) for offset in self._boot_records]
@@ -225,7 +232,10 @@ class _TreeCollector:
             self._add_record(child, f"{path}/{name}", depth)
 
     def _add_record(self, child: Any, path: str, depth: int) -> None:  # noqa: ANN401
-        """Record a directory entry as a folder, a symbolic link or a file."""
+        """Record a directory entry as a folder, a symbolic link or a file.
+
+        A Rock Ridge child link stands for a deep folder that was moved elsewhere, and is followed.
+        """
         rock_ridge = child.rock_ridge if self._rock_ridge else None
         if rock_ridge is not None and rock_ridge.child_link_record_exists():
             child = rock_ridge.cl_to_moved_dr or child

@@ -243,7 +243,11 @@ def _device_size(device_fd: int) -> int:
 def _write_and_verify(
     image_fd: int, size: int, device_fd: int, device: BlockDevice, progress: Progress
 ) -> WriteResult:
-    """Write and verify the image, its first MiB last; return the result with the timings."""
+    """Write and verify the image, its first MiB last; return the result with the timings.
+
+    That MiB (the head) holds the partition table. It is cleared first, so that an interrupted write
+    leaves a USB key that looks empty and does not boot.
+    """
     writer = _UsbKeyWriter(image_fd, size, device_fd, device.logical_block)
     try:
         started_at = time.monotonic()
@@ -307,9 +311,10 @@ class _UsbKeyWriter:
         os.fsync(self._device_fd)
 
     def verify(self, start: int, end: int, progress: Progress | None = None) -> None:
-        """Compare a range of the device with the image; if it differs, clear the head and raise.
+        """Compare a range of the device itself, not the page cache, with the image.
 
-        The device itself is read, not the page cache.
+        If they differ, the partition table is cleared so that the USB key cannot boot, and
+        MediaError is raised.
         """
         if not self._is_direct:
             os.posix_fadvise(self._device_fd, 0, 0, os.POSIX_FADV_DONTNEED)

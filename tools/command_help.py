@@ -21,7 +21,11 @@ def escape_rst(text: str) -> str:
 
 
 def help_to_rst_lines(text: str) -> Iterator[str]:
-    """Iterate over a help text; what click leaves as it is (``\\b``) becomes a block of code."""
+    """Yield a click help text as lines of reStructuredText.
+
+    Prose is escaped. A paragraph that click does not rewrap (marked with a backspace character)
+    becomes a code block, except for a first line that ends in a colon.
+    """
     for paragraph in inspect.cleandoc(text.partition("\f")[0]).split("\n\n"):
         if not paragraph.startswith("\b"):
             yield from (*escape_rst(paragraph).splitlines(), "")

@@ -29,7 +29,11 @@ class Consents:
 
 @dataclass(frozen=True)
 class Target:
-    """A node that may be installed. ``state`` is ``off``, ``idle`` or ``unknown``."""
+    """A node that may be installed, with its BMC session and its SSH connection.
+
+    ``state`` is ``off``, ``idle`` (it answers over SSH and runs no VMs) or ``unknown`` (it is on,
+    but SSH cannot tell what it runs).
+    """
 
     node: ResolvedNode
     server: Server
@@ -52,6 +56,8 @@ def admitted_targets(
     consents: Consents,
 ) -> Iterator[tuple[Target, ...]]:
     """Log in to the nodes' BMCs and yield the targets, if every node may be installed.
+
+    The BMC sessions stay open until the ``with`` block ends.
 
     :raises ProblemsError: with the reason for each node that may not.
     """
@@ -79,7 +85,11 @@ def admitted_targets(
 
 
 def bmc_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
-    """Return a node's BMC password; raise if site.yml or the vault lacks a needed entry."""
+    """Return a node's BMC password; raise if site.yml or the vault lacks a needed entry.
+
+    ``node.board`` holds the BMC's settings. If a fence device logs in to that BMC as the same user
+    (``fences``), the node's fence password is the fallback.
+    """
     if node.board is None or not node.board.url or not node.board.user:
         raise B2ctError(
             "site.yml does not name its BMC",
@@ -103,7 +113,11 @@ def bmc_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
 def validate_node_state(
     node: ResolvedNode, server: Server, connection: Connection, consents: Consents
 ) -> str:
-    """Return ``off``, ``idle`` or ``unknown``; raise if it is unsafe to reinstall the node."""
+    """Return the node's state; raise if it is unsafe to reinstall it or to cut its power.
+
+    The state is ``off``, ``idle`` (it answers over SSH with its known host key, and runs no VMs) or
+    ``unknown`` (it is on, but gives no such answer).
+    """
     is_off = server.is_off()
     trusted_system = systems.probe_system(connection)
     # A reply from a system with an unknown host key can justify a refusal, but never an

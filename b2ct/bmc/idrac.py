@@ -47,7 +47,10 @@ class Idrac10:
         self._set_first_boot_device("Normal", HostPowerState="Off")
 
     def _set_first_boot_device(self, device: str, **options: str) -> None:
-        """Set the one-time boot device by importing a configuration profile; await the job."""
+        """Set the one-time boot device by importing a configuration profile.
+
+        Retry while the iDRAC is busy with another job, then wait for the import job to end.
+        """
         # The job fails if there is whitespace between the XML elements.
         profile = (
             f'<SystemConfiguration><Component FQDD="{self.identity}">'
@@ -91,6 +94,8 @@ class Idrac10:
 
 def detect_idrac_10(system: Any, connector: Connector) -> Idrac10 | None:  # noqa: ANN401 - of sushy
     """Return the BMC if it is an iDRAC 10, or None if standard Redfish can boot the CD.
+
+    Standard Redfish works on other vendors' BMCs, and on an iDRAC 9 with firmware 6 or 7.
 
     :raises B2ctError: the BMC is an iDRAC that maps Redfish's CD to the physical drive.
     """

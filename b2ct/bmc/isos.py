@@ -56,7 +56,10 @@ def check_isos(site: Site, nodes: Sequence[ResolvedNode]) -> None:
 def build_isos(
     site: Site, hashes: Hashes, nodes: Sequence[ResolvedNode], *, as_json: bool
 ) -> Iterator[dict[ReleaseId, Iso]]:
-    """Build the ISOs and yield them open but deleted, so a killed run leaves no finished ISO."""
+    """Build one ISO for each release, show the progress, and yield the ISOs.
+
+    The files are open but already deleted, so even a killed run leaves no finished ISO behind.
+    """
     with contextlib.ExitStack() as open_files:
         isos = {}
         for release, request in _requests_by_release(nodes).items():

@@ -48,6 +48,7 @@ class _PinnedCertAdapter(LoggedAdapter):
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - as in requests
+        """Create a connection pool that trusts only the certificate with the pinned fingerprint."""
         # Without a context, urllib3 loads all of the system's CAs for each request.
         kwargs["ssl_context"] = create_urllib3_context(cert_reqs=ssl.CERT_NONE)
         super().init_poolmanager(*args, assert_fingerprint=self._fingerprint, **kwargs)
@@ -57,6 +58,7 @@ class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
     """A sushy connector that uses only verified TLS and no proxy, wherever responses point."""
 
     def __init__(self, bmc: ResolvedBmc, site_dir: Path) -> None:
+        """Verify the BMC by its fingerprint, its CA file (``authority``) or the system's CAs."""
         verify: bool | str = ssl.get_default_verify_paths().cafile or True
         if bmc.authority:
             verify = str(site_dir / bmc.authority)
@@ -96,7 +98,10 @@ class Server:
         self._used_drives: list[Any] = []
 
     def is_off(self) -> bool:
-        """Return whether the server is powered off; False if the BMC reports no power state."""
+        """Return whether the server is powered off; False if the BMC reports no power state.
+
+        A server that is not off counts as having used up a pending one-time boot from the CD.
+        """
         with _translate_errors(self._bmc, "tell the state of the power"):
             self._system.refresh()
             off = self._system.power_state is sushy.PowerState.OFF
@@ -140,7 +145,11 @@ class Server:
         return [drive for drive in drives if _CD_DRIVES & set(drive.media_types)]
 
     def insert(self, iso_url: str) -> None:
-        """Eject ISOs left by a killed run, then insert the ISO into the first drive that can."""
+        """Insert the ISO into the first virtual drive that accepts it.
+
+        ISOs that a killed run of b2ct left behind are ejected first. A ``TypeError`` is caught
+        because sushy raises it for an HTTP error that has no text.
+        """
         with _translate_errors(self._bmc, "insert the ISO"):
             drives = self._cd_drives()
             for drive in drives:
@@ -209,7 +218,11 @@ class Server:
             self._system.reset_system(sushy.ResetType.FORCE_OFF)
 
     def switch_on(self) -> bool:
-        """Power the server on, unless it is on; return False if the BMC is not ready yet."""
+        """Power the server on, unless it is on; return False if the BMC is not ready yet.
+
+        An iDRAC 10 may already have powered the server on when the CD was selected for the next
+        boot.
+        """
         if self._idrac and not self.is_off():
             return True
         with _translate_errors(self._bmc, "switch the server on"):
@@ -234,7 +247,11 @@ class Server:
                 self._set_boot_override(sushy.BootSource.CD, sushy.BootSourceOverrideEnabled.ONCE)
 
     def cancel_cd_boot(self) -> None:
-        """Undo :meth:`boot_once_from_cd`, unless a boot has already consumed the override."""
+        """Undo :meth:`boot_once_from_cd`, unless a boot has already consumed the override.
+
+        If the BMC does not offer the boot source ``None``, select the hard disk for one boot
+        instead.
+        """
         enabled = sushy.BootSourceOverrideEnabled
         with _translate_errors(self._bmc, "take back the start from the CD"):
             if self._idrac:
@@ -300,7 +317,11 @@ def open_server(site: Site, node: ResolvedNode, password: str, folder: Path) -> 
 
 
 def _find_node_system(site: Site, node: ResolvedNode, systems: list[Any]) -> Any:  # noqa: ANN401 - sushy
-    """Return the only Redfish system that matches this node alone, by the installer's rules."""
+    """Return the Redfish system that is this node, by serial number or MAC address.
+
+    As in the installer, the match must be unambiguous: raise unless exactly one of the BMC's
+    systems matches the node, and that system matches no other node.
+    """
     identifier_sets = [_system_identifiers(system) for system in systems]
     node_names = [_matching_nodes(site, identifiers) for identifiers in identifier_sets]
     matches = [index for index, names in enumerate(node_names) if node.name in names]
@@ -366,7 +387,11 @@ def _translate_errors(bmc: ResolvedBmc, action: str) -> Iterator[None]:
 
 
 def _http_error(error: Exception) -> exceptions.HTTPError | None:
-    """Return the BMC's HTTP error, even if sushy crashed on it because it had no text."""
+    """Return the BMC's HTTP error behind an exception, or None if there is none.
+
+    sushy crashes on an error response that has no text. The HTTP error is then the context of the
+    exception that sushy raises.
+    """
     for candidate in (error, error.__context__):
         if isinstance(candidate, exceptions.HTTPError):
             return candidate
@@ -381,7 +406,8 @@ def _refusal_error(bmc: ResolvedBmc, action: str, error: exceptions.HTTPError) -
 def _connection_error(bmc: ResolvedBmc, error: Exception) -> B2ctError:
     """Return an error that explains a failed connection to the BMC.
 
-    If the certificate is not trusted, the hint shows its fingerprint.
+    This connects once more, without verification, to tell an unreachable BMC from an untrusted
+    certificate. For the latter, the hint shows the certificate's fingerprint.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False

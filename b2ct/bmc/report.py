@@ -30,7 +30,10 @@ class ProgressView:
         self._last_printed: dict[str, tuple[str, float]] = {}
 
     def __call__(self, installations: Sequence[Installation]) -> None:
-        """Print each node's step if it has changed, or was last printed a while ago."""
+        """Print each node's step if it has changed, or was last printed a while ago.
+
+        An installation that has ended (it has a ``result``) is not printed again.
+        """
         elapsed = time.monotonic() - self._started_at
         for installation in installations:
             name = installation.target.node.name
@@ -54,7 +57,11 @@ class ProgressView:
 
 
 def _target_fields(target: Target) -> dict[str, Any]:
-    """Return the JSON fields that describe a node to install."""
+    """Return the JSON fields that describe a node to install.
+
+    ``board`` is the BMC's URL, ``found`` is the node's state before the installation, and ``erase``
+    has the erase setting of each volume group's disk.
+    """
     node = target.node
     return {
         "node": node.name,

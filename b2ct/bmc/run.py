@@ -90,7 +90,11 @@ class Installation:
         return True
 
     def _insert_iso(self) -> None:
-        """Insert the ISO. This comes first, so the node keeps running if the BMC fails."""
+        """Insert the ISO. This comes first, so the node keeps running if the BMC fails.
+
+        If the BMC has read nothing of the ISO, add a hint about the network to the error, and show
+        only the host and port of the secret URL (``offer.address``).
+        """
         self._begin_step("inserting the ISO")
         server = self.target.server
         server.require_virtual_cd()

@@ -153,6 +153,7 @@ class _Handler(BaseHTTPRequestHandler):
     server: _Listener
 
     def handle(self) -> None:
+        """Serve a connection's requests until it closes, then remove it from the ISO offers."""
         with contextlib.suppress(OSError):  # BMCs disconnect when they have read enough
             super().handle()
         for offer in list(self.server.offers.values()):

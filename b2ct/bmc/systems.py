@@ -45,7 +45,11 @@ class ProbedSystem:
 
 
 def probe_system(connection: Connection) -> ProbedSystem:
-    """Probe a system as root, over a connection that checks the host key."""
+    """Probe a system as root, over a connection that checks the host key.
+
+    Without a complete answer, the result has only ``ssh_error``. The script's last section,
+    ``end``, shows that its output is complete.
+    """
     try:
         result = NodeBackend(connection, None, ANSWER_S).run(_PROBE_SCRIPT)
     except (NotReachableError, CommandTimeoutError) as error:

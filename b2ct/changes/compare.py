@@ -24,6 +24,8 @@ def find_unsafe_changes(
 ) -> tuple[ChangedSetting, ...]:
     """Return the changes in site.yml that are unsafe for the deployed site.
 
+    If no front-end has a deployed cloud, all nodes are searched for the VMs of an earlier one.
+
     Control and database nodes hold the site's data, so they are queried even if not selected.
 
     :param restoring: a restore is about to bring the data to empty nodes.

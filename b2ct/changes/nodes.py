@@ -56,7 +56,11 @@ _MAPPING_OPTIONS: Final = {
 
 
 class NodeState(BaseModel, frozen=True):
-    """A node's answer; see the functions of the same names in the program."""
+    """What the node program ``deployed`` reports about one node.
+
+    ``edits`` are the unsafe changes of site.yml that the node found by itself. Each other field is
+    explained by the function of the same name in ``b2ct.node.programs.deployed.state``.
+    """
 
     edits: tuple[Edit, ...]
     ca_key: str
@@ -92,7 +96,11 @@ class DeployedNodes:
         return RemoteHosts(self.site, connections, self.sockets)
 
     def read_states(self, names: Collection[str], *, find_vms: bool = False) -> None:
-        """Run the ``deployed`` program on the named nodes; store their states or failures."""
+        """Run the ``deployed`` program on the named nodes, and store their answers in ``states``.
+
+        A node on which it fails is added to ``unreachable``. With ``find_vms``, the nodes also
+        report the VMs that run or have files there.
+        """
         commands = {}
         for name in self.site.nodes:
             if name not in names or name in self.unreachable:
@@ -132,7 +140,8 @@ class DeployedNodes:
 def _program_options(site: Site, target: Target) -> dict[str, Any]:
     """Return the options for the ``deployed`` program, from a node's Ansible variables.
 
-    A variable that only a playbook can expand is missing.
+    An option is left out or None if only a running playbook can expand its variable
+    (``target.unknown``). The program then does not compare it.
     """
     variables = target.variables
     options: dict[str, Any] = {"groups": target.groups}

@@ -30,7 +30,7 @@ _DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
 
 
 def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
-    """Return the edits that conflict with the existing OpenNebula objects.
+    """Return the edits of site.yml that conflict with the existing OpenNebula objects.
 
     If oned cannot be queried, only print a note: the deployment may be needed to repair oned.
     """
@@ -90,7 +90,11 @@ def _describe_vms(element: Element) -> str:
 def _host_edits(
     nodes: DeployedNodes, frontend: str, pools: Pools, variables: Variables
 ) -> Iterator[Edit]:
-    """Yield edits that rename an OpenNebula host, or cut off a host that still has VMs."""
+    """Yield edits that rename an OpenNebula host, or cut off a host that still has VMs.
+
+    A host is cut off if it was a node, site.yml no longer has it, and it thereby loses its cluster,
+    its NAT network or the resolution of its name.
+    """
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
 
     site = nodes.site
@@ -116,7 +120,10 @@ def _host_edits(
 
 
 def _is_cut_off(nodes: DeployedNodes, frontend: str, name: str) -> bool:
-    """Return whether a hypervisor dropped from site.yml loses its cluster, NAT or hostname."""
+    """Return whether a hypervisor dropped from site.yml loses its cluster, NAT or hostname.
+
+    The name is lost with its entry in the front-end's /etc/hosts, unless DNS has the same address.
+    """
     if nodes.site.cluster_nodes or any(network.nat for network in nodes.site.networks.values()):
         return True
     dns_lookup = nodes.hosts.run(frontend, shlex.join(["getent", "--service=dns", "ahosts", name]))
@@ -124,7 +131,10 @@ def _is_cut_off(nodes: DeployedNodes, frontend: str, name: str) -> bool:
 
 
 def _image_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
-    """Yield edits of an image's datastore, path or format, or of its persistence in use."""
+    """Yield the edits of site.yml that an existing image does not allow.
+
+    Its datastore, path and format cannot change. Its persistence cannot change while VMs use it.
+    """
     for desired in variables.get("opennebula_objects_images", ()):
         image = pools.find("image", desired["name"], desired.get("owner") or "")
         if image is None:
@@ -175,7 +185,10 @@ def _network_edits(pools: Pools, variables: Variables, new_vlans: set[str]) -> I
 
 
 def _lease_holders(pools: Pools) -> dict[Element, set[int]]:
-    """Return the IDs of the VMs on each network, with those on its reservations."""
+    """Return, for each virtual network, the IDs of the VMs that hold its leases.
+
+    Leases in a reservation count for the parent network. The ID -1 stands for a lease without a VM.
+    """
     networks = pools.all_of("network")
     holders: dict[Element, set[int]] = {}
     for network in networks.values():
@@ -256,10 +269,11 @@ def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[E
 def _datastore_order_edits(
     site: Site, stores_by_name: Mapping[str, Element], desired: Variables
 ) -> Iterator[Edit]:
-    """Yield an edit if a reordering gives a datastore the position of another one's ID.
+    """Yield an edit if reordering the datastores in site.yml gives one the ID of another.
 
-    b2ct takes a datastore's position in site.yml for its ID, and the ID decides whether its
-    directory is on a mount.
+    b2ct derives a datastore's ID from its position in site.yml, and the ID decides whether its
+    directory is on an NFS or SAN mount. This matters only if b2ct derives the datastore's
+    ``TM_MAD`` from that mount (``update_tm_mad`` is ``while_unused``), and would now change it.
     """
     name = desired["name"]
     declared = datastores(site)
@@ -309,7 +323,8 @@ def _datastore_setting(site: Site, name: str, key: str) -> tuple[str, ...]:
 def _ceph_fsid_edits(site: Site, datastore: Element, requested: Variables) -> Iterator[Edit]:
     """Yield an edit if ``ceph.fsid`` changes for a datastore that has images.
 
-    A datastore records the Ceph cluster's ID only as part of the UUID of libvirt's secret.
+    A datastore records the Ceph cluster's ID only as part of the UUID of libvirt's secret. So
+    compute that UUID from the new ID and the datastore's present user, and compare it.
     """
     ceph_conf_paths = {text_of(datastore, "TEMPLATE/CEPH_CONF"), requested.get("CEPH_CONF")}
     if (

@@ -11,11 +11,16 @@ from b2ct.node.programs.deployed.rules import Edit
 
 
 def _group_members(nodes: DeployedNodes, group: str) -> list[str]:
+    """Return the queried nodes that are in an Ansible inventory group."""
     return [name for name, target in nodes.targets.items() if group in target.groups]
 
 
 def _front_ends(nodes: DeployedNodes) -> list[str]:
-    """Return the nodes on which site.yml lets oned run."""
+    """Return the nodes on which site.yml lets oned run.
+
+    These are the nodes of the HA pair if OpenNebula moves with it. Otherwise they are the control
+    nodes that are active or have a failover address.
+    """
     if front_end_pair(nodes.site):
         return list(nodes.site.ha_nodes)
     frontend_variables = ("opennebula_frontend_active", "opennebula_frontend_failover_address")
@@ -42,7 +47,11 @@ def _frontend_move_edit(nodes: DeployedNodes, old: str, new: str, used_by: str) 
 
 
 def second_frontend_edits(nodes: DeployedNodes) -> Iterator[Edit]:
-    """Yield an edit if oned runs on a node that site.yml does not make a front-end."""
+    """Yield an edit if oned runs on a node that site.yml does not make a front-end.
+
+    The deployment would then start a second oned. Nothing is yielded if oned already runs on an
+    intended front-end.
+    """
     frontends = _front_ends(nodes)
     if not frontends or any(
         nodes.states[name].runs_oned for name in frontends if name in nodes.states
@@ -78,7 +87,10 @@ def _empty_cloud_edits(nodes: DeployedNodes) -> Iterator[Edit]:
 
 
 def _ca_move_edits(nodes: DeployedNodes) -> Iterator[Edit]:
-    """Yield an edit if the site CA would move to a node that lacks its key."""
+    """Yield an edit if the site CA would move to a node that lacks its key.
+
+    The Ansible variable ``tls_authority`` names the node that is to hold the CA.
+    """
     for name, state in nodes.states.items():
         new_ca_node = nodes.targets[name].variables.get("tls_authority", "")
         new_state = nodes.states.get(new_ca_node)
@@ -89,7 +101,11 @@ def _ca_move_edits(nodes: DeployedNodes) -> Iterator[Edit]:
 
 
 def _database_edits(nodes: DeployedNodes) -> Iterator[Edit]:
-    """Yield an edit if the database moves to empty servers, or Galera would join separate ones."""
+    """Yield an edit if the database moves to empty servers, or Galera would join separate ones.
+
+    Nothing is yielded unless all database servers have answered, or if one has DRBD data: its
+    tables may be on a volume that is not mounted.
+    """
     servers = nodes.site.database_nodes
     if not servers:
         return

@@ -14,7 +14,11 @@ EL_MAJORS: Final = (8, 9, 10)
 
 @functools.cache
 def el_facts(kind: str) -> dict[str, tuple[str, ...]]:
-    """Return the rows of ``data/el.txt`` of one kind, such as ``package``, keyed by name."""
+    """Return the rows of ``data/el.txt`` of one kind, such as ``package``, keyed by name.
+
+    The file lists what Enterprise Linux 8, 9 and 10 provide. Each row is a kind, a name, and
+    further columns, which are the values returned.
+    """
     text = resources.files("b2ct.check").joinpath("data", "el.txt").read_text("utf-8")
     rows = (line.split() for line in text.splitlines())
     return {fields[1]: tuple(fields[2:]) for fields in rows if fields[:1] == [kind]}

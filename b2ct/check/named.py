@@ -19,7 +19,9 @@ def check_names(
     suggestions: Iterable[str] | None = None,
     is_suitable: Callable[[YamlPath, str], bool] = lambda path, name: True,
 ) -> list[tuple[YamlPath, str]]:
-    """Report unknown and repeated names; return the valid ones with their paths.
+    """Report names in a list that ``section`` of site.yml lacks, or that are repeated.
+
+    ``entries`` are (path in site.yml, name). Return the valid ones.
 
     :param repeat_hint: the hint for a repeated name.
 

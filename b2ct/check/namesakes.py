@@ -41,7 +41,11 @@ def check_letter_case(report: Report) -> None:
 
 
 def _namespaces(site: Site) -> Iterator[_NamesWithPaths]:
-    """Yield a list of names for each kind of object, such as buildings or groups."""
+    """Yield one list of (name, path in site.yml) for each kind of object, such as groups.
+
+    OpenNebula's built-in objects have an empty path. The workers' organisations are listed with the
+    groups.
+    """
     yield [
         (node.building, ("nodes", name, "building"))
         for name, node in site.nodes.items()
@@ -70,7 +74,11 @@ def _name_mappings(value: object, path: YamlPath) -> Iterator[tuple[YamlPath, It
 
 
 def _implicit_names(site: Site, path: YamlPath) -> _NamesWithPaths:
-    """Return the names that a section has implicitly: inherited, derived or built in."""
+    """Return (name, path of origin) for the names that a section has without listing them.
+
+    A node's sections inherit names from its ``hardware`` entry, and ``virtual_networks`` from the
+    site's networks. OpenNebula's sections have built-in objects, whose path is empty.
+    """
     if path[:1] == ("nodes",) and len(path) == 3:
         _, node_name, section = path
         hardware = site.nodes[str(node_name)].hardware or ""

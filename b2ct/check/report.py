@@ -20,7 +20,8 @@ RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release")
 def merge_notes(notes: Iterable[Note], nodes: Collection[str]) -> tuple[Note, ...]:
     """Drop repeated notes, and merge those that differ only in the name of a node.
 
-    Faults are not merged: like problems, each is reported at its own line.
+    A ``Fault`` is a note for which `b2ct check` refuses the site. Faults are not merged: like
+    problems, each is reported at its own line.
     """
     notes_by_pattern: dict[object, dict[str, Note]] = {}
     for note in notes:
@@ -100,7 +101,11 @@ class Report:
     def fault(
         self, path: YamlPath, message: str, hint: str = "", *, depends_on: Iterable[YamlPath] = ()
     ) -> None:
-        """Report a problem for which only `b2ct check` refuses the site."""
+        """Report a problem for which only `b2ct check` refuses the site.
+
+        Other commands still load the site file, because a fault is stored with the notes. It is
+        dropped if the model refused the value at ``path`` or at a ``depends_on`` path.
+        """
         if not self._depends_on_broken(path, depends_on):
             text = f"{dotted(path)}: {message}"
             self._notes.append(Fault(self._file, self.line(path), text, hint))

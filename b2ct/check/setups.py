@@ -46,7 +46,11 @@ class HardwareSetup:
         return tuple(paths)
 
     def _is_set_on_node(self, section: str, subpath: tuple[str | int, ...]) -> bool:
-        """Return whether the node's own entry sets the value at ``section`` and ``subpath``."""
+        """Return whether the node's own entry sets the value at ``section`` and ``subpath``.
+
+        A node can override single fields of ``disk`` and of each entry of ``disks``. In the other
+        sections it overrides whole entries.
+        """
         assert self.node_entry is not None
         if section not in self.node_entry.model_fields_set:
             return False
@@ -59,14 +63,21 @@ class HardwareSetup:
 
 
 def has_hardware_description(site: Site, node: Node) -> bool:
-    """Return whether site.yml describes a node's hardware: by name, or in its own entry."""
+    """Return whether site.yml describes a node's hardware: by name, or in its own entry.
+
+    In a site without any ``hardware`` entries, every node that names none counts as described.
+    """
     if node.hardware is not None:
         return node.hardware in site.hardware
     return not site.hardware or bool(node.model_fields_set & _OVERRIDABLE_SETTINGS)
 
 
 def hardware_setups(site: Site) -> Iterator[HardwareSetup]:
-    """Yield the site's distinct hardware setups; skip nodes whose hardware is unknown."""
+    """Yield the site's distinct hardware setups; skip nodes whose hardware is unknown.
+
+    The nodes that use a ``hardware`` entry unchanged share one setup, so that it is checked only
+    once. A node that overrides part of it has its own.
+    """
     nodes_by_hardware: dict[str, list[str]] = {name: [] for name in site.hardware}
     for name, node in site.nodes.items():
         if not has_hardware_description(site, node):

@@ -66,7 +66,13 @@ class DrillKind(StrEnum):
 
 @dataclass(frozen=True)
 class DrillReport:
-    """The result of a drill. Times are seconds since the last record before the outage."""
+    """The result of a failover drill, during which a client writes numbered test records.
+
+    ``acknowledged`` counts the confirmed records, ``lost`` lists those of them that the new active
+    node lacks, and ``doubtful`` those that got no answer. ``outage`` and ``phases`` are seconds
+    since the last record before the outage. ``returned`` is the seconds from the disruption until
+    the pair was healthy again.
+    """
 
     kind: str
     source: str
@@ -163,6 +169,10 @@ def run_drill(
 ) -> DrillReport:
     """Run one failover drill, and wait until the HA pair is healthy again.
 
+    A client writes numbered records through the VIP while the active node is taken down. The
+    longest gap between them is the outage, and the new active node must have all that were
+    acknowledged.
+
     :param disrupt: takes the active node down; see :func:`disruption_of`.
 
     :raises B2ctError: the pair is not ready, or the services did not come back.
@@ -212,7 +222,11 @@ def run_drill(
 
 
 def _longest_gap(acknowledged: list[tuple[int, float]], count_before: int) -> tuple[float, float]:
-    """Return the start and end time of the longest gap between records since the disruption."""
+    """Return the start and end time of the longest gap between records since the disruption.
+
+    ``acknowledged`` holds (record number, time). Its first ``count_before`` entries came before the
+    disruption.
+    """
     times = [timestamp for _, timestamp in acknowledged[max(count_before - 1, 0) :]]
     return max(itertools.pairwise(times), key=lambda interval: interval[1] - interval[0])
 

@@ -47,6 +47,7 @@ class DeviceStatus:
     error: str
 
     def __post_init__(self) -> None:
+        """Reduce the error to one printable line."""
         # The error may contain raw output of the device.
         object.__setattr__(self, "error", printable(" ".join(self.error.split())))
 
@@ -89,6 +90,7 @@ def _check_enabled(status: FenceStatus) -> Iterator[str]:
 
 
 def _check_devices(status: FenceStatus) -> Iterator[str]:
+    """Yield a problem for each fence device that does not answer."""
     for device in status.devices:
         if device.error:
             yield f"{device.name} does not answer: {device.error}"
@@ -103,7 +105,11 @@ CHECKS: Final[Mapping[str, Callable[[FenceStatus], Iterator[str]]]] = {
 
 @dataclass(frozen=True)
 class FenceReport:
-    """The result of a fencing test; times are seconds since the fence command."""
+    """The result of a fencing test, in which the member ``by`` power-cycled ``node``.
+
+    ``off_and_on`` is the seconds from the fence command until the power cycle ended, and ``back``
+    until the node's resources ran again.
+    """
 
     node: str
     by: str

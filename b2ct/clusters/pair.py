@@ -140,6 +140,7 @@ def _check_single_active(nodes: NodeStatuses) -> Iterator[str]:
 
 
 def _check_reachable(nodes: NodeStatuses) -> Iterator[str]:
+    """Yield a problem for each node of the HA pair that does not answer."""
     for node in nodes:
         if node.error:
             yield f"{node.name} does not answer: {node.error}"
@@ -163,7 +164,11 @@ def _check_engine(nodes: NodeStatuses) -> Iterator[str]:
 
 
 def _check_fencing(nodes: NodeStatuses) -> Iterator[str]:
-    """Yield a problem if a node was told to run alone, or cannot fence its peer."""
+    """Yield a problem if a node was told to run alone, or cannot fence its peer.
+
+    ``alone`` and ``peer_is_off`` are an admin's overrides, set with ``b2ct-ha-alone``. ``fencing``
+    is the error from querying the peer's fence devices.
+    """
     remedy = "set with b2ct-ha-alone; when the other node is back: systemctl stop b2ct-ha-alone"
     for node in nodes:
         if node.peer_is_off:
@@ -175,7 +180,10 @@ def _check_fencing(nodes: NodeStatuses) -> Iterator[str]:
 
 
 def _check_replication(nodes: NodeStatuses) -> Iterator[str]:
-    """Yield a problem for each DRBD replica that is disconnected or not up to date."""
+    """Yield a problem for each DRBD replica that is disconnected or not up to date.
+
+    Also yield one for a node that DRBD's constraint keeps from taking over (``barred``).
+    """
     for node in nodes:
         if node.barred:
             yield f"{node.name} cannot take over until its copy is in sync: the other one is newer"
@@ -192,7 +200,11 @@ def _check_replication(nodes: NodeStatuses) -> Iterator[str]:
 
 
 def _check_units(nodes: NodeStatuses) -> Iterator[str]:
-    """Yield problems with services: down on the active node, up on standby, wrong at boot."""
+    """Yield problems with the systemd units of the HA pair's services.
+
+    They must run on the active node, and not on the standby. ``node.boot`` lists the commands that
+    would correct which units start at boot.
+    """
     for node in nodes:
         for unit, state in node.units.items():
             if node.active and state != "active":

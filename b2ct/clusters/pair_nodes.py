@@ -154,7 +154,12 @@ def status_script(nodes: PairNodes, name: str) -> str:
 def parse_node_status(
     nodes: PairNodes, name: str, result: CommandResult, fencing_error: str = ""
 ) -> NodeStatus:
-    """Parse the output of :func:`status_script` into a node's status."""
+    """Parse the output of :func:`status_script` into a node's status.
+
+    A node is ``barred`` from taking over if DRBD's constraint allows only its peer to be active.
+    The cluster engine must start at boot and the services must not, so ``boot`` lists the commands
+    that correct this. ``fencing_error`` says why the node cannot fence its peer.
+    """
     if result.error:
         return NodeStatus(name, error=result.error)
     outputs = parse_sections(result.text)
@@ -228,7 +233,11 @@ def _pacemaker_peer_state(crm_mon_xml: str, peer: str) -> str:
 
 
 def _allowed_by_drbd(constraints_xml: str) -> set[str]:
-    """Return the nodes that DRBD's constraints allow to be active while out of sync."""
+    """Return the nodes that DRBD's constraints allow to be active while out of sync.
+
+    When replication breaks, DRBD's handler adds a Pacemaker constraint that names the node with the
+    newer data. Without such a constraint, the set is empty.
+    """
     try:
         locations = ET.fromstring(constraints_xml).iter("rsc_location")  # noqa: S314 - Pacemaker's own
     except ET.ParseError:

@@ -85,6 +85,7 @@ class Recorder:
         return False
 
     def _reconnect_loop(self) -> None:
+        """Run one SSH session after another, until the recorder is stopped."""
         while not self._stop.is_set():
             with debug.timed("ssh", "virtual IP", "write test records"):
                 self._run_session()
@@ -126,7 +127,11 @@ class Recorder:
                 stderr_lines.append(line.decode(errors="replace"))
 
     def _write_records(self, process: subprocess.Popen[bytes]) -> None:
-        """Send numbered records until one is not acknowledged, or the recorder is stopped."""
+        """Send numbered records until one is not acknowledged, or the recorder is stopped.
+
+        The writer on the node echoes a record's number once it is on disk. Until then, the record
+        counts as ``doubtful``.
+        """
         assert process.stdin and process.stdout
         while not self._stop.is_set():
             record_id = self._next_record_id
@@ -153,7 +158,11 @@ class Recorder:
 def _writer_command(
     nodes: PairNodes, login_node: str, file_name: str
 ) -> tuple[list[str], bytes | None]:
-    """Return the ssh command that runs the writer through the VIP, and the stdin for sudo."""
+    """Return (ssh command, stdin for sudo) to run the drill's record writer through the VIP.
+
+    ssh connects through a relay, which retries until a node has the VIP. The relay runs on the
+    workstation if that reaches the VIP, and otherwise on ``login_node``.
+    """
     node_connection = nodes.connections[login_node]
     if node_connection.local:
         raise B2ctError(
@@ -221,7 +230,10 @@ def _write_known_hosts(nodes: PairNodes) -> Path:
 
 
 def _ssh_answers(address: str, port: int) -> bool:
-    """Return whether an SSH banner arrives; in some networks a connection proves nothing."""
+    """Return whether an SSH banner arrives from an address and port.
+
+    In some networks, an accepted TCP connection alone does not prove that sshd is there.
+    """
     with (
         contextlib.suppress(OSError),
         socket.create_connection((address, port), _PROBE_TIMEOUT_S) as sock,

@@ -140,7 +140,10 @@ def _parse_member_status(san: San, name: str, result: CommandResult) -> MemberSt
 
 
 def _parse_volume_group(output: str) -> VolumeGroup | None:
-    """Parse a line of ``vgs`` with ``_GROUP_FIELDS``; return None if there is no such line."""
+    """Parse a line of ``vgs`` with ``_GROUP_FIELDS``; return None if there is no such line.
+
+    For a volume group that is shared through dlm, the lock arguments end in the cluster's name.
+    """
     columns = [column.strip() for column in output.split(",")]
     if len(columns) != len(_GROUP_FIELDS.split(",")):
         return None
@@ -150,6 +153,7 @@ def _parse_volume_group(output: str) -> VolumeGroup | None:
 
 
 def _check_reachable(_site: Site, member: MemberStatus) -> Iterator[str]:
+    """Yield a problem if a member of the SAN's cluster does not answer."""
     if member.error:
         yield f"{member.name} does not answer: {member.error}"
 

@@ -29,7 +29,11 @@ _STATUS_SCRIPT: Final = in_sections(
 
 @dataclass(frozen=True)
 class SbdDisk:
-    """An SBD disk as a member reads it. ``slots`` has the message for each member, or ``clear``."""
+    """An SBD disk as a member reads it.
+
+    ``watchdog`` and ``msgwait`` are the timeouts in its header, in seconds, or 0 if that is
+    unreadable. ``slots`` has the pending message for each member, or ``clear``.
+    """
 
     device: str
     watchdog: int
@@ -44,7 +48,10 @@ class SbdDisk:
 
 @dataclass(frozen=True)
 class SbdStatus:
-    """The state of SBD on a member. ``watchdog`` is the device that it uses, if any."""
+    """The state of SBD on a member. ``watchdog`` is the device that it uses, if any.
+
+    ``software`` means that it is the kernel's softdog. ``timeout`` is the watchdog's, in seconds.
+    """
 
     node: str
     error: str = ""
@@ -85,7 +92,11 @@ def find_problems(site: Site, member: SbdStatus) -> list[str]:
 
 
 def _parse_status(name: str, result: CommandResult) -> SbdStatus:
-    """Parse the output of ``_STATUS_SCRIPT`` into a member's SBD status."""
+    """Parse the output of ``_STATUS_SCRIPT`` into a member's SBD status.
+
+    The section ``held`` shows the watchdog device that the SBD daemon has open. ``watchdogs`` has a
+    line ``name|state|timeout|identity`` for each watchdog of the node.
+    """
     if result.code != 0:
         return SbdStatus(name, error=result.reason)
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
@@ -135,6 +146,7 @@ def _sbd_section(site: Site) -> Sbd:
 
 
 def _check_daemon(_site: Site, member: SbdStatus) -> Iterator[str]:
+    """Yield a problem if a member does not answer, or its SBD daemon does not run."""
     if member.error:
         yield f"{member.node} does not answer: {member.error}"
     elif not member.running:

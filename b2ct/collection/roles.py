@@ -25,7 +25,17 @@ INVENTORY_VARIABLES: Final = frozenset(
 
 
 class Store(Model):
-    """A role's data that cannot be rebuilt: one part of the backup, and how it is restored."""
+    """A role's data that cannot be rebuilt: one part of the backup, and how it is restored.
+
+    ``what`` describes it in plans. ``group``, ``when`` and ``node`` select its nodes, and ``alike``
+    means that they all have the same data. ``files`` is a command that prints the paths to save,
+    which may change meanwhile if ``busy``.
+
+    ``restore`` is the point of a deployment at which ``user`` unpacks it, and ``room`` the
+    directory that needs the space. The command ``found`` succeeds if a node still has the data,
+    ``keep`` prints files not to overwrite, and ``load`` receives the first file. Restoring the part
+    that ``follows`` names restores this one too.
+    """
 
     what: str
     group: str
@@ -118,7 +128,11 @@ def role_declaration(role: str) -> Declaration | None:
 
 
 def role_inputs(role: str) -> frozenset[str]:
-    """Return the variables that a role reads: its arguments, their old names, and ``reads``."""
+    """Return the variables that a role reads: its arguments, their old names, and ``reads``.
+
+    ``reads``, in the role's meta/b2ct.yml, lists the variables that it reads besides its own
+    arguments.
+    """
     declared = role_declaration(role)
     former_names = (row.old for row in old_names(Kind.VARIABLE, role))
     return frozenset(
@@ -135,6 +149,9 @@ def role_variables(role: str, file: str) -> dict[str, Any]:
 
 def declared_packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
     """Yield each package list that a role declares for a Debian release, with its condition.
+
+    Each key of ``packages`` in meta/b2ct.yml is a package, or a dotted path to a list in the role's
+    ``vars``. The condition is ``True`` or a Jinja expression on the role's variables.
 
     :raises B2ctError: the declaration names a variable that the role does not have.
     """

@@ -100,7 +100,10 @@ def _roles_in(stage: str, playbook_text: str) -> tuple[StageRole, ...]:
 
 
 def is_guard(play: Mapping[str, Any]) -> bool:
-    """Return whether a play only repeats refusals that a deployment makes before any stage."""
+    """Return whether a play is a safety check that `b2ct deploy` skips.
+
+    Such a play only refuses what the command has already refused before its first stage.
+    """
     return bool(play.get("vars", {}).get("b2ct_guard"))
 
 
@@ -171,7 +174,10 @@ def playbook_importing(files: Iterable[Path]) -> str:
 
 
 def ran_all_plays(source: Path | str, plays_started: int) -> bool:
-    """Return whether a host's failure has surely not aborted the playbook for other hosts.
+    """Return whether all plays of a playbook surely ran, even if a host has failed.
+
+    That needs every play to have started, and none to have ``any_errors_fatal``, with which one
+    host's failure ends it for the others.
 
     :param source: the playbook's file, or its text.
 

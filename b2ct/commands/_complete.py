@@ -21,7 +21,10 @@ _Completion = Callable[[click.Context, click.Parameter, str], list[CompletionIte
 
 
 def _completion(values: _Values) -> _Completion:
-    """Turn a function that returns all values into a click completion for a prefix."""
+    """Turn a function that returns all values into a click completion for a prefix.
+
+    Values that the command line already has are left out. After any error, nothing is suggested.
+    """
 
     @functools.wraps(values)
     def complete(
@@ -74,7 +77,7 @@ def stages(_ctx: click.Context) -> Iterable[str]:
 
 @_completion
 def check_areas(ctx: click.Context) -> Iterable[str]:
-    """Return the areas of checks, including the site's own."""
+    """Return the areas (groups of checks) of `b2ct verify`, including the site's own."""
     from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, areas
 
     return (area.name for area in areas((BUILTIN_CHECKS, _site_file(ctx).parent / SITE_CHECKS)))

@@ -84,6 +84,9 @@ def print_images(images: Sequence[Image], *, as_json: bool) -> None:
 
 
 def describe_contents(manifest: Manifest, sha256: str) -> str:
-    """Return an image's SHA256, preceded by its package count if the manifest has one."""
+    """Return an image's SHA256, preceded by its package count if the manifest has one.
+
+    b2ct does not know the packages of every disk image.
+    """
     packages = f"{human_count(len(manifest.packages), 'package')}, " if manifest.packages else ""
     return f"{packages}SHA256 {sha256}"

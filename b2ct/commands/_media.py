@@ -53,6 +53,7 @@ def media_options(medium_name: str) -> Callable[[Command], Command]:
             release: str | None,
             **other_options: object,
         ) -> None:
+            """Call the command with a ``MediumRequest`` built from the node selection."""
             request = MediumRequest(nodes, everything, ReleaseId(release) if release else None)
             command(request=request, **other_options)
 
@@ -62,7 +63,10 @@ def media_options(medium_name: str) -> Callable[[Command], Command]:
 
 
 def print_new_medium(medium: FinishedMedium, *, as_json: bool) -> None:
-    """Print the properties of a new medium, and the nodes that it does not install."""
+    """Print the properties of a new ISO or USB image, and the nodes it does not install.
+
+    For each release that was left out, a note gives the command that builds its ISO or image.
+    """
     if as_json:
         click.echo(medium.manifest.text(), nl=False)
     else:

@@ -63,7 +63,10 @@ _MIN_SIMILARITY: Final = 0.7
 
 
 def no_such_command(unknown_name: str, ctx: click.Context) -> click.UsageError:
-    """Return the usage error for an unknown command, with a suggestion if there is one."""
+    """Return the usage error for an unknown command, with a suggestion if there is one.
+
+    If the unknown name is a site, the error says that the command must come first.
+    """
     group = " ".join(ctx.command_path.removeprefix(ctx.find_root().command_path).split())
     message = f"No such command {unknown_name!r}."
     if any(os.path.isfile(folder / unknown_name / "site.yml") for folder in (INVENTORIES, Path())):  # noqa: PTH113 - any word, however long
@@ -80,7 +83,12 @@ def no_such_command(unknown_name: str, ctx: click.Context) -> click.UsageError:
 
 
 def _suggest_commands(unknown_name: str, group: str, ctx: click.Context) -> list[str]:
-    """Return the commands that the user may have meant, such as ``node drain``."""
+    """Return the commands that the user may have meant, such as ``node drain``.
+
+    ``group`` is the command group in which the name was typed, or empty at the top level. Known
+    mix-ups and synonyms from other tools take precedence over a similar spelling. At the top level,
+    a subcommand also matches without its group (``drain``) or with a hyphen (``node-drain``).
+    """
     if top_level_command := _OUTSIDE_GROUP.get(f"{group} {unknown_name}"):
         return [top_level_command]
     if group and unknown_name == "help":

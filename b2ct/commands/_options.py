@@ -50,7 +50,10 @@ def site_argument(command: Command) -> Command:
 
 
 def download_site_option(command: Command) -> Command:
-    """Add ``--site``, for its proxy and CA certificates, to a command without ``SITE``."""
+    """Add ``--site`` to a command that downloads files and has no ``SITE`` argument.
+
+    The option only selects the proxy and CA certificates for the downloads.
+    """
     return click.option(
         "--site",
         type=SitePath(),
@@ -61,7 +64,10 @@ def download_site_option(command: Command) -> Command:
 
 
 def _use_site_proxy(ctx: click.Context, _: click.Parameter, site: Path | None) -> Path | None:
-    """Make the command's downloads use the site's proxy and CA certificates."""
+    """Make the command's downloads use the site's proxy and CA certificates.
+
+    This is a click callback. It has no effect during shell completion (``resilient_parsing``).
+    """
     if site is not None and not ctx.resilient_parsing:
         # Use the root context: click frees its resources even if a later argument is invalid.
         ctx.find_root().with_resource(downloads_for(lambda: load_site(site)))
@@ -183,6 +189,7 @@ def vault_options(command: Command) -> Command:
         ask_vault_pass: bool,
         **other_options: object,
     ) -> None:
+        """Call the command with the three vault options combined into ``VaultOptions``."""
         command(vault=VaultOptions(vault_id, vault_password_file, ask_vault_pass), **other_options)
 
     return cast(Command, with_vault)

@@ -18,7 +18,11 @@ def add_old_options(command: click.Command, command_name: str) -> None:
 
 
 def _alias_option(command: click.Command, old_name: OldName) -> click.Option:
-    """Return a hidden option that maps an old option name to its replacement, if any."""
+    """Return a hidden option that keeps an option name from an earlier release working.
+
+    If ``old_name.new`` is empty, the option is obsolete, and is accepted but ignored. If it has no
+    leading dash, the option has become the ``NODE`` argument. Otherwise it was only renamed.
+    """
     if not old_name.new:
         return click.Option([old_name.old], is_flag=True, hidden=True, expose_value=False)
     if not old_name.new.startswith("-"):
@@ -35,7 +39,11 @@ def _alias_option(command: click.Command, old_name: OldName) -> click.Option:
 
 
 def _alias_for_argument(argument: click.Parameter, old_name: OldName) -> click.Option:
-    """Return a hidden alias for an option that has become a positional argument."""
+    """Return a hidden alias for an option that has become a positional argument.
+
+    The option is eager, so click processes it first. The argument gets a callback that then takes
+    over the option's values.
+    """
 
     def store_option_values(
         ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None

@@ -46,7 +46,7 @@ discard_option = click.option(
 
 
 def host_pattern(site: Site, nodes: Sequence[str], stages: Sequence[str] = ()) -> str | None:
-    """Join node names, groups and patterns into one Ansible host pattern; None means all.
+    """Join node names, groups and patterns into one Ansible host pattern, or None for all.
 
     ``stages`` are the values of ``--stage``. They only serve to print a note if the admin seems to
     have given another stage in place of a node.
@@ -86,7 +86,10 @@ def print_report(report: Report, *, as_json: bool, good: bool = True) -> None:
 
 
 def print_status(report: Report, *, as_json: bool, good: bool) -> None:
-    """Print a status report like :func:`print_report`, or an error if no node is reachable."""
+    """Print a status report like :func:`print_report`, or an error if no node is reachable.
+
+    With ``--json``, the report is printed even then, before the error.
+    """
     if good or not (unreachable := detect_unreachable_site()):
         print_report(report, as_json=as_json, good=good)
         return

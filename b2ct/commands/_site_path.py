@@ -23,7 +23,12 @@ class SitePath(click.ParamType):  # type: ignore[type-arg] # not generic in olde
         param: click.Parameter | None,
         ctx: click.Context | None,
     ) -> Path:
-        """Return the site's path. Its existence is checked later, when the site is read."""
+        """Return the site's path. Its existence is checked later, when the site is read.
+
+        A bare name refers to ./inventories/NAME if it does not exist in the working directory. If
+        it is a directory there but has no site.yml, an existing ./inventories/NAME is preferred
+        too.
+        """
         path = Path(value)
         if len(path.parts) == 1 and not path.exists():
             return INVENTORIES / path

@@ -52,6 +52,7 @@ def needs_nodes(command: Command) -> Command:
 
     @functools.wraps(command)
     def wrapper(*, site: Path, vault: VaultOptions, login: Login, **other_options: object) -> None:
+        """Run the command, and save the arguments that a later probe of the nodes needs."""
         from b2ct.remote.hosts import CONTACT_ERRORS
 
         CONTACT_ERRORS.clear()
@@ -82,9 +83,13 @@ def exit_if_unreachable(
 
 
 def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[None]:
-    """Return :func:`exit_if_unreachable` for a command that prints playbook events as JSON."""
+    """Return :func:`exit_if_unreachable` for a command that prints playbook events as JSON.
+
+    With ``--json``, an unreachable site is reported as a failure of ``stage`` on every node.
+    """
 
     def print_failed_stage(unreachable: SiteUnreachable) -> None:
+        """Print the JSON event that ends the stage, with a failed login for each node."""
         from b2ct.deploy.run import Failure, StageEnd
         from b2ct.deploy.view import Json
 
@@ -102,6 +107,8 @@ def detect_unreachable_site(*, ask: bool = False) -> SiteUnreachable | None:
     If every connection of this command has failed so far, the remaining nodes are probed. A command
     that has contacted no node itself probes only with ``ask``, which is for commands that connect
     through Ansible or the checks.
+
+    ``CONTACT_ERRORS`` maps each contacted node to its error, which is empty if the node answered.
     """
     from b2ct.remote.hosts import CONTACT_ERRORS, RemoteHosts, open_hosts
     from b2ct.remote.unreachable import detect_unreachable_site

@@ -65,6 +65,11 @@ def maintenance_command(
         ignored: tuple[str, ...] = (),
         **own_options: object,
     ) -> None:
+        """Lock the site, plan the work, perform it unless it is a dry run, and print the report.
+
+        A plan with obstacles is printed but not started. Except in a dry run, the command then
+        fails with the plan's remedy. ``ignored`` holds the values of ``--ignore-check``.
+        """
         from b2ct.deploy.session import locked
         from b2ct.deploy.unfinished import can_give_up
         from b2ct.maintain.site import open_site
@@ -122,7 +127,12 @@ def _plan_work(
     urgent: bool,
     dry_run: bool,
 ) -> Work:
-    """Return the planned work, or a refusal of it; exit if no node is reachable."""
+    """Return the planned work of the command ``name``, or exit if no node is reachable.
+
+    If an unfinished operation blocks the command, the work has only obstacles and no steps. An
+    ``urgent`` command is never blocked in this way. ``running_site.record`` lists the unfinished
+    operations, as read from the nodes.
+    """
     from b2ct.deploy.unfinished import reminders
     from b2ct.maintain.work import Work
     from b2ct.remote.hosts import CONTACT_ERRORS
@@ -132,6 +142,7 @@ def _plan_work(
         CONTACT_ERRORS.clear()  # so that bad input is not reported as unreachable nodes
 
     def print_empty_work(unreachable: SiteUnreachable) -> None:
+        """Print the command's usual JSON report without steps, plus the connection errors."""
         print_json(Work().as_json() | unreachable.as_json())
 
     with exit_if_unreachable(print_empty_work):
@@ -151,7 +162,10 @@ def _plan_work(
 
 
 def _refusal_if_unfinished(running_site: RunningSite, name: str) -> Work | None:
-    """Return a refusal if an unfinished operation blocks the command ``name``, else None."""
+    """Return a refusal if an unfinished operation blocks the command ``name``, else None.
+
+    A refusal is a ``Work`` without steps, whose obstacles are the blocking operations.
+    """
     from b2ct.deploy import unfinished
     from b2ct.maintain.work import Work
 
@@ -165,7 +179,10 @@ def _refusal_if_unfinished(running_site: RunningSite, name: str) -> Work | None:
 
 
 def migration_options(command: Command) -> Command:
-    """Add the options for VM migration to a command; its function gets them as one object."""
+    """Add the options for VM migration to a command.
+
+    The command's function gets them as one argument, ``moving: MigrationOptions``.
+    """
 
     @click.option(
         "--interrupt",
@@ -189,6 +206,10 @@ def migration_options(command: Command) -> Command:
         limit_s: float,
         **other_options: Any,  # noqa: ANN401 - click's
     ) -> object:
+        """Call the command with the migration options combined into ``moving``.
+
+        Only some commands have ``--remove-workers``, so it is taken from the other options.
+        """
         from b2ct.maintain.evacuation.drain import MigrationOptions
         from b2ct.opennebula.vms.placement import Consents
 

@@ -21,7 +21,10 @@ _NON_LINUX_HINTS: Final = {
 
 
 def require_system(command: str) -> None:
-    """Refuse a command that cannot work on this workstation."""
+    """Refuse a command that cannot work on this workstation.
+
+    Most commands need Linux, and those in ``_ANSIBLE_COMMANDS`` also need the setpriv program.
+    """
     if command not in _PORTABLE_COMMANDS and not is_linux():
         raise B2ctError(
             f"b2ct {command} needs Linux",

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 
 class _BackupGroup(click.Group):
-    """A group that runs as a plain command, unless its first argument is ``list``."""
+    """A group that runs as a plain command, unless its first argument is ``list``.
+
+    This allows both ``b2ct backup SITE`` and ``b2ct backup list SITE``.
+    """
 
     allow_extra_args = False
     allow_interspersed_args = True
@@ -40,7 +43,10 @@ class _BackupGroup(click.Group):
         return super().make_context(info_name, args, parent, **extra)
 
     def _is_site_named_list(self, args: list[str]) -> bool:
-        """Return whether ``list`` is the only argument and a site of that name exists."""
+        """Return whether ``list`` is the only argument and a site of that name exists.
+
+        ``b2ct backup list`` then backs up that site, instead of listing backups.
+        """
         _, extra_args, _ = self.make_parser(click.Context(self)).parse_args(list(args))
         return not extra_args and SitePath().convert(args[0], None, None).exists()
 

@@ -307,7 +307,11 @@ def _process_each(
     *,
     as_json: bool,
 ) -> None:
-    """Process each base medium, continuing after errors; fail at the end if any failed."""
+    """Process each base medium, continuing after errors, and fail at the end if any failed.
+
+    With only one medium, its error is raised directly. With ``as_json``, the records of the
+    successful media are printed as one list.
+    """
     records: list[Record] = []
     errors: list[B2ctError] = []
     for item in items:
@@ -343,7 +347,10 @@ def _table_row(medium: ListRow) -> tuple[str, str, str, str]:
 
 
 def _verification_method(entry: Entry | None) -> str:
-    """Return how a medium will be verified when it is downloaded."""
+    """Return how a medium will be verified when it is downloaded, for ``b2ct base list``.
+
+    The text names an option if the admin must supply the signing key's fingerprint or the checksum.
+    """
     if entry is None:
         return ""
     if isinstance(entry, NetbootEntry):

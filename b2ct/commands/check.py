@@ -32,7 +32,11 @@ class _Findings:
     notes: list[Note] = field(default_factory=list)
 
     def add(self, notes: Iterable[Note]) -> None:
-        """Record the notes, but count each ``Fault`` among them as a problem."""
+        """Record the notes, but count each ``Fault`` among them as a problem.
+
+        A ``Fault`` is a part of the cloud that cannot work as configured. Other commands tolerate
+        it.
+        """
         for note in notes:
             if isinstance(note, Fault):
                 self.problems.append(Problem(*astuple(note)))
@@ -81,7 +85,11 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
 
 
 def _check_site(site: Path, vault: VaultOptions) -> _Findings:
-    """Validate site.yml, then vault.yml and lab.yml next to it; collect problems and notes."""
+    """Validate site.yml, vault.yml and lab.yml, and return their problems and notes.
+
+    The other two files are checked even if site.yml is invalid, unless its format is too new for
+    this b2ct.
+    """
     findings = _Findings()
     path = site_file(site)
     try:

@@ -98,7 +98,9 @@ def deploy(
 ) -> bool:
     """Deploy a site and print the outcome; return whether every node is finished.
 
-    ``names`` are the stages to run, and ``ignored`` are the values of ``--ignore-check``.
+    ``names`` are the stages to run. Naming any also runs their unchanged roles, as ``full`` does.
+    ``ignored`` are the values of ``--ignore-check``. Leftovers are objects that b2ct created and
+    site.yml no longer lists. They are only reported.
     """
     from b2ct.deploy.session import open_session, stages_of
     from b2ct.deploy.view import view

@@ -57,7 +57,10 @@ def _parse_bmc_option(
 def _parse_column_option(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
 ) -> Mapping[str, str]:
-    """Parse values such as ``Service Tag=serial``: a column's header or number, and its use."""
+    """Parse values such as ``Service Tag=serial`` into a mapping of columns to meanings.
+
+    A column of the server list is given by its header or its number.
+    """
     columns: dict[str, str] = {}
     for value in values:
         header, _, meaning = (part.strip() for part in value.rpartition("="))
@@ -300,7 +303,11 @@ def _print_fencing_notes(
 def _map_list_nics(
     findings: Sequence[Finding], plan: NodePlan, site: Site
 ) -> Mapping[str, Sequence[str]]:
-    """Map each NIC name in the server list to the site.yml NICs with the same MAC addresses."""
+    """Map each NIC name in the server list to the site.yml NICs with the same MAC addresses.
+
+    This covers the addresses that site.yml already has, and those that it is about to get for new
+    servers (``plan.placements``) and replaced NICs (``finding.changed``).
+    """
     mac_tables = [node.macs for node in site.nodes.values()]
     mac_tables += [placement.entries["macs"] for placement in plan.placements]
     for finding in findings:
@@ -317,7 +324,12 @@ def _map_list_nics(
 def _describe_columns(
     server_list: ServerList, site_nics: Mapping[str, Sequence[str]]
 ) -> Iterator[str]:
-    """Yield lines that show how each column was interpreted, and what was ignored."""
+    """Yield lines that show how each column was interpreted, and what was ignored.
+
+    ``site_nics`` maps each NIC name in the server list to its names in site.yml. A column with
+    ``nic`` set holds that NIC's MAC addresses. A list with one row per NIC instead has a column of
+    NIC names.
+    """
     used_columns = []
     ignored_columns = []
     for column in server_list.columns:
@@ -457,7 +469,11 @@ def _describe_known_node(finding: Finding) -> Iterator[str]:
 
 
 def _describe_placement(record: ServerRecord, plan: NodePlan, old_site: Site) -> str:
-    """Describe the node that a server will become: new, or in place of an existing node."""
+    """Return the table cell that says which node a newly discovered server will become.
+
+    That is a new node, shown with its addresses, or a node in site.yml whose server is replaced or
+    was not yet identified. ``placement.entries`` are the settings to write to site.yml.
+    """
     placement = next(candidate for candidate in plan.placements if candidate.record is record)
     disk = placement.entries.get("disk", {})
     serials = [drive["serial"] for drive in disk.get("members", [disk]) if "serial" in drive]
@@ -485,6 +501,10 @@ def _node_name(finding: Finding, plan: NodePlan) -> str:
 
 
 def _finding_as_json(finding: Finding, plan: NodePlan) -> Mapping[str, Any]:
+    """Return a server's record as JSON data, with its node and its state in site.yml.
+
+    The state "changed" means a known node whose MAC addresses differ from those in site.yml.
+    """
     record = finding.record
     if finding.changed:
         state = "changed"

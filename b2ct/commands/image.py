@@ -46,7 +46,7 @@ _json_option = json_option("Print the result as JSON, and progress as JSON lines
 
 
 def _release_option(help_text: str) -> Callable[[Command], Command]:
-    """Return the ``--release`` option, which accepts the ID of a Debian release."""
+    """Return the ``--release`` option, limited to Debian, whose images b2ct can build."""
     return click.option(
         "--release", type=click.Choice(_DEBIAN_RELEASE_IDS), metavar="ID", help=help_text
     )
@@ -438,7 +438,10 @@ def import_command(
 
 
 def _select_image(folders: Sequence[Path], release: str | None) -> Image:
-    """Return the stored image that the folder or release selects; fail unless it is unique."""
+    """Return the one stored system image that an image folder or a release selects.
+
+    With neither, the store must hold exactly one image. No match, or several, is an error.
+    """
     if len(folders) > 1 or (folders and release):
         raise click.UsageError("Name one image: by its folder, or by --release.")
     resolved_folders = [folder.resolve() for folder in folders]

@@ -218,7 +218,10 @@ def _inspection_lines(report: IsoReport) -> Iterator[str]:
 
 
 def _boot_structure_lines(report: IsoReport) -> Iterator[str]:
-    """Yield the report lines for the El Torito boot images and the partition tables."""
+    """Yield the report lines for the El Torito boot images and the partition tables.
+
+    ``report.second_tree`` is the label of a second ISO 9660 tree in partition 1, as on EL 10.
+    """
     for boot_image in report.boot_images:
         info_table = (
             f", boot info table {boot_image.info_table}" if boot_image.platform == "BIOS" else ""

@@ -165,7 +165,10 @@ def _write_files(rendered_files: Sequence[Rendered], folder: Path) -> None:
 
 
 def _node_roles(rendered: Rendered, site: Site) -> list[str]:
-    """Return the roles of a rendered file's node; an empty list for a whole-site file."""
+    """Return the roles of the node that a kickstart or preseed file installs.
+
+    A file for the whole site has no ``kind`` (installer profile), and gives an empty list.
+    """
     return [role.value for role in site.resolved[rendered.name].roles] if rendered.kind else []
 
 
@@ -228,7 +231,7 @@ def _diff_lines(old_file: Path, rendered: Rendered) -> Iterator[str]:
 
 
 def _note_stale_files(rendered_files: Sequence[Rendered], folder: Path) -> None:
-    """Print a note about files of an earlier run that this one has not replaced."""
+    """Warn about kickstart and preseed files in ``folder`` that this run did not write."""
     written = {rendered.path for rendered in rendered_files}
     stale_files = sorted(
         path.name

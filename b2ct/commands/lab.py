@@ -95,7 +95,7 @@ def _find_lab(site: Path) -> Lab:
 
 
 def _note_printer(as_json: bool) -> Callable[[str], None]:
-    """Return a function that prints a note to stderr."""
+    """Return a function that prints a note to stderr, as plain text or as a JSON event."""
 
     def note(text: str) -> None:
         click.echo(json.dumps({"event": "note", "text": text}) if as_json else text, err=True)

@@ -35,7 +35,7 @@ _AS_ROOT = 'sudo "$(command -v b2ct)"'
 
 
 def _field_options(command: Command) -> Command:
-    """Add an option to the command for each field of a new site."""
+    """Add an option to ``b2ct new`` for each setting of a new site, such as ``--domain``."""
     for field in reversed(list(OPTIONS.values())):
         option = click.option(field.option, field.key, metavar="TEXT", help=field.help)
         command = option(command)
@@ -101,7 +101,11 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
 def _prompt_for_missing(
     values: dict[str, str | None], workstation_defaults: WorkstationDefaults
 ) -> None:
-    """Prompt for each field that no option has set, and store the answers in ``values``."""
+    """Prompt for each setting that no option has given, and store the answers in ``values``.
+
+    A question is repeated until its answer is valid. Options and defaults are validated along the
+    way, because earlier answers decide which later questions apply.
+    """
     answers = dict(FIRST_ANSWERS)
     for field in FIELDS:
         if not field.applies(answers):
@@ -129,7 +133,8 @@ def _prompt_for_field(
 ) -> dict[str, str]:
     """Prompt until the answer is valid, and return it under the field's key.
 
-    If the field has a ``second_word``, any further words answer that other field.
+    One prompt can answer two fields. If ``field.second_word`` names another field, the first word
+    answers this one and the remaining words answer the other. The result then has both keys.
     """
 
     def validated(text: str) -> dict[str, str]:
@@ -150,7 +155,11 @@ def _prompt_for_field(
 
 
 def _validate_answer(field: Field, text: str, earlier_answers: Mapping[str, str]) -> str:
-    """Return the normalised answer; raise a usage error if it is invalid or in conflict."""
+    """Return the normalised answer to a prompt, or raise a usage error to ask again.
+
+    An answer is refused if it is malformed, if it conflicts with earlier answers, or if the field
+    applies only to another kind of site (``field.only``).
+    """
     if field.only is not None and not field.applies(earlier_answers):
         raise click.UsageError(f"{text!r} is only for {field.only.subject}")
     try:
@@ -163,7 +172,11 @@ def _validate_answer(field: Field, text: str, earlier_answers: Mapping[str, str]
 
 
 def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
-    """Yield notes on an ambiguous disk size, and on defaults that may not suit the site."""
+    """Yield notes on an ambiguous disk size, and on defaults that may not suit the site.
+
+    A size is ambiguous if its unit is a bare letter, as in 480G. ``values`` holds what the admin
+    gave, with None where the default was used.
+    """
     if size_warning := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
         message, _hint = size_warning
         yield f"{message}; the rule at disk: in site.yml has that size"
@@ -194,7 +207,10 @@ def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Ite
 
 
 def _print_next_steps(written_files: tuple[Path, ...], site_arg: str) -> None:
-    """Print the numbered steps from the new site.yml to a deployed and verified cloud."""
+    """Print the numbered steps from the new site.yml to a deployed and verified cloud.
+
+    ``written_files`` holds site.yml, followed by vault.yml if that was created too.
+    """
     file = shlex.quote(str(written_files[0]))
     site = load_site(written_files[0])
     click.echo("\nNext steps:")

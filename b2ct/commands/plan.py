@@ -65,7 +65,12 @@ def show_plan(
     diffs: bool = False,
     ignored: tuple[str, ...] = (),
 ) -> bool:
-    """Print the plan, and return whether it has changes; exit with 1 if it is incomplete."""
+    """Print what a deployment would change, and return whether there are any changes.
+
+    ``names`` are the stages to plan, and ``ignored`` are the values of ``--ignore-check``. The
+    command exits with 1 if the plan is incomplete: a stage stopped the run, or a host's changes are
+    unknown. If no node is reachable, even for Ansible, that error replaces the text report.
+    """
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.session import open_session, stages_of

@@ -114,6 +114,10 @@ def _print_json(
     removed: Collection[Leftover],
     errors: Mapping[Leftover, str],
 ) -> None:
+    """Print the JSON report of ``b2ct prune``: planned, completed and failed removals.
+
+    It also lists the leftovers that remain, and the nodes that could not be searched.
+    """
     json_report = {
         "would_remove": [report.leftover_json(leftover) for leftover in would_remove],
         "removed": [report.leftover_json(leftover) for leftover in removed],
@@ -139,7 +143,11 @@ def _report_unreachable(hosts: RemoteHosts, names: Collection[str]) -> None:
 def _removable_leftovers(
     search_result: SearchResult, data_to_delete: Collection[str]
 ) -> list[Leftover]:
-    """Return the unblocked leftovers that hold no data, or that ``--delete-data`` names."""
+    """Return the leftovers (objects that site.yml no longer lists) that may be removed now.
+
+    One that holds data is included only if ``--delete-data`` names it. One that something blocks is
+    never included.
+    """
     leftover_ids = [leftover.ident for leftover in search_result.leftovers]
     for leftover_id in data_to_delete:
         # Only a note, not an error: after an interruption, the same command must work again.
@@ -171,7 +179,10 @@ def _confirm_removal(to_remove: Collection[Leftover], *, as_json: bool) -> None:
 def _remove_leftovers(
     hosts: RemoteHosts, fleet: Fleet, search_result: SearchResult, to_remove: Collection[Leftover]
 ) -> dict[Leftover, str]:
-    """Remove the leftovers; return the error message for each one that failed."""
+    """Remove the leftovers, and return the error message for each one that failed.
+
+    ``search_result.leftovers`` maps each leftover to the source that found it and can remove it.
+    """
     errors = {}
     for position, leftover in enumerate(to_remove, 1):
         click.echo(f"[{position}/{len(to_remove)}] removing {leftover.ident}", err=True)
@@ -190,7 +201,11 @@ def _print_summary(
     *,
     dry_run: bool,
 ) -> None:
-    """Print which leftovers were kept for their data, and how many were removed or remain."""
+    """Print which leftovers were kept for their data, and how many were removed or remain.
+
+    In a dry run, ``removed`` holds those that would be removed, which ``search_result`` still
+    lists. ``search_result.unknown`` says which nodes could not be searched.
+    """
     for leftover in search_result.leftovers:
         if leftover.data and not leftover.blocked and leftover.ident not in data_to_delete:
             click.echo(f"Kept, because it holds data; to delete it: --delete-data {leftover.ident}")

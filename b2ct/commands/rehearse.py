@@ -135,7 +135,11 @@ def command(
 def _run_step(
     step: str, inventory_dir: str, report: Path, vault: VaultOptions, login: Login
 ) -> bool:
-    """Print the command line of the step (deploy or verify), run it, and return its success."""
+    """Run ``b2ct deploy`` or ``b2ct verify`` on the lab, and return whether it succeeded.
+
+    The equivalent command line is printed first. Both run in this process and reuse ``login``, so
+    the sudo password is not asked for again.
+    """
     argv = [step, inventory_dir]
     if step == "verify":
         argv += ["--html", str(report)]

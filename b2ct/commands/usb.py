@@ -292,14 +292,18 @@ def _inspection_lines(report: KeyReport) -> Iterator[str]:
 
 
 def _device_host(ctx: click.Context) -> Host:
-    """Return the ``Host`` whose devices to use: the click context's, else this workstation."""
+    """Return the ``Host`` whose block devices are listed and written to.
+
+    That is this workstation, unless the caller, such as a test, put one in the click context.
+    """
     return ctx.find_object(Host) or Host()
 
 
 def _confirm_usb_key(usb_key: BlockDevice, consent: str | None) -> bool:
     """Return whether the admin confirms the USB key by its model and serial number.
 
-    ``consent`` is the value of ``--consent``; a mismatch there is an error. Without it, prompt.
+    ``usb_key.phrase`` is the text to type. ``consent`` is the value of ``--consent``, where a
+    mismatch is an error. Without it, the admin is shown what will be erased, and is prompted.
     """
     if consent is not None:
         if consent.split() != usb_key.phrase.split():
@@ -337,6 +341,8 @@ def _count_recorded_servers(usb_key: Path) -> int:
 
 
 def _print_write_result(image: Path, result: WriteResult) -> None:
+    """Print where the image was written, and how long writing and verifying it took."""
+
     def time_and_speed(seconds: float) -> str:
         per_second = human_size(result.written / max(seconds, 0.001))
         return f"{human_time(seconds)} ({per_second}/s)"

@@ -110,7 +110,11 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
 
 
 def _vault_file(action: str, site: Path) -> Path:
-    """Return the vault file of ``site``; it must exist, or for ``create`` must not exist."""
+    """Return the vault file that the ``SITE`` argument refers to.
+
+    ``site`` is a site's directory, its site.yml, or the path of an encrypted file. The file must
+    exist, except for the action ``create``, where it must not.
+    """
     file = site / VAULT_FILE
     if site.is_file() or (site.suffix in {".yml", ".yaml"} and not site.is_dir()):
         file = site.with_name(VAULT_FILE) if site.stem == "site" else site
@@ -128,7 +132,8 @@ def _vault_file(action: str, site: Path) -> Path:
 def _prefill_editor_env(file: Path) -> dict[str, str]:
     """Return environment variables that make the editor start with the site's passwords.
 
-    The result is empty unless ``file`` is the vault.yml next to a site.yml.
+    They set the editor to a wrapper that fills Ansible's empty file, and then starts the admin's
+    editor. The result is empty unless ``file`` is the vault.yml next to a site.yml.
     """
     site_file = file.with_name(SITE_FILE)
     if file.name != VAULT_FILE or not site_file.is_file():

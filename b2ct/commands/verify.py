@@ -30,10 +30,16 @@ EXIT_FAILED = 1
 
 
 class _VerifyCommand(click.Command):
-    """A command whose ``--json [FILE]`` option does not consume the ``SITE`` that follows it."""
+    """A command whose ``--json [FILE]`` option does not consume the ``SITE`` that follows it.
+
+    Only ``b2ct verify`` needs this: in all other commands, ``--json`` is a plain flag.
+    """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Treat the argument after ``--json`` as the site, unless another argument is the site."""
+        """Treat the argument after ``--json`` as the site, unless another argument is the site.
+
+        To do so, insert ``-`` (standard output) as the option's value before click parses the line.
+        """
         parsed = self.make_parser(ctx).parse_args(list(args))[0]
         site = parsed.get("site")
         json_value = parsed.get("json_file")
@@ -191,9 +197,10 @@ def command(
 def _print_report(
     report: Report, json_file: Path | None, *, quiet: bool, is_unreachable: bool
 ) -> None:
-    """Print the report as JSON if ``json_file`` is ``-``; else as text, and write the JSON file.
+    """Print the report as text, and write it as JSON to ``json_file`` if that is given.
 
-    The text is omitted if no node is reachable.
+    If ``json_file`` is ``-``, the JSON is printed instead of the text. The text is also omitted if
+    no node is reachable.
     """
     from b2ct import verify
 

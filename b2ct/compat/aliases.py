@@ -11,7 +11,12 @@ _Data = TypeVar("_Data")
 
 
 def with_old_keys(command: str, report: _Data) -> _Data:
-    """Add the JSON keys of earlier releases to a command's report, in place, and return it."""
+    """Add the JSON keys of earlier releases to a command's report, in place, and return it.
+
+    This keeps scripts working that read a key which has been renamed. ``old_name.within`` is
+    ``COMMAND:PATH``, the place of the key. The old key gets the new key's value or, with
+    ``equals``, a boolean that says whether the new key has that value.
+    """
     for old_name in old_names(Kind.JSON_KEY):
         command_name, _, path = old_name.within.partition(":")
         if command_name != command:

@@ -13,7 +13,10 @@ from typing import Final
 
 
 class Kind(StrEnum):
-    """The kind of thing that was renamed. Each comment gives that kind's ``OldName.within``."""
+    """The kind of thing that was renamed.
+
+    The comments say what the scope of the name, ``OldName.within``, holds for each kind.
+    """
 
     COMMAND = "command"
     OPTION = "option"  # the command, without "b2ct"
@@ -33,8 +36,9 @@ class Kind(StrEnum):
 class OldName:
     """A name from an earlier release, and its replacement ``new`` (empty if none is needed).
 
-    ``note`` explains how the meaning differs; a name with a note is not a plain alias. ``release``
-    is the last release that documented ``old``.
+    ``within`` is the scope of the name, such as a command or a role (see :class:`Kind`). ``note``
+    explains how the meaning differs, so a name with a note is not a plain alias. ``release`` is the
+    last release that documented ``old``.
     """
 
     kind: Kind
@@ -67,7 +71,11 @@ def _renamed_variables(old_role: str, role: str, *names: str) -> tuple[OldName, 
 
 
 def _old_error_keys(within: str) -> tuple[OldName, ...]:
-    """Return entries for the JSON keys ``answers`` and ``said``, which ``error`` replaced."""
+    """Return entries for the old JSON keys ``answers`` and ``said``, now both ``error``.
+
+    ``said`` has the same text as ``error``, and ``answers`` is true if that text is empty.
+    ``within`` is the command and the path of the object that has these keys.
+    """
     return (
         OldName(Kind.JSON_KEY, within, "answers", "error", equals=""),
         OldName(Kind.JSON_KEY, within, "said", "error"),
@@ -75,7 +83,10 @@ def _old_error_keys(within: str) -> tuple[OldName, ...]:
 
 
 def _replaced_check(area: str, old: str, title: str, *new_checks: str) -> tuple[OldName, ...]:
-    """Return an entry for each check that replaces the check ``old``."""
+    """Return an ``OldName`` for each check of ``b2ct verify`` that replaces the check ``old``.
+
+    ``area`` names the file of checks. ``title`` is the old check's name in JUnit reports.
+    """
     return tuple(OldName(Kind.CHECK, area, old, new_check, value=title) for new_check in new_checks)
 
 
@@ -268,5 +279,8 @@ def plain_aliases(kind: Kind, within: str | None = None) -> dict[str, str]:
 
 
 def successor_checks(area: str, check: str) -> tuple[str, ...]:
-    """Return the checks that replace an old check; an empty tuple for a current check."""
+    """Return the checks that run in place of a check name from an earlier release.
+
+    ``area`` names the file of checks. The result is empty if ``check`` is a current name.
+    """
     return tuple(entry.new for entry in old_names(Kind.CHECK, area) if entry.old == check)

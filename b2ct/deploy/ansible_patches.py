@@ -30,7 +30,7 @@ def poll_less_often() -> bool:
     """Make Ansible's strategy plugins sleep longer while they wait for a free fork.
 
     They poll 10,000 times a second, regardless of ``internal_poll_interval``. That uses a whole
-    core if there are more hosts than forks.
+    core if there are more hosts than forks. Return whether the patch could be applied.
     """
     strategies = [_resolve("ansible.plugins.strategy"), _resolve("ansible.plugins.strategy.free")]
     if any(getattr(strategy, "time", None) is not time for strategy in strategies):
@@ -43,7 +43,10 @@ def poll_less_often() -> bool:
 
 
 def use_all_processors() -> bool:
-    """Stop Mitogen from reserving a CPU core for a process that is mostly idle."""
+    """Stop Mitogen from reserving a CPU core for a process that is mostly idle.
+
+    Mitogen's base ``Policy`` pins no process. Return whether the patch could be applied.
+    """
     affinity = _resolve("ansible_mitogen.affinity", "policy", "Policy")
     if not affinity:
         return False
@@ -52,7 +55,11 @@ def use_all_processors() -> bool:
 
 
 def keep_warnings() -> bool:
-    """Pass the warnings of no_log tasks to callbacks, as ansible-core does since 2.19."""
+    """Pass the warnings of no_log tasks to callbacks, as ansible-core does since 2.19.
+
+    ``_PRESERVE`` lists the result keys that no_log does not censor. Return whether the patch was
+    needed and applied.
+    """
     task_result_module = _resolve("ansible.executor.task_result", "_PRESERVE")
     if not task_result_module or "warnings" in task_result_module._PRESERVE:
         return False
@@ -63,7 +70,8 @@ def keep_warnings() -> bool:
 def mark_changed(counts_as_changed: Callable[[str, Any], bool]) -> bool:
     """Make Ansible report a successful task or loop item as changed if a predicate holds.
 
-    ``counts_as_changed`` gets the host's name, and the task with its arguments templated.
+    ``counts_as_changed`` gets the host's name, and the task with its arguments templated. Return
+    False, without patching, if this ansible-core is untested or lacks the method.
     """
     executor = _resolve("ansible.executor.task_executor:TaskExecutor", "_execute")
     if not (executor and _is_tested_release()):
@@ -85,7 +93,11 @@ def mark_changed(counts_as_changed: Callable[[str, Any], bool]) -> bool:
 
 
 def watch_reads(on_file: Callable[[object], None], on_lookup: Callable[[str], None]) -> bool:
-    """Call ``on_file`` for each local file that Ansible reads, ``on_lookup`` for each lookup."""
+    """Patch Ansible to report the local files that it reads and the lookups that it uses.
+
+    ``on_file`` gets each file's path, and ``on_lookup`` each lookup's name. Return False, without
+    patching, if this ansible-core is untested or lacks one of the methods.
+    """
     read_methods = ("_get_file_contents", "get_real_file")
     search_method = "path_dwim_relative_stack"
     loader = _resolve("ansible.parsing.dataloader:DataLoader", *read_methods, search_method)
@@ -108,7 +120,10 @@ def _is_tested_release() -> bool:
 
 
 def _resolve(name: str, *attributes: str) -> Any:
-    """Import a module or ``module:member``; return None if it or an attribute is missing."""
+    """Import and return a module or ``module:member``, if it has all the ``attributes``.
+
+    Otherwise return None, so that the caller can skip a patch that does not fit this release.
+    """
     try:
         target = pkgutil.resolve_name(name)
     except (ImportError, AttributeError):

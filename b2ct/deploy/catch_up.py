@@ -34,10 +34,11 @@ def counts_as_changed(
     host: str,
     task: Any,  # noqa: ANN401 - Ansible has no types
 ) -> bool:
-    """Return whether a task may have changed something on a host in the unfinished run.
+    """Return whether a task may have changed something on a host in a failed or killed run.
 
-    Where no record of written files can tell, only tasks that notify a handler count, because a
-    handler is safe to run at any time.
+    Such a task is reported as changed again, so that the missed service reloads happen. For a file
+    in a watched directory, the host's list of written files decides. Without that evidence, only
+    tasks that notify a handler count, because a handler is safe to run at any time.
     """
     from ansible.playbook.handler import Handler
 
@@ -60,7 +61,9 @@ def counts_as_changed(
 def install(unfinished_file: Path) -> None:
     """Patch Ansible in this process to repeat the "changed" results of an unfinished run.
 
-    ``unfinished_file`` is a JSON file with each host's unfinished work; usually there is none.
+    ``unfinished_file`` is a JSON file with each host's unfinished work, which is usually none. If
+    this ansible-core cannot be patched, an environment variable passes the file to a callback
+    plugin as the fallback.
     """
     unfinished_by_host = json.loads(unfinished_file.read_bytes())
     if unfinished_by_host and not ansible_patches.mark_changed(

@@ -61,7 +61,12 @@ class DeployChecks:
     def failed(
         self, sockets: Path | None, roles_by_host: Mapping[str, Collection[str]]
     ) -> Mapping[tuple[str, str], str]:
-        """Run the checks of each host's roles; map (host, role) to a failed check's title."""
+        """Run the checks of the given roles on each host, to find the roles that must run again.
+
+        Map each (host, role) that could repair a failure to the title of its first failed check. A
+        failure that no role can fix, or that the admin ignores, only produces a note. An area is a
+        file of checks, and ``sockets`` is the directory of ssh connections to reuse.
+        """
         from b2ct import verify
 
         self._areas = {area.name: area for area in verify.find_areas(self._loaded.path.parent, ())}
@@ -124,6 +129,11 @@ class DeployChecks:
             failed = self._still_failed(stage_by_check)
 
         def as_failure(check: Check, verdict: str) -> Failure:
+            """Convert a failed check to a ``Failure`` of the stage whose role should have fixed it.
+
+            A failure that is new, such as a lost connection, is attributed to the last of these
+            stages.
+            """
             stage = stage_by_check.get(_check_key(check)) or next(reversed(stage_by_check.values()))
             message = f"a check {verdict}: {check.summary}"
             return Failure(stage, check.host, check.title, message)
@@ -134,7 +144,11 @@ class DeployChecks:
         return [as_failure(check, "still fails") for check in must_pass], deferred
 
     def _still_failed(self, check_keys: Collection[tuple[str, str, str]]) -> list[Check]:
-        """Rerun the given checks; return those that fail, and failures to reach a host."""
+        """Rerun the checks given as (host, area, name), and return those that still fail.
+
+        A failure to reach a host is returned too. It belongs to no area (file of checks), so
+        repeating one means running all areas that were checked on that host.
+        """
         areas_by_host: dict[str, set[str]] = {}
         for host, area, _ in check_keys:
             area_names = {area} if area in self._areas else self._areas_by_host[host]
@@ -148,13 +162,22 @@ class DeployChecks:
         ]
 
     def _exemption_reason(self, check: Check) -> str:
-        """Return why a failed check should only produce a note; empty if it counts."""
+        """Return why a failed check should only produce a note, or "" if it counts as a failure.
+
+        A check is exempt if the admin ignores it, or if an external service or an exhausted limit
+        is the cause.
+        """
         from b2ct.verify.gate import excuse
 
         return excuse(check, self._ignored)
 
     def _needs_unreachable_host(self, check: Check) -> bool:
-        """Return whether a check fails because a hypervisor is down, which no role can fix."""
+        """Return whether a check fails because a hypervisor is down, which no role can fix.
+
+        Only the checks in their area's ``of_hypervisors`` list qualify. If the failure message
+        names nodes, all of them must be unreachable. Otherwise, one unreachable hypervisor in the
+        area's inventory groups is enough.
+        """
         area = self._areas.get(check.area)
         if area is None or check.name.partition("[")[0] not in area.of_hypervisors:
             return False
@@ -165,7 +188,12 @@ class DeployChecks:
         return any(name in members for members in groups for name in self._unreachable)
 
     def _may_still_fail(self, check: Check) -> bool:
-        """Return whether a check may still fail after this run has done all that it can."""
+        """Return whether a check's failure is acceptable at the end of this deployment.
+
+        It is if the check is exempt, or waits for a timer, a reboot or a user (``area.later``). A
+        check that depends on other nodes (``area.of_others``) may also fail if the run leaves nodes
+        out.
+        """
         area = self._areas.get(check.area)
         if area is None:
             return False
@@ -177,7 +205,11 @@ class DeployChecks:
     def _run_areas(
         self, areas_by_host: Mapping[str, set[str]], sockets: Path | None = None
     ) -> Sequence[Check]:
-        """Run the named check areas on each host, and return the failed checks."""
+        """Run the named areas (files of checks) on each host, and return the failed checks.
+
+        The slowest area is split into two halves, which run in parallel with the other areas.
+        ``sockets`` is the directory of ssh connections to reuse. Without it, new ones are opened.
+        """
         from b2ct.verify.engine import Limits, run_areas
         from b2ct.verify.model import Outcome
 

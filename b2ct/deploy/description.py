@@ -24,7 +24,8 @@ _VERB_FOR_STATE = {
 def describe(task: Task, item: Item, *, hidden: bool = False, certain: bool = True) -> str:
     """Return a phrase that describes what a task would do to one item.
 
-    ``certain`` is false for a task that check mode skips: it may find nothing to do.
+    ``hidden`` is true for a no_log task, whose details must not be shown. ``certain`` is false for
+    a task that check mode skips: it may find nothing to do.
     """
     if hidden:
         return f"{_task_phrase(task)} (its contents are secret)"
@@ -46,7 +47,10 @@ def _task_phrase(task: Task) -> str:
 
 
 def _describe_file_content(arguments: Mapping[str, Any], item: Item) -> str:
-    """Describe a change by a module that writes a file's content; empty without a path."""
+    """Return a phrase for the plan about a file that a task would write, based on its diffs.
+
+    If no line differs, only the owner or mode changes. The phrase is empty if the task has no path.
+    """
     path = arguments.get("dest") or arguments.get("path")
     if not path:
         return ""
@@ -66,7 +70,11 @@ def _describe_file_content(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _describe_file_state(arguments: Mapping[str, Any], item: Item) -> str:
-    """Describe a change by the ``file`` module; empty without a path."""
+    """Return a phrase for the plan about what the ``file`` module would do to a path.
+
+    A directory is new if the diff gives its earlier state as "absent". The phrase is empty if the
+    task has no path.
+    """
     path = arguments.get("path") or arguments.get("dest")
     state = str(arguments.get("state", ""))
     if not path:
@@ -82,6 +90,7 @@ def _describe_file_state(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _describe_packages(arguments: Mapping[str, Any], item: Item) -> str:
+    """Return a phrase for the plan about a package task, such as "install the packages x"."""
     names = arguments.get("name")
     package_list = ", ".join(map(str, names)) if isinstance(names, list) else str(names or "")
     if arguments.get("state") in {"absent", "removed"}:
@@ -92,6 +101,7 @@ def _describe_packages(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _describe_service(arguments: Mapping[str, Any], item: Item) -> str:
+    """Return a phrase for the plan about a service task, such as "enable and start sshd"."""
     name = arguments.get("name") or arguments.get("unit")
     if not name:
         return "reload systemd"
@@ -106,6 +116,7 @@ def _describe_service(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _describe_account(arguments: Mapping[str, Any], item: Item) -> str:
+    """Return a phrase for the plan about a user or group task, or "" if it has no name."""
     verb = "remove" if arguments.get("state") == "absent" else "create or change"
     return f"{verb} the account {arguments['name']}" if arguments.get("name") else ""
 

@@ -43,7 +43,11 @@ class Task:
 
 @dataclass(frozen=True)
 class Diff:
-    """The state of one file or object before and after a change."""
+    """The state of one file or object before and after a change.
+
+    As in Ansible, ``prepared`` is a diff that the module has formatted itself, and ``after_header``
+    names the changed object.
+    """
 
     before: str = ""
     after: str = ""
@@ -111,7 +115,11 @@ class Result:
 
 @dataclass(frozen=True)
 class ReadOutside:
-    """A custom playbook of the site has read a file or lookup that its receipts do not cover."""
+    """A site's custom playbook has read an input that b2ct cannot track for changes.
+
+    ``what`` names the input: a file outside the site's directory, or a lookup. Such a playbook can
+    never be skipped as unchanged.
+    """
 
     what: str
 

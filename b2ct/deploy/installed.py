@@ -22,7 +22,11 @@ _EXIT_WRONG_LINE: Final = 3
 
 
 def version_command(*release_line: str) -> str:
-    """Return the command that prints a node's OpenNebula version, or checks its release line."""
+    """Return the shell command that prints a node's installed OpenNebula version.
+
+    If a release line (major.minor) is given, the command instead exits with 3 if the node has
+    another line.
+    """
     script_name = "installed.sh"
     return shlex.join(
         ["sh", "-c", role_program("opennebula_repository", script_name), script_name, *release_line]

@@ -96,7 +96,10 @@ def hold(folder: Path, fallback: Path, suffix: str = "") -> Iterator[None]:
 
 
 def holder(folder: Path) -> Holder | None:
-    """Return the process that holds the lock file in a site's directory, or None."""
+    """Return the process that holds the lock file in a site's directory, or None.
+
+    This tries a shared lock, which fails only while another process holds the file.
+    """
     try:
         fd = os.open(folder / _LOCK_FILE, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
     except OSError:
@@ -113,6 +116,7 @@ def holder(folder: Path) -> Holder | None:
 
 
 def _flock_or_fail(path: Path, fd: int) -> None:
+    """Lock the open file without waiting, or raise an error that says who or what prevents it."""
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -127,7 +131,10 @@ def _flock_or_fail(path: Path, fd: int) -> None:
 
 
 def _open_lock_file(folder: Path, fallback: Path, name: str) -> tuple[Path, int]:
-    """Open or create the lock file, in ``fallback`` if need be; return path and descriptor."""
+    """Open or create the lock file, and return its path and file descriptor.
+
+    The file is in ``folder``, or in ``fallback`` if this user cannot write there.
+    """
     for directory in (folder, fallback):
         path = directory / name
         try:
@@ -165,6 +172,7 @@ def this_process() -> Holder:
 
 
 def _read_holder(fd: int) -> Holder | None:
+    """Return the process that an open lock file names, or None if that cannot be read."""
     try:
         return parse_holder(os.pread(fd, _MAX_BYTES, 0))
     except OSError:
@@ -183,5 +191,8 @@ def parse_holder(text: str | bytes) -> Holder | None:
 
 
 def _printable(text: str) -> str:
-    """Remove control characters and limit the length: any user can write the lock file."""
+    """Return a text from the lock file without control characters, and cut to 200 characters.
+
+    The text is shown in the terminal, but any user may have written it.
+    """
     return "".join(char for char in str(text) if char.isprintable())[:200]

@@ -50,7 +50,10 @@ _RETRY_S: Final = 1.0
 
 
 class Node(TypedDict):
-    """The ssh command that runs :data:`NODE_SCRIPT` on a node; ``typed`` is the input for sudo."""
+    """A node that can store the site lock, with the ssh command that runs the lock script.
+
+    ``argv`` runs :data:`NODE_SCRIPT` there. ``typed`` is the input that sudo reads first.
+    """
 
     name: str
     argv: list[str]
@@ -61,7 +64,8 @@ class Request(TypedDict):
     """A request to take the lock on ``nodes``, or only to query it if ``owner`` is empty.
 
     ``spares`` are used if none of the ``nodes`` replies. A lock with the same ``owner`` is taken
-    over, because the caller knows that the run which took it has ended.
+    over, because the caller knows that the run which took it has ended. ``who`` describes the run
+    to other admins, and ``lease_s`` is how long the lock lasts without renewal.
     """
 
     nodes: list[Node]
@@ -119,18 +123,25 @@ class _NodeLink:
         self._write(f"{_LINE_PREFIX} {request}\n")
 
     def _write(self, text: str) -> None:
+        """Send text to the lock script. A closed connection is noticed later, by :meth:`read`."""
         assert self.process is not None
         assert self.process.stdin is not None
         with contextlib.suppress(BrokenPipeError):
             self.process.stdin.write(text.encode())
 
     def fileno(self) -> int:
+        """Return the descriptor of ssh's output, so that ``select`` can wait on this link."""
         assert self.process is not None
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
 
     def read(self, renew_s: float) -> None:
-        """Process the node's output: record replies, and fail the link if the login has ended."""
+        """Read the node's output, record its replies, and fail the link if the login has ended.
+
+        Lines from the lock script start with ``_LINE_PREFIX``. Other lines come from ssh or sudo,
+        and the last relevant one is kept as the reason for a failure. After a reply, the next
+        request is due in ``renew_s`` seconds.
+        """
         chunk = os.read(self.fileno(), 1 << 16)
         *lines, self._partial_line = (self._partial_line + chunk).split(b"\n")
         for line in (raw_line.decode(errors="replace").strip() for raw_line in lines):
@@ -151,7 +162,12 @@ class _NodeLink:
             self.fail(self._last_message or "the connection was closed")
 
     def fail(self, reason: str) -> None:
-        """Close the link, record the reason, and schedule a retry unless login was refused."""
+        """Close the link, record the reason, and schedule a reconnection.
+
+        A refused login is never retried, because that could lock the account. A node that has
+        granted the lock is always retried, and sooner. An earlier answer "other" (another run has
+        the lock) is kept.
+        """
         self.close()
         if self.answer != "other":
             self.answer = "failed"
@@ -164,6 +180,7 @@ class _NodeLink:
             self.next_action_at = _now() + retry_delay_s
 
     def close(self) -> None:
+        """End the ssh process, and reset the link to its unconnected state."""
         if self.process is not None:
             # Leaving the block closes the pipes, which ends the script that sudo started.
             with self.process, contextlib.suppress(PermissionError):
@@ -185,7 +202,12 @@ class _LockAgent:
         self._renew_s = request["lease_s"] / 12
 
     def verdicts(self) -> Iterator[dict[str, Any]]:
-        """Yield the outcome of taking the lock, and a second verdict if it is later lost."""
+        """Yield the outcome of taking the lock, and a second verdict if it is later lost.
+
+        A verdict is a JSON object whose ``is`` says "held", "free", "other" (another run has the
+        lock) or "expired". Once the lock is held, the nodes are told that this run's state is now
+        "running".
+        """
         verdict = self._acquire()
         if verdict and verdict["is"] == "held":
             self._state = "running"
@@ -199,10 +221,11 @@ class _LockAgent:
             yield verdict
 
     def _acquire(self) -> dict[str, Any] | None:  # noqa: PLR0911 - one for each outcome
-        """Take or query the lock, and return the verdict; None if b2ct has stopped waiting.
+        """Take or query the lock, and return the verdict, or None if b2ct has stopped waiting.
 
         If two runs start together, at most one gets a majority of the nodes. Without a majority, a
-        run proceeds only if the connections to all remaining nodes have failed.
+        run proceeds only if the connections to all remaining nodes have failed. If no node answers,
+        not even a spare, the verdict is still "held", with the reason under ``nowhere``.
         """
         is_query = not self._request["owner"]
         spares = self._request["spares"]
@@ -243,7 +266,9 @@ class _LockAgent:
     def _renew_until_lost(self) -> dict[str, Any] | None:
         """Renew the lock; return a verdict if it is lost, or None when the run has ended.
 
-        Unreachable nodes do not lose the lock: the run itself may have cut their network or power.
+        The lock is lost if another run takes it, or if this process was suspended for almost a
+        whole lease. Unreachable nodes do not count as a loss: the run itself may have cut their
+        network or power.
         """
         last_poll_at = _now()
         while self._poll():
@@ -255,7 +280,11 @@ class _LockAgent:
         return None
 
     def _foreign_lock(self, state: str) -> dict[str, Any] | None:
-        """Return the verdict ``other`` if a node reports another run's lock in this state."""
+        """Return the verdict "other" if a node reports another run's lock, otherwise None.
+
+        Only a lock in ``state`` counts: "trying" while that run is still acquiring it, or "running"
+        once it holds it.
+        """
         for link in self._links:
             if link.answer == "other" and link.details.startswith(state):
                 # The details are "STATE AGE LEFT HOLDER"; the holder may be missing.
@@ -269,7 +298,10 @@ class _LockAgent:
         return None
 
     def _poll(self) -> bool:
-        """Service the links that are due and read replies; return False once b2ct is done."""
+        """Reconnect, renew or time out each link that is due, then read the nodes' replies.
+
+        Return False once b2ct no longer needs the lock, which it signals by input or EOF on stdin.
+        """
         for link in self._links:
             if _now() < link.next_action_at:
                 continue
@@ -291,7 +323,11 @@ class _LockAgent:
         return not any(file in readable for file in extra_files)
 
     def _send_request(self, link: _NodeLink, verb: str = "") -> None:
-        """Send ``verb`` to a node; by default ``look``, ``renew`` or ``take``, as required."""
+        """Send a request line to the lock script on a node.
+
+        Without ``verb``, the request is ``look`` if the lock is only queried, ``renew`` if this
+        node has granted it before, and otherwise ``take``.
+        """
         owner = self._request["owner"]
         lease_s = self._request["lease_s"]
         holder = self._request["who"]

@@ -34,11 +34,15 @@ class UnfinishedStage(TypedDict):
 
 
 def handle_request(request: dict[str, Any]) -> dict[str, Any]:
-    """Execute a request: ``do`` is read, look or write, and ``file`` holds the receipts.
+    """Read or update this host's receipts, the records of the roles that have run here.
 
-    A write can end one stage, with ``receipts`` or ``unmark``, and start the ``roles`` of the next.
-    A look is a write that changes nothing. If a newer b2ct wrote the file, nothing is changed, and
-    the reply only gives the file's ``format``.
+    ``file`` holds the receipts, and ``do`` is "read", "write" or "look" (a dry run of a write). If
+    a newer b2ct wrote the file, nothing is changed, and the reply only gives its ``format``.
+
+    A write can end one stage and start the next. It stores the ``receipts`` of finished roles,
+    drops the entries of the roles in ``unmark``, and marks ``roles`` as in progress. It also
+    snapshots the ``watched`` directories, unless an unfinished run's snapshot is still needed. The
+    reply says what that run has changed.
     """
     receipts_file = Path(request["file"])
     roles = request.get("roles", [])
@@ -84,9 +88,11 @@ def handle_request(request: dict[str, Any]) -> dict[str, Any]:
 def unfinished_stage(
     receipts: Receipts, snapshot: Path, roles: list[str]
 ) -> UnfinishedStage | None:
-    """Return the files changed since the first unfinished run of one of the roles started.
+    """Return what failed or killed runs of these roles have changed on this host.
 
-    The result is None if none of the roles has an in-progress mark.
+    A role is unfinished if its entry in ``receipts`` is still an in-progress mark, with the key
+    "run". If none is, the result is None. Otherwise the files are compared with ``snapshot``, which
+    was taken when the first of those runs started.
     """
     finished = [role for role in roles if "run" not in receipts.get(role, {})]
     if finished == roles:
@@ -105,7 +111,11 @@ def unfinished_stage(
 
 
 def used_roles(receipts: Receipts, traces: dict[str, list[str]]) -> list[str]:
-    """Return the roles that are unfinished, or whose ``traces`` (file globs) exist here."""
+    """Return the roles whose optional feature may have been set up on this host.
+
+    That is so if one of the role's ``traces`` (file globs) matches, or if the role started here and
+    never finished (its entry in ``receipts`` has the key "run").
+    """
     return [
         role
         for role, patterns in traces.items()
@@ -127,7 +137,11 @@ def snapshot_tree(directory: str) -> dict[str, Any]:
 
 
 def host_fingerprint() -> dict[str, Any]:
-    """Return the host's identity (ID, ssh keys) and system (OS, CPU type, mount sizes)."""
+    """Return the properties of this host whose change makes roles run again.
+
+    ``identity`` is what other hosts know it by: /etc/machine-id and its ssh host keys. ``system``
+    is what roles detect: the OS release, the CPU architecture and the sizes of the file systems.
+    """
     host_key_files = sorted(Path("/etc/ssh").glob("ssh_host_*_key.pub"))
     filesystem_sizes = {}
     for line in read_or_empty("/etc/fstab").splitlines():
@@ -146,7 +160,11 @@ def host_fingerprint() -> dict[str, Any]:
 
 
 def summarise_receipts(receipts: Receipts) -> Receipts:
-    """Return each receipt's hash, time and paths, and the first path that has changed since."""
+    """Return a summary of each role's receipt, the record of its last successful run here.
+
+    It has the hash of the role's inputs, the time, and the paths of its files. ``changed`` is the
+    first of these files that is no longer as the role left it, or empty.
+    """
     summaries = {}
     for role, receipt in receipts.items():
         if "hash" not in receipt:
@@ -163,7 +181,10 @@ def summarise_receipts(receipts: Receipts) -> Receipts:
 
 
 def file_state(path: str) -> list[int] | None:
-    """Return metadata that reveals changes, not content, which may be secret; None if absent."""
+    """Return the metadata that reveals a change to a file, or None if it does not exist.
+
+    The content is not used, because it may be secret. For a directory, only mode and owner count.
+    """
     try:
         info = os.lstat(os.path.expanduser(path))  # noqa: PTH111 - Path takes most of the time
     except OSError:

@@ -35,7 +35,11 @@ _PURE_LOOKUPS: Final = frozenset(
 
 
 def folder_digest(folder: Path) -> str:
-    """Return a hash of all files below a directory, following symbolic links."""
+    """Return a hash of all files below a directory, following symbolic links.
+
+    It covers each file's path, size, executable bit and content. For a large file, such as an ISO,
+    the modification time stands in for the content.
+    """
     digest = hashlib.sha256()
     for file in _walk_files(folder, set()):
         digest.update(os.fsencode(f"{file.relative_to(folder)}\0"))
@@ -63,6 +67,7 @@ def _walk_files(folder: Path, visited: set[Path]) -> Iterator[Path]:
 def report_outside_reads(folder: str, also_allowed: Sequence[str]) -> None:
     """Make Ansible in this process emit an event for each input outside ``folder``.
 
+    b2ct detects changes only in ``folder``, so it must never skip a playbook with other inputs.
     Reads from the directories in ``also_allowed``, and from Ansible's own, are not reported.
     """
     ansible = import_module("ansible")
@@ -80,6 +85,7 @@ def report_outside_reads(folder: str, also_allowed: Sequence[str]) -> None:
     events_fd = int(os.environ["B2CT_EVENTS_FD"])
 
     def report(description: str) -> None:
+        """Send b2ct the event that names an untracked input."""
         with contextlib.suppress(OSError):
             os.write(
                 events_fd, json.dumps({"event": "outside", "what": description}).encode() + b"\n"

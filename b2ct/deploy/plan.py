@@ -46,7 +46,10 @@ _DATA_MODULES = frozenset(
 
 @dataclass(frozen=True)
 class Change:
-    """One planned change on one host. ``handlers`` names the handlers that it notifies."""
+    """One planned change on one host. ``handlers`` names the handlers that it notifies.
+
+    ``certain`` is false for a command that check mode skips, which may find nothing to do.
+    """
 
     host: str
     stage: str
@@ -61,7 +64,10 @@ class Change:
 
 @dataclass(frozen=True)
 class Unknown:
-    """A failure that leaves the rest of a stage unplanned; on all hosts if ``host`` is empty."""
+    """A gap in the plan: after this failure, the rest of a stage cannot be predicted.
+
+    If ``host`` is empty, this applies to all hosts.
+    """
 
     host: str
     stage: str
@@ -71,7 +77,11 @@ class Unknown:
 
 @dataclass(frozen=True)
 class Plan:
-    """The changes on all hosts, in order. ``stopped`` names the stage that ended the plan early."""
+    """The changes that a deployment would make on all hosts, in order.
+
+    ``unknown`` lists the failures after which changes cannot be predicted. ``stopped`` names the
+    stage that ended the plan early. ``leftovers`` are objects that site.yml no longer lists.
+    """
 
     hosts: tuple[str, ...]
     changes: tuple[Change, ...]
@@ -91,7 +101,7 @@ class Plan:
         return tuple(change for change in self.changes if change.host == host)
 
     def risk(self, host: str | None = None) -> Risk:
-        """Return the highest risk of a host, or of all hosts."""
+        """Return the highest risk of a host, or of all hosts and the changed settings."""
         changes = self.changes if host is None else self.changes_of(host)
         risks = [change.risk for change in changes]
         if host is None:
@@ -138,7 +148,10 @@ class Planner(LiveView):
         super().notes(self._notes)
 
     def plan(self, hosts: tuple[str, ...], outcome: Outcome) -> Plan:
-        """Return the plan from the collected results; each failure becomes a gap in it."""
+        """Return the plan from the collected results.
+
+        Each failure becomes a gap in the plan, because it ends what can be predicted for its host.
+        """
         changes = tuple(
             change for stage, result in self._results for change in self._changes(stage, result)
         )
@@ -170,7 +183,11 @@ class Planner(LiveView):
 
 
 def _changed_items(result: Result) -> Sequence[Item]:
-    """Return a result's loop items; for a multi-object module, one item per changed object."""
+    """Return one item for each change that a task result should show in the plan.
+
+    These are the loop items or, for a module that applies a list of objects, the changed objects. A
+    task without items, or one that check mode skipped, gets a single empty item.
+    """
     if result.status is Status.SKIPPED:
         return (Item(),)
     diffs = [diff for item in result.items for diff in item.diffs if diff.after_header]
@@ -180,6 +197,7 @@ def _changed_items(result: Result) -> Sequence[Item]:
 
 
 def _as_plan_gaps(failures: Iterable[Failure]) -> tuple[Unknown, ...]:
+    """Convert failures to the plan's entries for what cannot be predicted."""
     return tuple(
         Unknown(failure.host, failure.stage, failure.task, failure.message) for failure in failures
     )

@@ -83,7 +83,11 @@ def _early_end_lines(plan: Plan) -> Iterator[str]:
 
 
 def json_text(plan: Plan) -> str:
-    """Return a plan as JSON text."""
+    """Return a plan as JSON text.
+
+    If the plan ended early, the risks are unknown and so null. The overall risk is still given if
+    settings have changed.
+    """
     document = {
         "stopped": plan.stopped or None,
         "risk": None if plan.stopped and not plan.settings else plan.risk().word,
@@ -111,7 +115,11 @@ def _change_as_json(change: Change) -> dict[str, object]:
 
 
 def _host_lines(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
-    """Yield one host's part of the plan: its changes by stage, and what cannot be foreseen."""
+    """Yield one host's part of the plan: its changes by stage, and what cannot be foreseen.
+
+    Work that a deployment would skip (``plan.unfinished``) is left to the caller to list. A host
+    with only such entries yields no line.
+    """
     changes = plan.changes_of(host)
     unknown = [gap for gap in plan.unknown if gap.host == host]
     if not changes and not unknown:

@@ -102,6 +102,7 @@ class AnsibleProcess:
         unfinished: Mapping[str, UnfinishedStage] | None = None,
         first: str = "",
     ) -> None:
+        """Create the named pipes for the playbooks, and start ansible-playbook on them."""
         with contextlib.ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory(prefix="b2ct-")))
             (folder / "unfinished.json").write_text(json.dumps(unfinished))
@@ -194,14 +195,22 @@ class AnsibleProcess:
 
 
 def forks_for(host_count: int) -> int:
-    """Return the default number of Ansible forks for a run on this many hosts."""
+    """Return the default number of Ansible forks for a run on this many hosts.
+
+    Each fork needs more memory the more hosts there are. So beyond ``MAX_FORKS`` hosts, the number
+    falls in inverse proportion to the host count.
+    """
     if host_count > MAX_CONNECTIONS:
         return _LARGE_SITE_FORKS
     return max(_MIN_FORKS, min(MAX_FORKS, MAX_FORKS * MAX_FORKS // max(host_count, 1)))
 
 
 def _build_argv(options: PlaybookOptions, vault_fds: Sequence[tuple[str, int]]) -> list[str]:
-    """Return the arguments of ansible-playbook, without the playbooks."""
+    """Return the arguments of ansible-playbook, without the playbooks.
+
+    ``vault_fds`` pairs each vault ID with the descriptor that holds its password. ``options.watch``
+    is set when the site's custom playbooks run.
+    """
     argv = ["-i", str(options.inventory)]
     if options.limit:
         argv += ["--limit", options.limit]
@@ -227,7 +236,11 @@ def _build_argv(options: PlaybookOptions, vault_fds: Sequence[tuple[str, int]]) 
 
 
 def _build_environment(events_fd: int, options: PlaybookOptions) -> Mapping[str, str]:
-    """Return the environment for ansible-playbook, which writes events to ``events_fd``."""
+    """Return the environment for ansible-playbook, which writes events to ``events_fd``.
+
+    b2ct's tuning of forks, fact gathering and pipelining applies only where the user has kept
+    Ansible's default. ``options.watch`` is set when the site's custom playbooks run.
+    """
     env = {
         name: value
         for name, value in os.environ.items()
@@ -364,7 +377,11 @@ class _OutputReader:
         self._on_event(event)
 
     def _handle_line(self, line: str, *, is_event: bool) -> None:
-        """Redact a line; then emit it as an event, or write it to the log as output."""
+        """Redact secrets from a line, then emit it as an event or write it to the log.
+
+        An output line in which a task says what it is waiting for becomes an event too. The last
+        ten output lines are kept for error messages.
+        """
         redacted = self._redact(line)
         if is_event:
             event = parse_event(redacted)

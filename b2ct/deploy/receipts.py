@@ -91,15 +91,17 @@ FailedChecks = Callable[[Mapping[str, Collection[str]]], Mapping[tuple[str, str]
 
 
 class Receipts:
-    """The receipts on the hosts of a run: decides which roles are due, and records their runs.
+    """Decides which roles are due (must run) on the hosts of a run, and records their runs.
 
-    ``key`` is the HMAC key for the receipts' hashes, from :func:`derive_hash_key`. ``site_digest``
-    is the hash of the site's directory, on which the site's custom playbooks depend.
+    After a role has succeeded, the host keeps a receipt with a hash of the role's inputs. ``key``
+    is the HMAC key for these hashes, from :func:`derive_hash_key`. ``site_digest`` is the hash of
+    the site's directory, on which the site's custom playbooks depend.
     """
 
     def __init__(
         self, remote: RemoteHosts, fleet: Fleet, key: bytes, site_digest: str = ""
     ) -> None:
+        """Read the receipts from all hosts of the run, and note which hosts do not reply."""
         self._remote = remote
         self._fleet = fleet
         self._key = key
@@ -136,7 +138,11 @@ class Receipts:
         return self._replies.keys()
 
     def all_roles(self, stages: Iterable[str]) -> DueRoles:
-        """Return all roles of the stages, except on hosts that never had their feature."""
+        """Return every role of the stages with its hosts, as for a run that skips nothing.
+
+        The reason for each host is empty. A role for an optional feature omits the hosts on which
+        that feature is off and was never set up.
+        """
         roles = [role for stage in stages for role in stage_roles(stage)]
         for role in roles:
             _role_profile(role.name)  # rejects an invalid meta/b2ct.yml before anything runs
@@ -148,7 +154,11 @@ class Receipts:
         }
 
     def _is_unused_feature(self, host: str, role: StageRole) -> bool:
-        """Return whether a role's optional feature is off on a host, and left no trace there."""
+        """Return whether a role's optional feature is off on a host, and was never set up there.
+
+        The role then has nothing to clean up either. ``feature.switches`` are the variables that
+        turn the feature on. If only a playbook run could evaluate them, the answer is False.
+        """
         feature = self._features.get(role)
         target = self._targets[host]
         if feature is None or host not in self._replies:
@@ -187,7 +197,7 @@ class Receipts:
         return self._add_dependent_roles(changed_roles, failed_checks(unchanged_roles))
 
     def after_steps(self, ran: DueRoles, failed_checks: FailedChecks) -> DueRoles:
-        """Check the roles that ran only some steps; return the roles that are then due.
+        """Check the roles that ran only some task files (steps), and return those due in full.
 
         Their checks cannot run earlier: they would fail on the changes that the steps were about to
         make.
@@ -206,7 +216,8 @@ class Receipts:
     def after_precheck(self, due: DueRoles, left_out: Collection[str]) -> DueRoles:
         """Update the due roles if the precheck reached a hypervisor that b2ct could not.
 
-        Roles that run on all their hosts together may then become due on the other hosts.
+        ``left_out`` are the hosts that the precheck has excluded. Roles that run on all their hosts
+        together may now become due on the other hosts.
         """
         if self.unreachable_hypervisors.issubset(left_out):
             return due
@@ -228,9 +239,10 @@ class Receipts:
     ) -> DueRoles:
         """Return the changed roles, plus the roles that have to run for other reasons.
 
-        These are: a check has failed; an earlier role in the stage repairs something; the role
-        belongs to the last stage; or it runs on all its hosts together. Hosts with any work also
-        get the precheck.
+        A role also runs if one of its checks has failed, or if it depends on other hosts and an
+        earlier role in its stage repairs something. A role of the last stage runs if any other role
+        does. A role that runs on all its hosts together is due on all if it is due on one. Hosts
+        with any work also get the precheck.
         """
         due = {
             role: {host: reason for host, reason in hosts.items() if not step_files(reason)}
@@ -267,7 +279,7 @@ class Receipts:
     def begin(
         self, due: DueRoles, *, check: bool = False
     ) -> tuple[Mapping[str, on_host.UnfinishedStage], Mapping[str, str]]:
-        """Replace the receipts of the roles about to run with an in-progress mark.
+        """Mark the roles that are about to run as in progress, in place of their receipts.
 
         Return two mappings by host: the work that earlier runs left unfinished, and the error of
         each unreachable host. With ``check``, nothing is changed and no errors are returned.
@@ -298,7 +310,7 @@ class Receipts:
         next_stage: DueRoles,
         incomplete: Collection[str] = (),
     ) -> None:
-        """Write the receipts of the roles that have run successfully.
+        """Write a receipt for each role that has succeeded, so that later runs can skip it.
 
         An unreachable host is not an error here: a role without a receipt simply runs again.
 
@@ -312,7 +324,11 @@ class Receipts:
             return self._receipt_hash(role, host) if role in complete_roles else None
 
         def managed_paths(role: StageRole, host: str) -> set[str]:
-            """Return the files that a role wrote, plus its earlier ones if only steps ran."""
+            """Return the paths to record in a role's receipt: the files that it has just written.
+
+            If only some of its task files (steps) ran, the paths of its previous receipt are kept
+            too.
+            """
             old_receipt = self._replies[host]["receipts"].get(str(role), {})
             kept_paths = old_receipt["paths"] if step_files(due[role][host]) else ()
             return {*kept_paths, *files.get((host, role.name), ())}
@@ -329,7 +345,11 @@ class Receipts:
         self._prestarted = next_stage, replies
 
     def unmark(self, due: DueRoles) -> None:
-        """Remove the in-progress marks of roles that have no missed reloads to catch up on."""
+        """Remove the in-progress marks of the given roles, without writing receipts.
+
+        This is for roles that missed no service reload, for example although their stage failed.
+        They run again next time, but do not repeat their handlers.
+        """
         by_host = self._due_roles_by_host(due).items()
         self._send_requests(
             "write", {host: {"unmark": list(map(str, roles))} for host, roles in by_host}
@@ -346,7 +366,10 @@ class Receipts:
         return datetime.fromtimestamp(max(times), UTC) if times else datetime.now(UTC)
 
     def mark_host_missed(self) -> None:
-        """Record that some host was missed; roles that depend on others then get no receipt."""
+        """Record that a task went on without some host, and that it is not known which.
+
+        From now on, roles that depend on other hosts get no receipt, so they run again next time.
+        """
         self._no_host_missed = False
 
     def members(self, role: StageRole) -> list[str]:
@@ -354,7 +377,11 @@ class Receipts:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 
     def _ran_with_needed_hosts(self, role: StageRole, incomplete: Collection[str]) -> bool:
-        """Return whether all hosts that a role depends on, apart from its steps, were present."""
+        """Return whether all other hosts that a role depends on were present when it ran.
+
+        Only then may it get a receipt. ``incomplete`` names the roles that reported undone work.
+        Hosts that only its separately tracked task files (steps) need do not count here.
+        """
         host_scope = _role_profile(role.name).others
         if not host_scope:
             return True
@@ -362,7 +389,11 @@ class Receipts:
         return is_complete and self.absent.isdisjoint(self._needed_hosts(role, host_scope))
 
     def _needed_hosts(self, role: StageRole, host_scope: str) -> set[str]:
-        """Return the hosts that a role depends on; ``host_scope`` is all, control or near."""
+        """Return the hosts that a role depends on.
+
+        ``host_scope`` is the inventory group "all" or "control", or else "near": all hosts except
+        the hypervisors that do not run the role.
+        """
         if host_scope != _NEARBY_HOSTS:
             return {*self._fleet.groups.get(host_scope, ())}
         non_hypervisors = {*self._fleet.groups.get(_ALL, ())} - self._hypervisors
@@ -406,7 +437,11 @@ class Receipts:
         return {host: roles for host, roles in roles_by_host.items() if roles}
 
     def _begin_requests(self, due: DueRoles) -> dict[str, dict[str, Any]]:
-        """Return, by host, the request that marks a stage's due roles as started."""
+        """Return, by host, the request that marks a stage's due roles as started.
+
+        ``watched`` lists the directories to snapshot, so that the next run can tell which files an
+        interrupted run wrote. The precheck needs no snapshot.
+        """
         return {
             host: {
                 "stage": roles[0].stage,
@@ -417,7 +452,12 @@ class Receipts:
         }
 
     def _reason_to_run(self, role: StageRole, host: str) -> str:
-        """Return why a role must run on a host; empty if its receipt is still valid."""
+        """Return why a role must run on a host, or "" if the receipt of its last run is valid.
+
+        The receipt's hash is the role's main hash, followed by one hash for each separately tracked
+        task file (step). If only step hashes differ, the reason names those files, and only they
+        run.
+        """
         if host not in self._replies:
             return UNREACHABLE
         receipt = self._replies[host]["receipts"].get(str(role))
@@ -444,7 +484,11 @@ class Receipts:
         return STEPS_PREFIX + " ".join(changed_steps) if changed_steps else ""
 
     def _receipt_hash(self, role: StageRole, host: str) -> str | None:
-        """Return the hash of all of a role's inputs on a host; None if some are unknown."""
+        """Return the hash to store in a role's receipt, or None if some inputs are unknown.
+
+        It is the role's main hash, followed by one hash for each separately tracked task file
+        (step).
+        """
         main_hash = self._main_hash(role, host)
         step_inputs = _role_profile(role.name).steps
         return main_hash and main_hash + "".join(
@@ -452,7 +496,11 @@ class Receipts:
         )
 
     def _step_hash(self, role: StageRole, host: str, file: str) -> str:
-        """Hash the inputs of one task file of a role; unknown inputs never match a receipt."""
+        """Return the hash of the inputs of a step: a task file of a role that can run by itself.
+
+        If the role depends on other hosts, the hash covers the identities of all hosts. If an input
+        is unknown, the hash is one that no later run can match.
+        """
         profile = _role_profile(role.name)
         values = self._variable_values(host, profile.steps[file])
         if profile.others:
@@ -465,7 +513,15 @@ class Receipts:
         return self._hmac([file, values, peers_hash, salt])
 
     def _main_hash(self, role: StageRole, host_name: str) -> str | None:
-        """Hash a role's inputs on a host, apart from its steps; None if some are unknown."""
+        """Return the hash of a role's inputs on a host, or None if some of them are unknown.
+
+        It covers the code of b2ct and of the role, the role's variables, the host's system and
+        identity, and the other hosts that the role depends on. If the role runs on all its hosts
+        together, the variables of all of them count. For the site's custom playbooks
+        (``OWN_ROLE``), so does the site's directory.
+
+        The inputs of separately tracked task files (steps) are left to :meth:`_step_hash`.
+        """
         profile = _role_profile(role.name)
         if role.name == OWN_ROLE and role not in self._member_hashes:
             all_values = {host: self._all_variable_values(host) for host in self.members(role)}
@@ -505,7 +561,10 @@ class Receipts:
         return hmac.new(self._key, text.encode(), hashlib.sha256).hexdigest()
 
     def _variable_values(self, host: str, variable_names: frozenset[str]) -> object:
-        """Return the named variables of a host; None if one is known only in a playbook run."""
+        """Return the named variables of a host, in a form for hashing.
+
+        Return None if one of them can only be evaluated in a playbook run.
+        """
         target = self._targets[host]
         if target.unknown & variable_names:
             return None
@@ -535,9 +594,11 @@ class Receipts:
         ]
 
     def _condense(self, value: object) -> object:
-        """Return a value with each large part that hosts share replaced by its cached hash.
+        """Prepare a variable's value for hashing, and return the result.
 
-        Parts specific to this workstation are dropped, so that receipts are valid for every admin.
+        Each large part that hosts share (``SharedValue``) is replaced by its cached hash, to save
+        time. Parts specific to this workstation are dropped, so that receipts are valid for every
+        admin.
         """
         if isinstance(value, SharedValue):
             if id(value.whole) not in self._shared_value_hashes:
@@ -553,7 +614,11 @@ class Receipts:
     def _send_requests(
         self, action: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
     ) -> tuple[dict[str, dict[str, Any]], dict[str, CommandResult]]:
-        """Run ``on_host`` with each host's request; return the replies and the failures."""
+        """Run the receipts script ``on_host`` on each host, with that host's request.
+
+        ``action`` is "read", "write" or "look" (a dry run of a write). Return two mappings by host:
+        the parsed replies, and the command results of the hosts that failed.
+        """
         commands = {}
         script = script_of(Path(on_host.__file__))
         for host, request in requests.items():
@@ -581,12 +646,16 @@ class Receipts:
 
 
 def step_files(reason: str) -> list[str]:
-    """Return the task files that a reason names; an empty list if the whole role runs."""
+    """Return the task files to run, if the reason why a role is due limits it to some of them.
+
+    Such a reason is ``STEPS_PREFIX`` followed by file names. For any other, the whole role runs,
+    and the list is empty.
+    """
     return reason.removeprefix(STEPS_PREFIX).split() if reason.startswith(STEPS_PREFIX) else []
 
 
 def is_fully_due(reason_by_host: Mapping[str, str], hosts: Collection[str]) -> bool:
-    """Return whether a role is due in full (not only some steps) on exactly these hosts."""
+    """Return whether a whole role, not just some task files, must run on exactly these hosts."""
     return reason_by_host.keys() == {*hosts} and not any(map(step_files, reason_by_host.values()))
 
 
@@ -616,7 +685,9 @@ def explain_due_roles(due: DueRoles, all_roles: DueRoles) -> list[str]:
 class _RoleProfile:
     """The code hash, inputs and host dependencies of a role and the roles that it includes.
 
-    A role with an empty ``hash`` gets no receipt.
+    A role with an empty ``hash`` gets no receipt, so it is never skipped. ``inputs`` are the names
+    of the variables that it reads. ``together`` means that it runs on all its hosts at once. A step
+    is a task file that can run by itself when only its own inputs have changed.
     """
 
     hash: str = ""
@@ -631,7 +702,12 @@ class _RoleProfile:
 
 @cache
 def _role_profile(role: str) -> _RoleProfile:
-    """Build a role's profile from its meta/b2ct.yml and those of the roles that it includes."""
+    """Return what a role depends on, from its meta/b2ct.yml and those of its included roles.
+
+    The profile is empty, so that the role always runs, if one of these files is missing or Ansible
+    uses another copy of the collection. ``OWN_ROLE`` stands for the site's custom playbooks. A step
+    is a task file that can run by itself.
+    """
     if role == OWN_ROLE:  # custom playbooks may use any role of b2ct
         all_roles_hash = (
             "" if _is_collection_shadowed() else _folder_digest(collection_folder("roles"))
@@ -691,7 +767,10 @@ def _is_collection_shadowed() -> bool:
 
 @cache
 def _release_fingerprint() -> list[str]:
-    """Return the versions of b2ct and Ansible, and hashes of the code and data that roles use."""
+    """Return the versions of b2ct and Ansible, and hashes of the code and data that roles use.
+
+    This is part of every receipt's hash, so that any change to them makes all roles run again.
+    """
     from ansible.release import __version__ as ansible_version
 
     return [

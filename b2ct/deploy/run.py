@@ -127,8 +127,9 @@ class View:
 class StageRunner:
     """Runs stages with one set of ansible-playbook options, reusing the Ansible process.
 
-    With ``receipts``, only the ``due`` roles run. ``hosts`` are the selected hosts; the run
-    continues without those that are ``optional`` and unreachable.
+    ``call`` holds these options. With ``receipts`` (the hosts' records of earlier runs), only the
+    ``due`` roles run. ``hosts`` are the selected hosts. The run continues without those that are
+    ``optional`` and unreachable.
     """
 
     call: playbook.PlaybookOptions
@@ -165,7 +166,7 @@ class StageRunner:
         return None if self._changed_network else sockets
 
     def note(self, host: str, text: str) -> None:
-        """Keep a note for the end of the run."""
+        """Keep a note about a host for the end of the run, merging notes with the same text."""
         self._notes.setdefault(" ".join(text.split()), set()).add(host)
 
     def start(self) -> None:
@@ -173,7 +174,12 @@ class StageRunner:
         self._ansible = playbook.AnsibleProcess(self.call)
 
     def prepare(self, hosts: Collection[str]) -> None:
-        """Start Ansible, and schedule the Mitogen probe on hosts that b2ct has reached."""
+        """Start Ansible, and schedule the test of whether Mitogen works on ``hosts``.
+
+        These are hosts that b2ct has already reached. If they are few, the test starts at once, in
+        parallel with the checks. Otherwise it runs before the first stage. :meth:`close` ends
+        Ansible.
+        """
         # Do not probe early if a custom playbook runs first: it may install what Mitogen needs.
         if self.call.mitogen and stages.BEFORE_STAGE not in self.custom_playbooks:
             self._early_probe_hosts = frozenset(hosts)
@@ -205,7 +211,10 @@ class StageRunner:
         return Outcome(tuple(stage_ends))
 
     def stage(self, stage: str) -> StageEnd:
-        """Run one stage, report its progress to the view, and write its receipts.
+        """Run one stage, report its progress to the view, and record which roles have finished.
+
+        The due roles are marked as in progress on their hosts first. After a success they get
+        receipts, which let later runs skip them. A stage that read an untracked input gets none.
 
         If an optional node fails and ends the playbook early, the stage is repeated without that
         node.
@@ -290,7 +299,10 @@ class StageRunner:
         return busy_hosts - self._probed_hosts if self.call.mitogen else set()
 
     def _probe_mitogen(self, hosts: Collection[str], *, already_started: bool = False) -> None:
-        """Probe Mitogen on the hosts; if it fails on any, use plain ssh from now on."""
+        """Test Mitogen on the hosts, and use plain ssh from now on if it fails on any.
+
+        With ``already_started``, Ansible began the test at its start, so only wait for the result.
+        """
         self._probed_hosts = self._probed_hosts.union(hosts)
         playbook_run = _PlaybookRun("")
         result = self._run_playbook(
@@ -318,7 +330,11 @@ class StageRunner:
         return result
 
     def _idle_hosts(self, due: DueRoles) -> set[str]:
-        """Return the hosts that are excluded, or on which no role is due."""
+        """Return the hosts that are excluded, or on which no role is due.
+
+        If ``due`` names no host at all, as in a run without receipts, only the excluded hosts are
+        idle.
+        """
         busy_hosts = {name for hosts in due.values() for name in hosts} or set(self.hosts)
         return set(self.hosts) - (busy_hosts - self._excluded_hosts)
 
@@ -337,6 +353,10 @@ class StageRunner:
         return next((name for name in self._remaining_stages if not self._nothing_due(name)), "")
 
     def _nothing_due(self, stage: str) -> bool:
+        """Return whether a stage can be skipped, because none of its roles must run on any host.
+
+        A stage without entries in ``self.due``, as in a run without receipts, is never skipped.
+        """
         due = self._due_in_stage(stage)
         return bool(due) and not any(due.values())
 
@@ -359,7 +379,12 @@ class StageRunner:
     def _play_stage(
         self, stage: str, earlier_unfinished: Mapping[str, UnfinishedStage]
     ) -> _PlaybookRun:
-        """Run a stage's playbook once, and return what happened."""
+        """Run a stage's playbook once, and return what happened.
+
+        ``earlier_unfinished`` says what a failed or killed run left on each host. Catching up on
+        that needs a separate Ansible process, and so do the site's custom playbooks. Ansible is
+        also ended after a network change, because its connections may be dead.
+        """
         playbook_run = _PlaybookRun(
             stage, roles=frozenset(role.name for role in self._due_in_stage(stage))
         )
@@ -409,7 +434,8 @@ class StageRunner:
         """Return the ansible-playbook options for the site's custom playbooks.
 
         They run in a separate Ansible process, so that their facts do not override the variables of
-        b2ct's roles. They use plain ssh, for which they are written.
+        b2ct's roles. They use plain ssh, for which they are written. If hosts were excluded from a
+        run without a limit, the new limit includes localhost, so that plays on it still run.
         """
         limit = self.call.limit
         if self._excluded_hosts:
@@ -418,7 +444,12 @@ class StageRunner:
         return replace(self.call, limit=limit, mitogen=False, watch=True, inject_facts=True)
 
     def _playbook_for_due_roles(self, stage: str, due: DueRoles) -> Path | str:
-        """Return the stage's playbook, reduced to the roles and hosts that are due."""
+        """Return the stage's playbook, reduced to the roles and hosts that are due.
+
+        The result is the original file if nothing needs to be left out, and otherwise the text of a
+        new playbook. A guard play only repeats refusals that b2ct has already made. A step is a
+        task file that runs without the rest of its role.
+        """
         members = {role: self.receipts.members(role) for role in due} if self.receipts else {}
         if all(
             is_fully_due(due[role], {*hosts} - self._excluded_hosts)
@@ -476,7 +507,11 @@ class _PlaybookRun:
     _failed_in_play: dict[str, int] = field(default_factory=dict)
 
     def is_explained_by(self, absent: Collection[str]) -> bool:
-        """Return whether the ``absent`` hosts account for all work that was left undone."""
+        """Return whether the ``absent`` hosts account for all work that was left undone.
+
+        A task that went on without another host (``missed``) does not say which, so any absent host
+        explains it.
+        """
         if self.missed and not absent:
             return False
         return all(failure.host in absent for failure in self.unfinished)
@@ -484,10 +519,18 @@ class _PlaybookRun:
     def settled_roles(
         self, due: DueRoles, earlier_unfinished: Mapping[str, UnfinishedStage]
     ) -> DueRoles:
-        """Return the roles and hosts that have no missed reloads, although the stage failed."""
+        """Return the due roles, with their hosts, that missed no handler in a failed stage.
+
+        The next run need not repeat their service reloads. ``earlier_unfinished`` says what
+        previous failed runs left on each host.
+        """
 
         def has_no_missed_reload(role: str, host: str) -> bool:
-            """Return whether a role has no pending handlers from this or an earlier run."""
+            """Return whether a role has no pending handlers on a host, from this or an earlier run.
+
+            Handlers may be pending if the role ran in the play that failed, or in a later one. A
+            role that did not run now keeps the state in which an earlier run left it.
+            """
             if role in self._last_play_of_role and self._last_play_of_role[
                 role
             ] >= self._failed_in_play.get(host, self.play_count):
@@ -506,7 +549,11 @@ class _PlaybookRun:
         }
 
     def add(self, event: Event) -> None:
-        """Update this record with an event from Ansible."""
+        """Update this record of the playbook's run with an event from Ansible.
+
+        The final recap clears the failures of hosts on which they were rescued or ignored. All
+        tasks of the site's custom playbooks count as one role, ``OWN_ROLE``.
+        """
         if isinstance(event, PlayStarted):
             self.play_count += 1
         is_custom_stage = self.stage in stages.OWN_STAGES
@@ -524,7 +571,12 @@ class _PlaybookRun:
             self._add_result(event, is_custom_stage=is_custom_stage)
 
     def _add_result(self, event: Result, *, is_custom_stage: bool) -> None:
-        """Record a task's result: its role, the files it wrote, and failed or unfinished work."""
+        """Record a task's result: its role, the files it wrote, and failed or unfinished work.
+
+        A failure affects only its host (``host_only``) if that host itself is unreachable, or if
+        the task has the tag ``leaves_out``. A task tagged ``unfinished`` reports undone work in
+        lines of the form ``NODE: reason``.
+        """
         task = event.task
         # An included role counts as the role that includes it.
         if is_custom_stage or task.role in self.roles:

@@ -85,7 +85,7 @@ class Session:
         interrupt_message: str,
         hosts: Sequence[str] = (),
     ) -> StageEnd:
-        """Run a playbook of the collection without receipts, and display it like a stage.
+        """Run one playbook of the collection in full, and display it like a deployment stage.
 
         ``extra_args`` are passed to ansible-playbook. ``hosts`` limits the run to a subset of the
         session's hosts.
@@ -110,10 +110,10 @@ class Session:
         leftovers: bool = False,
         consent: bool = False,
     ) -> Outcome:
-        """Run the due roles of the stages and print why each runs; with ``full``, run all.
+        """Run the roles whose inputs changed or whose checks fail, and print why each runs.
 
-        With ``leftovers``, search for leftovers after the last stage. With ``consent``, also apply
-        disruptive changes.
+        With ``full``, run all roles of the stages. With ``leftovers``, search afterwards for
+        objects that site.yml no longer lists. With ``consent``, also apply disruptive changes.
 
         :raises ProblemsError: a changed setting is refused; no node was changed.
         """
@@ -157,9 +157,11 @@ class Session:
     def compare_settings(
         self, sockets: Path | None = None, *, consent: bool = False
     ) -> tuple[ChangedSetting, ...]:
-        """Return the settings that differ from those deployed; call before writing any.
+        """Return the changed settings that are disruptive, or must stay fixed while in use.
 
-        ``sockets`` is the ssh socket directory of connections that the caller has just tried.
+        Whatever writes settings to the nodes must call this first. ``consent`` allows the
+        disruptive changes. ``sockets`` is the ssh socket directory of connections that the caller
+        has just tried.
 
         :raises ProblemsError: a change is refused. In check mode it is only returned.
         """
@@ -180,7 +182,12 @@ class Session:
     def _read_receipts(
         self, runner: StageRunner, stage_names: Sequence[str], sockets: Path, *, full: bool
     ) -> DeployChecks | None:
-        """Read the receipts, and set the runner's due roles; return the checks used, if any."""
+        """Read the hosts' records of earlier runs (receipts), and tell the runner which roles run.
+
+        This also starts Ansible, and refuses the run if an unfinished operation blocks it. Return
+        the checks that helped to select the roles. The result is None if every role runs: with
+        ``full``, or if b2ct cannot connect to the hosts by itself.
+        """
         try:
             fleet = self.selected.fleet()
         except B2ctError as error:
@@ -230,8 +237,9 @@ class Session:
     def _refuse_unfinished(self, remote: RemoteHosts, answering: Collection[str]) -> None:
         """Refuse to deploy during an unfinished operation, or to another release line.
 
-        Control nodes outside the run are queried too, because a new node must get their OpenNebula
-        release line.
+        ``answering`` are the hosts that have replied so far. Control nodes outside the run are
+        queried too, because a new node must get their OpenNebula release line. If this session is a
+        step of a larger operation (``held``), only the release line is checked.
         """
         site = self.loaded.site
         node_connections = dict(remote.connections)
@@ -285,7 +293,11 @@ class Session:
 def _repair_after_steps(
     runner: StageRunner, receipts: Receipts, checks: DeployChecks, outcome: Outcome, sockets: Path
 ) -> Outcome:
-    """Fully run each role whose checks fail after only its steps ran; return the new outcome."""
+    """Run a whole role if its checks fail after only some of its task files (steps) ran.
+
+    Return ``outcome`` extended by these repairs. Afterwards, ``runner.due`` holds the failed checks
+    of both passes, so that all of them are repeated at the end.
+    """
     unfinished_hosts = {failure.host for failure in outcome.unfinished}
     ran_roles = {
         role: {name: reason for name, reason in hosts.items() if name not in unfinished_hosts}
@@ -403,7 +415,11 @@ def locked(
     with socket_folder() as sockets, contextlib.ExitStack() as stack:
 
         def take_lock(suffix: str = "") -> str:
-            """Take a lock in the directory and on the nodes; return why no node holds it, if so."""
+            """Take a lock in the site's directory and on the nodes, until the outer block ends.
+
+            Return the reason why no node stores the lock, or "" if one does. ``suffix`` selects the
+            lock.
+            """
             stack.enter_context(lock.hold(loaded.path.parent, state_dir, suffix))
             node_lock = site_lock.hold(loaded.site, connection_to, state_dir, suffix, sockets)
             return stack.enter_context(node_lock)
@@ -434,7 +450,10 @@ def locked(
 
 
 def warn_of_unfinished_work(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
-    """Print a note on each unfinished operation that an installation would put at risk."""
+    """Print a note on each unfinished operation that an installation would put at risk.
+
+    All nodes are asked. This only warns, and never refuses the installation.
+    """
     with _open_all_nodes(loaded.site, connection_to) as hosts:
         try:
             record = Record(hosts).read()
@@ -449,10 +468,10 @@ def warn_of_unfinished_work(loaded: LoadedSite, connection_to: site_lock.Connect
 def _warn_of_missing_lock(
     site: Site, connection_to: site_lock.ConnectionTo, reason: str, *, by_ansible: bool
 ) -> None:
-    """Warn that the run has no site lock; fail if Ansible cannot reach any node either.
+    """Warn that no node stores the site lock, so that other copies of the site are not blocked.
 
-    A command that does not use Ansible gets no warning if all nodes are unreachable: it reports
-    that itself.
+    If all nodes are unreachable, a command that uses Ansible (``by_ansible``) fails, unless Ansible
+    may still reach them. Any other command then gets no warning: it reports that itself.
     """
     with _open_all_nodes(site, connection_to) as hosts:
         unreachable = detect_unreachable_site(hosts, {})

@@ -96,10 +96,11 @@ def _lock_nodes(
     suffix: str = "",
     sockets: Path | None = None,
 ) -> tuple[list[lock_agent.Node], str]:
-    """Return the nodes that can store the lock, and the reason why a node is missing.
+    """Return the nodes that can store the site lock, and an explanation in case there are none.
 
     These are the nodes that b2ct can connect to by itself, control nodes first. Their order depends
-    on neither ``--limit`` nor the order in site.yml.
+    on neither ``--limit`` nor the order in site.yml. The lock with a ``suffix`` opens shared ssh
+    connections in ``sockets``, which the lock without one reuses.
     """
     control_nodes = site.with_role(Role.CONTROL)
     lock_file = os.environ.get("B2CT_LOCK_FILE") or NODE_LOCK_FILE
@@ -143,7 +144,11 @@ def _owner_id(state_dir: Path) -> str:
 
 @contextlib.contextmanager
 def _run_agent(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.Popen[bytes]]:
-    """Start the lock agent with its request; after the block, make it release the lock."""
+    """Run the lock agent, the process that takes and renews the lock, during the block.
+
+    The first nodes store the lock, and the others are spares. With an empty ``owner``, the agent
+    only queries the lock. After the block, it releases the lock and exits.
+    """
     request = lock_agent.Request(
         nodes=nodes[:_LOCK_NODE_COUNT],
         spares=nodes[_LOCK_NODE_COUNT:],
@@ -174,14 +179,21 @@ def _run_agent(nodes: list[lock_agent.Node], owner: str) -> Iterator[subprocess.
 
 
 def _read_verdict(agent: subprocess.Popen[bytes]) -> dict[str, Any]:
-    """Read the lock agent's next verdict; ``ended`` if the agent has exited."""
+    """Read the lock agent's next message about the state of the lock.
+
+    Its key ``is`` says "held", "free", "other" (another run has the lock) or "expired". If the
+    agent has exited, it says "ended".
+    """
     assert agent.stdout is not None
     verdict: dict[str, Any] = json.loads(agent.stdout.readline() or '{"is": "ended"}')
     return verdict
 
 
 def _holder_from_verdict(verdict: dict[str, Any]) -> lock.Holder | None:
-    """Return the holder named in a verdict, with its start time by this workstation's clock."""
+    """Return the other run that the lock agent reports as holding the lock, or None.
+
+    Its start time is computed from the lock's age, so that it follows this workstation's clock.
+    """
     lock_holder = lock.parse_holder(verdict.get("who", ""))
     return lock_holder and replace(
         lock_holder, since=datetime.now(UTC) - timedelta(seconds=verdict["age_s"])
@@ -190,7 +202,11 @@ def _holder_from_verdict(verdict: dict[str, Any]) -> lock.Holder | None:
 
 @contextlib.contextmanager
 def _interrupt_on_lock_loss(agent: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Interrupt the block if the lock agent writes or exits; both raise SIGIO."""
+    """Interrupt the block as if by Ctrl-C when the site lock is lost, then raise an error.
+
+    The lock is lost when the agent that renews it writes to its pipe or exits. The kernel sends
+    SIGIO for both.
+    """
     assert agent.stdout is not None
     pipe = agent.stdout
     is_lost = False

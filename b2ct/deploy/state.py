@@ -14,7 +14,10 @@ _LOGS_KEPT: Final = 30
 
 
 def state_folder(site_file: Path, site_name: str) -> Path:
-    """Return a site's state directory, creating it with access for its owner only."""
+    """Return the directory for a site's logs and state, creating it for its owner only.
+
+    Its name includes a hash of the path of site.yml, so that each copy of a site has its own.
+    """
     state_home = os.environ.get("XDG_STATE_HOME") or str(Path.home() / ".local" / "state")
     path_hash = hashlib.sha256(str(site_file.resolve()).encode()).hexdigest()[:8]
     folder = Path(state_home) / "b2ct" / f"{site_name}-{path_hash}"

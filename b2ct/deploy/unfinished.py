@@ -56,7 +56,11 @@ COMMANDS: Final = ALWAYS_ALLOWED | _BLOCKABLE_COMMANDS
 
 
 def blocking_entries(record: Record, command: str) -> list[Entry]:
-    """Return the unfinished operations that block a command, the most urgent first."""
+    """Return the unfinished operations that block a command, the most urgent first.
+
+    An operation that has recorded itself as ``HARMLESS`` blocks nothing. ``_HOST_COMMANDS`` are
+    commands such as ``node drain`` and ``evacuate``.
+    """
     assert command in COMMANDS, command
     entries = [entry for entry in record.entries.values() if HARMLESS not in entry.facts]
     # A command may resume its own operation, or two operations could block each other. Host
@@ -66,7 +70,11 @@ def blocking_entries(record: Record, command: str) -> list[Entry]:
     )
 
     def blocks_command(entry: Entry) -> bool:
-        """Return whether this unfinished operation blocks the command."""
+        """Return whether this unfinished operation blocks the command.
+
+        Only a shutdown blocks a command that resumes its own work. An update or startup of one node
+        (``entry.subject``) blocks nothing while that node is unreachable.
+        """
         if command in ALWAYS_ALLOWED or (resumes_own_work and entry.command != "shutdown"):
             return False
         is_about_one_node = entry.command in {"update", "startup"} and entry.subject
@@ -78,7 +86,10 @@ def blocking_entries(record: Record, command: str) -> list[Entry]:
 
 
 def in_finishing_order(entries: list[Entry]) -> list[Entry]:
-    """Sort unfinished operations into the order in which they can be finished."""
+    """Sort unfinished operations into the order in which they can be finished.
+
+    Shutdowns and unknown operations come first. The others follow the order of ``ALLOWED_DURING``.
+    """
     order = ["shutdown", *ALLOWED_DURING]
     return sorted(
         entries, key=lambda entry: order.index(entry.command) if entry.command in order else 0
@@ -86,7 +97,7 @@ def in_finishing_order(entries: list[Entry]) -> list[Entry]:
 
 
 def reminders(record: Record, site_folder: object) -> list[str]:
-    """Return a note on each unfinished operation other than a shutdown or startup."""
+    """Return notes on the unfinished operations that a shutdown or startup leaves as they are."""
     entries = in_finishing_order(list(record.entries.values()))
     other_entries = (entry for entry in entries if entry.command not in {"shutdown", "startup"})
     return [
@@ -96,7 +107,10 @@ def reminders(record: Record, site_folder: object) -> list[str]:
 
 
 def reinstall_warnings(record: Record, site_folder: object) -> list[str]:
-    """Return a note on each unfinished operation that reinstalling a node could ruin."""
+    """Return a note on each unfinished operation that reinstalling a node could ruin.
+
+    These are the operations that need data on a node's disk in order to finish.
+    """
     entries = [
         entry
         for entry in record.entries.values()
@@ -110,7 +124,16 @@ def reinstall_warnings(record: Record, site_folder: object) -> list[str]:
 
 
 def can_give_up(entry: Entry, site: Site) -> bool:
-    """Return whether the record shows that `b2ct give-up` would accept; False if in doubt."""
+    """Return whether ``b2ct give-up`` would accept an unfinished operation, or False if unsure.
+
+    ``entry.facts`` is the progress that the operation has recorded, and ``entry.subject`` is the
+    node or key that it works on. It is too late once an update is installing packages, an upgrade
+    has reopened the cloud to users, or a removed node has left site.yml.
+
+    A restore must not have replaced data. One that recorded its backup (``choice``) but not the
+    existing parts (``living``) is from an earlier release, and may have. A rotation cannot be
+    abandoned for the serveradmin password, or for a key that several nodes share.
+    """
     facts = entry.facts
     shared_keys = {"cluster": site.cluster, "pair": site.ha, "batch": batch_node(site)}
     has_replaced_data = facts.get("replaced") or "database" in facts.get("written", "").split()

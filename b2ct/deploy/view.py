@@ -85,7 +85,11 @@ class LineView(View):
         self.show_begin()
 
     def event(self, event: Event) -> None:
-        """Count an event, and show it."""
+        """Count an event, and show it.
+
+        A task's name is shown only once it has a result other than "skipped", or has run for a
+        while. So tasks that Ansible skips on all hosts never appear.
+        """
         if isinstance(event, TaskStarted):
             self._unannounced.add(event.task.name)
         elif isinstance(event, HostStarted):
@@ -172,7 +176,10 @@ class LiveView(LineView):
         print(text, file=self.stream, flush=True)
 
     def close(self) -> None:
-        """Remove the progress display from the terminal."""
+        """Remove the progress display from the terminal.
+
+        The escape sequence moves the cursor up to the display's first line, and clears from there.
+        """
         if self._drawn_line_count:
             self.stream.write(f"\x1b[{self._drawn_line_count}A\x1b[J")
             self._drawn_line_count = 0

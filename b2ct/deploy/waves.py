@@ -37,7 +37,10 @@ class Waves:
         return yaml.safe_dump(split_plays, sort_keys=False)
 
     def _split_play(self, play: dict[str, Any]) -> Iterator[dict[str, Any]]:
-        """Yield one play per wave, or the play itself if it is small or cannot be split."""
+        """Yield one copy of a play for each wave (batch of hosts), or the play itself if small.
+
+        A play that needs all its hosts at once is not split, but still closes its connections.
+        """
         hosts = self._hosts_of_play(play["hosts"])
         wave_count = math.ceil(len(hosts) / self.size)
         if wave_count <= 1:
@@ -56,7 +59,10 @@ class Waves:
             yield {**play, "name": name, "hosts": ",".join(wave_hosts)}
 
     def _hosts_of_play(self, pattern: str | list[str]) -> list[str]:
-        """Return a play's hosts; control nodes first, as they issue the others' certificates."""
+        """Return the hosts of a play, with the control nodes first.
+
+        They must be in the first wave, because the other nodes get their certificates from them.
+        """
         matching = {*self.fleet.matching(pattern)}
         targets = [target for target in self.fleet.targets if target.name in matching]
         return [
@@ -66,6 +72,9 @@ class Waves:
 
 
 def _needs_all_hosts_at_once(roles: Collection[str]) -> bool:
-    """Return whether any role must run on all its hosts together, or has no declaration."""
+    """Return whether any of the roles must run on all its hosts together.
+
+    A role without a meta/b2ct.yml does not say, so it is assumed to need that.
+    """
     declarations = map(role_declaration, roles)
     return any(role_meta is None or role_meta.hosts == "together" for role_meta in declarations)

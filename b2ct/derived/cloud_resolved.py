@@ -16,7 +16,11 @@ VXLAN_OVERHEAD_BYTES: Final = 50
 
 
 def virtual_networks(site: Site) -> dict[str, CloudNetwork]:
-    """Return the declared virtual networks, plus one for each other network with VM ranges."""
+    """Return OpenNebula's virtual networks by name.
+
+    These are the ones declared in site.yml, plus a default one for each site network that has VM
+    address ranges and that no declared one uses.
+    """
     declared = site.opennebula.virtual_networks
     used_networks = {network.network or name for name, network in declared.items()}
     derived = {
@@ -85,7 +89,11 @@ def nat_network(site: Site) -> str | None:
 
 
 def guest_mtu(site: Site, network: Network) -> int:
-    """Return the MTU of the VMs on a network; a NAT network must leave space for VXLAN."""
+    """Return the MTU of the VMs on a network.
+
+    A NAT network is carried over VXLAN, so its MTU must leave space for that header on each of the
+    site's service networks.
+    """
     if not network.nat:
         return network.mtu
     vxlan_mtus = (site.networks[name].mtu - VXLAN_OVERHEAD_BYTES for name in site.service_networks)

@@ -34,7 +34,7 @@ class Datastore:
 
     @property
     def bridges(self) -> list[str]:
-        """The hosts through which OpenNebula reaches the storage; empty for the front-end."""
+        """The hosts (``BRIDGE_LIST``) that access the storage; none if the front-end does."""
         return str(self.section.attributes.get("BRIDGE_LIST", "")).split()
 
     @property
@@ -49,7 +49,10 @@ class Datastore:
 
     @property
     def has_volumes(self) -> bool:
-        """Whether the datastore holds logical volumes. ``fs_lvm`` images are files instead."""
+        """Whether the datastore holds LVM logical volumes.
+
+        With the ``fs_lvm`` drivers, only system datastores do, because the images are files.
+        """
         return self.tm_mad == "lvm" or (
             self.tm_mad in LVM_DRIVERS and self.type is DatastoreType.SYSTEM
         )

@@ -32,7 +32,10 @@ def paths_overlap(first: str, second: str) -> bool:
 
 @cache_per_site
 def nfs_mounts(site: Site) -> Mapping[str, Mapping[str, str]]:
-    """Return the mount points from the ``nfs`` section, by node and by entry name."""
+    """Return the mount points from the ``nfs`` section, by node and by entry name.
+
+    By default, an export is mounted at ``DATASTORE_LOCATION`` on all control nodes and hypervisors.
+    """
     mounts: dict[str, dict[str, str]] = {node_name: {} for node_name in site.nodes}
     for entry_name, export in site.nfs.items():
         for node in export.nodes or site.with_role(Role.CONTROL, Role.HYPERVISOR):
@@ -65,7 +68,10 @@ def datastore_root_mount(site: Site, node_name: str) -> str:
 
 
 def outside_volume_mounts(site: Site, node_name: str) -> dict[str, str]:
-    """Return, by name, the mounts of datastore volumes outside ``DATASTORE_LOCATION``."""
+    """Map a node's datastore volumes outside ``DATASTORE_LOCATION`` to their mount points.
+
+    The volume that contains ``DATASTORE_LOCATION`` does not count as outside.
+    """
     datastore_root = datastore_location(site)
     volumes = site.resolved[node_name].volumes
     mounts = {volume_name: volume.mount for volume_name, volume in volumes.items() if volume.mount}
@@ -82,7 +88,8 @@ def outside_volume_mounts(site: Site, node_name: str) -> dict[str, str]:
 def linked_volume(site: Site, node_name: str) -> str | None:
     """Return the mount point to which a node's ``DATASTORE_LOCATION`` is a symbolic link.
 
-    Return None unless that volume is the node's only storage for datastores.
+    There is such a link only if the node has exactly one datastore volume, mounted elsewhere, and
+    no local, shared or replicated storage is mounted at that location. Otherwise return None.
     """
     datastore_root = datastore_location(site)
     volumes = site.resolved[node_name].volumes.values()
@@ -104,7 +111,11 @@ def linked_volume(site: Site, node_name: str) -> str | None:
 
 
 def datastore_dirs(site: Site, node_name: str) -> list[str]:
-    """Return the directories of a node that are dedicated to datastores."""
+    """Return the directories of a node that are dedicated to datastores.
+
+    These are ``DATASTORE_LOCATION`` and the mount points of datastore volumes and GFS2. A mount
+    point that may also hold system files, such as /var, is left out.
+    """
     datastore_root = datastore_location(site)
     mounts = [
         volume.mount

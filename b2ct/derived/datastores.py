@@ -62,9 +62,11 @@ def _cluster_system_drivers(store: Datastore, stores: Iterable[Datastore]) -> se
 
 
 def _with_nfs_driver(site: Site, store: Datastore, stores: Iterable[Datastore]) -> Datastore:
-    """Give an image datastore on NFS the transfer driver of its shared system datastore.
+    """Return an image datastore on NFS with the transfer driver of its system datastore.
 
-    A driver from site.yml or the SAN is kept, as is one that a system datastore also uses.
+    This applies if a system datastore in its clusters has a shared file system driver, and none has
+    the datastore's current driver. A driver that site.yml or the SAN has set is kept. Any other
+    datastore is returned unchanged.
     """
     if not store.has_image_files or not store.keeps_tm_mad or store.follows_san:
         return store
@@ -79,7 +81,11 @@ def _with_nfs_driver(site: Site, store: Datastore, stores: Iterable[Datastore]) 
 
 
 def _with_staging_dir(site: Site, name: str, store: Datastore) -> Datastore:
-    """Stage image imports on a hypervisor's datastore volume, not in its small /var/tmp."""
+    """Return a datastore with ``STAGING_DIR`` on the hypervisors' datastore volume.
+
+    Image imports would otherwise pass through their small /var/tmp. This applies only if all hosts
+    in ``BRIDGE_LIST`` are hypervisors, and a value from site.yml takes precedence.
+    """
     is_ceph = store.ds_mad == "ceph" and name in ceph_datastores(site)
     uses_staging = store.has_image_files or is_ceph or store.ds_mad == "lvm"
     if not uses_staging or not store.bridges:
@@ -112,7 +118,10 @@ def excluded_system_drivers(site: Site, name: str) -> list[str]:
 
 
 def _forced_drivers(site: Site, name: str) -> set[str]:
-    """Return the values of ``TM_MAD_SYSTEM`` in the templates that use a datastore's images."""
+    """Return the system datastore drivers that templates force for a datastore's images.
+
+    A VM template forces one with ``TM_MAD_SYSTEM``.
+    """
     images = [
         image_name
         for image_name, image in site.opennebula.images.items()
@@ -191,7 +200,11 @@ def _resolve_datastore(
 
 
 def ceph_datastores(site: Site) -> dict[str, dict[str, Any]]:
-    """Return, by name, the attributes of the datastores that use the ``ceph`` section."""
+    """Return, by name, all attributes of the datastores on the site's Ceph cluster.
+
+    The ``ceph`` section of site.yml supplies the defaults. A Ceph datastore that has access
+    attributes of its own does not use that section, and is left out.
+    """
     if site.ceph is None:
         return {}
     ceph_defaults = {

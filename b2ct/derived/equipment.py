@@ -37,7 +37,10 @@ _SLURM_PORTS: Final = {
 
 @dataclass(frozen=True)
 class Endpoint:
-    """A TCP port on a server or device. ``host`` is an IP address or a DNS name."""
+    """A TCP port on a server or device.
+
+    ``title`` names it in messages, such as "BMC of node1". ``host`` is an IP address or a DNS name.
+    """
 
     title: str
     host: str
@@ -66,7 +69,11 @@ def parse_endpoint(title: str, address: str, default_port: int = HTTPS_PORT) -> 
 
 
 def infrastructure_endpoints(site: Site) -> Iterator[Endpoint]:
-    """Yield an endpoint for each node, fence device, BMC and server that site.yml names."""
+    """Yield an endpoint for each node, fence device, BMC and server that site.yml names.
+
+    VMs must not be able to reach these. A service that an external provider may run counts only if
+    it has an IPv4 address, an unqualified name, or a name in the organisation's domain.
+    """
     yield from _node_endpoints(site)
     yield from _storage_endpoints(site)
     for server in site.identity.ldap.servers if site.identity and site.identity.ldap else ():
@@ -111,7 +118,10 @@ def _node_endpoints(site: Site) -> Iterator[Endpoint]:
 
 
 def _storage_endpoints(site: Site) -> Iterator[Endpoint]:
-    """Yield the iSCSI portals, and the NFS, Ceph, datastore and SFTP backup servers."""
+    """Yield the iSCSI portals, and the NFS, Ceph, datastore and SFTP backup servers.
+
+    A datastore's ``*_ENDPOINT`` may be a provider's, so :func:`_service_endpoints` yields it.
+    """
     for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():
         yield parse_endpoint("iSCSI portal", portal, ISCSI_PORT)
     for name, mount in site.nfs.items():
@@ -139,7 +149,11 @@ def _datastore_endpoints(site: Site) -> Iterator[tuple[str, Endpoint]]:
 
 
 def _service_endpoints(site: Site) -> Iterator[Endpoint]:
-    """Yield the servers that may belong either to the organisation or to a provider."""
+    """Yield the servers that may belong either to the organisation or to an external provider.
+
+    These are the S3 and REST storage servers, the mail servers, the webhook, the proxy and
+    Keystorm.
+    """
     yield from (server for key, server in _datastore_endpoints(site) if key.endswith("_ENDPOINT"))
     backend, _, location = site.backup.repository.partition(":") if site.backup else ("", "", "")
     if backend in ("rest", "s3"):

@@ -54,14 +54,22 @@ def cluster_hosts(site: Site) -> list[str]:
 
 @cache_per_site
 def lvm_hosts(site: Site) -> list[str]:
-    """Return the hypervisors whose LVM volumes the front-end activates after their reboot."""
+    """Return the hypervisors that store their VMs' disks as LVM volumes on the SAN.
+
+    After one of them has rebooted, the front-end activates its volumes.
+    """
     if site.san is None or site.san.driver is not SanDriver.LVM or not site.with_role(Role.CONTROL):
         return []
     return list(site.cluster_nodes)
 
 
 def derived_hook(site: Site) -> CloudHook | None:
-    """Return the host failure hook that a SAN or ``fence_failed_hosts`` implies, or None."""
+    """Return the OpenNebula hook that fences a failed hypervisor and relaunches its VMs.
+
+    It is enabled by ``fence_failed_hosts``, and by default on a site with a SAN. Return None if it
+    is disabled, if site.yml has its own hook, or if no host can be fenced. Also return None if a
+    fence device of one of the hosts does not cut the power.
+    """
     setting = site.opennebula.fence_failed_hosts
     is_enabled = (site.san is not None) if setting is None else setting
     covered_hosts = fenced_hosts(site) + cluster_hosts(site)

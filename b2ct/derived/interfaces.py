@@ -109,7 +109,11 @@ def link_for_dns(site: Site, links: Iterable[Link | None]) -> Link | None:
 
 
 def link_ip_config(site: Site, node: ResolvedNode, link: Link) -> IpConfig | None:
-    """Return the IP configuration of a link; None if the link has no address."""
+    """Return the IP configuration of a node's link to a network, or None without an address.
+
+    Only the link with the default route gets a gateway, and not with DHCP or SLAAC. Only one link
+    of the node gets the DNS servers and search domains.
+    """
     if link.ipv4 is None and link.ipv6 is None:
         return None
     ipv4_network = link.network.ipv4
@@ -154,7 +158,10 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
         return Interface(name, layer, connection_uuid(site.site.domain, node.name, name), mtu)
 
     def with_untagged_network(interface: Interface) -> Interface:
-        """Attach the device's untagged network, if any, and mark it if it is an uplink."""
+        """Return a NIC or bond with the settings of its untagged network, if it has one.
+
+        It is marked as an ``uplink`` if it carries VLANs and OpenNebula also puts it into a bridge.
+        """
         if interface.name in uplinks:
             interface = replace(interface, uplink=True)
         return _attach_link(interface, _untagged_link(node, interface.name), site, node)
@@ -233,6 +240,7 @@ def _attach_link(
 
 
 def _refuse_duplicates(node: ResolvedNode, names: Sequence[str]) -> None:
+    """Raise an error if two of a node's network devices would have the same name."""
     duplicates = sorted({name for name in names if names.count(name) > 1})
     if duplicates:
         raise B2ctError(

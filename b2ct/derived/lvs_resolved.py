@@ -34,7 +34,10 @@ _PROTOCOLS: Final = {
 
 @dataclass(frozen=True)
 class HealthCheck:
-    """The health check of a server: ``protocol`` is tcp, http or https."""
+    """How the load balancer checks a real server: ``protocol`` is tcp, http or https.
+
+    ``path`` is the URL path to request, and ``status`` the expected HTTP status, if one is set.
+    """
 
     protocol: str
     path: str
@@ -63,7 +66,10 @@ def network_of_vip(site: Site, vip_name: str) -> str | None:
 
 
 def default_port(site: Site, kind: LvsKind) -> int | None:
-    """Return the port on which the servers of a kind listen; None for tcp, http and https."""
+    """Return the port on which the real servers of this kind of service listen.
+
+    The generic kinds tcp, http and https have no default, and give None.
+    """
     return {
         LvsKind.SQUID: SQUID_PORT,
         LvsKind.FIREEDGE: HTTPS_PORT,
@@ -93,7 +99,7 @@ def server_names(site: Site, service: LvsService) -> tuple[str, ...]:
 
 
 def health_check(service: LvsService) -> HealthCheck:
-    """Return the health check of a service's servers."""
+    """Return a service's health check: its settings in site.yml, or its kind's defaults."""
     path, status = _HEALTH_CHECKS.get(service.kind, ("/", None))
     check = service.check
     return HealthCheck(
@@ -105,7 +111,11 @@ def health_check(service: LvsService) -> HealthCheck:
 
 
 def balanced_services(site: Site) -> tuple[BalancedService, ...]:
-    """Return all load-balanced services; none if a narrowed site lacks one of the directors."""
+    """Return the load-balanced services of the ``lvs`` section, with defaults filled in.
+
+    The result is empty if the site was narrowed to a subset of nodes that lacks a director. A
+    service without an IPv4 VIP or a port is skipped.
+    """
     section = site.lvs
     if section is None or not set(section.directors) <= set(site.resolved):
         return ()

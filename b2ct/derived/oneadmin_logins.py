@@ -17,7 +17,7 @@ _USER_KEY_BY_SERVER_KEY: Final = {
 
 
 def datastore_logins(attributes: Mapping[str, object]) -> Iterator[str]:
-    """Yield the servers of a datastore, as HOST or USER@HOST."""
+    """Yield a HOST or USER@HOST for each server that OpenNebula logs in to for a datastore."""
     for servers_key, user_key in _USER_KEY_BY_SERVER_KEY.items():
         user = attributes.get(user_key)
         for host in str(attributes.get(servers_key) or "").split():
@@ -25,7 +25,10 @@ def datastore_logins(attributes: Mapping[str, object]) -> Iterator[str]:
 
 
 def is_managed(site: Site, login: str) -> bool:
-    """Return whether b2ct itself authorizes oneadmin's key for this HOST or USER@HOST."""
+    """Return whether b2ct itself authorizes oneadmin's key for this HOST or USER@HOST.
+
+    It does so for the user oneadmin on the site's control nodes and hypervisors.
+    """
     node_addresses: set[str] = set()
     for name in site.with_role(Role.CONTROL, Role.HYPERVISOR):
         node = site.resolved[name]

@@ -51,7 +51,11 @@ class HaPair:
 
 
 def resolve_ha_pair(site: Site) -> HaPair | None:
-    """Return the site's HA pair; None if it has none, or a narrowed site lacks a member."""
+    """Return the site's HA pair with its defaults filled in, or None if it has none.
+
+    The result is also None if the site was narrowed to a subset of nodes that lacks a member, or if
+    the pair's VIP is not defined. The engine ``auto`` means Heartbeat on Debian, else Pacemaker.
+    """
     section = site.ha
     names = site.ha_nodes
     service_network = site.service_network_of(names)

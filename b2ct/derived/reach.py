@@ -62,7 +62,7 @@ def _lease_ranges(site: Site) -> Iterator[tuple[int, int]]:
 
 
 def spare_address(site: Site) -> IPv4Address | None:
-    """Return an address on the NAT network that no VM can get; None if there is none."""
+    """Return the NAT network's first address that is neither for VMs nor the gateway, or None."""
     name = nat_network(site)
     ipv4_network = site.networks[name].ipv4 if name is not None else None
     if ipv4_network is None:
@@ -83,7 +83,11 @@ def spare_address(site: Site) -> IPv4Address | None:
 
 
 def underlying_network(site: Site, wiring: Wiring) -> str | None:
-    """Return the site network that carries a virtual network, by its bridge if need be."""
+    """Return the name of the site network that carries a virtual network, or None.
+
+    That is the network from site.yml (``wiring.below``), unless the nodes connect the virtual
+    network's bridge only to other networks. Then it is the first of those.
+    """
     links = (link for node in site.resolved.values() for link in node.links if link.bridge)
     networks_on_bridge = [link.network_name for link in links if link.bridge == wiring.bridge]
     return (

@@ -49,7 +49,13 @@ def has_nfs(site: Site, node: str, store: Datastore) -> bool:
 
 
 def _san_driver(site: Site, store: Datastore, stores: Mapping[str, Datastore]) -> str | None:
-    """Return the transfer driver that the SAN implies, if site.yml sets none; else None."""
+    """Return the transfer driver that a datastore gets because it is on the SAN, or None.
+
+    This applies only if site.yml sets no driver, and all its hosts are cluster members. On GFS2, it
+    gets the shared file system driver of a datastore on the same hosts, by default qcow2. On LVM,
+    the system datastore of the SAN's volume group gets ``SAFE_LVM_DRIVER``, and so does an image
+    datastore whose system datastores all have that driver.
+    """
     if site.san is None or not store.keeps_tm_mad or store.ds_mad not in (None, "fs"):
         return None
     if not store.hosts or not set(store.hosts) <= set(site.cluster_nodes):
@@ -79,7 +85,11 @@ def _with_san_attributes(site: Site, store: Datastore) -> Datastore:
 
 
 def _san_attributes(site: Site, store: Datastore) -> dict[str, str]:
-    """Return the attributes that a datastore needs because it is on the SAN."""
+    """Return the attributes that a datastore needs because it is on the SAN.
+
+    ``BRIDGE_LIST`` names the cluster members that access the storage for the front-end. It is
+    needed for logical volumes, and for a shared file system that the front-end does not mount.
+    """
     members = san_hosts(site, store)
     # A file datastore needs none: the front-end itself reads the files for a VM's context.
     if site.san is None or not members or store.type is DatastoreType.FILE:

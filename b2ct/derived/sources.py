@@ -122,7 +122,10 @@ def repository_indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str
     is_debian = release.family is Family.DEBIAN
 
     def index_url(url: str, suite: str = "", url_type: UrlType = UrlType.BASEURL) -> str:
-        """Return the URL of the first file that apt or dnf downloads from a repository."""
+        """Return the URL of the first file that apt or dnf downloads from a repository.
+
+        A dnf metalink or mirror list is itself that file.
+        """
         if is_debian:
             # A suite that ends in a slash is a folder of a flat repository: sources.list(5).
             folder = suite.lstrip("./") if suite.endswith("/") else f"dists/{suite}/"
@@ -156,7 +159,11 @@ def repository_indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str
 
 
 def custom_packages(site: Site, release: Release) -> tuple[Package, ...]:
-    """Return the entries of ``install.packages`` that apply to a release."""
+    """Return the entries of ``install.packages`` that apply to a release.
+
+    An entry is left out if it, or its repository, is for another OS family. Debian gets no package
+    groups.
+    """
     source_names = {None, *(source.name for source in custom_sources(site, release))}
     return tuple(
         package
@@ -207,7 +214,11 @@ def proxy_for(site: Site, url: str) -> str:
 
 
 def package_access(site: Site, release: Release) -> dict[str, Any]:
-    """Return the options of the module ``package_access`` for the nodes of a release."""
+    """Return the options of the Ansible module ``package_access`` for the nodes of a release.
+
+    They are the proxy, the hosts that bypass it, the trusted CA certificates, and on Enterprise
+    Linux the package mirror.
+    """
     mirror = site.install.mirrors.get(release.id) if release.family is Family.EL else None
     return {
         "proxy": site.site.proxy.url if site.site.proxy else "",

@@ -41,13 +41,20 @@ def _rounded_host_count(site: Site) -> int:
 
 
 def starts_per_host(site: Site) -> int:
-    """Return how many VMs the scheduler starts on one hypervisor at a time."""
+    """Return how many VMs the scheduler starts on one hypervisor at a time.
+
+    Unless site.yml sets that, the limit on pending VMs is divided among the hypervisors.
+    """
     default = max(MAX_PENDING // _rounded_host_count(site), 1)
     return site.opennebula.starts_per_host or configured_limit(site, PER_HOST_SETTING) or default
 
 
 def with_scheduler_settings(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return oned.conf's settings, plus those that let oned keep up with the scheduler."""
+    """Return oned.conf's settings, plus those that let oned keep up with the scheduler.
+
+    They are added only for OpenNebula releases in which oned executes the scheduler's plans
+    (``line.plans``). Values in ``settings`` take precedence.
+    """
     if not site.opennebula.line.plans:
         return dict(settings)
     per_host = starts_per_host(site)
@@ -63,7 +70,11 @@ def with_scheduler_settings(site: Site, settings: Mapping[str, Any]) -> dict[str
 
 
 def scheduler_limits(site: Site) -> dict[str, int]:
-    """Return the limits for the scheduler's own configuration file."""
+    """Return the limits on VM starts for the scheduler's own configuration file.
+
+    The total limit is omitted for OpenNebula releases in which oned executes the scheduler's plans
+    (``line.plans``), because oned.conf has it there.
+    """
     per_host = starts_per_host(site)
     total_limit = (
         {} if site.opennebula.line.plans else {"MAX_DISPATCH": per_host * _rounded_host_count(site)}
@@ -77,19 +88,20 @@ def opportunistic_workers(site: Site) -> list[str]:
 
 
 def paced_workers(site: Site) -> list[str]:
-    """Return the ``workers`` entries whose VMs the dispatcher releases to the scheduler.
+    """Return the ``workers`` entries whose VMs b2ct's dispatcher releases to the scheduler.
 
-    These are all entries if there can be too many pending VMs, otherwise only the opportunistic
-    ones.
+    If the workers together could exceed the limit on pending VMs, these are all entries. Otherwise
+    they are only the opportunistic (preemptible) ones. With none, no dispatcher is needed.
     """
     exceeds_max_pending = sum(workers.number for workers in site.workers.values()) > MAX_PENDING
     return list(site.workers) if exceeds_max_pending else opportunistic_workers(site)
 
 
 def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
-    """Return the names of the datastores whose images b2ct caches on the hypervisors.
+    """Return the names of the datastores whose images b2ct can cache on the hypervisors.
 
-    With ``bare``, return instead those whose ``CACHE_ENABLE`` uses OpenNebula's cache without b2ct.
+    These are the image datastores with the transfer driver ``local``, and without ``CACHE_ENABLE``.
+    With ``bare``, return instead those that set it, and so use OpenNebula's cache without b2ct.
     """
     names = []
     for name, store in datastores(site).items():
@@ -102,7 +114,10 @@ def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
 
 @cache_per_site
 def cache_percent(site: Site) -> int:
-    """Return the size of the hypervisors' image caches in percent; 0 if there are none."""
+    """Return the size of the hypervisors' image caches in percent, or 0 if there are none.
+
+    Unless site.yml sets a size, only a site with workers gets caches.
+    """
     configured = site.opennebula.image_cache_percent
     default = _DEFAULT_CACHE_PERCENT if site.workers else 0
     if not cached_datastores(site):

@@ -61,7 +61,11 @@ def placement_of(site: Site, store: Datastore) -> DatastorePlacement:
 
 
 def _writes_to_front_end(store: Datastore) -> bool:
-    """Return whether OpenNebula writes a datastore's files to its directory on the front-end."""
+    """Return whether OpenNebula writes a datastore's files to its directory on the front-end.
+
+    A system datastore without a shared file system keeps undeployed VMs there. A file-based one
+    keeps its images there, unless ``BRIDGE_LIST`` names other hosts for that.
+    """
     if store.type is DatastoreType.SYSTEM:
         return bool(store.hosts) and store.tm_mad not in SHARED_FS_DRIVERS
     return store.ds_mad == "fs" and not store.bridges

@@ -86,7 +86,10 @@ def host_of(url: str) -> str:
 
 
 def port_of(url: str) -> int:
-    """Return the port of a server's URL, even if it is above 65535; by default 80 or 443."""
+    """Return the port of a server's URL, by default 80 or 443.
+
+    Unlike ``urlsplit().port``, this also returns a number above 65535 instead of raising.
+    """
     parts = urlsplit(url)
     return int(parts.netloc.partition(":")[2] or (443 if parts.scheme == "https" else 80))
 

@@ -31,7 +31,7 @@ def _site_vlans(site: Site) -> set[int]:
 
 
 def _fixed_ids(site: Site, driver: str, phydevs: set[str | None]) -> set[int]:
-    """Return the VLAN IDs of the virtual networks with this driver or one of these PHYDEVs."""
+    """Return the explicit VLAN IDs of the virtual networks with this driver or these PHYDEVs."""
     return {
         wiring.vlan_id
         for wiring in wirings(site).values()
@@ -59,8 +59,8 @@ def _auto_id_vxlans(site: Site) -> list[Wiring]:
 def vxlan_ids(site: Site) -> range:
     """Return the range of the first VXLAN IDs that oned assigns automatically.
 
-    Unless site.yml sets its start, the range avoids used IDs, as far as the length limit of device
-    names allows.
+    Unless site.yml sets its start, the range begins above all VLAN IDs, and then moves past IDs
+    that are in use. It stays lower where the device name ``PHYDEV.ID`` would become too long.
     """
     configured = site.opennebula.settings.get("VXLAN_IDS")
     if isinstance(configured, Mapping) and str(configured.get("START")).isdecimal():
@@ -69,6 +69,7 @@ def vxlan_ids(site: Site) -> range:
     vxlans = _auto_id_vxlans(site)
 
     def fits_device_name(first_id: int) -> bool:
+        """Return whether all ``PHYDEV.ID`` device names are short enough if IDs start here."""
         last_id = first_id + len(wirings(site))
         return all(len(f"{wiring.phydev}.{last_id}") <= MAX_INTERFACE_NAME for wiring in vxlans)
 
@@ -95,7 +96,10 @@ def with_reserved_ids(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
 
 
 def guest_vlans(wiring: Wiring) -> list[str]:
-    """Return a trunk network's VLANs, such as ``["30", "40-49"]``; empty if any is invalid."""
+    """Return the VLANs that guests may tag on a network, such as ``["30", "40-49"]``.
+
+    The list is empty if the network is not a trunk, or if any of its entries is invalid.
+    """
     attribute_values = filter(None, map(wiring.section.text, TRUNK_ATTRIBUTES))
     vlan_ranges = []
     for part in ",".join(attribute_values).replace(" ", "").split(","):
@@ -110,7 +114,10 @@ def guest_vlans(wiring: Wiring) -> list[str]:
 
 @cache_per_site
 def guest_trunks(site: Site) -> dict[str, list[str]]:
-    """Return the VLANs that guests may tag, by bridge; ``onebr*`` for bridges oned names."""
+    """Return the VLANs that guests may tag, by bridge.
+
+    The key ``onebr*`` stands for the bridges whose names oned will choose.
+    """
     trunks: dict[str, list[str]] = {}
     for _, wiring in sorted(wirings(site).items()):
         if vlan_ranges := guest_vlans(wiring):

@@ -36,10 +36,11 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True)
 class Wiring:
-    """The bridge, device and VLAN of a virtual network; each is None if it cannot be derived.
+    """How a virtual network is connected on the hypervisors: its bridge, device and VLAN.
 
-    ``below`` names the site network that carries the virtual network. ``automatic`` means that oned
-    assigns the VLAN ID.
+    A value is None if it cannot be derived. ``section`` holds the network's settings in site.yml,
+    and ``below`` names the site network that carries it. ``automatic`` means that oned assigns the
+    VLAN ID.
     """
 
     name: str
@@ -63,7 +64,10 @@ class Wiring:
 
     @property
     def port(self) -> str | None:
-        """The device that the driver adds to the bridge; None if absent or its ID is unknown."""
+        """The device that OpenNebula's driver adds to the bridge, such as ``eno1.30``.
+
+        It is None if the driver adds none, or if the VLAN ID is not known yet.
+        """
         if not self.is_tagged:
             return self.phydev if self.driver in BRIDGING else None
         return f"{self.phydev}.{self.vlan_id}" if self.phydev and self.vlan_id else None
@@ -96,7 +100,12 @@ def wirings(site: Site) -> dict[str, Wiring]:
 
 
 def resolve_wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
-    """Return a virtual network's wiring; explicit attributes override derived values."""
+    """Return the bridge, physical device, VLAN ID and MTU of a virtual network.
+
+    Explicit attributes override derived values. An 802.1Q network takes its device and VLAN from
+    its site network. A VXLAN runs over the hypervisors' service network, with an MTU that leaves
+    space for its header, and gets an automatic ID unless site.yml says otherwise.
+    """
     network_name = section.network or name
     network = site.networks.get(network_name)
     derived_bridge = bridge_of(site, network_name) if network else None
@@ -180,13 +189,21 @@ def managed_devices(site: Site) -> dict[str, dict[str, Interface]]:
 
 
 def must_keep_bridge(site: Site, wiring: Wiring) -> bool:
-    """Return whether the driver's clean-up would delete a bridge or VLAN device of b2ct."""
+    """Return whether OpenNebula's network driver would delete a device that b2ct has set up.
+
+    The driver deletes the bridge and the VLAN device when the last VM leaves, whoever created them.
+    Such a network needs ``keep_empty_bridge``.
+    """
     cleaned_up = {wiring.real_bridge, wiring.port if wiring.is_tagged else None}
     return any(cleaned_up & set(devices) for devices in managed_devices(site).values())
 
 
 def connected_hypervisors(site: Site, wiring: Wiring) -> tuple[str, ...]:
-    """Return the hypervisors that have the bridge or the PHYDEV of a virtual network."""
+    """Return the hypervisors that have the bridge or the PHYDEV of a virtual network.
+
+    If site.yml cannot tell, as with other network drivers, all hypervisors are returned.
+    ``wiring.below`` is the site network that carries the virtual network.
+    """
     all_hypervisors = site.with_role(Role.HYPERVISOR)
     if wiring.driver not in (*BRIDGING, VLAN, VXLAN):
         return all_hypervisors

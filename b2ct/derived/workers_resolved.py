@@ -76,6 +76,7 @@ def lease_subnets(site: Site, network: str) -> list[IPv4Network | IPv6Network] |
     """Return subnets that cover exactly the addresses that a virtual network leases.
 
     Return None if they are unknown: the VMs get them from DHCP or a router, or a range is invalid.
+    A range of a type without fixed addresses gets the start None, which fails to parse.
     """
     section = virtual_networks(site)[network]
     subnets: list[IPv4Network | IPv6Network] = []
@@ -142,7 +143,10 @@ def _template_attributes(site: Site, workers: Workers) -> Attributes:
 
 
 def _worker_users(site: Site) -> dict[str, CloudAccount]:
-    """Return a user for each ``workers`` entry, with a quota for its number of VMs."""
+    """Return an OpenNebula user for each ``workers`` entry, with a quota for its number of VMs.
+
+    The quota allows no leases on networks other than the workers' own.
+    """
     networks = virtual_networks(site)
     return {
         name: CloudAccount(

@@ -33,7 +33,11 @@ _ROLE_SYNONYMS: Final = {
 
 
 def clean_cell(cell: str) -> str:
-    """Normalise a cell's Unicode and spaces, and strip quoting such as ``="0123"``."""
+    """Return a cell without typographic characters, extra spaces and spreadsheet quoting.
+
+    Invisible characters are removed, and dashes become hyphens. Quoting such as ``="0123"`` or
+    ``'0123``, which keeps a spreadsheet from converting a value, is stripped.
+    """
     text = re.sub("[\u00ad\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", cell)
     text = re.sub("[\u2010-\u2015\u2212]", "-", unicodedata.normalize("NFKC", text))
     text = printable(" ".join(text.split()), len(text))
@@ -62,7 +66,10 @@ def is_surely_mac(cell: str) -> bool:
 
 
 def may_be_mac(cell: str) -> bool:
-    """Return whether a cell contains a MAC address, or looks like a damaged one."""
+    """Return whether a cell contains a MAC address, or looks like a damaged one.
+
+    A damaged one has been converted to a number by a spreadsheet, or has wrong or missing digits.
+    """
     damaged = _SCIENTIFIC_NUMBER.fullmatch(cell) or re.fullmatch(
         r"\d{9,11}|\w\w(?:[:-]\w*){4,6}", cell
     )
@@ -79,7 +86,11 @@ def read_text(cell: str) -> str:
 
 
 def read_mac(cell: str) -> str:
-    """Return a MAC address in lower case with colons."""
+    """Return the MAC address in a cell, in lower case with colons.
+
+    Raise ValueError if the cell has several, if it is all zeros or invalid, or if a spreadsheet has
+    converted it to a number.
+    """
     if _SCIENTIFIC_NUMBER.fullmatch(read_text(cell)) or re.fullmatch(r"\d{8,11}", cell):
         raise ValueError(
             f"{cell!r} is not a MAC address: the spreadsheet has converted it to a "

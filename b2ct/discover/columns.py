@@ -158,7 +158,11 @@ class NameResolver:
                 )
 
     def assigned_meaning(self, *texts: str) -> str | None:
-        """Return the ``--column`` meaning of the first text that has one, and mark it used."""
+        """Return the meaning that ``--column`` gives to one of the texts, or None.
+
+        A text is a header, a column number or a listed NIC name, and the first match wins. Matching
+        options are removed from ``unused_options``.
+        """
         matched_keys: list[str] = []
         for text in texts:
             matched_keys += [
@@ -172,7 +176,12 @@ class NameResolver:
         return text.casefold() in map(str.casefold, self._column_options)
 
     def nic_name(self, text: str, fallback: str) -> str:
-        """Return the NIC name in a text such as ``ENO1 MAC address``, or ``fallback``."""
+        """Return the NIC name in a text such as ``ENO1 MAC address``.
+
+        A NIC of site.yml keeps its spelling there. Dell's ``NIC.Embedded.2-1-1`` becomes ``NIC2``,
+        and ``MAC 2`` becomes ``MAC2``. Return ``fallback`` if the result is not a valid interface
+        name.
+        """
         stripped = re.sub(r"^[\W_]+|[\W_]+$", "", _MAC_WORDS.sub("", text))
         if site_nic := self.site_nics.get(text.casefold()) or self.site_nics.get(
             stripped.casefold()
@@ -202,6 +211,8 @@ def read_columns(
     sheet: Sheet, resolver: NameResolver
 ) -> tuple[Row, tuple[Column, ...], tuple[Row, ...]]:
     """Return the header row, the classified columns, and the rows below the header.
+
+    A column with a negative ``rank`` was assigned with ``--column``, and is never questioned.
 
     :raises ProblemsError: the header is missing or ambiguous.
     """
@@ -253,7 +264,9 @@ def read_columns(
 def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, ...]]:
     """Return the header row, and the data rows below it.
 
-    The header is the row with the most recognised words above the first MAC address.
+    The header is the row with the most recognised words above the first MAC address. A header that
+    spans two rows is merged. A list needs no header if ``--column`` numbers its columns, and the
+    header row is then empty.
     """
 
     def is_header_word(cell: str) -> bool:
@@ -340,7 +353,11 @@ def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, 
 
 
 def _merge_header_rows(top_row: Row, bottom_row: Row, resolver: NameResolver) -> Row:
-    """Merge a two-row header; address cells below a BMC name like ``iDRAC`` keep that name."""
+    """Merge a two-row header into one row, preferring the lower cell of each column.
+
+    An address column below a BMC name keeps that name, as in ``iDRAC IP``, so that it is not taken
+    for the server's own address.
+    """
     merged = []
     group = ""
     for index in range(max(len(top_row.cells), len(bottom_row.cells))):
@@ -371,7 +388,11 @@ def _any_parses(parse: Callable[[str], object], values: Iterable[str]) -> bool:
 
 
 def _classify_column(column: Column, values: Sequence[str], resolver: NameResolver) -> Column:
-    """Return the column with its use, from ``--column`` or else from header and values."""
+    """Return a server list's column with its use, from ``--column`` or its header and values.
+
+    ``rank`` says how certain that is, and the lowest wins among columns with the same use: -1 for
+    ``--column``, 0 for the exact name, 1 for a usual header and 2 for a fallback header.
+    """
     header = column.header
     key = _header_key(column.header)
     nic = resolver.nic_name(header, f"column{column.index + 1}")
@@ -404,7 +425,11 @@ def _classify_column(column: Column, values: Sequence[str], resolver: NameResolv
 def _ignore_if_values_differ(
     column: Column, values: Sequence[str], resolver: NameResolver
 ) -> Column:
-    """Mark a column as ignored if it is empty, or its values do not suit its header."""
+    """Return a column as ignored if it is empty, or its values do not suit its header.
+
+    Headers such as "role" or "system" have several meanings. Node names are tested only under a
+    fallback header (``rank`` above 1).
+    """
     reason = ""
     if not values:
         reason = "empty"
@@ -421,7 +446,12 @@ def _ignore_if_values_differ(
 def _classify_address_column(
     column: Column, values: Sequence[str], resolver: NameResolver
 ) -> Column:
-    """Classify a column of node or BMC addresses, but not of gateways or BMC passwords."""
+    """Return a column as the node's or the BMC's address, if its header says so.
+
+    The header's words other than "IP" and "address" decide. A column such as "gateway IP" or "iDRAC
+    password" is returned unchanged, and so stays ignored. Of two BMC columns, one with IP addresses
+    is preferred (lower ``rank``).
+    """
     header_words = _split_words(column.header)
     qualifiers = {word for word in header_words if not _IP_WORDS.fullmatch(word)}
     has_addresses = _any_parses(cells.read_addresses, values)
@@ -447,7 +477,11 @@ def _classify_address_column(
 def _detect_row_per_nic(
     columns: list[Column], values: Sequence[Sequence[str]], resolver: NameResolver
 ) -> list[Column]:
-    """Reclassify the columns if the list has one row per NIC, with a column of NIC names."""
+    """Return the columns, reclassified if the list has one row per NIC instead of per server.
+
+    Such a list, like NetBox's export, has a single column of MAC addresses and a column of NIC
+    names. A column that ``--column`` has assigned (negative ``rank``) keeps its use.
+    """
     mac_columns = [column for column in columns if column.use is ColumnUse.MAC]
     if primary_columns := [
         column for column in mac_columns if _header_key(column.nic) == "primary"
@@ -468,6 +502,7 @@ def _detect_row_per_nic(
         return columns
 
     def holds_nic_names(column: Column) -> bool:
+        """Return whether a column says, row by row, which NIC the MAC address belongs to."""
         if (
             not re.fullmatch(_PER_NIC_HEADERS[ColumnUse.NIC], _header_key(column.header))
             or column.rank < 0
@@ -485,6 +520,7 @@ def _detect_row_per_nic(
         nic_name_columns = [column for column in columns if holds_nic_names(column)]
 
     def reclassify(column: Column) -> Column:
+        """Return a column with the use that its header has in a list with one row per NIC."""
         if column in nic_name_columns:
             return replace(column, use=ColumnUse.NIC, rank=min(column.rank, 0))
         for use, pattern in _PER_NIC_HEADERS.items():
@@ -502,7 +538,11 @@ def _detect_row_per_nic(
 def _drop_duplicate_uses(
     columns: list[Column], values: Sequence[Sequence[str]], sheet: Sheet, line: int
 ) -> list[Column]:
-    """Keep only the best-ranked column for each use; fail on a tie with different values."""
+    """Return the columns with only one for each use, and the others marked as ignored.
+
+    The column with the clearest header (lowest ``rank``) wins. A tie between columns with different
+    values is an error. Several address columns are allowed.
+    """
     best_by_use: dict[tuple[ColumnUse, str], Column] = {}
     result = []
     for column in sorted(columns, key=lambda column: column.rank):

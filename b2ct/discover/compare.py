@@ -30,7 +30,10 @@ class Finding:
 
 @dataclass(frozen=True)
 class Comparison:
-    """The finding for each server, and the duplicate serial numbers, which no node may use."""
+    """The result of matching discovered servers with the nodes of site.yml.
+
+    ``shared`` are the serial numbers that several servers have, which no node may use.
+    """
 
     findings: tuple[Finding, ...]
     shared: frozenset[str]
@@ -113,7 +116,12 @@ class _NodeMatcher:
         return {self._node_by_mac[mac] for mac in record.macs.values() if mac in self._node_by_mac}
 
     def matching_nodes(self, record: ServerRecord) -> set[str]:
-        """Return the nodes that match a server by MAC address, or by a unique serial number."""
+        """Return the nodes that match a server by MAC address, or by a unique serial number.
+
+        If only the serial number matches a node that has other MAC addresses, that node may have
+        new NICs, or this may be another server. A match by a shared serial number alone is recorded
+        as a problem, unless a server was explicitly assigned to that node.
+        """
         nodes = self._nodes_by_macs(record)
         serial_owner = self._node_by_serial.get(record.serial)
         if serial_owner is None:
@@ -129,7 +137,9 @@ class _NodeMatcher:
     def _is_node_with_new_nics(self, record: ServerRecord, serial_owner: str) -> bool:
         """Return whether a server with a node's serial number but other NICs is that node.
 
-        If it is a different server, the serial number is recorded as shared.
+        The answer is no if another server has already matched that node. Otherwise the name from
+        ``--node`` or the list decides, or the admin is asked. If nobody can be asked, a problem is
+        recorded. If it is a different server, the serial number is recorded as shared.
         """
         assigned_name = self._name_by_number[record.number]
         is_same_node: bool | None

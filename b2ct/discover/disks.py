@@ -37,6 +37,7 @@ def installer_finds(
 ) -> bool:
     """Return whether the installer will find a selector's disks, as far as the record shows.
 
+    Too many matching disks are a failure, as are too few. A server with no recorded disks passes.
     ``other_selectors`` are the node's other selectors: a rule skips the disks that they name. Each
     disk must be larger than ``min_size`` bytes.
     """
@@ -93,7 +94,11 @@ def nameable_disks(
 
 
 def is_probably_internal(recorded: RecordedDisk) -> bool:
-    """Return whether a disk seems shared only for a reason common to internal disks."""
+    """Return whether a disk that the installer suspects is shared is probably internal.
+
+    ``recorded.shared`` is the reason for the suspicion. Some reasons, such as a SAS expander, also
+    apply to a server's own drive bays and RAID controllers.
+    """
     return recorded.shared in _INTERNAL_DISK_REASONS
 
 
@@ -109,7 +114,10 @@ def describe_disk(recorded: RecordedDisk) -> str:
 
 
 def parse_selector(text: str, model_disk: Disk | None) -> dict[str, Any]:
-    """Parse a ``--disk`` value into a disk selector, with the RAID level of ``model_disk``."""
+    """Parse a ``--disk`` value into a disk selector for site.yml.
+
+    If ``model_disk``, the copied node's selector, is a RAID, its level and disk count are kept.
+    """
     data: dict[str, Any] = parse("\n".join(disk_lines(text)), "disk").data
     if model_disk is not None and model_disk.raid is not None:
         data = {"raid": model_disk.raid, **data, "count": len(model_disk.drives)}
@@ -119,7 +127,11 @@ def parse_selector(text: str, model_disk: Disk | None) -> dict[str, Any]:
 def selector_naming(
     key: str, disks: Sequence[RecordedDisk], model_disk: Disk | None
 ) -> Mapping[str, Any]:
-    """Return a selector that names the disks by ``key``: ``serial`` or ``by_path``."""
+    """Return a site.yml disk selector that names the disks by ``serial`` or ``by_path``.
+
+    ``key`` says which. If ``model_disk``, the copied node's selector, is a RAID, the disks become
+    the members of one with the same level.
+    """
     members = [{key: getattr(recorded, key)} for recorded in disks]
     size = f"{min(recorded.size for recorded in disks) / 10**9:.0f}GB"
     if model_disk is None or model_disk.raid is None:

@@ -44,7 +44,10 @@ def fence_bmc_hosts(node: ResolvedNode) -> list[str]:
 
 
 def has_other_bmc(node: ResolvedNode, server: ServerRecord) -> bool:
-    """Return whether the node's fence devices point to a BMC other than this server's."""
+    """Return whether fencing the node would power off a server other than this one.
+
+    This is known only if both the node's fence devices and the server's BMC have IP addresses.
+    """
     fence_ips = _fence_bmc_ips(node)
     bmc = bmc_host(server.board)
     return bool(fence_ips) and any(addresses_in(bmc)) and bmc not in fence_ips
@@ -56,7 +59,10 @@ def _fence_bmc_ips(node: ResolvedNode) -> list[str]:
 
 
 def must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
-    """Return whether a new node with these roles joins the cluster, and so needs fencing."""
+    """Return whether a new node with these roles joins the cluster, and so needs fencing.
+
+    A new hypervisor joins automatically, unless ``cluster.nodes`` lists the members.
+    """
     has_named_members = site.cluster is not None and bool(site.cluster.nodes)
     return Role.HYPERVISOR in roles and bool(site.cluster_nodes) and not has_named_members
 
@@ -81,7 +87,11 @@ def fence_devices(
 def _adapt_device(
     device: FenceDevice, site: Site, copied_node: str, node_name: str, bmc: str
 ) -> FenceDevice | None:
-    """Return a fence device adapted to the new node; None if it might fence another server."""
+    """Return the copied node's fence device, adapted to the new node.
+
+    The node's name is replaced in all options, and a BMC gets the address ``bmc``. Return None if
+    the outlet or address stays the same, because the device might then power off another server.
+    """
     if device.agent == SBD_AGENT or _works_for_any_node(device, site):
         return device
     options = {
@@ -99,7 +109,11 @@ def _adapt_device(
 
 
 def _works_for_any_node(device: FenceDevice, site: Site) -> bool:
-    """Return whether a fence device finds its server by node name, and so suits any node."""
+    """Return whether a fence device finds its server by node name, and so suits any node.
+
+    It does if its address or outlet has the node placeholder. It also does if several nodes already
+    use it unchanged, provided that it is no BMC and names no outlet.
+    """
     target_options = [device.options.get(key, "") for key in ("ip", "ipaddr", *_OUTLET_OPTIONS)]
     if any(NODE_PLACEHOLDER in str(value) for value in target_options):
         return True
@@ -119,9 +133,10 @@ def _replace_node_name(value: Any, copied_node: str, node_name: str) -> Any:  # 
 
 
 def bmc_settings(copied_node: Node, bmc: str) -> dict[str, Any]:
-    """Return the copied node's BMC settings for another server, without the fingerprint.
+    """Return the copied node's BMC settings (``board``), adapted to a server's BMC ``bmc``.
 
-    The result is empty if the settings need the new BMC's address, and that is unknown.
+    The certificate fingerprint is dropped, because it belongs to the other BMC. The result is empty
+    if the settings need the new BMC's address, and that is unknown.
     """
     if copied_node.board is None:
         return {}

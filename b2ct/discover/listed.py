@@ -24,7 +24,9 @@ class MismatchError(Exception):
 def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
     """Return the listed MAC address for each NIC that a node uses, matched by name.
 
-    The order of the list's columns is never used.
+    ``NIC2`` in the list matches eno2 or em2, unless the list counts its ports from 0. A single
+    generic column, such as ``MAC``, matches a node's only NIC. The order of the list's columns is
+    never used.
 
     :raises MismatchError: a NIC of the node cannot be identified in the list.
     """
@@ -96,7 +98,10 @@ def is_compatible(server: ServerRecord, node: Node) -> bool:
 
 
 def difference_notes(finding: Finding, node_name: str, site: Site) -> Iterator[Note]:
-    """Yield a note for each listed name, role or address that differs from site.yml."""
+    """Yield a note for each listed name, role or address that differs from site.yml.
+
+    ``b2ct discover`` does not change these settings of an existing node.
+    """
     server = finding.record
     if isinstance(server, ListedServer) and node_name in site.nodes:
         name_differs = finding.node and server.node not in (None, node_name)

@@ -46,7 +46,10 @@ class ServerList:
 
 @dataclass
 class _ServerDraft:
-    """The data collected so far for one server; ``line`` is its first line in the list."""
+    """The data collected so far for one server, whose first line in the list is ``line``.
+
+    ``facts`` are fields of its ``ListedServer``: node name, serial number, model, BMC and roles.
+    """
 
     line: int
     facts: dict[str, Any] = field(default_factory=dict)
@@ -134,7 +137,7 @@ class _ListReader:
         return [column for column in self.columns if column.use is use]
 
     def _cell(self, row: Row, use: ColumnUse) -> str:
-        """Return a row's cell in the first column with this use; empty for a placeholder."""
+        """Return a row's cell in the first column with this use, or "" if it says "n/a" or such."""
         cell = next((row[column.index] for column in self._columns_for(use)), "")
         return "" if cells.is_empty(cell) else cell
 
@@ -153,7 +156,11 @@ class _ListReader:
         self._first_line_of.setdefault(key, line)
 
     def _parse_cell(self, row: Row, column: Column, parse: Callable[[str], _T]) -> _T | None:
-        """Parse a cell; return None if it is empty, or invalid (which records a problem)."""
+        """Return a parsed cell, or None if it is empty or invalid.
+
+        An invalid cell is recorded as a problem. If the column is optional, or was recognised only
+        by a similar header (``rank`` above 0), the hint says how to ignore it.
+        """
         if cells.is_empty(row[column.index]):
             return None
         try:
@@ -165,7 +172,11 @@ class _ListReader:
             return None
 
     def _is_data_row(self, row: Row) -> bool:
-        """Return False for comments, subtitles and totals; flag a row with shifted cells."""
+        """Return whether a row describes a server or NIC, and is no comment, subtitle or total.
+
+        A skipped row is recorded in ``left_out``. A row with more cells than the header is recorded
+        as a problem, because its cells may have shifted.
+        """
         filled_cells = [cell for cell in row.cells if cell]
         used_columns = [column for column in self.columns if column.use is not ColumnUse.IGNORE]
         # "#" starts a comment, except in "#1" and in spreadsheet errors such as "#N/A".
@@ -189,7 +200,10 @@ class _ListReader:
         return row.line not in self.left_out
 
     def _add_server_facts(self, row: Row, server: _ServerDraft) -> None:
-        """Add a row's node name, serial number, model, BMC and roles to the server."""
+        """Add a row's node name, serial number, model, BMC and roles to the server.
+
+        A value that contradicts an earlier row of the same server is recorded as a problem.
+        """
         parsers: dict[ColumnUse, tuple[str, Callable[[str], object]]] = {
             ColumnUse.NODE: (
                 "node",
@@ -263,7 +277,13 @@ class _ListReader:
         return servers
 
     def _add_nic(self, row: Row, server: _ServerDraft, server_rows: Sequence[Row]) -> None:
-        """Add a row's NIC to the server, unless it is a BMC, USB NIC or virtual interface."""
+        """Add a row's NIC and addresses to the server, in a list with one row per NIC.
+
+        The MAC address is skipped, with the reason in ``left_out``, if it belongs to the BMC, a USB
+        NIC or a virtual interface, or is not the NIC's primary one. The address in a BMC's row
+        becomes the server's BMC address, and those of a virtual interface still count as the
+        server's.
+        """
         listed_name = self._cell(row, ColumnUse.NIC)
         meaning = self.resolver.assigned_meaning(listed_name)
         nic = self.resolver.nic_name(meaning or listed_name, f"line{row.line}")

@@ -92,7 +92,11 @@ def plan_nodes(
 
 
 class _NodePlanner:
-    """Assigns new servers to nodes one by one, and tracks the names and addresses in use."""
+    """Assigns new servers to nodes one by one, and tracks the names and addresses in use.
+
+    A vacant node is one in site.yml that has neither MAC addresses nor a serial number yet. The
+    first servers fill these. The others become new nodes, copied from a similar one.
+    """
 
     def __init__(
         self,
@@ -136,7 +140,16 @@ class _NodePlanner:
         self._vacant_names_text = short_list(self._vacant)
 
     def place(self, record: ServerRecord) -> Placement:
-        """Assign a server to an existing node, or to a new node copied from a similar one."""
+        """Decide which node a new server becomes, and return the entries to write in site.yml.
+
+        The name comes from ``--node``, the server list, or a node that is fenced at this server's
+        BMC. Otherwise the server may fill a vacant node, which has no MAC address or serial number
+        yet.
+
+        Any other server becomes a new node, copied from a similar one. It shares that node's
+        ``hardware`` entry if its system disk can be selected with it, and otherwise gets a new
+        entry.
+        """
         name = self.user_options.nodes.get(record.number) or record.node
         name = name or self._node_by_bmc_match.get(record.number)
         vacant = [node for node in self._vacant if self._can_become(record, node)]
@@ -205,7 +218,11 @@ class _NodePlanner:
     def _fencing_entries(
         self, record: ServerRecord, copied_name: str, name: str, roles: tuple[Role, ...]
     ) -> dict[str, Any]:
-        """Return a new node's fence and BMC entries, unless it inherits suitable ones."""
+        """Return a new node's ``fence`` and BMC (``board``) entries, adapted from the copied node.
+
+        ``fence`` is omitted if the node inherits the same devices from its ``hardware`` entry. A
+        cluster member that would have no fence device is an error.
+        """
         bmc = fencing.bmc_host(record.board)
         copied_node = self.site.nodes[copied_name]
         devices = fencing.fence_devices(self.site, copied_name, name, bmc)
@@ -237,7 +254,11 @@ class _NodePlanner:
     def _ask_erase_consent(
         self, record: ServerRecord, hardware_name: str, node_disk: Mapping[str, Any]
     ) -> Erase | None:
-        """Ask whether an inherited erase consent applies to a new server; None without one."""
+        """Ask whether the ``erase`` setting that a new server would inherit should apply to it.
+
+        Return that setting, or ``Erase.BLANK`` (use only blank disks) if the admin declines. Return
+        None without asking if the inherited setting does not allow erasing data anyway.
+        """
         hardware_entry = (
             self.hardware.get(hardware_name) or self.raw_site["hardware"][hardware_name]
         )
@@ -250,7 +271,10 @@ class _NodePlanner:
         return erase if self._ask_once(record, question, options, 0) else Erase.BLANK
 
     def _ask_if_vacant_node(self, record: ServerRecord) -> bool:
-        """Ask whether a server is one of the nodes without MAC; those may be running already."""
+        """Ask whether a server is one of the nodes in site.yml that have no MAC address yet.
+
+        b2ct cannot assume so, because those nodes may already be running on other servers.
+        """
         question = (
             f"site.yml has nodes without MAC address: {self._vacant_names_text}. Is {{}}"
             " one of them?"
@@ -261,7 +285,12 @@ class _NodePlanner:
         return answer == 0
 
     def _place_on_existing(self, record: ServerRecord, name: str) -> Placement:
-        """Assign a server to a node of site.yml, updating its MACs, serial number and disk."""
+        """Assign a server to a node of site.yml, updating its MACs, serial number and disk.
+
+        A disk selector that the node has itself must match the server. One from its ``hardware``
+        entry is replaced if necessary: by a disk that the admin chooses, or by a new hardware
+        entry.
+        """
         node = self.site.resolved[name]
         entries = self._identity_entries(record, node)
         stale_keys = [f"macs.{nic}" for nic in node.macs if nic not in entries["macs"]]
@@ -297,7 +326,11 @@ class _NodePlanner:
     def _with_disk(
         self, node: ResolvedNode, hardware_name: str, node_disk: Mapping[str, Any]
     ) -> ResolvedNode:
-        """Return the node with its planned system disk: ``node_disk``, or its hardware's."""
+        """Return a copy of the node with the system disk that is planned for it.
+
+        That is ``node_disk`` if it selects a disk (``erase`` alone does not), and otherwise the
+        disk of the named ``hardware`` entry.
+        """
         hardware_entry = (
             self.hardware.get(hardware_name) or self.raw_site["hardware"][hardware_name]
         )
@@ -307,10 +340,11 @@ class _NodePlanner:
     # -- the node to copy, and the new node's name and addresses
 
     def _choose_node_to_copy(self, record: ServerRecord, name: str | None) -> str:
-        """Return the name of the node to copy.
+        """Return the name of the existing node that a new node is copied from.
 
-        That is the value of ``--like``, or a node of the same name series, or the admin's answer to
-        a prompt.
+        That is the value of ``--like``, or a node of the same name series (node1, node2, …), or the
+        admin's answer to a prompt. Nodes with the roles that the list gives the server are
+        preferred.
         """
         if self.user_options.like:
             return self.user_options.like
@@ -362,7 +396,11 @@ class _NodePlanner:
     def _assign_addresses(
         self, copied_name: str, from_list: Mapping[str, Mapping[int, str]]
     ) -> dict[str, Any]:
-        """Return a new node's addresses: from the list, or else modelled on the copied node."""
+        """Return a new node's addresses by network, in the syntax of site.yml.
+
+        An address from the server list wins. Otherwise the copied node's "dhcp" or "auto" is kept,
+        and its static address is replaced by the next free one after those of the same name series.
+        """
         series = [
             name for name in self.site.nodes if _name_prefix(name) == _name_prefix(copied_name)
         ]
@@ -421,7 +459,10 @@ class _NodePlanner:
         return {"serial": serial, "macs": macs} if serial else {"macs": macs}
 
     def _node_hardware_overrides(self, copied_node: ResolvedNode, has_disk: bool) -> dict[str, Any]:
-        """Return the hardware settings that the copied node has on top of its ``hardware``."""
+        """Return the hardware settings that the copied node has on top of its ``hardware`` entry.
+
+        ``disk`` is omitted if the new node names its own disk (``has_disk``).
+        """
         raw_node = self.raw_site["nodes"][copied_node.name]
         overrides = {key: raw_node[key] for key in _HARDWARE_KEYS if raw_node.get(key)}
         if has_disk or set(overrides.get("disk", ())) == {"erase"}:
@@ -462,7 +503,10 @@ class _NodePlanner:
         return name
 
     def _selector_fits(self, record: ServerRecord, node: ResolvedNode, disk: Disk | None) -> bool:
-        """Return whether a disk selector is generic, and finds its disks on this server."""
+        """Return whether a system disk selector works for this server and for identical ones.
+
+        It must find its disks here, and must not name a particular drive, as a serial number does.
+        """
         return (
             disk is not None
             and disks.is_generic_selector(disk)
@@ -486,7 +530,9 @@ class _NodePlanner:
     ) -> dict[str, Any]:
         """Ask which of the possibly shared disks is the system disk, if no generic rule fits.
 
-        Return a selector with the serial numbers of the chosen disks; empty if none is chosen.
+        The installer uses a disk that other servers may share only if site.yml names it. Return a
+        selector with the serial numbers of the chosen disks, or an empty one if none is chosen. A
+        disk is suggested only if it is probably internal and there is no alternative.
         """
         option_selector = self._selector_from_option(copied_node)
         desired_disk = Disk.model_validate(option_selector) if option_selector else copied_node.disk
@@ -532,7 +578,12 @@ class _NodePlanner:
     def _choose_system_disk(
         self, record: ServerRecord, copied_node: ResolvedNode, old_selector: Mapping[str, Any]
     ) -> dict[str, Any]:
-        """Return a selector for the system disk that suits all servers of this kind."""
+        """Return a selector for the system disk that suits this server and identical ones.
+
+        ``--disk`` is used if it fits. Otherwise the admin chooses among the types and sizes of the
+        disks that are large enough. If type and size are ambiguous, the selector uses ``by_path``.
+        The ``erase`` setting of the copied ``old_selector`` is kept.
+        """
         erase_setting = {"erase": old_selector["erase"]} if "erase" in old_selector else {}
         option_selector = self._selector_from_option(copied_node)
         desired_disk = Disk.model_validate(option_selector) if option_selector else None
@@ -628,7 +679,11 @@ class _NodePlanner:
     def _ask_once(
         self, record: ServerRecord, question: str, options: Sequence[str], suggested: int
     ) -> int:
-        """Return the index of the option chosen; ask only once for identical servers."""
+        """Ask the admin a question about a server, and return the index of the option chosen.
+
+        The answer is reused for identical servers, and a single option needs no question. ``{}`` in
+        the question stands for the server.
+        """
         if len(options) == 1:
             return 0
         cache_key = (question, *_hardware_signature(record), *options)
@@ -654,7 +709,11 @@ def _device_addresses(site: Site) -> list[Address]:
 def _vacant_by_bmc(
     site: Site, servers: Sequence[ServerRecord], assigned_names: Mapping[int, str]
 ) -> dict[int, str]:
-    """Map server numbers to the MAC-less nodes whose fence device is that server's BMC."""
+    """Match unnamed servers with the nodes in site.yml whose fence device is their BMC.
+
+    Return the node names by server number. Only vacant nodes count: those without MAC addresses or
+    a serial number, and not yet claimed by ``--node`` or the server list.
+    """
     claimed_names = {*assigned_names.values(), *(server.node for server in servers)}
     vacant_node_by_bmc = {
         bmc: name
@@ -686,6 +745,7 @@ def _new_hardware_name(model: str, used_names: Container[str]) -> str:
 
 
 def _listed_roles(record: ServerRecord) -> tuple[Role, ...]:
+    """Return the roles that a server list gives a server. A USB key's record has none."""
     return record.roles if isinstance(record, ListedServer) else ()
 
 

@@ -48,7 +48,10 @@ class RecordedNic(_Recorded):
 
 
 class RecordedDisk(_Recorded):
-    """A fixed disk. ``shared`` says why other servers may be using it; ``size`` is in bytes."""
+    """A fixed disk that the installer found in a server. ``size`` is in bytes.
+
+    ``shared`` is the reason why other servers may be using the disk, or empty if there is none.
+    """
 
     name: str
     type: DiskType

@@ -68,7 +68,11 @@ class Sheet:
 
 
 def is_server_list(source: Path) -> bool:
-    """Return whether a path is a server list, rather than a USB key or a folder of records."""
+    """Return whether a path is a server list, rather than a USB key or a folder of records.
+
+    A file with an unknown extension counts if it is a zip archive, as .xlsx is, or text with a MAC
+    address.
+    """
     try:
         if source.is_dir():
             return False
@@ -109,7 +113,10 @@ def read_sheet(source: Path, sheet: str | None = None) -> Sheet:
 
 
 def _decode_text(content: bytes, file: str) -> str:
-    """Decode a text file in whatever encoding it has, and normalise its line endings."""
+    """Decode a text file in whatever encoding it has, and normalise its line endings.
+
+    Without a BOM, many zero bytes mean UTF-16. Anything else is tried as UTF-8 first.
+    """
     encoding = next(
         (bom_encoding for bom, bom_encoding in _BOM_ENCODINGS if content.startswith(bom)), None
     )
@@ -176,6 +183,7 @@ def _detect_separator(lines: list[str]) -> str:
     sample_lines = [line for line in lines if has_mac(line)] or lines
 
     def score(separator: str) -> tuple[int, int]:
+        """Return (MAC address cells, all cells) that this separator gives, as counts."""
         cells = [cell.strip(' "') for line in sample_lines for cell in line.split(separator)]
         return sum(is_mac(clean_cell(cell)) for cell in cells), len(cells)
 
@@ -189,7 +197,11 @@ def _detect_separator(lines: list[str]) -> str:
 
 
 def _has_swallowed_rows(cell: str, separator: str) -> bool:
-    """Return whether an unclosed quote has merged later server rows into this cell."""
+    """Return whether an unclosed quote has merged later server rows into this cell.
+
+    The CSV parser then reads on to the next quote, so a later line of the cell has a MAC address as
+    one of its fields.
+    """
     continuation_lines = [
         line.split(separator) for line in cell.split("\n")[1:] if separator in line
     ]

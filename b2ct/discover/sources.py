@@ -67,7 +67,10 @@ def usb_key_records(usb_key: Path) -> dict[str, bytes]:
 
 
 def _is_record_file(path: str) -> bool:
-    """Return whether a path is a record file, skipping the hidden .json files of macOS."""
+    """Return whether a path names a server's hardware record, a ``.json`` file.
+
+    Hidden files do not count: macOS adds its own, with the same suffix.
+    """
     return path.endswith(".json") and not path.rpartition("/")[2].startswith(".")
 
 

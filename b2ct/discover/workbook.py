@@ -77,7 +77,11 @@ class _SizeCheckedZip(zipfile.ZipFile):
         return io.BytesIO(self._parts[entry.filename])
 
     def _check_limits(self, markup: bytes) -> None:
-        """Add a part's XML elements to the totals; raise if any size limit is exceeded."""
+        """Add a part's XML elements to the workbook's totals, and raise if a limit is exceeded.
+
+        Elements other than cells (styles, names, links) have a lower limit, because they take far
+        more time and memory.
+        """
         if excess := xml_limits.exceeded_limit(markup, _MAX_ELEMENTS):
             raise too_large_error(self._file_name, excess)
         if _LONG_FORMAT.search(markup):
@@ -98,6 +102,11 @@ class Workbook:
     """
 
     def __init__(self, content: bytes, file: str) -> None:
+        """Check the workbook's size, and load its sheet list, styles and shared strings.
+
+        ``file`` is its name for messages. A "part" is a file inside the xlsx zip archive. The cells
+        are read later, by :meth:`sheets`.
+        """
         self._file = file
         self._char_count = 0
         self._cell_count = 0
@@ -123,7 +132,11 @@ class Workbook:
         reader.read_strings()
 
     def _scan_sheet(self, part: str) -> list[tuple[range, range]]:
-        """Check a sheet's size without parsing; return rows and columns of its merged ranges."""
+        """Reject a clearly oversized sheet, and return its merged ranges as (rows, columns).
+
+        ``part`` is the sheet's XML file in the archive. It is only searched with regular
+        expressions, so that no time is spent on parsing a sheet that is too large.
+        """
         markup = xml_limits.ascii_markup(self._archive.read(part))
         column_letters = {column.decode() for column in set(_FILLED_CELL.findall(markup))}
         width = max(map(column_index_from_string, column_letters), default=0)
@@ -143,20 +156,25 @@ class Workbook:
         for sheet, part in self._sheets:
             rows: Cells = {}
             width = 0
-            for line, column, text in self._read_cells(part):
+            for row_number, column, text in self._read_cells(part):
                 self._count_chars(text)
-                if line not in rows or column > width:
+                if row_number not in rows or column > width:
                     width = max(width, column)
-                    rows.setdefault(line, {})
+                    rows.setdefault(row_number, {})
                     require_small_table(self._file, len(rows), width, self._cell_count)
-                rows[line][column] = text
+                rows[row_number][column] = text
             self._cell_count += len(rows) * width
-            for lines, columns in self._merged_ranges[part]:
-                self._apply_merged_range(rows, lines, columns)
+            for row_numbers, columns in self._merged_ranges[part]:
+                self._apply_merged_range(rows, row_numbers, columns)
             yield sheet.name, sheet.state == "visible", rows
 
     def _apply_merged_range(self, rows: Cells, lines: range, columns: range) -> None:
-        """Copy a merged range's text to each of its existing rows, in the first column only."""
+        """Repeat a merged cell's text in each row that it spans, in its first column only.
+
+        The value applies to all those rows, but belongs to one column. ``lines`` are the range's
+        row numbers. Rows without any content of their own are not filled, and ``rows`` is changed
+        in place.
+        """
         text = rows.get(lines.start, {}).get(columns.start, "")
         for line in filter(rows.__contains__, lines):
             for column in columns:
@@ -195,7 +213,12 @@ class Workbook:
                 element.clear()
 
     def _cell_text(self, cell: dict[str, Any], *, is_formula: bool) -> str:
-        """Return a cell's text; a number that may have lost digits gets an exponent."""
+        """Return a cell's text, or ``NOT_CALCULATED`` for a formula without a saved result.
+
+        A whole number keeps the leading zeros of a format such as ``0000``. If the spreadsheet may
+        have lost digits of it, it is written with an exponent, so that it does not pass for the
+        original.
+        """
         value = cell["value"]
         if value is None:
             return NOT_CALCULATED if is_formula and cell["data_type"] == "n" else ""

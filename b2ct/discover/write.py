@@ -32,14 +32,22 @@ def shared_serials(text: str) -> set[str]:
 
 
 def edited_site(text: str, site: Site, plan: NodePlan, comparison: Comparison) -> str:
-    """Return the site file's text with the planned nodes and the MACs of replaced NICs."""
+    """Return the site file's text with the planned nodes and the MACs of replaced NICs.
+
+    Each of ``plan.placements`` assigns a discovered server to a new or existing node. A serial
+    number that several servers share (``comparison.shared``) is removed from the nodes that have or
+    get MAC addresses. It is noted in a comment at the end, because a later run may see only one of
+    them.
+    """
     placed_nodes = {placement.node for placement in plan.placements}
     for name, node in site.nodes.items():
         if node.serial in comparison.shared and (node.macs or name in placed_nodes):
             text = remove_entry(text, ("nodes", name, "serial"))
     for finding in comparison.findings:
-        macs = {nic: mac for nic, (_, mac) in finding.changed.items() if mac is not None}
-        text = _set_values(text, ("nodes", str(finding.node), "macs"), macs)
+        new_macs = {
+            nic: new_mac for nic, (_, new_mac) in finding.changed.items() if new_mac is not None
+        }
+        text = _set_values(text, ("nodes", str(finding.node), "macs"), new_macs)
     if plan.hardware:
         text = add_entries(text, ("hardware",), plan.hardware)
     new_nodes = {
@@ -101,7 +109,10 @@ def _location_comment(record: ServerRecord) -> str:
 
 
 def replace_site_file(file: Path, before: bytes, after: bytes) -> None:
-    """Replace the site file, keeping owner and mode; raise if it differs from ``before``."""
+    """Atomically write ``after`` to the site file, keeping its owner and mode.
+
+    :raises B2ctError: the file no longer holds ``before``, so somebody else has changed it.
+    """
     original_stat = file.stat()
     with atomic_output(file, mode=original_stat.st_mode & 0o777) as temp_file:
         temp_file.write_bytes(after)

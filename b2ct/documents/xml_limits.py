@@ -12,7 +12,10 @@ _LONG_NAMESPACE: Final = re.compile(
 
 
 def ascii_markup(text: bytes) -> bytes:
-    """Strip NUL bytes so that even UTF-16 markup is ASCII; for counting, not for parsing."""
+    """Return XML without NUL bytes, so that its markup is ASCII even if it was UTF-16.
+
+    The result is only good for counting and searching tags, not for parsing.
+    """
     return text.replace(b"\0", b"")
 
 

@@ -51,7 +51,11 @@ def age_notes(site: Site, now: datetime | None = None) -> tuple[Note, ...]:
 
 
 def _site_images(site: Site, stored_kinds: set[Kind]) -> Iterator[tuple[str, Image, str]]:
-    """Yield (title, image, ``b2ct image`` subcommand) for each stored image the site uses."""
+    """Yield (title, image, rebuild command) for each stored image that the site uses.
+
+    The command is what follows ``b2ct image``. Debian images are built, while Enterprise Linux
+    images are captured from a node, and only the newest capture counts.
+    """
     # Imported late: these load the modules for apt and for templates.
     from b2ct.image.build import find_stored_image
     from b2ct.image.recipe import system_recipe

@@ -48,15 +48,18 @@ class AptArchive:
             f"deb [signed-by={KEYRING}] {address} {suite} {self.components}\n"
             for address, suite in self.suites
         ]
-        for vendor in self.vendors:
-            keyring = keyrings / f"{vendor.name}.gpg"
-            keyring.write_bytes(vendor.keyring)
-            lines.append(f"deb [signed-by={keyring}] {vendor.address} {vendor.suite} main\n")
+        for repo in self.vendors:
+            keyring = keyrings / f"{repo.name}.gpg"
+            keyring.write_bytes(repo.keyring)
+            lines.append(f"deb [signed-by={keyring}] {repo.address} {repo.suite} main\n")
         return "".join(lines)
 
 
 def read_archive(release: Release, mirror: str | None = None) -> AptArchive:
-    """Read a release's state from ``mirror``, the workstation's own mirror, or Debian's.
+    """Read the current ``InRelease`` files of a release, its updates and security updates.
+
+    They come from ``mirror`` if given, else from the workstation's own apt mirror, else from
+    Debian's.
 
     :raises B2ctError: the mirror is unreachable, or lacks the release.
     """
@@ -72,7 +75,7 @@ def mirror_address(release: Release, mirror: str | None = None) -> str:
 
 
 def read_suites(mirror_url: str, *suites: str, components: str = COMPONENTS) -> AptArchive:
-    """Read the state of a mirror's suites, and of the first suite's security updates.
+    """Read the ``InRelease`` files of apt suites, and of the first one's security updates.
 
     :raises B2ctError: the mirror does not answer, or lacks a suite.
     """

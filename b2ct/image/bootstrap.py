@@ -131,7 +131,7 @@ def with_proxy_and_cas(argv: list[str], archive: AptArchive, build_dir: Path) ->
     environment variables. The last hook removes the settings, so no image keeps them.
     """
     addresses = [url for url, _ in archive.suites]
-    addresses += [vendor.address for vendor in archive.vendors]
+    addresses += [repo.address for repo in archive.vendors]
     ca_bundle = route().write_bundle(build_dir)
     outside_settings = route().apt_settings(addresses, ca_bundle)
     if not outside_settings:
@@ -191,7 +191,10 @@ def _report_progress(builder: subprocess.Popen[bytes], label: str, progress: Pro
 
 
 def _build_error(title: str, log_lines: list[str]) -> B2ctError:
-    """Return the error for a failed build, quoting the error lines of its log."""
+    """Return the error for a failed build, quoting up to six error lines of its log.
+
+    If the log has no error lines from apt or mmdebstrap, its last three lines are quoted.
+    """
     errors = [line for line in log_lines if line.startswith(("E: ", "Err:"))] or log_lines[-3:]
     return B2ctError(
         "\n  ".join([f"the image of {title} could not be built:", *errors[:6]]),

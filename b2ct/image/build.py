@@ -50,8 +50,9 @@ class AnyRecipe(Protocol):
     def command(self, hooks: Path, facts_dir: Path) -> list[str]:
         """Return mmdebstrap's command.
 
-        The command writes the folder ``b2ct`` into ``facts_dir``. That folder holds ``packages``,
-        the list of packages and versions, and further files of the image.
+        The command writes the folder ``b2ct`` into the output folder ``facts_dir``. ``b2ct`` holds
+        ``packages``, the list of packages and versions, and any files to store beside the packed
+        system.
         """
 
     def pack_command(self, image_dir: Path) -> list[str]:
@@ -71,7 +72,8 @@ class AnyRecipe(Protocol):
 def recipe_digest(recipe: AnyRecipe, archive_state: bytes = b"") -> str:
     """Return a short hash of an image's inputs: command, hooks and apt archive state.
 
-    Without an archive state, the recipe's optional contents are left out of the hash.
+    Without ``archive_state`` (the ``InRelease`` files), the hash identifies the recipe regardless
+    of package versions. Optional contents, which an image may lack, are then left out too.
     """
     hasher = hashlib.sha256(archive_state)
     if not archive_state:
@@ -84,7 +86,10 @@ def recipe_digest(recipe: AnyRecipe, archive_state: bytes = b"") -> str:
 
 
 def find_stored_image(recipe: AnyRecipe, archive: AptArchive | None = None) -> Image | None:
-    """Return a recipe's newest stored image, built from the state of ``archive`` if given."""
+    """Return the newest stored image of a recipe, or None if there is none.
+
+    With ``archive``, accept only an image that was built from that state of the apt archive.
+    """
     inputs_hash = archive and recipe_digest(recipe, archive.state)
     recipe_hash = recipe_digest(recipe)
     for image in stored_images():
@@ -145,7 +150,11 @@ def _build_into_store(
 def _bootstrap_recipe(
     recipe: AnyRecipe, archive: AptArchive, image_dir: Path, progress: Progress
 ) -> None:
-    """Run mmdebstrap and the packer; write the image's files and report to ``image_dir``."""
+    """Build and pack the recipe's system into ``image_dir``, with a vulnerability report.
+
+    mmdebstrap's hooks copy the package list, dpkg's status and other loose files out of the new
+    system into ``facts_dir``.
+    """
     with build_directory(recipe.hooks) as build_dir:
         facts_dir = build_dir / "facts"
         facts_dir.mkdir()
@@ -168,7 +177,11 @@ def _bootstrap_recipe(
 
 
 def _make_manifest(recipe: AnyRecipe, archive: AptArchive, image_dir: Path) -> Manifest:
-    """Return the image's manifest; consume its files ``packages`` and ``unpacked``."""
+    """Return the manifest of the newly built image in ``image_dir``.
+
+    The build's files ``packages`` (names and versions) and ``unpacked`` (installed size) are read
+    and then deleted, because only the manifest needs them.
+    """
     package_lines = (image_dir / "packages").read_text("utf-8").splitlines()
     unpacked_bytes = int((image_dir / "unpacked").read_text("ascii"))
     for name in ("packages", "unpacked"):

@@ -95,9 +95,11 @@ def capture(
 ) -> CapturedImage:
     """Capture a node's image into the store, replacing the node's previous image.
 
-    :param sockets: a folder for ssh.
+    The node runs ``capture.sh``, which installs its packages into a fresh system and sends that
+    back as an archive. ``sockets`` is the folder for ssh's control sockets.
+
     :raises B2ctError: the node does not answer, cannot install its packages again, or the
-        connection is lost. The store is then as before.
+    connection is lost. The store is then as before.
     """
     connection = replace(connection, options=(*connection.options, *_SSH_KEEPALIVE))
     # systemd expands variables in the arguments of a service; "$$" is a plain "$".
@@ -169,7 +171,11 @@ def _receive_archive(
 
 
 def _read_report(node: ResolvedNode, stream: IO[bytes], progress: Progress) -> _CaptureReport:
-    """Parse the report lines that precede the archive, and show dnf's progress."""
+    """Parse the text that ``capture.sh`` prints before the archive, and show dnf's progress.
+
+    Its own lines have the form ``b2ct KIND FIELD...``. Reading stops after ``b2ct archive SIZE``,
+    so the rest of ``stream`` is the archive.
+    """
     report = _CaptureReport()
     for raw in stream:
         line = raw.decode("utf-8", "replace").rstrip("\n")

@@ -15,7 +15,11 @@ from b2ct.vendor.store import stored_image
 
 
 def local_files(site: Site) -> dict[str, LocalFile]:
-    """Return the site's files that exist on this workstation, by ``cloud_image`` or role."""
+    """Return the files for a deployment that are already stored on this workstation.
+
+    VM images are keyed by their ``cloud_image`` value, and the rOCCI archive by ``ROCCI_SYSTEM``.
+    Files that were not yet downloaded or built are left out.
+    """
     image_ids = {image.cloud_image for image in site.opennebula.images.values()}
     files = {
         image_id: _local_cloud_image(site, image_id) for image_id in sorted(filter(None, image_ids))

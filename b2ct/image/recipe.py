@@ -81,7 +81,11 @@ class Recipe:
     services: tuple[tuple[Role, tuple[str, ...]], ...] = ()
 
     def command(self, hooks: Path, facts_dir: Path) -> list[str]:
-        """Return mmdebstrap's command; it writes the folder ``b2ct`` into ``facts_dir``."""
+        """Return the mmdebstrap command that installs and configures the system.
+
+        The hooks collect the package list and other loose files of the image in ``/b2ct``. That
+        folder is then moved out of the new system into ``facts_dir``.
+        """
         options = " ".join([self.locale, *map(shell_quote, self.keyboard), *self.hypervisor])
         services = " ".join(f"{role}={','.join(names)}" for role, names in self.services)
         return mmdebstrap(
@@ -106,7 +110,11 @@ class Recipe:
         return replace(self, services=())
 
     def settings(self) -> dict[str, tuple[str, ...]]:
-        """Return the settings that distinguish this recipe from others of its release."""
+        """Return the settings that distinguish this recipe from others of its release.
+
+        Each field but ``release`` and ``services`` becomes a tuple of its non-empty strings, as an
+        image's manifest stores it.
+        """
         return {
             name: (value,) if isinstance(value, str) else tuple(filter(None, value))
             for name, value in vars(self).items()
@@ -164,7 +172,8 @@ def has_raid(node: ResolvedNode) -> bool:
 def system_recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
     """Return the recipe for the site's nodes that run a given Debian release.
 
-    :param services: also find the service packages, which is the slowest step by far.
+    :param services: also find the packages that ``b2ct deploy`` will install, which the image
+    carries uninstalled. This takes longer than all the rest.
     """
     nodes = [node for node in site.resolved.values() if node.release.id is release.id]
     common_packages = packages(site, release, ())

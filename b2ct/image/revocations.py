@@ -38,7 +38,10 @@ _ANY_FORMAT: TypeAdapter[dict[str, Any]] = TypeAdapter(dict[str, Any])
 
 
 def known_publishers() -> dict[str, PublisherState]:
-    """Return the state of each publisher whose list was ever verified, by public key.
+    """Return the recorded state of each image publisher, by public key.
+
+    A publisher is recorded once one of its signed lists has been verified here. The whole file and
+    each of its entries are checked for a newer format.
 
     :raises B2ctError: the file is damaged; ignoring it would allow revoked images again.
     """

@@ -108,10 +108,11 @@ def rocci_system() -> Path | None:
 
 
 def build_rocci(mirror: str | None = None, progress: Progress = silent) -> tuple[Path, str]:
-    """Build the rOCCI archive, and remove older ones.
+    """Build the archive of rOCCI-server on Debian 11, and remove older ones.
 
-    Return its path, and the reason if it had to be built without security updates. Debian 11 gets
-    no more of them, and mirrors remove the last ones earlier than the release itself.
+    A failed build is repeated without security updates: Debian 11 gets no more of them, and mirrors
+    remove the last ones earlier than the release itself. Return the archive's path and the error of
+    the first attempt, or "" if that succeeded.
 
     :raises B2ctError: a program or disk space is missing, a package cannot be installed, or a
         source is not the known one.
@@ -144,7 +145,11 @@ def _rocci_folder() -> Path:
 
 
 def _read_apt_archive(mirror: str | None) -> AptArchive:
-    """Read Debian 11's state from ``mirror``, the default mirror or archive.debian.org."""
+    """Read the state of Debian 11's apt archive, from ``mirror`` if one is given.
+
+    Otherwise try the default mirror, and fall back to archive.debian.org, where Debian keeps
+    releases that have left its mirrors.
+    """
     if mirror is None:
         with suppress(B2ctError):
             return read_suites(mirror_address(DEBIAN_RELEASES[0]), _SUITE, components="main")

@@ -10,7 +10,12 @@ from b2ct.render.role import role_value
 
 
 def service_packages(site: Site, release: Release) -> dict[Role, tuple[str, ...]]:
-    """Return the Debian packages that the nodes of a release need, by node role."""
+    """Return the Debian packages that ``b2ct deploy`` installs on a release, by node role.
+
+    Each Ansible role declares packages with a Jinja condition. If the Ansible role runs on a node
+    and the condition holds there, the packages count for all of that node's roles (such as
+    hypervisor).
+    """
     site_inventory = inventory(site)
     hosts_by_group = site_inventory.members()
     nodes = {name: node for name, node in site.resolved.items() if node.release.id is release.id}

@@ -130,7 +130,10 @@ def images_folder() -> Path:
 
 @contextmanager
 def locked_images(lock: str = ".lock") -> Iterator[Path]:
-    """Create, lock and yield the images folder; another run may be building the same image."""
+    """Create the images folder, and yield it while holding the lock file ``lock`` in it.
+
+    The lock is needed because another run may be building the same image.
+    """
     folder = images_folder()
     with disk_errors(folder):
         folder.mkdir(parents=True, exist_ok=True)

@@ -51,7 +51,11 @@ class Inventory:
         return members | {"all": tuple(self.host_variables), "ungrouped": ()}
 
     def with_references(self) -> tuple[Inventory, SharedValueStore]:
-        """Return a copy with long values replaced by references, and the store of values."""
+        """Return a copy of the inventory that holds long values only once, and their store.
+
+        Ansible would repeat values such as a list of all nodes for each host. The copy has a lookup
+        template in their place, which reads them from the returned store.
+        """
         store = SharedValueStore()
         site_variables = store.with_references(self.site_variables)
         host_variables = store.with_references(self.host_variables)

@@ -43,7 +43,11 @@ def site_facts(site: Site) -> dict[str, Any]:
 
 
 def host_facts(node: ResolvedNode) -> dict[str, Any]:
-    """Return the facts about one node, as its Ansible host variables."""
+    """Return the Ansible host variables that describe one node: ``b2ct_*`` and its address.
+
+    Except on legacy releases, the Python interpreter is set explicitly. Ansible would otherwise
+    prefer a newer Python, which lacks the dnf or apt bindings.
+    """
     release = RELEASES[node.release.id]
     default_link = node.default_link
     return {
@@ -85,11 +89,13 @@ def fence_levels(node: ResolvedNode) -> list[dict[str, Any]]:
 
 
 def _disk_facts(disk: Disk) -> dict[str, Any]:
+    """Return a disk's settings as plain data, without unset fields or empty RAID members."""
     excluded_fields = set() if disk.members else {"members"}
     return disk.model_dump(mode="json", exclude_none=True, exclude=excluded_fields)
 
 
 def _link_facts(link: Link) -> dict[str, Any]:
+    """Return a node's connection to one network as an entry of ``b2ct_links``."""
     return {
         "purpose": link.network.purpose.value,
         "device": link.device,
@@ -103,7 +109,11 @@ def _link_facts(link: Link) -> dict[str, Any]:
 
 
 def _ip_facts(address: Any, network: Any) -> dict[str, Any] | None:  # noqa: ANN401 - of either version
-    """Return ``method``, ``address``, ``prefix`` and ``gateway`` of one IP version."""
+    """Return a link's IPv4 or IPv6 settings, or None if it does not use that IP version.
+
+    ``address`` is a static address with its prefix, or the name of a method such as ``dhcp``.
+    ``network`` holds the network's settings for the same IP version.
+    """
     if address is None:
         return None
     gateway = str(network.gateway) if network is not None and network.gateway else None

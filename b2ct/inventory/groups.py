@@ -80,7 +80,10 @@ OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *_SE
 
 
 def is_group(name: str, site: Site) -> bool:
-    """Return whether a name is taken by a group, so that no node can have it."""
+    """Return whether a name is taken by an inventory group, so that no node can have it.
+
+    The group of an optional service takes its name only if it has members at this site.
+    """
     if name not in OPTIONAL_GROUPS:
         return name in GROUP_NAMES
     return any(_MEMBERS_BY_GROUP[group](site) for group in _CHILD_GROUPS.get(name, (name,)))

@@ -38,7 +38,12 @@ _USER_ATTRS: Final = ("LOGIN_TOKEN/TOKEN", "LOGIN_TOKEN/EGID", "LOGIN_TOKEN", "B
 
 
 def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return oned.conf settings with b2ct's attribute lists appended to the site's own."""
+    """Return oned.conf settings with b2ct's admin-only attributes added to the site's own.
+
+    The ``*_RESTRICTED_ATTR`` lists keep users from setting values that OpenNebula's drivers use
+    unchecked. With an image cache, disks also inherit its attribute from their datastore. The site
+    may have written a setting in any letter case, and as one value or a list.
+    """
     stores = datastores(site).values()
     drivers = {store.tm_mad for store in stores}
     replica_attrs = (

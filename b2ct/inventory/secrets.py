@@ -146,7 +146,11 @@ class NeededSecret:
 
 
 def secrets_needed_by(variable_sets: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, ...]:
-    """Return the vault secrets that the given sets of role variables require, merged by name."""
+    """Return the vault secrets that the given sets of role variables require, merged by name.
+
+    A secret needs the keys of all its uses, and may span several lines only if every use allows
+    that. A role variable is listed for it only if the secret is its whole value, not nested in it.
+    """
     secrets_by_name: dict[str, NeededSecret] = {}
     for variable, value in (item for variables in variable_sets for item in variables.items()):
         for leaf in leaves(value, skip=SharedValue):
@@ -180,9 +184,8 @@ def check_required_secret(
 ) -> Iterator[SecretProblem]:
     """Yield the problems of a required secret, including its absence.
 
-    :param file: the vault, for the hint.
-    :param keys: the keys that a mapping of secrets must have.
-    :param lines: whether it may have several lines.
+    ``file`` is the vault's path, for the hint. If ``keys`` are given, the secret is a mapping, and
+    each of those entries is checked. With ``lines``, line breaks and tabs are allowed.
     """
     if lines and isinstance(value, str) and value.strip():
         value = re.sub(r"[\t\n]", " ", value)
@@ -201,7 +204,11 @@ def _check_required_value(
     *,
     is_password: bool = True,
 ) -> Iterator[SecretProblem]:
-    """Yield a problem if a required vault value is missing or invalid."""
+    """Yield a problem if a required vault value is missing or invalid.
+
+    ``path`` is the vault variable, followed by the key if it is a mapping. ``is_password`` only
+    chooses the wording of the message.
+    """
     why_needed = (
         f"the password of {rule_for(path[0]).purpose}" if is_password else "site.yml names it"
     )
@@ -216,7 +223,12 @@ def _check_required_value(
 
 
 def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[SecretProblem]:  # noqa: ANN401
-    """Check the value of a secret; report the first problem only."""
+    """Yield the first problem of a secret's value, if it has one.
+
+    ``path`` is the vault variable, followed by the key if it is a mapping, and ``file`` is the
+    vault's path. A ``weak`` secret works, but is easy to guess. Placeholders such as ``change-me``
+    are looked for only in secrets that have a minimum length.
+    """
     rule = rule_for(path[0])
     name = ".".join(path)
     edit_hint = f"with: b2ct vault edit {quoted(file)}"

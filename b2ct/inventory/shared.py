@@ -32,7 +32,11 @@ class _SharedMapping(dict[str, Any], SharedValue):
 
 
 def shared_list(name: str, whole: list[Any], without: Iterable[str] = ()) -> list[Any]:
-    """Return ``whole`` minus a host's own entries, marked as shared if the list is long."""
+    """Return a list that many hosts need, minus one host's own entries (``without``).
+
+    A long list is returned as a ``SharedValue``. The inventory then stores ``whole`` only once,
+    under ``name``, instead of repeating it for each host.
+    """
     shared = _SharedList(whole)
     shared.name, shared.whole, shared.without = name, whole, tuple(without)
     for entry in shared.without:
@@ -41,7 +45,11 @@ def shared_list(name: str, whole: list[Any], without: Iterable[str] = ()) -> lis
 
 
 def shared_mapping(name: str, whole: dict[str, Any]) -> dict[str, Any]:
-    """Return a mapping that several hosts need, marked as shared if it is long."""
+    """Return a mapping that many hosts need, as a ``SharedValue`` if it is long.
+
+    The inventory stores such a value only once, under ``name``, instead of repeating it for each
+    host.
+    """
     shared = _SharedMapping(whole)
     shared.name = name
     shared.whole = whole
@@ -57,7 +65,11 @@ class SharedValueStore:
         self.references: dict[str, SharedValue] = {}
 
     def with_references(self, value: Any) -> Any:  # noqa: ANN401 - JSON's types
-        """Return a variable's value with a ``Reference`` in place of each shared part."""
+        """Return a variable's value with a ``Reference`` in place of each ``SharedValue``.
+
+        The long value is kept once in this store. The reference is a Jinja template that looks it
+        up.
+        """
         if isinstance(value, SharedValue):
             return self._register(value)
         if isinstance(value, Mapping):
@@ -67,7 +79,10 @@ class SharedValueStore:
         return value
 
     def value(self, name: str, variant: int = 0, without: Iterable[str] = ()) -> Any:  # noqa: ANN401
-        """Return the shared value that a reference's lookup arguments select.
+        """Return variant number ``variant`` of the stored value ``name``, minus ``without``.
+
+        These are the arguments of the lookup in a ``Reference``. Different values that were stored
+        under one name are its variants.
 
         :raises LookupError: there is no such value.
         """
@@ -76,7 +91,11 @@ class SharedValueStore:
         return [entry for entry in whole if entry not in excluded] if excluded else whole
 
     def _register(self, value: SharedValue) -> Reference:
-        """Store a shared value, and return the lookup template that stands for it."""
+        """Store a shared value, and return the lookup template that stands for it.
+
+        Different values with the same name are numbered as variants. Lookup arguments that have
+        their default (variant 0, nothing left out) are omitted.
+        """
         variants = self._variants_by_name.setdefault(value.name, [])
         if value.whole not in variants:
             variants.append(value.whole)

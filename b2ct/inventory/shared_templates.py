@@ -11,9 +11,10 @@ from b2ct.model.opennebula.cloud import BUILTIN_USERS, CloudTemplate
 
 
 def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:
-    """Return a shared template with the owners of its images and networks filled in.
+    """Return a VM template with the owners of its images and networks filled in.
 
-    Otherwise OpenNebula looks for them among the objects of the user who starts the VM.
+    Otherwise OpenNebula looks for them among the objects of the user who starts the VM. A template
+    without a mode, owner or group is only for oneadmin, and is returned unchanged.
     """
     if not (template.mode or template.owner or template.group):
         return template
@@ -23,7 +24,11 @@ def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:
     }
 
     def add_owner(vector: Any, key: str) -> Any:  # noqa: ANN401 - one vector or a list, as in site.yml
-        """Add ``<key>_UNAME`` to a vector, or a list of them, unless it has an owner or ID."""
+        """Add ``<key>_UNAME`` to a DISK or NIC attribute, or to each one in a list.
+
+        It stays unchanged if it already has an owner or ID, or names no object of the site. The
+        default owner is oneadmin.
+        """
         if isinstance(vector, list):
             return [add_owner(entry, key) for entry in vector]
         if not isinstance(vector, dict) or vector.keys() & {

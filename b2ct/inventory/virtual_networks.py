@@ -28,7 +28,9 @@ def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
 def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) -> dict[str, Any]:
     """Return a virtual network's entry for the role: bridge, attributes and address ranges.
 
-    :param common: the keys that every object has: name, owner and attributes.
+    ``common`` holds the keys that every OpenNebula object has: name, owner and attributes. Those
+    attributes override the ones that b2ct derives. ``network_wiring.below`` is the site network
+    that carries this one, and ``automatic`` means that oned assigns the VLAN ID.
     """
     network_wiring = resolve_wiring(site, common["name"], section)
     network_fields = {"vn_mad", "clusters", "security_groups"}

@@ -42,7 +42,12 @@ def _bind_socket(path: str) -> socket.socket:
 
 
 def forwarded_frames(frame: bytes, translator: Translator | None, *, from_qemu: bool) -> Frames:
-    """Filter and translate a received frame; yield (to_servers, frame) for each to send."""
+    """Yield (to_servers, frame) for each Ethernet frame to send in response to ``frame``.
+
+    ``to_servers`` is true for the virtual servers, false for QEMU's user-mode network. Frames
+    between two servers are dropped, because QEMU would connect to the real host with that address.
+    ``translator`` is None unless IPv6 addresses must be translated.
+    """
     if not from_qemu and not (frame and is_for_gateway(frame)):
         return
     if translator is None:
@@ -52,7 +57,12 @@ def forwarded_frames(frame: bytes, translator: Translator | None, *, from_qemu: 
 
 
 def main(*argv: str) -> None:
-    """Run QEMU, and forward frames between it and the servers until it exits."""
+    """Run the gateway's QEMU, and forward frames between it and the servers until it exits.
+
+    ``argv`` is an optional ``--ipv6=ADDRESS,…``, four Unix socket paths, and QEMU's command. The
+    first two paths are this program's and the servers' end of one virtual cable. The other two are
+    this program's and QEMU's end of a second one.
+    """
     option, _, addresses = argv[0].partition("=")
     translator = Translator(addresses.split(",")) if option == "--ipv6" else None
     inner_path, servers_path, outer_path, qemu_path, *qemu_argv = argv[1:] if translator else argv

@@ -42,7 +42,11 @@ def hardware_shape(guest: Guest) -> dict[str, object]:
 
 
 def golden_folder(cache: Path, image: GuestImage, guest: Guest, accel: str) -> Path:
-    """Return the cache folder of the saved VM that has a guest's hardware."""
+    """Return the cache folder of the saved VM from which a guest can resume without booting.
+
+    The name is a hash of all that must match for that: disk image, accelerator, QEMU version,
+    kernel command line and hardware.
+    """
     qemu_version = subprocess.run(
         [QEMU_PROGRAM, "--version"], capture_output=True, text=True, check=False
     )

@@ -31,7 +31,12 @@ def power_settings(host: str, port: int, token: str) -> str:
 def identity(
     site: Site, guest: Guest, *, lab_key: str, host_key: KeyPair, power_port: int, token: str
 ) -> dict[str, Any]:
-    """Return the identity of a guest. It holds secrets: a host key and the power switch's token."""
+    """Return the settings that turn a generic lab VM into the node ``guest`` at first boot.
+
+    They do an installer's job: host name, network files, admin accounts and DRBD volumes. They hold
+    secrets: the ssh host key, and the ``token`` for the lab's virtual power switch, which fences
+    guests.
+    """
     site = site.with_sections(networks=site.networks | lab_networks(site))
     node = site.resolved[guest.name]
     macs = {nic.name: nic.mac for nic in guest.nics}
@@ -70,7 +75,11 @@ def _file_entry(path: str, content: str, mode: int) -> dict[str, Any]:
 
 
 def _unreachable_routes_file(site: Site) -> dict[str, Any]:
-    """Return routes that keep site traffic off the NIC to the host if a cable is pulled."""
+    """Return a systemd-networkd drop-in with an unreachable route for each site subnet.
+
+    Without it, a guest with a pulled cable would send the site's traffic through its NIC to the
+    host.
+    """
     subnets = [
         ip_config.subnet
         for network in site.networks.values()

@@ -133,6 +133,7 @@ def pack_argv(folder: Path) -> list[str]:
 
 
 def _build_image(image_dir: Path) -> None:
+    """Build the guests' Debian disk image, kernel and initrd in ``image_dir``."""
     archive = read_archive(RELEASE)
     with build_directory(GUEST_FILES) as build_dir:
         hooks = (

@@ -40,7 +40,12 @@ def ssh_options(lab_dir: Path, guest: RunningGuest) -> tuple[str, ...]:
 
 
 def write_inventory(lab_dir: Path, running: LabDescription) -> Path:
-    """Write a lab's inventory folder anew, and return it."""
+    """Recreate the Ansible inventory folder of the lab ``running``, and return the folder.
+
+    It has the lab's version of site.yml, links to the site's vault and variables, and host
+    variables that send ssh to the guests instead of the real servers. A lab with a ``gateway`` is a
+    rehearsal, whose VMs are installed like real servers.
+    """
     folder = lab_dir / INVENTORY_FOLDER
     site_dir = running.site_file.parent
     loaded = read_site(running.site_file)
@@ -82,7 +87,11 @@ def write_inventory(lab_dir: Path, running: LabDescription) -> Path:
 def _guest_variables(
     lab_dir: Path, running: LabDescription, guest: RunningGuest
 ) -> dict[str, object]:
-    """Return the host variables that connect to a guest and adapt the roles to a lab."""
+    """Return the host variables that connect to a guest and adapt the roles to a lab.
+
+    ``running`` describes the lab. It has a ``gateway`` only in a rehearsal, whose VMs are installed
+    like real servers.
+    """
     return {
         "ansible_user": running.user,
         "ansible_ssh_private_key_file": str(lab_dir / KEY_FILE),
@@ -104,5 +113,8 @@ def _guest_variables(
 
 
 def _unreachable_variables(name: str) -> dict[str, object]:
-    """Return variables that keep the tasks for a node without a guest off the real server."""
+    """Return host variables that make ssh fail for a node that has no VM in the lab.
+
+    Otherwise Ansible would run that node's tasks on the real server.
+    """
     return {"ansible_ssh_common_args": f"-o HostName={name}.is-not-in-the-lab.invalid"}

@@ -73,7 +73,7 @@ class Lab:
         return process if process is not None and process.alive else None
 
     def start_supervisor(self, *, end_with_caller: bool = False) -> None:
-        """Start the lab's supervisor and wait until it answers; all guests stay off.
+        """Start the lab's supervisor process, and wait until it answers. No guest is started.
 
         :param end_with_caller: end the supervisor when the calling thread ends.
         """
@@ -102,9 +102,11 @@ class Lab:
             time.sleep(0.1)
 
     def start_guests(self, progress: Progress) -> tuple[str, ...]:
-        """Start all guests that are off, and give each new guest its identity.
+        """Power on the guests that are off, wait for ssh, and return those guests' names.
 
-        :return: the nodes that were started.
+        A new guest is a generic VM, which first gets its node's identity (name, network, accounts).
+        The supervisor's ``begin`` is that first start, which may resume a saved VM. A lab with a
+        ``gateway`` is a rehearsal, whose servers were installed and need no identity.
         """
         powered_off = [
             guest for guest in self.running.guests if self.power(guest.name, "status") == "off"
@@ -131,7 +133,11 @@ class Lab:
     def _start_installed(
         self, powered_off: list[RunningGuest], progress: Progress
     ) -> tuple[str, ...]:
-        """Start a rehearsal's installed servers and wait for ssh; they have no lab agent."""
+        """Power on a rehearsal's servers, wait for ssh, and return the names of those started.
+
+        They were installed like real servers, so they have no lab agent that could report the boot.
+        Raise an error if one of them is not installed yet.
+        """
         not_installed = [
             guest.name for guest in powered_off if not (guest.folder / INSTALLED_MARKER).exists()
         ]
@@ -208,7 +214,10 @@ class Lab:
         return Deadline(limit_s, lambda: self.process(guest.name))
 
     def _await_running(self, guest: RunningGuest) -> None:
-        """Wait until QEMU reports the guest as running; unpause it if it was a saved VM."""
+        """Wait until QEMU reports the guest as running, and raise if it exits or times out.
+
+        A guest that resumes from a saved VM comes up paused, and is unpaused here.
+        """
         deadline = time.monotonic() + _STARTUP_TIMEOUT_S
         while True:
             try:
@@ -227,7 +236,11 @@ class Lab:
             time.sleep(0.1)
 
     def _apply_identity(self, guest: RunningGuest) -> None:
-        """Send a guest its node identity, a random seed and the time; mark it as done."""
+        """Turn a generic guest into its node, by sending its name, network files and accounts.
+
+        It also gets a random seed and the time, because it may have resumed from a saved VM. A
+        marker file records that this was done.
+        """
         identity = json.loads((guest.folder / IDENTITY_FILE).read_text())
         identity["seed"] = secrets.token_hex(64)
         identity["clock"] = time.time()
@@ -248,7 +261,10 @@ class Lab:
             raise B2ctError(f"{guest.name}: its journal cannot be opened: {result.stderr.strip()}")
 
     def await_ssh(self, guest: RunningGuest, limit_s: float = BOOT_LIMIT_S) -> None:
-        """Wait until a guest accepts ssh logins."""
+        """Wait until a guest accepts ssh logins and runs a command as root.
+
+        If sudo refuses, raise at once, because waiting would not help.
+        """
         deadline = self.deadline(guest, limit_s)
         while True:
             try:
@@ -286,9 +302,11 @@ class Lab:
     # --- power and cables --------------------------------------------------------------------
 
     def power(self, name: str, action: str) -> str:
-        """Switch a guest ``on``, ``off`` (at once) or ``reboot`` it; or return its ``status``.
+        """Send a power ``action`` for a guest to the lab's supervisor, and return its reply.
 
-        ``start_guests`` is its first start; see :mod:`b2ct.lab.supervisor`.
+        The actions are ``on``, ``off`` (at once, without a shutdown), ``reboot`` and ``status``. A
+        guest's first start is ``begin``, which :meth:`start_guests` sends. An unknown ``name``
+        raises an error.
         """
         self.running.guest(name)
         return self._ask_supervisor(action, name)
@@ -392,7 +410,10 @@ class Lab:
             raise B2ctError(f"{name}: still running after {limit_s:.0f} s: {command}") from None
 
     def _ask_supervisor(self, action: str, name: str = "") -> str:
-        """Send a request to the lab's supervisor, and return its reply."""
+        """Send an action, for the guest ``name`` if given, to the lab's supervisor process.
+
+        Return the reply's text after ``OK``, and raise :class:`B2ctError` for any other reply.
+        """
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
                 connection.settimeout(60)

@@ -59,7 +59,10 @@ def require_uefi() -> None:
 
 
 def require_memory(plan: LabPlan) -> None:
-    """Raise an error if the host has too little free memory for the guests."""
+    """Raise an error if the host has too little free memory for the guests.
+
+    Each guest is counted with 128 MiB of overhead.
+    """
     needed_mib = sum(guest.memory_mib + 128 for guest in plan.guests)
     free_mib = free_memory_mib()
     if free_mib < needed_mib:
@@ -88,7 +91,9 @@ def create_lab(
 ) -> LabDescription:
     """Create a lab's disks, keys and inventory in a new folder; return its description.
 
-    :param saved: the saved VM from which each guest resumes; guests without one boot.
+    ``saved`` maps a guest's name to the saved VM from which it resumes. Other guests boot.
+    ``token`` is the password of the lab's virtual power switch, and ``wires`` are the lab's private
+    networks.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
     needed_bytes = len(plan.guests) * _BYTES_PER_GUEST
@@ -98,12 +103,12 @@ def create_lab(
     lab_key = new_key(f"b2ct-lab-{plan.name}")
     write_private(folder / inventory.KEY_FILE, lab_key.private)
     token = secrets.token_urlsafe(24)
-    ports = free_ports(len(plan.guests) + 1)
+    power_and_ssh_ports = free_ports(len(plan.guests) + 1)
     wires = tuple(new_wire() for _ in plan.segments)
     known_hosts = []
     make_disks(folder, plan.disks)
     guests = []
-    for guest, port in zip(plan.guests, ports[1:], strict=True):
+    for guest, ssh_port in zip(plan.guests, power_and_ssh_ports[1:], strict=True):
         host_key = new_key(guest.node.fqdn)
         known_hosts.append(f"{guest.name} {host_key.public}")
         identity_data = identity(
@@ -111,7 +116,7 @@ def create_lab(
             guest,
             lab_key=lab_key.public,
             host_key=host_key,
-            power_port=ports[0],
+            power_port=power_and_ssh_ports[0],
             token=token,
         )
         guests.append(
@@ -120,7 +125,7 @@ def create_lab(
                 image=image,
                 lab_dir=folder,
                 sockets=sockets,
-                ssh_port=port,
+                ssh_port=ssh_port,
                 accel=accel,
                 wires=wires,
                 saved=saved.get(guest.name),
@@ -134,7 +139,7 @@ def create_lab(
         user=site.site.admins[0].name,
         accel=accel,
         sockets=sockets,
-        power_port=ports[0],
+        power_port=power_and_ssh_ports[0],
         token=token,
         segments=plan.segments,
         guests=tuple(guests),

@@ -59,7 +59,8 @@ def up(
 ) -> StartedLab:
     """Start the lab of a site: create it, or start those of its guests that are off.
 
-    If a lab's supervisor has ended, as after a restart of the host, its files are deleted first.
+    If the lab's supervisor has ended, as after a restart of the host, the old lab is deleted first.
+    A stopped rehearsal (a lab with a ``gateway``) is kept, and raises an error instead.
 
     :param resume: resume new guests from a saved VM, instead of booting them.
     """

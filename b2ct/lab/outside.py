@@ -23,7 +23,11 @@ _SLURM_SERVER_SETTING: Final = re.compile(
 def remove_outside_servers(
     site: Site, data: dict[str, Any], guests: Collection[str]
 ) -> tuple[str, ...]:
-    """Remove references to outside servers from a site's ``data``; return the changed paths."""
+    """Remove the settings through which a lab could write to real servers outside it.
+
+    ``data`` is the site file's raw YAML, and is changed in place. ``guests`` are the nodes that run
+    in the lab. Return the dotted paths of the changed settings.
+    """
     changed_paths = []
     for name, mount in site.nfs.items():
         if not _is_inside_lab(site, mount.server, guests):
@@ -72,7 +76,12 @@ def remove_outside_servers(
 def _lab_datastore_attributes(
     site: Site, original: dict[str, Any], guests: Collection[str]
 ) -> dict[str, Any]:
-    """Return a datastore's attributes with servers outside the lab removed or replaced."""
+    """Return a datastore's attributes with servers outside the lab removed or replaced.
+
+    If no server remains in an attribute, it gets a name that never resolves, because the driver
+    needs a value. An emptied ``BRIDGE_LIST`` gets one of the lab's hypervisors instead, if there is
+    one.
+    """
     attributes = dict(original)
     if str(original.get("RESTIC_BACKEND")).upper() == "S3":
         attributes.setdefault("RESTIC_S3_ENDPOINT", _UNRESOLVABLE_HOST)  # the default is Amazon's

@@ -122,6 +122,11 @@ def plan_lab(
 def _plan_guest(
     site: Site, node: ResolvedNode, segments: list[frozenset[str]], settings: Settings
 ) -> Guest:
+    """Return the virtual hardware of a node's VM: NICs, disks, memory, CPUs and watchdog.
+
+    ``segments`` lists the site networks on each of the lab's private networks, and ``settings`` is
+    lab.yml.
+    """
     nics = []
     macs = guest_macs(site, node)
     for link in node.links:
@@ -144,7 +149,11 @@ def _plan_guest(
 
 
 def _plan_shared_disk(site: Site, name: str, lun: Lun) -> SharedDisk:
-    """Return a shared disk; settings that lab.yml lacks come from the site's ``san`` or ``sbd``."""
+    """Return the shared disk for a LUN of lab.yml; raise if its WWID is missing or invalid.
+
+    A WWID or path count that lab.yml omits comes from the LUN of that name in the site's ``san`` or
+    ``sbd`` section. Without either, the disk has two paths.
+    """
     site_luns = {
         **(site.san.luns if site.san is not None else {}),
         **(site.sbd.disks if site.sbd is not None else {}),
@@ -189,7 +198,10 @@ def _drbd_volume_sizes(node: ResolvedNode) -> dict[str, int]:
 
 
 def _network_segments(nodes: Iterable[ResolvedNode]) -> list[frozenset[str]]:
-    """Group the networks that share a NIC or bond on any node: they need the same segment."""
+    """Group the site's networks into segments, each one virtual switch of the lab.
+
+    Networks that share a NIC or bond on any node must be on the same segment.
+    """
     groups: list[frozenset[str]] = []
     for node in nodes:
         networks_by_device: dict[str, set[str]] = {}

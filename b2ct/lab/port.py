@@ -19,6 +19,7 @@ def send_request(
 ) -> None:
     """Send a request to a guest's agent, and wait until the guest has carried it out.
 
+    The request carries a unique ``ticket``, so that replies to earlier requests are ignored.
     ``activity`` describes the request in error messages.
 
     :raises B2ctError: the guest did not answer in time, or reported an error.

@@ -44,7 +44,12 @@ class Wire:
 
 @dataclass(frozen=True)
 class GuestResources:
-    """Files, sockets and ports of a guest. ``sockets`` must be short: the limit is 107 bytes."""
+    """The files, sockets and ports of a guest.
+
+    ``root`` is its system disk, ``own`` its local disk for DRBD, and ``luns`` the folder of shared
+    disks. ``wires`` are the lab's private networks. The folder ``sockets`` must be short, because a
+    Unix socket's path has at most 107 bytes.
+    """
 
     lab: str
     accel: str
@@ -202,11 +207,12 @@ def gateway_argv(
     inner: Cable,
     outer: Cable,
 ) -> list[str]:
-    """Return the command line of the gateway, which is also the switch of its network.
+    """Return the command line of a rehearsal's gateway, which is also its network's switch.
 
-    The gateway has a name server, and hides the servers behind the host's address (NAT). A
-    multicast network would not work: it returns the gateway's own packets, which the gateway then
-    answers.
+    The gateway is a QEMU without a VM. It has a name server, and hides the servers behind the
+    host's address (NAT). The servers are attached by ``cables``, because a multicast network
+    returns the gateway's own packets, which it then answers. For an IPv6 subnet, the filter
+    translates the addresses, so QEMU gets IPv4 substitutes.
 
     :param ports: TCP ports on the host's loopback that lead to ssh, by address of the server.
     :param inner: leads from the servers to the filter (:mod:`b2ct.lab.gateway`), and ``outer`` from
@@ -267,7 +273,11 @@ def _virtio_disk_options(name: str, path: Path, disk_format: str, serial: str) -
 
 
 def _shared_disk_options(guest: Guest, folder: Path) -> list[str]:
-    """Return the options that attach each shared disk once per path, at SCSI controller N."""
+    """Return the QEMU options that attach a guest's shared disks for multipath.
+
+    Each path has its own SCSI controller, and a disk with N paths appears on the first N
+    controllers. File locking is off, because other paths and guests open the same file.
+    """
     args: list[str] = []
     for path in range(max((disk.paths for disk in guest.disks), default=0)):
         args += ["-device", f"virtio-scsi-pci,id=path{path}"]
@@ -282,6 +292,10 @@ def _shared_disk_options(guest: Guest, folder: Path) -> list[str]:
 
 
 def _nic_options(name: str, mac: str, netdev: str) -> list[str]:
+    """Return the QEMU options for a virtio NIC on the backend ``netdev`` (``TYPE,OPTIONS``).
+
+    The empty ``romfile`` leaves out the NIC's network boot ROM.
+    """
     netdev_type, _, options = netdev.partition(",")
     device = f"virtio-net-pci,id={name},netdev=net-{name},mac={mac},romfile="
     return ["-netdev", f"{netdev_type},id=net-{name},{options}", "-device", device]

@@ -67,8 +67,10 @@ def open_rehearsal(
 ) -> Lab:
     """Return a site's rehearsal with its supervisor running; create it if there is none.
 
-    ``nodes`` limits the rehearsal to these nodes; empty means all. ``deploy`` says that they will
-    also be deployed, so the parts that cannot be are reported first.
+    A rehearsal is a lab of VMs that install themselves from the site's USB key, and the only kind
+    of lab with a ``gateway``. ``nodes`` limits it to these nodes (default: those of lab.yml, else
+    all Debian nodes). With ``deploy``, warn first about the parts of the site that cannot be
+    deployed on them.
 
     :raises B2ctError: the site has another lab, or cannot be rehearsed.
     """
@@ -109,7 +111,11 @@ def open_rehearsal(
 
 
 def _warn_of_limits(loaded: LoadedSite, names: Collection[str], say: MessageCallback) -> None:
-    """Tell the user which parts of the site cannot be deployed on these nodes, and why."""
+    """Warn about the parts of the site that cannot be deployed on the rehearsed nodes.
+
+    These are settings that name outside servers, sections that need other nodes, and OpenNebula
+    itself if its repository is unreachable. Downloading the signing key tests the latter.
+    """
     site = loaded.site
     rehearsed = lab_site(loaded, names, rehearsal=True)
     if rehearsed.cut_off:
@@ -128,9 +134,10 @@ def _warn_of_limits(loaded: LoadedSite, names: Collection[str], say: MessageCall
 
 
 def equip_servers(lab: Lab) -> None:
-    """Give the running servers what real ones have: a fence agent, and their NIC names.
+    """Install the lab's fence agent on a rehearsal's servers, and rename their NICs.
 
-    Heartbeat and keepalived find a NIC by its name in site.yml.
+    Real servers have a BMC, and the NIC names of site.yml, by which Heartbeat and keepalived find
+    them. ``put`` (write a file) and ``name_nic`` are shell functions of ``equip.sh``.
     """
     running = lab.running
     site = read_site(running.site_file).site
@@ -189,7 +196,9 @@ def _install_server(
 ) -> float:
     """Install one server, and return the seconds that it took; 0 if it was cancelled.
 
-    The console log is followed to update ``percents``, and to detect a failure or a stall.
+    The supervisor's action ``begin`` boots the server from the USB key, and QEMU exits when the
+    installer reboots. The console log is followed to update this server's progress in ``percents``,
+    and to detect a failure or a stall.
     """
     if cancelled.is_set():
         return 0.0

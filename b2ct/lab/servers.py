@@ -143,7 +143,11 @@ def debian_nodes(site: Site, say: MessageCallback) -> tuple[str, ...]:
 
 
 def _ssh_addresses(site: Site, nodes: Sequence[ResolvedNode]) -> dict[str, Address]:
-    """Return each node's address for ssh: IPv4 if every node has one, else IPv6."""
+    """Return each node's address for ssh: IPv4 if every node has one, else IPv6.
+
+    :raises B2ctError: the nodes do not all have a static address of one IP version on the same
+    untagged service network, which the rehearsal's gateway needs.
+    """
     networks = site.by_service_network(node.name for node in nodes)
     if len(networks) > 1:
         raise B2ctError(
@@ -210,7 +214,8 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
 def _virtual_disk(node: ResolvedNode, group: VolumeGroup) -> Disk:
     """Return a volume group's disk setting, changed to select its virtual disks by serial.
 
-    A node's only disk keeps its selection rule, if it has one.
+    The real disks' selectors would not match in a VM. Only a node with a single disk keeps its
+    selection rule, if it has one, because the virtual disk is created to fit that rule.
     """
     disk = group.disk
     assert disk is not None
@@ -224,7 +229,11 @@ def _virtual_disk(node: ResolvedNode, group: VolumeGroup) -> Disk:
 
 
 def _virtual_serials(node: ResolvedNode, group: VolumeGroup) -> list[str]:
-    """Return the serial numbers of the virtual disks of a volume group."""
+    """Return the serial numbers of the virtual disks of a volume group.
+
+    A node's only disk keeps the serial number from site.yml, unless QEMU would truncate it. All
+    others get generated ones.
+    """
     assert group.disk is not None
     if node.several_disks:
         group_index = [other.key for other in node.groups].index(group.key)
@@ -240,7 +249,12 @@ def _virtual_serials(node: ResolvedNode, group: VolumeGroup) -> list[str]:
 
 
 def server_disks(node: ResolvedNode) -> Iterator[ServerDisk]:
-    """Yield the disks of a node's virtual server, the system disks first."""
+    """Yield the empty disks of a node's virtual server, the system disks first.
+
+    A disk has the size from site.yml, or else is just large enough for its volumes and its
+    selection rule. The volume group without a ``key`` is the system's, and only its disks are
+    bootable.
+    """
     for group in node.groups:
         disk = group.disk
         assert disk is not None
@@ -269,7 +283,12 @@ def _create_server_files(
     accel: str,
     uefi: bool,
 ) -> LabDescription:
-    """Create the servers' folders, disks and cables, and return the lab's description."""
+    """Create the folders and disks of a rehearsal's servers; return the lab's description.
+
+    Each server gets empty disks and its own overlay of the USB key. NICs on the service network get
+    a cable (two Unix sockets) to the gateway, which forwards a host port to ssh at each of
+    ``addresses``. Other NICs use multicast networks. Nothing is started.
+    """
     make.make_disks(folder, lab_plan.disks)
     sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
     netdevs = [multicast_netdev(make.new_wire()) for _ in lab_plan.segments]
@@ -345,7 +364,12 @@ def _gateway_command(
     cables: Sequence[Cable],
     sockets: Path,
 ) -> list[str]:
-    """Return the gateway's command line; ``addresses`` are its subnet, IP and name server."""
+    """Return the command line of a rehearsal's gateway.
+
+    ``addresses`` are its (subnet, own IP, name server IP), and ``forwards`` maps each server's
+    address to the host port for its ssh. The cables ``inner`` and ``outer`` connect the packet
+    filter to the servers and to QEMU's user-mode network.
+    """
     inner, outer = (
         Cable(sockets / f"{name}-filter", sockets / f"{name}-qemu") for name in ("inner", "outer")
     )
@@ -353,7 +377,11 @@ def _gateway_command(
 
 
 def _gateway_addresses(site: Site, addresses: Mapping[str, Address]) -> tuple[str, str, str]:
-    """Return the nodes' subnet, and the gateway and name server addresses to use in it."""
+    """Return (subnet, gateway IP, name server IP) for a rehearsal's service network.
+
+    ``addresses`` are the nodes' addresses. The gateway and name server of site.yml are used where
+    possible, else free addresses from the top of the subnet. QEMU needs two different ones.
+    """
     version = next(iter(addresses.values())).version
     network = site.networks[site.service_network_of(addresses) or ""].ip_settings[version]
     subnet = network.subnet

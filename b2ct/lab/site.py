@@ -45,9 +45,11 @@ class LabSite:
 
 
 def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) -> LabSite:
-    """Return the site file for some guests, with the lab's power switch as their fence device.
+    """Return site.yml adapted to a lab in which the nodes ``guests`` run as VMs.
 
-    :param rehearsal: also leave out the other nodes, and the sections that need them.
+    The lab's power switch replaces the fence devices, and servers outside the lab are removed. For
+    a ``rehearsal``, the other nodes and the sections that need them are removed too.
+
     :raises B2ctError: the guests would reach real disks, or cannot do without the other nodes.
     """
     site = loaded.site
@@ -77,7 +79,11 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
 
 
 def _node_overrides(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, Any]:
-    """Return the site.yml settings in which a guest differs from its node."""
+    """Return the site.yml settings in which a lab VM differs from the real node.
+
+    It has no PCI passthrough, and the lab's agent replaces every fence device but SBD, so that no
+    real server is powered off. In a ``rehearsal``, the VM was installed from the site's USB key.
+    """
     # A rehearsal's installer has written the network files with these MAC addresses.
     overrides: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
     if node.kernel != ResolvedKernel():

@@ -59,8 +59,10 @@ class PowerSwitch:
     def on(self, name: str, *, first_start: bool = False) -> str:
         """Start a guest's QEMU, unless it is already running.
 
-        :param first_start: resume from a saved VM or install from the USB key, and skip the
-        self-test.
+        With ``first_start``, the guest resumes from its saved VM or boots the installer USB key.
+        Later starts simulate a server's firmware self-test if lab.yml sets one: QEMU starts paused
+        (``-S``), and :meth:`resume_after_self_test` unpauses it. Return the new power state,
+        ``on``.
         """
         guest = self._running.guest(name)
         if self.status(name) == "on":
@@ -142,7 +144,10 @@ def _qemu_error_suffix(guest: RunningGuest) -> str:
 
 
 def run_action(switch: PowerSwitch, running: LabDescription, action: str, name: str) -> str:
-    """Run one power action on the named guest, and return the reply.
+    """Run a power action on the guest ``name`` of the lab ``running``, and return the reply.
+
+    ``list`` returns all guests' names, and ``monitor`` is a fence agent's health check. The other
+    actions return the guest's resulting power state. ``begin`` is ``on`` for a guest's first start.
 
     :raises B2ctError: the lab has no such node.
     """
@@ -213,6 +218,7 @@ class Supervisor:
             self._log(f"the lab {self._running.name} ends")
 
     def _start_gateway(self) -> subprocess.Popen[bytes] | None:
+        """Start the network gateway if the lab is a rehearsal; other labs have none."""
         if not self._running.gateway:
             return None
         return subprocess.Popen(tied([*self._running.gateway]), stdin=subprocess.DEVNULL)
@@ -221,6 +227,7 @@ class Supervisor:
         self._stopping = True
 
     def _accept(self, listener: socket.socket, *, from_owner: bool) -> None:
+        """Accept a client and watch its socket; ``from_owner`` means it is no fence agent."""
         with contextlib.suppress(OSError):
             client, _ = listener.accept()
             client.setblocking(False)
@@ -245,7 +252,11 @@ class Supervisor:
             client.close()
 
     def _handle_request(self, line: str, *, from_owner: bool) -> bytes:
-        """Authenticate and run a request line; return the ``OK`` or ``ERROR`` reply."""
+        """Run a request line ``[TOKEN] ACTION NODE``, and return the ``OK`` or ``ERROR`` reply.
+
+        Fence agents connect over TCP and must send the lab's token. The owner's Unix socket
+        (``from_owner``) needs none, and allows more actions.
+        """
         fields = line.split()
         if not from_owner:
             token = fields.pop(0) if fields else ""

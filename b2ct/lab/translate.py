@@ -47,7 +47,11 @@ def _checksum(data: bytes) -> bytes:
 def _with_updated_checksum(
     protocol: int, payload: bytes, old_addresses: bytes, new_addresses: bytes
 ) -> bytes:
-    """Return a TCP or UDP packet with its checksum adjusted to new IP addresses."""
+    """Return a TCP or UDP packet with its checksum adjusted to new IP addresses.
+
+    The checksum covers the IP source and destination, so it changes when they are translated. Both
+    address arguments are the packed source followed by the destination.
+    """
     offset = _CHECKSUM_OFFSET[protocol]
     checksum = (
         _word_sum(payload[offset : offset + 2])
@@ -89,10 +93,12 @@ class Translator:
         self._pending_frames: dict[bytes, deque[bytes]] = {}
 
     def from_servers(self, frame: bytes) -> Frames:
-        """Yield the frames to send for a server's frame to the gateway or a multicast group.
+        """Yield (to_servers, frame) for each frame to send in response to a server's frame.
 
-        Neighbour solicitations for the gateway are answered here. TCP and UDP to the gateway are
-        translated to IPv4.
+        QEMU's network needs IPv4, so TCP and UDP to the gateway's IPv6 addresses are translated.
+        Neighbour solicitations for the gateway are answered here, and those for other addresses are
+        dropped unless link-local. Other IPv6 passes unchanged. Frames that waited for the sender's
+        MAC address are released first.
         """
         if frame[12:14] != _ETHERTYPE_IPV6 or len(frame) < 54:
             return
@@ -131,7 +137,10 @@ class Translator:
             yield False, b"\x52\x55" + addresses[4:] + _MAC + _ETHERTYPE_IPV4 + header + payload
 
     def _allocate_ipv4(self, address: bytes) -> bytes | None:
-        """Map another IPv6 address, e.g. link-local, to a free IPv4 one; None if full."""
+        """Assign the next free IPv4 address to a new IPv6 address, such as a link-local one.
+
+        Return the packed IPv4 address, or None if the subnet is full.
+        """
         index = HOST + len(self._ipv4_by_ipv6)
         if index >= SUBNET.num_addresses - 1:
             return None
@@ -140,7 +149,11 @@ class Translator:
         return self._ipv4_by_ipv6[address]
 
     def from_qemu(self, frame: bytes) -> Frames:
-        """Yield the frames to send for one from QEMU: pass IPv6, translate IPv4, answer ARP."""
+        """Yield (to_servers, frame) for each frame to send in response to a frame from QEMU.
+
+        IPv6 passes unchanged, and IPv4 is translated to IPv6. An ARP request (opcode 1) for a
+        server's substitute IPv4 address is answered with the translator's own MAC address.
+        """
         if frame[12:14] == _ETHERTYPE_IPV6:
             yield True, frame
         elif frame[12:14] == _ETHERTYPE_IPV4:
@@ -152,7 +165,12 @@ class Translator:
             yield False, frame[6:12] + _MAC + _ETHERTYPE_ARP + arp_reply
 
     def _to_server(self, packet: bytes) -> Frames:
-        """Translate an IPv4 packet to IPv6; queue it and solicit the server's MAC if needed."""
+        """Translate QEMU's IPv4 packet to IPv6, and yield (True, frame) for the servers.
+
+        If the server's MAC address is unknown, or a TCP connection begins, the frame is queued and
+        a neighbour solicitation is sent instead. Only unfragmented TCP and UDP between known
+        addresses is translated, and the rest is dropped.
+        """
         source = self._ipv6_by_ipv4.get(packet[12:16])
         target = self._ipv6_by_ipv4.get(packet[16:20])
         protocol = packet[9]

@@ -26,7 +26,11 @@ _REMOVE_SCRIPT: Final = packing.script("oned_remove")
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
-    """Yield the active front-end's leftovers, if it is among the fleet's targets."""
+    """Yield the OpenNebula objects that b2ct created and site.yml no longer lists.
+
+    Only the active front-end can answer, so it must be among the fleet's targets. If no candidate
+    answers, ``Unknown`` entries say why.
+    """
     frontends = [candidate for candidate in fleet.targets if _may_be_active_frontend(candidate)]
     failures = []
     for target in frontends:
@@ -46,7 +50,10 @@ def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
 
 
 def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
-    """Remove a leftover, if it is still a leftover and nothing uses it.
+    """Remove an OpenNebula object that site.yml no longer lists, unless it is in use.
+
+    The front-end is queried again first, because the object may have changed since the user saw it.
+    ``orphan.steps`` are the API calls that remove it.
 
     :raises B2ctError: it could not be removed.
     """
@@ -73,6 +80,10 @@ def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
 
 
 def _may_be_active_frontend(target: Target) -> bool:
+    """Return whether a node manages all of the site's OpenNebula objects when it is active.
+
+    That is the first control node, or either node of an HA pair.
+    """
     keys = ("opennebula_objects_whole_site", "opennebula_objects_here")
     return all(target.variables.get(key) for key in keys)
 
@@ -91,9 +102,12 @@ def _last_line(text: str) -> str:
 def _query_frontend(
     hosts: RemoteHosts, target: Target, *, at_once: bool
 ) -> list[tuple[Leftover, Orphan]] | None:
-    """Return a front-end's leftovers with their orphans; None on an HA pair's standby.
+    """Return the OpenNebula objects on a front-end that site.yml no longer lists.
 
-    :param at_once: count a leftover as in use even if only other leftovers use it.
+    Each is a (leftover, orphan) pair: the first is shown to the user, the second has the API calls
+    that remove it. An HA pair's standby returns None, and a node without OpenNebula an empty list.
+    With ``at_once``, for an immediate removal, an object counts as in use even if only other
+    leftovers use it.
     """
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
 
@@ -123,7 +137,11 @@ def _query_frontend(
 
 
 def _to_leftover(target: Target, orphan: Orphan, *, access: bool) -> Leftover:
-    """Return the ``Leftover`` for an orphan; ``access`` says that it still grants access."""
+    """Convert an OpenNebula object that site.yml no longer lists into a ``Leftover``.
+
+    ``access`` says that it still lets somebody in. ``orphan.users`` are the objects whose use of it
+    blocks its removal, and ``orphan.after`` the other leftovers that must be removed first.
+    """
     blocked = f"it is used by {', '.join(orphan.users)}" if orphan.users else ""
     if access and orphan.kind == "user":  # a deployment also records whom to re-enable
         blocked = "b2ct deploy must disable the user first"

@@ -42,14 +42,18 @@ _REMOVE_TIMEOUT_S: Final = 3600.0
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
-    """Iterate over the leftovers of all nodes."""
+    """Yield what b2ct installed on the nodes and site.yml no longer lists."""
     commands = {target.name: search_command(target, fleet) for target in fleet.targets}
     for node, result in hosts.run_each(commands).items():
         yield from parse_search_result(node, result)
 
 
 def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
-    """Remove a leftover, if the node still regards it as one."""
+    """Remove a service, account or data that site.yml no longer lists from its node.
+
+    The node checks again that it is a leftover. An ``Unknown`` in its answer means failure, and is
+    raised as an error.
+    """
     (target,) = (candidate for candidate in fleet.targets if candidate.name == leftover.node)
     remove_command = search_command(target, fleet, remove=[leftover.kind, leftover.name])
     for finding in parse_search_result(
@@ -60,7 +64,12 @@ def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
 
 
 def search_command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> str:
-    """Return the command that lists a node's leftovers, and removes ``[kind, name]`` if given."""
+    """Return the shell command that lists a node's leftovers: what site.yml no longer has.
+
+    It sends the search program with the variables that say what belongs on the node. Of lists that
+    hold secrets, only the names are sent. The HA pair's units are read from their old variable name
+    if that is set. With ``remove``, given as ``[kind, name]``, that leftover is also removed.
+    """
     site_data = {
         name: target.variables[name] for name in SENT_VARIABLES if name in target.variables
     }
@@ -94,7 +103,10 @@ def search_command(target: Target, fleet: Fleet, remove: list[str] | None = None
 
 
 def parse_search_result(node: str, result: CommandResult) -> list[Leftover | Unknown]:
-    """Return the leftovers in the output of :func:`search_command`, or why it failed."""
+    """Return the leftovers that :func:`search_command` printed as JSON on its last line.
+
+    If the command failed or reported an error, return a single ``Unknown`` with the reason.
+    """
     last_line = (result.reason.splitlines() or ["no answer"])[-1]
     try:
         answer: Mapping[str, Any] = {"error": last_line} if result.code else json.loads(last_line)

@@ -10,7 +10,11 @@ from b2ct.leftovers.model import Leftover, Unknown
 
 
 def format_leftover(leftover: Leftover) -> str:
-    """Return a one-line description of a leftover."""
+    """Return a one-line description of a leftover, something that site.yml no longer lists.
+
+    ``[access]`` means that it still lets somebody in, and ``[data]`` that removing it destroys
+    data.
+    """
     tags = "  [access]" * leftover.access + "  [data]" * leftover.data
     detail = f"  {leftover.detail}" if leftover.detail else ""
     blocked = f"; it stays: {leftover.blocked}" if leftover.blocked else ""
@@ -20,7 +24,10 @@ def format_leftover(leftover: Leftover) -> str:
 def format_report(
     leftovers: Iterable[Leftover], failures: Iterable[Unknown], *, advice: bool = True
 ) -> str:
-    """Return a line for each leftover and for each node that could not be searched."""
+    """Return a line for each leftover and for each node that could not be searched.
+
+    With neither, return "". ``advice`` adds which commands deal with the leftovers.
+    """
     listed = list(leftovers)
     lines = (
         ["No longer in site.yml:", *(f"  {format_leftover(leftover)}" for leftover in listed)]

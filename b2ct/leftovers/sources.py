@@ -30,9 +30,10 @@ class SearchResult:
     unknown: tuple[Unknown, ...] = ()
 
     def keeping_data(self, consents: Collection[str]) -> SearchResult:
-        """Return a copy in which leftovers are blocked if a remaining leftover uses them.
+        """Return a copy in which a leftover is blocked if one that is kept still uses it.
 
-        A leftover remains if it is blocked, or holds data and is not named in ``consents``.
+        A leftover is kept if it is blocked, or if it holds data and the user has not agreed to its
+        removal (its ID is not in ``consents``). ``leftover.after`` lists the leftovers that use it.
         """
         remaining: set[str] = set()
         leftovers = {}
@@ -65,7 +66,11 @@ def search(site: Site, fleet: Fleet, shared: Path | None = None) -> SearchResult
 def search_selected(
     site: Site, selected: SelectedHosts, unreachable: Collection[str], shared: Path | None = None
 ) -> SearchResult:
-    """Return the leftovers of a run's hosts, without retrying the ``unreachable`` ones."""
+    """Return the leftovers on the hosts that a run selected: what site.yml no longer lists.
+
+    Hosts that were already found ``unreachable`` are not tried again, and are reported as not
+    searched. ``shared`` is the caller's folder of ssh control sockets, for reuse.
+    """
     try:
         fleet = selected.fleet()
     except B2ctError as error:
@@ -80,7 +85,11 @@ def search_selected(
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> SearchResult:
-    """Query all sources in parallel, and merge their leftovers and failures."""
+    """Search OpenNebula and the nodes in parallel for what site.yml no longer lists.
+
+    Each leftover is returned with the source module that can remove it. Failed searches are listed
+    separately.
+    """
     with ThreadPoolExecutor() as pool:
         findings_by_source = list(pool.map(lambda source: list(source.find(hosts, fleet)), SOURCES))
     pairs = [

@@ -89,7 +89,10 @@ class Document:
         return line
 
     def raw(self, path: YamlPath) -> str | None:
-        """Return the source text of the number, boolean or null at a path; else None."""
+        """Return the source text of the number, boolean or null at a path; else None.
+
+        Index 0 on a mapping is skipped, because a lone mapping may stand for a one-entry list.
+        """
         current = self.written
         for step in path[:-1]:
             if step == 0 and isinstance(current, dict):
@@ -100,11 +103,18 @@ class Document:
         return self.texts(current).get(path[-1]) if path else None
 
     def texts(self, container: object) -> Mapping[str | int, str]:
-        """Return the source texts of the numbers, booleans and nulls in a ``written`` part."""
+        """Return how the numbers, booleans and nulls in a mapping or list were spelt in the file.
+
+        The result is by key or index. ``container`` must be an object from ``self.written``, the
+        data as parsed, because it is looked up by identity.
+        """
         return self._raw.get(id(container), {})
 
     def after_commas(self, mapping: object) -> Mapping[str, list[str]]:
-        """Return, by key, the stray items after its value: b and c in ``{key: a,b,c}``."""
+        """Return, by key, the items that commas cut off its value: b and c in ``{key: a,b,c}``.
+
+        YAML would read them as keys without a value, so the parser has set them aside.
+        """
         return self._commas.get(id(mapping), {})
 
 
@@ -204,7 +214,12 @@ class _DocumentBuilder:
     # -- event handlers
 
     def on_scalar(self, event: ScalarEvent) -> None:
-        """Take a scalar as a key or value; report curly quotes and ``{key:value}``."""
+        """Add a YAML scalar to the innermost open mapping or list (``frame``), as key or value.
+
+        Common typing errors are repaired, so that parsing can go on. Curly quotes and a missing
+        space in ``{key:value}`` are reported here. Items that a comma cut off a value in braces are
+        set aside.
+        """
         text: str = event.value
         line = _line_number(event)
         is_plain = event.implicit[0]
@@ -241,9 +256,11 @@ class _DocumentBuilder:
         self._add_value(value, line, text)
 
     def _absorb_stray_item(self, frame: _OpenContainer) -> bool:
-        """Treat a colon-less key in braces as part of the previous value or the next key.
+        """Handle a key without a colon inside braces, which a comma cut off its neighbour.
 
-        Return whether the key was absorbed in this way.
+        In ``{cn=a,dc=org: x}``, ``cn=a`` is kept as a part of the next key. In ``{key: a,b}``,
+        ``b`` is recorded as a further item of the previous value. Return whether the key was one of
+        these cases.
         """
         key_end = frame.key_event and frame.key_event.end_mark
         if not (frame.flow and frame.key and key_end) or _KEY_WITHOUT_SPACE.match(frame.key):
@@ -363,7 +380,12 @@ class _DocumentBuilder:
         self.add_problem(frame.key_line, message, "rename or remove one of them")
 
     def _add_value(self, value: Any, line: int, text: str = "") -> None:  # noqa: ANN401
-        """Add a value to the innermost open container, with its line and source text."""
+        """Add a value to the innermost open mapping or list, and record its line.
+
+        ``text`` is the source text, which is kept for values that are not strings.
+        ``frame.key_parts`` are pieces of a key that commas split, which are rejoined and reported.
+        The value of a ``<<`` key is merged later.
+        """
         if not self.open_frames:
             self.root = value
             return
@@ -403,7 +425,10 @@ class _DocumentBuilder:
         frame.merge_sources.extend(sources)
 
     def _merge(self, frame: _OpenContainer, source: dict[str, Any]) -> None:
-        """Copy the keys that a frame's mapping lacks from ``source``, with their line numbers."""
+        """Apply a YAML merge key: copy from ``source`` the keys that the frame's mapping lacks.
+
+        Their line numbers, source texts and comma-separated extra items are copied with them.
+        """
         container = frame.container
         assert isinstance(container, dict)
         self._count_expansion(len(source), frame.line)

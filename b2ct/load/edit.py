@@ -29,14 +29,17 @@ class _Dumper(yaml.SafeDumper):
         return True
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
+        """Always indent a list below its key, which PyYAML does not do by default."""
         super().increase_indent(flow, False)
 
     def serialize(self, node: yaml.Node) -> None:
+        """Write the top-level mapping in block style, unless one-line output was requested."""
         if isinstance(node, yaml.MappingNode) and not self.default_flow_style:
             node.flow_style = False
         super().serialize(node)
 
     def represent_mapping(self, *args: Any, **kwargs: Any) -> yaml.MappingNode:  # noqa: ANN401 - as above
+        """Represent a mapping, on one line if it is short and holds only scalars."""
         node = super().represent_mapping(*args, **kwargs)
         if not self.default_flow_style:
             only_scalars = all(isinstance(value, yaml.ScalarNode) for _, value in node.value)
@@ -73,7 +76,10 @@ def to_flow_yaml(value: object) -> str:
 
 
 def node_at(text: str, path: YamlPath) -> yaml.Node | None:
-    """Return the YAML node at a path; None if it is not written there, e.g. is merged in."""
+    """Return the YAML node at a path of mapping keys, or None if it is not written there.
+
+    A value that only comes from a merged alias (``<<: *name``) is not written there.
+    """
     node: yaml.Node | None = yaml.compose(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
     for step in path:
         if not isinstance(node, yaml.MappingNode):
@@ -130,7 +136,10 @@ def _is_outdented_comment(line: str, column: int) -> bool:
 
 
 def replace_value(text: str, path: YamlPath, value: str) -> str | None:
-    """Return the text with a scalar replaced; None if no scalar is written at ``path``."""
+    """Return the YAML text with the scalar at ``path`` replaced by ``value``.
+
+    Return None if no scalar is written there, for example because it comes from a merged alias.
+    """
     node = node_at(text, path)
     if not isinstance(node, yaml.ScalarNode):
         return None
@@ -138,7 +147,11 @@ def replace_value(text: str, path: YamlPath, value: str) -> str | None:
 
 
 def remove_entry(text: str, path: YamlPath) -> str:
-    """Remove a key and its scalar from a section that has further keys. Its comment stays."""
+    """Return the YAML text without the key at ``path`` and its scalar value.
+
+    The section must have other keys. The entry's line is removed if nothing else is on it, so a
+    comment after it stays. If the key is absent, the text is unchanged.
+    """
     section = node_at(text, path[:-1])
     pairs = section.value if isinstance(section, yaml.MappingNode) else []
     for key, value in pairs:

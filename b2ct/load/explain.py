@@ -72,7 +72,11 @@ def data_path(location: Sequence[str | int], data: Any) -> YamlPath:  # noqa: AN
 def explain(
     errors: Sequence[Mapping[str, Any]], document: Document, root: type[BaseModel] = Site
 ) -> list[Problem]:
-    """Turn pydantic's errors into problems, at most one for each path in the file."""
+    """Turn pydantic's errors into problems, at most one for each path in the file.
+
+    A required key is not reported as missing if an unknown key is probably its misspelling. Paths
+    at which the YAML parser found a problem (``document.reported``) are skipped.
+    """
     problems: dict[YamlPath, Problem] = {}
     intended_paths = set()
     for error in errors:
@@ -140,7 +144,11 @@ def _explain_bad_value(
 
 
 def _shape_hint(value: object, path: YamlPath, document: Document, root: type[BaseModel]) -> str:
-    """Return a hint on writing a value as the expected section or list; "" if unknown."""
+    """Return a hint on how to rewrite a value that should be a section or a list.
+
+    The most specific hint wins: the value itself in corrected form, advice for ``nics`` and
+    ``attach``, and then the section's settings. Return "" if there is none.
+    """
     fields = shape.fields(path, root)
     is_boolean = str(value).lower() in _BOOLEAN_SPELLINGS
     if not is_boolean and (form := corrected_form(value, path, document.data, root)):
@@ -164,7 +172,11 @@ def _section_start_hint(fields: Mapping[str, FieldInfo]) -> str:
 
 
 def _scalar_as_section_hint(value: object, fields: Mapping[str, FieldInfo]) -> str:
-    """Return a hint on writing a scalar as the expected section; "" if unknown."""
+    """Return a hint for a scalar that was written in place of a section with ``fields``.
+
+    A boolean is taken as an attempt to switch the section on or off. Another value is suggested for
+    the only required setting that accepts it. Return "" if neither applies.
+    """
     required = [name for name, field in fields.items() if field.is_required()]
     if isinstance(value, dict | list) or not fields:
         return ""
@@ -182,7 +194,11 @@ def _scalar_as_section_hint(value: object, fields: Mapping[str, FieldInfo]) -> s
 def _explain_not_a_number(
     error_type: str, value: object, path: YamlPath, document: Document, root: type[BaseModel]
 ) -> tuple[str, str]:
-    """Return (message, hint) for a value that should be a number; convert durations."""
+    """Return (message, hint) for a value that should be a number.
+
+    If the setting is annotated with a ``Unit``, the hint names it. A duration written in another
+    unit is converted, so that two hours give "write the number of minutes, such as 120".
+    """
     value_text = _describe_value(value, document.raw(path))
     text = str(value).strip()
     if comma_problem := decimal_comma_problem(text):
@@ -276,7 +292,11 @@ def _explain_unknown_key(
 
 
 def _node_address_form(path: YamlPath, value: object, document: Document) -> str:
-    """Return the right way to write a node's guessed MAC or IP setting; "" for other keys."""
+    """Return the correct YAML for a node's ``mac:``, ``ip:`` or similar unknown key.
+
+    Users guess those keys for the settings ``macs`` and ``addresses``. Return "" unless ``path`` is
+    ``nodes.NAME.KEY`` with such a key, and the value can be converted.
+    """
     key = _NODE_SETTING_BY_GUESS.get(str(path[-1]).lower())
     if key is None or len(path) != 3 or path[0] != "nodes":
         return ""
@@ -313,7 +333,10 @@ def _likely_paths(path: YamlPath, root: type[BaseModel]) -> list[str]:
 
 
 def _could_hold_value(dotted_path: str, value: object, root: type[BaseModel]) -> bool:
-    """Return whether a value could be meant for a path: a number cannot mean a section."""
+    """Return whether a misplaced setting's value could be meant for ``dotted_path``.
+
+    Only a number at a path that needs a section is ruled out. A text may be meant as a section.
+    """
     annotation, _ = shape.type_at(tuple(dotted_path.split(".")), root)
     accepted_types = shape.alternatives(annotation)
     only_mappings = all(
@@ -341,7 +364,11 @@ def _explain_bad_key(key: str, error_type: str, context: Mapping[str, Any]) -> t
 
 
 def _explain_empty_value(path: YamlPath, raw: str | None, root: type[BaseModel]) -> tuple[str, str]:
-    """Return (message, hint) for a setting whose value is null or absent."""
+    """Return (message, hint) for a setting whose value is null or absent.
+
+    ``raw`` is the value as written. If it is a word such as ``null``, the user may have meant that
+    text.
+    """
     if raw is not None and raw.isalpha():
         return f"is empty: {raw} means no value", f'give a value; for the word, write "{raw}"'
     _, field = shape.type_at(path, root)

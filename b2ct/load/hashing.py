@@ -26,7 +26,10 @@ HASH_PREFIX: Final = re.compile(r"\$(?:[156]|2[aby]|y)\$[^$]+\$.{16}|grub\.pbkdf
 
 
 def _salt_seed(site: str, account: str) -> bytes:
-    """Return deterministic salt bytes for an account of a site."""
+    """Return salt bytes derived from the names of a site and an account.
+
+    The salt is not random, so that the same site renders the same install files each time.
+    """
     return hashlib.sha512(f"b2ct\0{site}\0{account}".encode()).digest()
 
 
@@ -47,7 +50,10 @@ def sha512_crypt(password: str, site: str, account: str) -> str:
 
 @functools.cache
 def grub_pbkdf2(password: str, site: str) -> str:
-    """Return the hash ``grub.pbkdf2.sha512.…``, with a salt made of the site's name."""
+    """Return the hash ``grub.pbkdf2.sha512.…``, with a salt made of the site's name.
+
+    A password that is a GRUB hash already is returned as it is.
+    """
     if GRUB_HASH.fullmatch(password):
         return password
     salt = _salt_seed(site, "bootloader")[:_GRUB_BYTES]

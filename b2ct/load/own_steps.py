@@ -23,7 +23,8 @@ _PLAY_KEYS: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.impo
 def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
     """Yield a ``Fault`` for each problem in the site's install script and playbooks.
 
-    They are faults, not errors, so that commands that do not need these files still work.
+    A ``Fault`` fails `b2ct check` but still lets the site load, so commands that do not need these
+    files keep working.
     """
     files: dict[YamlPath, Path] = {
         ("site", "playbooks", stage, index): file
@@ -53,7 +54,11 @@ def check_playbook(file: Path) -> None:
 
 
 def _playbook_problems(text: str, file: Path) -> Iterator[Problem]:
-    """Yield a playbook's syntax errors and its plays without hosts; skip encrypted ones."""
+    """Yield a problem for invalid YAML, a file that is no list, and each play without hosts.
+
+    A vault-encrypted playbook is not checked. A play with a ``<<`` merge key passes, because it may
+    inherit its hosts.
+    """
     if text.startswith("$ANSIBLE_VAULT;"):
         return
     try:

@@ -44,7 +44,11 @@ _ENTRY_PLACEHOLDERS: Final[dict[tuple[str, str], Any]] = {
 
 
 def _placeholder_for(path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-    """Return the placeholder for a required value at a path; None if there is none."""
+    """Return a valid dummy for the required setting at a path, or None if there is none.
+
+    It replaces a missing or invalid value, so that the rest of the site can still be checked. A
+    path of three steps is (section, entry name, setting).
+    """
     if len(path) == 3 and (path[0], path[2]) in _ENTRY_PLACEHOLDERS:
         return _ENTRY_PLACEHOLDERS[str(path[0]), str(path[2])]
     current: Any = _PLACEHOLDERS
@@ -56,7 +60,10 @@ def _placeholder_for(path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
 
 
 def _with_value_at(data: Any, path: YamlPath, value: Any) -> Any:  # noqa: ANN401 - raw YAML
-    """Return a copy of the data with another value at a path; None removes the key."""
+    """Return a copy of nested mappings with ``value`` at ``path``.
+
+    A ``value`` of None removes the key instead.
+    """
     if not path:
         return value
     if not isinstance(data, dict):
@@ -71,7 +78,12 @@ def _with_value_at(data: Any, path: YamlPath, value: Any) -> Any:  # noqa: ANN40
 
 
 def _faulty_paths(errors: Iterable[Mapping[str, Any]], data: Any) -> set[YamlPath]:  # noqa: ANN401
-    """Return the paths to drop or replace; a whole list for a bad entry, to keep indexes."""
+    """Return the paths that must be removed or replaced to get rid of pydantic's errors.
+
+    For an invalid list entry, that is the whole list, because removing the entry would renumber the
+    others. For a missing setting, it is the setting if there is a placeholder for it, else its
+    section.
+    """
     faulty = set()
     for error in errors:
         path = data_path(error["loc"], data)
@@ -90,8 +102,9 @@ def _faulty_paths(errors: Iterable[Mapping[str, Any]], data: Any) -> set[YamlPat
 def without_faults(data: Any, error: ValidationError) -> tuple[Site, frozenset[YamlPath]] | None:  # noqa: ANN401
     """Return a site made of the valid parts, and the paths that were left out or replaced.
 
-
-    Return None when too little is left to check.
+    ``data`` has failed validation with ``error``. Removing a value can make its parent invalid, so
+    this takes several rounds. The site serves only to find further problems. Return None when too
+    little is left to check.
     """
     broken_paths: set[YamlPath] = set()
     if not isinstance(data, dict):

@@ -18,10 +18,10 @@ _TRUE_SPELLINGS: Final = frozenset({"y", "yes", "on", "1", "true", "t"})
 
 
 def read_overrides(folder: Path, site: Site) -> Iterator[RequirementOverride]:
-    """Yield the hardware requirement overrides beside a site file; later ones win.
+    """Yield the memory and virtualization requirements set in group_vars and host_vars.
 
-    A value that only Ansible can evaluate, such as a template, is left to the precheck: the
-    installer then requires nothing.
+    A later one wins, as in Ansible. A value that only Ansible can evaluate, such as a template, is
+    left to the role ``precheck``: the installer then requires nothing.
     """
     for vars_folder, name, nodes in _variable_scopes(folder, site):
         variables = plain_variables(vars_folder, name, (_MEMORY_VARIABLE, _VIRTUALIZATION_VARIABLE))
@@ -36,7 +36,11 @@ def read_overrides(folder: Path, site: Site) -> Iterator[RequirementOverride]:
 
 
 def _variable_scopes(folder: Path, site: Site) -> Iterator[tuple[Path, str, tuple[str, ...]]]:
-    """Yield (vars folder, name, nodes) for each group and node, lowest precedence first."""
+    """Yield (vars folder, group or node name, its nodes), lowest precedence first.
+
+    The order is Ansible's: ``all``, the top-level groups, their child groups, and then single
+    nodes.
+    """
     group_vars = folder / "group_vars"
     host_vars = folder / "host_vars"
     if group_vars.is_dir():

@@ -36,7 +36,10 @@ def section_model(annotation: Any) -> type[BaseModel] | None:  # noqa: ANN401 - 
 
 
 def child_type(annotation: Any, key: str | int) -> tuple[Any, FieldInfo | None]:  # noqa: ANN401 - types
-    """Return the type of a key or list entry within a type, and its field if it has one."""
+    """Return (type, pydantic field) of a key or list index within the type ``annotation``.
+
+    Only a model's attribute has a field. Both are None if the type has no such child.
+    """
     model = section_model(annotation)
     if model is not None:
         field = model.model_fields.get(str(key))

@@ -71,7 +71,11 @@ def parse_site(text: str, file: str) -> Document:
 
 
 def check_document(document: Document, file: Path) -> LoadedSite:
-    """Turn a document of :func:`parse_site` into a checked site; raise all its problems."""
+    """Validate a parsed site file and return its site, or raise all its problems at once.
+
+    If the model refuses some values, the cross-checks still run on the valid rest, so that one run
+    reports everything. They are told the ``broken_paths``, to avoid follow-up errors there.
+    """
     problems = list(document.problems)
     if not isinstance(document.data, dict):
         if document.data is None:

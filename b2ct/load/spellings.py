@@ -39,7 +39,12 @@ _MEANS_ALL: Final = frozenset({"all", "any", "*", "yes", "true", "on"})
 
 
 def normalize_spellings(document: Document, model: type[BaseModel]) -> Document:
-    """Return the document with refused values rewritten to spellings that ``model`` accepts."""
+    """Return the document with refused values rewritten to spellings that ``model`` accepts.
+
+    For example, ``RAID1`` becomes ``1``, and ``a, b`` becomes a list. Valid values are never
+    touched, nor are those with a known problem (``document.reported``). An ambiguous spelling is
+    added as a problem.
+    """
     try:
         model.model_validate(document.data)
     except ValidationError as error:
@@ -67,7 +72,11 @@ class _SpellingNormalizer:
         self.problems: dict[YamlPath, Problem] = {}
 
     def walk(self, value: Any, annotation: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-        """Return a value with the refused parts inside it rewritten to accepted spellings."""
+        """Return a value with the parts that the model refused rewritten to accepted spellings.
+
+        ``annotation`` is the type expected at ``path``. Only ``affected_paths``, the refused values
+        and their parents, are visited.
+        """
         if path not in self.affected_paths or annotation is None:
             return value
         if isinstance(value, dict):
@@ -92,7 +101,11 @@ class _SpellingNormalizer:
         annotation: Any,  # noqa: ANN401 - a type
         path: YamlPath,
     ) -> dict[str, Any]:
-        """Split an ``endpoint: HOST:PORT``, as WireGuard writes it, in a section with a port."""
+        """Return a section with ``endpoint: HOST:PORT`` split into ``endpoint`` and ``port``.
+
+        WireGuard's own files write it that way. A section whose type has no ``port`` setting is
+        unchanged, and a port that contradicts that setting is reported.
+        """
         match = _HOST_AND_PORT.fullmatch(str(section.get("endpoint")).strip())
         if match is None or shape.child_type(annotation, "port")[1] is None:
             return section
@@ -105,7 +118,11 @@ class _SpellingNormalizer:
         return section | {"endpoint": match["host"].strip("[]"), "port": port}
 
     def _text_as_list(self, value: str, annotation: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
-        """Convert a string to the list that its key expects; report ambiguous ones like "all"."""
+        """Convert a comma-separated string to the list that its setting expects.
+
+        A word such as "all" or "none" could also be an entry's name, so it is reported as ambiguous
+        and left unchanged.
+        """
         entry_type = shape.list_entry_type(annotation)
         text = value.strip()
         if text.lower() in _MEANS_NONE | _MEANS_ALL and shape.accepts(entry_type, text):
@@ -133,7 +150,12 @@ class _SpellingNormalizer:
         return [self.walk(value, entry_type, path)]
 
     def _split_entries(self, text: str, entry_type: Any, path: YamlPath) -> list[Any]:  # noqa: ANN401 - a type
-        """Split a comma-separated string into list entries; report an ambiguous comma."""
+        """Return the entries of a list that was written as one comma-separated string.
+
+        If the pieces are not valid entries but the whole string is, it is the only entry. If two
+        neighbours would also be valid as one entry, such as ``1,000``, the comma is reported as
+        ambiguous.
+        """
         single_entry = _accepted_spelling(text, entry_type, path)
         whole_is_valid = shape.accepts(entry_type, single_entry)
         pieces = [piece for piece in text.split(",") if piece.strip()]
@@ -191,7 +213,11 @@ def _accepted_spelling(text: str, annotation: Any, path: YamlPath) -> Any:  # no
 
 
 def _rewritten_forms(text: str, annotation: Any, key: str) -> Iterator[str]:  # noqa: ANN401 - a type
-    """Yield a string and its canonical rewrites, e.g. without a unit or its key's name."""
+    """Yield a string, and then other spellings of it that the setting ``key`` may accept.
+
+    These are the forms of ``_REWRITES`` (such as ``03:00`` for ``3:00``), the bare name in a vault
+    reference, and the number without its unit or the setting's name.
+    """
     yield text
     for pattern, replacement in _REWRITES:
         if match := re.fullmatch(pattern, text):
@@ -209,7 +235,11 @@ def _rewritten_forms(text: str, annotation: Any, key: str) -> Iterator[str]:  # 
 
 
 def _case_variants(text: str, annotation: Any) -> Iterator[str]:  # noqa: ANN401 - a type
-    """Yield a string in other letter cases, unless case matters for the type."""
+    """Yield a string in other letter cases, unless case matters for the type.
+
+    Tried in turn are the type's fixed choices, a lower-case URL scheme, and the whole text in
+    lower, upper or capitalised form.
+    """
     if shape.marks(annotation, CaseMatters) or not text.isascii():
         return
     normalized = re.sub("[ _]", "-", text.lower())

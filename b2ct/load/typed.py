@@ -39,7 +39,10 @@ def read_document(text: str, file: str, model: type[BaseModel]) -> Document:
 
 
 def refuse_newer_format(text: str, file: str, format_key: str) -> None:
-    """Refuse a file of a newer format, by searching its text: it might not even parse."""
+    """Raise :class:`NewerFormatError` if a file's ``format_key`` is newer than b2ct reads.
+
+    The text is searched instead of parsed, because such a file might not even parse.
+    """
     match = re.search(rf"""^["']?{format_key}["']? *:\s+["']?(\d{{1,9}})\b""", text, re.MULTILINE)
     if match and int(match[1]) > FORMAT:
         line = text.count("\n", 0, match.start()) + 1
@@ -67,6 +70,7 @@ def _annotated_type(field: FieldInfo) -> Any:  # noqa: ANN401 - a type
 
 @functools.cache
 def _doubt_marks(annotation: Any) -> list[AmbiguousSpelling]:  # noqa: ANN401 - a type
+    """Return a type's ``AmbiguousSpelling`` annotations: valid but often mistaken values."""
     return shape.marks(annotation, AmbiguousSpelling)
 
 
@@ -79,7 +83,12 @@ class _TypedReader:
         self.notes: list[Note] = []
 
     def read(self, value: Any, annotation: Any, path: YamlPath, text: str | None) -> Any:  # noqa: ANN401 - raw YAML
-        """Return a value converted to a type, recursively; ``text`` is a scalar's source."""
+        """Return a parsed YAML value converted to the model's type ``annotation``, recursively.
+
+        ``text`` is the source text if YAML read the value as a number, boolean or null.
+        ``stray_items`` are what commas cut off in ``{key: a,b}``. If they all name settings, they
+        become empty settings. Otherwise the comma is reported.
+        """
         if not isinstance(value, dict | list):
             if text is None or value is None:
                 return value
@@ -114,7 +123,12 @@ class _TypedReader:
         return converted
 
     def _note_doubtful_value(self, text: str, annotation: Any, path: YamlPath) -> None:  # noqa: ANN401 - a type
-        """Add a note or fault if the type's ``Doubt`` marks find a valid string suspicious."""
+        """Warn about a valid string by which people often mean something else.
+
+        The type's ``AmbiguousSpelling`` annotations describe such strings, and ``about`` returns
+        (message, hint) for a match. A ``Fault`` fails `b2ct check`, while a ``Note`` is only
+        advice.
+        """
         for doubt in _doubt_marks(annotation):
             if (message_and_hint := doubt.about(text)) and shape.accepts(annotation, text):
                 severity = Fault if doubt.is_fault else Note
@@ -139,7 +153,11 @@ class _TypedReader:
         return self.document.file, self.document.line(path), f"{dotted(path)}: {message}"
 
     def _read_scalar(self, value: float, annotation: Any, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
-        """Convert a scalar that YAML read as a number or boolean to the type of its key."""
+        """Convert a scalar that YAML read as a number or boolean to the type of its setting.
+
+        A setting that takes neither gets the source ``text``, so that ``6.10`` does not become 6.1.
+        One that takes both strings and integers is a free-form attribute.
+        """
         allowed_types = list(shape.alternatives(annotation))
         if str in allowed_types and int in allowed_types:
             return self._read_untyped(value, path, text)
@@ -150,7 +168,12 @@ class _TypedReader:
     def _read_number(
         self, value: float, path: YamlPath, text: str, *, integers_only: bool
     ) -> float:
-        """Return a number, reading ``030`` as decimal; flag ``1:30`` and ``1.000`` as faults."""
+        """Return the number for a numeric setting, and flag spellings that YAML 1.1 misreads.
+
+        YAML read ``text`` as ``value``. ``030`` is returned as 30 instead of octal 24, with a note.
+        ``1:30`` (base 60) and ``1.000`` (1 or 1000?) keep YAML's value, but get a ``Fault``, which
+        fails `b2ct check`.
+        """
         if _LEADING_ZERO.fullmatch(text) and len(text) < 32:
             number = int(text.replace("_", ""))
             if number != value:
@@ -170,8 +193,10 @@ class _TypedReader:
     def _read_untyped(self, value: float, path: YamlPath, text: str) -> Any:  # noqa: ANN401 - raw YAML
         """Read an OpenNebula attribute, a setting or an option, whose type b2ct does not know.
 
-        The source text is kept wherever YAML's reading would change it, except for grouped digits
-        in quantities, and for booleans.
+        YAML read ``text`` as ``value``. A number stays text if YAML would change its spelling,
+        except for a quantity such as ``10_240``. ``yes``, ``off`` and the like are booleans only
+        for OpenNebula's known boolean attributes. In oned.conf they become ``YES`` or ``NO``, and
+        ``true`` is flagged, because oned would read it as NO.
         """
         key = next(step for step in reversed(path) if isinstance(step, str))
         if not isinstance(value, bool):

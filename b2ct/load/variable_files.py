@@ -46,7 +46,11 @@ class _VariableSetting:
 
 
 def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note]:
-    """Return notes on the group_vars and host_vars beside a site file; none shows a value."""
+    """Return warnings about group_vars and host_vars that have no effect, or a surprising one.
+
+    Identifiers in the site's own checks and playbooks are counted too, so that variables used there
+    do not look unused. No note shows a value, because it may be a secret.
+    """
     if not any((folder / subfolder).is_dir() for subfolder in (_GROUP_VARS, _HOST_VARS)):
         return []
     site_inventory = inventory(site)
@@ -128,7 +132,10 @@ class _VarsReader:
                 ]
 
     def _read_variables(self, file: Path) -> list[tuple[int, str, Any]]:
-        """Return (line, name, value) for each variable in a file; note why it is unreadable."""
+        """Return (line, name, value) for each variable in a file, decrypting it if necessary.
+
+        If the file cannot be read, add a note with the reason and return an empty list.
+        """
         try:
             raw = file.read_bytes()
             if raw.startswith(b"$ANSIBLE_VAULT;"):
@@ -197,7 +204,11 @@ def _parse_variables(raw: bytes) -> list[tuple[int, str, Any]]:
 def _name_notes(
     settings: list[_VariableSetting], identifier_counts: Counter[str]
 ) -> Iterator[Note]:
-    """Yield notes on outdated variable names, and on unused names that resemble a role's."""
+    """Yield notes on variables that have an outdated name, or look like a misspelt one.
+
+    A name is suspect if no role declares it, the admin's own files never use it
+    (``identifier_counts``), and it resembles a role's variable or has a role's prefix.
+    """
     old_by_name = {old_name.old: old_name for old_name in old_names(Kind.VARIABLE)}
     declared = sorted(frozenset[str]().union(*arguments_by_role().values()))
     prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *plain_aliases(Kind.ROLE)))
@@ -236,7 +247,11 @@ def _name_notes(
 
 
 def _override_notes(settings: list[_VariableSetting], site_inventory: Inventory) -> Iterator[Note]:
-    """Yield notes on group variables that override what site.yml sets for single nodes."""
+    """Yield notes on group variables that override what site.yml sets for single nodes.
+
+    b2ct 0.2.0 ignored such variables, so they may change a running site unexpectedly. Nodes whose
+    host_vars set the same variable are skipped, because that wins anyway.
+    """
     aliases = plain_aliases(Kind.VARIABLE)
     # A secret of the whole site counts too: b2ct 0.2.0 set it for single nodes.
     secrets = {

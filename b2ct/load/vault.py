@@ -182,7 +182,11 @@ def _bmc_password_problems(site: Site, document: Document) -> Iterator[Problem]:
 
 
 def _hash_problems(site: Site, document: Document) -> Iterator[Problem]:
-    """Yield a problem for each hash that would become a password, or a release cannot read."""
+    """Yield a problem for each password hash in the vault that would not work.
+
+    Only the root, admin and bootloader passwords may be hashes: any other service would take the
+    hash for the password itself. A yescrypt hash cannot be read by EL before 9.
+    """
     data = document.data if isinstance(document.data, dict) else {}
     # libxcrypt has yescrypt since 4.3; EL 8 has 4.1.
     without_yescrypt = [
@@ -204,7 +208,11 @@ def _hash_problems(site: Site, document: Document) -> Iterator[Problem]:
 
 
 def may_be_set_elsewhere(needed_secret: NeededSecret, folder: Path) -> bool:
-    """Return whether a file in group_vars or host_vars names the secret, or is encrypted."""
+    """Return whether a secret that vault.yml lacks may come from group_vars or host_vars.
+
+    That is the case if a file there mentions the secret or a role variable that takes it, or is
+    encrypted and cannot be searched.
+    """
     files = [
         file
         for subfolder in ("group_vars", "host_vars")
@@ -266,7 +274,11 @@ def _read_if_exists(file: Path) -> bytes | None:
 
 
 def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site | None) -> Document:
-    """Decrypt and parse vault.yml, encrypted whole or per value; refuse plain text."""
+    """Decrypt and parse vault.yml, which is encrypted as a whole or per value (``!vault``).
+
+    Unencrypted secrets raise :class:`ProblemsError`. ``site``, if given, supplies the names of
+    further secrets, whose values are quoted before parsing so that YAML does not misread them.
+    """
     file_name = str(file)
     if raw.lstrip().startswith(_VAULT_HEADER):
         plaintext = Vault(options, file).decrypt(raw.strip())
@@ -307,7 +319,11 @@ def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site 
 
 
 def _redact_problems(document: Document) -> Document:
-    """Report passwords that YAML has split or misread by line only, without quoting them."""
+    """Return the vault's document without parser messages that would reveal a password.
+
+    Such a message is replaced by one that gives only the line. A password that a comma has split
+    inside braces is reported in the same way.
+    """
     data = document.data if isinstance(document.data, dict) else {}
     redacted_lines = [
         problem.line
@@ -385,7 +401,11 @@ class _PasswordReader:
 
 
 def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = None) -> Secrets:
-    """Return the validated secrets of a vault; add advice about weak ones to ``notes``."""
+    """Validate a decrypted vault and return its passwords, or raise all its problems.
+
+    An unknown variable within two edits of a known name is reported as a typo. Advice about weak
+    passwords is appended to ``notes``, if given.
+    """
     data = document.data if document.data is not None else {}
     if not isinstance(data, dict):
         raise ProblemsError(
@@ -446,7 +466,11 @@ def _passwords_by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretSt
 
 
 def _secrets_in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
-    """Yield a problem for each vault value that the install script would put on a medium."""
+    """Yield a problem for each vault value that appears in the site's install script.
+
+    The script is copied onto the install media, which would expose the secret. Very short values
+    are ignored, because they may occur by chance.
+    """
     try:
         script = read_script(Path(site.install.script)) if site.install.script else b""
     except B2ctError:

@@ -90,7 +90,9 @@ class Vault:
     def _load_passwords(self, options: VaultOptions) -> list[tuple[str, Any]]:
         """Return (vault ID, secret) from each password source; record those that fail.
 
-        The sources are the command line, ``B2CT_VAULT_PASSWORD_FILE``, and Ansible's settings.
+        The sources are the command line, ``B2CT_VAULT_PASSWORD_FILE``, and Ansible's settings. A
+        password entered at a prompt is cached in ``options.typed``, so that a command asks for it
+        only once.
         """
         from ansible import constants
         from ansible.errors import AnsibleError

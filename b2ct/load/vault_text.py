@@ -81,7 +81,11 @@ def _without_secrets(problem: Problem) -> Problem:
 
 
 def _non_string_scalars(nodes: list[yaml.Node]) -> set[tuple[int, int, str]]:
-    """Return (line, end column, text) of each key or value that YAML reads as a non-string."""
+    """Return (line, end column, text) of each key or value that YAML reads as a non-string.
+
+    Those are scalars such as ``1234`` or ``no``, but not nulls or ``<<`` merge keys. ``nodes`` are
+    searched recursively, and the list is emptied.
+    """
     scalars = set()
     while nodes:
         node = nodes.pop()

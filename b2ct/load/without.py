@@ -35,7 +35,12 @@ class NodeRemoval:
 
 
 def without_node(file: Path, name: str) -> NodeRemoval:
-    """Compute a valid site file without the named node; nothing is written."""
+    """Return what a site file would be without the node ``name``. Nothing is written.
+
+    The file must be valid beforehand. Faults that the removal newly causes count as problems. The
+    node is cut out of the text too, to keep comments and layout, but that text is returned only if
+    it parses to the expected data.
+    """
     raw = read_bytes(file)
     text = original_text = decode(raw, str(file))
     document = parse_site(text, str(file))
@@ -68,9 +73,10 @@ def without_node(file: Path, name: str) -> NodeRemoval:
 
 
 def _paths_of_node(data: object, name: str, path: YamlPath) -> Iterator[YamlPath]:
-    """Yield the paths of a node's entries in the sections and lists that name nodes.
+    """Yield the paths to delete from a site's raw data in order to remove the node ``name``.
 
-    The last node of a list is not removed, and so is reported later: an empty list means "all".
+    Nodes are named under any key ``nodes``, in ``opennebula.hosts`` and in ``lvs``. The only entry
+    of a list is kept, because an empty list would mean "all nodes". Validation then reports it.
     """
     key = path[-1] if path else ""
     in_lvs = path[:1] == ("lvs",) and key in {"servers", "directors", "weights"}
@@ -99,7 +105,12 @@ def _without_path(data: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
 
 
 def _cut_entry(text: str, path: YamlPath, name: str) -> str:
-    """Remove an entry and its comments from YAML text. The caller checks the result."""
+    """Return YAML text without the entry at ``path`` and the comments inside it.
+
+    In a list, the entry is found by its value, ``name``. In block style, its line and the deeper
+    indented ones go, plus a blank line that would be left over. In flow style, it goes with one
+    comma. The caller must verify the result by parsing it.
+    """
     parent = node_at(text, path[:-1])
     if not isinstance(parent, yaml.CollectionNode):
         return text

@@ -41,7 +41,11 @@ def corrected_form(value: object, path: YamlPath, data: object, root: type[BaseM
 
 
 def _reshape(value: object, annotation: Any, path: YamlPath, data: object) -> Any:  # noqa: ANN401 - raw YAML
-    """Return a value reshaped to the list, section or mapping of a type; None if unknown."""
+    """Return a wrongly shaped value as the list or mapping that ``annotation`` expects.
+
+    A mapping may become a list, and a scalar or list of scalars may become a mapping. The result is
+    only a suggestion for an error hint, and None if there is none. ``data`` is the whole file.
+    """
     if isinstance(value, dict):
         return _as_list(value, annotation)
     entries = value if isinstance(value, list) else [value]
@@ -63,7 +67,11 @@ def _as_named_entries(
     path: YamlPath,
     data: object,
 ) -> dict[str, Any] | None:
-    """Turn a list into the mapping that a setting expects, with a guessed name per entry."""
+    """Turn a list into the mapping that the setting at ``path`` expects, for an error hint.
+
+    Several NICs under ``bonds`` become one bond, and ``name=value`` options become pairs. Other
+    entries get guessed keys. Return None if an entry cannot be named or converted.
+    """
     if path[-1] == "bonds":
         return {"bond0": {"members": entries}} if len(entries) > 1 else None
     if path[-1] == "options" and (pairs := _parse_options(entries)):
@@ -77,7 +85,11 @@ def _as_named_entries(
 
 
 def _as_list(section: dict[str, Any], annotation: Any) -> list[Any] | None:  # noqa: ANN401 - a type
-    """Turn a mapping into a list: its only value, or its entries with a ``name`` key."""
+    """Turn a mapping into the list that a setting expects, for an error hint; else None.
+
+    ``{key: [a, b]}`` becomes ``[a, b]``. ``{alice: {x: 1}}`` becomes ``[{name: alice, x: …}]``, if
+    the list's entries have a ``name``.
+    """
     values = list(section.values())
     if len(values) == 1 and isinstance(values[0], list) and shape.accepts(annotation, values[0]):
         return values[0]
@@ -88,7 +100,10 @@ def _as_list(section: dict[str, Any], annotation: Any) -> list[Any] | None:  # n
 
 
 def _parse_options(entries: list[Any]) -> dict[str, str]:
-    """Parse ``name=value`` options into a mapping without passwords; {} if malformed."""
+    """Parse ``name=value`` options, as on a command line, into a mapping; {} if malformed.
+
+    Passwords are left out, because the result is printed in an error hint.
+    """
     pairs = [option.partition("=") for entry in entries for option in str(entry).split()]
     if not all(name and value for name, _, value in pairs):
         return {}
@@ -96,7 +111,12 @@ def _parse_options(entries: list[Any]) -> dict[str, str]:
 
 
 def _as_section(value: object, model: type[BaseModel], path: YamlPath) -> dict[str, Any] | None:
-    """Wrap a bare value in the section that ``model`` expects; None if that is ambiguous."""
+    """Wrap a bare value in the section that ``model`` expects, for an error hint.
+
+    A list goes under ``nodes`` if the section has that setting. Otherwise the value goes under the
+    one required (or main) setting that accepts it, alone or as a one-entry list. Return None if
+    there is not exactly one.
+    """
     if form := _special_section_form(value, model, path):
         return form
     fields = model.model_fields
@@ -118,7 +138,11 @@ def _as_section(value: object, model: type[BaseModel], path: YamlPath) -> dict[s
 def _special_section_form(
     value: object, model: type[BaseModel], path: YamlPath
 ) -> dict[str, Any] | None:
-    """Return the section for a bare disk, BMC, fence device, network or volume value."""
+    """Return the section that a bare disk, BMC, fence, network or volume value stands for.
+
+    These need more than one setting around the value: a subnet, for example, becomes ``{purpose: …,
+    ipv4: {subnet: …}}``. The result is for an error hint, and None for anything else.
+    """
     text = value if isinstance(value, str) else ""
     if model is Disk:
         return _as_disk(value if isinstance(value, list) else [value])
@@ -137,7 +161,11 @@ def _special_section_form(
 
 
 def _as_disk(names: list[Any]) -> dict[str, Any] | None:
-    """Return the ``disk`` section for one drive name, or a RAID 1 for two; else None."""
+    """Return a ``disk`` section for one drive name, or a RAID 1 for two; else None.
+
+    A kernel name such as ``sda`` can change between boots, so it needs
+    ``consent_to_unstable_name``.
+    """
     drives = [_as_drive(str(name).rpartition("/")[2]) for name in names]
     if len(drives) > 2 or not all(drives):
         return None
@@ -162,7 +190,12 @@ def _as_drive(name: str) -> dict[str, Any]:
 
 
 def _entry_names(entries: list[Any], path: YamlPath, data: object) -> Iterator[str]:
-    """Yield plausible keys for a list's entries, e.g. NIC names for ``macs``."""
+    """Yield plausible keys for a list that was written where a mapping belongs.
+
+    ``macs`` gets the node's NIC names (then ``eno1``, ...), ``addresses`` the network of each
+    address, and ``attach`` the service network, unless the list itself names networks. Other
+    settings get example names, or nothing.
+    """
     key = str(path[-1])
     if key == "macs":
         node = _value_at(data, path[:-1])

@@ -35,9 +35,11 @@ def final_check(
 ) -> Step:
     """Return the step that checks the site at the end of a job.
 
-    The job's ``words`` tell whether a later command is a rerun. ``needs`` are the check areas that
-    the operation may have broken; empty means all. ``check`` replaces the default, a single run of
-    the nodes' checks.
+    The check gets a job of its own, which blocks no other command. While that is unfinished, a
+    command with the same arguments only repeats the check.
+
+    ``needs`` are the check areas that the operation may have broken; empty means all. ``check``
+    replaces the default, a single run of the nodes' checks.
     """
     # By this value, installed.sh of the role opennebula_repository tells the entry from an upgrade.
     facts = {HARMLESS: "check", CHECKED_NODES: " ".join(nodes), "needs": " ".join(needs)}
@@ -55,7 +57,9 @@ def final_check(
 def pending_final_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work | None:
     """Return a plan that only repeats a job's final check, if nothing else is left of it.
 
-    The plan has an obstacle if the check is overdue. Return None if no such check is pending.
+    This keeps a rerun with the same arguments (``words``) from doing a completed operation twice.
+    The check is retried for ``limit_s``. The plan has an obstacle if the check is overdue. Return
+    None if no such check is pending.
     """
     entry = _check_job(job).entry
     if job.is_started or entry is None or entry.words != list(_job_arguments(job)):
@@ -84,7 +88,10 @@ def pending_final_check(running: RunningSite, job: Job, limit_s: float = 0) -> W
 
 
 def _job_arguments(job: Job) -> Sequence[str]:
-    """Return the arguments that identify a job's command line."""
+    """Return the arguments that identify a job's command line.
+
+    Without explicit arguments, these are the words of its ``subject``, such as a node's name.
+    """
     return job.subject.split() if job.arguments is None else job.arguments
 
 

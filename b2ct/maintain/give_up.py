@@ -49,7 +49,12 @@ _HANDLERS: Final[Mapping[str, GiveUpHandler]] = {
 
 
 def give_up(running: RunningSite, name: str) -> Work:
-    """Plan to abandon the named operation, or the only unfinished one if ``name`` is empty."""
+    """Plan to abandon the named operation, or the only unfinished one if ``name`` is empty.
+
+    ``name`` is the operation's full name, or just its command if that is unambiguous. The command's
+    handler decides what to undo, or refuses. A pending final check (``CHECKED_NODES``) can always
+    be given up.
+    """
     if not running.record.answering:
         return Work(problems=["no node answers, so the unfinished operations are unknown"])
     entries = list(running.record.entries.values())

@@ -18,7 +18,11 @@ _FAILED_UNITS_CHECK: Final = "system.test_no_unit_has_failed"
 
 @dataclass(frozen=True)
 class Finding:
-    """A problem of a node. ``check`` is the matching `b2ct verify` check, to accept it by."""
+    """A problem of a node, described by ``text``.
+
+    ``check`` is the ID of the `b2ct verify` check that finds the same problem, so site.yml can
+    accept both at once. A harmless finding is shown only as a note.
+    """
 
     check: str
     text: str
@@ -39,7 +43,11 @@ def health_commands(site: Site, target: Target) -> dict[str, str]:
 def findings(
     site: Site, target: Target, outputs: Mapping[str, str], wrong_clock: str
 ) -> Iterator[Finding]:
-    """Yield a node's problems, causes first: a full disk or a wrong clock can stop a unit."""
+    """Yield a node's problems, causes first: a full disk or a wrong clock can stop a unit.
+
+    ``outputs`` are the results of :func:`health_commands`, where "?" means that systemctl failed.
+    ``wrong_clock`` describes the clock's error, and is empty if there is none.
+    """
     limit_percent = site.monitoring.disk_percent
     for folder, used_percent in disk_usage.read_usage(outputs["disks"]).items():
         if used_percent > limit_percent:

@@ -48,7 +48,10 @@ def start_opennebula(
         _run_services_script(running, name, "start", ha_state, units)
 
     def oned_problems() -> list[str]:
-        """Return why oned is not usable yet; empty once it accepts oneadmin's login."""
+        """Return why oned is not usable yet; empty once it accepts oneadmin's login.
+
+        If oned refuses the auth file, as it may after a restore, the other ``logins`` are tried.
+        """
         try:
             with running.oned() as oned:
                 oned.call("one.system.version")
@@ -73,7 +76,10 @@ def unmask_opennebula(running: RunningSite) -> None:
 
 
 def _adopt_credentials(running: RunningSite, login: str) -> bool:
-    """Write ``user:password`` to oneadmin's auth file if oned accepts it; return if it did."""
+    """Write ``user:password`` to oneadmin's auth file if oned accepts it; return if it did.
+
+    The credentials are tried from a temporary file, which replaces the auth file only on success.
+    """
     frontend = running.frontend()
     # The Ansible module opennebula_login also tries this file name, in case a run is interrupted
     # here.
@@ -105,7 +111,11 @@ def _control_node_states(running: RunningSite) -> list[tuple[str, str]]:
 def _run_services_script(
     running: RunningSite, name: str, verb: str, ha_state: str, units: list[str]
 ) -> None:
-    """Start or stop units on a control node; refuse to start them in mid-upgrade."""
+    """Start or stop units on a control node; refuse to start them in mid-upgrade.
+
+    ``verb`` is ``start`` or ``stop``, and ``ha_state`` is ``active`` or ``standby``. Between the
+    upgrade's milestones ``stopped`` and ``ready``, the packages and the database may not match.
+    """
     if verb == "start":
         upgrade_facts = running.job("upgrade").facts
         if "stopped" in upgrade_facts and "ready" not in upgrade_facts:

@@ -75,7 +75,11 @@ class RunningSite:
 
     @cached_property
     def record(self) -> Record:
-        """The record of unfinished operations. Call its ``read`` to query the nodes again."""
+        """The record of unfinished operations. Call its ``read`` to query the nodes again.
+
+        As soon as any node answers, the site is not shut down, so the workstation's shutdown flag
+        is removed.
+        """
         process = lock.this_process()
         record = Record(self.hosts, f"{process.user} on {process.host}", process.command).read()
         if record.answering:
@@ -88,7 +92,11 @@ class RunningSite:
         return state.state_folder(self.loaded.path, self.site.site.name) / "shut-down"
 
     def job(self, command: str, subject: str = "", words: Sequence[str] | None = None) -> Job:
-        """Return the job of an operation in the record, whether or not it has started."""
+        """Return the job of an operation in the record, whether or not it has started.
+
+        ``command`` and ``subject`` identify it, such as "update" and a node's name. ``words`` are
+        the arguments of the command line that finishes it; by default, the subject.
+        """
         return Job(self.record, command, subject, words)
 
     def command(self, name: str) -> str:
@@ -129,7 +137,12 @@ class RunningSite:
         wait_for_transfers(self.hosts, [self.targets[name] for name in nodes], limit_s)
 
     def limit_ignored_checks(self, jobs: Iterable[Job]) -> None:
-        """Limit ``--ignore-check`` to the failures that existed before the operation."""
+        """Limit ``--ignore-check`` to the failures that existed before the operation.
+
+        Call this before the operation starts. It runs the ignored checks, and adds those that do
+        not fail yet to ``not_ignored``, along with the new failures that an interrupted run has
+        saved in ``jobs``.
+        """
         from b2ct.verify.gate import not_failing
 
         self.jobs.extend(dict.fromkeys(jobs))
@@ -172,7 +185,7 @@ class RunningSite:
     def check(self, nodes: Collection[str], needs: Collection[str] = ()) -> list[str]:
         """Run the checks of `b2ct verify` on some nodes, and return the failures that stop a step.
 
-        The other failures become notes.
+        The other failures become notes. The result may end with a hint about ``--ignore-check``.
 
         :param needs: the areas that the step needs, if not all.
         """
@@ -208,7 +221,8 @@ class RunningSite:
     ) -> list[str]:
         """Run some stages of `b2ct deploy`, or all, and return the failures.
 
-        site.yml is read again. Without ``full``, only the roles run whose receipts are outdated.
+        site.yml is read again. Without ``full``, a role runs only if its receipt, the node's record
+        of its last run, is outdated.
         """
         from b2ct.deploy.session import stages_of
         from b2ct.deploy.view import view
@@ -251,7 +265,11 @@ class RunningSite:
     def _session(
         self, loaded: LoadedSite, log_name: str, nodes: Iterable[str], *, images: bool = False
     ) -> Iterator[Session]:
-        """Open an Ansible session for some nodes, under the site lock that the caller holds."""
+        """Open an Ansible session for some nodes, under the site lock that the caller holds.
+
+        With ``images``, missing cloud images are downloaded first, if a control node is among the
+        nodes.
+        """
         from b2ct.deploy.session import open_session
 
         limit = ",".join(nodes) or None

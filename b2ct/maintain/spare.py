@@ -21,7 +21,10 @@ def reasons_node_is_needed(running: RunningSite, name: str) -> list[str]:
 
 
 def _pacemaker_blockers(running: RunningSite, name: str) -> Iterator[str]:
-    """Yield what the other members of the Pacemaker cluster lack to do without a node."""
+    """Yield why the Pacemaker cluster cannot spare one of its members or its arbitrator.
+
+    The cluster must have quorum, and all other members must be online.
+    """
     members = running.site.cluster_nodes if running.site.cluster else ()
     voters = (*members, running.site.cluster_arbitrator)
     others = [member for member in members if member != name]

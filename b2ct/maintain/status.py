@@ -60,6 +60,8 @@ _NODE_QUERIES: Final = {
 class NodeState:
     """The state of a node.
 
+    ``error`` is set if the node did not answer. ``updates`` counts the pending package updates,
+    ``disks`` has the used percentage by mount point, and ``degraded`` names RAID arrays.
     ``certificates`` holds expiry times, and ``backup`` the time of the last backup that the node
     knows of. ``security_updates`` are updates of held packages, which no nightly update installs.
     """
@@ -89,7 +91,11 @@ class HostState:
 
 @dataclass(frozen=True)
 class CacheState:
-    """A cache's last hour. ``refused`` counts the refusals for the first few servers."""
+    """The requests that a Squid cache has handled in the last hour.
+
+    ``refusals`` is the total of denied requests. ``refused`` counts them by destination server, for
+    the first few servers.
+    """
 
     requests: int
     hits: int
@@ -110,8 +116,10 @@ class CacheState:
 class Status:
     """The health of a site.
 
-    ``problems`` need an admin now, ``notes`` soon. ``storage`` holds the used percentage of each
-    datastore. ``unknown`` names the facts that are empty because they could not be queried.
+    ``problems`` need an admin now, ``notes`` soon. ``machines`` counts the VMs by state, and
+    ``storage`` holds the used percentage of each datastore. ``active`` is the HA pair's active
+    node. ``abroad`` is the usage of remote clouds, and ``tunnels`` says which site-to-site VPNs are
+    up. ``unknown`` names the items that are empty because they could not be queried.
     """
 
     site: str
@@ -152,7 +160,7 @@ class Status:
 
     def _summary_lines(self) -> dict[str, str]:
         """Return the site-wide lines by label; a line with an empty text is not shown."""
-        facts = {
+        texts_by_label = {
             "VMs": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
             "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
             **{f"cache {name}": str(cache) for name, cache in self.caches.items()},
@@ -165,13 +173,15 @@ class Status:
             "last backup": "",
         }
         if self.certificate_days is not None:
-            facts["certificates"] = f"the first ends in {human_count(self.certificate_days, 'day')}"
+            texts_by_label["certificates"] = (
+                f"the first ends in {human_count(self.certificate_days, 'day')}"
+            )
         if self.backup_hours is not None:
-            facts["last backup"] = f"{human_count(self.backup_hours, 'hour')} ago"
-        for fact in self.unknown:
-            label = "VMs" if fact == "machines" else fact
-            facts[label] = "unknown"
-        return facts
+            texts_by_label["last backup"] = f"{human_count(self.backup_hours, 'hour')} ago"
+        for item in self.unknown:
+            label = "VMs" if item == "machines" else item
+            texts_by_label[label] = "unknown"
+        return texts_by_label
 
     def _node_row(self, name: str, node: NodeState) -> list[str]:
         """Return the cells of a node's row in the table."""
@@ -322,7 +332,11 @@ def _node_problems(running: RunningSite, name: str, report: Status) -> Iterator[
 
 
 def _add_cert_and_backup_age(site: Site, report: Status, results: dict[str, CommandResult]) -> None:
-    """Add the days until the first certificate expires, and the age of the last backup."""
+    """Add the days until the first certificate expires, and the age of the last backup.
+
+    An overdue backup is a problem, or only a note if site.yml configures no backups. If no node
+    knows of a backup but a control node is unreachable, the age is reported as unknown.
+    """
     nodes = report.nodes.values()
     now = time.time()
     if expiry_times := [expires_at for node in nodes for expires_at in node.certificates.values()]:
@@ -354,7 +368,8 @@ def _collect_unfinished(running: RunningSite, report: Status) -> list[str]:
 def _startup_needed(running: RunningSite, problem: str) -> list[str]:
     """Return ``problem`` with the advice to run a startup, unless a job will fix it.
 
-    Something that b2ct stopped can stay stopped after an operation was given up.
+    An unfinished shutdown, startup or update is reported anyway, and finishing it starts the
+    services. Without one, as after a give-up, nothing would start what b2ct has stopped.
     """
     if any(command in _STOPPING_COMMANDS for command, _ in running.record.entries):
         return []
@@ -366,7 +381,8 @@ def _disabled_zone_problems(
 ) -> list[str]:
     """Return a problem if the zone is disabled, or a shutdown has left hosts disabled.
 
-    This can also follow the restore of a database that was saved during a shutdown.
+    This can also follow the restore of a database that was saved during a shutdown. A zone that an
+    unfinished upgrade has disabled is no problem.
     """
     if any(is_shut_down(host) or (zone_disabled and shutdown_note(host).action) for host in hosts):
         return _startup_needed(running, "a shutdown has left hosts or the zone disabled")
@@ -439,6 +455,7 @@ def _collect_opennebula(running: RunningSite, report: Status) -> list[str]:
 
 
 def _host_state(host: Host) -> HostState:
+    """Summarize a host, converting oned's units (1/100 CPU and KiB) to CPUs and bytes."""
     return HostState(
         state="drained" if host.drained else host.state,
         machines=len(host.vm_ids),
@@ -487,7 +504,11 @@ def _collect_caches(running: RunningSite, report: Status) -> list[str]:
 
 
 def _program_problems(running: RunningSite, nodes: Iterable[str], program: str) -> list[str]:
-    """Return the problems of a node program's last round, from the node that runs it."""
+    """Return the problems that the helper service ``b2ct-PROGRAM`` reported in its last run.
+
+    Its state file is read from the first of ``nodes`` that has one, together with that node's
+    current time.
+    """
     script = f"date +%s; cat {rounds.STATE.format(program)}"
     results = running.hosts.run_each(dict.fromkeys(nodes, script)).values()
     output = next((result.text for result in results if result.code == 0), "0")

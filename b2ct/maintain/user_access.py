@@ -32,7 +32,11 @@ def unusable_services(running: RunningSite, front_end: str) -> list[str]:
 
 
 def _client_error(running: RunningSite, front_end: str, program: str) -> str:
-    """Run a client program on the front-end; return its error, or "" if it succeeds."""
+    """Run a client program on the front-end; return its error, or "" if it succeeds.
+
+    ``program`` is the Python source of a test client. Its arguments are the public URL, the address
+    to connect to, and oneadmin's home directory.
+    """
     names = running.targets[front_end].variables.get("opennebula_frontend_names", ())
     # The name need not resolve on the node, so the client connects to the loopback address.
     url = f"https://{next(iter(names), 'localhost')}:{ports.HTTPS_PORT}"

@@ -64,7 +64,11 @@ class Work:
         return not self.obstacles and not self.problems
 
     def perform(self) -> None:
-        """Show the plan and run its steps; stop at a failure unless ``continue_on_error``."""
+        """Show the plan and run its steps; stop at a failure unless ``continue_on_error``.
+
+        A plan without steps only ends its job. ``done`` counts the steps before the first failure,
+        and ``_succeeded`` also has those that succeed after it.
+        """
         if self.steps:
             say(self._plan_text().rstrip())
         elif self.job and not self.keeps_job_open:
@@ -90,7 +94,12 @@ class Work:
                 self._succeeded.add(index)
 
     def _run_step(self, step: Step, later_steps: Sequence[Step]) -> list[str]:
-        """Run a step after its precheck, starting or ending its job; return the problems."""
+        """Run a step after its precheck, starting or ending its job; return the problems.
+
+        The job is the operation's entry in the record on the nodes. ``job.at`` records the current
+        step, and starts the job if needed. The job ends once its last changing step has succeeded
+        without any earlier failure. A later ``is_final`` step's job then starts in the same write.
+        """
         job = step.job or self.job
         if job and job.is_started:
             job.at(step.title)

@@ -13,8 +13,10 @@ from b2ct.vendor.store import Store
 def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
     """Return the default for ``--base``: the base medium of the selected nodes' release.
 
-    If the nodes have several releases, choose the one whose medium is in the store. If the store
-    has none, use a single ISO that the admin has added as trusted without an id.
+    The base medium is the distribution's installer that a USB key or ISO is built from, and the
+    store holds the downloaded ones. If the nodes have several releases, choose the one whose medium
+    is in the store. If the store has none, use a single ISO that the admin has added as trusted
+    without an id.
 
     :param kind: ``usb`` or ``iso``; an ISO has a base only for Enterprise Linux.
 

@@ -46,7 +46,10 @@ def choose_captured(site: Site, request: MediumRequest) -> Image:
 
 
 def _needed_packages(selection: NodeSelection) -> set[str]:
-    """Return the packages in these nodes' kickstart, plus the kernel and boot loaders."""
+    """Return the packages in these nodes' kickstart, plus the kernel and boot loaders.
+
+    Package groups (``@name``) are left out, because an image's manifest lists only single packages.
+    """
     facts = FACTS[selection.release.major]
     site_packages = distribution_packages(selection.site, selection.release)
     needed = {
@@ -63,6 +66,9 @@ def _needed_packages(selection: NodeSelection) -> set[str]:
 
 def render_with_image(selection: NodeSelection, hashes: Hashes, image: Image) -> Rendered:
     """Return the kickstart for a USB key that installs a captured image.
+
+    It is the normal kickstart of these nodes, rendered again with the image on the USB key as the
+    install source.
 
     :raises ProblemsError: with all problems of the kickstart.
     """

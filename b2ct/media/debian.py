@@ -30,7 +30,11 @@ _GRUB_CONFIG = f"{_INSTALLER_FOLDER}/grub/grub.cfg"
 
 
 def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> NodeSelection:
-    """Select the requested nodes that have the release of a Debian netboot installer."""
+    """Select the requested nodes that have the release of a Debian netboot installer.
+
+    Raise if ``--release`` or a named node has another release, or if the installer would need the
+    site's proxy or extra CAs.
+    """
     release_id = next(
         (candidate.id for candidate in RELEASES.values() if candidate.base_id == base.id), None
     )
@@ -55,7 +59,11 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Nod
 
 
 def _refuse_proxy_and_trust(site: Site, release: Release) -> None:
-    """Raise if Debian's own installer would need the site's proxy or its extra CAs."""
+    """Raise if Debian's own installer would need the site's proxy or its extra CAs.
+
+    b2ct does not pass these settings to that installer. The CAs of ``site.trust`` matter only for a
+    custom mirror that uses HTTPS.
+    """
     mirrors = site.install.address(release), security_mirror(site, release)
     custom_mirrors = (url for url in mirrors if not url.startswith(release.url))
     if any(proxy_for(site, url) for url in mirrors):

@@ -158,7 +158,8 @@ def build_image_iso(
 def _medium_files(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[str, Path]]:
     """Return a medium's kernel path, initrd path, large files, and UEFI boot loaders.
 
-    The last two map paths on the medium to local files.
+    The medium boots with the kernel, initrd and loaders of the first image. The last two results
+    map paths on the medium to local files.
     """
     image = images[0]
     folder = image_folder(image)

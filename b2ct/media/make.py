@@ -149,7 +149,10 @@ def _new_manifest(
     base: Mapping[str, str | int | None],
     images: Iterable[SystemImage] = (),
 ) -> Manifest:
-    """Return a medium's manifest, still without the facts about the finished file."""
+    """Return a medium's manifest, still without the name, size and hash of its file.
+
+    ``answer_files`` are its kickstarts or preseeds, and ``base`` describes what it is built from.
+    """
     return Manifest(
         kind=kind,
         site=selection.site.site.name,
@@ -255,7 +258,11 @@ def _prepare_images(
     kind: str,
     progress: Progress,
 ) -> tuple[NodeSelection, Manifest, MediaPlan, list[SystemImage]]:
-    """Plan a medium with system images; return selection, manifest, plan and used images."""
+    """Plan a medium with system images; return selection, manifest, plan and used images.
+
+    Only the images of the selected nodes' releases are used. Each is verified, and gets a preseed
+    in an initrd archive of its own.
+    """
     images_by_release = {RELEASES[ReleaseId(image.manifest.release)]: image for image in images}
     selection = select_nodes(
         site, replace(request, release=None), among=images_by_release, several=True
@@ -399,7 +406,11 @@ def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
 
 
 def _refuse_other_cpu_level(base: VerifiedBase, release: Release) -> None:
-    """Raise if an ISO is built for another x86-64 level than b2ct's repositories."""
+    """Raise if an ISO is built for another x86-64 level than b2ct's repositories.
+
+    AlmaLinux 10 has a separate x86_64_v2 build for older CPUs. It is recognized by the ISO's
+    architecture, volume label or name.
+    """
     with Image(base.path) as image:
         volume = read_medium(image).volume
         architecture = read_architecture(image, volume)

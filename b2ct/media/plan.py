@@ -30,7 +30,7 @@ class NodeSelection:
     ``releases`` are the nodes' releases, newest first; only a medium with system images can have
     several. A ``whole_site`` medium identifies a server by MAC address or DMI serial number, and
     asks questions on an unknown server. ``left_out`` are nodes of other releases, which the command
-    reports. ``run`` is the request's run ID.
+    reports. ``run`` is the ID of a single-use medium, and empty otherwise.
     """
 
     site: Site
@@ -43,7 +43,11 @@ class NodeSelection:
 
     @property
     def label(self) -> str:
-        """The volume label, by which the installer finds its medium among a server's disks."""
+        """The volume label, by which the installer finds its medium among a server's disks.
+
+        It is the site's label, followed by the start of a single-use medium's ID (``run``), or else
+        by ``label_suffix``.
+        """
         suffix = self.run[:8].upper() or self.label_suffix
         return self.site.site.label + (f"-{suffix}" if suffix else "")
 
@@ -184,7 +188,11 @@ def refuse_for_preseed(selection: NodeSelection) -> None:
 
 
 def render_selection(selection: NodeSelection, hashes: Hashes) -> Rendered:
-    """Render and validate the kickstart or preseed of the medium: a node's, or the whole site's."""
+    """Render and validate the kickstart or preseed of the medium: a node's, or the whole site's.
+
+    A single-use medium appends its ID (``run``) as a comment, so that the systems it has installed
+    can be identified.
+    """
     site = selection.site
     if selection.whole_site:
         narrowed = site.narrowed({node.name for node in selection.nodes})
@@ -209,8 +217,9 @@ def media_plan(
 ) -> MediaPlan:
     """Return the plan of a medium that boots into its kickstart, or into its preseeds.
 
-    ``archives`` are the initrd archives with the preseeds, by path. The medium also has the
-    preseeds as text files, so that an admin can read them.
+    ``archives`` are the cpio archives with the preseeds, by path, which are loaded after the
+    initrd. Without any, the first answer file is the kickstart. The medium also has the preseeds as
+    text files, so that an admin can read them.
     """
     install = selection.site.install
     files = {answer_file_path(rendered): rendered.text.encode() for rendered in answer_files}
@@ -235,14 +244,22 @@ def _menu_console(selection: NodeSelection) -> str | None:
 def boot_menu(
     selection: NodeSelection, kickstart: str | None, initrds: tuple[str, ...] = ()
 ) -> tuple[BootEntry, ...]:
-    """Return the entries of the boot menu. The first, the default, needs no user input."""
+    """Return the entries of the boot menu. The first, the default, needs no user input.
+
+    A single node's medium has one entry. A site's medium has one that detects the server, one for
+    each node, and optionally one that asks questions. ``kickstart`` and ``initrds`` are paths on
+    the medium.
+    """
     title = release_titles(selection.releases)
 
     def boot_entry(ident: str, text: str, arguments: str = "") -> BootEntry:
         return BootEntry(ident, text, kickstart, arguments, initrds)
 
     def node_arguments(node: ResolvedNode) -> str:
-        """Return the kernel arguments that select a node, and its console if that differs."""
+        """Return the kernel arguments that select a node, and its console if that differs.
+
+        A node without a serial console gets ``console=tty0`` if the menu has one.
+        """
         serial = node.kernel.serial(selection.site.install.serial_console)
         consoles: tuple[str, ...] = ()
         if serial != menu_console:

@@ -20,7 +20,11 @@ class ChangeClass(StrEnum):
 
 @dataclass(frozen=True)
 class OnChange:
-    """How a setting may change: its class, its risk in a plan, and its procedure's heading."""
+    """The policy for changing a setting on a deployed site.
+
+    ``risk`` is the word that a plan shows for the change. ``procedure`` is the heading in the
+    documentation that explains how to make it.
+    """
 
     change_class: ChangeClass
     risk: RiskWord = "none"
@@ -129,7 +133,11 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
 
 
 def on_change(path: Sequence[str]) -> OnChange | None:
-    """Return the most specific change policy for a setting; None for a mixed section."""
+    """Return the change policy of the longest pattern that matches a setting's path.
+
+    In a pattern, ``NAME`` matches any key, and a final ``.*`` matches everything below. Return None
+    if no pattern matches, as for a section whose settings have different policies.
+    """
     policies_by_depth = {}
     for policy, patterns in CHANGE_POLICIES.items():
         for pattern in patterns:

@@ -9,7 +9,10 @@ from typing import Final
 
 @dataclass(frozen=True)
 class Unit:
-    """A setting's unit, which may follow its value. ``pattern`` matches its spellings."""
+    """A setting's unit, which may follow its value. ``pattern`` matches its spellings.
+
+    ``seconds`` is the length of a unit of time, and None for other units and for months.
+    """
 
     name: str
     pattern: str

@@ -103,7 +103,7 @@ class ResolvedNode:
 
     ``mirror`` is the base URL of the release's packages. ``nics`` are all NIC names, and ``macs``
     the MAC addresses that are known. ``trunks`` are the NICs and bonds that only virtual networks
-    use, as their PHYDEV, each with its MTU.
+    use, as their PHYDEV, each with its MTU. ``board`` is the BMC.
     """
 
     name: str
@@ -272,8 +272,10 @@ def _merged_attachments(site: Sections, profile: Hardware, node: Node) -> dict[s
 def _merged_disk(profile_disk: Disk | None, node_disk: Disk | None) -> Disk | None:
     """Merge a node's disk with its hardware profile's.
 
-    The node inherits the size, RAID level and consents that it does not set. A selector of the node
-    replaces the profile's selector; without one, the profile's is inherited.
+    The node inherits the size, RAID level and consents that it does not set. A selector of the
+    node, such as ``by_path``, replaces the profile's selector; without one, the profile's is
+    inherited. ``count`` only goes with a ``rule``, so it is not inherited if the node uses another
+    selector or disables RAID.
     """
     if profile_disk is None or node_disk is None:
         return node_disk or profile_disk
@@ -345,9 +347,11 @@ def _link_routes(site: Sections, link: Link, links: Sequence[Link]) -> tuple[Rou
 
 
 def network_routes(site: Sections, name: str) -> Iterator[Route]:
-    """Yield a network's routes; for a service network, also routes to the other ones.
+    """Yield a network's static routes, including those between service networks.
 
-    Without these, a node whose default route is on a public network would send its replies there.
+    A service network gets a route via its gateway to each other service network that its own routes
+    do not cover. Without these, a node whose default route is on a public network would send its
+    replies there.
     """
     service_networks = site.service_networks
     peers = [
@@ -366,7 +370,10 @@ def network_routes(site: Sections, name: str) -> Iterator[Route]:
 
 
 def _trunk_mtus(site: Sections, hardware: Hardware) -> dict[str, int]:
-    """Return the MTU of each NIC or bond that only virtual networks use, as their PHYDEV."""
+    """Return the MTU of each NIC or bond that only virtual networks use, as their PHYDEV.
+
+    A device gets the largest MTU of its virtual networks, and at least 1500.
+    """
     used_devices = {attachment.device for attachment in hardware.attach.values()}
     used_devices |= {nic for bond in hardware.bonds.values() for nic in bond.members}
     unused_devices = {*hardware.nics, *hardware.bonds} - used_devices
@@ -381,7 +388,11 @@ def _trunk_mtus(site: Sections, hardware: Hardware) -> dict[str, int]:
 
 
 def _resolve_link(network: Network, name: str, attachment: Attachment, node: Node) -> Link:
-    """Build a node's link to a network from its attachment and its addresses."""
+    """Build a node's link to a network from its attachment and its addresses.
+
+    A static address gets the prefix length of the network's subnet. If the network has no subnet of
+    that IP version, it gets a host prefix.
+    """
     vlan = network.vlan if attachment.tagged is not False else None
     device = attachment.device
     value = node.addresses.get(name)

@@ -47,5 +47,8 @@ class Secret:
 
     @property
     def needed(self) -> bool:
-        """Whether the role fails if the vault lacks this secret."""
+        """Whether the role fails if the vault lacks this secret.
+
+        Even an ``optional`` secret is needed if it must have certain ``keys``.
+        """
         return bool(self.keys) or not self.optional

@@ -37,7 +37,10 @@ class Site(Sections):
         return nodes_by_network
 
     def service_network_of(self, nodes: Iterable[str]) -> str | None:
-        """Return the service network that some nodes share; None if they are on several."""
+        """Return the service network that some nodes share; None if they are on several.
+
+        If none of the nodes is on a service network, return the site's first one.
+        """
         nodes_by_network = self.by_service_network(nodes)
         if len(nodes_by_network) > 1:
             return None
@@ -92,7 +95,10 @@ class Site(Sections):
 
     @cached_property
     def cluster_nodes(self) -> tuple[str, ...]:
-        """The names of the nodes that share storage: ``cluster.nodes``, or all hypervisors."""
+        """The names of the nodes that share storage: ``cluster.nodes``, or all hypervisors.
+
+        Empty if the site has neither a cluster nor a SAN.
+        """
         if self.cluster is not None and self.cluster.nodes:
             return self.cluster.nodes
         if self.cluster is None and self.san is None:
@@ -193,11 +199,18 @@ class Site(Sections):
 
     @cached_property
     def requirement_overrides(self) -> tuple[RequirementOverride, ...]:
-        """Hardware requirements set by Ansible variables next to site.yml; the last one wins."""
+        """Hardware requirements set by Ansible variables next to site.yml; the last one wins.
+
+        This is only the default. :meth:`override_requirements` stores the real value in this
+        property's cache.
+        """
         return ()
 
     def override_requirements(self, overrides: Iterable[RequirementOverride]) -> None:
-        """Set :attr:`requirement_overrides` of a site that has just been created."""
+        """Set :attr:`requirement_overrides` of a site that has just been created.
+
+        The model is frozen, so the value is written directly into the cache of that property.
+        """
         self.__dict__["requirement_overrides"] = tuple(overrides)
 
     def without_requirements(self) -> Site:

@@ -63,13 +63,21 @@ PATTERNS: Final[dict[str, str]] = {}
 
 
 def matching(pattern: str, description: str, max_length: int | None = None) -> StringConstraints:
-    """Constrain a string to a pattern; ``description`` follows "write" in the error."""
+    """Return a constraint that a string must match a pattern.
+
+    ``description`` says what a valid value looks like. It is stored in :data:`PATTERNS`, so that a
+    validation error can say "write DESCRIPTION".
+    """
     PATTERNS[pattern] = description
     return StringConstraints(pattern=pattern, max_length=max_length)
 
 
 def decimal_comma_problem(text: str) -> tuple[str, str] | None:
-    """Return the message and hint for a number with a comma, like ``1,5 TB``; else None."""
+    """Return the message and hint for a number with a comma, like ``1,5 TB``; else None.
+
+    Before exactly three digits, the comma may be a thousands separator, so the hint offers both
+    readings.
+    """
     match = re.fullmatch(r"(\d+),(\d+) *([KMGTkmgt](?:i?[Bb])?)?", text.strip())
     if match is None:
         return None
@@ -81,7 +89,11 @@ def decimal_comma_problem(text: str) -> tuple[str, str] | None:
 
 
 def parse_size(value: Any, minimum: int = 1 << 20) -> int:  # noqa: ANN401 - raw YAML scalar
-    """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal."""
+    """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal.
+
+    A number without a unit counts as bytes, but is refused below 1 MiB, where the unit was probably
+    forgotten.
+    """
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
     if isinstance(value, str) and len(value) > 32:
@@ -160,6 +172,7 @@ def _validate_host_or_ip(value: str) -> str:
 
 
 def _validate_fat_label(value: str) -> str:
+    """Validate a FAT volume label that is also safe on a kernel command line."""
     if len(value) > _FAT_LABEL_MAX:
         raise ValueError(
             f"volume label {value!r} has {len(value)} characters, FAT allows {_FAT_LABEL_MAX};"
@@ -192,6 +205,7 @@ def _validate_url(value: str) -> str:
 
 
 def _validate_https_url(value: str) -> str:
+    """Validate an https URL, and return it without a trailing slash."""
     if value.startswith("http://"):
         raise ValueError(f"{value!r} is not encrypted; write https://")
     return _validate_url(value)

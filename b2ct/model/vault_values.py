@@ -28,7 +28,11 @@ def with_secrets(value: Any) -> Any:  # noqa: ANN401 - attributes and their part
 
 
 def secret_keys(value: Any, key: str = "") -> list[str]:  # noqa: ANN401 - as above
-    """Return the keys, at any depth, whose values refer to the vault."""
+    """Return the keys, at any depth, whose values refer to the vault.
+
+    ``key`` is for the recursion: the key that ``value`` belongs to. A list's items count under the
+    list's key.
+    """
     names: list[str] = []
     if isinstance(value, Mapping):
         for inner_key, item in value.items():

@@ -98,7 +98,8 @@ def plan_nodes(
 ) -> AddressPlan | None:
     """Choose a free address for each node; return None if the subnet has too few.
 
-    Control nodes get addresses from .11 on, hypervisors from .21 on.
+    Control nodes get addresses from .11 on, hypervisors from .21 on. An HA pair also gets a VIP,
+    from .5 on.
 
     :param used: addresses that the nodes cannot have, besides those of virtual machines.
     """
@@ -138,7 +139,11 @@ def plan_nodes(
 
 
 def suggest_vm_range(answers: Mapping[str, str]) -> str:
-    """Suggest a VM range: the subnet's last free addresses, or ``none`` if none are free."""
+    """Suggest a VM range: the subnet's last free addresses, or ``none`` if none are free.
+
+    The range is contiguous, and leaves out the very last addresses, which network equipment often
+    has. A site without hypervisors gets none.
+    """
     subnet = IPv4Network(answers["subnet"])
     used = _used_addresses(answers)
     plan = _plan_from_answers(answers, None)
@@ -222,7 +227,10 @@ def portal_addresses(answers: Mapping[str, str]) -> list[IPv4Address]:
 
 
 def storage_addresses(subnet: IPv4Network, answers: Mapping[str, str]) -> tuple[IPv4Address, ...]:
-    """Return an address on an iSCSI subnet for each hypervisor, or as many as are free."""
+    """Return an address on an iSCSI subnet for each hypervisor, or as many as are free.
+
+    As on the service network, they start at .21, and wrap around to the start of the subnet.
+    """
     used = _used_addresses(answers)
     hosts = chain(
         islice(subnet.hosts(), _FIRST_HYPERVISOR_OFFSET - 1, None),
@@ -242,7 +250,11 @@ def gateway_problem(answers: Mapping[str, str]) -> str:
 
 
 def bmc_address_problem(answers: Mapping[str, str], key: str = "boards") -> str:
-    """Return a message if a BMC address in the answer ``key`` is already in use, else ""."""
+    """Return a message if a BMC address in the answer ``key`` is already in use, else "".
+
+    ``key`` is ``boards`` for the HA pair's BMCs, or ``hypervisor_boards``. The latter are asked
+    later, so a clash between the two is reported only for them.
+    """
     other_addresses = _used_addresses(answers, set(_ADDRESS_KEYS) - {key, "hypervisor_boards"})
     conflicts = sorted(
         _used_addresses(answers, (key,))
@@ -304,7 +316,10 @@ def _network_and_broadcast(subnet: IPv4Network) -> set[IPv4Address]:
 def _used_addresses(
     answers: Mapping[str, str], keys: Collection[str] = _ADDRESS_KEYS
 ) -> set[IPv4Address]:
-    """Return the IPv4 addresses that other devices have according to the answers."""
+    """Return the IPv4 addresses that other devices have according to the answers.
+
+    ``keys`` select the answers. Host names are skipped, and ports are ignored.
+    """
     used = set()
     for value in (value for key in keys for value in answers.get(key, "").split()):
         with contextlib.suppress(ValueError):  # a host name, not an address

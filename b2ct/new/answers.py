@@ -73,7 +73,11 @@ class HaLink:
 
 @dataclass(frozen=True)
 class Answers:
-    """The validated answers, from which the new site.yml is written."""
+    """The validated answers, from which the new site.yml is written.
+
+    ``board_user`` is the user name on the BMCs. VMs get either ``vm_range`` on the service network,
+    or the NAT network ``private``. ``plan`` has the nodes with their addresses.
+    """
 
     name: str
     domain: str
@@ -103,7 +107,11 @@ class Answers:
 
     @property
     def vm_network_name(self) -> str:
-        """The name of the network for VMs; empty without hypervisors."""
+        """The name of the network for VMs; empty without hypervisors.
+
+        VMs use the service network if they have a range on it, and otherwise the private NAT
+        network "machines".
+        """
         return "service" if self.vm_range else "machines" if self.private else ""
 
 
@@ -118,7 +126,10 @@ def _check_bmc_addresses(text: str) -> str:
 
 
 def _check_ssh_key(text: str) -> str:
-    """Validate an SSH public key, given directly or as the path of its file."""
+    """Validate an SSH public key, given directly or as the path of its file.
+
+    The base64 text of every SSH key starts with "AAAA", so a text that contains this is no path.
+    """
     if "AAAA" not in text and ("/" in text or text.endswith(".pub") or Path(text[:255]).is_file()):
         try:
             text = read_text(Path(text).expanduser())
@@ -152,6 +163,7 @@ def _check_subnet(text: str) -> str:
 
 
 def _check_timezone(text: str) -> str:
+    """Validate the name of an IANA time zone, such as ``Europe/Rome``."""
     import zoneinfo
 
     try:
@@ -162,7 +174,10 @@ def _check_timezone(text: str) -> str:
 
 
 def _one_of(noun: str, get_choices: Callable[[], frozenset[str]], suffix: str = "") -> AnswerCheck:
-    """Return a check that accepts only one of ``get_choices()``, with an optional suffix."""
+    """Return a check that accepts only one of ``get_choices()``, with an optional suffix.
+
+    ``noun`` names the kind of value in the error message.
+    """
 
     def check(text: str) -> str:
         if text.removesuffix(suffix) not in get_choices():
@@ -396,7 +411,11 @@ FIRST_ANSWERS: Final[Mapping[str, str]] = {
 
 
 def _missing_option_problem(field: Field) -> Problem:
-    """Return the problem for a required option that has neither a value nor a default."""
+    """Return the problem for a required option that has neither a value nor a default.
+
+    If only some sites need the option (``field.only``), the message says which, such as "an HA
+    pair".
+    """
     if field.only is not None:
         return Problem(field.option, 0, f"is needed for {field.only.subject}", "add this option")
     message = "is needed, and this workstation has no value for it"
@@ -406,7 +425,9 @@ def _missing_option_problem(field: Field) -> Problem:
 def _inapplicable_options(fields: Iterable[Field], refused: Collection[str]) -> Iterator[Problem]:
     """Yield a problem for each given option that does not apply to this kind of site.
 
-    An option is skipped if the option that would make it apply was itself refused.
+    ``field.only`` describes the sites that it is for, and its ``remedy`` starts with the option
+    that makes such a site. If that option was itself ``refused``, it is the real cause, and nothing
+    is yielded.
     """
     for field in fields:
         if field.only is not None and field.only.remedy.split()[0] not in refused:
@@ -419,6 +440,9 @@ def check_answers(
     name: str, values: Mapping[str, str | None], workstation: WorkstationDefaults
 ) -> Answers:
     """Validate all answers at once; missing answers get their defaults.
+
+    ``values`` has each option's text, or None if it was not given. Conflicts between answers are
+    checked only once each is valid by itself. A problem's ``file`` holds the name of its option.
 
     :raises ProblemsError: with every answer that is invalid or missing.
     """

@@ -53,6 +53,9 @@ def check_disk(text: str) -> str:
 def check_system_disk(text: str) -> str:
     """Validate a disk answer like :func:`check_disk`, also allowing ``mirror`` for RAID 1.
 
+    For RAID 1, the result is ``mirror`` followed by two by-path names, or by one description that
+    fits both disks.
+
     :raises ValueError: with the problem and what to write instead.
     """
     disks, is_mirror = _MIRROR_PATTERN.subn(" ", text)
@@ -109,12 +112,19 @@ def replicated_gib(answer: str, *, with_cache: bool = False) -> dict[str, int]:
 
 
 def has_space_for_cache(answer: str) -> bool:
-    """Return whether Squid's cache leaves as much space as the smallest allowed disk has."""
+    """Return whether the disk of a validated answer is large enough for Squid's cache.
+
+    The cache must leave the other volumes as much space as they would have on the smallest allowed
+    disk.
+    """
     return _free_gib(answer) - CACHE_GIB >= (_MIN_DISK_BYTES >> 30) - _SYSTEM_GIB
 
 
 def _free_gib(answer: str) -> int:
-    """Return the GiB left after the system's volumes, on the disk of a validated answer."""
+    """Return the GiB left after the system's volumes, on the disk of a validated answer.
+
+    If the answer has no size, the default minimum size is assumed.
+    """
     size = answer.rpartition(" ")[2]
     return (parse_size(size if size[0].isdigit() else _DEFAULT_MIN_SIZE) >> 30) - _SYSTEM_GIB
 

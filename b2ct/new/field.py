@@ -20,7 +20,11 @@ NONE: Final = "none"
 
 @dataclass(frozen=True)
 class Condition:
-    """The kind of site that a question applies to. ``remedy`` is the option that enables it."""
+    """The kind of site that a question applies to.
+
+    ``holds`` tests the earlier answers. ``subject`` names such a site in messages, such as "an HA
+    pair". ``remedy`` is the option that makes a site one of them, such as "--controls 2".
+    """
 
     holds: Callable[[Mapping[str, str]], bool]
     subject: str
@@ -62,7 +66,11 @@ class Field:
 
 
 def fits_type(value_type: Any) -> AnswerCheck:  # noqa: ANN401 - a type
-    """Return a check that accepts what site.yml accepts for a pydantic type."""
+    """Return a check that accepts what site.yml accepts for a pydantic type.
+
+    The check returns the normalized text. It raises ValueError with the type's own message, or with
+    the description of the pattern that the text does not match.
+    """
     adapter = TypeAdapter(value_type)
 
     def check(text: str) -> str:

@@ -40,7 +40,11 @@ class Uplink:
 
 
 def uplink(answers: Mapping[str, str]) -> Uplink:
-    """Return the NIC or bond on the service network, according to the answers."""
+    """Return the NIC or bond on the service network, according to the answers.
+
+    The answer ``card`` is a NIC, a bond's name, or several NICs separated by spaces, which become
+    bond0. A VLAN tag may follow after a dot.
+    """
     names, _, vlan_tag = answers["card"].partition(".")
     return Uplink(
         device=_BOND_NAME if " " in names else names,

@@ -56,7 +56,11 @@ class StorageNetwork:
 
 @dataclass(frozen=True)
 class NewSan:
-    """The SAN of a new site. ``bmcs`` has each hypervisor's BMC, or one name with ``{node}``."""
+    """The SAN settings of a new site, from the answers to `b2ct new`.
+
+    ``bmcs`` is either a list with each hypervisor's BMC, or a single host name with ``{node}`` in
+    place of the hypervisor's name.
+    """
 
     transport: str
     wwids: tuple[str, ...]
@@ -136,7 +140,7 @@ def _check_initiator(text: str) -> str:
 def _default_initiator(defaults: WorkstationDefaults, answers: Mapping[str, str]) -> str:
     """Return the default initiator IQN, from the current month and the site's domain.
 
-    RFC 3720, 3.2.6.3.1 asks for a month in which the site owns the domain.
+    RFC 3720, 3.2.6.3.1 requires the date in an IQN to be a month in which the domain was owned.
     """
     reversed_domain = ".".join(
         reversed((answers.get("domain") or "example.org").lower().split("."))
@@ -177,7 +181,11 @@ def _subnets_problem(answers: Mapping[str, str]) -> str:
 
 
 def _default_nics(defaults: WorkstationDefaults, answers: Mapping[str, str]) -> str:
-    """Suggest a NIC for each SAN subnet: the ports after the uplink, such as eno2 after eno1."""
+    """Suggest a NIC for each SAN subnet: the ports after the uplink, such as eno2 after eno1.
+
+    The uplink is the NICs on the service network. There is no suggestion if the name of its last
+    NIC does not end in a number.
+    """
     uplink_nics = uplink(answers).nics
     last_nic_match = re.fullmatch(r"(.*?)(\d+)", uplink_nics[-1] if uplink_nics else "")
     if last_nic_match is None:
@@ -196,7 +204,11 @@ def _nics_problem(answers: Mapping[str, str]) -> str:
 
 
 def _paths_problem(answers: Mapping[str, str]) -> str:
-    """Return an error message if the iSCSI sessions cannot give that many paths, else ""."""
+    """Return an error message if more paths are requested than iSCSI can give, else "".
+
+    Each pair of a portal and a target is one session, and so one path. Fibre Channel has no
+    sessions and is not checked.
+    """
     session_count = len(answer_values(answers, "portals")) * len(answer_values(answers, "targets"))
     if session_count and int(answers["paths"]) > session_count:
         return f"the portals and targets give at most {session_count}; write fewer paths"

@@ -36,6 +36,7 @@ def _random_password() -> str:
 
 
 def _random_wireguard_key() -> str:
+    """Return a random WireGuard private key, as a quoted YAML string."""
     return f'"{base64.b64encode(secrets.token_bytes(_WIREGUARD_KEY_BYTES)).decode()}"'
 
 
@@ -89,7 +90,10 @@ def vault_text(site: Site, folder: Path | None = None) -> str:
 
 
 def _vault_secrets(site: Site) -> Iterator[NeededSecret]:
-    """Yield the secrets that the roles need, then those that only b2ct commands read."""
+    """Yield the secrets that the roles need, then those that only b2ct commands read.
+
+    The latter are the backup password, and the passwords of the BMCs that are not used for fencing.
+    """
     yield from needed_secrets(site)
     if site.backup is not None:
         yield NeededSecret(BACKUP_PASSWORD, (), ())

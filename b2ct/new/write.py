@@ -31,7 +31,7 @@ _FIRST_VM_IMAGE = "debian-13"
 
 
 def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
-    """Return the text of the new site file; it passes ``b2ct check`` unchanged.
+    """Return the text of the new site file, which passes ``b2ct check`` unchanged.
 
     :param folder_as_typed: the site's folder as the admin entered it.
     """
@@ -96,7 +96,11 @@ def write_site(
 
 
 def _yaml_scalar(text: str) -> str:
-    """Return a string as a YAML scalar: unquoted if YAML reads it back unchanged, else quoted."""
+    """Return a string as a YAML scalar, quoted only if YAML could misread it.
+
+    Ordinary words and IPv4 addresses stay unquoted, except for words that YAML reads as a boolean
+    or null.
+    """
     if re.fullmatch(r"[A-Za-z][A-Za-z0-9_./@ +=-]*", text) and not text.endswith(" "):
         is_plain = text.lower() not in {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
         return text if is_plain else json.dumps(text)

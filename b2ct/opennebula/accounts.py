@@ -64,10 +64,10 @@ def read_accounts(oned: Oned) -> dict[str, Account]:
 
 
 def is_suspend_forbidden(oned: Oned, owner: str) -> bool:
-    """Return whether a user is barred from suspending VMs; True for an unknown user.
+    """Return whether a user is barred from suspending VMs, or does not exist.
 
-    This applies to the owners of VMs that keep secrets in a RAM disk, because suspending writes the
-    memory to disk.
+    A user is barred if ``suspend`` is among the operations that need admin rights. The owners of
+    VMs that keep secrets in a RAM disk are barred, because suspending writes the memory to disk.
     """
     user = read_accounts(oned).get(owner)
     return user is None or "suspend" in text_of(user.element, "TEMPLATE/VM_ADMIN_OPERATIONS")

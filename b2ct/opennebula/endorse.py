@@ -59,7 +59,11 @@ class Endorsement:
 
 @dataclass(frozen=True)
 class Endorsed:
-    """The result of an endorsement: the OpenNebula image, and its name in the signed list."""
+    """The result of signing a user's appliance and importing it as an image for all users.
+
+    ``id`` and ``name`` are those of the OpenNebula image. ``published_as`` is its name in the
+    site's signed list of images.
+    """
 
     id: int
     name: str
@@ -80,7 +84,10 @@ class Endorsed:
 
 
 def endorse(transfer: Transfer, request: Endorsement, site_name: str) -> Endorsed:
-    """Sign and import an appliance. A second run skips the steps that are already done."""
+    """Sign and publish a user's marketplace appliance, and import its disk for all users.
+
+    A second run skips the steps that are already done.
+    """
     oned = transfer.oned
     appliance = _endorsable_appliance(oned, request.appliance_id)
     author = text_of(appliance, "UNAME")
@@ -113,7 +120,11 @@ def endorse(transfer: Transfer, request: Endorsement, site_name: str) -> Endorse
 
 
 def _endorsable_appliance(oned: Oned, appliance_id: int) -> Element:
-    """Return a marketplace appliance; raise unless it is a READY disk of an unbanned owner."""
+    """Return the marketplace appliance with this ID, if it may be signed.
+
+    :raises B2ctError: it does not exist, its owner is banned, or it is not a disk in the state
+    READY.
+    """
     market = appliances.find_market(oned.info)
     if market is None:
         raise B2ctError("the site has no marketplace", "add marketplace to site.yml, and deploy")
@@ -134,7 +145,10 @@ def _endorsable_appliance(oned: Oned, appliance_id: int) -> Element:
 
 
 def _download_appliance(transfer: Transfer, appliance: Element, file: IO[bytes]) -> Disk:
-    """Download an appliance's disk into ``file``, and verify its MD5 checksum."""
+    """Download an appliance's disk into ``file``, and verify its MD5 checksum.
+
+    A raw disk is not probed, because its content could imitate the header of another format.
+    """
     label = f"appliance {id_of(appliance)}"
     write_sparse(
         file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", label)

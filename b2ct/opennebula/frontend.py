@@ -40,7 +40,10 @@ class Frontend:
 
 
 def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
-    """Return whether OpenNebula should run on a control node; in an HA pair, on the VIP's holder.
+    """Return whether a control node is the one on which OpenNebula should run.
+
+    In an HA pair, that is the node that holds the VIP. Otherwise the node's Ansible ``variables``
+    decide.
 
     :param run: runs a command on the node, and returns its output.
     """
@@ -54,7 +57,9 @@ def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
 def open_cloud(
     loaded: LoadedSite, vault: VaultOptions, login: Login, *extra_roles: Role
 ) -> Iterator[tuple[RemoteHosts, Frontend]]:
-    """Connect to the control nodes, hypervisors and ``extra_roles``; yield them and the front-end.
+    """Connect to the site's nodes, and yield the connections and the active front-end.
+
+    The nodes are the control nodes, the hypervisors, and those with one of ``extra_roles``.
 
     :raises B2ctError: no front-end is active.
     """

@@ -18,7 +18,7 @@ _COLUMNS: Final = ("id", "name", "owner", "status", "detail")
 
 @dataclass(frozen=True)
 class IdleReport:
-    """The output of ``b2ct-idle``: the VMs that are idle, powered off or awake."""
+    """The report of ``b2ct-idle`` on idle, powered-off and awake VMs. ``answer`` is its JSON."""
 
     answer: dict[str, Any]
 
@@ -33,7 +33,11 @@ class IdleReport:
         return self.answer
 
     def as_text(self) -> str:
-        """Return a table of the VMs, followed by a summary and any problems."""
+        """Return a table of the VMs, followed by a summary and any problems.
+
+        The idle count includes idle VMs that are exempt, and those whose owner has been notified
+        (status ``told``).
+        """
         vms = self.answer["machines"]
         rows = [[printable(vm[key]) for key in _COLUMNS] for vm in vms]
         idle_count = sum(vm["status"] in {"idle", "told", "exempt"} for vm in vms)

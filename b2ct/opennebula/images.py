@@ -49,7 +49,7 @@ def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, .
 
 
 def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> set[str]:
-    """Return the names of the site's images in OpenNebula; an empty set if it is unreachable."""
+    """Return the names of the site's images in OpenNebula, or none if it cannot be queried."""
     owners = {name: image.owner or "" for name, image in loaded.site.opennebula.images.items()}
     try:
         with open_cloud(loaded, vault, login) as (hosts, frontend):
@@ -69,6 +69,8 @@ def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> se
 
 def fetch_image(site: Site, ident: str, progress: Progress) -> None:
     """Download a cloud image, from its distribution or from the publisher of a shared image.
+
+    :param ident: the image's ``cloud_image`` value in site.yml.
 
     :raises B2ctError: it cannot be downloaded or verified.
     """

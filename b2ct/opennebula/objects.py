@@ -26,9 +26,12 @@ def parse_pools(text: str) -> Element:
 
 
 def compare(pools: Element, variables: Mapping[str, Any]) -> SiteComparison:
-    """Compare oned's pools with the variables of a control node.
+    """Compare the objects in oned's pools with those that the site's configuration defines.
 
-    :raises B2ctError: a list is unknown because the vault is locked, or the record is damaged.
+    ``variables`` are a control node's Ansible variables. They have one list for each kind of
+    object, but lack any list that needs values from a locked vault.
+
+    :raises B2ctError: a list is missing, or b2ct's record of the objects it created is damaged.
     """
     from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools

@@ -41,7 +41,7 @@ class TooLargeError(BadAnswerError, client.TooLargeError):
 
 @dataclass(frozen=True)
 class Oned:
-    """A client for the oned on the node ``name``."""
+    """A client for the oned on the node ``name``. It calls oned through a relay program there."""
 
     name: str
     _relay: LineProgram
@@ -60,7 +60,11 @@ class Oned:
             return self._call(method, *arguments)
 
     def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - as above
-        """Send a call to the relay on the front-end, and turn its error replies into exceptions."""
+        """Send a call to the relay on the front-end, and turn its error replies into exceptions.
+
+        The relay replies with a JSON line ``[status, value]``. No line means that it has exited,
+        possibly because the node is unreachable.
+        """
         self._relay.write(json.dumps([method, *arguments]))
         try:
             line = self._relay.read(_RESPONSE_TIMEOUT_S)
@@ -108,7 +112,10 @@ class Oned:
 
 @contextlib.contextmanager
 def open_oned(hosts: RemoteHosts, frontend: Frontend) -> Iterator[Oned]:
-    """Start the relay on a front-end, and yield an oned client that uses it."""
+    """Yield an oned client whose calls go over ssh to a relay program on the front-end.
+
+    The relay adds oneadmin's credentials, so they never leave the front-end.
+    """
     backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _RESPONSE_TIMEOUT_S)
     relay = LineProgram(
         backend, _RELAY_SCRIPT, frontend.endpoint, frontend.auth_file, frontend.ca_file

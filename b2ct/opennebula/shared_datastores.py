@@ -49,7 +49,11 @@ class SharedDatastore:
 def select_shared(
     datastores: Sequence[Mapping[str, Any]], frontend: str
 ) -> Iterator[SharedDatastore]:
-    """Yield the datastores in the output of :data:`DATASTORES_SCRIPT` that need shared storage."""
+    """Yield the datastores in the output of :data:`DATASTORES_SCRIPT` that need shared storage.
+
+    It must be shared by the datastore's hosts and, for an image datastore, by the nodes that import
+    images.
+    """
     for datastore in datastores:
         if datastore["driver"] in NEED_SHARED_FS_DRIVERS and datastore["hosts"]:
             # The front-end imports images, unless the datastore has a bridge list.
@@ -60,9 +64,11 @@ def select_shared(
 
 
 def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
-    """Write a file as oneadmin on one node, and return the problems in using it on the others.
+    """Test that a datastore's nodes really share its folder, and return the problems.
 
-    Nodes to which ``hosts`` has no connection are skipped.
+    oneadmin writes a file on one node, and must see it, own it and be able to write it on the
+    others. Nodes to which ``hosts`` has no connection are skipped. So are nodes that have not yet
+    mounted an on-demand datastore, for which findmnt exits with 1.
     """
     names = [name for name in store.nodes if name in hosts.connections]
     if store.on_demand:
@@ -96,7 +102,10 @@ def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
 
 
 def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Return the volume groups that OpenNebula's LVM drivers look for, each with its hosts."""
+    """Return the volume groups that OpenNebula's LVM drivers look for, each with its hosts.
+
+    The ``fs_lvm`` drivers use one group per system datastore, and ``lvm`` one per image datastore.
+    """
     hosts_by_group = {}
     for datastore in datastores:
         lvm_drivers = ("fs_lvm", "fs_lvm_ssh") if datastore["system"] else ("lvm",)
@@ -106,7 +115,10 @@ def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str
 
 
 def lvm_problems(hosts: RemoteHosts, volume_group: str, names: Sequence[str]) -> list[str]:
-    """Return why oneadmin cannot use a volume group on the named hosts that are connected."""
+    """Return the reasons why oneadmin cannot use a volume group on the named hosts.
+
+    Hosts to which ``hosts`` has no connection are skipped.
+    """
     command = shlex.join(
         ["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM_SCRIPT, "sh", volume_group]
     )

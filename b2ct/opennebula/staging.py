@@ -32,7 +32,10 @@ _USABLE_STATES: Final = ("1", "2")
 
 @dataclass(frozen=True)
 class Staged:
-    """The result of staging: for each hypervisor, why it lacks the image; empty if it has it."""
+    """The result of copying an image into the hypervisors' caches.
+
+    ``problems`` says for each hypervisor why it lacks the image, and is "" for one that has it.
+    """
 
     image: str
     problems: dict[str, str]
@@ -58,7 +61,7 @@ class Staged:
 
 
 def staging_targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
-    """Return the hypervisors to stage to: the named ones, or all.
+    """Return the hypervisors whose cache should get the image: those in ``nodes``, or else all.
 
     :raises B2ctError: site.yml has no image cache, no such image, or no such hypervisor.
     """
@@ -84,7 +87,11 @@ def staging_targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
 
 
 def stage_image(hosts: RemoteHosts, frontend: Frontend, image: str, names: Sequence[str]) -> Staged:
-    """Copy an image to the hypervisors that lack it."""
+    """Copy an image into the cache of each named hypervisor that lacks it.
+
+    The transfer driver's script on the front-end does the copying, and prints a JSON line as each
+    hypervisor finishes. A hypervisor without such a line is reported as unfinished.
+    """
     with open_oned(hosts, frontend) as oned:
         path = text_of(_find_cacheable_image(oned, hosts.site, image), "SOURCE")
         source = f"{text_of(oned.info('one.system.config'), 'HOSTNAME')}:{path}"
@@ -110,7 +117,10 @@ def stage_image(hosts: RemoteHosts, frontend: Frontend, image: str, names: Seque
 
 
 def _find_cacheable_image(oned: Oned, site: Site, name: str) -> Element:
-    """Return an image by name or ID; raise B2ctError unless VMs get it through the cache."""
+    """Return the image with this ID or site.yml name, if VMs would get it from the cache.
+
+    :raises B2ctError: the image does not exist, is not ready, or bypasses the hypervisors' cache.
+    """
     pool = oned.pool("one.imagepool.info")
     if name in site.opennebula.images:
         owner = site.opennebula.images[name].owner or ""
@@ -141,9 +151,10 @@ def _find_cacheable_image(oned: Oned, site: Site, name: str) -> Element:
 
 
 def _uses_image_cache(datastore: Element) -> bool:
-    """Return whether a datastore has the ``local`` transfer driver and b2ct's image cache.
+    """Return whether a datastore in oned has the ``local`` driver and b2ct's image cache.
 
-    A site that was upgraded from 6.10 keeps the ``ssh`` driver.
+    This can differ from site.yml, because a site that was upgraded from 6.10 keeps the ``ssh``
+    driver.
     """
     return (
         text_of(datastore, "TM_MAD") == "local"

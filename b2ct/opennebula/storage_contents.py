@@ -60,7 +60,11 @@ class StorageContents:
 
 
 def shared_storages(datastores: Sequence[Mapping[str, Any]]) -> Iterator[SharedStorage]:
-    """Yield the shared storage of each datastore in the output of ``DATASTORES_SCRIPT``."""
+    """Yield the shared folder or volume group of each datastore that has one.
+
+    ``datastores`` is the output of ``DATASTORES_SCRIPT``. Folders that OpenNebula mounts on demand
+    are skipped.
+    """
     for datastore in datastores:
         datastore_id = int(datastore["id"])
         if datastore["driver"] in LVM_DRIVERS:
@@ -107,10 +111,10 @@ def capacity_mismatch(oned: Oned, storage: SharedStorage, contents: StorageConte
 def find_orphans_and_missing(
     oned: Oned, hosts: RemoteHosts, storage: SharedStorage
 ) -> tuple[list[str], list[str]]:
-    """Return the names of the orphans on a storage, and the IDs of the images missing from it.
+    """Compare a storage with oned's records, and return ``(orphan names, missing image IDs)``.
 
-    The storage is listed both before and after oned is queried, to ignore what users change
-    meanwhile.
+    An orphan is a file or volume named after a VM or image that oned does not have. The storage is
+    listed both before and after oned is queried, to ignore what users change meanwhile.
     """
     before = read_contents(hosts, storage)
     unreadable_ids: set[int] = set()

@@ -26,7 +26,9 @@ _RESPONSE_TIMEOUT_S: Final = 600.0
 def wait_for_transfers(
     hosts: RemoteHosts, targets: Iterable[Target], limit_s: float | None = None
 ) -> None:
-    """Wait until oned has no running transfers on the control nodes among ``targets``.
+    """Wait until oned can be stopped safely on the control nodes among ``targets``.
+
+    oned does not resume an interrupted transfer, such as the copying of an image, after a restart.
 
     :param limit_s: the command's ``--timeout``, which overrides the role's variable.
 
@@ -52,7 +54,10 @@ def _configured_timeout_s(target: Target) -> int:
 
 
 def _ignored_transfers(target: Target) -> list[str]:
-    """Return the transfers to ignore; like Ansible, accept a list or a comma-separated string."""
+    """Return the transfers not to wait for, from a node's Ansible variables.
+
+    As in Ansible, the variable may be a list or a comma-separated string.
+    """
     labels = target.variables.get(_IGNORED_VARIABLE) or []
     return list(map(str, labels)) if isinstance(labels, list) else str(labels).split(",")
 

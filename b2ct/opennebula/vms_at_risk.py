@@ -15,7 +15,11 @@ from b2ct.node.vms import RELAUNCH, Vm
 
 
 def vms_at_risk(site: Site, pool: Iterable[Element], vms: Iterable[Vm]) -> dict[str, list[int]]:
-    """Return the IDs of the affected VMs for each risk; ``pool`` is oned's datastore pool."""
+    """Find the VMs that their storage keeps from being migrated, resumed or relaunched.
+
+    The result maps a description of each risk to the IDs of the affected VMs. ``pool`` is oned's
+    datastore pool.
+    """
     stores = {number_of(store, "ID"): store for store in pool}
     shared_ids = {datastore_id for datastore_id, store in stores.items() if _is_shared(site, store)}
     by_risk: dict[str, list[int]] = {}
@@ -32,7 +36,11 @@ def vms_at_risk(site: Site, pool: Iterable[Element], vms: Iterable[Vm]) -> dict[
 
 
 def _is_shared(site: Site, store: Element) -> bool:
-    """Return whether the site's mounts share a datastore's actual BASE_PATH among its hosts."""
+    """Return whether several hosts share a datastore's folder through the site's mounts.
+
+    The folder is the BASE_PATH that oned reports, not the one in site.yml. A datastore that
+    site.yml does not define is treated like the ``system`` datastore.
+    """
     declared = datastores(site)
     model = declared.get(text_of(store, "NAME"), declared["system"])
     placement = placement_of(site, replace(model, folder=text_of(store, "BASE_PATH")))
@@ -40,7 +48,11 @@ def _is_shared(site: Site, store: Element) -> bool:
 
 
 def _scheduling_risks(vm: Vm, system_id: int, stores: Mapping[int, Element]) -> Iterator[str]:
-    """Yield why oned's automatic requirements exclude the VM's own system datastore."""
+    """Yield the reasons why the scheduler could not place a VM on its own system datastore.
+
+    oned's automatic requirements exclude that datastore if its transfer driver differs from the one
+    recorded in the VM, or if an image datastore of the VM does not list it as compatible.
+    """
     effect = "the scheduler cannot resume or reschedule VMs"
     recorded_driver = text_of(vm.element, "TEMPLATE/TM_MAD_SYSTEM").strip()
     if recorded_driver not in ("", text_of(stores[system_id], "TM_MAD")):

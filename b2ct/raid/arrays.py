@@ -71,7 +71,11 @@ class Array:
 
     @property
     def is_rebuilding(self) -> bool:
-        """Whether a member is being rebuilt, or is waiting for its rebuild."""
+        """Whether a member is being rebuilt, or is waiting for its rebuild.
+
+        Such a member's slot is ``missing`` (not in sync), but not ``vacant`` (without a working
+        disk).
+        """
         return self.missing > self.vacant
 
     def describe(self) -> str:
@@ -111,7 +115,11 @@ def read_arrays(output: str) -> dict[str, Array]:
 
 
 def _build_array(name: str, files: dict[str, str], partitions: dict[str, tuple[str, int]]) -> Array:
-    """Build an Array from its sysfs files; ``partitions`` maps a device to its disk and number."""
+    """Build an Array from the contents of its sysfs files, keyed by their path below ``md/``.
+
+    ``partitions`` maps a partition's device name to its disk and number. sysfs gives offsets and
+    sync progress in 512-byte sectors, and ``component_size`` in KiB.
+    """
     members = []
     for path, states in files.items():
         folder, _, file = path.partition("/")

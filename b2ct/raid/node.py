@@ -52,9 +52,9 @@ class NodeDisk:
 class DiskSurvey:
     """A node's disks and arrays, and how site.yml and LVM use them.
 
-    ``selected`` has the volume group, the kind and the matching disks of each disk selector.
-    ``groups`` has pairs of a volume group and one of its devices. ``efi`` is the device of
-    /boot/efi.
+    ``selected`` has one ``(volume group, selector kind, matching disks)`` for each disk selector in
+    site.yml. The kind is, for example, ``rule``, ``serial`` or ``by_id``. ``groups`` has a
+    ``(volume group, device)`` for each LVM physical volume. ``efi`` is the device of /boot/efi.
     """
 
     disks: Mapping[str, NodeDisk]
@@ -66,7 +66,12 @@ class DiskSurvey:
 
 @dataclass(frozen=True)
 class DiskContent:
-    """What is on a disk. ``kind`` is blank, own, other, or ``begun`` (see :data:`REPLACING`)."""
+    """What is on a disk that could join a RAID. ``text`` describes it for the admin.
+
+    ``kind`` is ``blank``, ``own`` (an installation of this site), ``other``, or ``begun``
+    (partitioned by an interrupted replacement, but still without data). ``kept`` names the disk's
+    volumes with ``keep: true``, which must never be erased.
+    """
 
     kind: str
     kept: str
@@ -84,7 +89,9 @@ class RunningNode:
     def run(self, action: str, script: str) -> str:
         """Run a script on the node as root, and return its output.
 
-        :raises B2ctError: the script has failed; the message is "cannot ``action``".
+        :param action: what the script does, such as "read its disks", for the message "cannot …".
+
+        :raises B2ctError: the script has failed.
         """
         result = self.shell(script)
         if result.code != 0:
@@ -99,7 +106,11 @@ class RunningNode:
         return read_arrays(self.run("read its RAIDs", READ_ARRAYS_COMMAND))
 
     def survey(self) -> DiskSurvey:
-        """Read the node's disks, arrays and volume groups, and match site.yml's selectors."""
+        """Read the node's disks, arrays and volume groups, and match site.yml's selectors.
+
+        The shell function ``look`` prints tab-separated rows, whose first field says what the row
+        describes.
+        """
         disks = {}
         selected = []
         groups = []
@@ -124,7 +135,12 @@ class RunningNode:
         return DiskContent(kind, kept.strip(), text)
 
     def _call_shell_function(self, *argv: str) -> str:
-        """Run a function of look.sh on the node, with the installers' shell libraries loaded."""
+        """Run a function of look.sh on the node, and return its output.
+
+        The installers' shell libraries are loaded first, so that disks are selected and judged
+        exactly as during installation. The generated ``shared_by_site`` tells them which WWIDs are
+        the site's shared LUNs.
+        """
         functions = "\n".join(raw(f"partials/{name}") for name in _SHELL_LIBRARIES)
         # On a running node other users can write to /tmp, so use a private directory.
         functions = functions.replace("W=$R/tmp/b2ct\n", "W=$(mktemp -d) || exit 1\n")

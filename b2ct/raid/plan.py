@@ -23,9 +23,11 @@ class JoiningDisk:
     """A disk that is to join a volume group's arrays.
 
     ``main`` is the array that holds the volume group, and ``small`` are the arrays of /boot and the
-    EFI system partition; each is a pair of array name and partition number. ``table`` is the input
-    for sfdisk; if it is empty, the disk is already in ``main`` and is not repartitioned.
-    ``leaving`` has the array and device of each old member to remove first.
+    EFI system partition. Each is a pair of array name and partition number.
+
+    ``content`` describes what is on the disk now. ``table`` is the input for sfdisk. If it is
+    empty, the disk is already in ``main`` and is not repartitioned. ``leaving`` has the array and
+    device of each old member to remove first.
     """
 
     group: VolumeGroup
@@ -75,7 +77,11 @@ def plan_repair(node: RunningNode) -> RaidPlan:
 
 
 class _GroupPlanner:
-    """Plans the repair of one volume group's RAID, and of the small arrays on the same disks."""
+    """Plans the repair of one volume group's RAID.
+
+    ``main`` is the array that holds the volume group. ``small`` are the other arrays on the same
+    disks, those of /boot and the EFI system partition.
+    """
 
     def __init__(self, node: RunningNode, survey: DiskSurvey, group: VolumeGroup) -> None:
         self.node = node
@@ -103,7 +109,12 @@ class _GroupPlanner:
         ]
 
     def add_to(self, raid_plan: RaidPlan) -> None:
-        """Add this group's arrays, joining disks and problems to the plan."""
+        """Add this volume group's arrays, the disks that can repair them, and problems to the plan.
+
+        New disks fill the main array's vacant slots. A disk that works in the main array rejoins
+        the smaller arrays (/boot, EFI) that have lost it. If it has failed in one of those, that is
+        reported as a problem.
+        """
         raid_plan.arrays += [self.main, *self.small]
         raid_plan.members += [
             (member, self.group.name) for member in self.main.members if member.works
@@ -138,7 +149,11 @@ class _GroupPlanner:
         ]
 
     def _candidate_disks(self) -> Iterator[tuple[str, NodeDisk]]:
-        """Yield the selector kind and the disk for each selected disk that is not in the RAID."""
+        """Yield ``(selector kind, disk)`` for each disk that site.yml selects and the RAID lacks.
+
+        A ``rule`` selector may match several disks, but does not get those that another selector
+        names explicitly. Any other kind must match at most one disk.
+        """
         selected = self.survey.selected
         explicitly_named = {
             name for _, kind, matches in selected if kind != "rule" for name in matches
@@ -169,7 +184,12 @@ class _GroupPlanner:
         return disk.refusal or (disk.busy and f"it is in use: {disk.busy}")
 
     def _new_disks(self) -> tuple[list[tuple[NodeDisk, DiskContent]], list[str]]:
-        """Return the disks that will join, with their content, and why each other disk will not."""
+        """Return the disks that will join, with their content, and why each other disk will not.
+
+        With more candidates than vacant slots, the choice is ambiguous and raises B2ctError. The
+        exception is when those that an interrupted replacement has partitioned (``begun``) fill the
+        slots exactly.
+        """
         disks = []
         reasons = []
         for kind, disk in self._candidate_disks():
@@ -197,7 +217,11 @@ class _GroupPlanner:
         return disks, reasons
 
     def _require_erase_consent(self, disk: NodeDisk, content: DiskContent) -> None:
-        """Raise B2ctError unless the disk holds no data, or site.yml allows erasing it."""
+        """Raise B2ctError unless the disk holds no data, or site.yml's ``erase`` allows erasing it.
+
+        ``begun`` is a still empty disk from an interrupted replacement, and ``own`` an installation
+        of this site. A disk with volumes marked ``keep`` is never erased.
+        """
         assert self.group.disk is not None
         erase = self.group.disk.erase
         if content.kind in {"blank", "begun"}:
@@ -243,7 +267,11 @@ class _GroupPlanner:
         return {int(entry["node"][prefix_length:]): entry for entry in table["partitions"]}
 
     def _plan_rejoin(self, disk: NodeDisk, arrays: list[Array]) -> JoiningDisk:
-        """Plan to re-add a member of the main array to the small arrays that lost it."""
+        """Plan to re-add a disk to the /boot or EFI arrays that lost it, without repartitioning.
+
+        The disk still works in the volume group's array. Its partitions must match those of an
+        in-sync member in size and type.
+        """
         partitions = self._read_partitions(disk.name)
         small = self._partition_numbers(arrays)
         for array, (_, partition_number) in zip(arrays, small, strict=True):
@@ -266,7 +294,12 @@ class _GroupPlanner:
     def _plan_new_disk(
         self, disk: NodeDisk, content: DiskContent, new_disks: list[tuple[NodeDisk, DiskContent]]
     ) -> JoiningDisk:
-        """Plan to partition a new disk like a remaining member; refuse a disk that does not fit."""
+        """Plan to partition a new disk like a remaining member, or raise if it does not fit.
+
+        The main partition may be smaller than that member's, as long as the array fits. It is named
+        ``REPLACING``, so that an interrupted run can be recognised. Old members are removed with
+        the first of the ``new_disks`` only.
+        """
         reference = self._synced_member(self.main)
         sector_size = self.survey.disks[reference.disk].sector
         if disk.sector != sector_size:
@@ -322,7 +355,11 @@ class _GroupPlanner:
         )
 
     def _esp_number(self, partitions: dict[int, dict[str, str | int]]) -> int:
-        """Return the number of the EFI system partition, which Anaconda gives the RAID type."""
+        """Return the number of the EFI system partition, or 0 if there is none.
+
+        Anaconda gives a mirrored one the RAID partition type, so it is first looked for through the
+        array mounted on /boot/efi, and only then by its type.
+        """
         for array in self.small:
             if array.name == self.survey.efi:
                 return self._synced_member(array).number

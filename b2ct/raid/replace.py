@@ -83,12 +83,19 @@ class Replacement:
 
 
 def _joined_arrays(joining: JoiningDisk) -> list[str]:
-    """Return the names of the arrays that a disk joins."""
+    """Return the names of the arrays that a disk joins.
+
+    A disk without a new partition table is already in the main array, and joins only the small
+    ones.
+    """
     return [name for name, _ in (*joining.small, *([joining.main] if joining.table else []))]
 
 
 def replace_disks(node: RunningNode, progress: Progress, *, dry_run: bool) -> Replacement:
     """Add the new disks to the degraded arrays, and wait until the arrays are rebuilt.
+
+    First the ``REPLACING`` name is cleared from existing members, where an interrupted run may have
+    left it.
 
     :raises B2ctError: nothing can be done for a degraded RAID, a disk is refused, or a step fails.
     """
@@ -115,7 +122,12 @@ def replace_disks(node: RunningNode, progress: Progress, *, dry_run: bool) -> Re
 
 
 def _add_disk(node: RunningNode, joining: JoiningDisk, progress: Progress) -> None:
-    """Partition a disk, add it to the small arrays, install the boot loader, add it to ``main``."""
+    """Partition a new disk, add it to its arrays, and install the boot loader on a system disk.
+
+    The disk joins the small arrays (/boot, EFI) first and the volume group's array last, so that an
+    interrupted run can start over. A disk without ``joining.table`` keeps its partitions, and only
+    rejoins the small arrays.
+    """
     disk_name = joining.disk.name
     (main_array, main_partition) = joining.main
     small_arrays = [array for array, _ in joining.small]
@@ -160,7 +172,11 @@ def _add_disk(node: RunningNode, joining: JoiningDisk, progress: Progress) -> No
 
 
 def _clear_replacing_mark(node: RunningNode, disk: str, partition_number: int, group: str) -> None:
-    """Rename a partition to its volume group's name, if it still has the ``REPLACING`` mark."""
+    """Rename a GPT partition from ``REPLACING`` to its volume group's name, if necessary.
+
+    ``REPLACING`` tells a later run that the disk holds no data, so it must go once the disk is in
+    the array.
+    """
     mark_pattern = f'^{partition_path(disk, partition_number)} .*name="{REPLACING}"'
     node.run(
         f"name the partition {partition_number} of {disk}",
@@ -173,7 +189,10 @@ def _clear_replacing_mark(node: RunningNode, disk: str, partition_number: int, g
 def _wait_for_rebuild(
     node: RunningNode, names: Collection[str], progress: Progress
 ) -> tuple[Array, ...]:
-    """Wait until the named arrays have finished rebuilding, and return them."""
+    """Wait until the named arrays have finished rebuilding, and return them.
+
+    :raises B2ctError: an array has stopped, or stays idle although it has a member to rebuild.
+    """
     idle_polls = 0
     while True:
         arrays = tuple(array for name, array in node.arrays().items() if name in names)

@@ -18,7 +18,10 @@ WORKSTATION: Final = "this workstation"
 
 
 def clock_offset_s(hosts: RemoteHosts, name: str) -> float | None:
-    """Return the least offset of a node's clock from ours (positive: ahead); None on failure."""
+    """Return how far a node's clock is ahead of the workstation's, or None without an answer.
+
+    The result is negative if it is behind. It is the smallest offset that fits the round trip.
+    """
     sent_at = time.time()
     result = hosts.run(name, "date +%s")
     received_at = time.time()
@@ -39,7 +42,11 @@ def wrong_clocks(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, str]:
 
 
 def outlier_clocks(node_offsets: Mapping[str, float]) -> dict[str, str]:
-    """Return a message for each clock that differs from the majority; the workstation wins ties."""
+    """Return a message for each clock that disagrees with the majority, by node name.
+
+    ``node_offsets`` are seconds ahead of the workstation, whose own clock is judged too. In a tie,
+    the workstation's clock is taken to be right.
+    """
     offsets = {WORKSTATION: 0.0, **node_offsets}
 
     def count_agreeing(offset: float) -> int:

@@ -66,7 +66,11 @@ class CommandTimeoutError(Exception):
 
 
 class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
-    """The testinfra backend of one host. Without ``sockets``, connections are not shared."""
+    """The testinfra backend that runs commands as root on one host.
+
+    ``sockets`` is the folder for ssh control sockets. Without it, each command opens its own
+    connection.
+    """
 
     NAME = "b2ct"
 
@@ -78,7 +82,10 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         debug.hide([connection.become_password or ""])
 
     def run(self, command: str, *args: str, feed: str = "", **_: object) -> CommandResult:
-        """Run a shell command on the host as root, with ``feed``, which may be secret, as stdin."""
+        """Run a shell command on the host as root.
+
+        :param feed: the command's stdin. Unlike the command line, it may contain secrets.
+        """
         command_line = self.quote(command, *args)
         with debug.timed("ssh", self.hostname, command_line) as call:
             result = self._run(command_line, feed)
@@ -121,7 +128,7 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         return self._build_call(command, sudo)
 
     def call_reader(self, command: str) -> tuple[list[str], bytes | None]:
-        """Return the same as :meth:`call`, for a command that reads stdin itself."""
+        """Return the argv and sudo's stdin as :meth:`call` does, for a command that reads stdin."""
         return self._build_call(command, sudo_reader)
 
     def _build_call(

@@ -86,8 +86,8 @@ class Fleet:
 class SelectedHosts:
     """The hosts that a host pattern of Ansible selects, and the secrets to keep out of logs.
 
-    ``vault`` has pairs of vault ID and password. ``fleet`` is for b2ct's own connections; like
-    :func:`fleet`, it refuses some connection types that Ansible can use.
+    ``vault`` has pairs of vault ID and password. ``fleet`` returns the hosts for b2ct's own ssh
+    connections. Like :func:`fleet`, it refuses some connection types that Ansible can use.
     """
 
     hosts: tuple[str, ...]
@@ -117,7 +117,10 @@ def fleet(
 
 
 def plain_fleet(file: Path, names: Iterable[str], vault: VaultOptions, login: Login) -> Fleet:
-    """Read the hosts of a plain inventory, whose variables may refer to ``hostvars``."""
+    """Load hosts with their variables and connections from an ordinary Ansible inventory.
+
+    Unlike with :func:`fleet`, which reads a site.yml, the variables may refer to ``hostvars``.
+    """
     inventory = _AnsibleInventory(file, vault)
     inventory.enable_hostvars()
     with _ansible_errors():
@@ -161,6 +164,7 @@ def select_hosts(
 
 
 def _all_have_ssh_keys(inventory: _AnsibleInventory, hosts: Iterable[str]) -> bool:
+    """Return whether Ansible's settings name a private ssh key for each of these hosts."""
     try:
         return all(inventory.connection(name, login=Login()).key for name in hosts)
     except B2ctError:  # a connection that only Ansible can use
@@ -215,7 +219,11 @@ def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any]
 
 
 def _unlock_inline_values(passwords: Iterable[tuple[str, Any]]) -> None:
-    """Let Ansible decrypt ``!vault`` values: since 2.19, they ignore the loader's passwords."""
+    """Give Ansible the vault passwords for inline ``!vault`` values.
+
+    Since ansible-core 2.19, such values use a global VaultSecretsContext instead of the loader's
+    passwords. Older versions lack that class, and need nothing.
+    """
     from ansible.parsing import vault
 
     if context := getattr(vault, "VaultSecretsContext", None):
@@ -315,7 +323,7 @@ class _AnsibleInventory:
         )
 
     def connection(self, name: str, login: Login) -> Connection:
-        """Return a host's connection; only its ``ansible_*`` variables need to be expanded."""
+        """Return the connection to a host, expanding no more than its ``ansible_*`` variables."""
         with _ansible_errors():
             variables, _ = self._expansion_cache.get(name) or self._expand(name, "ansible_")
             return _build_connection(name, variables, login)
@@ -327,7 +335,12 @@ class _AnsibleInventory:
         return self._expansion_cache[name]
 
     def _expand(self, name: str, prefix: str = "") -> tuple[dict[str, Any], tuple[str, ...]]:
-        """Expand a host's variables that start with ``prefix``; return them and their secrets."""
+        """Expand a host's variables that start with ``prefix``, and return them and its secrets.
+
+        The variables are the role defaults, overridden by the inventory. The secrets are also
+        hidden from the debug log. The host is added to ``_fact_readers`` if one of its templates
+        may need Ansible facts.
+        """
         from ansible.template import Templar
 
         inventory_vars = self._variables.get_vars(host=self._inventory.get_host(name))
@@ -373,7 +386,11 @@ _UNKNOWN = object()
 
 
 def _expand_value(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
-    """Expand the templates in a value; return ``_UNKNOWN`` if Ansible cannot do so now."""
+    """Expand the templates in a variable's value, or return ``_UNKNOWN`` if that fails.
+
+    It fails if a template needs facts or a locked vault. Plain data, and the ``references`` to
+    values that many hosts share, are handled without Ansible's templar.
+    """
     from ansible.errors import AnsibleError
 
     with contextlib.suppress(_NeedsAnsibleError):
@@ -390,9 +407,10 @@ class _NeedsAnsibleError(Exception):
 
 
 def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
-    """Copy plain data and resolve shared references, without Ansible's templating.
+    """Return a copy of a value as plain Python data, without using Ansible's templating.
 
-    Ansible would copy the shared values for each host.
+    ``references`` maps the templates that stand for long values shared by many hosts to those
+    values. They are resolved here, because Ansible would copy the value for each host.
 
     :raises _NeedsAnsibleError: only Ansible can expand the value.
     """
@@ -415,7 +433,10 @@ def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  
 
 
 def _build_connection(name: str, variables: Mapping[str, Any], login: Login) -> Connection:
-    """Build a host's Connection from its Ansible variables; accept only local or ssh with keys."""
+    """Build a host's Connection from its Ansible variables, overridden by ``login``.
+
+    :raises B2ctError: the connection is neither local nor ssh, or it uses an ssh password.
+    """
     expanded = {key: value for key, value in variables.items() if value is not _UNKNOWN}
     plugin = str(expanded.get("ansible_connection", "ssh")).rpartition(".")[2]
     passwords = (expanded.get(f"ansible_become_{suffix}") for suffix in ("password", "pass"))
@@ -462,6 +483,7 @@ class _SshSettings:
         self._variables = variables
 
     def __call__(self, name: str) -> Any:  # noqa: ANN401
+        """Return a setting as Ansible resolves it from variables, environment and ansible.cfg."""
         return self._config.get_config_value(
             name, plugin_type="connection", plugin_name="ssh", variables=self._variables
         )

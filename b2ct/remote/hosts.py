@@ -56,7 +56,12 @@ class RemoteHosts:
     def run(
         self, name: str, command: str, *args: str, timeout_s: float = ANSWER_S, feed: str = ""
     ) -> CommandResult:
-        """Run a command on a host as root, with the lines of ``feed`` as its stdin."""
+        """Run a command on a host as root, with the lines of ``feed`` as its stdin.
+
+        An unreachable host or a timeout raises nothing, but gives a result with ``error``. The text
+        of a failed command includes its stderr. With more than ``MAX_CONNECTIONS`` hosts, no ssh
+        connection is kept open.
+        """
         sockets = self.sockets if len(self.connections) <= MAX_CONNECTIONS else None
         backend = NodeBackend(self.connections[name], sockets, timeout_s)
         try:
@@ -96,7 +101,11 @@ def _unreachable_result(name: str, reason: str) -> CommandResult:
 
 
 def in_sections(commands: Mapping[str, str]) -> str:
-    """Return a shell script that runs commands and prints the output of each in a section."""
+    """Return a shell script that runs several commands, with a heading before each output.
+
+    The keys of ``commands`` name the sections, which :func:`parse_sections` splits again. The
+    script succeeds even if a command fails.
+    """
     lines = [
         f"echo {shlex.quote(SECTION_MARKER + name)}\n{command}"
         for name, command in commands.items()

@@ -44,7 +44,11 @@ class Liveness(Enum):
 
 
 def liveness_of(result: CommandResult) -> Liveness:
-    """Return the liveness that a command's result proves. A refused login also means alive."""
+    """Return ALIVE if a command's result proves that the node is running, otherwise UNKNOWN.
+
+    Even a refused login is such proof. An error from a jump host or from a local port forwarder is
+    not.
+    """
     reason = result.error.partition(HINT)[0]
     if _PORT_FORWARDER_ERROR.search(reason) or reason.startswith(AT_JUMP_HOST):
         return Liveness.UNKNOWN
@@ -79,9 +83,10 @@ def check_liveness(
 def _query_fence_device(
     hosts: RemoteHosts, name: str, excluded_nodes: Collection[str]
 ) -> tuple[Liveness, str] | None:
-    """Read a node's power state through a control node; return None if it stays unknown.
+    """Ask a node's fence device for its power state, through a control node.
 
-    Control nodes in ``excluded_nodes`` are not used.
+    Return the liveness and a message with the evidence, or None if the state stays unknown. Control
+    nodes in ``excluded_nodes`` are not used.
     """
     if not hosts.site.resolved[name].fence_from_outside:
         return None

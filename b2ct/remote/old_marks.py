@@ -35,7 +35,14 @@ HARMLESS: Final = "harmless"
 
 
 def parse_marks(site: Site, node: str, output: str) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield command, subject and facts of each operation in :data:`READ_MARKS_COMMAND`'s output."""
+    """Yield the unfinished operations that a node's marker files indicate.
+
+    ``output`` comes from :data:`READ_MARKS_COMMAND`, as ``PATH:CONTENT`` lines. Earlier b2ct
+    releases tracked operations in such files, and some roles still write them.
+
+    Each operation is ``(command, subject, facts)``, as in an entry of today's record: the b2ct
+    command, what it acts on (such as a node), and the state that a rerun needs.
+    """
     files: dict[str, str] = {}
     for line in output.splitlines():
         path, _, content = line.partition(":")

@@ -42,7 +42,10 @@ _STEP_TIMEOUT_S = 10.0
 
 @dataclass
 class Entry:
-    """An unfinished operation. ``words`` are the arguments after the site that resume it.
+    """An unfinished operation: a b2ct ``command``, and the ``subject`` (such as a node) it acts on.
+
+    ``words`` are the arguments after the site in the command that resumes it. ``step`` is the last
+    step begun, and ``facts`` is the state saved for later runs.
 
     ``typed`` is the original command line. It is only displayed, because a consent option in it
     applied to that run alone.
@@ -69,7 +72,11 @@ class Entry:
 
     @property
     def is_expired_check(self) -> bool:
-        """Whether this is a final check so old that the same command may mean a new operation."""
+        """Whether this entry is a pending final check that is older than ``RERUN_HOURS``.
+
+        Such an entry remains when an operation has finished but its final check has failed. Once it
+        is this old, repeating the command may mean a new operation, not just a new check.
+        """
         if CHECKED_NODES not in self.facts:
             return False
         # Another workstation's clock may have been ahead.
@@ -77,7 +84,11 @@ class Entry:
         return age > timedelta(hours=RERUN_HOURS)
 
     def finishing_command(self, folder: object) -> str:
-        """Return the b2ct command that finishes the operation, or gives up an expired check."""
+        """Return the b2ct command line that finishes this operation for the site in ``folder``.
+
+        A shutdown is finished by ``startup``. An entry for a failed final check that is too old to
+        repeat is ended by ``give-up``.
+        """
         if self.is_expired_check:
             return shlex.join(["b2ct", "give-up", str(folder), *self.name.split()])
         command = "startup" if self.command == "shutdown" else self.command
@@ -100,10 +111,10 @@ class Entry:
 
 @dataclass
 class Record:
-    """The record of unfinished operations, as stored on the nodes of ``hosts``.
+    """The record of a site's unfinished operations, of which each node has a copy.
 
-    Only a run that locks out other operations writes to it. ``who`` and ``command_line`` describe
-    this run.
+    ``entries`` is keyed by (command, subject). Only a run that locks out other operations writes to
+    the record. ``who`` and ``command_line`` describe this run.
     """
 
     hosts: RemoteHosts
@@ -117,7 +128,13 @@ class Record:
     _slow_nodes: set[str] = field(default_factory=set)
 
     def read(self, names: Collection[str] | None = None) -> Record:
-        """Load the newest copy from the named nodes, or from all, and merge their marker files."""
+        """Load the newest copy of the record from the named nodes, or from all, and return self.
+
+        Operations that the nodes' marker files indicate (see ``old_marks``) are added as entries.
+        Nodes that do not answer are ignored.
+
+        :raises B2ctError: all copies are damaged, or a newer b2ct has written one.
+        """
         site = self.hosts.site
         control_nodes = site.with_role(Role.CONTROL)
         node_names = self.hosts.connections if names is None else names
@@ -159,7 +176,11 @@ class Record:
         return self
 
     def _drop_obsolete_checks(self, reinstalled_nodes: set[str]) -> None:
-        """Drop the final checks for nodes that lack the record: they were reinstalled since."""
+        """Drop the entries for pending final checks that cover a reinstalled node.
+
+        A node that answers but has no copy of the record was reinstalled, and has lost what the
+        check would test.
+        """
         self.entries = {
             key: entry
             for key, entry in self.entries.items()
@@ -168,6 +189,8 @@ class Record:
 
     def write(self, needed: str = "") -> None:
         """Write the record to all nodes that answered when it was read.
+
+        Marker files of earlier releases are removed, because the record now has their content.
 
         :raises B2ctError: the write failed on all nodes, or on the node ``needed``.
         """
@@ -187,7 +210,11 @@ class Record:
             raise B2ctError(f"cannot write the record of unfinished operations: {reasons[0]}")
 
     def write_step(self) -> None:
-        """Write the record to a few nodes. Failures are ignored: no operation depends on this."""
+        """Write the record to only a few nodes, to note an operation's current step quickly.
+
+        No operation depends on this, so a failure is no error. A node that fails is skipped for
+        later steps.
+        """
         names = [name for name in self.answering if name not in self._slow_nodes][:_STEP_NODE_COUNT]
         results = self.hosts.run_each(
             dict.fromkeys(names, _WRITE_COMMAND), _STEP_TIMEOUT_S, self._serialise_next()
@@ -211,7 +238,12 @@ def has_unfinished_entry(site: Site, node: str, output: str) -> bool:
 
 
 def _parse_record(node: str, text: str) -> tuple[int, list[Entry]] | None:
-    """Return a copy's serial and entries; None if it is damaged (the next write replaces it)."""
+    """Parse a node's copy of the record into ``(serial, entries)``.
+
+    A damaged copy gives None instead of an error, because the next write replaces it.
+
+    :raises B2ctError: a newer b2ct has written the copy.
+    """
     try:
         data: dict[str, Any] = json.loads(text)
         if data.get("format", 1) == _FORMAT:
@@ -223,9 +255,12 @@ def _parse_record(node: str, text: str) -> tuple[int, list[Entry]] | None:
 
 @dataclass(frozen=True)
 class Job:
-    """A handle on one operation's entry in the record; the entry may not exist yet.
+    """A handle on one operation's entry in the record of unfinished operations.
 
-    :param arguments: the ``words`` of the :class:`Entry`; by default ``subject``, split at spaces.
+    The entry may not exist yet. It is identified by the b2ct ``command`` and its ``subject``, such
+    as a node. Its facts are the key-value state that is saved for later runs.
+
+    :param arguments: those of the command that resumes it, by default ``subject`` split at spaces.
 
     :param known: facts that the entry has from its first write.
 
@@ -255,7 +290,11 @@ class Job:
         return dict(self.entry.facts) if self.entry else {}
 
     def at(self, step: str) -> None:
-        """Record a step before it runs. The first step creates the job's entry."""
+        """Record that the operation is about to run ``step``.
+
+        The first step creates the job's entry, and is written to all nodes. Later steps go to only
+        a few.
+        """
         was_started = self.is_started
         entry = self._ensure_entry()
         entry.step = step
@@ -265,7 +304,10 @@ class Job:
             self.record.write()
 
     def note(self, **facts: str | None) -> None:
-        """Store facts for later runs, creating the entry if needed. None deletes a fact."""
+        """Save key-value state in the job's entry for later runs, creating the entry if needed.
+
+        A value of None deletes its key.
+        """
         entry = self._ensure_entry()
         entry.facts = {
             key: value for key, value in (entry.facts | facts).items() if value is not None
@@ -273,7 +315,11 @@ class Job:
         self.record.write(self.node)
 
     def end(self, sequel: Job | None = None, step: str = "") -> None:
-        """Remove the job from the record; the same write starts the job ``sequel`` at ``step``."""
+        """Remove the finished job from the record, if it was started.
+
+        A follow-up job, ``sequel``, is started at ``step`` in the same write, so an interruption
+        cannot lose it.
+        """
         if self.record.entries.pop((self.command, self.subject), None):
             if sequel:
                 self.record.entries.pop((sequel.command, sequel.subject), None)

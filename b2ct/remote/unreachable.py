@@ -44,9 +44,10 @@ class SiteUnreachable:
 def detect_unreachable_site(
     hosts: RemoteHosts, known_errors: Mapping[str, str]
 ) -> SiteUnreachable | None:
-    """Return a SiteUnreachable if no node answers; None if one does, or could not be tried.
+    """Return a SiteUnreachable if none of the site's nodes answers, otherwise None.
 
-    The nodes in ``known_errors`` are not tried again.
+    The result is also None if ``hosts`` lacks a connection to some node, which might answer. The
+    nodes in ``known_errors`` have failed already, and are not tried again.
     """
     names = list(hosts.site.nodes)
     if not names or not hosts.connections.keys() >= set(names):

@@ -1,7 +1,7 @@
 """Write kickstarts and preseeds for a site, and validate them.
 
-``render_node`` and ``render_site`` write one text, ``render_all`` many in several processes.
-Each family of releases has a package here (:mod:`b2ct.render.check_repository_family`).
+``render_node`` and ``render_site`` write one text, ``render_all`` many in several processes. Each
+family of releases has a package here (:mod:`b2ct.render.families`).
 """
 
 from b2ct.render.rendered import Hashes, NoHashes, Rendered

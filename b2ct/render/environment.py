@@ -15,9 +15,10 @@ SCRIPT_MARK = "#b2ct|"
 
 @cache
 def raw(name: str) -> str:
-    """Return a file below ``kickstart_templates`` without rendering it.
+    """Return the text of a file below ``kickstart_templates``, without rendering it.
 
-    Shell scripts are not templates: ``{#`` in ``${#x}`` would begin a comment of Jinja2.
+    Shell scripts are included this way, because Jinja2 would take the ``{#`` in ``${#x}`` for the
+    start of a comment.
     """
     return (data_folder("kickstart_templates") / name).read_text(encoding="utf-8")
 
@@ -29,10 +30,10 @@ def carried(text: str) -> str:
 
 @cache
 def environment() -> jinja2.Environment:
-    """Return the environment, which compiles each template once per process.
+    """Return the Jinja2 environment for kickstarts and preseeds, cached per process.
 
-    Autoescape is for HTML. Here every value of the site goes through one of the filters ``sh``,
-    ``shwords``, ``ks`` and ``line``, which refuse line breaks.
+    Autoescape is off, because it is for HTML. Instead, every value from site.yml goes through one
+    of the filters ``sh``, ``shwords``, ``ks`` and ``line``, which refuse line breaks.
     """
     env = jinja2.Environment(
         loader=jinja2.FileSystemLoader(data_folder("kickstart_templates")),

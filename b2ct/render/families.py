@@ -17,7 +17,7 @@ class Installer(Protocol):
     SUFFIX: str
 
     def text(self, site: Site, release: Release, node: ResolvedNode | None, hashes: Hashes) -> str:
-        """Return the answer file of one node, or without ``node`` that for all of ``release``."""
+        """Return the kickstart or preseed for ``node`` or, if None, all nodes of ``release``."""
 
     def problems(self, rendered: Rendered) -> tuple[Problem, ...]:
         """Return an answer file's syntax errors, followed by its semantic problems."""

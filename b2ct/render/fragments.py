@@ -51,9 +51,10 @@ class NumberedLine:
 
 @dataclass(frozen=True)
 class FragmentSet:
-    """The fragments of one node, by name, and the names of the node's NICs.
+    """The files (fragments) that the installer script writes for one node, by file name.
 
-    For a kind of unknown server, ``nics`` is None: the dialog asks for the NIC.
+    ``nics`` are the names of the node's NICs. It is None in a set for servers that are not in
+    site.yml, where the admin chooses the NIC at the console.
     """
 
     nics: frozenset[str] | None
@@ -61,7 +62,12 @@ class FragmentSet:
 
 
 def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
-    """Return the fragments of each node and each kind of unknown server in a b2ct script."""
+    """Extract the files (fragments) that the script in a b2ct kickstart or preseed writes.
+
+    A file appears as a ``put NAME`` command, with one quoted continuation line per line of content.
+    Each ``case`` branch or function with such commands gives one set: that of a node, or of a kind
+    of server that is not in site.yml.
+    """
     sets: list[FragmentSet] = []
     nics_per_node: list[frozenset[str]] = []
     for line in lines:
@@ -93,13 +99,21 @@ def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
 
 
 def fill_placeholders(text: str) -> str:
-    """Replace the placeholders by sample values."""
+    """Replace the installer script's ``@{…}`` and ``@<…>`` placeholders with sample values.
+
+    This lets the text be validated. ``@{kind:NAME}`` becomes NAME, and ``@<PARENT.TAG>`` the name
+    of that VLAN device.
+    """
     text = _PLACEHOLDER.sub(lambda match: match[2] or _SAMPLE_VALUES.get(match[1], match[0]), text)
     return _VLAN_PLACEHOLDER.sub(lambda match: vlan_name(match[1], int(match[2])), text)
 
 
 def kept_lines(lines: Iterable[NumberedLine], variant: frozenset[str]) -> list[NumberedLine]:
-    """Return the lines that %pre keeps under the conditions ``variant``, with sample values."""
+    """Return the lines that the installer script would keep, with sample placeholder values.
+
+    A line may start with conditions such as ``@efi`` or ``@static``. It is kept, without them, only
+    if all of them are in ``variant``.
+    """
     result = []
     for line in lines:
         text = line.text

@@ -18,14 +18,22 @@ def _kernel_settings(server: ResolvedNode | UnknownServer) -> ResolvedKernel:
 
 
 def command_line(site: Site, server: ResolvedNode | UnknownServer) -> tuple[str, ...]:
-    """Return the kernel arguments for Anaconda to append: the console's, then the node's."""
+    """Return the kernel arguments that Anaconda adds to its own for the installed system.
+
+    The site's console arguments come first, unless the node sets its own console. Then come the
+    node's arguments.
+    """
     kernel = _kernel_settings(server)
     site_console = () if kernel.console else console_arguments(site.install.serial_console)
     return (*site_console, *kernel.arguments)
 
 
 def el_arguments_files(site: Site, server: ResolvedNode | UnknownServer) -> tuple[TargetFile, ...]:
-    """Return the EL file that records a node's kernel arguments and those they replace, if any."""
+    """Return the file that records an EL node's own kernel arguments, if it has any.
+
+    It also lists the site's console arguments that they replace. With this record, the ``hardware``
+    role can manage the arguments later.
+    """
     kernel = _kernel_settings(server)
     replaced = console_arguments(site.install.serial_console) if kernel.console else ()
     lines = (" ".join(("set:", *kernel.arguments)), " ".join(("replaced:", *replaced)))

@@ -12,12 +12,18 @@ from b2ct.model import Release, Site
 
 @cache
 def library() -> str:
-    """Return the source of package_access.py, which the ``base`` role also runs."""
+    """Return the source of the program that sets up a system's proxy, CAs and package mirror.
+
+    Installers embed it, and the ``base`` role runs the same code.
+    """
     return (collection_folder("plugins") / "module_utils/package_access.py").read_text("utf-8")
 
 
 def access_lines(site: Site, release: Release) -> tuple[str, ...]:
-    """Return the shell lines that set up proxy, CAs and mirror; none if the site sets none."""
+    """Return the shell lines that set up a new system's proxy, CAs and package mirror.
+
+    There are none if the site has no such settings, or for a legacy release.
+    """
     settings = package_access(site, release)
     if release.legacy or not any(settings.values()):
         return ()

@@ -23,7 +23,11 @@ _EXTENT_MIB = 4
 
 @dataclass(frozen=True)
 class Fragment:
-    """A piece of the answer file that the script writes on the server, filling placeholders."""
+    """A file that the installer script writes on the server for the installer's own use.
+
+    An example is a kickstart's storage commands. The script fills in the ``@{…}`` placeholders in
+    its lines.
+    """
 
     name: str
     lines: tuple[str, ...]
@@ -41,7 +45,10 @@ class TargetFile:
     lines: tuple[str, ...]
 
     def text(self, macs: Mapping[str, str]) -> str:
-        """Return the content for a running node; ``macs`` maps its NIC names to MAC addresses."""
+        """Return the file's content with the NIC placeholders filled in, for a running node.
+
+        ``macs`` maps the node's NIC names to their MAC addresses.
+        """
         text = "".join(f"{line}\n" for line in self.lines)
         for name, mac in macs.items():
             text = text.replace(nic_placeholder(name), name).replace(mac_placeholder(name), mac)
@@ -55,12 +62,12 @@ def infiniband_files(interfaces: Iterable[Interface]) -> tuple[TargetFile, ...]:
 
 
 def nic_placeholder(name: str) -> str:
-    """Return the placeholder for a NIC's kernel name."""
+    """Return the placeholder that the installer script replaces with a NIC's kernel name."""
     return f"@{{nic:{name}}}"
 
 
 def mac_placeholder(name: str) -> str:
-    """Return the placeholder for a NIC's MAC address."""
+    """Return the placeholder that the installer script replaces with a NIC's MAC address."""
     return f"@{{mac:{name}}}"
 
 
@@ -74,7 +81,11 @@ def vlan_device(parent: str, tag: int) -> str:
 
 @dataclass(frozen=True)
 class DiskSelector:
-    """How the installer finds a disk. ``kind`` is a field of the model's Disk; sizes are bytes."""
+    """How the installer finds a disk, and what it may erase there.
+
+    ``kind`` is ``by_id``, ``by_path``, ``serial`` or ``device``, with ``value`` to match. Or it is
+    ``rule``, which matches by ``disk_type`` and by size in bytes, where 0 means no limit.
+    """
 
     kind: str
     value: str
@@ -95,7 +106,10 @@ def install_disk_selector(node: ResolvedNode) -> DiskSelector:
 
 
 def _drive_selector(disk: Disk, drive: Drive) -> DiskSelector:
-    """Return a drive's selector: its first identifier that is set, or else its rule."""
+    """Return a drive's selector: its first identifier that is set, or else its rule.
+
+    A kernel device name can change between boots, so it counts only if site.yml consents to that.
+    """
     identifiers = {"by_id": drive.by_id, "by_path": drive.by_path, "serial": drive.serial}
     if disk.consent_to_unstable_name:
         identifiers["device"] = drive.device
@@ -114,9 +128,10 @@ def _drive_selector(disk: Disk, drive: Drive) -> DiskSelector:
 
 
 def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
-    """Return a row for each selector of a node with several disks, as groups.sh reads it.
+    """Return a comma-separated row for each disk selector of a node with several disks.
 
-    ``system_mib`` is the size that the system needs on a single disk.
+    The installer's groups.sh reads these rows. Each describes a volume group, and then how to find
+    its disks. ``system_mib`` is the size that the system needs on a single disk.
     """
     if not node.several_disks:
         return ()

@@ -20,7 +20,7 @@ class Hashes(Protocol):
 
 
 class NoHashes:
-    """A source of hashes for use without a vault: passwords are locked, only ssh keys work."""
+    """A source of password hashes for use without a vault. It has none, so only ssh keys work."""
 
     def hashed(self, account: str) -> str | None:
         """Return None, which locks the account's password."""

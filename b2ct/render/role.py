@@ -12,7 +12,10 @@ from b2ct.data import collection_folder
 
 
 def role_file(role: str, path: str, variables: dict[str, Any]) -> str:
-    """Render a role's template, which may use only the Ansible filters of ``_environment``."""
+    """Render a template of an Ansible role without Ansible, for a system such as an image.
+
+    Of Ansible's own filters, the template may use only ``comment`` and ``regex_replace``.
+    """
     template = _environment().get_template(f"{role}/templates/{path}.j2")
     return template.render(variables, ansible_managed="Written by b2ct")
 

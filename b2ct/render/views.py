@@ -49,10 +49,11 @@ _DEFAULT_VOLUMES = {
 
 @dataclass(frozen=True)
 class UnknownServer:
-    """A server that site.yml does not list, and that becomes a node of ``kind``.
+    """A server that site.yml does not list, and that is installed as a node of ``kind``.
 
-    It has one NIC, on the service network; ``subnet`` is None without IPv4. ``rule`` is a disk rule
-    that only suggests a disk. ``name`` is a placeholder for the host name entered in the dialog.
+    The admin enters its settings in a dialog at its console. It has one NIC, on the service
+    network. ``subnet`` is None without IPv4. ``rule`` is a disk rule that only suggests a disk.
+    ``name`` is a placeholder for the host name entered in the dialog.
     """
 
     kind: Kind
@@ -79,7 +80,11 @@ class UnknownServer:
 
 @dataclass(frozen=True)
 class Installation:
-    """The fragments and files that install one server; ``need_mib`` is the minimum disk size."""
+    """The server-specific parts of a kickstart or preseed.
+
+    ``need_mib`` is the minimum disk size. ``fragments`` are files for the installer itself, and
+    ``files`` go to the installed system.
+    """
 
     need_mib: int
     fragments: tuple[Fragment, ...]
@@ -106,7 +111,7 @@ class NodeView(Installation):
 
 @dataclass(frozen=True)
 class ProfileView(Installation):
-    """How the installer sets up an unknown server as a node of ``kind``."""
+    """How the installer sets up a server that is not in site.yml, as a node of ``kind``."""
 
     kind: Kind
     rule: DiskSelector | None
@@ -153,8 +158,9 @@ class Account:
 class InstallView:
     """The values for the kickstart or preseed of a node, or of a whole site (``node`` is None).
 
-    ``nodes`` are the nodes that its script recognises, and ``profiles`` the kinds of unknown server
-    that it installs. ``shared_disks`` maps a WWID to its location in site.yml.
+    ``nodes`` are the nodes that its script recognises. ``profiles`` say how it installs a server
+    that is not in site.yml, one for each kind of node. ``shared_disks`` maps a WWID to its location
+    in site.yml.
     """
 
     title: str
@@ -185,9 +191,14 @@ def install_view(
     *,
     vlans: bool = True,
 ) -> InstallView:
-    """Return the template values for one node or all of ``release``, and for unknown servers.
+    """Return the template values that kickstarts and preseeds have in common.
 
-    ``vlans``: whether the installer can bring up a VLAN.
+    They cover ``node`` or, if it is None, all nodes of ``release``. They also cover servers that
+    are not in site.yml.
+
+    :param installation: returns the installer-specific files for one server.
+
+    :param vlans: whether the installer can bring up a VLAN.
     """
     site_info = site.site
     scope = f"node {node.name}" if node else "every node and unknown machines"
@@ -239,7 +250,12 @@ def _site_script_base64(site: Site) -> tuple[str, ...]:
 
 
 def _hardware_requirements(site: Site, server: ResolvedNode | UnknownServer) -> Requirements:
-    """Return the hardware that the precheck will require; nothing for a legacy release."""
+    """Return the memory and CPU features that the deployment's precheck will require.
+
+    A legacy release is never deployed, so it requires nothing. The site's overrides apply to a
+    known node by its name, and to a server that is not in site.yml by the Ansible groups that it
+    would join.
+    """
     release = server.release
     if release.legacy:
         return Requirements(memory_mb=0, virtualization=False)
@@ -268,7 +284,11 @@ def _node_view(site: Site, node: ResolvedNode, installation: Installation) -> No
 
 
 def _unknown_server(site: Site, release: Release, kind: Kind, *, vlans: bool) -> UnknownServer:
-    """Return an unknown server with the volumes and VLAN of the first node of its kind."""
+    """Return the settings for installing a server that is not in site.yml as a ``kind`` node.
+
+    Volumes, disk rule and VLAN are copied from the site's first node of that kind and release, if
+    there is one. ``vlans`` says whether the installer can bring up a VLAN.
+    """
     nodes = (node for node in site.resolved.values() if node.kind is kind)
     reference_node = next((node for node in nodes if node.release == release), None)
     network_name, network = _service_network(site)
@@ -293,6 +313,7 @@ def _unknown_server(site: Site, release: Release, kind: Kind, *, vlans: bool) ->
 
 
 def _dialog_network(site: Site) -> DialogNetwork:
+    """Describe the service network for the installer dialog that asks a server's address."""
     name, network = _service_network(site)
     ipv4 = network.ipv4
     return DialogNetwork(
@@ -315,9 +336,10 @@ def _service_network(site: Site) -> tuple[str, Network]:
 
 
 def installed_json(site: Site, server: ResolvedNode | UnknownServer) -> TargetFile:
-    """Return ``/etc/b2ct/installed.json``; the script on the server fills in hash and time.
+    """Return ``/etc/b2ct/installed.json``, which records how a server was installed.
 
-    The file has one key per line, so that a shell script can do that without parsing JSON.
+    The installer script fills in the kickstart's hash and the time. The file has one key per line,
+    so that a shell script can do that without parsing JSON.
     """
     values: dict[str, object] = {
         "site": site.site.name,

@@ -89,9 +89,11 @@ def _format_path_count(count: int) -> str:
 
 
 def _fence_rows(node: ResolvedNode) -> Iterator[_Row]:
-    """Yield a row for each of a node's fence devices, and for a BMC that does not fence.
+    """Yield a (node, level, agent, target, user) row for each of a node's fence devices.
 
-    Only a few options are shown: the others can be secrets, such as an SNMP community.
+    A BMC that serves only `b2ct install` gets a row too, unless it has no user and the node has
+    other rows. Only a few options are shown, because the others can be secrets, such as an SNMP
+    community.
     """
     for device in node.fence:
         user = device.options.get("username") or device.options.get("login") or "-"
@@ -103,7 +105,10 @@ def _fence_rows(node: ResolvedNode) -> Iterator[_Row]:
 
 
 def _fence_target(device: ResolvedFenceDevice, node_name: str) -> str:
-    """Describe a fence device by its address, port and plug, without any credentials."""
+    """Describe a fence device by its address, port and plug, without any credentials.
+
+    The plug defaults to the node's name, except for a BMC, which has no plugs.
+    """
     if device.agent == SBD_AGENT:
         return "the SBD disks"
     address = device.options.get("ip") or device.options.get("ipaddr", "")

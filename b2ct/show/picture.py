@@ -35,7 +35,11 @@ _HEADINGS = {
 
 @dataclass(frozen=True)
 class NetworkBus:
-    """A network, drawn as a line to which the nodes are connected."""
+    """A network, drawn as a line to which the nodes are connected.
+
+    ``tag`` is a label such as "VLAN 10" or "NAT". ``service_addresses`` are the name and address of
+    each VIP.
+    """
 
     name: str
     purpose: Purpose
@@ -58,7 +62,11 @@ class NetworkAttachment:
 
 @dataclass(frozen=True)
 class DiskSlice:
-    """A part of a disk, in bytes; ``size`` is 0 if it takes the rest of a disk of unknown size."""
+    """A part of a disk: a volume, the boot area or free space.
+
+    ``size`` is in bytes, or 0 if it takes the rest of a disk of unknown size. ``text`` is the size
+    for display.
+    """
 
     name: str
     purpose: str
@@ -77,7 +85,11 @@ class ExtraDisk:
 
 @dataclass(frozen=True)
 class NodeRow:
-    """The display text for one node; ``stops`` are its network attachments."""
+    """The display text for one node.
+
+    ``known_by`` says how the installer recognises it. ``disk`` and ``slices`` describe its system
+    disk. ``stops`` are its network attachments.
+    """
 
     name: str
     roles: tuple[str, ...]
@@ -149,6 +161,7 @@ def picture(site: Site) -> Picture:
 
 
 def _main_role(node: ResolvedNode) -> Role:
+    """Return the role under which a node is listed: its first in the order of ``Role``."""
     return next(role for role in Role if role in node.roles)
 
 
@@ -170,6 +183,7 @@ def _site_facts(site: Site) -> tuple[tuple[str, str], ...]:
 
 
 def _network_bus(name: str, network: Network) -> NetworkBus:
+    """Return a network's display text: its VLAN, MTU, subnets, gateways, VM ranges and VIPs."""
     ip_configs = [ip_config for ip_config in (network.ipv4, network.ipv6) if ip_config is not None]
     return NetworkBus(
         name=name,
@@ -190,6 +204,7 @@ def _network_bus(name: str, network: Network) -> NetworkBus:
 
 
 def _node_row(site: Site, node: ResolvedNode) -> NodeRow:
+    """Return a node's display text: its roles, identification, disks and networks."""
     identifiers = [f"serial {node.serial}"] if node.serial else []
     if node.macs:
         identifiers.append(f"{len(node.macs)} MAC address{'es' if len(node.macs) > 1 else ''}")
@@ -263,6 +278,7 @@ def _describe_drive(drive: Drive) -> str:
 
 
 def _describe_rule(rule: DiskRule) -> str:
+    """Describe a disk rule, as in "the SSD of 1 TB or more" or "the only NVMe disk"."""
     sizes = _describe_size_range(rule)
     return f"the {_disk_type_name(rule)}{sizes}" if sizes else f"the only {_disk_type_name(rule)}"
 
@@ -291,7 +307,11 @@ def _describe_size_range(rule: DiskRule) -> str:
 
 
 def _disk_slices(node: ResolvedNode, group: VolumeGroup) -> tuple[DiskSlice, ...]:
-    """Return the slices of a volume group's disk: boot area, volumes, and free space."""
+    """Return the parts of a volume group's disk: boot area, volumes, and free space.
+
+    Only the system disk (no ``group.key``) has a boot area. If site.yml gives no disk size, a
+    volume that takes the rest has size 0.
+    """
     drive_size = (group.disk.size if group.disk else None) or 0
     group_capacity = capacity(group, drive_size, node.release) if drive_size else 0
     fixed_size = sum(volume.size for volume in group.volumes.values() if volume.size != "rest")

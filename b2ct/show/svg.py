@@ -68,6 +68,7 @@ class _Drawing:
     """Lays out the network picture, and collects its SVG elements."""
 
     def __init__(self, picture: Picture, *, titled: bool) -> None:
+        """Compute the layout in px: a column for each network, to the right of the nodes' boxes."""
         self.picture = picture
         self.titled = titled
         self.headers = [_header_lines(bus) for bus in picture.buses]
@@ -209,6 +210,7 @@ class _Drawing:
         self._draw_text(x + 14, y + 16, attachment.interface, "mono muted")
 
     def _draw_legend(self, y: float) -> None:
+        """Draw the legend in one row: the colour of each network purpose, then the two dots."""
         x: float = _MARGIN
         for purpose in dict.fromkeys(bus.purpose.value for bus in self.picture.buses):
             self.elements.append(_svg_line(x, y - 4, x + 22, y - 4, f"bus {purpose}"))

@@ -109,7 +109,11 @@ def _header_lines(bus: NetworkBus) -> list[str]:
 
 
 def _attachment_label(row: NodeRow, bus: NetworkBus, detail: _Detail) -> str:
-    """Return the label where a node's line meets a network; empty if it is not attached."""
+    """Return the label where a node's line meets a network, or "" if it is not attached.
+
+    Below the detail ``ALL``, only addresses are shown. Without an address, the label is the
+    interface, cut to the bridge's name if it is "BRIDGE on DEVICE".
+    """
     attachment = row.stop(bus.name)
     if attachment is None:
         return ""
@@ -128,7 +132,10 @@ def _node_line(
     widths: Sequence[int],
     name_width: int,
 ) -> str:
-    """Draw a node's horizontal line, with a dot and a label at each network that it is on."""
+    """Draw a node's horizontal line, with a dot and a label at each network that it is on.
+
+    The line crosses the other networks' vertical lines, and ends at its last network.
+    """
     attached_columns = [
         column for column, bus in enumerate(buses) if row.stop(bus.name) is not None
     ]
@@ -145,7 +152,7 @@ def _node_line(
 
 
 def _format_disk_layouts(picture: Picture) -> str:
-    """Return the disk layouts, each with the nodes that have it."""
+    """Return a text block for each distinct disk layout: its nodes, disks and volumes."""
     nodes_by_layout: dict[tuple[object, ...], list[str]] = {}
     for row in picture.rows:
         nodes_by_layout.setdefault(row.layouts, []).append(row.name)

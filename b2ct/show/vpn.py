@@ -35,7 +35,11 @@ class VpnHandover:
 
 
 def handover(loaded: LoadedSite, vault: VaultOptions) -> VpnHandover:
-    """Describe this site's end of the VPN, from site.yml and the vault; no node is contacted."""
+    """Return the settings that another site needs to set up a WireGuard VPN with this one.
+
+    They come from site.yml and from the private key in the vault, so no node is contacted. The
+    site's name is adapted to be a valid key under ``vpn.sites``.
+    """
     site = loaded.site
     network = site_vpn_network(loaded.site)
     if site.vpn is None or network is None:

@@ -21,7 +21,11 @@ _MIN_FILE_BYTES: Final = 1000
 
 @dataclass(frozen=True)
 class Bundle:
-    """A packed archive for ``file``, with the ``sizes`` of its files; ``cut`` are truncated."""
+    """A support bundle, packed as a tar.gz that is to be written to ``file``.
+
+    ``sizes`` has the size of each file in it, and ``cut`` names the truncated ones. ``problems``
+    say what could not be collected.
+    """
 
     file: Path
     packed: bytes
@@ -50,7 +54,11 @@ class Bundle:
 
 
 def pack(file: Path, files: Mapping[str, str], problems: Sequence[str], limit: int) -> Bundle:
-    """Pack a tar.gz of at most ``limit`` bytes, dropping the start of the longest files first."""
+    """Pack the files into a tar.gz of at most ``limit`` bytes, with a table of contents.
+
+    While the archive is too large, the size allowed per file is halved. A longer file keeps only
+    its last lines.
+    """
     full_contents = {name: files[name].encode(errors="replace") for name in sorted(files)}
     max_file_bytes = max(map(len, full_contents.values()))
     while True:

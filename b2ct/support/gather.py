@@ -39,9 +39,12 @@ _FILE_SECTION: Final = re.compile(
 
 @dataclass
 class Gathered:
-    """The collected file contents by name, in a field for each kind that collect.sh prints.
+    """The files collected for a support bundle, by name, grouped by how they are filtered.
 
-    ``problems`` say what could not be collected.
+    ``state`` (a node's status) and ``code`` (text from packages) should have no secrets, so only
+    known ones are removed. ``text``, such as logs, may have any secret, so only known words are
+    kept. ``words`` only adds to the known words, and is not packed. ``problems`` say what could not
+    be collected.
     """
 
     state: dict[str, str] = field(default_factory=dict)
@@ -54,7 +57,12 @@ class Gathered:
 def gather(
     running: RunningSite, targets: Sequence[Target], progress: Progress
 ) -> tuple[dict[str, str], list[str]]:
-    """Collect the files and remove their secrets; return them by name, and what is missing."""
+    """Collect a support bundle's files without secrets, and return ``(files, problems)``.
+
+    Files that describe state only lose the known secrets. Logs and site.yml keep only known words,
+    which the filter first learns from the trusted files. Without the vault password its secrets
+    cannot be recognised, so only the state files are returned.
+    """
     secrets = vault_texts(running.loaded.path.parent, running.vault)
     gathered = Gathered(state={"versions.txt": _versions()}, text=dict(_workstation_logs(running)))
     answering = _collect_from_nodes(running, targets, gathered, progress)
@@ -108,7 +116,11 @@ def last_lines(content: bytes, limit: int) -> bytes:
 def _collect_from_nodes(
     running: RunningSite, targets: Sequence[Target], gathered: Gathered, progress: Progress
 ) -> tuple[Target, ...]:
-    """Run collect.sh on the nodes and add its files; return the nodes that answered."""
+    """Run collect.sh on the nodes, add its files to ``gathered``, and return those that answer.
+
+    The script prints each file as a line ``KIND NAME``, followed by its lines, each with the prefix
+    ``|``. KIND is a field of ``gathered``.
+    """
     script = Path(__file__).with_name("collect.sh").read_text("utf-8")
     command = shlex.join(["sh", "-c", script, "collect", DENIALS_COMMAND])
     answering = []
@@ -144,7 +156,10 @@ def _add_report(command: str, gathered: Gathered, report: Callable[[], str]) -> 
 def _run_verify(
     running: RunningSite, targets: tuple[Target, ...], gathered: Gathered, progress: Progress
 ) -> str:
-    """Run the checks of `b2ct verify`, add their outcomes as checks.txt, and return the report."""
+    """Run the checks of `b2ct verify`, add their outcomes as checks.txt, and return the report.
+
+    The areas that start a VM or concern users' objects are skipped.
+    """
     all_areas = verify.find_areas(running.loaded.path.parent, ())
     areas = tuple(area for area in all_areas if area.name not in _SKIPPED_AREAS)
     fleet = replace(running.fleet, targets=targets)

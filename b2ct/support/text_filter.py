@@ -84,7 +84,12 @@ class TextFilter:
         return yaml.safe_dump(self._filter_value(data), sort_keys=False)
 
     def _filter_value(self, value: object, *, is_secret: bool = False) -> Any:  # noqa: ANN401 - YAML
-        """Filter YAML data recursively; below a key that suggests a secret, hide the values."""
+        """Return YAML data with possible secrets hidden, recursively.
+
+        Multi-line values are hidden entirely, as are all values below ``attributes`` or a key that
+        suggests a secret. Other values are filtered word by word. Booleans, nulls and references to
+        vault variables always stay.
+        """
         if isinstance(value, dict):
             return {
                 self._filter_key(key, position): self._filter_value(
@@ -102,7 +107,7 @@ class TextFilter:
         return value if self.text(str(value)) == str(value) else self.text(str(value))
 
     def _filter_key(self, key: str, position: int) -> str:
-        """Return a mapping key if it is safe, else a numbered placeholder that stays unique."""
+        """Return a YAML key if the filter allows it, else a placeholder made unique by position."""
         return key if self.text(key) == key else f"{HIDDEN} {position}"
 
     def _filter_token(self, token: str) -> str:
@@ -143,9 +148,10 @@ def _encoded_forms(secret: str) -> Iterator[str]:
 
 
 def _vocabulary_of(text: str) -> set[str]:
-    """Return the words of a text that may be added to the vocabulary.
+    """Return the words of a trusted text that the filter may leave visible in logs.
 
-    Numbers are left out, and so are words such as password123, which occur in programs' examples.
+    Numbers are left out. So are long words with digits, such as password123, which occur in
+    programs' examples and could be real passwords.
     """
     tokens = set(_WORD.findall(text))
     vocabulary = {

@@ -11,7 +11,11 @@ _THRESHOLD = 100_000
 
 @cache
 def collect_rarely() -> None:
-    """Collect garbage less often, and not at exit: GC takes a quarter of Ansible's startup."""
+    """Make Python's garbage collector run less often, and not at all at exit.
+
+    Collections otherwise take a quarter of Ansible's startup time. ``@cache`` makes a second call
+    do nothing.
+    """
     gc.set_threshold(_THRESHOLD)
     atexit.register(gc.freeze)
     # A collection in a forked child (pytest runs five at exit) would copy all pages shared with the

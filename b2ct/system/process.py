@@ -42,13 +42,20 @@ class Process:
 
     @property
     def alive(self) -> bool:
-        """Whether this process still runs; a zombie does not."""
+        """Whether this process still runs, and is not a zombie.
+
+        The start time (``stat[19]``) is compared too, because the PID may have been reused.
+        """
         stat = _read_proc_stat(self.pid)
         return stat is not None and stat[0] != "Z" and int(stat[19]) == self.started
 
     @property
     def cpu_s(self) -> float:
-        """The CPU seconds that the process has used; 0 if it has ended."""
+        """The CPU seconds that the process has used, or 0 if it has ended.
+
+        ``stat[11]`` and ``stat[12]`` are its user and system time. Another start time in
+        ``stat[19]`` means that the PID was reused.
+        """
         stat = _read_proc_stat(self.pid)
         if stat is None or int(stat[19]) != self.started:
             return 0.0
@@ -78,7 +85,9 @@ class Process:
 
 
 class Deadline:
-    """A time limit for a process that does not count the time spent waiting for a CPU.
+    """A time limit for a process, which pauses while the process waits for a CPU.
+
+    So an overloaded workstation does not cause a timeout.
 
     :param current: returns the process, which may start later or be replaced.
     """
@@ -101,7 +110,7 @@ class Deadline:
 
 
 def process(pid: int) -> Process | None:
-    """Return the process that currently has this PID, or None."""
+    """Return the process that now has this PID, with its start time (``stat[19]``), or None."""
     stat = _read_proc_stat(pid)
     return Process(pid, int(stat[19])) if stat is not None else None
 
@@ -169,7 +178,10 @@ def _descendants(pid: int) -> Iterator[Process]:
 
 
 def _children(pid: int) -> list[Process]:
-    """Return the child processes of a PID, including zombies."""
+    """Return the child processes of a PID, including zombies.
+
+    ``stat[1]`` is a process's parent PID, and ``stat[19]`` its start time.
+    """
     all_pids = [int(entry.name) for entry in os.scandir("/proc") if entry.name.isdecimal()]
     stats = [
         (other_pid, stat)
@@ -214,6 +226,7 @@ def _interrupts_blocked() -> Iterator[None]:
 
 
 def _prctl(option: int, value: int) -> None:
+    """Call prctl(2) with one argument, and raise OSError if it fails."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(option, *(ctypes.c_ulong(argument) for argument in (value, 0, 0, 0))):
         error_code = ctypes.get_errno()
@@ -221,7 +234,11 @@ def _prctl(option: int, value: int) -> None:
 
 
 def _read_proc_stat(pid: int) -> list[str] | None:
-    """Return the fields of /proc/PID/stat from the state (field 3) on."""
+    """Return the fields of /proc/PID/stat from the state on, or None if the process is gone.
+
+    Index 0 is field 3 of proc(5). The line is split after the last ")", because the command name
+    may contain spaces and parentheses.
+    """
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:  # noqa: PTH123 - read for every process, and Path doubles the time
             return file.read().rpartition(b")")[2].decode().split()

@@ -36,7 +36,11 @@ def processors() -> int:
 
 
 def socket_parent_dir() -> str:
-    """Return the folder in which to create a temporary folder for sockets."""
+    """Return the directory in which to create a temporary folder for ssh control sockets.
+
+    This is the usual temporary directory, or /tmp if that is too long for a socket path or has
+    special characters.
+    """
     temp_dir = tempfile.gettempdir()
     # ssh splits an option's value at spaces, and expands % and $ in it.
     if len(temp_dir) > _MAX_SOCKET_DIR_LENGTH or not re.fullmatch(r"[\w/.+-]+", temp_dir):
@@ -53,7 +57,8 @@ def ansible_locale() -> dict[str, str]:
 def neutral_locale() -> Iterator[None]:
     """Set LC_ALL, within the block, to a locale that every node has.
 
-    ssh forwards the locale. A node may lack the admin's locale, or answer in its language.
+    ssh forwards the locale, and a node may lack the admin's, or print its messages in the admin's
+    language.
     """
     former_locale = os.environ.get("LC_ALL")
     os.environ["LC_ALL"] = _utf8_locale()

@@ -111,9 +111,9 @@ def text_width(text: str) -> int:
 
 
 class ProgressPrinter:
-    """A :data:`iso_builder.progress.Progress` that prints; use it in a ``with``.
+    """A progress callback that prints to a terminal, to a log or as JSON. Use it in a ``with``.
 
-    ``unit`` names what is counted, if not bytes; with ``%`` only the percentage is shown.
+    ``unit`` names what is counted, if not bytes. With ``%`` only the percentage is shown.
     """
 
     def __init__(
@@ -135,7 +135,11 @@ class ProgressPrinter:
         self._close_line()
 
     def __call__(self, what: str, done: int, total: int) -> None:
-        """Report that ``done`` of ``total`` units of ``what`` are done; total 0 means unknown."""
+        """Report that ``done`` of ``total`` units of the activity ``what`` are done.
+
+        A ``total`` of 0 means unknown. JSON and terminal output are rate-limited. A log gets one
+        line per tenth of the work, but none in an activity's first two seconds.
+        """
         now = time.monotonic()
         is_new_activity = what != self._activity
         if is_new_activity:

@@ -93,7 +93,11 @@ def log(kind: str, host: str, action: str, seconds: float, outcome: str) -> None
 
 
 def log_oned_calls(host: str, output: str) -> str:
-    """Log the API calls that a command or module has reported, and return its other output."""
+    """Move a node's reports of oned calls from its output to the debug log.
+
+    With debugging on, programs on a node print a ``b2ct-call`` line for each call. The output is
+    returned without these lines. A duration that Ansible has masked as a secret is logged as nan.
+    """
     for method, seconds, outcome in _ONED_CALL.findall(output):
         log("oned", host, method, float(seconds or "nan"), outcome)
     return _ONED_CALL.sub("", output).strip()

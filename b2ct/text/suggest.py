@@ -31,10 +31,11 @@ def nearest(word: str, known: Iterable[str], *, likeness: float = 0.6) -> str | 
 
 
 def misspelt(word: str, known: Iterable[str]) -> str | None:
-    """Return the key of which ``word`` is a typo or a short form; None if it is only similar.
+    """Return the known key of which ``word`` is a typo or a short form, or None.
 
-    This is stricter than :func:`nearest`: ``netmask`` does not match ``networks``, nor ``vlans``
-    ``lvs``.
+    This is stricter than :func:`nearest`, because mere similarity is not enough: ``netmask`` does
+    not match ``networks``. A typo is one edit in a word of three to six letters, and up to two in a
+    longer one.
     """
     names = list(known)
     normalised = _normalise(word[:64])
@@ -60,7 +61,10 @@ def _singular_parts(name: str) -> set[str]:
 
 
 def edit_distance(first: str, second: str) -> int:
-    """Return the number of insertions, deletions, substitutions and adjacent swaps needed."""
+    """Return the number of edits that turn one word into another.
+
+    An edit inserts, deletes or substitutes a letter, or swaps two adjacent letters.
+    """
     rows = [list(range(len(second) + 1))]
     for i, letter in enumerate(first, 1):
         row = [i]

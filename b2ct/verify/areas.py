@@ -46,7 +46,12 @@ _CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_CHECK_LIST_CONSTANTS})
 
 @dataclass(frozen=True)
 class Area:
-    """A file of checks. ``groups`` and ``roles`` are Ansible's; ``units`` are systemd's."""
+    """A check file, ``test_<name>.py``, with the values of its upper-case constants.
+
+    ``groups`` are the inventory groups that it checks, ``units`` the systemd units whose journal
+    explains a failure, and ``roles`` the Ansible roles that are rerun after one. The fields from
+    ``later`` to ``root_causes`` list checks with special handling; see the module docstring.
+    """
 
     name: str
     file: Path
@@ -65,14 +70,18 @@ class Area:
     checks: tuple[str, ...] = ()
 
     def cause(self, check: str) -> Cause:
-        """Return the cause that the ``OUTSIDE`` and ``LIMIT`` constants give a failed check."""
+        """Return the cause of a check's failure: an outside party, a limit, or the site.
+
+        The site counts as broken unless the file lists the check in ``OUTSIDE`` or ``LIMIT``, with
+        or without its pytest parameters.
+        """
         names = {check, check.partition("[")[0]}
         if names.intersection(self.outside):
             return Cause.OUTSIDE
         return Cause.LIMIT if names.intersection(self.limit) else Cause.SITE
 
     def repair_roles(self, check: str) -> tuple[str, ...]:
-        """Return the roles that can make a failed check pass."""
+        """Return the roles to rerun for a failed check: the area's, and those in its ``ALSO``."""
         function = check.partition("[")[0]
         roles = list(self.roles)
         for line in self.also:
@@ -88,7 +97,7 @@ class Area:
 
 
 def areas(folders: Iterable[Path]) -> tuple[Area, ...]:
-    """Return the areas in these folders; refuse duplicate names and missing ``GROUPS``."""
+    """Return the check files (areas) in folders; refuse duplicate names or missing ``GROUPS``."""
     all_areas = [
         _read_area(file)
         for folder in folders
@@ -162,7 +171,10 @@ def _current_names(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _read_constants(tree: ast.Module) -> dict[str, object]:
-    """Return the module's area constants by name; None for a value that is no literal."""
+    """Return a check file's settings, such as ``GROUPS``, by name from its syntax tree.
+
+    A value that is not a literal is returned as None.
+    """
     constants: dict[str, object] = {}
     for statement in tree.body:
         targets = statement.targets if isinstance(statement, ast.Assign) else []

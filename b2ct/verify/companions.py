@@ -21,7 +21,7 @@ def skip_unless_active_frontend(host: Host, variables: Mapping[str, Any]) -> Non
 
 
 def assert_runs_with_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
-    """Assert that a helper service runs where oned does, and only root reads its settings."""
+    """Assert that service ``b2ct-<name>`` runs with oned, and only root reads its settings."""
     if not variables["opennebula_frontend_address"]:
         pytest.skip("this is not a front-end")
     unit = host.service(f"b2ct-{name}.service")
@@ -33,7 +33,11 @@ def assert_runs_with_oned(host: Host, variables: Mapping[str, Any], name: str) -
 
 
 def assert_drivers_guarded(host: Host) -> None:
-    """Assert that oned's drivers start their scripts through the program storage_step."""
+    """Assert that oned's storage drivers run their scripts through b2ct's storage_step.
+
+    That wrapper refuses steps that would lose data. It is active if oned's environment names
+    route_steps.rb.
+    """
     pid = host.check_output("systemctl show --value --property=MainPID opennebula")
     grep_command = f"grep -qzF /route_steps.rb /proc/{int(pid)}/environ"
     # In a container without CAP_SYS_PTRACE, only the owner of a process can read that file.
@@ -42,13 +46,16 @@ def assert_drivers_guarded(host: Host) -> None:
 
 
 def assert_frontend_round_ok(host: Host, variables: Mapping[str, Any], name: str) -> None:
-    """Assert that a helper service's last round succeeded, on the active front-end only."""
+    """Assert that a helper service's last cycle succeeded; skip unless on the active front-end."""
     skip_unless_active_frontend(host, variables)
     last_round_is_good(host, name)
 
 
 def last_round_is_good(host: Host, name: str) -> None:
-    """Assert that a helper service's last round on this node reported no problems."""
+    """Assert that the service ``b2ct-<name>`` on this node had no problems in its last round.
+
+    Such a helper service works in a loop, and writes the result of each round to a state file.
+    """
     now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
     problems = rounds.problems_from_state(name, state, float(now))
     assert_none(Problem(f"b2ct-{name}: {problem}", problem.cause) for problem in problems)

@@ -29,7 +29,10 @@ _SERVICE_DOMAINS: Final = re.compile(
 
 @dataclass(frozen=True)
 class Denial:
-    """A count of identical denials: SELinux ``source`` and ``target`` types, class ``kind``."""
+    """A group of identical SELinux denials, with their count.
+
+    ``source`` and ``target`` are SELinux types, and ``kind`` is the object class, such as ``file``.
+    """
 
     count: int
     source: str

@@ -43,10 +43,11 @@ _POLL_INTERVAL_S: Final = 0.5
 class Limits:
     """Options of a verification: hosts checked in parallel, and timeouts in seconds.
 
-    Set ``narrow`` when only some areas are selected: hosts that they do not apply to are then left
-    out. Otherwise a host without checks is a failure. Without ``explain``, a failed assertion does
-    not show its values, and the checks start sooner. ``old_checks`` also runs the checks under
-    their old names, and ``advice`` also runs the slow checks that only warn.
+    Set ``narrow`` when only some check files (areas) are selected: hosts that they do not apply to
+    are then left out. Otherwise a host without checks is a failure. Without ``explain``, a failed
+    assertion does not show its values, and the checks start sooner. ``old_checks`` also runs
+    renamed checks under their former names, for programs that read the report. ``advice`` also runs
+    the slow checks that only warn.
     """
 
     workers: int = 8
@@ -59,7 +60,7 @@ class Limits:
 
 
 def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
-    """Return the named areas (default: all) of b2ct's checks and the site's own checks.
+    """Return the named check files (areas), or all, from b2ct's and the site's own checks.
 
     :raises B2ctError: a file names no groups, or a name is unknown.
     """
@@ -81,7 +82,7 @@ def verify(
     *,
     shared: Path | None = None,
 ) -> Report:
-    """Check every target of a fleet, and return the report.
+    """Run the ``available`` check files on each host they apply to; return the report.
 
     :param shared: the folder of the caller's ssh connections, which are used and stay open.
     :raises B2ctError: nothing would be checked at all.
@@ -124,9 +125,11 @@ def run_areas(
     *,
     shared: Path | None = None,
 ) -> tuple[HostResult, ...]:
-    """Run each (host, areas) entry of a plan, and return one result per entry.
+    """Run each (host, check files) entry of a plan, and return one result per entry.
 
     A plan may name a host more than once. Identical entries split their checks between them.
+    ``shared`` is the socket folder of the caller's ssh connections. They are reused and stay open,
+    unless the fleet has more than ``MAX_CONNECTIONS`` hosts.
     """
     epoch = time.time()
     # With shared connections, the caller ends leftover processes: it may have started other
@@ -189,7 +192,11 @@ class _HostRun:
         child_pipe.close()
 
     def read_results(self) -> bool:
-        """Read the results that have arrived; return whether the host is done."""
+        """Read the results that have arrived; return whether the host is done.
+
+        The end of the pipe means that the worker has exited. A worker that crashed, or that is
+        killed here for passing its deadline, is recorded as a failed check.
+        """
         assert self.pipe is not None
         assert self._process is not None
         try:
@@ -225,14 +232,18 @@ class _HostRun:
         )
 
     def close(self) -> None:
-        """Close the host's ssh connection, unless it is shared."""
+        """Close the host's ssh connection, unless the caller or another run shares it."""
         backend = self._job.host.backend
         assert isinstance(backend, NodeBackend)
         if self._log_out:
             backend.close()
 
     def result(self) -> HostResult:
-        """Return the host's result, with the checks under old names kept separately."""
+        """Return the host's result, with the duplicates of renamed checks kept separately.
+
+        A renamed check also runs under its former name, for programs that read the report. Those
+        results do not affect the verdict.
+        """
         target = self.target
         old_checks = tuple(
             check for check in self._checks if successor_checks(check.area, check.name)

@@ -11,7 +11,7 @@ from b2ct.node.causes import Cause, Problem, worst
 
 
 class CheckError(AssertionError):
-    """A check failure with an explicit cause, which overrides the check file's constants.
+    """A check failure with its own cause, which overrides the file's ``OUTSIDE`` and ``LIMIT``.
 
     :param units: the systemd units whose journal explains the failure, instead of ``UNITS``.
     """
@@ -32,7 +32,10 @@ def assert_none(problems: Iterable[Problem], separator: str = "\n") -> None:
 
 @contextlib.contextmanager
 def outside() -> Iterator[None]:
-    """Attribute any assertion that fails in the block to an outside party."""
+    """Blame an outside party, such as a remote server, for a check that fails in the block.
+
+    The site then does not count as broken, so the failure stops no deployment.
+    """
     try:
         yield
     except (AssertionError, pytest.fail.Exception) as error:

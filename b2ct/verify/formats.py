@@ -60,7 +60,11 @@ def summary(report: Report) -> str:
 
 
 def _reach_lines(report: Report, *, verbose: bool) -> Iterator[str]:
-    """Yield the lines on what each network's VMs can reach; open ports only if ``verbose``."""
+    """Yield the report's lines on what the VMs of each virtual network can reach.
+
+    Ports that site.yml opens are listed only if ``verbose``. Ports that answered although they
+    should be closed are always listed, as ``OPEN``.
+    """
     for reach in report.reach:
         yield f"virtual machines on the network {reach.network}"
         yield from wrap(
@@ -89,7 +93,10 @@ def _root_cause_lines(checks: Sequence[Check]) -> Iterator[str]:
 
 
 def _may_be_symptom(check: Check, root_causes: Iterable[Check]) -> bool:
-    """Return whether a root cause is on the failed check's host, or on one that it names."""
+    """Return whether a failed check may merely follow from one of the ``root_causes``.
+
+    That is assumed if a root cause is on the check's host, or on a host that its message names.
+    """
     hosts = {check.host, *re.findall(r"[\w-]+", check.detail)}
     return any(cause.host in hosts for cause in root_causes)
 
@@ -101,7 +108,11 @@ def _host_lines(
     *,
     verbose: bool,
 ) -> Iterator[str]:
-    """Yield a host's section of the text report: a heading, then its checks."""
+    """Yield a host's section of the text report: a heading, then its checks.
+
+    ``same_failures`` maps each failed check to all checks that failed alike, on any host. A failure
+    that may follow from one of the ``root_causes`` gets only one short line.
+    """
     roles = ", ".join(group for group in host.groups if group != "all")
     yield f"{host.host} ({host.address}; {roles})" if roles else f"{host.host} ({host.address})"
     passed = host.count(Outcome.PASSED)
@@ -128,7 +139,11 @@ def _host_lines(
 def _check_lines(
     check: Check, same_failures: Sequence[Check], shown_journals: set[str]
 ) -> Iterator[str]:
-    """Yield a check's lines; a failure on several hosts is explained only at the first."""
+    """Yield a check's lines; a failure on several hosts is explained only at the first.
+
+    ``same_failures`` are the checks that failed alike, including this one. ``shown_journals``
+    collects the journal excerpts that were printed, so that none is repeated.
+    """
     duration = f" ({check.seconds:.1f} s)" if check.seconds >= 1 else ""
     skip_reason = f": {check.detail}" if check.outcome is Outcome.SKIPPED and check.detail else ""
     other_hosts = ", ".join(
@@ -192,7 +207,10 @@ def json_text(report: Report) -> str:
 
 
 def _check_as_json(check: Check) -> dict[str, object]:
-    """Return a check's entry in the JSON report; an old name gets a ``same_as`` key."""
+    """Return a check's entry in the JSON report.
+
+    The entry under a renamed check's former name lists the current names in ``same_as``.
+    """
     same_as = successor_checks(check.area, check.name)
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
     row: dict[str, object] = {}

@@ -28,7 +28,7 @@ def is_named(check: Check, idents: Collection[str]) -> bool:
 
 
 def not_failing(checks: Collection[Check]) -> set[tuple[str, str]]:
-    """Return (host, check ID) for each check whose later failure would count as new.
+    """Return (host, check ID) for each check that is fine now, to detect new failures later.
 
     A skipped check is left out if it fails on another host: a standby skips checks that the active
     node fails, and inherits those failures when it takes over the services.
@@ -42,7 +42,11 @@ def not_failing(checks: Collection[Check]) -> set[tuple[str, str]]:
 
 
 def excuse(check: Check, ignored: Collection[str]) -> str:
-    """Return why a failed check is tolerated, or "" if it stops work and reruns roles."""
+    """Return why a failed check is tolerated, or "" if it stops work and reruns roles.
+
+    It is tolerated if the site itself is not at fault, or if ``--ignore-check`` (``ignored``) names
+    it.
+    """
     if check.cause is not Cause.SITE:
         return CAUSE_TEXT[check.cause]
     if is_named(check, ignored):
@@ -55,8 +59,9 @@ def excuse_in_step(
 ) -> str:
     """Return why a maintenance step tolerates a failed check, or "" if it must stop.
 
-    ``area`` is None if the host could not be checked, which is never tolerated. ``needs`` has the
-    areas that the step depends on; if it is empty, the step depends on all.
+    ``area`` is the check's file, or None if the host could not be checked, which is never
+    tolerated. ``ignored`` has the names given to ``--ignore-check``. ``needs`` has the areas that
+    the step depends on; if it is empty, the step depends on all.
     """
     if area is None:
         return ""

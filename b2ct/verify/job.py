@@ -18,7 +18,11 @@ from b2ct.verify.areas import Area
 
 @dataclass(frozen=True)
 class Job:
-    """One host and the areas to check on it. ``epoch`` is the verification's start time."""
+    """The host under test (``target``), and the check files (``areas``) to run on it.
+
+    ``host`` is testinfra's connection to it, ``fleet`` the whole inventory, and ``epoch`` the
+    verification's start time. :class:`b2ct.verify.engine.Limits` explains the three flags.
+    """
 
     site: Site
     target: Target

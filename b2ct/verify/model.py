@@ -31,7 +31,7 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True)
 class Trial:
-    """A TCP connection attempt from behind NAT. ``listed`` means that site.yml allows it."""
+    """A TCP probe from the VMs' NAT network. ``listed`` means that site.yml allows it."""
 
     target: str
     address: str
@@ -73,7 +73,7 @@ class Reach:
 
     @property
     def evidence(self) -> str:
-        """One sentence that sums up the results of the connection attempts."""
+        """A sentence on how many probed ports answered: closed ones, and those site.yml opens."""
         if not self.tried:
             return "Not tried: this follows from site.yml."
         closed = [probe for probe in self.tried if not probe.listed]
@@ -143,8 +143,8 @@ class Check:
 class HostResult:
     """All checks of one host, in the order in which they ran.
 
-    ``old_checks`` repeat some checks under their old names, for programs that read the report. They
-    do not affect the verdict.
+    ``old_checks`` repeat the renamed checks under their former names, for programs that read the
+    report. They do not affect the verdict.
     """
 
     host: str
@@ -163,7 +163,7 @@ class HostResult:
         return not self.count(Outcome.FAILED) and bool(self.count(Outcome.PASSED))
 
     def worst(self, area: str) -> Outcome | None:
-        """Return an area's overall outcome: failed, else passed, else skipped, else None."""
+        """Return the outcome of one check file: failed, else passed, else skipped, else None."""
         outcomes = {check.outcome for check in self.checks if check.area == area}
         order = (Outcome.FAILED, Outcome.PASSED, Outcome.SKIPPED)
         return next((outcome for outcome in order if outcome in outcomes), None)
@@ -171,7 +171,12 @@ class HostResult:
 
 @dataclass(frozen=True)
 class Report:
-    """The results of one verification of a site."""
+    """The results of one verification of a site.
+
+    ``leftovers`` are things that b2ct created and site.yml no longer lists, and ``not_searched``
+    the nodes that could not be searched for them. ``reach`` says what the VMs of each virtual
+    network can reach.
+    """
 
     site: str
     started_at: datetime
@@ -209,7 +214,11 @@ class Report:
 
     @property
     def good(self) -> bool:
-        """Whether the site is accepted: every host passed, and no leftover gives access."""
+        """Whether the site is accepted: every host passed, and no leftover gives access.
+
+        A leftover is something that was removed from site.yml but still exists, such as a former
+        admin's account.
+        """
         has_leftover_access = any(leftover.access for leftover in self.leftovers)
         return (
             bool(self.hosts) and all(host.good for host in self.hosts) and not has_leftover_access

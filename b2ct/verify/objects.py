@@ -71,7 +71,11 @@ class CloudObjects:
         return sorted(str(name_by_id.get(object_id, object_id)) for object_id in object_ids)
 
     def site_objects(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
-        """Return (spec, oned's element) for each site object of a kind; fail if one is missing."""
+        """Return (site.yml's spec, oned's element) for each site object of a kind.
+
+        The check fails if an object is missing in oned, unless its spec has a ``consent_hint``: a
+        deployment adds such a hook to an existing cloud only with the admin's consent.
+        """
         specs = self.variables.get(f"opennebula_objects_{kind}")
         assert specs is not None, (
             f"the site's {kind} have attributes from the vault: give its password, and check the"

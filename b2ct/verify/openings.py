@@ -67,7 +67,11 @@ def _subtract(whole: _Rectangle, cutout: _Rectangle) -> Iterator[_Rectangle]:
 
 
 def uncovered_rules(rules: Collection[Rule], others: Collection[Rule]) -> list[Rule]:
-    """Return the ``rules`` that open a port or source which ``others`` do not cover."""
+    """Return the ``rules`` that open a port or source which all ``others`` together do not.
+
+    Plain set difference would not do, because nftables merges adjacent ports and subnets into one
+    range. So each rule is treated as a rectangle of ports by source addresses.
+    """
     parsed_others = list(map(_parse_rule, others))
     uncovered = []
     for rule in sorted({*rules} - {*others}):

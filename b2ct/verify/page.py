@@ -156,6 +156,7 @@ def _tooltip(check: Check) -> str:
 
 
 def _svg(parts: list[str], height: int, label: str) -> str:
+    """Wrap elements in an ``<svg>`` of the page's width, with ``label`` for screen readers."""
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {_WIDTH} {height}"'
         f' width="{_WIDTH}" height="{height}" role="img" aria-label="{escape(label)}">\n'

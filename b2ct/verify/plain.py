@@ -33,7 +33,10 @@ _SECRET_NAME: Final = re.compile(r"_(passwords?|secrets|logins?|webhook)$|^(vpn|
 
 
 class NoSite:
-    """A placeholder for the Site, which skips each check that reads more than its name."""
+    """A placeholder for the Site when a plain Ansible inventory is verified.
+
+    It has only the site's name. A check that reads anything else from it is skipped.
+    """
 
     def __init__(self, name: str) -> None:
         self.site = SimpleNamespace(name=name)
@@ -48,12 +51,12 @@ def no_site(inventory: Path) -> Site:
 
 
 def has_site(site: object) -> bool:
-    """Whether the checks run against a site.yml."""
+    """Return whether the checks run against a site.yml, not a plain Ansible inventory."""
     return not isinstance(site, NoSite)
 
 
 def inventory_file(path: Path) -> Path | None:
-    """Return the plain inventory file at or in ``path``; None if it may be a site."""
+    """Return the plain Ansible inventory at or in ``path``; None if it may be a site.yml."""
     try:
         if path.is_dir():
             files = (path / name for name in ("site.yml", *_INVENTORY_FILE_NAMES))
@@ -70,9 +73,10 @@ def inventory_file(path: Path) -> Path | None:
 
 
 def is_used(area: Area, target: Target) -> bool:
-    """Return whether an area applies to a host of a plain inventory.
+    """Return whether a check file (area) applies to a host of a plain Ansible inventory.
 
-    An optional role's area applies only if a variable of that role differs from its default.
+    The admin's own files always apply, and those that need a site.yml never do. An optional role's
+    file applies only if a variable of that role differs from its default.
     """
     if area.file.parent != BUILTIN_CHECKS:
         return True
@@ -83,7 +87,7 @@ def is_used(area: Area, target: Target) -> bool:
 
 
 def prepared(fleet: Fleet) -> Fleet:
-    """Return the fleet with the groups and variables that the inventory plugin would add."""
+    """Return a plain inventory with the groups and variables that b2ct's plugin would add."""
     if not fleet.targets:
         raise B2ctError(
             "the inventory has no hosts",
@@ -105,7 +109,7 @@ class _Variables(dict[str, Any]):
 
 
 def _prepared_target(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
-    """Return a host with the roles' fallback variables set, and its secrets registered."""
+    """Return a host with the roles' fallback variables set, and its secrets to be redacted."""
     variables = _Variables(target.variables)
     # The roles have the same fallbacks.
     if not variables.get("opennebula_node_frontends"):

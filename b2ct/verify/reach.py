@@ -74,7 +74,11 @@ def _nat_openings(site: Site, node_ports: list[tuple[ResolvedNode, Ports]]) -> I
 def _node_openings(
     site: Site, site_network: str, node_ports: list[tuple[ResolvedNode, Ports]], *, routed: bool
 ) -> Iterable[Opening]:
-    """Yield the ports that the nodes' firewalls open to VMs on a site network."""
+    """Yield the ports that the nodes' firewalls open to VMs on a site network.
+
+    ``node_ports`` pairs each node with a service's open ports. Unless the network is ``routed``,
+    only nodes with an address on it can be reached.
+    """
     network = site.networks[site_network]
     subnets = [
         ip_settings.subnet

@@ -43,7 +43,11 @@ class StoppedUnit:
 
 
 def query_command(site: Site, target: Target) -> str:
-    """Return the shell command whose output :func:`stopped_units` reads."""
+    """Return the shell command that prints the state of a node's units for :func:`stopped_units`.
+
+    On an HA node it also prints whether the node holds the virtual IP, because some units run only
+    there.
+    """
     units = [*_required_units(site, target, has_vip=True), *_HELPER_UNITS]
     command = shlex.join(["systemctl", "show", "--all", f"--property={_PROPERTIES}", *units])
     ha_pair = resolve_ha_pair(site)
@@ -81,6 +85,7 @@ def stopped_units(site: Site, target: Target, output: str) -> list[StoppedUnit] 
 
 
 def _is_running(unit: Properties) -> bool:
+    """Return whether a unit is active or starting, and not waiting to restart after a crash."""
     is_restarting = unit.get("SubState", "").startswith("auto-restart")
     return unit.get("ActiveState") in {"active", "activating", "reloading"} and not is_restarting
 
@@ -95,7 +100,11 @@ def _stopped_state_text(unit: Properties) -> str:
 
 
 def _is_wanted(unit: Properties, units: Mapping[str, Properties]) -> bool:
-    """Return whether a helper unit should run now, not only by a timer, socket or reboot."""
+    """Return whether a helper unit should run now, because a target or running unit wants it.
+
+    A unit that a timer or socket starts need not run. A oneshot unit counts only if it should
+    remain active and has been stopped: one that never ran is waiting for the next boot.
+    """
     if unit.get("LoadState") == "not-found" or unit.get("TriggeredBy"):
         return False
     if unit.get("Type") == "oneshot":
@@ -107,7 +116,10 @@ def _is_wanted(unit: Properties, units: Mapping[str, Properties]) -> bool:
 
 
 def _required_units(site: Site, target: Target, *, has_vip: bool) -> list[str]:
-    """Return the units that site.yml requires on a node, each after its dependencies."""
+    """Return the units that site.yml requires on a node, each after its dependencies.
+
+    ``has_vip`` adds the units of the active HA node. Nothing is required on a legacy OS release.
+    """
     release = site.resolved[target.name].release
     if release.legacy:
         return []
@@ -156,7 +168,11 @@ def _cluster_units(target: Target) -> Iterator[str]:
 
 
 def _cloud_units(site: Site, target: Target, *, is_el: bool, has_vip: bool) -> Iterator[str]:
-    """Yield the units that a node needs as database, front-end or hypervisor."""
+    """Yield the units that a node needs as database, front-end or hypervisor.
+
+    In an HA pair, the failover services run only on the node that holds the virtual IP
+    (``has_vip``).
+    """
     groups = target.groups
     variables = target.variables
     if "database" in groups and variables["mariadb_member"] == "arbitrator":
@@ -196,6 +212,10 @@ def _service_units(target: Target) -> Iterator[str]:
 
 
 def _monitoring_units(target: Target, *, is_el: bool) -> Iterator[str]:
+    """Yield the units that a node needs for metrics, alerts and NRPE.
+
+    A webhook whose value only a playbook can expand (``target.unknown``) counts as set.
+    """
     variables = target.variables
     if not variables["monitoring_enabled"]:
         return

@@ -16,7 +16,10 @@ _UNIT_PATTERN = r"/([^/\s@]+)(?:@[^/\s]*)?\.(?:service|socket)(?=/|\s|$)"
 
 @dataclass(frozen=True)
 class Listener:
-    """A listening socket. ``port`` is 0 for a Unix socket; ``unit``, ``program`` may be empty."""
+    """A listening socket, with the systemd unit and the program that own it.
+
+    ``port`` is 0 for a Unix socket. ``unit`` and ``program`` are empty if they are not known.
+    """
 
     unit: str
     protocol: str
@@ -26,7 +29,7 @@ class Listener:
 
     @property
     def targets(self) -> list[str]:
-        """The socket's addresses, as arguments for ``b2ct-guard knock``."""
+        """The addresses for ``b2ct-guard knock`` to connect to; loopback for a wildcard."""
         if self.protocol == "unix":
             return [f"unix:{self.address}"]
         addresses = _LOOPBACKS_BY_WILDCARD.get(self.address, (self.address,))
@@ -37,7 +40,10 @@ class Listener:
 
 
 def listeners(host: Host) -> Iterator[Listener]:
-    """Yield the host's listening TCP, UDP and Unix sockets."""
+    """Yield the host's listening TCP, UDP and Unix sockets.
+
+    UDP sockets on ephemeral ports are left out, because they belong to clients.
+    """
     # Ignore grep's exit code: a process may end while it runs.
     cgroups = host.run("grep -Hs . /proc/[0-9]*/cgroup").stdout
     unit_by_pid = dict(re.findall(rf"(?m)^/proc/(\d+)/cgroup:.*{_UNIT_PATTERN}", cgroups))
@@ -77,7 +83,7 @@ def without_consoles(sockets: Iterable[Listener]) -> list[Listener]:
 
 
 def open_to_users(host: Host, candidates: list[Listener]) -> list[str]:
-    """Return the sockets to which an unprivileged account can connect."""
+    """Return the ``candidates`` to which the user ``nobody`` can connect, as text."""
     targets = sorted({target for listener in candidates for target in listener.targets})
     command = "cd / && runuser -u nobody -- /usr/local/sbin/b2ct-guard knock" + " %s" * len(targets)
     result = host.run(command, *targets)

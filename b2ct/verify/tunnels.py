@@ -21,7 +21,7 @@ _REMOTE_FAULT_PREFIXES: Final = ("it does not answer", "it gives an unknown answ
 
 
 def faults(host: Host, address: str) -> list[str]:
-    """Probe the tunnel to an address from the host; return one message per fault."""
+    """Send a large transfer through the VPN tunnel to an address; return any error lines."""
     result = host.run(
         "python3 -c %s %s %s %s", PROBE_SCRIPT, address, str(TUNNEL_ECHO_PORT), str(_TIMEOUT_S)
     )

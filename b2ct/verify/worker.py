@@ -66,7 +66,11 @@ _TESTINFRA_INTERNALS = re.compile(r"testinfra\.|b2ct://|<class '")
 
 
 def run(job: Job, send: Send) -> None:
-    """Run a host's checks, and pass each result to ``send``."""
+    """Run a host's checks, and pass each result to ``send``.
+
+    It is also reported as a failure if the host is unreachable, pytest itself breaks, or no check
+    applies.
+    """
     writer = _ResultWriter(job, send)
     if not _check_connection(job, writer):
         return
@@ -216,7 +220,11 @@ class _ResultPlugin:
         return report
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """Keep only this job's shard of the checks, and drop old names unless requested."""
+        """Keep only this job's shard of the checks.
+
+        A renamed check also exists under its former name. Those duplicates are dropped first,
+        unless the job asks for them.
+        """
         if not self._job.old_checks:
             items[:] = [
                 item
@@ -305,7 +313,8 @@ class _ResultPlugin:
     def _reason_to_accept(self, area: Area, check: str) -> str:
         """Return site.yml's reason for accepting this check's failure, or "" if it has none.
 
-        A failure is never accepted after the connection to the host was lost.
+        A failure is never accepted after the connection to the host was lost. A check that runs
+        under its former name is also accepted by its current names.
         """
         if self._connection_error or not has_site(self._job.site):
             return ""
@@ -316,7 +325,12 @@ class _ResultPlugin:
         return ""
 
     def _failure_message(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
-        """Return a failed check's message for the admin; also record a lost connection."""
+        """Turn a failed check's exception into a message for the admin.
+
+        An unexpected exception is a bug in the check, and gets its file and line. If the error
+        shows that the host no longer answers, that is recorded, so that the remaining checks fail
+        at once.
+        """
         if call.excinfo is None:
             return report.longreprtext
         error = call.excinfo.value
@@ -366,7 +380,12 @@ class _ResultPlugin:
 
 
 def cause_of(area: Area, check: str, error: BaseException) -> Cause:
-    """Return the cause of a check's failure. A bug in the check counts as the site's fault."""
+    """Return the cause of a check's failure: the site, an outside party, or a limit.
+
+    A CheckError carries its own cause, and the check file declares it for other failures. An
+    unexpected exception is a bug in the check. It counts as the site's fault, so that it is never
+    excused.
+    """
     if isinstance(error, CheckError):
         return error.cause
     is_verdict = isinstance(error, AssertionError | pytest.fail.Exception | CommandTimeoutError)
@@ -388,14 +407,18 @@ def _read_journal_tail(job: Job, units: tuple[str, ...]) -> str:
 
 
 def _title_of(item: pytest.Item) -> str:
-    """Return the first paragraph of a check's docstring, with its parameters if it has some."""
+    """Return a check's title for the report: the first paragraph of its docstring.
+
+    Its pytest parameters follow in brackets, as do findings that it recorded under ``SUBJECT``,
+    such as a version.
+    """
     function = getattr(item, "function", None)
     paragraph = (inspect.getdoc(function) or "").partition("\n\n")[0]
     title = " ".join(paragraph.split()).rstrip(".") or item.name.removeprefix("test_")
     spec = getattr(item, "callspec", None)
-    subjects = [spec.id] if spec is not None else []
-    subjects += [printable(str(value)) for name, value in item.user_properties if name == SUBJECT]
-    return f"{title} ({', '.join(subjects)})" if subjects else title
+    suffixes = [spec.id] if spec is not None else []
+    suffixes += [printable(str(value)) for name, value in item.user_properties if name == SUBJECT]
+    return f"{title} ({', '.join(suffixes)})" if suffixes else title
 
 
 def _skip_reason(report: pytest.TestReport) -> str:
@@ -420,7 +443,11 @@ def command_failure(text: str) -> str:
 
 
 def clean_assertion_message(text: str) -> str:
-    """Return the message of an assertion without testinfra's internals."""
+    """Return the message of an assertion without testinfra's internals.
+
+    An assertion without a message of its own is described from pytest's explanation, as in
+    ``<service x>.is_running is False``.
+    """
     where_match = _WHERE_CLAUSE.match(text)
     if where_match is not None and not _TESTINFRA_INTERNALS.search(where_match["what"]):
         return f"{where_match['what']} is {where_match['value']}"

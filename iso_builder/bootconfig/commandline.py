@@ -80,7 +80,7 @@ def label_pattern(label: str) -> str:
 
 
 def move_label(text: str, old: str, new: str) -> str:
-    """Replace the label ``old`` by ``new`` wherever an argument names a volume by its label."""
+    """Replace the volume label ``old`` by ``new`` in each ``LABEL=`` or by-label argument."""
     pattern = re.compile(
         r"(?P<kind>(?<![A-Za-z])(?:CD)?LABEL=|/dev/disk/by-label/)"
         + label_pattern(old)

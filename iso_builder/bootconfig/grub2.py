@@ -80,7 +80,11 @@ def _parse_entry(lines: list[str], first: int, last: int) -> MenuEntry:
 
 
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
-    """Return every ``menuentry`` of the file, including those of submenus."""
+    """Return every ``menuentry`` of the file, including those of submenus.
+
+    Braces are tracked to find where each entry ends. An entry that ends in ``{ true }`` takes one
+    line, like the heading that b2ct adds.
+    """
     lines = text.splitlines()
     default = _default_entry(lines)
     entries: list[MenuEntry] = []
@@ -201,7 +205,11 @@ menuentry '{model.LOCAL_TITLE}' --id {model.OWN}local {{
 
 
 def menu(change: BootChange, lines: list[str], vendor: MenuEntry) -> list[str]:
-    """Return the lines of b2ct's entries, modelled on the entry ``vendor`` in ``lines``."""
+    """Return the lines of b2ct's menu: a heading, the plan's entries, and the local disk.
+
+    The plan's entries are copies of ``vendor``, the distribution's installer entry in the file's
+    ``lines``.
+    """
     title = _quoted(model.printable_title(change.plan.title))
     output_lines = [f"menuentry {title} --id {model.OWN}title {{ true }}"]
     for entry in change.plan.entries:

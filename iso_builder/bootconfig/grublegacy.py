@@ -31,7 +31,10 @@ def _default_index(lines: list[str]) -> int:
 
 
 def _own_entry_id(title: str, lines: list[str]) -> str:
-    """Return the ID in a b2ct entry's comment, or "": GRUB legacy has no entry IDs."""
+    """Return the ID of an entry that b2ct added, or "" for any other entry.
+
+    GRUB legacy has no entry IDs, so b2ct writes its own into a comment in the entry's ``lines``.
+    """
     for line in lines:
         if match := re.match(rf"\s*#\s*({model.OWN}\S+)", line):
             return match[1]

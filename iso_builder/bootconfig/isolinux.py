@@ -185,7 +185,11 @@ def _render_entry(
 
 
 def menu(change: BootChange, lines: list[str], vendor: MenuEntry) -> list[str]:
-    """Return the lines of b2ct's entries, modelled on the entry ``vendor`` in ``lines``."""
+    """Return the lines of b2ct's menu: the plan's entries, and one for the local disk.
+
+    The plan's entries are copies of ``vendor``, the distribution's installer entry in the file's
+    ``lines``.
+    """
     output_lines = []
     for entry in change.plan.entries:
         output_lines += _render_entry(lines, vendor, change, entry)
@@ -199,7 +203,11 @@ def menu(change: BootChange, lines: list[str], vendor: MenuEntry) -> list[str]:
 
 
 def _keeps_original_line(keyword: str, in_submenu: bool, has_serial: bool) -> bool:
-    """Return whether an original line stays, because no setting of b2ct replaces it."""
+    """Return whether a line of the distribution's menu stays in the edited menu.
+
+    b2ct sets its own default entry, timeout, title and, with ``has_serial``, serial port, so lines
+    that compete with those are dropped. A submenu keeps its timeout and title.
+    """
     if keyword in ("menu default", "menu hidden", "menu autoboot", "ontimeout", "totaltimeout"):
         return False
     if keyword in ("timeout", "menu title"):

@@ -55,7 +55,7 @@ class MenuEntry:
 
     @property
     def checks_medium(self) -> bool:
-        """Whether the installer checks the implanted MD5 first."""
+        """Whether the entry makes the installer verify the ISO's embedded MD5 first."""
         return commandline.has_argument(self.command_line, *commandline.MEDIA_CHECK)
 
     @property
@@ -83,8 +83,8 @@ class LabelReference:
 class BootChange:
     """The parameters of a menu edit. ``old_label`` is the base ISO's volume label.
 
-    ``kickstart_argument`` is ``inst.ks``, or ``ks`` for EL 6. Without ``media_check``
-    no entry checks the medium any more.
+    ``kickstart_argument`` is ``inst.ks``, or ``ks`` for EL 6. Without ``media_check``, no entry
+    verifies the ISO's embedded MD5 any more.
     """
 
     plan: MediaPlan
@@ -101,13 +101,21 @@ class BootChange:
         return commandline.append(text, f"console=tty0 console={self.plan.serial}")
 
     def vendor_line(self, line: str) -> str:
-        """Return an original entry's kernel line with this change's console and media check."""
+        """Return the kernel line of one of the distribution's own entries, adapted to this edit.
+
+        It gets the plan's serial console, and loses its media check if that is turned off.
+        """
         if not self.media_check:
             line = commandline.remove_arguments(line, *commandline.MEDIA_CHECK)
         return self._with_console(line)
 
     def command_line(self, vendor: str, entry: BootEntry) -> str:
-        """Return the original command line ``vendor`` with ``entry``'s arguments added."""
+        """Return the kernel command line for a b2ct entry, built from the distribution's.
+
+        ``vendor`` is the distribution's command line. It gets the entry's kickstart and arguments,
+        and the plan's serial console unless the entry names a console itself. A result that is too
+        long raises MediaError.
+        """
         text = commandline.remove_arguments(vendor, "ks", "inst.ks")
         if not self.media_check:
             text = commandline.remove_arguments(text, *commandline.MEDIA_CHECK)
@@ -161,7 +169,10 @@ def template(entries: Iterable[MenuEntry]) -> MenuEntry:
 
 
 def duplicate_checks(entries: Iterable[MenuEntry]) -> list[MenuEntry]:
-    """Return the entries that differ from another entry only by their media check."""
+    """Return the "test this media" entries that equal another entry but for that check.
+
+    They become duplicates when an edit turns the media check off.
+    """
     all_entries = list(entries)
 
     def without_media_check(entry: MenuEntry) -> tuple[str, str, tuple[str, ...]]:
@@ -177,7 +188,11 @@ def duplicate_checks(entries: Iterable[MenuEntry]) -> list[MenuEntry]:
 
 
 def dropped_lines(entries: Iterable[MenuEntry], change: BootChange) -> set[int]:
-    """Return the 0-based lines of the entries that an edit removes."""
+    """Return the 0-based lines of the entries that an edit removes.
+
+    Those are the entries of an earlier b2ct edit and, if the media check is turned off, the entries
+    that differ from another one only by that check.
+    """
     all_entries = list(entries)
     duplicates = [] if change.media_check else duplicate_checks(all_entries)
     line_indexes: set[int] = set()

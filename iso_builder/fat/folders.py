@@ -52,7 +52,11 @@ def label_entry(label: str, timestamp: int) -> bytes:
 
 
 def dot_entries(own: int, parent: int, timestamp: int) -> bytes:
-    """Return the "." and ".." entries from first clusters; ``parent`` is 0 for the root."""
+    """Return the "." and ".." entries with which every folder except the root starts.
+
+    ``own`` and ``parent`` are the first clusters of the folder and of its parent. ``parent`` is 0
+    if the parent is the root folder.
+    """
     dot = _short_entry(b".          ", _ATTR_DIRECTORY, own, 0, timestamp)
     dot_dot = _short_entry(b"..         ", _ATTR_DIRECTORY, parent, 0, timestamp)
     return dot + dot_dot
@@ -73,7 +77,11 @@ def file_entry(name: str, short: bytes, cluster: int, size: int, timestamp: int)
 
 
 def _long_name_entries(name: str, short_name: bytes) -> bytes:
-    """Return the long-name entries for ``name``, last part first; none if 8.3 is enough."""
+    """Return the long-name entries for ``name``, last part first; none if 8.3 is enough.
+
+    Each entry holds 13 UTF-16 units of the name, and a checksum of the 8.3 name that ties it to the
+    short entry after it.
+    """
     if is_stored_short(name, short_name):
         return b""
     checksum = 0

@@ -147,6 +147,7 @@ def _fat_sectors(bits: int, per_cluster: int, clusters: int) -> int:
 
 
 def _reserved_sectors(bits: int, per_cluster: int) -> int:
+    """Return the number of sectors before the first FAT, including the boot sector."""
     # FAT32 keeps boot sector, FSInfo and their copies there: 32 sectors are usual.
     return max(32, per_cluster) if bits == 32 else _alignment(per_cluster)
 

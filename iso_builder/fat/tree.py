@@ -125,6 +125,7 @@ def _utf16_length(name: str) -> int:
 
 
 def _printable(path: str) -> str:
+    """Escape a path's undecodable bytes, so that it can be shown in a message."""
     return path.encode("utf-8", "backslashreplace").decode("utf-8")
 
 

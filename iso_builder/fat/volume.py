@@ -31,7 +31,11 @@ _SIGNATURE = b"\x55\xaa"
 
 @dataclass
 class _Allocation:
-    """The first cluster of each path, and the (first, count) runs in allocation order."""
+    """The clusters given to the files and folders of a volume, one contiguous run each.
+
+    ``runs`` has (first cluster, cluster count) in the order of allocation. FAT numbers its clusters
+    from 2.
+    """
 
     first_cluster: dict[str, int] = field(default_factory=dict)
     runs: list[tuple[int, int]] = field(default_factory=list)
@@ -117,7 +121,11 @@ def _allocate(tree: FatTree, geometry: Geometry) -> _Allocation:
 
 
 def _boot_sector(geometry: Geometry, *, label: str, serial: int, hidden_sectors: int) -> bytes:
-    """Return the boot sector; ``hidden_sectors`` is the volume's start on the disk."""
+    """Return the FAT boot sector: the BIOS parameter block (BPB), and code that does not boot.
+
+    ``hidden_sectors`` is the volume's start on the disk. The fields follow Microsoft's FAT
+    specification.
+    """
     is_fat32 = geometry.bits == 32
     total_sectors_16 = (
         geometry.total_sectors if geometry.total_sectors < 65536 and not is_fat32 else 0
@@ -164,7 +172,11 @@ def _fsinfo_sector(free_clusters: int, next_free: int) -> bytes:
 
 
 def _fat_bytes(geometry: Geometry, allocation: _Allocation) -> bytes:
-    """Return the used start of the file allocation table; the rest of it is zeros."""
+    """Return the used start of the file allocation table; the rest of it is zeros.
+
+    Entries 0 and 1 are reserved. Each further entry names the next cluster of its file, or marks
+    the file's end.
+    """
     end_of_chain = 0x0FFF_FFFF if geometry.bits == 32 else 0xFFFF
     type_code = "I" if geometry.bits == 32 else "H"
     table = array(type_code, [end_of_chain & ~0xFF | _MEDIA_DESCRIPTOR, end_of_chain])

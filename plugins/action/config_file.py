@@ -12,8 +12,9 @@ _FILE_ATTRIBUTES = ("owner", "group", "mode")
 def settings(text: str, path: str = "") -> list[str]:
     """Return the lines of a configuration that are neither empty nor comments.
 
-    Continued lines are always kept, because programs differ in how they treat a comment in or next
-    to them.
+    A shebang and continued lines are always kept, because programs differ in how they treat a
+    comment in or next to a continued line. If ``path`` is a systemd file, ``Description=`` counts
+    as a comment.
     """
     lines = text.split("\n")
     comment_prefixes = ("#", "Description=") if "/systemd/" in path else ("#",)
@@ -31,7 +32,10 @@ class ActionModule(ActionBase):
     """Runs ``template``, unless that would change only comments."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Run ``template``; if only comments would change, set just owner, group and mode."""
+        """Run ``template``; if only comments would change, set just owner, group and mode.
+
+        The file then keeps its old text, so that a reworded comment does not notify a handler.
+        """
         super().run(tmp, task_vars)
         dry_run = self._run_template(task_vars, check_mode=True, diff=True)
         # Ansible's diff omits large, binary and secret texts; such files count as changed.

@@ -27,7 +27,7 @@ class ActionModule(ActionBase):
     def run(
         self, tmp: str | None = None, task_vars: dict[str, Any] | None = None
     ) -> dict[str, Any]:
-        """Confirm the change, or wait until it is undone."""
+        """Confirm network change ``id`` on the host, or wait until the host has undone it."""
         outcome: dict[str, Any] = super().run(tmp, task_vars)
         _, arguments = self.validate_argument_spec(
             {
@@ -44,7 +44,12 @@ class ActionModule(ActionBase):
         return {**outcome, **self._try(**arguments)}
 
     def _try(self, id: str, expect: str, timeout: int) -> dict[str, Any]:
-        """Poll until change ``id`` has the state ``expect``, confirming it if that is expected."""
+        """Poll the host until network change ``id`` is ``confirmed`` or ``undone``, as expected.
+
+        To reach ``confirmed``, this confirms the change once it is applied. Connection errors are
+        retried until ``timeout``, because the network is changing. If sudo timed out, the host is
+        only busy, and gets more time.
+        """
         result: dict[str, Any] = {"changed": False, "attempts": 0, "reached": False}
         deadline = time.monotonic() + timeout
         last_error = "no attempt was made"

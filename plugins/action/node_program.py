@@ -15,7 +15,10 @@ class ActionModule(ActionBase):
     """Copy the archive of all node programs, and the entry point script of one of them."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Return the entry point's ``copy`` result, as changed if either file has changed."""
+        """Copy the archive of all node programs, then the entry point script of program ``name``.
+
+        Return the script's ``copy`` result, which counts as changed if either file has changed.
+        """
         super().run(tmp, task_vars)
         _, options = self.validate_argument_spec(
             {

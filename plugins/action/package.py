@@ -23,7 +23,11 @@ class ActionModule(package.ActionModule):
     """Run ``ansible.builtin.package``, unless all packages are installed already."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Return "unchanged" if all packages are installed; else run the package module."""
+        """Return "unchanged" if all packages are installed; else run the package module.
+
+        Asking dpkg or rpm is quicker than starting apt or dnf, but works only for plain package
+        names. Before apt runs, an interrupted dpkg run is finished, or apt would refuse to work.
+        """
         _, options = self.validate_argument_spec(
             {
                 "name": {"type": "list", "elements": "str", "required": True},

@@ -15,7 +15,12 @@ class ActionModule(ActionBase):
     _requires_connection = True
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Return ``answers``, whether ``path`` ``exists``, and any requested facts."""
+        """Try to reach the delegate node, and report the outcome instead of failing.
+
+        In the result, ``answers`` says whether the node was reached, and ``exists`` whether it has
+        ``path``. ``gather_subset`` also gathers its facts, and ``close`` closes the connection
+        afterwards.
+        """
         result: dict[str, Any] = super().run(tmp, task_vars)
         _, options = self.validate_argument_spec(
             {

@@ -30,7 +30,12 @@ class ActionModule(ActionBase):
     _requires_connection = True
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Return ``problems``, ``secrets`` and, when the node answers, ``clock``."""
+        """Check the node before a deployment, and return its problems instead of failing.
+
+        The result has the node's ``problems``, those of its ``secrets``, and the bounds of its
+        ``clock`` offset if it answers. ``left_out`` is true for an unreachable node that is
+        ``optional``.
+        """
         result: dict[str, Any] = super().run(tmp, task_vars)
         result |= {"changed": False, "problems": []}
         self._options = dict(self._task.args)
@@ -98,7 +103,11 @@ class ActionModule(ActionBase):
         return _one_line(result["stderr"] or result["stdout"] or f"id -u gave code {result['rc']}")
 
     def _measure_clock_offset(self) -> list[float]:
-        """Return the lower and upper bound of the seconds by which the node's clock is ahead."""
+        """Return the lower and upper bound of the seconds by which the node's clock is ahead.
+
+        The node reads its clock at some point during a round trip, so the fastest of several
+        samples gives the tightest bounds.
+        """
         tightest_bounds = None
         for _ in range(_CLOCK_SAMPLES):
             before = time.time()
@@ -114,7 +123,11 @@ class ActionModule(ActionBase):
 def _secret_problems(
     secrets: Sequence[Mapping[str, Any]], task_vars: Mapping[str, Any]
 ) -> Iterator[dict[str, str]]:
-    """Yield the problems of the secrets that the node's roles need, without their values."""
+    """Yield the problems of the secrets that the node's roles need, without their values.
+
+    If vault.yml exists but no ``vault_*`` variable is loaded, the only problem reported is the
+    missing vault password.
+    """
     if not secrets:
         return
     # b2ct is importable here: the inventory plugin that names the secrets is part of it.

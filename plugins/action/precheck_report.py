@@ -17,9 +17,11 @@ class ActionModule(ActionBase):
     _requires_connection = False
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Fail with all problems of nodes and secrets, unless only optional nodes are down.
+        """Fail with the precheck problems of all nodes and secrets, in one message.
 
-        With ``leave_out``, mark this node as unreachable instead.
+        ``found`` has each node's precheck result. Unreachable optional nodes (``left_out``) are
+        tolerated, unless no node answers at all. With ``leave_out``, the task instead marks its own
+        node as unreachable.
         """
         result: dict[str, Any] = super().run(tmp, task_vars)
         if host_result := self._task.args.get("leave_out"):

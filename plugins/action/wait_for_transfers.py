@@ -19,7 +19,10 @@ class ActionModule(ActionBase):
     """Run the module repeatedly until oned has no transfer in progress."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
-        """Wait for oned's transfers to end; at the timeout, fail and list those still running."""
+        """Wait for oned's transfers to end; at the timeout, fail and list those still running.
+
+        If the task is delegated to another node that is unreachable, that only gives a warning.
+        """
         result: dict[str, Any] = super().run(tmp, task_vars) | {"changed": False}
         options = self.validate_argument_spec(OPTIONS)[1]
         if self._task.check_mode:

@@ -44,9 +44,10 @@ class CallbackModule(CallbackBase):
         self._marked: tuple[Any, Any] | None = None
 
     def v2_runner_on_start(self, host: Any, task: Any) -> None:  # noqa: ANN401
-        """Force ``changed_when`` for this host only, just before its worker gets the task.
+        """Make a task count as changed if an interrupted run may have missed its handlers.
 
-        All hosts share the task object, so the previous task's condition is restored first.
+        This sets ``changed_when`` just before this host's worker gets the task. All hosts share the
+        task object, so the previous override is undone first.
         """
         from b2ct.deploy.catch_up import counts_as_changed
 

@@ -109,7 +109,10 @@ class CallbackModule(CallbackBase):
         self._item_paths.setdefault(_host_task_key(result), []).extend(_target_paths(result))
 
     def v2_runner_item_on_failed(self, result: Any) -> None:  # noqa: ANN401
-        """Record a loop's first failure: ansible-core 2.22 does not mark it in the whole result."""
+        """Remember the message of a loop's first failed item, for the task's result event.
+
+        ansible-core 2.22 does not mark that item in the loop's overall result.
+        """
         result_data = _result_field(result, "result")
         message = (
             _error_summary(result) if result_data.get("censored") else _result_message(result_data)
@@ -124,7 +127,11 @@ class CallbackModule(CallbackBase):
     # -- writing of events
 
     def _write_result(self, result: Any, status: str) -> None:  # noqa: ANN401
-        """Write the ``result`` event of a task on a host; leave out details under no_log."""
+        """Write the ``result`` event of a task on a host; leave out details under no_log.
+
+        ``missed`` says that a ``b2ct.cloud.peer`` task did not reach its node. For a changed task,
+        ``items`` has only the loop items that changed.
+        """
         host = str(_result_field(result, "host").get_name())
         task = _result_field(result, "task")
         result_data = _result_field(result, "result")
@@ -174,7 +181,10 @@ class CallbackModule(CallbackBase):
 
 
 def _result_field(result: Any, name: str) -> Any:  # noqa: ANN401
-    """Return a result's ``host``, ``task`` or ``result``, private before ansible-core 2.19."""
+    """Return the ``host``, ``task`` or ``result`` attribute of Ansible's task result.
+
+    Before ansible-core 2.19, these exist only as private attributes, such as ``_host``.
+    """
     return getattr(result, name if hasattr(result, name) else f"_{name}")
 
 
@@ -224,7 +234,10 @@ def _target_paths(result: Any) -> list[str]:  # noqa: ANN401
 
 
 def _as_string_list(value: Any) -> list[str]:  # noqa: ANN401
-    """Return a string or a sequence as a list of strings; any unset marker gives ``[]``."""
+    """Return a string or a sequence as a list of strings, and anything else as ``[]``.
+
+    Ansible marks an unset task keyword in several ways, not only with None.
+    """
     if isinstance(value, str):
         return [value]
     return [str(name) for name in value] if isinstance(value, list | tuple) else []
@@ -297,7 +310,11 @@ def _warnings(result: Mapping[str, Any]) -> list[str]:
 
 
 def _cause_from_stdout(item_result: Mapping[str, Any]) -> str:
-    """Return the stdout lines that explain a failed program where its stderr does not."""
+    """Return the stdout lines that explain why a program failed, or "".
+
+    dpkg and apt print the cause on stdout. For other programs, stdout is used only if stderr is
+    empty.
+    """
     lines = (
         str(item_result.get("stdout") or "").strip().splitlines() if item_result.get("rc") else []
     )
@@ -311,13 +328,20 @@ def _cause_from_stdout(item_result: Mapping[str, Any]) -> str:
 
 
 def _check_mode_message(result: Mapping[str, Any]) -> str:
-    """Return the message of the first item skipped by check mode; the loop's has no reason."""
+    """Return the message of the first loop item that check mode skipped, or "".
+
+    The loop's overall result does not say why it was skipped.
+    """
     messages = (str(item_result.get("msg")) for item_result in _loop_items(result))
     return next((message for message in messages if "check mode" in message), "")
 
 
 def _error_summary(result: Any) -> str:  # noqa: ANN401
-    """Return the error that ansible-core prints, since 2.19, even for a task with no_log."""
+    """Return the innermost error message of a result's exception, or "".
+
+    Since 2.19, ansible-core itself prints this message even for a task with no_log, so it can be
+    reported for such a task.
+    """
     event = getattr(getattr(result, "exception", None), "event", None)
     messages = []
     while event is not None:

@@ -33,7 +33,10 @@ _WARM_UP_TEMPLATE = (
 
 
 class CallbackModule(CallbackBase):
-    """Renders a template in the process that the workers are forked from."""
+    """Load the Jinja plugins once, in the process from which Ansible forks its workers.
+
+    Otherwise every task would load them again.
+    """
 
     CALLBACK_VERSION = 2.0
     CALLBACK_TYPE = "aggregate"
@@ -41,6 +44,9 @@ class CallbackModule(CallbackBase):
     CALLBACK_NEEDS_ENABLED = True
 
     def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401 - Ansible has no types
-        """Render the warm-up template per play: a role with its own plugins clears the caches."""
+        """Render a template, so that the workers inherit the loaded Jinja plugins.
+
+        This is repeated for each play, because a role with its own plugins clears Ansible's caches.
+        """
         trust = getattr(template, "trust_as_template", str)  # new in ansible-core 2.19
         template.Templar(loader=play.get_loader()).template(trust(_WARM_UP_TEMPLATE))

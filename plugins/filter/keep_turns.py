@@ -39,8 +39,9 @@ def keep_turns(
 ) -> dict[str, int]:
     """Return the update window (an index into ``windows``) of each host and deployed peer.
 
-    A host keeps its deployed window unless too many peers in its groups share it. It then gets its
-    desired window from ``groups``, or else another window.
+    ``groups`` has the desired window of each host, per group of redundant peers. ``deployed`` has
+    each host's current entry of ``windows``. A host keeps that window unless too many of its peers
+    share it. It then gets its desired window, or else another one.
     """
     desired = {host: int(turn) for group in groups for host, turn in group.items() if host in hosts}
     turns = {host: windows.index(start) for host, start in deployed.items() if start in windows}

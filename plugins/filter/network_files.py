@@ -74,7 +74,11 @@ def network_files(
     servers: Sequence[str],
     search: Sequence[str],
 ) -> list[dict[str, str]]:
-    """Return path, mode and content of a host's NetworkManager or systemd-networkd files."""
+    """Return path, mode and content of a host's NetworkManager or systemd-networkd files.
+
+    ``variables`` is the host's ``network_interfaces``. ``servers`` and ``search`` are its DNS
+    servers and search domains.
+    """
     if IMPORT_ERROR is not None:
         raise AnsibleFilterError(
             f"the role network needs the Python package b2ct ({IMPORT_ERROR});"

@@ -45,9 +45,10 @@ def _major_minor(version: str) -> list[int]:
 
 
 def opennebula_line(version: object) -> dict[str, Any]:
-    """Return the facts about the OpenNebula release line that a version belongs to.
+    """Return the entry of meta/opennebula_lines.json for an OpenNebula version.
 
-    An unlisted version gets the next newer line, or else the newest line.
+    A release line is a major and minor version, such as 7.0; the result has it as ``name``. An
+    unlisted version gets the next newer line, or else the newest line.
     """
     lines = json.loads(_RELEASE_LINES_FILE.read_text(encoding="utf-8"))["lines"]
     same_or_newer = (name for name in lines if _major_minor(name) >= _major_minor(str(version)))

@@ -70,8 +70,11 @@ def pacemaker_fencing(
 ) -> dict[str, Any]:
     """Return the STONITH resources, secrets, locations and levels for the fence devices.
 
-    ``fencing`` maps each member to the devices that fence it. In a two-node cluster, fencing of the
-    first member waits for ``delay`` seconds.
+    ``fencing`` maps each member to the devices that fence it. These never run on that member.
+
+    Two nodes that lose contact must not fence each other at once. So in a two-node cluster, fencing
+    of the first member waits for ``delay`` seconds. Without a delay, the second member's devices
+    get a priority, by which Pacemaker decides.
     """
     is_pair = len(members) == 2
     resources = []

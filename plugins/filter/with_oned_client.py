@@ -44,7 +44,10 @@ _CLIENT_IMPORT = re.compile(
 
 
 def with_oned_client(program: str) -> str:
-    """Return a program's source with its import of the oned client replaced by that code."""
+    """Return a program's source with the oned client's code in place of its import.
+
+    The program then needs no other file on the node where it runs.
+    """
     before, after = _CLIENT_IMPORT.split(program)
     imports = "from b2ct_node.client import *\nfrom b2ct_node.user_text import number_of, text_of"
     return before + inline("client") + imports + after

@@ -122,7 +122,11 @@ _PLUGIN_LINE = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site
 
 
 def _secret_expression(secret: Secret) -> str:
-    """Return the Jinja expression that reads a secret from its vault variable."""
+    """Return the Jinja expression that reads a secret from its vault variable.
+
+    An optional secret defaults to an empty mapping. Ansible before 2.19 would parse a password that
+    looks like JSON, so there a string is passed through the ``string`` filter.
+    """
     name = secret.name
     if secret.optional:
         return f"{name} | default({{}})"
@@ -167,7 +171,11 @@ class InventoryModule(BaseInventoryPlugin):
             return False
 
     def parse(self, inventory: Any, loader: Any, path: str, cache: bool = True) -> None:  # noqa: ANN401
-        """Fill Ansible's inventory, or raise an error with all problems of the file."""
+        """Fill Ansible's inventory from site.yml, or raise an error with all its problems.
+
+        Long values that many hosts share become calls of the lookup ``b2ct.cloud.shared``, which
+        finds them in ``STORES``.
+        """
         super().parse(inventory, loader, path, cache)
         if IMPORT_ERROR is not None:
             raise AnsibleError(
@@ -244,7 +252,11 @@ class InventoryModule(BaseInventoryPlugin):
             return frozenset()
 
     def _load_vault(self, file: Path, site: Site) -> Mapping[str, Any]:
-        """Return the variables of vault.yml, decrypted with Ansible's vault passwords."""
+        """Return the variables of vault.yml, decrypted with Ansible's vault passwords.
+
+        The file must be encrypted as a whole, or have inline ``!vault`` values. The values are
+        marked as unsafe, so that Ansible never expands a secret as a template.
+        """
         if not file.is_file():
             return {}
         raw = file.read_bytes()

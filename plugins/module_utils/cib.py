@@ -20,7 +20,12 @@ class CibError(Exception):
 
 
 def merged(cib: str, requested: Mapping[str, Any]) -> str:
-    """Return a CIB's ``configuration`` element with the requested elements merged into it."""
+    """Return a CIB's ``configuration`` element with the requested elements merged into it.
+
+    ``requested`` has cluster properties, resource defaults, resources, constraints and fencing
+    levels; ``absent`` lists the IDs to remove. Requested levels replace all old levels of their
+    node. Everything else in the CIB (Pacemaker's XML configuration) is kept.
+    """
     root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
     configuration = root if root.tag == "configuration" else root.find("configuration")
     if configuration is None:
@@ -89,7 +94,10 @@ def primitive_names(requested: Mapping[str, Any]) -> dict[str, bool]:
 
 
 def stopped_primitives(requested: Mapping[str, Any]) -> set[str]:
-    """Return the primitives that are requested as stopped, and those after them in a group."""
+    """Return the names of the primitives that will not run because of target-role=Stopped.
+
+    In a group, a stopped member also stops all members after it.
+    """
     resources = set()
     for spec in requested.get("resources") or ():
         is_stopped = _is_stopped(spec)
@@ -135,6 +143,7 @@ def _find_or_add_child(parent: ET.Element, tag: str, name: str | None = None) ->
 
 
 def _set_nvpairs(parent: ET.Element, values: Mapping[str, Any]) -> None:
+    """Set each value in the parent's nvpair of that name, or in a new nvpair."""
     for name, value in values.items():
         for pair in parent.findall("nvpair"):
             if pair.get("name") == name:
@@ -242,6 +251,7 @@ def _build_constraints(requested: Mapping[str, Any]) -> Iterator[ET.Element]:
 
 
 def _build_fencing_levels(levels: Iterable[Mapping[str, Any]]) -> Iterator[ET.Element]:
+    """Yield a ``fencing-level`` element for each requested level of a node."""
     for level in levels:
         yield ET.Element(
             "fencing-level",
@@ -270,7 +280,10 @@ def _replace_or_add(parent: ET.Element, element: ET.Element) -> None:
 
 
 def _keep_meta(old: ET.Element, new: ET.Element) -> None:
-    """Copy the old resources' meta attributes into the new ones, unless set there."""
+    """Copy the old resources' meta attributes into the new ones, unless set there.
+
+    So a resource that an admin has disabled stays disabled when its definition is replaced.
+    """
     new_by_id = {resource.get("id"): resource for resource in new.iter()}
     for resource in old.iter():
         new_resource = new_by_id.get(resource.get("id"))
@@ -290,6 +303,7 @@ def _keep_meta(old: ET.Element, new: ET.Element) -> None:
 
 
 def _remove_by_id(root: ET.Element, element_id: str) -> None:
+    """Remove the elements with this ID, at any depth below ``root``."""
     for parent in list(root.iter()):
         for child in list(parent):
             if child.get("id") == element_id:

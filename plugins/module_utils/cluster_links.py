@@ -21,7 +21,10 @@ _TCP_SERVICES = {
 
 @dataclass(frozen=True)
 class Link:
-    """A working network link to a cluster peer. Without addresses, it may use any device."""
+    """A working network link to a cluster peer.
+
+    If the addresses and the device are unknown, they are empty: the service may use any device.
+    """
 
     service: str
     peer: str = "its peers"
@@ -60,7 +63,11 @@ def _link_via_route(
 
 
 def _corosync_links(run: Callable[..., str]) -> Iterator[Link]:
-    """Yield Corosync's connected knet links, or one unspecific link if they are unknown."""
+    """Yield Corosync's connected knet links to each peer.
+
+    If Corosync runs but reports no knet links, yield one link without addresses, which stands for
+    any network device.
+    """
     status = run("corosync-cfgtool", "-n")
     if "transport knet" not in status:
         if run("systemctl", "is-active", "corosync.service"):
@@ -73,7 +80,11 @@ def _corosync_links(run: Callable[..., str]) -> Iterator[Link]:
 
 
 def _heartbeat_links(run: Callable[..., str]) -> Iterator[Link]:
-    """Yield Heartbeat's working unicast links to each live peer."""
+    """Yield Heartbeat's working unicast links to each live peer.
+
+    Where the links cannot be determined, yield one without addresses, which stands for any network
+    device. A ``ucast`` line with this host's own address is skipped.
+    """
     settings = _read_if_exists("/etc/ha.d/ha.cf")
     if not settings or not run("systemctl", "is-active", "heartbeat.service"):
         return

@@ -24,7 +24,11 @@ class Failure:
 
 @dataclass(frozen=True)
 class ClusterState:
-    """The members of a cluster, and the resources that run on them."""
+    """The members of a Pacemaker cluster, and the resources that run on them.
+
+    ``running`` maps each resource to the nodes on which it is active. ``pending`` counts the
+    resources with an operation in progress.
+    """
 
     quorate: bool
     online: tuple[str, ...]
@@ -55,8 +59,9 @@ class ClusterState:
     def stuck(self, requested: Mapping[str, bool]) -> list[tuple[str, str]]:
         """Return (resource, node) for each failed start that keeps a resource stopped.
 
-        Pacemaker does not retry such a start. A resource that needs only one node, and runs on
-        another node, is not stuck.
+        Pacemaker does not retry such a start. ``requested`` maps each resource to whether it must
+        run on every member. A resource that needs only one node, and runs on another node, is not
+        stuck.
         """
         failed_starts = set()
         for failure in self.failures:

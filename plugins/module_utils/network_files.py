@@ -25,8 +25,10 @@ _COMPARED_MATCH_KEYS = frozenset({"Name", "PermanentMACAddress", "MACAddress"})
 class Device:
     """A network device as a set of network files describes it.
 
-    ``name`` is the kernel's name. ``creation_settings`` can be applied only by creating the device
-    anew (bond mode, VLAN tag); ``text`` holds all of its settings.
+    ``name`` is the kernel's name, and the ``kind`` "card" is a physical NIC. ``creation_settings``
+    can be applied only by creating the device anew (bond mode, VLAN tag); ``text`` holds all of its
+    settings. ``parent`` is the device below a VLAN, and ``controller`` the bond or bridge of a
+    port.
     """
 
     name: str
@@ -195,9 +197,10 @@ def _first_value(settings: Iterable[tuple[str, str, str]], section: str, key: st
 
 
 def plan_activation(before: Mapping[str, Device], after: Mapping[str, Device]) -> Activation:
-    """Return the changes that turn the devices of one file set into those of another.
+    """Return the device changes that lead from the old network files to the new ones.
 
-    A bridge is never re-created, because the VMs on it would lose their connection.
+    All devices are virtual, except NICs (kind "card"). A bridge is never re-created, because the
+    VMs on it would lose their connection.
     """
     virtual = {name for name, device in after.items() if device.kind != "card"}
     delete = {name for name, old in before.items() if old.kind != "card" and name not in after}
@@ -246,6 +249,9 @@ def lost_uplinks(
     before: Mapping[str, Device], after: Mapping[str, Device], links: Sequence[Mapping[str, Any]]
 ) -> Iterator[str]:
     """Describe each bridge or bridge uplink that running VMs would lose permanently.
+
+    That is a bridge that the change deletes, or a port that it takes out of a bridge which
+    OpenNebula has created. A VM's tap devices are named ``one-*``.
 
     :param links: the output of ``ip -json link show``.
     """

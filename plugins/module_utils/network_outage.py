@@ -25,7 +25,11 @@ _LIVE_KEYS = frozenset(
 
 
 def interrupted_devices(before: Mapping[str, Device], after: Mapping[str, Device]) -> set[str]:
-    """Return the devices that may stop passing packets during the change."""
+    """Return the devices that may stop passing packets while network files are changed.
+
+    These are the deleted and released devices. Of those that are brought up again, they are the new
+    ones, bond ports, and those with a changed setting that cannot be applied live.
+    """
     change = plan_activation(before, after)
     names = {*change.delete, *change.released}
     for name in dict(change.links):
@@ -67,7 +71,11 @@ def with_upper_devices(names: Iterable[str], links: Sequence[Mapping[str, Any]])
 def is_cut(
     link: Link, interrupted: set[str], before: Mapping[str, Device], after: Mapping[str, Device]
 ) -> bool:
-    """Return whether a cluster link loses its device, its address or its route to the peer."""
+    """Return whether a cluster link loses its device, its address or its route to the peer.
+
+    A link with an unknown device counts as cut by any interrupted device, lost address or lost
+    route.
+    """
     lost_addresses = _addresses(before) - _addresses(after)
     if not link.device:
         return bool(interrupted or lost_addresses or _routes(before) - _routes(after))

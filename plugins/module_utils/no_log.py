@@ -13,7 +13,10 @@ except ImportError:  # before 2.22
 
 
 def hide(module: AnsibleModule, secrets: Iterable[str]) -> None:
-    """Mask secrets in Ansible's output. Since 2.22, ``no_log_values`` has no effect."""
+    """Mask secrets in Ansible's output.
+
+    From ansible-core 2.22 on, they must be registered: ``no_log_values`` has no effect there.
+    """
     if register_secrets:
         register_secrets(secrets)
     else:

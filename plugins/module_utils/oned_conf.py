@@ -87,6 +87,7 @@ class _ConfParser:
         return False
 
     def read_name(self) -> str:
+        """Consume the name of an attribute or key, and return it in upper case."""
         self.skip_blanks()
         match = _NAME.match(self.text, self.position)
         if not match:
@@ -95,6 +96,7 @@ class _ConfParser:
         return match[0].upper()
 
     def read_value(self) -> ValueSpan:
+        """Consume a quoted or bare value, and return it unquoted with its position."""
         self.skip_blanks()
         start = self.position
         if match := _QUOTED.match(self.text, start):
@@ -154,6 +156,7 @@ def format_value(value: Scalar) -> str:
 
 
 def _has_value(span: ValueSpan, value: Scalar) -> bool:
+    """Return whether a value in the file equals a setting; a boolean is ``yes`` or ``no``."""
     expected = ("yes" if value else "no") if isinstance(value, bool) else str(value)
     return span.value == expected
 
@@ -278,7 +281,11 @@ def replace_settings(
 
 
 def _spans_by_path(entry: Entry) -> dict[str, ValueSpan]:
-    """Return an attribute's values by path, such as ``VM_MAD/kvm/TYPE``."""
+    """Return an attribute's values by path, such as ``VM_MAD/kvm/TYPE``.
+
+    A path contains what tells repeated attributes apart: a vector's ``NAME``, or the value itself
+    for a list such as ``VM_RESTRICTED_ATTR``.
+    """
     if entry.single:
         label = f"/{entry.single.value}" if _LIST_ATTRIBUTE.fullmatch(entry.name) else ""
         return {entry.name + label: entry.single}
@@ -297,7 +304,12 @@ def _raw_values_by_path(text: str) -> dict[str, str]:
 
 
 def _undo_noted_changes(text: str) -> str:
-    """Undo the changes that b2ct's notes record, except for values edited by hand since."""
+    """Undo the changes that the "Changed by b2ct" comments record, and drop the comments.
+
+    Each comment holds a value's path, its former text and the text that b2ct wrote. A value that
+    was edited by hand since then stays. A former text of None means that b2ct added the key or
+    attribute, so it is removed.
+    """
     try:
         notes = {(path, new): old for path, old, new in map(json.loads, _NOTE.findall(text))}
     except (ValueError, TypeError):

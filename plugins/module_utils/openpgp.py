@@ -30,7 +30,11 @@ def _gpg(home: Path, *arguments: str, data: bytes = b"") -> subprocess.Completed
 
 
 def _primary_keys(home: Path) -> list[str]:
-    """Return the fingerprints of a keyring's primary keys."""
+    """Return the fingerprints of a keyring's primary keys.
+
+    In gpg's colon format, that is the tenth field of the first ``fpr`` line after each ``pub``
+    line. Later ``fpr`` lines belong to subkeys.
+    """
     fingerprints = []
     awaits_fingerprint = False
     for line in _gpg(home, "--list-keys").stdout.decode("utf-8", "replace").splitlines():

@@ -52,7 +52,11 @@ _MIRROR_PATHS = {
 
 
 def is_direct(url: str, settings: Settings) -> bool:
-    """Return whether a URL bypasses the proxy. No DNS lookup is made."""
+    """Return whether a URL bypasses the proxy. No DNS lookup is made.
+
+    It does if its host is a name without a dot, or is in one of the domains or subnets of
+    ``settings["direct"]``.
+    """
     host = (urlsplit(url).hostname or "").rstrip(".")
     exceptions = settings.get("direct") or ()
     try:
@@ -79,6 +83,7 @@ class _SelectiveProxyHandler(urllib.request.ProxyHandler):
         self._settings = settings
 
     def proxy_open(self, req: urllib.request.Request, proxy: str, type: str) -> Any:  # noqa: ANN401 - urllib's signature
+        """Route a request through the proxy, or return None so that urllib sends it directly."""
         if is_direct(req.full_url, self._settings):
             return None
         return super().proxy_open(req, proxy, type)
@@ -116,7 +121,12 @@ def _mirror_lacks(url: str, settings: Settings) -> bool:
 def _dnf_section_options(
     section_name: str, section_text: str, settings: Settings
 ) -> dict[str, str | None]:
-    """Return the options to set in a section of a dnf file; None disables an option."""
+    """Return the options to set in a section of a dnf file; None disables an option.
+
+    ``[main]`` gets the proxy. A distribution repository is pointed to the site's mirror. With
+    ``ask_mirror``, an optional one that the mirror lacks keeps its URL. A repository whose URLs all
+    bypass the proxy gets ``proxy=_none_``.
+    """
     proxy = settings.get("proxy")
     mirror = settings.get("mirror")
     if section_name == "main":
@@ -149,9 +159,13 @@ def _dnf_section_options(
 
 
 def without_settings(text: str) -> str:
-    """Return a dnf file's text as it was before :func:`with_settings`."""
+    """Return a dnf file's text as it was before :func:`with_settings`.
+
+    Remove b2ct's marked blocks, and enable the lines that it has commented out.
+    """
 
     def keep_foreign_lines(block: re.Match[str]) -> str:
+        """Return the lines of a marked block, without the options that b2ct writes."""
         # Keep other lines: a tool that enables repositories may have added an option to b2ct's
         # block.
         return re.sub(r"(?m)^(?:baseurl|proxy|skip_if_unavailable) *=.*\n", "", block[1])
@@ -161,7 +175,11 @@ def without_settings(text: str) -> str:
 
 
 def with_settings(text: str, settings: Settings) -> str:
-    """Return dnf.conf or a .repo file with these settings in place of b2ct's former ones."""
+    """Return dnf.conf or a .repo file with these settings in place of b2ct's former ones.
+
+    In each section, the replaced options are commented out, and the new ones follow in a marked
+    block. :func:`without_settings` can thus undo the change.
+    """
     # a site's own repository, even with a distribution's ID
     if text.startswith("# Ansible managed"):
         settings = {**settings, "mirror": ""}
@@ -197,7 +215,11 @@ def _apt_proxy_config(settings: Settings) -> str:
 
 
 def _desired_files(root: Path, settings: Settings, anchors_dir: Path, *, dnf: bool) -> FileContents:
-    """Return the desired content of every file that the settings affect, by path."""
+    """Return the desired content of every file that the settings affect, by path.
+
+    None means that a file must not exist, such as the certificate of a CA that is no longer
+    trusted. ``anchors_dir`` is the system's folder for extra CAs.
+    """
     contents: FileContents = dict.fromkeys(sorted(anchors_dir.glob("b2ct-trust-*.crt")))
     # One file per certificate, because Debian reads only one from each file.
     for certificate in re.findall(
@@ -239,6 +261,9 @@ def _write_or_delete(path: Path, text: str | None) -> None:
 
 def apply(settings: Settings, root: Path = Path("/"), *, check: bool = False) -> list[str]:
     """Bring a node's files in line with the settings, and return the paths that differed.
+
+    A marker file exists from a change of the trusted CAs until the CA bundle is rebuilt, so that
+    the next run finishes an interrupted one.
 
     :param check: change nothing.
 

@@ -32,7 +32,11 @@ def problem(description: str, remedy: str) -> dict[str, str]:
 
 
 def find_problems(facts: Mapping[str, Any], required: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return the problems of a node, from its facts and the module's options."""
+    """Return the ways in which a node misses the site's requirements, each with a remedy.
+
+    ``facts`` is what the precheck module has measured on the node, and ``required`` holds that
+    module's options.
+    """
     return [
         *_release_problems(facts, required),
         *_network_problems(facts),
@@ -82,7 +86,11 @@ def _release_problems(
 
 
 def _network_problems(facts: Mapping[str, Any]) -> Iterator[dict[str, str]]:
-    """Yield problems with DNS names, VPN routes and unreachable repositories."""
+    """Yield problems with DNS names, VPN routes and unreachable repositories.
+
+    ``facts`` are the precheck's measurements on the node. ``cut_off`` maps an SSH client to the VPN
+    subnet that contains it, and ``silent`` maps an unreachable repository's URL to the error.
+    """
     for name, reason in sorted(facts["unresolved"].items()):
         yield problem(
             f"the name {name} does not resolve: {reason}",
@@ -103,7 +111,11 @@ def _network_problems(facts: Mapping[str, Any]) -> Iterator[dict[str, str]]:
 def _port_problems(
     facts: Mapping[str, Any], required: Mapping[str, Any]
 ) -> Iterator[dict[str, str]]:
-    """Yield a problem for each required port on which an unexpected program listens."""
+    """Yield a problem for each required port on which an unexpected program listens.
+
+    ``facts["taken"]`` has the programs that listen on each port, with "?" for one whose name cannot
+    be read. ``facts["hidden"]`` has the running programs whose sockets cannot be read.
+    """
     for port_spec in required.get("ports") or ():
         key = f"{port_spec.get('protocol') or 'tcp'}/{port_spec['port']}"
         expected_programs = set(port_spec.get("programs") or ())

@@ -116,7 +116,11 @@ def inspect_each_lun(
 
 
 def visible_wwids(run: CommandRunner) -> list[str]:
-    """Return the WWIDs of all whole disks on this node."""
+    """Return the WWIDs of all whole disks on this node.
+
+    They are taken from /dev/disk/by-id. udev's ``wwn-0x…`` is the WWID without its leading type
+    digit 3.
+    """
     wwids = set()
     if BY_ID.is_dir():
         for link in BY_ID.iterdir():

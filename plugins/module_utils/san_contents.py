@@ -251,7 +251,7 @@ def erase_refusals(
 def foreign_disks(
     luns: Mapping[str, InspectedLun], group: str
 ) -> dict[str, tuple[str, DiskContents]]:
-    """Return device and contents of each disk that holds anything but this volume group."""
+    """Return (device, contents) by name for each LUN with data other than this volume group."""
     return {
         name: (lun.device, lun.contents)
         for name, lun in luns.items()
@@ -266,7 +266,12 @@ def volume_group_refusals(
     cluster: str,
     locked_by: str,
 ) -> list[str]:
-    """Return why the volume group must not be created or used on these disks."""
+    """Return why the volume group must not be created or used on these disks.
+
+    ``erase`` is the admin's consent: by LUN name, the fingerprint of the contents that may be lost.
+    ``cluster`` is this site's DLM cluster, and ``locked_by`` is the one that owns the existing
+    group.
+    """
     messages = erase_refusals(foreign_disks(luns, group), erase, "san")
     group_exists = any(lun.contents.group == group for lun in luns.values())
     if group_exists and cluster and locked_by != cluster:

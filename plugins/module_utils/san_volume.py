@@ -50,7 +50,9 @@ def group_steps(run: CommandRunner, volume: SharedVolume, erase: Mapping[str, st
     LVM runs without --yes, so that it refuses a disk with contents that this module did not
     recognize.
 
-    :param erase: marks of the contents that may be erased, by the name of the disk
+    :param erase: the admin's consent: by disk name, the fingerprint of the contents that may be
+    erased
+
     :raises SanError: a new disk has contents that may not be erased.
     """
     rc, out, _ = run("vgs", "--noheadings", "--options", "pv_name", volume.group)
@@ -165,8 +167,9 @@ def grow_file_system_steps(
 ) -> list[Step]:
     """Return the steps that grow the mounted file system, and add journals for new nodes.
 
-    A small difference between ``fs_bytes`` and ``volume_bytes`` is normal: it is metadata, or less
-    than a file system can grow by.
+    The file system is grown if the volume has just been extended (``has_grown``), or is much
+    larger. A small difference between ``fs_bytes`` and ``volume_bytes`` is normal: it is metadata,
+    or less than a file system can grow by.
     """
     steps = []
     if has_grown or volume_bytes - fs_bytes > max(_SIZE_TOLERANCE_BYTES, volume_bytes // 10):

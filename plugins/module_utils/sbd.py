@@ -68,6 +68,8 @@ def read_slots(list_output: str) -> dict[str, str]:
 def inspect_sbd_disk(run: CommandRunner, lun: Lun) -> SbdDisk:
     """Find a LUN's device, and read its SBD header or its other contents.
 
+    Non-zero bytes where the header would go count as "unknown data", even without a signature.
+
     :raises SanError: the disk is missing, has too few paths, or cannot be read.
     """
     device, _ = find_device(run, lun)
@@ -123,6 +125,9 @@ def header_refusals(
 ) -> list[str]:
     """Return why SBD headers must not be written on these disks.
 
+    A disk with other contents or other timeouts needs the admin's consent: ``erase`` must have the
+    fingerprint of its contents under its name.
+
     :param running_on: the nodes on which SBD runs. While it runs, no header is replaced.
     """
     stop_hint = "stop the cluster on all members first: systemctl stop pacemaker corosync"
@@ -144,7 +149,11 @@ def header_refusals(
 
 
 def header_steps(name: str, disk: SbdDisk, expected: SbdHeader) -> list[Step]:
-    """Return the steps that initialize a disk; none if it has the expected header."""
+    """Return the steps that write a disk's SBD header; none if it has the expected one.
+
+    Other contents are wiped first, so check the admin's consent with ``header_refusals`` before.
+    sbd's options ``-1`` and ``-4`` are the watchdog and msgwait timeouts.
+    """
     if disk.header == expected:
         return []
     label = f"{name} ({disk.device})"

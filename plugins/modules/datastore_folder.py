@@ -69,7 +69,11 @@ def links_to_volume(path: Path, volume: Path) -> bool:
 
 
 def why_not_linkable(path: Path, volume: Path) -> str:
-    """Return why the folder cannot be replaced by a symlink to the volume; "" if it can."""
+    """Return why the folder cannot be replaced by a symlink to the volume; "" if it can.
+
+    The volume must be mounted. The folder may hold only folders and ``.monitor`` files, so that no
+    image or disk is hidden.
+    """
     if not os.path.ismount(volume):
         return "nothing is mounted there"
     for entry in walk_tree(path) if os.path.lexists(path) else ():
@@ -105,7 +109,7 @@ def replace_with_symlink(path: Path, target: Path) -> None:
 
 
 def main() -> None:
-    """Run the module."""
+    """Link OpenNebula's datastore folder to a volume, or warn if that is not safe."""
     spec = {name: {"type": "path", "required": True} for name in ("path", "volume")}
     module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
     path = Path(module.params["path"])

@@ -93,7 +93,11 @@ _OPTIONS: dict[str, Any] = {
 
 
 def main() -> None:
-    """Run the module."""
+    """Compare the given settings with what this node runs, and change nothing.
+
+    Fail if applying a changed setting (``edits``) would lose data or split a cluster. Otherwise
+    return the deployed values.
+    """
     module = AnsibleModule(_OPTIONS, supports_check_mode=True)
     result = compare(module.params)
     refusals = [str(Edit(**edit)) for edit in result.pop("edits")]

@@ -144,9 +144,10 @@ class Grubby:
         return [line.split() for line in re.findall(r'^args="(.*)"$', info, re.MULTILINE)] or [[]]
 
     def set_arguments(self, desired: list[str]) -> None:
-        """Set the arguments in all boot entries.
+        """Set b2ct's kernel arguments in all boot entries, and remove its former ones.
 
-        Foreign arguments of the same name are recorded, and restored when b2ct's are removed.
+        If one replaces an argument of the same name that b2ct has not set, that argument is
+        recorded. It is restored once b2ct no longer sets the name.
         """
         foreign = [
             argument
@@ -180,7 +181,10 @@ def ensure_arguments(
 ) -> dict[str, object]:
     """Set the kernel arguments in the boot loader, and return the module's result.
 
-    The result's ``restart`` says why the node needs a reboot; it is empty if it needs none.
+    ``drop_in`` is the template of Debian's GRUB drop-in. If it is empty, grubby is used.
+
+    The result's ``restart`` says why the node needs a reboot, and is empty if it needs none. For
+    that, removed arguments are remembered in /run until the next boot.
     """
     for argument in desired:
         if not _ARGUMENT.fullmatch(argument):
@@ -229,6 +233,7 @@ def main() -> None:
     )
 
     def run(program: str, *arguments: str) -> str:
+        """Run a program and return its output, or raise BootLoaderError."""
         path = module.get_bin_path(program)
         if not path and module.check_mode:
             return ""  # a real run installs the program first

@@ -158,7 +158,10 @@ class HostInspector:
         return out if code == 0 else ""
 
     def nics_by_mac(self) -> dict[str, str]:
-        """Return the kernel's name of each NIC, by its permanent MAC address."""
+        """Return the kernel's name of each NIC, by its permanent MAC address.
+
+        Virtual interfaces are skipped, except for veth devices.
+        """
         names_by_mac: dict[str, str] = {}
         for line in self.run("ip", "-d", "-o", "link", "show").splitlines():
             name = line.split(":")[1].strip().partition("@")[0]
@@ -203,6 +206,11 @@ class NetworkFileChange:
     """The difference between the host's network files and the requested ones."""
 
     def __init__(self, module: AnsibleModule) -> None:
+        """Compare the requested network files with the host's, and work out the effects.
+
+        ``stale`` are b2ct's files (option ``owned``) that are no longer requested. ``before`` and
+        ``after`` are the devices that the current and the requested files define.
+        """
         parameters = module.params
         self.backend: str = parameters["backend"]
         self.host = HostInspector(module)
@@ -234,7 +242,11 @@ class NetworkFileChange:
         self.cut_links, self.spare_links = self._cluster_links()
 
     def _cluster_links(self) -> tuple[list[Link], list[Link]]:
-        """Return the cluster links that the change cuts, and other links to the same peers."""
+        """Return (cut links, spare links) for the connections of cluster services to peers.
+
+        The change interrupts the cut links. The spare ones lead to the same peers, and stay up. A
+        restart of an older systemd-networkd also interrupts all bonds.
+        """
         if self.running_devices == self.after and not self.ifdown_devices:
             return [], []
         interrupted = interrupted_devices(self.running_devices, self.after) | set(
@@ -256,7 +268,10 @@ class NetworkFileChange:
         return cut, spare
 
     def _ifupdown_edits(self) -> dict[str, tuple[str, str, tuple[str, ...]]]:
-        """Return (old text, new text, devices) by ifupdown file from which b2ct takes devices."""
+        """Return the edits of ifupdown's files that hand devices over to systemd-networkd.
+
+        The result maps each path to (old text, new text, names of the devices commented out).
+        """
         edits = {}
         for path in ("/etc/network/interfaces", *glob_paths("/etc/network/interfaces.d/*")):
             text = read_regular_file(path)
@@ -273,6 +288,7 @@ class NetworkFileChange:
         return [path for path, text in self.requested.items() if self._differs(path, text)]
 
     def _differs(self, path: str, text: str) -> bool:
+        """Return whether a file is missing, or differs in mode, owner or non-comment text."""
         current = self.current_texts[path]
         if current is None or strip_comments(current) != strip_comments(text):
             return True
@@ -396,7 +412,12 @@ class NetworkFileChange:
         return {path: text for path, text in texts.items() if text}
 
     def stage(self) -> str:
-        """Write the files that apply and undo the change to the pending folder; return its ID."""
+        """Prepare the change in the pending folder without applying it, and return its ID.
+
+        The folder gets the ``old`` and ``new`` network files, and lists of the devices, addresses
+        and routes for the ``apply`` and ``undo`` steps. The network role's script
+        ``network-transaction`` carries these out.
+        """
         change_id = datetime.datetime.now(tz=datetime.timezone.utc).strftime("%Y%m%dT%H%M%S%fZ")
         shutil.rmtree(PENDING_DIR, ignore_errors=True)
         STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -478,6 +499,7 @@ def _back_up(path: str, tree: Path) -> None:
 
 
 def _write_into_tree(tree: Path, path: str, text: str, mode: int) -> None:
+    """Write a file to the same path below ``tree``, creating its parent folders."""
     destination = tree / path.lstrip("/")
     destination.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     destination.write_text(text, encoding="utf-8", errors="surrogateescape")
@@ -485,7 +507,11 @@ def _write_into_tree(tree: Path, path: str, text: str, mode: int) -> None:
 
 
 def module_result(change: NetworkFileChange, change_id: str | None) -> Mapping[str, Any]:
-    """Return the module's result."""
+    """Return the module's result.
+
+    ``cut_addresses`` are this host's ends of the cluster links that the change interrupts.
+    ``needed_addresses`` are the peers' ends of the links that must stay up meanwhile.
+    """
     descriptions = change.descriptions()
     return {
         "changed": bool(descriptions),
@@ -498,7 +524,7 @@ def module_result(change: NetworkFileChange, change_id: str | None) -> Mapping[s
 
 
 def main() -> None:
-    """Run the module."""
+    """Validate a change of the host's network files, and stage it without applying it."""
     module = AnsibleModule(
         argument_spec={
             "backend": {

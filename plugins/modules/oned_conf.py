@@ -74,7 +74,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import (
 
 
 def main() -> None:
-    """Run the module."""
+    """Set attributes in oned.conf or a file with the same syntax.
+
+    With ``exclusive``, the settings of earlier such calls are undone first.
+    """
     module = AnsibleModule(
         argument_spec={
             "path": {"type": "path", "required": True},

@@ -119,7 +119,11 @@ class Acl(Kind):
         return self.find()  # no name has changed, so the cached pools stay valid
 
     def plan(self, element: Element | None) -> ChangePlan:
-        """Return the plan that adds the rule, and removes same-scope rules with other rights."""
+        """Return the plan that adds the rule, and removes rules that it supersedes.
+
+        Those have the same scope (users, resources and zone), but other rights. With ``state:
+        absent``, all rules of the scope are removed. ``element`` is oned's whole ACL pool.
+        """
         scope = rules.encode_scope(self.params, self.lookup.id_of)
         user_mask, resource_mask, zone_mask = scope
         same_scope = [

@@ -104,6 +104,7 @@ class BackupJob(Owned):
         return {**super().settings(element), "priority": number_of(element, "PRIORITY")}
 
     def requested_settings(self) -> dict[str, Any]:
+        """Return the requested settings, with the template's ``PRIORITY`` as ``priority``."""
         priority = str(super().requested_template().get("PRIORITY", "")).strip()
         if priority and not re.fullmatch("[0-9]{1,2}", priority):
             raise OneError(f"{self.label} has the PRIORITY {priority!r}", "write 0 to 99")
@@ -170,7 +171,10 @@ class BackupJob(Owned):
         )
 
     def plan_extras(self, element: Element) -> ChangePlan:
-        """Return the plan that adds or updates the job's weekly scheduled action."""
+        """Return the plan that adds or updates the job's weekly scheduled action.
+
+        Its ``TIME`` is the next occurrence of the requested time on one of the requested weekdays.
+        """
         # b2ct's action is the oldest weekly one. It is updated in place, so that it stays the
         # oldest.
         weekly = filter(_is_weekly, element.findall("TEMPLATE/SCHED_ACTION"))
@@ -211,7 +215,11 @@ def _is_weekly(action: Element) -> bool:
 
 
 def _describe_schedule(action: Element) -> str:
-    """Describe a weekly action by time of day and days; oned advances TIME by whole days."""
+    """Describe a weekly scheduled action, such as ``02:30 on days 0,3``.
+
+    oned advances ``TIME`` by whole days, so only its time of day matters. It is clamped to a range
+    that ``datetime`` accepts.
+    """
     timestamp = min(max(number_of(action, "TIME"), 0), 1 << 33)
     return f"{datetime.fromtimestamp(timestamp):%H:%M} on days {text_of(action, 'DAYS')}"
 

@@ -150,7 +150,11 @@ class Datastore(Clustered):
         return attributes
 
     def requested_template(self) -> dict[str, Any]:
-        """Return the attributes from ``driver_template``, ``template`` and the other options."""
+        """Return the attributes from ``driver_template``, ``template`` and the other options.
+
+        An automatic NFS mount defaults to ``nosuid,nodev``. With ``only_registered_bridges``,
+        ``BRIDGE_LIST`` keeps only OpenNebula's hosts, unless none would remain.
+        """
         requested = {**self._driver_attributes(), **super().requested_template()}
         attributes = {
             key.upper(): self.params[key] for key in ("ds_mad", "tm_mad") if self.params[key]
@@ -172,7 +176,10 @@ class Datastore(Clustered):
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        """Return the requested attributes, adjusted to what an existing datastore can take."""
+        """Return the requested attributes, adjusted to what an existing datastore can take.
+
+        ``SAFE_DIRS`` keeps the web interface's upload folder, which b2ct-uploads has added there.
+        """
         requested = self.requested_template()
         # A backup datastore has no transfer driver, whatever the task requests.
         if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
@@ -230,7 +237,8 @@ class Datastore(Clustered):
     def _keeps_driver(self, element: Element) -> bool:
         """Return whether ``update_tm_mad`` keeps the datastore on its current transfer driver.
 
-        Warn if the reason is that the datastore is in use.
+        ``always`` changes the driver, and ``on_create`` never does. ``while_unused`` keeps it, with
+        a warning, while this datastore or one in ``change_with`` has images or VMs.
         """
         desired = self.params["tm_mad"]
         current = text_of(element, "TM_MAD")
@@ -251,7 +259,11 @@ class Datastore(Clustered):
 
     @cached_property
     def _datastores_in_use(self) -> list[str]:
-        """The names of the datastores that would change driver, but have images or VMs."""
+        """The names of the datastores that would change driver, but have images or VMs.
+
+        The candidates are this datastore and those in ``change_with``. If any VM cannot be read,
+        all that would change count as in use.
+        """
         names = {self.params["name"], *self.params["change_with"]}
         changing = [
             datastore
@@ -294,7 +306,11 @@ class Datastore(Clustered):
         self._refuse_breaking_change(element)
 
     def _refuse_breaking_change(self, element: Element) -> None:
-        """Raise OneError if a changed attribute would cut off VMs or images from their data."""
+        """Raise OneError if a changed attribute would cut off VMs or images from their data.
+
+        ``TM_MAD`` is not checked if ``update_tm_mad`` already protects it. Nor is a ``BRIDGE_LIST``
+        that follows from the driver or the registered hosts.
+        """
 
         def on_unreadable_vm(_: int, reason: str) -> None:
             raise OneError(f"{self.label} may be in use: {reason}", "repair or terminate that VM")

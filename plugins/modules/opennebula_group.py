@@ -89,7 +89,11 @@ class Group(BulkKind):
         return {"admins": sorted(set(self.params["admins"]))}
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        """Return the requested attributes, plus the admin views that ``onegroup create`` adds."""
+        """Return the requested attributes, plus the admin views that ``onegroup create`` adds.
+
+        The views are added only if the task names admins, and neither the group nor the task has
+        such views yet. Sunstone has its own before OpenNebula 7.
+        """
         requested = self.requested_template()
         current = self.template(element)
         # Skip group 0: FireEdge shows these views instead of the others, so oneadmin would lose the

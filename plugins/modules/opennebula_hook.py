@@ -127,6 +127,7 @@ class Hook(Kind):
     any_case_keys = frozenset({"REMOTE", "RESOURCE", "STATE", "LCM_STATE"})
 
     def requested_template(self) -> dict[str, Any]:
+        """Return the hook's attributes, with ``event`` translated to the states oned stores."""
         attributes = {
             key: self.params[name]
             for name, key in _ATTRIBUTE_BY_OPTION.items()
@@ -149,6 +150,7 @@ class Hook(Kind):
                 )
 
     def allocate_arguments(self) -> tuple[Any, ...]:
+        """Return the template that creates the hook. A VM hook also needs its ``ON`` event."""
         if not self.params["type"]:
             raise OneError(f"{self.label} is new and has no type", "write type: state or api")
         attributes = {"NAME": self.params["name"], "TYPE": self.params["type"]}
@@ -160,8 +162,9 @@ class Hook(Kind):
 def _manage_with_consent(module: AnsibleModule, hook: Kind, changes: list[str]) -> dict[str, Any]:
     """Manage the hook, unless it would change an existing cloud without the admin's consent.
 
-    With ``consent_hint``, the hook is created only in a cloud without hosts. If a hook already has
-    the same trigger, nothing changes.
+    The option ``consent_hint`` means that the admin has not consented, and says how to. The hook is
+    then created only in a new cloud, which has no hosts. Otherwise warn, unless some hook already
+    has the same resource and state.
     """
     params = hook.params
     if not params["consent_hint"] or params["state"] == "absent":

@@ -175,7 +175,11 @@ class Host(BulkKind):
     )
 
     def settings(self, element: Element) -> dict[str, Any]:
-        """Return the host's cluster and status. A drained host reports its former status."""
+        """Return the host's cluster and status.
+
+        A host that ``b2ct node drain`` has disabled reports its former status if that is the
+        requested one, so that a deployment does not end the drain.
+        """
         state = number_of(element, "STATE")
         status = {_DISABLED: "disabled", _OFFLINE: "offline"}.get(state, "enabled")
         # b2ct node drain notes the former status, and b2ct node resume restores it.
@@ -247,7 +251,12 @@ def _refuse_renamed(task: Kind) -> None:
 def _manage_hosts(module: AnsibleModule, task: Kind, applied_changes: list[str]) -> dict[str, Any]:
     """Manage one host, or all entries of ``hosts``.
 
-    For several hosts, oned's host pool is read once, and the wait comes after all changes.
+    For several hosts, oned's host pool is read once, and the wait comes after all changes. Its
+    timeout restarts whenever a pending host becomes ready.
+
+    Hosts in ``not_ready`` are neither added nor awaited, and those in ``wait_for`` are awaited even
+    if unchanged. A host that does not become ready is listed in ``problems``, and does not fail the
+    module.
     """
     params = task.params
     if params["hosts"] is None:

@@ -111,7 +111,11 @@ class Image(Owned):
         return requested
 
     def validate_change(self, element: Element) -> None:
-        """Refuse another datastore, path or format, or a wrong owner with ``existing``."""
+        """Refuse to change an image's datastore, path or format, and warn about a larger size.
+
+        With ``existing``, the site only uses an image made elsewhere, so another owner is an error
+        too.
+        """
         owner = text_of(element, "UNAME")
         if self.params["existing"] and self.params["owner"] not in (None, owner):
             raise OneError(
@@ -141,6 +145,7 @@ class Image(Owned):
             self.lookup.warn(f"{self.label} keeps its {size_mb} MB: size is only for a new image")
 
     def allocate_arguments(self) -> tuple[Any, ...]:
+        """Return (template, datastore ID) for a new image. Refuse one marked ``existing``."""
         if self.params["existing"]:
             raise OneError(
                 f"{self.label} has existing: true, but OpenNebula does not have it",
@@ -163,7 +168,10 @@ class Image(Owned):
         return (template_text, datastore_id)
 
     def before_step(self, step: Step) -> None:
-        """Before a creation, wait until oned has monitored the datastore, or it would refuse."""
+        """Before creating an image, wait until oned knows the datastore's capacity.
+
+        oned refuses images for a new datastore until it has monitored it.
+        """
         if step.method != "one.image.allocate":
             return
         # oned monitors each datastore every five minutes.

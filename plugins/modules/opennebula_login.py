@@ -127,7 +127,11 @@ def _change_password(endpoint: str, auth_file: Path, credentials: str) -> None:
 
 
 def main() -> None:
-    """Run the module."""
+    """Set a user's password in oned and in the auth file, and make that file private.
+
+    With ``first_start``, only the file is written: oned reads the password from it when it first
+    starts.
+    """
     module = AnsibleModule(
         argument_spec={
             "name": {"type": "str", "default": "oneadmin"},

@@ -150,6 +150,7 @@ class Network(Clustered):
         return attributes
 
     def requested_template(self) -> dict[str, Any]:
+        """Return the attributes from ``template`` and the driver, VLAN and security options."""
         requested = super().requested_template()
         for key in ("vn_mad", "bridge", "phydev", "vlan_id"):
             if self.params[key]:
@@ -168,12 +169,14 @@ class Network(Clustered):
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
+        """Return the requested attributes, plus resets of those that a new driver misreads."""
         return {**self._network_change(element).attributes_to_reset(), **self.requested_template()}
 
     def plan(self, element: Element | None) -> ChangePlan:
         """Return the plan, or raise OneError if the change would disconnect or join networks.
 
-        A conflict that this run does not cause is only a warning.
+        A VLAN or bridge conflict is an error only if this run creates the network or changes its
+        driver, bridge, device or VLAN ID (``is_rewired``). An existing conflict is only a warning.
         """
         plan = super().plan(element)
         change = self._network_change(element)

@@ -149,6 +149,7 @@ class Quota(Kind):
         return self.find()  # no name has changed, so the cached pools stay valid
 
     def plan(self, element: Element | None) -> ChangePlan:
+        """Return the plan with one step for each quota entry whose limits differ."""
         if element is None:  # in check mode, before its user or group exists
             return ChangePlan([Step(f"limit {self.label}", "")], {}, {})
         plan = ChangePlan([])
@@ -163,7 +164,12 @@ class Quota(Kind):
     def _requested_limits(
         self, option: str, kind: str | None, current: dict[str, dict[str, str]]
     ) -> dict[str, dict[str, str]]:
-        """Return a quota option's requested limits by object ID, which is "" for VM limits."""
+        """Return a quota option's requested limits by object ID, which is "" for VM limits.
+
+        ``kind`` is the type of the limited objects, or None for the option ``vm``. With ``state:
+        absent``, each named limit becomes "-1", the default. If the task names no limits at all,
+        that applies to all current ones except those of clusters.
+        """
         limits_by_name = self.params[option]
         is_absent = self.params["state"] == "absent"
         if limits_by_name is None:
@@ -212,7 +218,11 @@ class Quota(Kind):
         requested: dict[str, str],
         current: dict[str, str],
     ) -> list[Step]:
-        """Return the step for a quota entry that differs, and add it to the plan's diff."""
+        """Return the step that updates one quota entry, and add the change to the plan's diff.
+
+        The list is empty if no limit differs. A requested "-1" means unset. The entry's other
+        limits are sent along, because oned resets what a call omits.
+        """
         section, object_id = section_and_id
         unset = quotas.unset_value(
             "default" if self.params["all_users"] else self.owner_kind, section

@@ -96,9 +96,11 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 
 
 def _steps_before_deploy(comparison: SiteComparison, warn: Callable[[str], None]) -> Iterator[Step]:
-    """Yield the steps to run before the objects are deployed; raise OneError on a conflict.
+    """Yield the steps to run before the site's objects are deployed.
 
-    Access is revoked first, so that no refusal leaves it open.
+    First save b2ct's record and revoke the access that site.yml has dropped, so that no refusal
+    leaves it open. Then raise OneError if site.yml conflicts with the cloud. Last, remove dropped
+    address ranges.
     """
     revoke_steps = [step for orphan in lost.orphaned_access(comparison) for step in orphan.steps]
     disabled_user_ids = {
@@ -126,7 +128,11 @@ def _steps_before_deploy(comparison: SiteComparison, warn: Callable[[str], None]
 
 
 def _renew_bans(client: Client, pools: Pools, changes: list[str], *, check_mode: bool) -> list[str]:
-    """Ban accounts again that somebody has enabled or recreated; return the failures."""
+    """Disable banned users again whom somebody has enabled or recreated.
+
+    Only bans that have a document in oned are renewed. Append each change to ``changes``, and
+    return the error messages.
+    """
     bans = Bans.of_pools(pools.root)
     ban_manager = BanManager(client, OneError, str)
     problems = []
@@ -147,7 +153,8 @@ def _renew_bans(client: Client, pools: Pools, changes: list[str], *, check_mode:
 def _steps_after_deploy(comparison: SiteComparison) -> Iterator[Step]:
     """Yield the steps that re-enable users who are back in site.yml, and save the record.
 
-    By now, such users have the password and groups of site.yml.
+    ``record.locked`` has the users whom b2ct disabled when site.yml dropped them. By now, those who
+    are back have the password and groups of site.yml. A banned user stays disabled.
     """
     disabled_user_ids = set(comparison.record.locked)
     bans = Bans.of_pools(comparison.pools.root)
@@ -164,7 +171,10 @@ def _steps_after_deploy(comparison: SiteComparison) -> Iterator[Step]:
 
 
 def _save_record_steps(comparison: SiteComparison, disabled_user_ids: set[int]) -> Iterator[Step]:
-    """Yield the steps that save the record if it has changed, and make it private."""
+    """Yield the steps that save b2ct's record of created objects, if it has changed.
+
+    The record is a document in oned. Its permissions are set to 600 if they differ.
+    """
     record = replace(comparison.record, locked=disabled_user_ids)
     if record != comparison.stored or record.number is None:
         yield record.write()
@@ -175,7 +185,11 @@ def _save_record_steps(comparison: SiteComparison, disabled_user_ids: set[int]) 
 
 
 def main() -> None:
-    """Run the module."""
+    """Record the site's objects in oned, before or after the other modules deploy them.
+
+    Before, also revoke dropped access and refuse conflicts. After, re-enable users who are listed
+    again. Bans are renewed both times.
+    """
     options = {
         "objects": {"type": "dict", "required": True},
         "vlan_ids": {"type": "list", "elements": "str", "default": []},

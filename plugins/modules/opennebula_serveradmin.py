@@ -50,7 +50,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
 
 
 def main() -> None:
-    """Run the module."""
+    """Make the services that act as serveradmin use the guard, b2ct's proxy for oned.
+
+    The result's ``servers`` has the other accounts that may act for any user.
+    """
     module = AnsibleModule(
         argument_spec={
             "endpoint": {"type": "str", "default": DEFAULT_ENDPOINT},

@@ -96,6 +96,7 @@ class Template(BulkKind, Owned):
     decrypt_arguments = (False, True)  # a true first argument would add the images' attributes
 
     def requested_template(self) -> dict[str, Any]:
+        """Return the attributes of a new template: the changes that an empty one would need."""
         return self.requested_changes(Element("VMTEMPLATE"))
 
     def requested_changes(self, element: Element) -> dict[str, Any]:

@@ -114,13 +114,18 @@ class User(BulkKind):
     noun = "user"
 
     def read_listed(self, listed: Element) -> Element | None:
+        """Return the pool entry itself if it is enough, which saves a call for each user."""
         # The pool has all that is compared, except the values of encrypted attributes.
         if self.params["state"] == "present" and not self.params["template"]:
             return listed
         return super().read_listed(listed)
 
     def _password_for_oned(self, driver: str) -> str | None:
-        """Return the task's password in the form that oned expects for the auth driver."""
+        """Return the task's password in the form that oned expects for the auth driver.
+
+        The task's ``auth_driver`` overrides ``driver``. For ``x509``, the password is the
+        certificate's subject DN.
+        """
         password: str | None = self.params["password"]
         if (self.params["auth_driver"] or driver) == "b2ct_x509":
             return "unused"  # oned requires a password, and would store a former one in clear text
@@ -137,7 +142,11 @@ class User(BulkKind):
         )
 
     def plan(self, element: Element | None) -> ChangePlan:
-        """Return the plan; a banned user stays disabled, and driver-managed groups are kept."""
+        """Return the plan, after overriding the options that must not be applied.
+
+        A banned user stays disabled, and groups that the auth driver manages stay unchanged. Both
+        cause a warning.
+        """
         if self.params["enabled"] is not False and self._must_be_disabled(element):
             self.params = {**self.params, "enabled": False}
             self.lookup.warn(f"{self.label} is banned, and stays so until b2ct user unban")
@@ -158,7 +167,11 @@ class User(BulkKind):
         return super().plan(element)
 
     def _must_be_disabled(self, element: Element | None) -> bool:
-        """Return whether the account would be enabled after this task in spite of a ban."""
+        """Return whether the account would be enabled after this task in spite of a ban.
+
+        A new or enabled account only needs a ban on its name. A disabled one matters only if the
+        task would enable it.
+        """
         if element is None or is_enabled(element):
             return self.params["name"] in self.lookup.banned
         return bool(self.params["enabled"] and Bans.read(self.client.info).note(element))
@@ -176,7 +189,11 @@ class User(BulkKind):
         return plan
 
     def settings(self, element: Element) -> dict[str, Any]:
-        """Return auth driver, whether the password matches, groups (primary first), enabled."""
+        """Return the user's auth driver, password state, groups and ``enabled`` flag.
+
+        ``password`` only says whether the task's password matches, so that the diff shows no
+        secret. The primary group comes first.
+        """
         primary_group_id = number_of(element, "GID")
         names_by_id = {
             group_id: self.lookup.name("group", group_id)
@@ -199,6 +216,7 @@ class User(BulkKind):
         }
 
     def requested_settings(self) -> dict[str, Any]:
+        """Return the task's settings in the form of ``settings``, ordered as they are applied."""
         # The steps follow the order of these keys: disable first, and enable last.
         requested: dict[str, Any] = {"enabled": False} if self.params["enabled"] is False else {}
         if self.params["auth_driver"]:
@@ -216,6 +234,7 @@ class User(BulkKind):
         return requested
 
     def allocate_arguments(self) -> tuple[Any, ...]:
+        """Return the name, password, auth driver and any group IDs for a new user."""
         driver = self.params["auth_driver"] or "core"
         password = self._password_for_oned(driver)
         if not password and driver in ("core", "x509"):
@@ -251,6 +270,7 @@ class User(BulkKind):
         return super().delete(element)
 
     def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
+        """Return the steps that change the auth driver, password, enabled flag or groups."""
         if key == "auth_driver":
             description = f"change the authentication of {self.label} from {before} to {after}"
             arguments = (object_id, after, self._password_for_oned(after) or "")

@@ -104,7 +104,7 @@ def _import_into_rpm(module: AnsibleModule, dest: Path, fingerprint: str) -> boo
 
 
 def main() -> None:
-    """Run the module."""
+    """Install only the OpenPGP key with the given fingerprint, optionally also into rpm."""
     module = AnsibleModule(
         argument_spec={
             "url": {"type": "str", "required": True},

@@ -145,7 +145,7 @@ class PacemakerCluster:
         self.is_written = False
 
     def read_cib(self) -> str | None:
-        """Return the CIB; None when no cluster runs.
+        """Return the CIB; None if Pacemaker is not installed, or is down in check mode.
 
         systemd reports Pacemaker as started before its daemons answer, so this waits for them.
         """
@@ -278,7 +278,10 @@ def wait_for_resources(
 
 
 def main() -> None:
-    """Run the module."""
+    """Merge the requested settings and resources into Pacemaker's configuration.
+
+    Unless ``wait`` is 0, also retry failed starts, and wait until the resources run.
+    """
     list_options = ("resources", "orders", "colocations", "locations", "levels")
     module = AnsibleModule(
         argument_spec={

@@ -70,7 +70,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import a
 
 
 def main() -> None:
-    """Run the module."""
+    """Configure the node's proxy, trusted CAs and mirror, and record requested packages.
+
+    ``sources_changed`` is false if only those records in /etc/b2ct/packages have changed.
+    """
     module = AnsibleModule(
         argument_spec={
             "proxy": {"type": "str", "default": ""},

@@ -155,7 +155,11 @@ def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> Desi
 
 
 def _apt_key(module: AnsibleModule, dest: Path, url: str, login: str) -> tuple[Path, DesiredFiles]:
-    """Return the path of apt's signing key, and the key files to write if it was fetched."""
+    """Return (path of apt's signing key, key files to write or delete).
+
+    A local key is used in place. An installed key is kept unless the ``# Key:`` line of the
+    repository file names another URL. Otherwise the key is downloaded, except in check mode.
+    """
     key_source = module.params["gpg_key"]
     if key_source.startswith("/"):
         return Path(key_source), {}
@@ -217,12 +221,17 @@ def _apply(module: AnsibleModule, files: DesiredFiles) -> bool:
 
 
 def _mask_credentials(text: str) -> str:
+    """Return a repository file's text for the diff, with user names and passwords masked."""
     text = re.sub(r"://[^/\s]*@", "://********@", text)
     return re.sub(r"^((?:username|password) *=).*", r"\1********", text, flags=re.M)
 
 
 def main() -> None:
-    """Run the module."""
+    """Write an apt or dnf repository's files, with its credentials and signing key.
+
+    With ``remove_outdated``, only delete that repository file, and only if it has another URL or
+    other credentials, or was not written by this module.
+    """
     module = AnsibleModule(
         argument_spec={
             "dest": {"type": "path"},

@@ -207,7 +207,11 @@ def read_os_release() -> dict[str, str]:
 def check_in_parallel(
     items: Iterable[str], check: Callable[[str], str], timeout: float
 ) -> dict[str, str]:
-    """Run ``check`` on all items in parallel, and return the reason for each that fails."""
+    """Run ``check`` on all items in parallel, and return the reason for each that fails.
+
+    ``check`` returns the reason for a failure, or "" on success. A check that outlasts the timeout
+    fails.
+    """
     # Not used as a context manager, which would wait for a resolver that hangs.
     pool = concurrent.futures.ThreadPoolExecutor(max_workers=16)
     futures = {item: pool.submit(check, item) for item in items}
@@ -279,7 +283,11 @@ def _ports_and_inodes(table: Path, state: str) -> Iterator[tuple[int, str]]:
 
 
 def _sockets(table: Path, state: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield (local port, columns) of each socket in a state, from a table in /proc/net."""
+    """Yield (local port, columns) of each socket in a state, from a table in /proc/net.
+
+    ``state`` is the kernel's hexadecimal code, such as ``0A`` for LISTEN. Column 1 is the local
+    address, 2 the remote one, 3 the state and 9 the inode.
+    """
     try:
         rows = table.read_text(encoding="ascii", errors="replace").splitlines()[1:]
     except OSError:
@@ -414,7 +422,11 @@ ARGUMENTS = {
 
 
 def main() -> None:
-    """Return the node's facts; the controller checks them (module_utils/precheck.py)."""
+    """Measure the node, and return the results as ``seen``.
+
+    The controller compares them with the requirements (module_utils/precheck.py). ``silent`` has
+    the unreachable repositories, and ``cut_off`` the SSH clients that a VPN route would disconnect.
+    """
     module = AnsibleModule(argument_spec=ARGUMENTS, supports_check_mode=True)
     params = module.params
     timeout = params["timeout"]

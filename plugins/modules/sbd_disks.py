@@ -93,7 +93,11 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.steps import StepRunner
 
 
 def main() -> None:
-    """Inspect the SBD disks; with ``make``, write the SBD header where it is needed."""
+    """Inspect the SBD disks; with ``make``, write the SBD header where it is needed.
+
+    The option ``running`` lists the nodes on which SBD runs, and the result ``running`` says
+    whether it runs here. ``erases`` names the disks whose contents a header overwrites.
+    """
     module = AnsibleModule(
         argument_spec={
             "disks": {"type": "dict", "required": True},

@@ -78,7 +78,10 @@ def boolean_steps(run: CommandRunner, names: list[str]) -> Iterator[Step]:
 
 
 def port_steps(run: CommandRunner, ports: Mapping[str, str]) -> Iterator[Step]:
-    """Yield the steps that label ports: modify those in the policy, add all others."""
+    """Yield the steps that give TCP ports an SELinux type.
+
+    A port that the policy already lists is modified (``-m``), and any other is added (``-a``).
+    """
     if not ports:
         return
     port_rules = [
@@ -97,7 +100,11 @@ def port_steps(run: CommandRunner, ports: Mapping[str, str]) -> Iterator[Step]:
 
 
 def policy_steps(run: CommandRunner, policies: Mapping[str, str]) -> Iterator[Step]:
-    """Yield the steps that install changed policy modules. Writes to the current folder."""
+    """Yield the steps that install new or changed CIL policy modules.
+
+    To compare, the installed module is extracted to ``NAME.cil`` in the current folder. If it
+    differs, that file is overwritten with the new text.
+    """
     for name, text in policies.items():
         file = Path(f"{name}.cil")
         run("semodule", "--cil", f"--extract={name}")
@@ -146,7 +153,7 @@ def path_steps(run: CommandRunner, paths: list[str]) -> Iterator[Step]:
 
 
 def main() -> None:
-    """Run the module."""
+    """Set SELinux booleans, port types, policy modules and labels, if SELinux is enabled."""
     module = AnsibleModule(
         argument_spec={
             "booleans": {"type": "list", "elements": "str", "default": []},

@@ -138,7 +138,11 @@ def mode_problem(path: Path, uid: int) -> Optional[str]:
 
 
 def files_problem(account: Any, user_keys: List[str], patterns: List[str]) -> Optional[str]:  # noqa: ANN401
-    """Return why sshd accepts none of a user's keys from authorized_keys; else None."""
+    """Return why sshd would accept none of a user's keys, or None if it accepts one.
+
+    ``patterns`` are the paths of sshd's ``AuthorizedKeysFile``, and ``account`` is the user's
+    passwd entry.
+    """
     problem = None
     home = Path(account.pw_dir)
     for pattern in patterns:

@@ -65,7 +65,7 @@ OPTIONS = {
 
 
 def main() -> None:
-    """Run the module."""
+    """Report the transfers that stopping oned would interrupt, without waiting for them."""
     module = AnsibleModule(OPTIONS, supports_check_mode=True)
     transfers = find(module.params["endpoint"], module.params["auth_file"])
     module.exit_json(changed=False, transfers=transfers)

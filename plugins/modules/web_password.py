@@ -52,9 +52,10 @@ from ansible.module_utils.basic import AnsibleModule
 
 
 def bcrypt(password: bytes) -> str:
-    """Return a password's bcrypt hash; not ``$2b$…`` if libcrypt does not support bcrypt.
+    """Return a password's bcrypt hash, computed with the system's libcrypt.
 
-    The password has 256 random bits, so the lowest cost and a derived salt are enough.
+    If libcrypt lacks bcrypt, the result does not start with ``$2b$``. The password has 256 random
+    bits, so the lowest cost and a derived salt are enough.
     """
     crypt = ctypes.CDLL(ctypes.util.find_library("crypt") or "libcrypt.so.1").crypt
     crypt.restype = ctypes.c_char_p

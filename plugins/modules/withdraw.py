@@ -84,7 +84,12 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.search import
 
 
 def main() -> None:
-    """Revoke the access that site.yml no longer grants on this node, unless it is blocked."""
+    """Revoke the access that site.yml no longer grants on this node.
+
+    Lock former admins and batch users, remove former keys, and stop services that have left the
+    node. What cannot be revoked safely, such as Ansible's own login, is reported in ``standing``
+    with the reason.
+    """
     module = AnsibleModule(
         argument_spec={
             "admins": {"type": "list", "elements": "dict", "default": []},

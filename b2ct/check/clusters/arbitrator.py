@@ -14,7 +14,10 @@ _MEMBER_PATHS: tuple[YamlPath, ...] = (("nodes",), ("cluster", "nodes"))
 
 
 def check_node(report: Report) -> None:
-    """Check that the arbitrator is a node outside a cluster with an even number of members."""
+    """Check that the arbitrator is a node outside a cluster with an even number of members.
+
+    Also note an arbitrator in the same building as a member: both votes would be lost together.
+    """
     site = report.site
     name = site.cluster_arbitrator
     if name is None:

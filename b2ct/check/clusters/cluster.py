@@ -40,7 +40,11 @@ def check_members(report: Report) -> None:
 
 
 def check_releases(report: Report) -> None:
-    """Check that all members run Enterprise Linux, or all Debian: Pacemaker and dlm differ."""
+    """Check that the cluster's members all run Enterprise Linux, or all run Debian.
+
+    Pacemaker and dlm differ between the two. Different releases of one family get only a note,
+    because they occur during an upgrade.
+    """
     site = report.site
     if site.cluster is None:
         return

@@ -35,7 +35,11 @@ def check_nodes(report: Report) -> None:
 
 
 def check_quorum(report: Report) -> None:
-    """Check the number of servers: one in single mode; for Galera, an odd number of votes."""
+    """Check the number of database servers: one in single mode, at least two for Galera.
+
+    Galera also needs an odd number of votes, the arbitrator's included, so that a majority is left
+    when a member fails.
+    """
     site = report.site
     section = site.mariadb
     servers = site.database_nodes
@@ -86,7 +90,10 @@ def check_galera_ipv4(report: Report) -> None:
 
 
 def check_on_control_nodes(report: Report) -> None:
-    """Check that each node that runs OpenNebula has the database: it connects only locally."""
+    """Check that each node that runs OpenNebula is also a MariaDB server.
+
+    OpenNebula connects to the database only locally, never over the network.
+    """
     site = report.site
     servers = site.database_nodes
     if site.opennebula.database is not OpenNebulaDatabase.MARIADB or not site.mariadb.nodes:

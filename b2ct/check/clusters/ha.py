@@ -98,7 +98,10 @@ def check_engine(report: Report) -> None:
 
 
 def check_not_in_cluster(report: Report) -> None:
-    """Check that no node of the HA pair is also a member of the hypervisors' cluster."""
+    """Check that no node of the HA pair is also a member of the hypervisors' cluster.
+
+    The HA pair is a cluster of its own, and a node can be a member of only one.
+    """
     site = report.site
     if site.ha is None or site.cluster is None:
         return
@@ -204,7 +207,12 @@ def check_links(report: Report) -> None:
 
 
 def check_deadtime(report: Report) -> None:
-    """Check that the deadtime spans several heartbeats, and is long enough for Heartbeat."""
+    """Check ``ha.deadtime``, the time without heartbeats after which a node is fenced.
+
+    It must span several heartbeats, so that one missed heartbeat does not fence a node. With the
+    Heartbeat engine it must also outlast DRBD's own fencing, or both nodes would switch each other
+    off.
+    """
     section = report.site.ha
     if section is not None and section.deadtime < _MIN_MISSED_HEARTBEATS * section.keepalive:
         report.problem(
@@ -325,7 +333,11 @@ def check_services(report: Report) -> None:
 
 
 def check_datastores(report: Report) -> None:
-    """Check that the front-end's datastore directories are on a replicated volume."""
+    """Check that the front-end's datastore directories are on a replicated volume.
+
+    Otherwise their images are unavailable after a failover. This is only a note if the directories
+    belong to built-in datastores that may be unused.
+    """
     site = report.site
     ha_pair = front_end_pair(site)
     if ha_pair is None:

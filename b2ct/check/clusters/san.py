@@ -45,7 +45,8 @@ def check_luns(report: Report) -> None:
 def check_multipath(report: Report) -> None:
     """Check the multipath options ``no_path_retry`` and ``features``.
 
-    A member that has lost a LUN must not keep its GFS2 locks forever.
+    A member that has lost a LUN must not keep its GFS2 locks forever, so I/O must not queue without
+    limit. ``features`` must begin with the number of words that follow.
     """
     san = report.site.san
     if san is None:
@@ -69,7 +70,10 @@ def check_multipath(report: Report) -> None:
 def check_disk_entries(
     report: Report, path: YamlPath, luns: Mapping[str, Lun], erase: Iterable[str]
 ) -> None:
-    """Check that the disks at ``path`` have distinct WWIDs, and ``erase`` names only them."""
+    """Check that the disks at ``path`` in site.yml have distinct WWIDs.
+
+    Also check that the setting ``erase``, next to ``path``, names only these disks.
+    """
     name_by_wwid: dict[str, str] = {}
     for name, lun in luns.items():
         if lun.wwid in name_by_wwid:
@@ -91,7 +95,11 @@ def check_disk_entries(
 
 
 def check_transport(report: Report) -> None:
-    """Check that ``san.iscsi`` is set exactly when the transport is iSCSI, and is valid."""
+    """Check that ``san.iscsi`` is set exactly when the transport is iSCSI, and is valid.
+
+    Valid means: there are enough logins (portals times targets) for each LUN's paths, no portal or
+    target is listed twice, and each node gets its own initiator name.
+    """
     san = report.site.san
     if san is None:
         return
@@ -194,7 +202,11 @@ def _missing_route_hint(site: Site, node: ResolvedNode, portal: str) -> str | No
 
 
 def check_driver(report: Report) -> None:
-    """Check that the SAN driver exists on the members' releases, and that its needs are met."""
+    """Check that the site can use its SAN driver, ``lvm`` or ``gfs2``.
+
+    Each needs a suitable volume group name. GFS2 also needs a cluster, and releases that ship GFS2
+    on all members.
+    """
     site = report.site
     san = site.san
     if san is None:

@@ -21,7 +21,11 @@ _ALLOWED_DISK_COUNTS: Final = (1, 3)
 
 
 def check_agents(report: Report) -> None:
-    """Check each fence_sbd device: SBD disks exist, and the node is not in the HA pair."""
+    """Check each fence device that has the agent fence_sbd.
+
+    Its node must not be in the HA pair. The device needs SBD disks, must be alone in its fencing
+    level, and must not set the options that b2ct sets.
+    """
     site = report.site
     checked_paths: set[YamlPath] = set()
     for name, node in site.resolved.items():
@@ -46,7 +50,10 @@ def check_agents(report: Report) -> None:
 
 
 def _check_sbd_device(report: Report, path: YamlPath, options: list[str], *, alone: bool) -> None:
-    """Check that a fence_sbd device has disks, no reserved options, and its own level."""
+    """Check that a fence_sbd device has SBD disks and sets no option that b2ct sets.
+
+    It must also be the only device in its fencing level, which ``alone`` says.
+    """
     if report.site.sbd is None:
         report.problem(
             (*path, "agent"),
@@ -68,7 +75,11 @@ def _check_sbd_device(report: Report, path: YamlPath, options: list[str], *, alo
 
 
 def check_members(report: Report) -> None:
-    """Check that SBD fences the members, and that each has a device for the control nodes."""
+    """Check that the cluster's members use SBD for fencing, and note those that use only SBD.
+
+    Control nodes cannot see the SBD disks, so they need a second fence device to switch a member
+    off.
+    """
     site = report.site
     if site.sbd is None:
         return
@@ -120,6 +131,7 @@ def check_disks(report: Report) -> None:
 
 
 def _check_disk_count(report: Report, sbd: Sbd) -> None:
+    """Report any number of SBD disks other than one or three, with the reason."""
     count = len(sbd.disks)
     if count in _ALLOWED_DISK_COUNTS:
         return
@@ -173,7 +185,11 @@ def check_multipath(report: Report) -> None:
 
 
 def check_timeouts(report: Report) -> None:
-    """Check that the watchdog resets a member before Pacemaker counts it as fenced."""
+    """Check that the watchdog resets a member before Pacemaker counts it as fenced.
+
+    Pacemaker's fence timeout must in turn exceed SBD's ``msgwait`` by 20 %. With multipath, the
+    watchdog should outlast the detection of a failed path.
+    """
     site = report.site
     if site.sbd is None:
         return

@@ -63,7 +63,7 @@ def check_nfs_mount_points(report: Report) -> None:
 
 
 def _mount_conflicts(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
-    """Yield a message and a hint for each conflict of an NFS mount point."""
+    """Yield (message, hint) for each conflict of the NFS export ``name`` mounted at ``path``."""
     if {".", ".."} & set(path.split("/")):
         yield f"{path} has . or .. in it", "write the folder's own path"
     for folder in _NODE_LOCAL_DIRS:

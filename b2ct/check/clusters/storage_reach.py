@@ -48,7 +48,11 @@ _SECTIONS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("node
 
 
 def check_vm_access(report: Report) -> None:
-    """Note VMs that are on the network over which the nodes reach their storage."""
+    """Note VMs that are on the network over which the nodes reach their storage.
+
+    On a virtual network without spoofing filters, VMs can take the address of a node or of the
+    server. With filters, they are a risk only to storage that needs no secret (Kerberos or CHAP).
+    """
     site = report.site
     for path, servers, risk, has_secret in _storage_servers(site):
         storage_networks: set[str] = set()
@@ -78,7 +82,11 @@ def check_vm_access(report: Report) -> None:
 
 
 def _storage_servers(site: Site) -> Iterator[tuple[YamlPath, tuple[str, ...], _StorageRisk, bool]]:
-    """Yield each storage's setting path, servers and risk, and whether it needs a secret."""
+    """Yield (path in site.yml, servers, risk, has_secret) for each NFS, iSCSI or Ceph storage.
+
+    ``risk`` describes the harm that VMs could do. ``has_secret`` means that Kerberos or CHAP keeps
+    other clients out.
+    """
     for name, mount in site.nfs.items():
         kerberos = any(option.startswith("sec=krb5") for option in mount.options)
         yield ("nfs", name, "source"), (mount.server,), _NFS_RISK, kerberos
@@ -96,7 +104,11 @@ def _storage_servers(site: Site) -> Iterator[tuple[YamlPath, tuple[str, ...], _S
 
 
 def _networks_towards(site: Site, server: str) -> list[str]:
-    """Return the networks that a server is on, or over which the nodes probably reach it."""
+    """Return the networks that a server is on, or over which the nodes probably reach it.
+
+    If no node is attached to the server's subnet, the nodes use the networks with a static route to
+    it, or else the service networks. The latter are also assumed for a host name.
+    """
     try:
         address = ip_address(parse_endpoint("", server).host)
     except ValueError:

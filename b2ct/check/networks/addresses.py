@@ -71,7 +71,10 @@ def check_node_addresses(report: Report) -> None:
 
 
 def check_foreign_addresses(report: Report) -> None:
-    """Check that no node or VIP has the address of a BMC, or of a DNS, NTP or iSCSI server."""
+    """Check that no node or VIP has the address of a BMC, or of a DNS, NTP or iSCSI server.
+
+    Where a node could itself be that server, such as a name server, this is only a note.
+    """
     site = report.site
     site_addresses: list[tuple[Address, YamlPath]] = [
         (address, ("nodes", name, "addresses", network))
@@ -152,7 +155,11 @@ def _check_usable(
     ip_config: IpConfig,
     vips: dict[Address, YamlPath],
 ) -> bool:
-    """Return whether a node may have an address; report a problem if it may not."""
+    """Return whether a node may have an address; report a problem if it may not.
+
+    It must be a host address of the subnet, and neither the gateway, a virtual IP nor in a VM
+    range.
+    """
     reason = ip_config.why_unusable(address)
     vm_range = ip_config.vm_range_of(address)
     subnet_path = (*ip_config.path, "subnet")
@@ -301,7 +308,10 @@ def check_dns_reachable(report: Report) -> None:
 
 
 def check_dns_ip_version(report: Report) -> None:
-    """Check that each node, while it installs, has an address of a name server's IP version."""
+    """Check that each node can query a name server during its installation.
+
+    For that it needs an address of the same IP version as one of the name servers.
+    """
     site = report.site
     dns_versions = {server.version for server in site.site.dns.servers}
     nodes_without_dns = [

@@ -146,6 +146,7 @@ def _nic_hint(nic: str, known_nics: set[str], remedy: str) -> str:
 def _report_unknown_nic(
     report: Report, setup: HardwareSetup, device: str, node_names: list[str]
 ) -> None:
+    """Report a device that the named nodes use but do not list as a NIC, with a hint."""
     node = report.site.nodes[node_names[0]]
     bonds = setup.hardware.bonds
     known_nics = {*setup.hardware.nics, *node.nics, *node.macs}
@@ -179,7 +180,11 @@ def _device_path(setup: HardwareSetup, device: str) -> YamlPath:
 
 
 def check_attachments(report: Report) -> None:
-    """Check that each attachment names an existing network, and a device that is free for it."""
+    """Check that each attachment names an existing network, and a device that is free for it.
+
+    An attachment connects a node to a network over a NIC or bond. That device must not be a bond
+    member, and can carry only one network untagged.
+    """
     for setup in hardware_setups(report.site):
         bonds = setup.hardware.bonds
         bond_by_nic = {nic: name for name, bond in bonds.items() for nic in bond.members}

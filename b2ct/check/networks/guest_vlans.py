@@ -11,7 +11,11 @@ from b2ct.node.network_drivers import NAT_BRIDGE
 
 
 def check_trunks(report: Report) -> None:
-    """Check that a trunk lists valid VLAN IDs, and does not open them to other networks."""
+    """Note a VLAN trunk with invalid VLAN IDs, or whose VLANs other VMs could use as well.
+
+    A trunk is a virtual network on which VMs may send tagged frames. The tags are allowed for its
+    whole bridge, so the trunk needs a bridge of its own.
+    """
     networks = wirings(report.site).values()
     for wiring in networks:
         key = next(filter(wiring.section.text, TRUNK_ATTRIBUTES), None)
@@ -35,7 +39,11 @@ def check_trunks(report: Report) -> None:
 
 
 def check_sriov_networks(report: Report) -> None:
-    """Check that an SR-IOV NIC's network is no overlay; note filters that the NIC bypasses."""
+    """Check the virtual networks of the SR-IOV NICs that VM templates and workers request.
+
+    Such a NIC sits directly on the physical port. So it cannot join an overlay (VXLAN or NAT), and
+    it bypasses security groups and spoofing filters.
+    """
     site = report.site
     for template, name in dict.fromkeys(pci_nics(site)):
         wiring = wirings(site).get(name)

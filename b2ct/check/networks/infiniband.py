@@ -64,7 +64,10 @@ def _check_ipoib_settings(report: Report, path: YamlPath, network: Network) -> N
 
 
 def check_nics(report: Report) -> None:
-    """Check that InfiniBand networks have dedicated NICs, and no Ethernet network has one."""
+    """Check that each InfiniBand network has a NIC to itself.
+
+    Also report an Ethernet network that is attached to a NIC with an InfiniBand name.
+    """
     site = report.site
     for setup in hardware_setups(site):
         for name, attachment in setup.hardware.attach.items():
@@ -86,7 +89,11 @@ def check_nics(report: Report) -> None:
 
 
 def _check_ipoib_attachment(report: Report, setup: HardwareSetup, network: str) -> None:
-    """Check that an InfiniBand network is attached by one plain NIC, on a suitable release."""
+    """Check that an InfiniBand network is attached by one plain NIC, on a suitable release.
+
+    The NIC must not be in a bridge or a bond, carry another network, or be listed with a MAC
+    address. No node may be installed over it.
+    """
     attach = setup.hardware.attach
     infiniband = report.site.networks[network].infiniband
     assert infiniband is not None
@@ -137,7 +144,11 @@ def _check_ipoib_attachment(report: Report, setup: HardwareSetup, network: str) 
 
 
 def check_virtual_networks(report: Report) -> None:
-    """Check that no virtual network bridges an InfiniBand NIC; VXLAN needs only IP."""
+    """Check that no virtual network puts an InfiniBand NIC into a bridge.
+
+    VMs need Ethernet. VXLAN over such a NIC is allowed, because it needs only IP. ``wiring.below``
+    names the site network that carries the virtual network.
+    """
     site = report.site
     links = [link for name in site.with_role(Role.HYPERVISOR) for link in site.resolved[name].links]
     infiniband_devices = {link.device for link in links if link.network.infiniband}

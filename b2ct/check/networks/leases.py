@@ -95,7 +95,10 @@ def _int_to_address(kind: AddressKind, value: int) -> str:
 
 
 def check_ranges(report: Report) -> None:
-    """Check that each range is valid, inside its subnet, and free of addresses in use."""
+    """Check that each virtual network's address ranges are valid, and free to lease to VMs.
+
+    A range must be inside its subnet, contain no address in use, and overlap no other range.
+    """
     site = report.site
     networks = wirings(site).values()
     holders = [*_node_holders(site), *_service_holders(site)]
@@ -121,7 +124,11 @@ def check_ranges(report: Report) -> None:
 def _lease_pools(
     report: Report, wiring: Wiring, path: YamlPath, address_range: CloudRange
 ) -> list[_LeasePool]:
-    """Return a range's IPv4, IPv6 and MAC pools; if it is malformed, report it and return []."""
+    """Return the blocks of IPv4, IPv6 and MAC addresses that an address range leases.
+
+    If the range is malformed, report it and return an empty list. An IPv4 range without ``mac``
+    gets the MAC addresses that oned derives from ``MAC_PREFIX`` and the IPv4 addresses.
+    """
     required_keys = _KEYS_BY_RANGE_TYPE[address_range.type]
     for key in ("ip", "ip6", "prefix_length"):
         if key in required_keys and getattr(address_range, key) is None:
@@ -163,7 +170,11 @@ def _lease_pools(
 
 
 def _report_unusable(report: Report, pool: _LeasePool) -> bool:
-    """Report a pool with addresses that no VM can have; return whether it has any."""
+    """Report a pool with addresses that no VM can have; return whether it has any.
+
+    Only pools written in ``ranges`` are checked (``is_explicit``). Those inherited from
+    ``vm_ranges`` have their own rules.
+    """
     if not pool.is_explicit:
         return False
     reason = None
@@ -188,7 +199,8 @@ def _report_unusable(report: Report, pool: _LeasePool) -> bool:
 def _pool_ip_config(site: Site, pool: _LeasePool) -> IpConfig | None:
     """Return the subnet that a pool's VMs are configured with, or else one that contains it.
 
-    NETWORK_ADDRESS and NETWORK_MASK take precedence over the underlying site network.
+    The virtual network's NETWORK_ADDRESS and NETWORK_MASK take precedence over the subnet of the
+    site network that carries it (``wiring.below``).
     """
     wiring = pool.network
     version = 4 if pool.kind == "ip" else 6
@@ -222,7 +234,11 @@ def _pool_ip_config(site: Site, pool: _LeasePool) -> IpConfig | None:
 
 
 def _report_held_address(report: Report, pool: _LeasePool, holders: list[_AddressHolder]) -> bool:
-    """Report a pool that contains an address in use; return whether it contains one."""
+    """Report a pool that contains an address in use; return whether it contains one.
+
+    ``holders`` are the nodes, routers and servers that have addresses. A conflict that the rules
+    for ``vm_ranges`` already report counts, but is not reported twice.
+    """
     for holder in holders:
         address_value = _address_to_int(pool.kind, holder.address)
         if address_value is None or not pool.first <= address_value <= pool.last:
@@ -241,7 +257,10 @@ def _report_held_address(report: Report, pool: _LeasePool, holders: list[_Addres
 
 
 def _report_overlap(report: Report, pool: _LeasePool, earlier_pools: list[_LeasePool]) -> bool:
-    """Report a pool that overlaps an earlier one; return whether it does."""
+    """Report a pool that overlaps an earlier one; return whether it does.
+
+    An overlap between virtual networks on separate VLANs or VXLANs gets only a note.
+    """
     for other_pool in earlier_pools:
         if (
             other_pool.kind != pool.kind
@@ -269,7 +288,11 @@ def _report_overlap(report: Report, pool: _LeasePool, earlier_pools: list[_Lease
 
 
 def _are_isolated(wiring: Wiring, other_wiring: Wiring) -> bool:
-    """Return whether two virtual networks are on separate VLANs or VXLANs, as for tenants."""
+    """Return whether two virtual networks are on separate VLANs or VXLANs, as for tenants.
+
+    A virtual network that is carried by one of the site's networks (``below``) is never isolated.
+    Without a ``vlan_id``, oned assigns a distinct one.
+    """
     if (
         wiring is other_wiring
         or wiring.below
@@ -312,7 +335,11 @@ def _node_holders(site: Site) -> Iterator[_AddressHolder]:
 
 
 def _service_holders(site: Site) -> Iterator[_AddressHolder]:
-    """Yield the addresses of gateways, VIPs and the external servers that site.yml names."""
+    """Yield the addresses of gateways, VIPs and the external servers that site.yml names.
+
+    ``checked_elsewhere`` is set for the addresses that other rules already keep out of
+    ``vm_ranges``.
+    """
     for name, network in site.networks.items():
         for ip_config in ip_configs_of(name, network):
             if ip_config.gateway is not None:

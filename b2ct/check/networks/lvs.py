@@ -32,7 +32,7 @@ _NO_SERVER_HINTS: Final = {
 
 
 def check_directors(report: Report) -> None:
-    """Check that there are exactly two directors: one holds the VIPs, one is the standby."""
+    """Check that there are exactly two LVS directors: one holds the VIPs, one is the standby."""
     site = report.site
     if site.lvs is None:
         return
@@ -173,6 +173,7 @@ def check_servers(report: Report) -> None:
 
 
 def _report_no_servers(report: Report, path: YamlPath, service: LvsService) -> None:
+    """Report an LVS service without servers: no node has the named role, or runs that service."""
     if service.servers:
         report.problem(
             (*path, "servers"),
@@ -236,7 +237,11 @@ def check_weights(report: Report) -> None:
 
 
 def check_kind_settings(report: Report) -> None:
-    """Check that ``check`` is not set for kind tcp, and ``clients`` only for tcp, http, https."""
+    """Check that an LVS service's ``check`` and ``clients`` settings suit its kind.
+
+    ``check`` needs HTTP, so kind tcp cannot have it. ``clients`` is only for the kinds tcp, http
+    and https: access to Squid and rOCCI is set in their own sections, and FireEdge is open to all.
+    """
     for name, service in _lvs_services(report):
         path: YamlPath = ("lvs", "services", name)
         if service.kind is LvsKind.TCP and service.check.model_fields_set:

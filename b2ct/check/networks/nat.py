@@ -12,7 +12,10 @@ from b2ct.model.networks.network import Allowed
 
 
 def check_networks(report: Report) -> None:
-    """Check that at most one network has NAT, that it is valid, and only it has ``allow``."""
+    """Check that at most one network has NAT, and that its settings are valid.
+
+    Only that network may have ``allow`` rules, because b2ct is the router of no other.
+    """
     nat_networks = {name: net for name, net in report.site.networks.items() if net.nat}
     for name, network in nat_networks.items():
         path: YamlPath = ("networks", name)
@@ -38,7 +41,10 @@ def check_networks(report: Report) -> None:
 
 
 def _check_allow_entry(report: Report, path: YamlPath, allowed: Allowed) -> None:
-    """Check an ``allow`` entry; note one that opens all ports of the site's equipment."""
+    """Check an ``allow`` entry, which lets the NAT network's VMs reach a subnet.
+
+    An entry without ports gets a note if it exposes the site's own equipment to the VMs.
+    """
     if allowed.to.version == 6:
         report.problem((*path, "to"), "a network with NAT has no IPv6", "write an IPv4 address")
     elif allowed.ports is None and "protocol" in allowed.model_fields_set:
@@ -83,7 +89,11 @@ def _check_nat_settings(report: Report, path: YamlPath, network: Network) -> Non
 
 
 def check_nodes(report: Report) -> None:
-    """Check that no node is on the NAT network, and the nodes that carry it have fixed IPv4."""
+    """Check the nodes of a site that has a NAT network, which is for VMs only.
+
+    No node may be attached to it. A control node must exist to be its gateway, and the control
+    nodes and hypervisors need fixed IPv4 addresses on the service network to carry it.
+    """
     site = report.site
     nat_networks = [name for name, network in site.networks.items() if network.nat]
     if not nat_networks:

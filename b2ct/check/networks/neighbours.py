@@ -33,7 +33,11 @@ _HARM_TEXT: Final = "and then change the files of every user of the queue"
 
 
 def check_outside_workers(report: Report) -> None:
-    """Check that an outside organisation's workers share no network with the nodes."""
+    """Check that an outside organisation's workers share no network with the nodes.
+
+    Workers are VMs that run jobs. Unless Slurm starts them, the organisation is root on them.
+    Sharing the service network is an error, and sharing another network gets a note.
+    """
     site = report.site
     wirings_by_name = wirings(site)
     for name, workers in site.workers.items():
@@ -57,7 +61,11 @@ def check_outside_workers(report: Report) -> None:
 
 
 def site_networks(site: Site, wiring: Wiring) -> list[str]:
-    """Return the site's networks that a virtual network is on, by name, bridge or addresses."""
+    """Return the names of the site's networks that a virtual network is on.
+
+    That is the network it names (``wiring.below``). Without one, they are the networks that share
+    its bridge or port, or, if it is untagged, whose subnets contain its leases.
+    """
     if wiring.below:
         return [wiring.below]
     names = []
@@ -98,7 +106,7 @@ def _nat_suggestion(site: Site, name: str) -> str:
 
 
 def check_own_network(report: Report) -> None:
-    """Check that nothing else in the site file uses a network that has ``own_network``."""
+    """Check that nothing else uses a virtual network that workers reserve with ``own_network``."""
     site = report.site
     for network, name in worker_only_networks(site).items():
         for other_user, other_path in _other_users(site, name):
@@ -110,7 +118,11 @@ def check_own_network(report: Report) -> None:
 
 
 def _other_users(site: Site, name: str) -> Iterator[tuple[str, YamlPath]]:
-    """Yield (description, path) for everything else that uses the named workers' network."""
+    """Yield (description, path) for everything else that uses the named workers' network.
+
+    That can be workers of another owner, a VM template with a NIC there, or a user with a lease
+    quota there.
+    """
     own_workers = site.workers[name]
     queue_workers = batch_workers(site)
     for other_name, workers in site.workers.items():
@@ -132,7 +144,11 @@ def _other_users(site: Site, name: str) -> Iterator[tuple[str, YamlPath]]:
 
 
 def check_queue_isolation(report: Report) -> None:
-    """Check that only batch workers can get addresses that may mount the home directories."""
+    """Check that only batch workers can get addresses that may mount the home directories.
+
+    The batch queue's NFS server trusts source addresses. So the workers need their own virtual
+    network with known address ranges, and no VM on the same layer 2 may be able to spoof them.
+    """
     site = report.site
     wirings_by_name = wirings(site)
     workers_by_network = {
@@ -250,7 +266,11 @@ def _unused_network_name(site: Site, name: str) -> str:
 
 
 def _flow_yaml(data: dict[str, Any]) -> str:
-    """Return YAML on one line: JSON, without quotes around the keys that need none."""
+    """Return YAML on one line: JSON, without quotes around the keys that need none.
+
+    Only ``ip``, ``nat`` and words of four or more characters lose their quotes, because YAML reads
+    short words such as ``no`` and ``on`` as booleans.
+    """
     return re.sub(
         r'(?<=[{ ])"(?!true"|false"|null")([a-z]\w{3,}|ip|nat)":', r"\1:", json.dumps(data)
     )

@@ -156,7 +156,11 @@ def _describe_split(nodes_by_network: dict[str, list[str]]) -> str:
 
 
 def check_virtual_networks(report: Report) -> None:
-    """Check that no virtual network treats two routed service networks as one layer 2."""
+    """Check that no virtual network treats two routed service networks as one layer 2.
+
+    A router separates service networks, so neither a bridge nor VXLAN's multicast can connect the
+    VMs of hypervisors on different ones.
+    """
     site = report.site
     if len(site.service_networks) < 2:
         return
@@ -193,7 +197,11 @@ def check_virtual_networks(report: Report) -> None:
 
 
 def _is_on_service_link(site: Site, wiring: Wiring, hypervisor: str) -> bool:
-    """Return whether a virtual network needs layer 2 on a hypervisor's service network."""
+    """Return whether a virtual network needs layer 2 on a hypervisor's service network.
+
+    It does if it uses that network's bridge, or is a VXLAN whose multicast runs over that network.
+    VXLAN with EVPN needs no multicast.
+    """
     link = site.resolved[hypervisor].service_link
     if link is None:
         return False

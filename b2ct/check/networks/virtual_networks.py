@@ -35,7 +35,11 @@ _MAX_ID_BY_DRIVER: Final = {VLAN: 4094, VXLAN: (1 << 24) - 1}
 
 
 def virtual_network_path(site: Site, wiring: Wiring, *keys: str | int) -> YamlPath:
-    """Return a virtual network's path in site.yml; for an implicit one, its site network's."""
+    """Return the path in site.yml at which to report a virtual network, extended by ``keys``.
+
+    A virtual network that is not listed is derived from the site network of the same name. That
+    network's path is then returned, without ``keys``.
+    """
     if wiring.name in site.opennebula.virtual_networks:
         return (*_SECTION_PATH, wiring.name, *keys)
     return ("networks", wiring.name)
@@ -77,7 +81,11 @@ class _VirtualNetworkRules:
         return fatal
 
     def check_settings(self) -> bool:
-        """Check that the network and the driver exist, and that no attribute is ignored."""
+        """Check that the site network and the driver exist, and that no attribute is ignored.
+
+        b2ct replaces the attributes VN_MAD and BRIDGE, and does not read AR. Return whether a
+        problem was found.
+        """
         wiring = self._wiring
         section = self._wiring.section
         if section.network is not None and self._site_network is None:
@@ -111,7 +119,11 @@ class _VirtualNetworkRules:
         return False
 
     def check_b2ct_bridges(self) -> bool:
-        """Check that the driver does not change or delete the bridges that b2ct sets up."""
+        """Check that the driver does not change or delete the bridges that b2ct sets up.
+
+        The attributes that b2ct needs to set up the hypervisors must not come from the vault (``{{
+        … }}``). Return whether a problem was found.
+        """
         wiring = self._wiring
         section = self._wiring.section
         for key in ("PHYDEV", "BRIDGE", "CONF", "IP_LINK_CONF"):
@@ -134,7 +146,11 @@ class _VirtualNetworkRules:
         return False
 
     def check_vlan_id(self) -> bool:
-        """Check that an 802.1Q or vxlan network has a device, and a valid ID and MTU."""
+        """Check that an 802.1Q or vxlan network has a device, and a valid ID and MTU.
+
+        The VLAN ID must also match that of the site network that carries it (``wiring.below``).
+        Return whether a problem was found.
+        """
         wiring = self._wiring
         section = self._wiring.section
         if not wiring.is_tagged:
@@ -171,7 +187,12 @@ class _VirtualNetworkRules:
         return False
 
     def check_tagged_device(self) -> bool:
-        """Check the VLAN or VXLAN device's name length; note ID collisions and EVPN."""
+        """Check that the VLAN or VXLAN device that the driver creates has a short enough name.
+
+        For an automatic ID, assume the lowest that oned can assign. Also note automatic VXLAN IDs
+        that may collide with the site's, and EVPN, which b2ct does not set up. Return whether a
+        problem was found.
+        """
         wiring = self._wiring
         section = self._wiring.section
         if not wiring.is_tagged:
@@ -201,7 +222,11 @@ class _VirtualNetworkRules:
         return False
 
     def check_host_devices(self) -> bool:
-        """Check that the driver takes no device from a hypervisor, and joins no networks."""
+        """Check that the network driver does not break the hypervisors' own network devices.
+
+        It must not take a device that is in use, join two networks in one bridge, or need a larger
+        MTU than its device has. Return whether a problem was found.
+        """
         hosts_by_fault: dict[tuple[str, str], list[str]] = {}
         for hypervisor, devices in managed_devices(self._site).items():
             if (
@@ -217,7 +242,11 @@ class _VirtualNetworkRules:
     def _bridge_fault(
         self, hypervisor: str, devices: Mapping[str, Interface]
     ) -> tuple[str, str] | None:
-        """Return (message, hint) if PHYDEV is a bond member or would join a host's bridge."""
+        """Return (message, hint) if PHYDEV is a bond member or would join a host's bridge.
+
+        The latter happens if the network's bridge is one of the hypervisor's own ``devices``, and
+        the driver would add a port that is in no bridge yet.
+        """
         wiring = self._wiring
         for bond_name, bond_settings in self._site.resolved[hypervisor].bonds.items():
             if wiring.phydev in bond_settings.members:
@@ -277,7 +306,11 @@ class _VirtualNetworkRules:
         return None
 
     def check_available_on_hosts(self) -> bool:
-        """Check that each hypervisor in the network's clusters has its bridge or device."""
+        """Check that each hypervisor in the network's clusters has its bridge or device.
+
+        A missing one gets only a note. Return True only for a problem: a VXLAN whose device has no
+        IPv4 address.
+        """
         site = self._site
         wiring = self._wiring
         hypervisors = site.with_role(Role.HYPERVISOR)
@@ -319,7 +352,10 @@ class _VirtualNetworkRules:
         return False
 
     def check_bridge_network(self) -> bool:
-        """Check that the bridge belongs to the site network whose addresses the VMs get."""
+        """Check that the bridge belongs to the site network whose addresses the VMs get.
+
+        ``wiring.below`` names that network. Return whether a problem was found.
+        """
         wiring = self._wiring
         network_by_bridge = {
             link.bridge: link.network_name
@@ -361,7 +397,11 @@ def check_virtual_networks(report: Report) -> None:
 
 
 def _check_no_conflict(report: Report, wiring: Wiring, others: list[Wiring]) -> None:
-    """Check that two virtual networks share both their bridge and their port, or neither."""
+    """Check that two virtual networks share both their bridge and their port, or neither.
+
+    The port is the device that the network driver adds to the bridge. Two different VXLAN devices
+    must not have the same ID either.
+    """
     for other in others:
         if not (wiring.port and other.port):
             continue

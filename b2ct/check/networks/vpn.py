@@ -38,7 +38,10 @@ def _endpoints(vpn: Vpn) -> dict[YamlPath, str | None]:
 
 
 def _subnets_in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
-    """Yield (subnet, description) for all addresses that must not be routed into a VPN."""
+    """Yield (subnet, description) for all addresses that must not be routed into a VPN.
+
+    Routes to a /8 or larger are skipped, because they only mean "private addresses".
+    """
     for name, network in site.networks.items():
         if network.ipv4:
             yield network.ipv4.subnet, f"the network {name!r}"
@@ -112,7 +115,10 @@ def _check_client_list(
     client_subnets: Sequence[IPv4Network | IPv6Network],
     nodes: Iterable[str],
 ) -> None:
-    """Report client subnets that overlap a subnet that ``nodes`` route into a VPN."""
+    """Report client subnets that overlap a subnet that ``nodes`` route into a VPN.
+
+    It is an error if all of a subnet's clients are affected, and a note if only some are.
+    """
     vpn_subnets = {subnet for node in nodes for subnet in tunnel_subnets(report.site, node)}
     for (position, client), subnet in product(enumerate(client_subnets), sorted(vpn_subnets)):
         # As with routes, a whole /8 only means "private addresses".
@@ -150,7 +156,11 @@ def _is_unconnectable(host: str) -> bool:
 
 
 def check_peer_sites(report: Report) -> None:
-    """Check that a NAT network exists for peers, and each peer's key, gateway and ``allow``."""
+    """Check the peers of the site-to-site VPN, which connects this site's NAT network.
+
+    That network must exist. Each peer needs a distinct public key and a gateway inside its own
+    subnets, and its ``allow`` entries must stay inside the NAT network.
+    """
     site = report.site
     network = site_vpn_network(report.site)
     peers = site.vpn.sites if site.vpn else {}
@@ -188,7 +198,11 @@ def check_peer_sites(report: Report) -> None:
 
 
 def check_vpn_nodes(report: Report) -> None:
-    """Check that each VPN has a node with WireGuard, an endpoint, a port and enough addresses."""
+    """Check the nodes on which the site-to-site VPN and the remote workers' VPN end.
+
+    The former needs a release with WireGuard. The latter needs an endpoint that leads to its node,
+    its own port, and an address for each worker besides three reserved ones.
+    """
     site = report.site
     vpn = report.site.vpn
     if vpn is None:

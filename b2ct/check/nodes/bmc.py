@@ -7,7 +7,11 @@ from b2ct.documents.yaml_path import YamlPath
 
 
 def check_bmc_settings(report: Report) -> None:
-    """Check that each BMC has a URL and a user, and not both a fingerprint and a CA."""
+    """Check that each BMC has a URL and a user, and not both a fingerprint and a CA.
+
+    In site.yml, the BMC is ``board`` and its CA is ``authority``. The URL and the user default to
+    those of the node's fence devices.
+    """
     site = report.site
     for section, entries in (("hardware", site.hardware), ("nodes", site.nodes)):
         for name, entry in entries.items():

@@ -40,7 +40,10 @@ def check_building_loss(report: Report) -> None:
 
 
 def services_lost_with(site: Site, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]]:
-    """Yield (section, name, remedy) for each redundant service that fails with ``nodes``."""
+    """Yield each redundant service that fails if ``nodes``, those of one building, are lost.
+
+    Each item is (the service's section in site.yml, a description of what is lost, a remedy).
+    """
     directors = site.lvs.directors if site.lvs else ()
     for section, service, members in (
         ("ha", "both nodes of the HA pair", site.ha_nodes),
@@ -61,7 +64,9 @@ def services_lost_with(site: Site, nodes: Sequence[str]) -> Iterator[tuple[str, 
 def _keeps_quorum(site: Site, lost: Sequence[str]) -> bool:
     """Return whether the cluster keeps its quorum without the ``lost`` nodes.
 
-    Votes are counted as Corosync does with the role's corosync.conf.
+    Votes are counted as Corosync does with the role's corosync.conf. Without an arbitrator, exactly
+    half of the votes are enough in a cluster of two (``two_node``), or if that half has the lowest
+    node ID (``auto_tie_breaker``).
     """
     members = [name for name in site.cluster_nodes if name in site.resolved]
     voters = [*members, site.cluster_arbitrator] if site.cluster_arbitrator else members
@@ -127,7 +132,10 @@ def _commands_after_loss(site: Site, nodes: Sequence[str]) -> Iterator[str]:
 
 
 def _is_fenced_by_storage(node: ResolvedNode) -> bool:
-    """Return whether a node has a fencing level that uses only storage-based agents."""
+    """Return whether a node has a fencing level that uses only storage-based agents.
+
+    Such agents (SBD, SCSI reservations) still work when the node's building is lost with its BMC.
+    """
     lost_levels = {device.level for device in node.fence if device.agent not in _STORAGE_AGENTS}
     return any(device.level not in lost_levels for device in node.fence)
 

@@ -21,12 +21,19 @@ _STACKED_PREFIXES: Final = ("dm-", "lvm-")
 
 
 def disk_section(group: VolumeGroup) -> tuple[str, ...]:
-    """Return the path of a volume group's disk, relative to a ``hardware`` or node entry."""
+    """Return the path of a volume group's disk, relative to a ``hardware`` or node entry.
+
+    The system's volume group has no ``key`` and uses ``disk``. The others are listed under
+    ``disks``.
+    """
     return ("disks", group.key) if group.key else ("disk",)
 
 
 def _drives(setup: HardwareSetup) -> Iterator[tuple[YamlPath, Disk, Drive]]:
-    """Yield each drive of a setup as (relative setting path, its disk entry, the drive)."""
+    """Yield (relative path in site.yml, disk entry, drive) for each drive of a hardware setup.
+
+    A disk entry with RAID ``members`` yields each member. Any other entry is its own drive.
+    """
     for group in setup.hardware.groups:
         if (disk := group.disk) is None:
             continue
@@ -47,7 +54,11 @@ def _selectors_of(drive: Drive) -> list[str]:
 
 
 def check_selectors(report: Report) -> None:
-    """Check that every node has an install disk, and each disk has exactly one selector."""
+    """Check that every node has an install disk, and each disk has exactly one selector.
+
+    A selector is a setting that picks a drive, such as ``by_id``, ``serial`` or ``rule``. Also
+    check the selector's value, and note a disk that is erased whatever it holds.
+    """
     for setup in hardware_setups(report.site):
         if setup.hardware.disk is None and setup.nodes:
             _report_no_disk(report, setup)
@@ -116,7 +127,11 @@ def check_raid(report: Report) -> None:
 
 
 def _raid_problem(group: VolumeGroup, disk: Disk) -> tuple[str, str, str] | None:
-    """Return (setting, message, hint) for a disk's first RAID problem, or None."""
+    """Return (setting, message, hint) for a disk's first RAID problem, or None.
+
+    A volume group without a ``key`` is the system's. The server must boot from any one of its
+    disks, so only RAID 1 is allowed there.
+    """
     selector_names = _selectors_of(disk)
     drive_count = len(disk.drives)
     members_setting = "members" if disk.members else "count"
@@ -148,6 +163,7 @@ def _raid_problem(group: VolumeGroup, disk: Disk) -> tuple[str, str, str] | None
 
 
 def _report_no_disk(report: Report, setup: HardwareSetup) -> None:
+    """Report nodes without an install disk, at the node or at their shared ``hardware``."""
     path: YamlPath = ("nodes", setup.nodes[0]) if setup.node else ("hardware", setup.name or "")
     report.problem(
         path,
@@ -206,7 +222,11 @@ def _check_device_names(
 
 
 def _wwid(by_id: str) -> str:
-    """Return the WWID in a /dev/disk/by-id name, if the name contains one."""
+    """Return the WWID in a /dev/disk/by-id name, if the name contains one.
+
+    multipath writes the name ``wwn-0x…`` as the WWID ``3…``. A name that contains no WWID yields a
+    string that matches no shared disk.
+    """
     return by_id.replace("wwn-0x", "3", 1).removeprefix("scsi-").removeprefix("nvme-")
 
 
@@ -235,7 +255,10 @@ def _check_kernel_name(report: Report, path: YamlPath, disk: Disk, device: str) 
 def _check_disk_rule(
     report: Report, setup: HardwareSetup, keys: YamlPath, disk: Disk, rule: DiskRule
 ) -> None:
-    """Check a disk rule's size limits, and note a rule that has none."""
+    """Check the size limits of a ``rule``, which selects a disk by its type and size.
+
+    A rule without limits gets a note, because it may match more disks than intended.
+    """
     path = _setting_path(setup, keys, "rule")
     min_size = rule.min_size
     max_size = rule.max_size
@@ -297,7 +320,11 @@ def check_drives_unique(report: Report) -> None:
 def _check_single_owner(
     report: Report, setup: HardwareSetup, path: YamlPath, value: str, earlier_path: YamlPath | None
 ) -> None:
-    """Report a drive's serial or ``by_id`` that applies to more than one node."""
+    """Report a drive's serial or ``by_id`` that applies to more than one node.
+
+    ``earlier_path`` is where another hardware setup has the same value, if any. It equals ``path``
+    if both inherit the value from one ``hardware`` entry.
+    """
     hint = f"write {path[2]}: at each node, or use by_path or rule here"
     if len(setup.nodes) > 1:
         report.problem(path, f"{len(setup.nodes)} nodes cannot have the same drive {value!r}", hint)

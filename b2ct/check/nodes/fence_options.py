@@ -62,7 +62,11 @@ def _parse_agent(option_specs: list[str]) -> AgentMetadata:
 
 
 def check_options(report: Report, path: YamlPath, device: FenceDevice) -> None:
-    """Check that a fence device's agent knows its options, and has the required ones."""
+    """Check that a fence device's agent knows its options, and has the required ones.
+
+    An unknown option gets only a note, because a newer agent may know it. It is an error if it is a
+    misspelling of the missing address or user name.
+    """
     agent = known_agents().get(device.agent)
     if agent is None:
         _note_unknown_agent(report, (*path, "agent"), device.agent)
@@ -100,6 +104,7 @@ def _intended_option(name: str, agent: AgentMetadata) -> str | None:
 
 
 def _note_unknown_agent(report: Report, path: YamlPath, name: str) -> None:
+    """Note an agent whose options b2ct cannot check, unless b2ct itself supports or uses it."""
     if name in FENCE_AGENTS or name == _LAB_AGENT:
         return
     suggestion = nearest(name, known_agents(), likeness=0.85)

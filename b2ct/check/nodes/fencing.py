@@ -27,7 +27,11 @@ def check_devices(report: Report) -> None:
 
 
 def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
-    """Check one fence device: agent name, forbidden options, BMC address, ``with_previous``."""
+    """Check one fence device for a misspelt agent, and for secret or reserved options.
+
+    A BMC agent also needs ``ip``. ``with_previous`` joins a device to the previous one's fencing
+    level, so the first device cannot have it.
+    """
     agent = device.agent
     is_known = agent in FENCE_AGENTS or agent in known_agents()
     suggestion = None if is_known else nearest(agent, FENCE_AGENTS, likeness=0.88)

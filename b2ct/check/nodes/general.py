@@ -16,6 +16,7 @@ _LAYOUT_BY_KEYMAP: Final = {"uk": "gb", "sv": "se", "jp106": "jp", "dk-latin1": 
 
 
 def _data_file_lines(name: str) -> list[str]:
+    """Return the lines of a file in ``b2ct/check/data``, without the comment lines."""
     text = resources.files("b2ct.check").joinpath("data", name).read_text("utf-8")
     return [line for line in text.splitlines() if not line.startswith("#")]
 
@@ -109,7 +110,7 @@ def check_admins(report: Report) -> None:
 
 
 def _check_ssh_keys(report: Report, admin_index: int) -> None:
-    """Check an admin's SSH keys for duplicates, short RSA keys and legacy support."""
+    """Check an admin's SSH keys: no duplicates, no short RSA keys, and one for old releases."""
     index_by_blob: dict[str, int] = {}
     for key_index, key in enumerate(report.site.site.admins[admin_index].ssh_keys):
         path = ("site", "admins", admin_index, "ssh_keys", key_index)

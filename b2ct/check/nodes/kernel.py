@@ -54,7 +54,11 @@ def check_passthrough(report: Report) -> None:
 
 
 def check_vfio_arguments(report: Report) -> None:
-    """Note kernel arguments that claim PCI devices, even those that the node itself needs."""
+    """Note the kernel arguments ``vfio-pci.ids`` and ``pci-stub.ids``.
+
+    They take devices from their drivers before b2ct can see whether the node itself needs them. The
+    setting ``passthrough`` checks that first.
+    """
     paths = []
     for name, node in report.site.resolved.items():
         for argument in node.kernel.own_arguments:
@@ -90,7 +94,10 @@ def check_ipv6_enabled(report: Report) -> None:
 
 
 def check_network_boot_disk(report: Report) -> None:
-    """Note kernel arguments for a system disk on the network, which is not supported."""
+    """Note kernel arguments for a system disk on the network, which is not supported.
+
+    Such arguments go only to the installed kernel, so the installer would never reach that disk.
+    """
     paths = [
         _setting_path(report, name, "kernel_arguments")
         for name, node in report.site.resolved.items()
@@ -140,7 +147,11 @@ def _requested_pci_id(request: object, key: str) -> str:
 
 
 def check_pci_filters(report: Report) -> None:
-    """Note a custom PCI_FILTER: it is ignored, or replaces or only narrows the default one."""
+    """Note an OpenNebula host's own PCI_FILTER attribute, which rarely does what is meant.
+
+    Some OpenNebula releases ignore it. Otherwise it replaces the filter that b2ct generates from
+    ``passthrough``, and may hide those devices, or it only narrows a default list that is empty.
+    """
     site = report.site
     passthrough_nodes = [name for name, node in site.resolved.items() if node.kernel.passthrough]
     for name, host in site.opennebula.hosts.items():

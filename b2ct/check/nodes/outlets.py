@@ -54,7 +54,8 @@ class _OutletUse:
     def collides_with(self, other: _OutletUse) -> bool:
         """Return whether two uses of one outlet would switch off different nodes together.
 
-        A part that only one use names counts as equal, because it may be the other's default.
+        ``parts`` are the options that select a part of the device, such as a chained PDU. An option
+        that only one use sets counts as equal, because its value may be the other's default.
         """
         same_part = all(other.parts.get(name, part) == part for name, part in self.parts.items())
         return same_part and self.node != other.node
@@ -87,7 +88,10 @@ def check_outlets_not_shared(report: Report) -> None:
 
 
 def check_repeated_outlets(report: Report) -> None:
-    """Check that no fencing level repeats an outlet, which would leave a power supply on."""
+    """Check that no fencing level repeats an outlet, which would leave a power supply on.
+
+    Devices without an address are skipped. Their outlets have the agent's name as the address.
+    """
     site = report.site
     for name, node in site.resolved.items():
         earlier_outlets = []
@@ -125,7 +129,12 @@ def check_pacemaker_plugs(report: Report) -> None:
 def _switched_outlets(
     node: str, device: ResolvedFenceDevice, domain: str
 ) -> list[tuple[_Outlet, _OutletUse]]:
-    """Return the outlets that a node's fence device switches, normalized for comparison."""
+    """Return (outlet, the node's use of it) for each outlet that a fence device switches.
+
+    A BMC counts as one outlet without a name. For other devices, ``plug`` lists the outlets, and
+    defaults to the node's name. Addresses, ports and names are normalized so that two spellings of
+    one outlet compare equal.
+    """
     options = device.options
     address = next((options[name] for name in _ADDRESS_OPTIONS if name in options), "")
     plug = device.plug or options.get("uuid")

@@ -76,7 +76,10 @@ def check_proxy(report: Report) -> None:
 
 
 def check_trusted_cas(report: Report) -> None:
-    """Check that each certificate in ``site.trust`` belongs to a CA and has not expired."""
+    """Check that each certificate in ``site.trust`` belongs to a CA and has not expired.
+
+    A self-signed certificate counts as a CA. Expiry gets only a note.
+    """
     for position, pem in enumerate(report.site.site.trust):
         from cryptography import x509  # slow to load, and few sites need it
 
@@ -101,7 +104,11 @@ def check_trusted_cas(report: Report) -> None:
 
 
 def check_packages(report: Report) -> None:
-    """Check that each extra package fits the nodes, and names its source where in doubt."""
+    """Check that each of ``install.packages`` fits its repository and the nodes' OS families.
+
+    If no entry names its family or repository, and the site has several families or extra
+    repositories, note where the packages will be looked for.
+    """
     install = report.site.install
     families = {release.family for release in report.site.releases}
     repositories = {

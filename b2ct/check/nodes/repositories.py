@@ -49,7 +49,8 @@ def _repositories(site: Site) -> Iterator[tuple[YamlPath, Repository, set[Family
 def _points_inside_repo(repository: Repository, *, debian: bool) -> bool:
     """Return whether the URL points inside a repository instead of at its top directory.
 
-    A directory above the repository may itself be named dists.
+    For apt, ``dists`` counts only at the end of the path or before the suite's name, because a
+    directory above the repository may itself be named dists.
     """
     path = urlsplit(repository.url).path
     in_dists = path.endswith("/dists") or f"/dists/{repository.suite}/" in f"{path}/"
@@ -96,7 +97,8 @@ def check_mirror_urls(report: Report) -> None:
 def check_suites(report: Report) -> None:
     """Check that a flat apt repository has no components, and any other has some.
 
-    Otherwise apt reads none of its sources.
+    A flat repository is one whose suite ends in a slash. If this rule is broken, apt reads no
+    source at all.
     """
     for path, repository, families in _repositories(report.site):
         if Family.DEBIAN in families and repository.suite.endswith("/") == bool(
@@ -147,7 +149,11 @@ def check_ignored_settings(report: Report) -> None:
 
 
 def check_packages_available(report: Report) -> None:
-    """Check that some node gets each package, and that Anaconda can find it, or it stops."""
+    """Check that each of ``install.packages`` is for some node, and that Anaconda can find it.
+
+    Anaconda stops at a missing package, and has only BaseOS and AppStream unless the entry names a
+    repository. Only the packages that ``data/el.txt`` lists can be checked.
+    """
     site = report.site
     for position, package in enumerate(site.install.packages):
         path = ("install", "packages", position)

@@ -31,7 +31,11 @@ def _cloud_releases(site: Site) -> dict[Release, list[str]]:
 
 
 def check_opennebula_version(report: Report) -> None:
-    """Check that the site sets its OpenNebula release line, and that the line exists."""
+    """Check that the site sets its OpenNebula release line, and that the line exists.
+
+    A release line is a version such as 7.0. An unset version, or one that is newer than b2ct knows,
+    gets only a note.
+    """
     opennebula = report.site.opennebula
     if not _cloud_releases(report.site):
         return
@@ -92,7 +96,11 @@ def check_packages_published(report: Report) -> None:
 
 
 def _source_urls(site: Site) -> Iterator[tuple[YamlPath, str | None, str]]:
-    """Yield each package or GPG key URL as (path, URL, its setting for credentials, if any)."""
+    """Yield (path in site.yml, URL, login setting) for each package or GPG key URL.
+
+    The login setting is the one that takes credentials, so that the URL need not contain them. It
+    is empty if there is none.
+    """
     yield ("opennebula", "repository"), site.opennebula.repository, "repository_login"
     yield ("opennebula", "gpg_key"), site.opennebula.gpg_key, "repository_login"
     for position, repository in enumerate(site.install.repositories):
@@ -142,7 +150,11 @@ def check_repository_family(report: Report) -> None:
 
 
 def check_drbd_repository(report: Report) -> None:
-    """Check that an HA pair on EL has a repository that provides DRBD."""
+    """Check that an HA pair on EL has a repository that provides DRBD.
+
+    That is ELRepo or a repository with drbd in its name or URL. ELRepo builds no module for CentOS
+    Stream.
+    """
     site = report.site
     if site.ha is None or not site.ha.volumes:
         return

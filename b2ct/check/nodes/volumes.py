@@ -88,7 +88,11 @@ def reserved_bytes(release: Release) -> int:
 
 
 def capacity(group: VolumeGroup, disk_size: int, release: Release) -> int:
-    """Return the bytes available to a group's volumes if each disk has ``disk_size`` bytes."""
+    """Return the bytes available to a group's volumes if each disk has ``disk_size`` bytes.
+
+    The system's volume group, which has no ``key``, also loses the space of /boot and the EFI
+    partition.
+    """
     if group.raid is not None:
         disk_size -= _RAID_OVERHEAD_BYTES
     usable_bytes = group.disk.usable(disk_size) if group.disk else disk_size
@@ -182,7 +186,11 @@ def check_mount_options(report: Report) -> None:
 
 
 def check_layout(report: Report) -> None:
-    """Check for a root volume, at most one ``rest`` per disk, and distinct mount points."""
+    """Check each hardware setup's volumes: one is mounted at /, and all mount points differ.
+
+    At most one volume on a disk may have ``size: rest``, which takes the remaining space. Each
+    volume's own name and mount point are checked as well.
+    """
     for setup in hardware_setups(report.site):
         if not setup.nodes:
             continue
@@ -302,7 +310,11 @@ def check_sizes(report: Report) -> None:
 def _check_volumes_fit(
     report: Report, setup: HardwareSetup, group: VolumeGroup, disk: Disk
 ) -> None:
-    """Check that a group's volumes fit on its disk, with enough left for a ``rest`` volume."""
+    """Check that a volume group's volumes fit on its disk, with enough left for ``size: rest``.
+
+    If site.yml does not give the disk's size, assume the smallest size that its selection rule
+    accepts.
+    """
     keys = disk_section(group)
     disk_size = disk.size or min((drive.rule and drive.rule.min_size) or 0 for drive in disk.drives)
     if not disk_size:
@@ -386,7 +398,12 @@ def check_kept_volumes(report: Report) -> None:
 
 
 def _check_kept_volume(report: Report, setup: HardwareSetup, group: VolumeGroup, name: str) -> None:
-    """Report a ``keep: true`` volume that a reinstallation would erase, or that blocks one."""
+    """Report a ``keep: true`` volume that a reinstallation would erase, or that blocks one.
+
+    A volume group with a ``key`` is on an extra disk, and the one without is on the system's disk.
+    Anaconda erases the system's disk, and keeps either all volumes of an extra disk or none.
+    ``erase: blank`` prevents a reinstallation.
+    """
     volume = group.volumes[name]
     path = (*setup.path("volumes", name), "keep")
     mount = volume.mount or ""
@@ -441,7 +458,7 @@ def _check_kept_volume(report: Report, setup: HardwareSetup, group: VolumeGroup,
 
 
 def check_file_systems(report: Report) -> None:
-    """Check that the release's installer can create each volume's file system."""
+    """Check that no CentOS 6 node has an XFS volume, which its installer cannot create."""
     for setup in hardware_setups(report.site):
         if not any(release.major == 6 for release in setup.releases):
             continue

@@ -70,7 +70,11 @@ _VAULT_REFERENCE: Final = re.compile(r"\{\{[^}]*\bvault_\w")
 
 
 def check_overridden(report: Report) -> None:
-    """Report attributes that a setting, the object's name or host monitoring overrides."""
+    """Report entries under an OpenNebula object's ``attributes`` that have no effect.
+
+    They are overridden by a setting of the same object in site.yml, by the object's name, or by the
+    monitoring of a host.
+    """
     for section, setting_by_attribute in _SETTING_BY_ATTRIBUTE.items():
         for name, entry in getattr(report.site.opennebula, section).items():
             overridden = {
@@ -210,7 +214,11 @@ def check_ineffective_settings(report: Report) -> None:
 
 
 def check_workers(report: Report) -> None:
-    """Note attributes, hooks and ACLs that conflict with those b2ct derives for workers."""
+    """Note attributes, hooks and ACLs that conflict with those b2ct derives for workers.
+
+    Workers are VMs that run jobs. b2ct derives their template, their ACL rules, and a hook that
+    removes finished ones.
+    """
     site = report.site
     for name, worker_group in site.workers.items():
         for attribute, value in worker_group.attributes.items():
@@ -247,7 +255,11 @@ def check_workers(report: Report) -> None:
 
 
 def check_api_filter(report: Report) -> None:
-    """Check that the API filter accepts the attributes that users' clients read and send back."""
+    """Check that the API filter accepts the attributes that users' clients read and send back.
+
+    The API filter is b2ct's proxy in front of oned. A client that instantiates or edits an object
+    sends its attributes back, and would be refused if one of them is forbidden.
+    """
     from b2ct.node.programs.guard.values import RejectionError, check_attribute
 
     for path, attributes in _user_facing_attributes(report.site):
@@ -271,7 +283,11 @@ def _user_facing_attributes(site: Site) -> Iterator[tuple[YamlPath, Mapping[str,
 
 
 def check_vault_references(report: Report) -> None:
-    """Check that vault variables appear only where b2ct substitutes their values."""
+    """Check that vault variables appear only where b2ct substitutes their values.
+
+    That is only where ``{{ vault_name }}`` is the whole value of an attribute or an oned setting.
+    DATASTORE_LOCATION is an exception, because b2ct must know it without the vault.
+    """
     site = report.site
     sections = site.opennebula.model_dump(include={*CloudObjects.model_fields, "settings"})
     workers = {name: worker_group.model_dump() for name, worker_group in site.workers.items()}

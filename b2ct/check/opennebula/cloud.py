@@ -101,7 +101,11 @@ def check_cluster_names(report: Report) -> None:
 
 
 def check_image_sources(report: Report) -> None:
-    """Check that each image has exactly one data source, and that cloud images are known."""
+    """Check that each image has exactly one data source, and that cloud images are known.
+
+    The source is ``cloud_image``, ``path``, or ``size`` for an empty image. An image with
+    ``existing: true`` must have none.
+    """
     for name, image in report.site.opennebula.images.items():
         path: YamlPath = (_OPENNEBULA_SECTION, "images", name)
         sources = [
@@ -131,7 +135,11 @@ def check_image_sources(report: Report) -> None:
 
 
 def _check_cloud_image(report: Report, path: YamlPath, image_id: str) -> None:
-    """Check that a cloud image is in the catalogue, or that a published one has a publisher."""
+    """Check that a ``cloud_image`` is a cloud image in b2ct's catalogue of downloads.
+
+    A name from `b2ct image publish` is not in the catalogue. For it, the site must trust a
+    publisher instead.
+    """
     if is_published(image_id):
         if not report.site.opennebula.publishers:
             report.problem(
@@ -258,7 +266,11 @@ def check_quotas(report: Report) -> None:
 
 
 def check_quota_metrics(report: Report) -> None:
-    """Check that oned knows each quota metric: it silently drops unknown ones."""
+    """Check that oned knows each quota metric: it silently drops unknown ones.
+
+    A metric is a limit's name, such as CPU or LEASES. Unknown ones are accepted if the OpenNebula
+    release is newer than b2ct's table of attributes.
+    """
     cloud = report.site.opennebula
     custom_attributes = cloud.settings.get("QUOTA_VM_ATTRIBUTE", ())
     custom_metrics: list[str] = []
@@ -350,7 +362,11 @@ def check_acls(report: Report) -> None:
 
 
 def _is_valid_selector(sign: str, resource: str) -> bool:
-    """Return whether oned accepts a selector sign for a resource type (its AclRule.cc)."""
+    """Return whether oned lets an ACL rule select this type of resource in this way.
+
+    ``sign`` is the selector's first character: ``%`` selects by cluster, and ``@`` by group. The
+    rules are those of oned's AclRule.cc.
+    """
     if sign == "%":
         return resource in ("HOST", "NET", "DATASTORE", "BACKUPJOB")
     return sign != "@" or resource not in ("HOST", "GROUP", "CLUSTER", "ZONE", "VDC")
@@ -376,7 +392,11 @@ def check_backup_jobs(report: Report) -> None:
 
 
 def check_host_fencing(report: Report) -> None:
-    """Check that ``fence_failed_hosts`` can take effect; note why a SAN site gets no hook."""
+    """Check that b2ct can set up the hook that fences a failed host and relaunches its VMs.
+
+    ``fence_failed_hosts`` asks for that hook, and a SAN implies it. It needs fence devices that cut
+    the power. Their lack is a problem with the setting, and only a note with a SAN alone.
+    """
     site = report.site
     path: YamlPath = (_OPENNEBULA_SECTION, "fence_failed_hosts")
     setting = site.opennebula.fence_failed_hosts

@@ -48,7 +48,10 @@ def listed_datastores(site: Site) -> Iterator[tuple[YamlPath, str, Datastore]]:
 
 
 def check_types(report: Report) -> None:
-    """Check that each datastore has the drivers of its type; a built-in one keeps its type."""
+    """Check that each datastore has the drivers that its type needs, and no others.
+
+    Also note a datastore that has the name of one of OpenNebula's built-in ones, but another type.
+    """
     for path, name, store in listed_datastores(report.site):
         section = store.section
         if name in BUILT_IN_DATASTORES and section.type not in (None, BUILT_IN_DATASTORES[name]):
@@ -130,7 +133,10 @@ def check_drivers(report: Report) -> None:
 
 
 def _report_subscription_driver(report: Report, path: YamlPath, store: Datastore) -> None:
-    """Report a driver that only OpenNebula's subscription packages contain."""
+    """Report a driver that only OpenNebula's subscription packages contain.
+
+    It is only a note if the site has its own repository, which may hold those packages.
+    """
     cloud = report.site.opennebula
     report_finding = report.note if cloud.has_own_repository else report.fault
     report_finding(
@@ -184,7 +190,11 @@ def check_image_datastores(report: Report) -> None:
 
 
 def _has_managed_server(site: Site, store: Datastore) -> bool:
-    """Return whether a datastore has SSH logins to servers, and b2ct manages all of them."""
+    """Return whether b2ct sets up all of a datastore's SSH logins to its backup servers.
+
+    That means that b2ct itself authorizes oneadmin's key there. Return False if the datastore has
+    no such login.
+    """
     logins = list(datastore_logins(store.section.attributes))
     return bool(logins) and all(is_managed(site, login) for login in logins)
 

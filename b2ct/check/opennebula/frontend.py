@@ -30,7 +30,11 @@ _REMOTE_SCRIPTS: Final = "/var/tmp/one"  # noqa: S108 - upstream's default
 
 @functools.cache
 def oned_attributes() -> dict[str, tuple[str, tuple[str, ...]]]:
-    """Return the kind and the release lines of each oned.conf attribute, by name."""
+    """Return (kind, release lines that read it) for each attribute of oned.conf, by name.
+
+    The kind is ``value`` (one value), ``keys`` (one vector), ``named`` (several vectors, each with
+    a NAME) or ``list`` (several single values).
+    """
     text = resources.files("b2ct.check").joinpath("data", "oned.txt").read_text("utf-8")
     rows = (line.split() for line in text.splitlines() if not line.startswith("#"))
     return {name: (kind, tuple(lines or LINES)) for name, kind, *lines in rows}
@@ -102,7 +106,11 @@ def _check_value_texts(report: Report, path: YamlPath, value: object) -> None:
 def _check_value_form(
     report: Report, path: YamlPath, name: str, kind: str | None, value: object
 ) -> bool:
-    """Return whether a value has the structure that oned.conf expects; report it if not."""
+    """Return whether a value has the structure that oned.conf expects; report it if not.
+
+    ``kind`` is the expected structure: ``value`` or ``list`` for plain values, ``keys`` for a
+    vector, ``named`` for a vector with a NAME, and None for an unknown attribute.
+    """
     if kind in ("value", "list") and isinstance(value, dict):
         report.problem(path, "has no keys in oned.conf", f"write {name}: VALUE")
     elif kind == "keys" and not isinstance(value, dict):
@@ -119,7 +127,10 @@ def _check_value_form(
 
 
 def _note_setting_effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # noqa: ANN401 - YAML
-    """Note a setting that b2ct overwrites, or that conflicts with the rest of its setup."""
+    """Note an oned.conf setting that b2ct overwrites, or that conflicts with b2ct's setup.
+
+    In the messages, "the guard" is b2ct's API filter in front of oned.
+    """
     first_port, last_port = map(int, CONSOLE_PORTS.split("-"))
     hosts = report.site.opennebula.hosts.values()
     if (
@@ -168,7 +179,11 @@ def _note_setting_effect(report: Report, path: YamlPath, name: str, value: Any) 
 
 
 def check_server_accounts(report: Report) -> None:
-    """Check that only ``server_accounts`` can act for other users, and note the risk."""
+    """Check that only users in ``opennebula.server_accounts`` have a ``server`` auth driver.
+
+    Such an account can act for other users. Note the resulting risk if a group has admins: they
+    could then act as oneadmin.
+    """
     cloud = report.site.opennebula
     path = ("opennebula", "server_accounts")
     for name, user in cloud.users.items():
@@ -199,7 +214,10 @@ def check_server_accounts(report: Report) -> None:
 
 
 def check_onegate_endpoint(report: Report) -> None:
-    """Note a custom ONEGATE_ENDPOINT that does not lead guests to nginx."""
+    """Note a custom ONEGATE_ENDPOINT that does not lead guests to nginx.
+
+    b2ct serves OneGate only through nginx on the control nodes, over HTTPS.
+    """
     site = report.site
     endpoint = site.opennebula.settings.get("ONEGATE_ENDPOINT")
     if endpoint is None or isinstance(endpoint, dict | tuple) or not site.with_role(Role.CONTROL):
@@ -371,7 +389,11 @@ def check_console_listen(report: Report) -> None:
 
 
 def check_onegate_reachable(report: Report) -> None:
-    """Note guests that have a OneGate token, but no gateway to the service network."""
+    """Note guests that have a OneGate token, but no gateway to the service network.
+
+    OneGate is at the front-end's address on the service network, unless the site has its own names
+    or ONEGATE_ENDPOINT.
+    """
     site = report.site
     if site.opennebula.names or "ONEGATE_ENDPOINT" in site.opennebula.settings:
         return
@@ -412,7 +434,10 @@ def _template_attributes(site: Site) -> Iterator[tuple[YamlPath, Mapping[str, An
 def _vectors(
     path: YamlPath, attributes: Mapping[str, Any], name: str
 ) -> Iterator[tuple[YamlPath, dict[str, Any]]]:
-    """Yield a template's vector attributes of one name, ignoring case as OpenNebula does."""
+    """Yield (path, vector) for each vector attribute called ``name``, such as each NIC.
+
+    OpenNebula ignores the case of names, so this does too, and yields the keys in upper case.
+    """
     for key in attributes:
         if key.upper() != name:
             continue

@@ -44,7 +44,11 @@ class _UnschedulableError(Exception):
 
 
 def check_schedulable(report: Report) -> None:
-    """Check that at least one hypervisor can run each template and each worker."""
+    """Check that at least one hypervisor can run each template and each worker.
+
+    Also note a template whose VMs may fail on an unsuitable system datastore, or bypass the image
+    cache.
+    """
     site = report.site
     if report.problems or not site.with_role(Role.HYPERVISOR):
         return  # with unknown names, or before any hypervisor is listed, the result would mislead
@@ -88,6 +92,7 @@ class _VmPlacement:
     """Where a template's VM can run. Images and networks unknown to site.yml restrict nothing."""
 
     def __init__(self, site: Site, attributes: Mapping[str, Any]) -> None:
+        """Find the datastores of a template's disks and boot files, and its virtual networks."""
         self._site = site
         self._attributes = attributes
         self._stores = datastores(site)
@@ -144,7 +149,11 @@ class _VmPlacement:
         return common
 
     def eligible_hosts(self) -> list[str]:
-        """Return the hypervisors that can run the VM, given a suitable system datastore."""
+        """Return the hypervisors that can run the VM, given a suitable system datastore.
+
+        They must be in a cluster with its datastores and networks, be connected to those networks,
+        match its CPU pinning, and be enabled. Raise ``_UnschedulableError`` if none is left.
+        """
         site = self._site
         clusters = self.common_clusters()
         hosts = [
@@ -229,7 +238,12 @@ class _VmPlacement:
         return f"TM_MAD_SYSTEM: {driver}"
 
     def unsuitable_datastores(self, hosts: list[str]) -> set[str]:
-        """Return the system datastores that the scheduler may choose although oned refuses them."""
+        """Return the system datastores that the scheduler may choose although oned refuses them.
+
+        Datastores that the template, its image datastores or b2ct already rule out do not count.
+        Raise ``_UnschedulableError`` if the clusters of ``hosts`` have no suitable system
+        datastore.
+        """
         clusters = {cluster_of(self._site, name) for name in hosts}
         driver_by_system_store = {
             name: store.tm_mad
@@ -277,7 +291,10 @@ class _VmPlacement:
 def _require_hosts(
     candidates: list[str], remaining: list[str], reason: str, remedy: str
 ) -> list[str]:
-    """Return ``remaining``; if it is empty, raise an error that names the rejected hosts."""
+    """Return the hosts that remain of ``candidates`` after a filter; raise if there are none.
+
+    The error's message is ``reason``, followed by the names of the candidates.
+    """
     if not remaining:
         raise _UnschedulableError(f"{reason} {short_list(candidates)}", remedy)
     return remaining

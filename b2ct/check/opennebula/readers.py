@@ -17,7 +17,11 @@ from b2ct.model.opennebula.lines import LINES, major_minor
 
 @dataclass(frozen=True)
 class AttributeSpec:
-    """An attribute in one context: the form of its value, and the release lines that read it."""
+    """An OpenNebula attribute: the form of its value, and the release lines that read it.
+
+    ``form`` is in the notation of ``data/attributes.txt``, such as ``?`` for yes or no and ``#``
+    for a number. It is empty if any value is accepted.
+    """
 
     form: str
     lines: tuple[str, ...]
@@ -25,7 +29,12 @@ class AttributeSpec:
 
 @functools.cache
 def attribute_specs() -> Mapping[str, Mapping[str, AttributeSpec]]:
-    """Return the attributes that OpenNebula reads, by context and attribute name."""
+    """Return the attributes that OpenNebula reads, by context and attribute name.
+
+    A context is an object type or a part of one, such as ``host`` or ``template/DISK``. A row of
+    ``data/attributes.txt`` has its contexts, then entries of the form ``NAME=FORM@FIRST-LAST``,
+    where the optional end gives the range of release lines.
+    """
     text = resources.files("b2ct.check").joinpath("data", "attributes.txt").read_text("utf-8")
     specs: dict[str, dict[str, AttributeSpec]] = {}
     for row in re.findall(r"^\w.*(?:\n .*)*", text, re.MULTILINE):

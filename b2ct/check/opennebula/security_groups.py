@@ -85,7 +85,11 @@ def check_network_groups(report: Report) -> None:
 
 
 def _report_unfiltered(report: Report, path: YamlPath, network: CloudNetwork) -> None:
-    """Report each filter setting of a virtual network whose driver filters nothing."""
+    """Report each filter setting of a virtual network whose driver filters nothing.
+
+    These are the spoofing filters and the security groups. The ID 0 is OpenNebula's default group,
+    which allows everything.
+    """
     groups = (_DEFAULT_GROUP,) if network.security_groups is None else network.security_groups
     filter_paths: list[YamlPath] = [
         ("attributes", key)
@@ -128,7 +132,10 @@ def _note_surprising_groups(report: Report, path: YamlPath, names: tuple[str, ..
 
 
 def check_template_nics(report: Report) -> None:
-    """Check that a template's NIC with security groups is on a network that filters."""
+    """Check that a template's NIC with security groups is on a network that filters.
+
+    The ID 0 is OpenNebula's default group, which allows everything and needs no filter.
+    """
     site = report.site
     networks_by_name = virtual_networks(site)
     for name, template in with_workers(site).templates.items():

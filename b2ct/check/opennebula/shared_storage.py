@@ -32,7 +32,10 @@ TM_MADS_BY_SAN_DRIVER: Final = {SanDriver.GFS2: SHARED_FS_DRIVERS, SanDriver.LVM
 
 
 def check_hosts_have_storage(report: Report) -> None:
-    """Check that each host of a datastore has the shared storage that its driver needs."""
+    """Check that each host of a datastore has the shared storage that its driver needs.
+
+    With GFS2, the datastore's directory must also be inside the shared file system.
+    """
     site = report.site
     for path, name, store in listed_datastores(site):
         needs_shared_fs = store.tm_mad in SHARED_FS_DRIVERS
@@ -65,7 +68,11 @@ def check_hosts_have_storage(report: Report) -> None:
 
 
 def _hosts_without_storage(site: Site, store: Datastore) -> list[str]:
-    """Return the hosts of a datastore that lack the shared storage which its driver needs."""
+    """Return the hosts of a datastore that lack the shared storage which its driver needs.
+
+    LVM drivers need the SAN. Drivers for a shared file system need GFS2 or NFS, unless OpenNebula
+    mounts the export itself, or the front-end is the only host.
+    """
     san_driver = next(
         (driver for driver, tm_mads in TM_MADS_BY_SAN_DRIVER.items() if store.tm_mad in tm_mads),
         None,
@@ -83,7 +90,10 @@ def _hosts_without_storage(site: Site, store: Datastore) -> list[str]:
 
 
 def check_frontend_mounts(report: Report) -> None:
-    """Check that front-ends mount each NFS datastore where they import or delete files."""
+    """Check that front-ends mount each NFS datastore where they import or delete files.
+
+    A datastore with a BRIDGE_LIST (``bridges``) is exempt, because those hosts do that work.
+    """
     site = report.site
     for name, placement in placements(site).items():
         store = placement.store
@@ -140,7 +150,11 @@ def check_copying_drivers(report: Report) -> None:
 
 
 def check_mixed_drivers(report: Report) -> None:
-    """Check that no image datastore's driver would delete a VM's shared directory."""
+    """Check that no image datastore's driver would delete a VM's shared directory.
+
+    Some transfer drivers clear the VM's directory on the target of a live migration. On a shared
+    system datastore, that directory holds the only copy of the VM's disks.
+    """
     stores = datastores(report.site)
     shared_system_stores = {
         name: store
@@ -182,7 +196,11 @@ def check_bridge_lists(report: Report) -> None:
 
 
 def _check_bridge_members(report: Report, bridge_list_path: YamlPath, store: Datastore) -> None:
-    """Check that ``BRIDGE_LIST`` names only SAN members, and is not empty if one is needed."""
+    """Check that ``BRIDGE_LIST`` names only SAN members, and is not empty if one is needed.
+
+    The list (``store.bridges``) names the hosts through which OpenNebula reaches the storage. If it
+    is empty, the front-end does that itself, and needs access to the SAN.
+    """
     site = report.site
     members = [site.resolved[name] for name in site.cluster_nodes if name in site.resolved]
     member_names = {
@@ -212,7 +230,11 @@ def _check_bridge_members(report: Report, bridge_list_path: YamlPath, store: Dat
 
 
 def check_lvm_hosts_on_san(report: Report) -> None:
-    """Check that all hosts of the system datastore on the SAN's volume group are members."""
+    """Check that the system datastore on the SAN's volume group has no host without the SAN.
+
+    This applies if site.yml sets no transfer driver for it (``keeps_tm_mad``), and only some of its
+    hosts are members of the SAN's cluster.
+    """
     site = report.site
     if site.san is None or site.san.driver is not SanDriver.LVM:
         return
@@ -243,7 +265,11 @@ def check_lvm_datastores(report: Report) -> None:
 
 
 def _check_lvm_storage(report: Report, path: YamlPath, store: Datastore, volume_group: str) -> None:
-    """Note fs_lvm without a shared file system, and a mismatch of the volume group's name."""
+    """Note an LVM datastore that does not fit the site's storage.
+
+    The driver fs_lvm also needs a shared file system. And the SAN's ``volume_group`` must have the
+    name that the driver looks for.
+    """
     site = report.site
     hosts_without_nfs = [host for host in store.hosts if not has_nfs(site, host, store)]
     if store.tm_mad == "fs_lvm" and hosts_without_nfs and len(site.nodes) > 1:

@@ -40,7 +40,11 @@ def check_start_limits(report: Report) -> None:
 
 
 def check_image_cache(report: Report) -> None:
-    """Check that b2ct's image cache serves a datastore; note uses of the unguarded cache."""
+    """Check that the image cache, if enabled, has a datastore to serve.
+
+    Also note datastores that enable OpenNebula's cache directly with CACHE_ENABLE. Without b2ct's
+    protection, a VM fails to start when that cache is full.
+    """
     site = report.site
     unguarded_stores = starts.cached_datastores(site, bare=True)
     for name in unguarded_stores:

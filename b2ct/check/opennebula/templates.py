@@ -41,7 +41,10 @@ def check_numeric_sizes(report: Report) -> None:
 
 
 def check_references(report: Report) -> None:
-    """Note images and networks that a template names, but that site.yml does not define."""
+    """Note images and networks that a template names, but that site.yml does not define.
+
+    This is only a note, because OpenNebula may have had them before b2ct.
+    """
     site = report.site
     images = (site.opennebula.images, "image", "add it to opennebula.images")
     networks = (virtual_networks(site), "virtual network", "give a network vm_ranges")
@@ -69,7 +72,10 @@ def check_references(report: Report) -> None:
 
 
 def check_serial_port(report: Report) -> None:
-    """Note VMs that enlarge the disk of Debian 12's cloud image, but have no serial port."""
+    """Note VMs that enlarge the disk of Debian 12's cloud image, but have no serial port.
+
+    Such a VM panics at its first boot.
+    """
     site = report.site
     images = site.opennebula.images
     affected_images = [

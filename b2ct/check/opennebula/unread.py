@@ -76,7 +76,12 @@ _OVERRIDDEN_BY: Final = {
 
 
 def check_attributes(report: Report) -> None:
-    """Check that the OpenNebula release reads each attribute in its context and its form."""
+    """Report attributes in site.yml that the OpenNebula release would ignore or misread.
+
+    ``attribute_specs`` lists the attributes that are read in each context: an object kind
+    (``host``), a vector (``template/DISK``), or a kind with a driver (``datastore:ssh``). If
+    ``drivers`` is None, the object's driver may read anything, so unknown names are accepted.
+    """
     site = report.site
     if is_newer_than_table(site.opennebula.version):
         return
@@ -154,9 +159,13 @@ def _objects_to_check(
 
 
 class _AttributeChecker:
-    """Validates attributes. A name counts as read if a value such as SCHED_REQUIREMENTS uses it."""
+    """Checks OpenNebula attributes against the table of those that each release reads.
+
+    A custom name counts as read if some value refers to it, as SCHED_REQUIREMENTS can.
+    """
 
     def __init__(self, report: Report, all_attributes: Iterable[Mapping[str, Any]]) -> None:
+        """Collect the paths that earlier rules have reported, and the names that values use."""
         self._report = report
         self._cloud = report.site.opennebula
         self._reported_paths = {note.message.partition(": ")[0] for note in report.notes}
@@ -168,7 +177,11 @@ class _AttributeChecker:
     def check_vector(
         self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec], value: object
     ) -> None:
-        """Check a vector attribute such as DISK: its release lines, repetition and each key."""
+        """Check a vector attribute such as DISK, or a list of them.
+
+        This release must read it, it may be repeated only where OpenNebula allows that, and each
+        key must be valid. ``specs`` describes the keys, and ``*`` in it stands for any key.
+        """
         name = str(path[-1])
         release_lines = sorted({line for spec in specs.values() for line in spec.lines})
         if self._cloud.line.name not in release_lines:
@@ -194,7 +207,12 @@ class _AttributeChecker:
     def check_single(
         self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec], value: object
     ) -> None:
-        """Check a single-valued attribute: that this release reads it here, and its value."""
+        """Check a single-valued attribute: that this release reads it here, and its value.
+
+        ``context`` is where it stands, such as ``host`` or ``template/DISK``. An unknown name is
+        accepted if another value refers to it, except in a vector that takes no custom keys
+        (``is_closed``). The form ``#,#`` is a list of IDs.
+        """
         name = str(path[-1])
         is_closed = "/" in context and context not in _OPEN_CONTEXTS
         if spec := find_spec(specs, name):
@@ -228,7 +246,11 @@ class _AttributeChecker:
     def _report_ineffective_key(
         self, path: YamlPath, context: str, vector: Mapping[str, object]
     ) -> bool:
-        """Report a key that has no effect in its vector; return whether it was reported."""
+        """Report a key that has no effect in its vector; return whether it was reported.
+
+        Such a key lacks another key that it requires, is overridden by another key, or is one that
+        oned refuses in NIC_DEFAULT.
+        """
         if context == "template/NIC_DEFAULT" and path[-1] in _BANNED_IN_NIC_DEFAULT:
             refusal = "OpenNebula refuses every VM with this default"
             self._add_finding(path, refusal, "write it in NIC", fault=True)
@@ -253,7 +275,12 @@ class _AttributeChecker:
     def _report_unknown(
         self, path: YamlPath, context: str, specs: Mapping[str, AttributeSpec]
     ) -> None:
-        """Report an attribute that is not read here, with where it is read or a likely spelling."""
+        """Report an attribute that is not read here, with where it is read or a likely spelling.
+
+        Where custom attributes are usual (``_OPEN_CONTEXTS``), report only a probable typo or a
+        name that belongs elsewhere. In a vector, accept the names that oned's ``*_ATTR`` settings
+        list.
+        """
         name = str(path[-1])
         kind = context.partition("/")[0]
         known_names = [key for key in specs if "*" not in key]
@@ -324,12 +351,19 @@ def _attribute_depth(path: YamlPath) -> int:
 
 
 def _is_label(context: str) -> bool:
-    """Return whether a single value with a vector's name is a usual label, like a host's OS."""
+    """Return whether a plain value is acceptable where ``context`` names a vector.
+
+    Admins commonly use OS, DISK and NIC as custom labels of hosts and clusters.
+    """
     return context.startswith(("host/", "cluster/")) and context.endswith(("/OS", "/DISK", "/NIC"))
 
 
 def _is_typo_of(name: str, known_name: str) -> bool:
-    """Return whether ``name`` is probably a misspelling of ``known_name``."""
+    """Return whether ``name`` is probably a misspelling of ``known_name``.
+
+    Longer names may differ by more edits. Underscores and a final S are ignored. A similar name
+    that ends in a digit is taken for a deliberate variant.
+    """
     if len(known_name) < 6:
         max_distance = 0
     elif len(known_name) < 12:
@@ -345,7 +379,10 @@ def _is_typo_of(name: str, known_name: str) -> bool:
 
 
 def _contexts_reading(name: str, kind: str) -> list[str]:
-    """Describe the contexts that read an attribute; only those of ``kind``, if any exist."""
+    """Return phrases such as "in DISK of templates" for the places that read an attribute.
+
+    If some of those places are in objects of this ``kind``, return only these.
+    """
     contexts = [
         context
         for context, specs in attribute_specs().items()
@@ -384,7 +421,12 @@ def _each_value(path: YamlPath, value: object) -> list[tuple[YamlPath, object]]:
 
 
 def _referenced_names(value: object, key: str = "") -> Iterator[str]:
-    """Yield the names that variables, the scheduler's expressions and settings refer to."""
+    """Yield the attribute names that a value refers to, searching nested mappings and lists.
+
+    ``key`` is the value's own attribute name. References are the keys of USER_INPUTS, all words of
+    scheduler expressions and of settings such as ``*_ATTR``, and elsewhere ``$NAME`` or
+    ``$VECTOR[KEY]``.
+    """
     if isinstance(value, Mapping):
         if key == "USER_INPUTS":
             yield from value

@@ -8,7 +8,11 @@ from b2ct.check.report import Report
 
 
 def check_repository(report: Report) -> None:
-    """Check that the backup repository is not on a node, and its URL has no password."""
+    """Check that the backup repository is not on a node, and its URL has no password.
+
+    A backup on a node would be lost with it. The pattern takes the user and the host from restic's
+    ``sftp:``, ``rest:`` and ``s3:`` repositories; other kinds are not checked.
+    """
     site = report.site
     path = ("backup", "repository")
     if site.backup is None:

@@ -20,7 +20,11 @@ _WORKERS_SECTION: Final = "workers"
 
 
 def check_controller(report: Report) -> None:
-    """Check that Slurm's controller is a Debian control node with a volume for user files."""
+    """Check that Slurm's controller is a Debian control node with a volume for user files.
+
+    Without that volume, users could fill the system disk. The controller does not fail over with an
+    HA pair, so the volume must not either.
+    """
     site = report.site
     workers = batch_workers(site)
     if not workers:

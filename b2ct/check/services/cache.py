@@ -44,7 +44,11 @@ _MIN_PREFIX_LENGTH: Final = {4: 8, 6: 24}
 
 
 def _cache_volume(volumes: Mapping[str, Volume], cache_dir: str) -> tuple[str, int | None, int]:
-    """Return the cache volume's mount point, size (None for ``rest``) and usable percentage."""
+    """Return (mount point, size, usable percentage) of the volume that holds ``cache_dir``.
+
+    The size is None if it is unknown, as with ``size: rest``. Squid may fill less of a volume that
+    it shares with the system.
+    """
     mount = ""
     size = None
     for volume in volumes.values():
@@ -111,7 +115,10 @@ def check_client_subnets(report: Report) -> None:
 
 
 def check_destinations(report: Report) -> None:
-    """Check that no host list has redundant entries, and that tunnels have a destination."""
+    """Check that no list of hosts that Squid may reach has an entry that another one covers.
+
+    Also check that ``squid.tunnels`` has at least one host to tunnel to.
+    """
     site = report.site
     host_lists: tuple[tuple[YamlPath, Iterable[str]], ...] = (
         (("squid", "images"), site.squid.images),

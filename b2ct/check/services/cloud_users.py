@@ -11,7 +11,11 @@ from b2ct.text.suggest import did_you_mean
 def _require_ordinary_user(
     report: Report, path: YamlPath, name: str, reason: str
 ) -> CloudAccount | None:
-    """Return the named user of site.yml; if unknown or an admin, report it and return None."""
+    """Return the named user of ``opennebula.users``, who must not be an administrator.
+
+    Otherwise report a problem and return None. ``reason`` tells the admin why an administrator is
+    not allowed.
+    """
     users = report.site.opennebula.users
     if name in BUILTIN_USERS or (name in users and BUILTIN_GROUPS[0] in users[name].groups):
         report.problem(path, f"{name} is an administrator: {reason}", "name an ordinary user")
@@ -23,7 +27,12 @@ def _require_ordinary_user(
 
 
 def check_ec2_users(report: Report) -> None:
-    """Check that the EC2 gateway can log in as each user, and that none can act for others."""
+    """Check that the EC2 gateway can log in as each user, and that none can act for others.
+
+    The gateway logs in with a password, so a user with a certificate (``subject``) or another
+    driver cannot use it. The users that b2ct creates for workers need no entry in
+    ``opennebula.users``.
+    """
     site = report.site
     reason = "the gateway keeps no credentials that can act for others"
     for index, name in enumerate(site.ec2.users if site.ec2 else ()):
@@ -42,7 +51,11 @@ def check_ec2_users(report: Report) -> None:
 
 
 def check_vm_secrets(report: Report) -> None:
-    """Check that each secret grant has files, and an owner who cannot save guest memory."""
+    """Check each entry of ``machine_secrets``, which gives secret files to a user's VMs.
+
+    It needs files, and an owner who is no administrator. b2ct restricts the owner's VM operations
+    so that the guest's memory cannot be saved, so site.yml must not set them.
+    """
     for name, grant in report.site.machine_secrets.items():
         path: YamlPath = ("machine_secrets", name)
         reason = "nothing keeps one from writing the guest's memory to a disk"

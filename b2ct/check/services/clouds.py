@@ -46,7 +46,11 @@ def check_clouds(report: Report) -> None:
 
 
 def _queue_problems(site: Site, name: str, cloud: OtherCloud) -> Iterator[tuple[str, str, str]]:
-    """Yield (setting, message, hint) for each problem with a cloud's consent or partition."""
+    """Yield (setting, message, hint) for each problem with a cloud's consent or partition.
+
+    Each remote cloud becomes a Slurm partition. It takes the excess jobs of the local workers that
+    ``overflow_of`` names. An empty setting stands for the cloud's whole entry.
+    """
     if not cloud.operator_can_read_all_jobs_and_homes:
         yield (
             _CONSENT_SETTING,
@@ -69,7 +73,11 @@ def _queue_problems(site: Site, name: str, cloud: OtherCloud) -> Iterator[tuple[
 
 
 def _api_problems(cloud: OtherCloud) -> Iterator[tuple[str, str, str]]:
-    """Yield (setting, message, hint) for each problem with a cloud's API settings."""
+    """Yield (setting, message, hint) for each problem with a cloud's API settings.
+
+    A nested setting is given as its keys with spaces between them. ``authority`` is the CA
+    certificate of the cloud's API.
+    """
     if fault := _endpoint_fault(cloud.endpoint_parts):
         yield "endpoint", fault, "write it like https://cloud.example.org/RPC2"
     if cloud.authority:

@@ -34,7 +34,10 @@ def check_endpoints(report: Report) -> None:
 
 
 def check_parameters(report: Report) -> None:
-    """Check that boto3 accepts each RunInstances parameter, and that none keeps a volume."""
+    """Check that boto3 accepts each RunInstances parameter, and that none keeps a volume.
+
+    A remote worker's disks hold the munge key, so they are always deleted with it.
+    """
     for name, cloud in report.site.clouds.items():
         if cloud.kind is CloudKind.EC2:
             for key, message, hint in _parameter_errors(cloud.parameters):

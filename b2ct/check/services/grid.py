@@ -16,7 +16,10 @@ _DEPENDS_ON: Final = (("workers",), ("batch",), ("grid", "accounts"))
 
 
 def check_controller(report: Report) -> None:
-    """Check that the Slurm controller's release has ARC 7, and that the CE's port is free."""
+    """Check that the Slurm controller's release has ARC 7, and that the CE's port is free.
+
+    The ARC compute element (CE), which accepts grid jobs, runs on the Slurm controller's node.
+    """
     site = report.site
     name = batch_node(site)
     if site.grid is None and "grid" in site.tls.certificates:
@@ -36,7 +39,11 @@ def check_controller(report: Report) -> None:
 
 
 def check_accounts(report: Report) -> None:
-    """Check that tokens can map to each grid account, and that it can run jobs."""
+    """Check that tokens can map to each grid account, and that it can run jobs.
+
+    Also note a partition that several token issuers share, because APEL accounting counts its
+    workers for one organisation.
+    """
     site = report.site
     grid_accounts = site.grid.accounts if site.grid else ()
     for position, account in enumerate(grid_accounts):

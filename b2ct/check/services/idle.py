@@ -54,7 +54,10 @@ def check_mail(report: Report) -> None:
 
 
 def check_wake_window(report: Report) -> None:
-    """Check that the wake window is long enough for a woken VM's run time."""
+    """Check that ``idle.wake.window``, in which idle VMs are started again, is long enough.
+
+    It must hold a VM's run time (``minutes``), and a margin for the timer that starts the VMs.
+    """
     wake = report.site.idle.wake if report.site.idle else None
     if not wake:
         return

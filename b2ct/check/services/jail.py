@@ -21,7 +21,11 @@ _SUPPORTED_DRIVERS: Final = (*BRIDGING, VLAN, VXLAN)
 
 
 def check_networks(report: Report) -> None:
-    """Check that each quarantined network exists, is supported, and can be scanned."""
+    """Check that each quarantined network exists, is supported, and can be scanned.
+
+    The section ``jail`` configures the quarantine. Unless ``jail.scanners`` names other hosts, the
+    front-end scans the VMs, and must be able to reach them.
+    """
     site = report.site
     quarantined = site.jail.networks if site.jail else ()
     for index, name in enumerate(quarantined):

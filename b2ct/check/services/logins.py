@@ -51,7 +51,12 @@ def check_ldap_ports(report: Report) -> None:
 
 
 def check_ldap(report: Report) -> None:
-    """Check the LDAP group mappings, DEFAULT_AUTH, and the LDAP server's CA certificates."""
+    """Check the LDAP group mappings, DEFAULT_AUTH, and the LDAP server's CA certificates.
+
+    Each mapped LDAP group must be findable below the base, be listed once, and map to an existing
+    OpenNebula group. DEFAULT_AUTH must stay ``ldap``, and ``authority`` must include a root
+    certificate.
+    """
     site = report.site
     if not site.identity or not (ldap := site.identity.ldap):
         return

@@ -11,7 +11,11 @@ from b2ct.text.suggest import did_you_mean
 
 
 def check_publisher_groups(report: Report) -> None:
-    """Check that the marketplace's groups exist, and no ACL rule conflicts with theirs."""
+    """Check that the marketplace's groups exist, and no ACL rule conflicts with theirs.
+
+    b2ct generates an ACL rule for each of ``marketplace.groups``. A rule in site.yml with the same
+    users and resources (``scope``) would compete with it.
+    """
     site = report.site
     if site.marketplace is None:
         return

@@ -13,7 +13,11 @@ TLS_SERVICES: Final = ("opennebula", "grid")
 
 
 def check_certificates(report: Report) -> None:
-    """Check that custom certificates are for known services, and ``renew_days`` < ``days``."""
+    """Check the section ``tls``: each custom certificate is for a service that b2ct knows.
+
+    Also check that ``renew_days`` is less than a certificate's lifetime, ``days``. Otherwise it
+    would be renewed every day.
+    """
     section = report.site.tls
     for name in section.certificates:
         if name not in TLS_SERVICES:

@@ -8,7 +8,11 @@ from b2ct.model.services.usage import STORE_FOLDER
 
 
 def check_store(report: Report) -> None:
-    """Check that the usage store survives a failover, and has a backup if VMs are purged."""
+    """Check that the accounting store, which records the VMs' usage, is kept safe.
+
+    It needs a control node, and with an HA pair a replicated volume. If finished VMs are purged, it
+    is their only record, so the lack of a backup gets a note.
+    """
     site = report.site
     if site.usage is None:
         if "usage" in site.model_fields_set:

@@ -16,7 +16,8 @@ from b2ct.text.suggest import did_you_mean
 def check_accept_entries(report: Report) -> None:
     """Check that each ``verify.accept`` entry names an existing check and existing nodes.
 
-    A wrong entry only accepts nothing, so it is a fault, and other commands can still use the site.
+    The entries list failures that `b2ct verify` tolerates. A wrong one merely accepts nothing, so
+    only `b2ct check` refuses it (a fault), and other commands can still use the site.
     """
     entries = report.site.verify.accept
     known_checks = list(_verify_check_names(report.folder)) if entries else []

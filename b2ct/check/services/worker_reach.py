@@ -27,7 +27,12 @@ _Obstacle = tuple[str, str]
 
 
 def check_cvmfs_reachable(report: Report) -> None:
-    """Check that workers reach a cache, and the stratum-1 servers when the cache is down."""
+    """Check that workers can reach their CVMFS repositories, through a cache and directly.
+
+    They need the direct route to the stratum-1 servers while the cache is down. One blocked route
+    gets a note, and no route at all is an error. Workers whose routes site.yml does not show are
+    skipped.
+    """
     site = report.site
     for name, workers in site.workers.items():
         wiring = wirings(site).get(workers.network)
@@ -65,7 +70,11 @@ def check_cvmfs_reachable(report: Report) -> None:
 
 
 def _may_have_routes(attributes: Mapping[str, object]) -> bool:
-    """Return whether the attributes may give a VM routes that this rule cannot see."""
+    """Return whether the attributes may give a VM routes that this rule cannot see.
+
+    ``attributes`` are those of a virtual network and a template. Routes can come from ROUTES, an
+    address method other than ``static``, the template's own NIC settings, or a command in CONTEXT.
+    """
     return bool(
         _ROUTE_ATTRIBUTES & {key for key, value in attributes.items() if value != "static"}
         or re.search("GATEWAY|ROUTES|METHOD", str(attributes.get("NIC_DEFAULT")))
@@ -79,7 +88,10 @@ def _obstacle_to_servers(
     leased_blocks: list[IPv4Network | IPv6Network],
     repositories: Sequence[str],
 ) -> _Obstacle | None:
-    """Return why workers cannot reach their CVMFS servers directly, or None if they can."""
+    """Return (reason, remedy) if workers cannot reach their CVMFS servers directly, else None.
+
+    ``leased_blocks`` are the subnets that the workers get their addresses from.
+    """
     site_domains = {name: domain.servers for name, domain in site.cvmfs.domains.items()}
     # The site's own servers may be in the workers' subnet.
     needs_external = any(domain_of(name) not in site_domains for name in repositories)
@@ -103,7 +115,11 @@ def _obstacle_if_all_blocked(obstacles: Sequence[_Obstacle | None]) -> _Obstacle
 def _obstacle_to_cache(
     site: Site, wiring: Wiring, leased_blocks: list[IPv4Network | IPv6Network], cache_host: str
 ) -> _Obstacle | None:
-    """Return why workers cannot use the cache at an address; None if they can, or unknown."""
+    """Return (reason, remedy) if workers cannot use the Squid cache at ``cache_host``.
+
+    Return None if they can, or if that is unknown. ``leased_blocks`` are the subnets that the
+    workers get their addresses from.
+    """
     try:
         address = ip_address(cache_host)
     except ValueError:  # a host name: the node has no fixed address
@@ -137,6 +153,7 @@ def _has_gateway(site: Site, wiring: Wiring, version: int) -> bool:
 
 
 def _no_gateway_obstacle(wiring: Wiring, version: int) -> _Obstacle:
+    """Return (reason, remedy) for a virtual network without a gateway for an IP version."""
     site_setting = f"networks.{wiring.below}.ipv{version}.gateway"
     setting = site_setting if wiring.below else f"its attribute {_GATEWAY_ATTRIBUTES[version]}"
     return (
@@ -146,7 +163,10 @@ def _no_gateway_obstacle(wiring: Wiring, version: int) -> _Obstacle:
 
 
 def _firewall_obstacle(site: Site, wiring: Wiring, port: int) -> _Obstacle | None:
-    """Return an obstacle if the security groups are all known, and block an outbound port."""
+    """Return (reason, remedy) if a network's security groups block an outbound TCP port.
+
+    Return None if one of the groups is not in site.yml, because it may allow the port.
+    """
     groups = [
         site.opennebula.security_groups.get(group_name)
         for group_name in wiring.section.security_groups or ()

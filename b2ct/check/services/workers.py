@@ -30,7 +30,11 @@ _MIN_PILOT_HOURS: Final = 25
 
 
 def check_organisations(report: Report) -> None:
-    """Check that each organisation is known or lists repositories, and is no built-in group."""
+    """Check the organisation of each ``workers`` entry, which becomes an OpenNebula group.
+
+    It must not be a built-in group, which has more rights than workers need. Unless b2ct knows the
+    organisation, the entry must list its CVMFS repositories.
+    """
     for name, workers in report.site.workers.items():
         path: YamlPath = (_WORKERS_SECTION, name, "organisation")
         if workers.organisation in BUILTIN_GROUPS:
@@ -197,7 +201,11 @@ def _local_disk_space(site: Site) -> int | None:
 
 
 def check_dirac_templates(report: Report) -> None:
-    """Check that DIRAC can parse each template that it sees: one failure stops all starts."""
+    """Check that CPU and MEMORY are whole numbers in each VM template that DIRAC can see.
+
+    DIRAC reads all templates that its users may use. If it cannot parse one, it starts no workers
+    at all.
+    """
     site = report.site
     dirac_groups = {
         workers.organisation

@@ -33,7 +33,10 @@ class TestModule:
 
 
 def _without_overridden(functions: Functions, plugin_type: str) -> Functions:
-    """Return ``functions`` without those that Ansible's own plugins of this type define."""
+    """Return Jinja's filters or tests, except those that Ansible's own plugins redefine.
+
+    ``plugin_type`` is "filter" or "test".
+    """
     package = import_module(f"ansible.plugins.{plugin_type}")
     overridden: set[str] = set()
     for module in pkgutil.iter_modules(package.__path__, f"{package.__name__}."):

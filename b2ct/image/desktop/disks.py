@@ -61,7 +61,7 @@ class Disk:
     def checked(cls, file: IO[bytes], name: str) -> Disk:
         """Validate an untrusted disk file, and return it as a ``Disk``.
 
-        :raises B2ctError: the disk refers to other files, or is damaged.
+        :raises B2ctError: the disk refers to other files, is damaged, or unpacks to too much data.
         """
         disk = cls(file, disk_format(file, name), name)
         require_sane_capacity(name, disk.size())
@@ -123,7 +123,10 @@ class Disk:
         return Disk(target, target_format, self.name)
 
     def needs_uefi(self) -> bool:
-        """Return whether the disk's GPT has an EFI system partition and no BIOS boot one."""
+        """Return whether the disk can boot only with UEFI, judging by its partition table.
+
+        That is the case if it has a GPT with an EFI system partition and no BIOS boot partition.
+        """
         with tempfile.TemporaryFile() as file:
             arguments = ["bs=1M", "count=1", f"if={_fd_path(self.file)}", f"of={_fd_path(file)}"]
             list(
@@ -151,11 +154,16 @@ class Disk:
 
 
 def _fd_path(file: IO[bytes]) -> str:
+    """Return the path by which a child process reopens an inherited, unnamed file."""
     return f"/proc/self/fd/{file.fileno()}"
 
 
 def _limited_qemu_img(subcommand: str, size: int) -> list[str]:
-    """Return a qemu-img command with memory and CPU limits for a file of ``size`` bytes."""
+    """Return a qemu-img command with memory and CPU limits for a file of ``size`` bytes.
+
+    The limits grow by one byte of memory per kB and one CPU second per MiB of the file. A stricter
+    limit that this process already has is kept.
+    """
     memory, seconds = _READ_LIMITS.get(subcommand, _WRITE_LIMITS)
     limit_options = []
     for option, rlimit, desired_limit in (
@@ -171,7 +179,11 @@ def _limited_qemu_img(subcommand: str, size: int) -> list[str]:
 def _run_qemu_img(
     name: str, files: Sequence[IO[bytes]], subcommand: str, *arguments: str
 ) -> Iterator[str]:
-    """Run qemu-img on open files and yield its output lines; ``name`` is for errors."""
+    """Run qemu-img with resource limits, and yield its output lines.
+
+    qemu-img inherits the open ``files``, and the size of the first one sets the limits. A failure
+    raises :class:`B2ctError`, whose message calls the disk ``name``.
+    """
     with (
         tempfile.TemporaryFile("w+", errors="replace") as stderr_file,
         subprocess.Popen(

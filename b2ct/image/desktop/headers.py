@@ -104,7 +104,10 @@ def _vmdk_dependency(file: IO[bytes]) -> str:
 
 
 def _vdi_dependency(file: IO[bytes]) -> str:
-    """Return why a VDI depends on other files, or "" if it is self-contained."""
+    """Return why a VDI depends on other files, or "" if it is self-contained.
+
+    A snapshot is recognised by its header: another image type, or a non-zero UUID of a parent disk.
+    """
     (image_type,) = _unpack_at(file, 76, "<I")
     (parent_uuids,) = _unpack_at(file, 424, "32s")
     dynamic = 1
@@ -113,10 +116,17 @@ def _vdi_dependency(file: IO[bytes]) -> str:
 
 
 def _vhdx_dependency(file: IO[bytes]) -> str:
-    """Return why a VHDX depends on other files, or "" if it is self-contained."""
+    """Return why a VHDX depends on other files, or "" if it is self-contained.
+
+    The "has parent" flag is in the file parameters, which are found through the region table and
+    then the metadata table.
+    """
 
     def find_offset(table_start: int, guid: bytes, layout: str) -> int:
-        """Return the offset stored under a GUID in the table that starts at ``table_start``."""
+        """Return the offset stored under a GUID in the table that starts at ``table_start``.
+
+        A missing GUID raises ``struct.error``, which the caller reports as a damaged file.
+        """
         for index in range(_VHDX_MAX_ENTRIES):
             entry_guid, offset = _unpack_at(file, table_start + 32 * index, layout)
             if entry_guid == guid:

@@ -45,6 +45,11 @@ class Ova:
     """An OVA opened for reading. The constructor checks that all of its disks are present."""
 
     def __init__(self, archive: tarfile.TarFile, name: str, progress: Progress) -> None:
+        """Index the archive, read its manifests and OVF, and locate the members of each disk.
+
+        ``name`` is the OVA's name for messages. ``notes`` collects what the import leaves out or
+        does not check.
+        """
         self._archive = archive
         self._name = name
         self._progress = progress
@@ -95,7 +100,10 @@ class Ova:
             self.notes.append("the signature of the OVA was not checked")
 
     def disk(self, disk: DiskFile, scratch: ScratchFactory) -> Disk:
-        """Unpack and check one of the disks."""
+        """Unpack a disk into a temporary file from ``scratch``, and validate it.
+
+        A disk that the OVF declares without a file is created empty.
+        """
         if not disk.name:
             return Disk.empty(scratch(), disk.capacity, f"an empty disk of {self._name}")
         name = f"{disk.name!r} of {self._name}"
@@ -129,7 +137,10 @@ class Ova:
                 )
 
     def _find_disk_members(self, disk: DiskFile) -> list[str]:
-        """Return the archive members that hold a disk: one file, or its numbered chunks."""
+        """Return the archive members that hold a disk: one file, or its numbered chunks.
+
+        The OVF refers to the file by URL, so its name is tried as written and then percent-decoded.
+        """
         for spelling in (disk.name, unquote(disk.name)):
             name = self._ovf_folder + spelling.removeprefix("./")
             chunks = (f"{name}.{index:09d}" for index in itertools.count())

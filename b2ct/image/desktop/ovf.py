@@ -37,7 +37,11 @@ _STREAM_VMDK_FORMAT: Final = (
 
 @dataclass(frozen=True)
 class Hardware:
-    """A VM's hardware apart from its disks; None means unknown. ``memory`` is in MiB."""
+    """A VM's hardware apart from its disks. None means unknown.
+
+    ``memory`` is in MiB, ``local_time`` says that the clock is not on UTC, and ``cards`` is the
+    number of NICs.
+    """
 
     cpus: int | None = None
     memory: int | None = None
@@ -96,7 +100,13 @@ def read_ovf(text: bytes, name: str) -> VmDescription:
 
 
 def _parse_envelope(root: Element) -> VmDescription:
-    """Return the VM that an OVF envelope describes; raise ValueError if it is invalid."""
+    """Return the VM that an OVF's root element describes, in its default configuration.
+
+    Hardware items of other configurations, and those that only state a minimum or maximum
+    (``bound``), are ignored. Disks are ordered by controller, then by position on it.
+
+    :raises ValueError: the OVF is invalid.
+    """
     systems = list(root.iter("VirtualSystem"))
     if len(systems) != 1:
         raise ValueError(f"it describes {len(systems)} VMs")
@@ -157,7 +167,10 @@ def _uses_uefi(system: Element) -> bool | None:
 
 
 def _uses_local_time(system: Element) -> bool:
-    """Return whether the VM's clock uses local time; without a setting, true for Windows."""
+    """Return whether the VM's hardware clock runs on local time instead of UTC.
+
+    VirtualBox's ``RTC`` setting decides. Without it, local time is assumed for Windows guests only.
+    """
     if (clock := system.find("Machine//RTC")) is not None:
         return clock.get("localOrUTC") != "UTC"
     return any(
@@ -167,7 +180,11 @@ def _uses_local_time(system: Element) -> bool:
 
 
 def _resolve_disk(root: Element, resource: str) -> DiskFile:
-    """Return the disk file that a drive's ``HostResource``, such as ``ovf:/disk/d0``, names."""
+    """Return the disk file that a drive's ``HostResource``, such as ``ovf:/disk/d0``, names.
+
+    The resource names a file directly, or a ``Disk`` element that refers to one. A ``Disk`` without
+    a file is an empty disk, of which only the capacity is returned.
+    """
 
     def find_unique(path: str, attribute: str, value: str) -> Element:
         matches = [element for element in root.findall(path) if element.get(attribute) == value]

@@ -50,7 +50,11 @@ class _HeaderLimitedFile:
         )
 
     def seek(self, offset: int) -> int:
-        """Seek, and charge a backward seek to the rewind budget."""
+        """Seek to ``offset``, and raise if backward seeks have caused too much unpacking.
+
+        A backward seek in a compressed file unpacks it again from the start, so it costs ``offset``
+        bytes of the rewind budget.
+        """
         if offset < self.tell():
             self._rewind_budget -= offset
             if self._rewind_budget < 0:
@@ -110,7 +114,11 @@ def _open_tar(file: IO[bytes], name: str) -> tarfile.TarFile:
 
 
 def _decompressed(file: IO[bytes], name: str) -> IO[bytes]:
-    """Return a gzip, bzip2 or xz/lzma reader for a compressed file, else the file itself."""
+    """Return a gzip, bzip2 or xz/lzma reader for a compressed file, else the file itself.
+
+    The format is detected from the magic bytes. For xz/lzma, one byte is first decompressed under a
+    memory limit, to reject a file that would need too much memory.
+    """
     header = file.read(8 * SECTOR)
     file.seek(0)
     if header.startswith(b"\x1f\x8b"):

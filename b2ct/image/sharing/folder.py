@@ -99,7 +99,10 @@ ImageSource = LocalFolder | WebFolder
 
 @contextmanager
 def _hint_if_not_found() -> Iterator[None]:
-    """Re-raise a "not found" error with a hint to check the publisher's address."""
+    """Re-raise a "not found" error with a hint to check the publisher's address.
+
+    The download client's own hint is meant for a distribution's files, and would mislead here.
+    """
     try:
         yield
     except NotFoundError as error:
@@ -205,7 +208,11 @@ _MANIFEST_KIND: Final = TypeAdapter(_ManifestKind)
 
 
 def _parse_manifest(text: bytes, origin: str) -> Manifest | None:
-    """Parse and validate a manifest; return None for a kind that only a newer b2ct knows."""
+    """Parse and validate a published manifest; ``origin`` is its location, for messages.
+
+    Return None for a kind of image that only a newer b2ct knows. The manifest comes from another
+    site, so its texts must be printable, and its names must be plain file names.
+    """
     refuse_newer(text, origin, B2ctError)
     try:
         if _MANIFEST_KIND.validate_json(text).kind not in set(Kind):

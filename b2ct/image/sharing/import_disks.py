@@ -49,7 +49,9 @@ def import_disks(
 ) -> tuple[Image, ...]:
     """Add the named published VM images to the store.
 
-    ``source`` is a copy of a publisher's folder; by default, each publisher's own address is read.
+    ``source`` is a copy of a publisher's folder, which any trusted publisher may have signed. By
+    default each publisher's own address is read, and one that fails is only reported if an image is
+    missing. ``accept_older`` allows a signed list that is older than one seen before.
 
     :raises ProblemsError: lists every image that no publisher offers, or that was revoked.
     """
@@ -87,7 +89,12 @@ def import_disks(
 def _why_unusable(
     name: str, offered: Mapping[str, tuple[ImageSource, Manifest]], read_errors: Sequence[str]
 ) -> tuple[str, str] | None:
-    """Return (message, hint) if a published image cannot be used, else None."""
+    """Return (message, hint) if a published image cannot be used, else None.
+
+    ``offered`` has the source and manifest of each image that the publishers list, and
+    ``read_errors`` the errors of those that could not be read. An image that nobody offers is still
+    usable if it is already stored.
+    """
     if name not in offered:
         if published_image(name) is not None:
             return None
@@ -110,7 +117,11 @@ def _why_unusable(
 def _ensure_disk_stored(
     name: str, offered: Mapping[str, tuple[ImageSource, Manifest]], progress: Progress
 ) -> Image:
-    """Return the stored image, fetching it first if it is missing or unusable."""
+    """Return the stored image, fetching it first if it is missing, damaged or revoked.
+
+    A stored image that no publisher lists in ``offered`` cannot be fetched again, so it is returned
+    without a check of its files.
+    """
     stored = published_image(name)
     if stored is not None and (name not in offered or is_usable(stored)):
         return stored

@@ -31,10 +31,11 @@ def import_images(
     accept_older: bool = False,
     progress: Progress = silent,
 ) -> tuple[Image, ...]:
-    """Import the newest image for each Debian release of the site, or only for ``release``.
+    """Import the newest system image for each Debian release of the site, or for ``release``.
 
-    A stored image that is at least as new is kept. A file reaches an image's folder, and an image
-    the store, only after its SHA256 has been compared with the signed list.
+    A stored image that is at least as new is kept. A downloaded file is stored only after its
+    SHA256 has matched the publisher's signed list. ``accept_older`` allows a signed list that is
+    older than one seen before.
 
     :raises B2ctError: the site trusts no publisher, or the signature is wrong or too old.
     :raises ProblemsError: with every release for which there is no suitable image.
@@ -93,8 +94,9 @@ def read_trusted_manifests(
 def _choose_image(recipe: Recipe, published: dict[str, Manifest], origin: str) -> str | Problem:
     """Return the name of the newest image that matches a recipe, or a ``Problem`` if none does.
 
-    An image with other settings is never chosen: an extra package may start a service on every
-    server, and an image from another b2ct version may lack what the installation needs.
+    ``published`` holds the manifests by name, newest first, and ``origin`` is their location, for
+    messages. An image with other settings is never chosen: an extra package may start a service on
+    every server, and an image from another b2ct version may lack what the installation needs.
     """
     title = recipe.release.title
     images = {
@@ -139,7 +141,11 @@ def _choose_image(recipe: Recipe, published: dict[str, Manifest], origin: str) -
 def _ensure_stored(
     source: ImageSource, recipe: Recipe, name: str, manifest: Manifest, progress: Progress
 ) -> Image:
-    """Return the recipe's stored image if it is usable and as new; else fetch and store one."""
+    """Fetch the published image ``name`` into the store, and return it.
+
+    If the store already has a usable image of this recipe that is at least as new, return that one
+    instead.
+    """
     stored = find_stored_image(recipe)
     if stored is not None and stored.manifest.date >= manifest.date and is_usable(stored):
         return stored

@@ -37,7 +37,12 @@ def marketplace(images: Mapping[str, Manifest]) -> bytes | None:
 
 
 def _appliance_entry(name: str, manifest: Manifest) -> dict[str, Any]:
-    """Return an image's entry in the marketplace's list of appliances."""
+    """Return an image's entry in the marketplace's list of appliances.
+
+    OpenNebula downloads from ``appliance/ID/download/0``, which a static folder cannot provide. So
+    the ID is the relative path to the disk, and its final ``#`` makes clients drop the rest of the
+    URL.
+    """
     published = datetime.fromisoformat(manifest.published)
     return {
         "_id": {"$oid": f"../{name}.{DISK_FILE}#"},

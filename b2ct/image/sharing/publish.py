@@ -90,7 +90,12 @@ def publish(
 
 
 def revoke(name: str, target: Path, secret_key_file: Path, reason: str) -> None:
-    """Mark a published image as revoked, and remove its files from the folder."""
+    """Mark a published image as revoked, and remove its files from the folder ``target``.
+
+    The new signed list keeps only ``NAME.revoked.json``, the manifest with the reason. The local
+    record gets the oldest possible signing time, so that it does not change which lists count as
+    outdated.
+    """
     with _open_draft(target, secret_key_file) as draft:
         images = draft.images()
         if name not in images:
@@ -155,7 +160,10 @@ class _DraftList:
         }
 
     def sign(self) -> None:
-        """Sign the list, before anything is written: minisign may ask for a password."""
+        """Build and sign the checksum list in memory, and check that the signature verifies.
+
+        Call this before any file is written to the folder, because minisign may ask for a password.
+        """
         now = datetime.now(UTC)
         if self._previous:  # readers refuse a list that is not newer
             now = max(now, self._previous.signed_at + timedelta(seconds=1))
@@ -209,7 +217,11 @@ def _open_draft(target: Path, key: Path) -> Iterator[_DraftList]:
 
 
 def _supersedes(new: Manifest, old: Manifest) -> bool:
-    """Return whether ``old`` is an unrevoked, no newer build of the same image as ``new``."""
+    """Return whether ``new`` replaces ``old``, so that ``old`` may be removed.
+
+    Both must have the same kind, release and settings, and ``new`` must be at least as recent. A
+    revoked image is never replaced, so that its revocation stays published.
+    """
     return (
         not old.revoked
         and (old.kind, old.release, old.settings) == (new.kind, new.release, new.settings)

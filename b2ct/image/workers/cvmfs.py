@@ -72,7 +72,10 @@ def read_apt_repository(site: Site, release: Release) -> tuple[ThirdPartyRepo, b
 def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:
     """Yield the repo file and signing keys of the CVMFS client for Enterprise Linux.
 
-    :raises B2ctError: the key cannot be downloaded, or has another fingerprint.
+    They are rendered from the Ansible role ``cvmfs_client``, with the ``ansible_facts`` that it
+    would gather on such a system.
+
+    :raises B2ctError: a key cannot be downloaded, or has another fingerprint.
     """
     facts = {
         "os_family": "RedHat",
@@ -99,8 +102,9 @@ def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:
 def config_files(site: Site) -> Iterator[TargetFile]:
     """Yield the CVMFS client's configuration files for a worker image.
 
-    DIRAC replaces ``default.local``. The client reads ``default.d`` before that file, and the
-    files of a domain after it.
+    DIRAC, the grid's workload manager, replaces ``default.local``. So the settings are repeated in
+    ``default.d``, which the client reads before that file. Those that must not be overridden (cache
+    folder, quota, proxies) also go into each domain's file, which it reads after it.
     """
     variables = _client_variables(site)
     caches = "|".join(variables["cvmfs_client_proxies"])

@@ -67,7 +67,11 @@ class WorkerRecipe:
     files: tuple[TargetFile, ...]
 
     def command(self, hooks: Path, facts_dir: Path) -> list[str]:
-        """Return mmdebstrap's command; it writes the folder ``b2ct`` into ``facts_dir``."""
+        """Return the mmdebstrap command that installs the system and writes the recipe's files.
+
+        The hooks collect the package list in ``/b2ct``. That folder is then moved out of the new
+        system into ``facts_dir``.
+        """
         return mmdebstrap(
             self.release.suite,
             "apt",
@@ -88,7 +92,7 @@ class WorkerRecipe:
         return self
 
     def settings(self) -> dict[str, tuple[str, ...]]:
-        """Return the packages, and the lines of each file."""
+        """Return what distinguishes this recipe from others: its packages and file contents."""
         return {"packages": self.packages, **{file.path: file.lines for file in self.files}}
 
 

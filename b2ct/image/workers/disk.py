@@ -31,7 +31,12 @@ _SECOND_ENTRY_OFFSET: Final = 446 + 16
 
 
 def write_disk(tree: Path, disk: Path) -> None:
-    """Write a system's file tree into a new raw disk that boots with UEFI and BIOS."""
+    """Write a system's file tree into a new raw disk that boots with UEFI and BIOS.
+
+    ``write_key``, which also writes installer USB keys, creates the MBR and the EFI partition from
+    ``boot/b2ct-efi``. That folder is then removed from ``tree``, and the rest becomes the ext4 root
+    partition. GRUB's BIOS code goes right after the MBR.
+    """
     efi_dir = tree / "boot/b2ct-efi"
     efi_files = {
         f"/{path.relative_to(efi_dir)}": whole_file(path)

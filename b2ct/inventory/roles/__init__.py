@@ -129,7 +129,11 @@ def site_variables(site: Site) -> dict[str, Any]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return one node's role variables, including its firewall rules and needed secrets."""
+    """Return one node's role variables, including its firewall rules and needed secrets.
+
+    A renamed variable is also provided under its old name, for playbooks that still read that.
+    ``alias.from_today`` converts the current value to the old format.
+    """
     variables = _merged(role_source.host_variables(site, node) for role_source in ROLE_SOURCES)
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = vm_network.nat_exceptions(site, all_open_ports(site))

@@ -10,7 +10,10 @@ from b2ct.model import ResolvedNode, Role, Site
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes, if the site has a ban list; it runs where oned runs."""
+    """Return the control nodes if the site has a ban list, else nothing.
+
+    The service is installed on all of them, and runs on the one that runs oned.
+    """
     return site.with_role(Role.CONTROL) if site.ban_list else ()
 
 

@@ -42,6 +42,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return a node's host name, mount options, packages, firewall and update settings.
 
     The host name is the one that the installer set: the FQDN on EL, the short name on Debian.
+    ``base_updates_turn`` is the node's nightly update window, so that redundant nodes do not all
+    update at once.
     """
     uses_short_name = node.release.family is Family.DEBIAN
     variables: dict[str, Any] = {
@@ -127,10 +129,10 @@ def _update_windows_by_group(site: Site) -> list[dict[str, int]]:
 
 @cache_per_site
 def _update_turns(site: Site) -> dict[str, int]:
-    """Assign update turns so that no two nodes of a redundant group have the same turn.
+    """Return an update turn (0, 1, ...) for each node that belongs to a redundant group.
 
-    An update can restart or break a service, so the group's other nodes must keep working
-    meanwhile.
+    Two nodes of one group, such as an HA pair, never get the same turn. An update can restart or
+    break a service, so the group's other nodes must keep working meanwhile.
     """
     groups = _redundant_groups(site)
     turns: dict[str, int] = {}

@@ -95,7 +95,12 @@ def _bursting_variables(site: Site) -> dict[str, Any]:
 
 
 def cloud_settings(site: Site, name: str) -> dict[str, Any]:
-    """Return a remote cloud's settings for the bursting program, without the password."""
+    """Return a remote cloud's settings for the bursting program, without the password.
+
+    The cloud extends the local worker pool named by ``overflow_of``, which supplies the workers'
+    lifetime and default size. ``nodes`` is the prefix of their host names, ``number`` their maximum
+    count, ``mark`` the tag on the site's VMs there, and ``authority`` the cloud's CA.
+    """
     cloud = site.clouds[name]
     # Fall back to the first pool: the check that refuses unknown pool names may not have run yet.
     local_pool = site.workers.get(cloud.overflow_of) or next(iter(batch_workers(site).values()))
@@ -132,7 +137,12 @@ def _oned_endpoint(site: Site, node: ResolvedNode) -> str:
 
 
 def _pool_settings(site: Site, node: ResolvedNode, name: str, pool: Workers) -> dict[str, Any]:
-    """Return a worker pool's settings, with the controller's address on the pool's network."""
+    """Return a worker pool's entry of ``batch_pools``; ``node`` is the Slurm controller.
+
+    ``nodes`` is the prefix of the workers' host names, and ``number`` their maximum count. They
+    reach the controller at its static address on their network, if it has one. ``paced`` means that
+    b2ct's dispatcher releases their VMs to OpenNebula's scheduler.
+    """
     network = _worker_network(site, pool)
     node_addresses = (link.ipv4 or link.ipv6 for link in node.links if link.network_name == network)
     static_address = next(
@@ -156,16 +166,21 @@ def _pool_settings(site: Site, node: ResolvedNode, name: str, pool: Workers) -> 
 
 
 def _worker_network(site: Site, pool: Workers) -> str:
-    """Return the name of the site network that a pool's workers are connected to."""
+    """Return the name of the site network that a pool's workers are connected to.
+
+    ``pool.network`` names an OpenNebula virtual network. If that does not name an underlying site
+    network, its own name is returned.
+    """
     virtual_network = virtual_networks(site).get(pool.network)
     return (virtual_network.network if virtual_network is not None else None) or pool.network
 
 
 def worker_addresses(site: Site) -> list[str]:
-    """Return the addresses that the workers can have, as subnets.
+    """Return the subnets that cover all addresses that the Slurm workers can have.
 
-    If OpenNebula does not know the workers' addresses, which ``b2ct check`` refuses, the network's
-    whole subnets are returned.
+    Normally these are the address ranges of each pool's virtual network. If OpenNebula does not
+    know the addresses, which ``b2ct check`` refuses, the site network's whole subnets are used, or
+    else all of the site's subnets without NAT.
     """
     subnets: list[str] = []
     # The controller cannot connect to a VM behind NAT, so no such VM is a worker.

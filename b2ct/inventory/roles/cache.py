@@ -27,7 +27,11 @@ def proxies(site: Site) -> list[str]:
 
 
 def stratum_ones(site: Site) -> list[str]:
-    """Return the Stratum 1 hosts of the CVMFS repositories and of the site's own domains."""
+    """Return the CVMFS Stratum 1 servers that the Squid caches may fetch from.
+
+    These are ``cvmfs.stratum_ones`` (by default the known servers and the CDN), plus the servers of
+    the site's own CVMFS domains.
+    """
     chosen_hosts = site.cvmfs.stratum_ones
     if chosen_hosts is None:
         default_urls = (url for urls in site_server_urls(site).values() for url in urls)
@@ -66,6 +70,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 
 def _squid_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
+    """Return a cache node's ports: Squid for clients, ICP for other caches, and SNMP."""
     open_ports = [Ports("squid", (SQUID_PORT,), tuple(client_networks(site)))]
     if siblings := [
         address for name, address in cache_addresses(site).items() if name != node.name

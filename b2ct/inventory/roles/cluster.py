@@ -92,7 +92,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 @cache_per_site
 def _cluster_variables(site: Site, cluster: _CorosyncCluster) -> dict[str, Any]:
-    """Return the role variables that all members of a cluster share."""
+    """Return the role variables that all members of a Corosync cluster share.
+
+    ``cluster.priority`` marks the HA pair. There, resource priority decides who wins a fencing
+    race, so no fixed delay is set. SBD and an arbitrator apply only to the hypervisors' cluster.
+    """
     nodes = [site.resolved[name] for name in cluster.members]
     fencing = {node.name: fence_levels(node) for node in nodes if node.fence}
     members = {
@@ -118,6 +122,7 @@ def _cluster_variables(site: Site, cluster: _CorosyncCluster) -> dict[str, Any]:
 
 
 def _arbitrator_variables(site: Site) -> dict[str, str]:
+    """Return the address of the cluster's quorum arbitrator (qnetd), if it has one."""
     name = site.cluster_arbitrator
     return {"cluster_arbitrator_address": site.resolved[name].address} if name else {}
 
@@ -145,7 +150,7 @@ def _sbd_variables(site: Site) -> dict[str, Any]:
 
 
 def _link_addresses(cluster: _CorosyncCluster, node: ResolvedNode) -> list[str]:
-    """Return the fixed address of a node on each link, the preferred link first."""
+    """Return a node's static address on each Corosync link, the preferred link first."""
     links = (node.link_on(network) for network in cluster.links)
     return [link.fixed[0] for link in links if link is not None and link.fixed]
 

@@ -16,7 +16,10 @@ EC2_SECRETS_VARIABLE: Final = "vault_ec2_secrets"
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes, if the site has EC2 users; the API runs where oned runs."""
+    """Return the control nodes if the site has EC2 users, else nothing.
+
+    The EC2 API is installed on all of them, and runs on the one that runs oned.
+    """
     return site.with_role(Role.CONTROL) if ec2_users(site) else ()
 
 

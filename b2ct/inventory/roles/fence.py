@@ -41,7 +41,11 @@ def fence_passwords(nodes: Iterable[ResolvedNode]) -> Secret:
 
 
 def fence_devices(node: ResolvedNode) -> list[dict[str, Any]]:
-    """Return the fencing devices of a node, with the options for their agents."""
+    """Return the devices that can fence a node from outside its cluster (all but SBD).
+
+    A device that serves several nodes, such as a PDU, gets the option ``plug``, by default the
+    node's name. A BMC gets it only if site.yml sets it.
+    """
     entries = []
     for device in node.fence_from_outside:
         options = dict(device.options)

@@ -13,7 +13,10 @@ _NO_DEVICE_FILTER: Final = "0:0"
 
 @cache_per_site
 def site_passthrough_ids(site: Site) -> list[str]:
-    """Return all hypervisors' passthrough PCI IDs: OpenNebula has one filter per site."""
+    """Return the IDs of the PCI devices that any hypervisor passes through to VMs.
+
+    They are combined because OpenNebula's PCI probe has one filter for the whole site.
+    """
     return sorted({pci_id for node in site.resolved.values() for pci_id in node.kernel.passthrough})
 
 
@@ -31,7 +34,12 @@ def host_pci_filter(site: Site, name: str) -> dict[str, str]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return a node's kernel arguments and PCI passthrough settings, omitting empty ones."""
+    """Return a node's kernel arguments and PCI passthrough settings, omitting empty ones.
+
+    A hypervisor without its own PCI filter would also offer the device models that other hosts pass
+    through (``hardware_offered_devices``). ``hardware_needed_cards`` lists the NICs that the node
+    itself needs, so that the role can refuse to hand them to VMs.
+    """
     own_ids = node.kernel.passthrough
     site_ids = site_passthrough_ids(site)
     uses_site_filter = Role.HYPERVISOR in node.roles and not host_pci_filter(site, node.name)

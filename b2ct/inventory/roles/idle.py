@@ -10,12 +10,19 @@ from b2ct.model.service import Secret
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes, if the site has an idle policy; it runs where oned runs."""
+    """Return the control nodes if the site has a policy for idle VMs, else nothing.
+
+    The service is installed on all of them, and runs on the one that runs oned.
+    """
     return site.with_role(Role.CONTROL) if site.idle else ()
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the ``idle`` settings, with mail sender, password and wake window in minutes."""
+    """Return a control node's ``idle_*`` variables: the site's policy for idle VMs.
+
+    The wake window is converted to [start, length] in minutes. The preemptible worker pools, a
+    default mail sender and the mail password are added where they apply.
+    """
     idle = site.idle
     if idle is None or Role.CONTROL not in node.roles:
         return {}

@@ -23,7 +23,12 @@ def group_members(site: Site) -> tuple[str, ...]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the bridges; for a control node, also the check and what quarantined VMs reach."""
+    """Return a node's variables for the quarantine of new VMs (the ``jail`` setting).
+
+    Hypervisors and control nodes get the bridges of the quarantined networks. A control node also
+    gets the check that releases a VM, and the hosts that a VM may talk to until then.
+    ``wiring.below`` is the site network that carries a virtual network.
+    """
     quarantine = site.jail
     if quarantine is None or {Role.CONTROL, Role.HYPERVISOR}.isdisjoint(node.roles):
         return {}

@@ -43,7 +43,12 @@ def _peer_director(site: Site, node: ResolvedNode) -> ResolvedNode | None:
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports between the directors, and those for clients and health checks."""
+    """Return the ports that LVS needs on a director or a real server.
+
+    A director opens VRRP and connection sync to the other director, and each service's port to its
+    clients. A real server opens a custom service's port to the clients and to the directors' health
+    checks. Empty ``sources`` allow everybody.
+    """
     services = balanced_services(site)
     open_ports: list[Ports] = []
     peer = _peer_director(site, node)
@@ -113,7 +118,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _service_variables(service: BalancedService) -> dict[str, Any]:
-    """Return one entry of ``lvs_services``: VIP, scheduler, health check and real servers."""
+    """Return one entry of ``lvs_services``: VIP, scheduler, health check and real servers.
+
+    ``instance`` names the VRRP instance, one per network, and ``mark`` is the service's fwmark.
+    """
     variables: dict[str, Any] = {
         "name": service.name,
         "instance": service.network,

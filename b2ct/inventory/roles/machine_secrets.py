@@ -14,7 +14,11 @@ def group_members(site: Site) -> tuple[str, ...]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the grants for a control node, and whether a node is a hypervisor."""
+    """Return a node's variables for passing secret files from the vault into VMs.
+
+    A control node gets the grants, each a named set of files with the OpenNebula user who owns it.
+    A hypervisor only gets a flag, because it merely passes the files on.
+    """
     variables: dict[str, Any] = {}
     if site.machine_secrets and Role.HYPERVISOR in node.roles:
         variables["machine_secrets_hypervisor"] = True

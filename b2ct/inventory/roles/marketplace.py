@@ -9,7 +9,10 @@ from b2ct.model import ResolvedNode, Role, Site
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes, if the site has a marketplace; it runs where oned runs."""
+    """Return the control nodes if the site has a marketplace, else nothing.
+
+    The service is installed on all of them, and runs on the one that runs oned.
+    """
     return site.with_role(Role.CONTROL) if site.marketplace else ()
 
 

@@ -98,7 +98,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _alert_receivers(site: Site) -> dict[str, Any]:
-    """Return the variables that send alerts by mail and to a webhook."""
+    """Return the variables that send alerts by mail and to a webhook.
+
+    The ``webhook`` setting is either a URL, or the name of the vault variable that holds one.
+    """
     mail = site.monitoring.mail
     webhook = site.monitoring.webhook
     variables: dict[str, Any] = {}

@@ -50,7 +50,10 @@ def _interface_variables(interface: Interface) -> dict[str, Any]:
 
 
 def _ip_variables(ip: IpConfig) -> dict[str, Any]:
-    """Return the IPv4, IPv6, DNS and route keys of an entry of ``network_interfaces``."""
+    """Return the IPv4, IPv6, DNS and route keys of an entry of ``network_interfaces``.
+
+    An address that is a string is a method: ``dhcp`` or ``auto``.
+    """
     values: dict[str, Any] = {"dns": bool(ip.dns)}
     for version, address, gateway, is_default_route in (
         ("ipv4", ip.ipv4, ip.gateway4, ip.default4),
@@ -76,7 +79,7 @@ def parse_interfaces(
     dns_servers: Iterable[str],
     search_domains: Iterable[str],
 ) -> tuple[Interface, ...]:
-    """Return the interfaces in ``network_interfaces``, which ``group_vars`` may have set.
+    """Parse the variable ``network_interfaces``, which ``group_vars`` may have overridden.
 
     Raises :class:`ValueError` for interfaces that cannot be set up.
     """

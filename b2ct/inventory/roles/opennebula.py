@@ -138,7 +138,12 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the variables of a control node. One front-end is active, the others are standby."""
+    """Return a control node's variables for the role ``opennebula_frontend``.
+
+    The first control node is the active front-end, and the others are on standby. Variables of
+    optional features are set only if the site uses them, so that the role's defaults apply
+    otherwise.
+    """
     opennebula = site.opennebula
     controls = control_nodes(site)
     settings = (

@@ -46,7 +46,11 @@ _COMMON_FIELDS = {"owner", "group", "mode", "attributes"}
 
 
 def site_variables(site: Site) -> dict[str, Any]:
-    """Return the lists of OpenNebula objects by kind, each in the order of site.yml."""
+    """Return the lists of OpenNebula objects by kind, each in the order of site.yml.
+
+    Empty lists are left out. The host list grows with the site, so it is stored only once for all
+    nodes (``shared_list``), unless it holds secrets, which a shared value must not.
+    """
     cloud = with_workers(site)
     all_acls = cloud.acls + (site.marketplace.acls() if site.marketplace else ())
     acls = {rule.scope: rule for rule in all_acls}.values()  # a service's own rule wins
@@ -101,7 +105,11 @@ def secrets(site: Site, node: ResolvedNode) -> dict[str, Secret]:
 
 
 def _password_variables(site: Site) -> dict[str, Secret]:
-    """Return the variable with the users' passwords, and which users must have one."""
+    """Return the role variable that refers to the OpenNebula users' passwords in the vault.
+
+    Users who log in with a password must each have an entry. If there are only other users, the
+    secret is optional. With built-in users alone, no variable is needed.
+    """
     with_password = tuple(
         name
         for name, user in with_workers(site).users.items()
@@ -132,13 +140,21 @@ def _object_entries(objects: Iterable[tuple[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _object_entry(name: str, section: Any, only: set[str] | None = None) -> dict[str, Any]:  # noqa: ANN401
-    """Return an object's name and its non-empty site.yml settings (or ``only`` those)."""
+    """Return an OpenNebula object as the role expects it: its name and site.yml settings.
+
+    Unset settings and empty mappings are left out. ``only`` limits the result to the named
+    settings.
+    """
     settings = section.model_dump(mode="json", exclude_none=True, include=only)
     return {"name": name, **{key: value for key, value in settings.items() if value != {}}}
 
 
 def _host_failure_hook(site: Site) -> list[dict[str, Any]]:
-    """Return the host failure hook, if any; without consent, only a new cloud gets it."""
+    """Return a list with the OpenNebula hook that fences failed hosts, or an empty list.
+
+    A SAN implies the hook even if the admin has not set ``fence_failed_hosts``. The entry then has
+    a ``consent_hint``, and the role adds the hook only to a new cloud.
+    """
     hook = host_failure.derived_hook(site)
     if hook is None:
         return []
@@ -149,7 +165,10 @@ def _host_failure_hook(site: Site) -> list[dict[str, Any]]:
 
 
 def _with_secrets(entry: dict[str, Any]) -> dict[str, Any]:
-    """Replace an entry's vault references by secrets; list them in ``secret_attributes``."""
+    """Return an object's entry with vault references in its attributes turned into secrets.
+
+    ``secret_attributes`` tells the Ansible modules which attributes are secret.
+    """
     keys = secret_keys(entry.get("attributes"))
     if not keys:
         return entry
@@ -159,7 +178,10 @@ def _with_secrets(entry: dict[str, Any]) -> dict[str, Any]:
 def _datastore_entries(site: Site) -> list[dict[str, Any]]:
     """Return an entry for each datastore that site.yml lists or that b2ct must adjust.
 
-    b2ct adjusts a datastore for the image cache, the SAN, NFS, or excluded system drivers.
+    b2ct adjusts a datastore for the image cache, for excluded system drivers, or if its transfer
+    driver is derived from the site's SAN or NFS settings (``follows_san``, ``follows_nfs``).
+    ``update_tm_mad`` limits when the role sets that driver: only while the datastore is unused, or
+    only on creation. The datastores in ``change_with`` change their driver together.
     """
     stores = datastores(site)
     entries = []
@@ -208,6 +230,10 @@ def _has_own_bridge_list(site: Site, datastore: str) -> bool:
 
 
 def _template_entry(site: Site, name: str, template: CloudTemplate) -> dict[str, Any]:
+    """Return a VM template's entry, with the owners of its images and networks filled in.
+
+    ``system_drivers`` is added if its Ceph or LVM images suit only some system datastore drivers.
+    """
     entry = _object_entry(name, with_owners(site, template))
     if drivers := required_system_drivers(site, template.attributes):
         entry["system_drivers"] = drivers
@@ -215,7 +241,12 @@ def _template_entry(site: Site, name: str, template: CloudTemplate) -> dict[str,
 
 
 def _user_entry(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
-    """Return a user's entry, omitting defaults for what OpenNebula or LDAP decides."""
+    """Return a user's entry, without the defaults that would override OpenNebula or LDAP.
+
+    Built-in users get only what site.yml sets, and LDAP users get groups only if it lists them. A
+    user with a subject DN logs in by certificate. An owner of ``machine_secrets`` may not suspend
+    or snapshot VMs, which would write the secrets from RAM to disk.
+    """
     fields = {"groups", "auth_driver", "enabled", "attributes"}
     if name in BUILTIN_USERS:
         fields &= user.model_fields_set
@@ -245,7 +276,11 @@ def _host_entries(site: Site) -> list[dict[str, Any]]:
 
 
 def _image_entry(name: str, image: CloudImage) -> dict[str, Any]:
-    """Return an image, with its size in MiB."""
+    """Return an image's entry for the role, with its size in MiB.
+
+    An ``existing`` image was created by hand, and the role only checks that it is there. A cloud
+    image is attached with virtio by default.
+    """
     if image.existing:
         return _object_entry(name, image, {"existing", "owner"})
     entry = _object_entry(name, image)

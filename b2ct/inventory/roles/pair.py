@@ -12,7 +12,10 @@ from b2ct.model.service import Ports
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports of DRBD and Heartbeat, open for the other node of the HA pair."""
+    """Return the ports of DRBD and Heartbeat, open for the other node of the HA pair.
+
+    DRBD uses one port per volume, on the first link only. Heartbeat uses every link.
+    """
     pair = pair_of(site, node)
     if pair is None:
         return ()

@@ -36,7 +36,11 @@ _PORTS_BY_ROLE: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] 
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the conditions that a node must meet for its roles."""
+    """Return what the role ``precheck`` verifies on a node before a deployment.
+
+    That is its OS release, name resolution, access to repositories, mounts, DRBD devices, free
+    service ports, virtualization support and memory.
+    """
     repositories = repository_indexes(site, node)
     # With a proxy, the node resolves only the proxy's name; the proxy resolves the rest.
     hosts = [urlsplit(proxy_for(site, url) or url).hostname or "" for url in repositories]

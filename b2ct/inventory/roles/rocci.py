@@ -14,7 +14,11 @@ from b2ct.node.serveradmin import FILTER_ENDPOINT
 
 
 def _server_names(site: Site, node: ResolvedNode) -> list[str]:
-    """Return rOCCI-server's names; the first appears in its URLs, so must survive failover."""
+    """Return rOCCI-server's host names, with one that survives a failover first.
+
+    The server puts the first name into the URLs that it returns. So an HA pair's VIP comes first,
+    unless site.yml gives the front-end a name of its own.
+    """
     names = frontend_names(site, node)
     pair = front_end_pair(site)
     if pair is None or site.opennebula.names:

@@ -61,7 +61,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 @cache_per_site
 def _recovery_time(site: Site, token_ms: int) -> int:
-    """Return the worst-case seconds to detect the loss of half the members and fence each."""
+    """Return the worst-case seconds to detect the loss of half the members and fence them.
+
+    The lost members are fenced one after another, and each fence device may take its full timeout.
+    ``token_ms`` is Corosync's token timeout.
+    """
     max_devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
     per_device_s = _FENCE_MONITOR_S + max(site.sbd_times.fence, _DLM_FENCE_S)
     fencing_s = len(site.cluster_nodes) // 2 * max_devices * per_device_s

@@ -101,6 +101,7 @@ def _frontend_certificate(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _grid_certificate(site: Site) -> dict[str, Any]:
+    """Return the grid CE's certificate: the admin's own, or one for the CA to sign."""
     return {
         "name": GRID_CERTIFICATE,
         "hosts": [grid.ce_host_name(site)],

@@ -9,7 +9,10 @@ from b2ct.model.nodes.proxy import matches_destination
 
 
 def group_members(site: Site) -> tuple[str, ...]:
-    """Return the control nodes; OpenNebula copies the probe to the hypervisors."""
+    """Return the control nodes if the site has usage accounting, else nothing.
+
+    Hypervisors do not need the role, because OpenNebula copies the accounting probe to them.
+    """
     return site.with_role(Role.CONTROL) if site.usage else ()
 
 

@@ -48,7 +48,11 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
 
 
 def _vxlan_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the ports that a hypervisor opens for virtual networks of the vxlan driver."""
+    """Return the ports that a hypervisor opens for virtual networks of the vxlan driver.
+
+    Each network's UDP port is opened to the source addresses ("senders") of the other nodes. The
+    node's own source stays listed if others have it too, as with a DHCP subnet.
+    """
     open_ports = []
     for port, senders, node_counts, all_senders in _vxlan_networks(site):
         if node.name in senders and len(senders) > 1:
@@ -88,7 +92,11 @@ def _vxlan_networks(site: Site) -> list[tuple[int, dict[str, str], Counter[str],
 
 
 def _source_address(link: Link) -> str:
-    """Return a link's static IPv4 address, or its subnet if it uses DHCP."""
+    """Return the firewall source that matches a node's packets on a link.
+
+    That is its static IPv4 address. With DHCP it is the link's subnet, or any address if that is
+    unknown.
+    """
     if isinstance(link.ipv4, IPv4Interface):
         return str(link.ipv4.ip)
     return str(link.network.ipv4.subnet) if link.network.ipv4 else "0.0.0.0/0"
@@ -127,7 +135,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 def nat_exceptions(
     site: Site, node_ports: Iterable[tuple[ResolvedNode, Ports]]
 ) -> list[dict[str, Any]]:
-    """Return the destinations in closed subnets that VMs behind NAT may still reach.
+    """Return the firewall exceptions that let VMs behind NAT reach certain blocked addresses.
+
+    The site's own and other private subnets are blocked for these VMs. Excepted are the services
+    that accept the NAT subnet, the DNS, time and web servers that site.yml gives by IPv4 address,
+    and the network's ``allow`` rules. Each of ``destinations`` is (name, address, protocol, ports).
 
     :param node_ports: a (node, ports) pair for each set of open ports in the site.
     """
@@ -178,7 +190,10 @@ def nat_exceptions(
 
 
 def sources_cover(sources: Sequence[str], subnet: str) -> bool:
-    """Return whether a firewall rule's sources include a whole IPv4 subnet."""
+    """Return whether a firewall rule's sources include a whole IPv4 subnet.
+
+    A rule without sources allows everybody.
+    """
     # skip single addresses: there may be one per node
     subnets = [source for source in sources if "/" in source]
     ipv4_networks = (

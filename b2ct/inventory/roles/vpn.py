@@ -54,7 +54,10 @@ def _remote_site_entry(name: str, remote_site: OtherSite) -> dict[str, Any]:
 
 
 def _allow_rule(allowed: Allowed) -> dict[str, Any]:
-    """Return an ``allow`` entry for the role; without ports or protocol, it allows all."""
+    """Return a remote site's ``allow`` rule in the role's format.
+
+    A rule that gives neither ports nor a protocol allows all protocols.
+    """
     is_limited = allowed.ports or "protocol" in allowed.model_fields_set
     protocol = allowed.protocol if is_limited else "all"
     return {"to": str(allowed.to), "protocol": protocol, "ports": list(allowed.ports or ())}

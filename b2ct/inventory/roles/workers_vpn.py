@@ -26,7 +26,11 @@ def group_members(site: Site) -> tuple[str, ...]:
 
 
 def cache_relays(site: Site) -> list[dict[str, Any]]:
-    """Return each IPv4 cache, with the controller's port that is relayed to it."""
+    """Return the port forwards through which remote workers reach the site's Squid caches.
+
+    Each entry has a cache's IPv4 ``address`` and ``port``, and the ``relay`` port on the Slurm
+    controller that leads to it.
+    """
     return [
         {"address": address, "port": SQUID_PORT, "relay": FIRST_CACHE_RELAY_PORT + index}
         for index, address in enumerate(

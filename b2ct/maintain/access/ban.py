@@ -48,7 +48,9 @@ def ban(
 ) -> Work:
     """Plan a ban of the named users. Their VMs are stopped only if ``stop_within_s`` is set.
 
-    Except in a dry run, the VMs are read after the ban, so that they cannot delay it.
+    The steps disable the users, rotate serveradmin's password to end their web sessions, and ban
+    them again in case a session undid it. Except in a dry run, the VMs are read after the ban, so
+    that they cannot delay it. ``in_advance`` allows LDAP users who have no account yet.
     """
     if not reason.isprintable() or "]]>" in reason:
         raise B2ctError("the reason has a control character or ]]>", "write it as one plain line")
@@ -69,7 +71,10 @@ def ban(
             say(f"  {problem}")
 
     def describe_vms() -> None:
-        """List the users' VMs for the stop step, and note how many keep running."""
+        """Fill ``vm_lines`` with the users' VMs, and note how many will keep running.
+
+        A VM whose XML is ``too_large`` to read counts as running.
+        """
         try:
             with running.oned() as oned:
                 vms = _vms_of_users(oned, accounts)
@@ -187,7 +192,12 @@ def _require_bannable(
 def _apply_ban(
     running: RunningSite, names: Collection[str], reason: str, *, is_last: bool
 ) -> list[str]:
-    """Apply every part of the ban to each user, even if some fail; return the problems."""
+    """Ban each named user, going on after failures, and return the remaining problems.
+
+    All users are disabled first, before the slower parts (``BanManager.close``). An LDAP user
+    without an account gets one to be banned. An earlier manual ban keeps its note, unless a new
+    ``reason`` is given. ``is_last`` marks the final of the two attempts that a ban makes.
+    """
     new_note = f"{datetime.now(UTC):%Y-%m-%d %H:%M} UTC {reason}".strip()
     problems: list[str] = []
     with running.oned() as oned:
@@ -231,7 +241,11 @@ def _lift_ban(running: RunningSite, name: str) -> None:
 
 
 def _vms_of_users(oned: Oned, users: Sequence[Account]) -> list[PlacedVm]:
-    """Return all VMs that the users own."""
+    """Return all VMs that the users own.
+
+    The callback collects the IDs of VMs whose XML is too large to read, so that they are not
+    missed.
+    """
     vm_ids = set[int]()
     for user in users:
         pool = oned.pool("one.vmpool.info", lambda vm_id, _: vm_ids.add(vm_id), owner=user.number)
@@ -254,7 +268,12 @@ def _stop_vms(running: RunningSite, users: Sequence[Account], timeout_s: float) 
 
 
 def _stop_vm(oned: Oned, vm: PlacedVm) -> str:
-    """Hold or power off a VM and drop its scheduled starts; return why it may still run."""
+    """Try once to keep a VM from running; return why it may still run, or "" if it is off.
+
+    A pending VM is put on hold, a running one is powered off, and scheduled starts are deleted. If
+    the VM's XML cannot be read, unlocking, holding and powering off are all tried blindly.
+    ``calls`` holds (description, API method, arguments).
+    """
     vm_id = vm.number
     try:
         details = vm_model.Vm(oned.info("one.vm.info", vm_id))

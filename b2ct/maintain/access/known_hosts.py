@@ -61,7 +61,11 @@ def edit_known_hosts(
     action: str,
     lines: str,
 ) -> None:
-    """Run the known_hosts role's edit.sh on the given local files, then on the nodes."""
+    """Change known_hosts files: ``local_files`` on this workstation, then those on ``nodes``.
+
+    The role's ``edit.sh`` does it. ``action`` is ``add`` or ``replace`` with ``lines`` of the form
+    ``OLD TYPE NEW`` (host keys), or ``forget`` with host names.
+    """
     if local_files:
         command = role_script_command("known_hosts", "edit.sh", action, *local_files)
         result = subprocess.run(

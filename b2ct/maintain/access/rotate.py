@@ -65,7 +65,7 @@ def run_on_nodes(
 def script_step(
     running: RunningSite, nodes: Collection[str], title: str, script: str, stdin: str = ""
 ) -> Step:
-    """Return the step that runs a script on some nodes."""
+    """Return a plan step, named ``title``, that runs a shell script on the given nodes."""
 
     def run_script() -> None:
         run_on_nodes(running, nodes, title[0].lower() + title[1:], script, stdin)
@@ -76,7 +76,11 @@ def script_step(
 def query_nodes(
     running: RunningSite, nodes: Collection[str], script: str, work: Work
 ) -> dict[str, str]:
-    """Run a script on nodes and return its outputs; record failures in ``work.obstacles``."""
+    """Run a script on nodes, and return the output of each node on which it succeeded.
+
+    A failure is added to ``work.obstacles``, which keeps that plan from starting. A failure without
+    any message is blamed on an incomplete deployment.
+    """
     results = running.hosts.run_each(dict.fromkeys(nodes, script))
     for node, result in results.items():
         if result.code != 0:
@@ -114,7 +118,12 @@ class _SharedKey:
         return script_step(self.running, nodes or self.nodes, title, self.script(action))
 
     def probe(self, work: Work) -> tuple[bool, dict[str, str]]:
-        """Return whether a rotation was interrupted, and each node's ``key.sh check`` output."""
+        """Check the nodes before a key rotation; return (is_resumed, output by node).
+
+        ``is_resumed`` says that a node still has the new key's file from an interrupted rotation.
+        The output is that of the role's ``key.sh check``. A failed check becomes an obstacle of
+        ``work``.
+        """
         check_script = f"{self.script('check')} && {{ [ ! -e {self.file} ] || echo begun; }}"
         results = query_nodes(self.running, self.nodes, check_script, work)
         is_resumed = any(output.endswith("begun") for output in results.values())
@@ -130,7 +139,10 @@ class _SharedKey:
         return [node for node, output in outputs.items() if output]
 
     def finish_write(self, order: Sequence[str]) -> list[str]:
-        """Write an interrupted rotation's key on each node in ``order``; return a note."""
+        """Install the new key of an interrupted rotation, one node at a time in ``order``.
+
+        Return a list with one note for the user.
+        """
         self.distribute()
         for node in order:
             run_on_nodes(
@@ -139,7 +151,10 @@ class _SharedKey:
         return [f"{short_list(self.nodes)}: the new key of {self.service} is written"]
 
     def wrap_steps(self, *steps: Step) -> list[Step]:
-        """Return the steps, after one that distributes the new key and before its cleanup."""
+        """Return a key rotation's ``steps`` with the common first and last step added.
+
+        The first puts a file with the new key on every node, and the last removes that file.
+        """
         end_title = f"End the change for {self.service}"
         return [
             Step(f"Give {short_list(self.nodes)} a new key for {self.service}", self.distribute),
@@ -148,7 +163,10 @@ class _SharedKey:
         ]
 
     def distribute(self) -> None:
-        """Put the new key's file on all nodes; reuse the key if any node already has one."""
+        """Generate a new key, and store it in a file on every node, without activating it.
+
+        If an interrupted rotation has left such a file on any node, its key is reused.
+        """
         run = partial(run_on_nodes, self.running, self.nodes)
         file = self.file
         pending_keys = run("read the new key", f"cat {file} 2>/dev/null || true").values()
@@ -164,7 +182,10 @@ class _SharedKey:
 
 
 def cluster_problems(running: RunningSite, members: Sequence[str], queried_node: str) -> list[str]:
-    """Return how the cluster, as one member sees it, differs from exactly ``members``."""
+    """Return problems unless exactly ``members`` are online in a Pacemaker cluster.
+
+    The cluster's state is read on ``queried_node``. Missing and extra members are both reported.
+    """
     result = running.hosts.run(queried_node, CRM_MON)
     if result.code != 0:
         return [f"Pacemaker does not answer on {queried_node}"]
@@ -174,7 +195,11 @@ def cluster_problems(running: RunningSite, members: Sequence[str], queried_node:
 
 
 def _plan_corosync_key(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
-    """Add the steps that rotate Corosync's key; return whether a rotation is resumed."""
+    """Add the steps that rotate Corosync's key to ``work``; return whether this resumes one.
+
+    The members must have the same corosync.conf (``configs`` are its checksums). They must also all
+    be online, except when resuming, because the interrupted rotation may itself have split them.
+    """
     key = _SharedKey(running, nodes, "cluster", "Corosync", 256)
     find_problems = partial(cluster_problems, running, nodes, nodes[0])
 
@@ -196,7 +221,11 @@ def _plan_corosync_key(running: RunningSite, nodes: Sequence[str], work: Work) -
 
 
 def _plan_heartbeat_key(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
-    """Add the steps that rotate Heartbeat's key; return whether a rotation is resumed."""
+    """Add the steps that rotate Heartbeat's key to ``work``; return whether this resumes one.
+
+    Heartbeat cannot use two keys at once, so the HA pair's standby is stopped while the key
+    changes. A node on which Heartbeat is already stopped counts as the standby.
+    """
     key = _SharedKey(running, nodes, "pair_heartbeat", "Heartbeat", 40)
     is_resumed, states = key.probe(work)
     stopped = [node for node, state in states.items() if state == "stopped"]
@@ -215,7 +244,11 @@ def _plan_heartbeat_key(running: RunningSite, nodes: Sequence[str], work: Work) 
 
 
 def rotation_job(running: RunningSite, key_kind: str, names: Sequence[str] = ()) -> Job:
-    """Return the job record for rotating a kind of key, on the named nodes or on all."""
+    """Return the record that tracks a key rotation, so that an interrupted one can resume.
+
+    ``key_kind`` is the argument of ``b2ct rotate``, such as ``cluster``. ``names`` are the affected
+    nodes, which are added to the recorded arguments unless they are all nodes.
+    """
     is_all = {*names} == {*running.site.nodes}
     return running.job(
         "rotate", key_kind, [key_kind, *(() if is_all else running.ordered_nodes(names))]
@@ -223,7 +256,11 @@ def rotation_job(running: RunningSite, key_kind: str, names: Sequence[str] = ())
 
 
 def check_step(running: RunningSite, job: Job, nodes: Sequence[str], title: str = "") -> Step:
-    """Return the final check of a rotation."""
+    """Return the last step of a key rotation, which runs b2ct's checks on ``nodes``.
+
+    ``job.subject`` is the kind of key. It selects the areas of checks that the rotation may have
+    broken.
+    """
     title = title or f"Check {short_list(nodes)}"
     return final_check(running, job, title, nodes, needs=_CHECK_AREAS_BY_KEY[job.subject])
 
@@ -236,7 +273,7 @@ def _with_final_check(
 
 
 def _require_nodes(nodes: Sequence[str], feature: str) -> Sequence[str]:
-    """Return the nodes, or raise an error that the site lacks the ``feature`` if empty."""
+    """Return ``nodes``; if there are none, raise an error that the site lacks ``feature``."""
     if not nodes:
         raise B2ctError(f"the site has no {feature}", "see: b2ct rotate --help")
     return nodes
@@ -252,7 +289,11 @@ def plan_cluster_key(running: RunningSite) -> Work:
 
 
 def plan_pair_keys(running: RunningSite) -> Work:
-    """Plan the rotation of the HA pair's Corosync or Heartbeat key, and its DRBD secret."""
+    """Plan the rotation of the HA pair's Corosync or Heartbeat key, and its DRBD secret.
+
+    The HA pair must be healthy, unless an interrupted rotation is being resumed. Unmet conditions
+    are returned as the plan's ``obstacles``.
+    """
     nodes = _require_nodes(running.site.ha_nodes, "failover pair")
     work = Work()
     pair_nodes = running.seen_as(PairNodes)
@@ -278,10 +319,11 @@ def plan_pair_keys(running: RunningSite) -> Work:
 
 
 def finish_interrupted_keys(running: RunningSite, present: Collection[str]) -> list[str]:
-    """Give all present members the new key, if an interrupted rotation left them with two.
+    """Install the new cluster keys on all ``present`` nodes after an interrupted rotation.
 
-    Otherwise a member might fail to join, or be fenced. The files with the new key stay, so that
-    `b2ct rotate` can end the rotation. Return notes on what was written.
+    This is done only where the rotation left members with two different keys, so that one might
+    fail to join, or be fenced. The files with the new key stay, so that `b2ct rotate` can end the
+    rotation. Return notes on what was written.
     """
     site = running.site
     notes = []
@@ -301,7 +343,10 @@ def finish_interrupted_keys(running: RunningSite, present: Collection[str]) -> l
 
 
 def _finish_corosync(running: RunningSite, nodes: Sequence[str]) -> list[str]:
-    """Write the new Corosync key on all nodes if any already uses it; return notes."""
+    """Complete an interrupted rotation of Corosync's key, and return notes for the user.
+
+    If any node already uses the new key, all nodes get it and reload. Otherwise nothing is done.
+    """
     key = _SharedKey(running, nodes, "cluster", "Corosync", 256)
     if not key.nodes_where(f"cmp -s {key.file} {_COROSYNC_KEY}"):
         return []
@@ -313,10 +358,11 @@ def _finish_corosync(running: RunningSite, nodes: Sequence[str]) -> list[str]:
 
 
 def _finish_heartbeat(running: RunningSite, nodes: Sequence[str]) -> list[str]:
-    """Write the new Heartbeat key on both nodes if one's key file is held; return notes.
+    """Complete an interrupted rotation of Heartbeat's key, and return notes for the user.
 
-    The keys differ only while the standby's key file is held back, and the standby then cannot
-    start.
+    During a rotation, the standby's key file is renamed to ``authkeys.held``, so that it cannot
+    start with a different key. Only then can the keys differ, and the new key is written on both
+    nodes, which must both be present.
     """
     key = _SharedKey(running, nodes, "pair_heartbeat", "Heartbeat", 40)
     if not (held_nodes := key.nodes_where(f"test -e {_HELD_HEARTBEAT_KEY}")):
@@ -331,10 +377,11 @@ def _finish_heartbeat(running: RunningSite, nodes: Sequence[str]) -> list[str]:
 
 
 def abandon_rotation(running: RunningSite, job: Job) -> Work:
-    """Plan to abandon an unfinished rotation.
+    """Plan to abandon an unfinished key rotation; ``job.subject`` is the kind of key.
 
-    ssh keys are left as they are. Any other new key is removed only if the site no longer has its
-    service; otherwise the rotation cannot be abandoned.
+    ssh keys are left as they are. For a shared key, the file with the new key is removed, but only
+    if the site no longer has that service. Otherwise the plan has an obstacle, because some nodes
+    may already use the new key.
     """
     site = running.site
     if job.subject in {"oneadmin", "host-keys"}:

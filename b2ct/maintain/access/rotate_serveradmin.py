@@ -32,7 +32,11 @@ def serveradmin_password(running: RunningSite) -> Work:
 
 
 def _replace_password(running: RunningSite, work: Work) -> None:
-    """Set a new password, copy it to the standby node, and restart the web services."""
+    """Set a new password, copy it to the standby node, and restart the web services.
+
+    In an HA pair, the node program ``restart`` restarts them without causing a failover. A standby
+    node that cannot take the password only gets a note in ``work``.
+    """
     frontend = running.frontend()
     password_command = shlex.join(
         ["python3", "-c", _PROGRAM, frontend.endpoint, frontend.auth_file, frontend.ca_file]

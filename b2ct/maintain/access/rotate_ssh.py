@@ -41,7 +41,11 @@ def _oneadmin_key_command(*args: str) -> str:
 
 
 def oneadmin_key(running: RunningSite) -> Work:
-    """Plan the rotation of the SSH key with which OpenNebula logs in to its hosts."""
+    """Plan the rotation of the SSH key with which OpenNebula logs in to its hosts.
+
+    A front-end that already has a pending key shows an interrupted rotation, which is resumed with
+    that key. All control nodes and hypervisors must be reachable.
+    """
     site = running.site
     work = Work(remedy=REMEDY)
     frontends = site.with_role(Role.CONTROL)
@@ -85,7 +89,11 @@ def oneadmin_key(running: RunningSite) -> Work:
 
 
 def _unmanaged_hosts(running: RunningSite) -> Iterator[str]:
-    """Yield the hosts that OpenNebula logs in to but that site.yml does not list."""
+    """Yield the hosts that OpenNebula logs in to but that site.yml does not list.
+
+    These are hypervisors, and the servers that datastores name. Hosts with the dummy driver need no
+    login.
+    """
     with running.oned() as oned:
         hosts = oned.info("one.hostpool.info")
         datastores = oned.info("one.datastorepool.info")
@@ -111,7 +119,11 @@ class _OneadminKeyRotation:
     keys: list[str] = field(default_factory=list)
 
     def create_key(self, key_node: str) -> None:
-        """Create the new key on ``key_node`` or the first front-end; copy it to the others."""
+        """Create the new key on ``key_node`` or the first front-end; copy it to the others.
+
+        ``key_node`` is the front-end that has the new key of an interrupted rotation, or "". The
+        new and old public keys are stored in ``self.keys`` for the later steps.
+        """
         run = partial(run_on_nodes, self.running)
         key_node = key_node or self.frontends[0]
         run([key_node], "make a key", _oneadmin_key_command("make"))
@@ -125,14 +137,22 @@ class _OneadminKeyRotation:
         self.keys = [new_key, *(line for line in lines if line and new_key.split()[1] not in line)]
 
     def edit_authorized_keys(self, verb: str) -> None:
-        """Authorize the new key, or retire the old ones, on all peers, as ``verb`` says."""
+        """Update oneadmin's authorized_keys on all control nodes and hypervisors.
+
+        ``verb`` is ``authorize`` to add the new key, or ``retire`` to remove the old ones.
+        """
         keys = "\n".join(self.keys)
         run_on_nodes(
             self.running, self.peers, "change authorized_keys", _oneadmin_key_command(verb), keys
         )
 
     def test_logins(self) -> Iterator[str]:
-        """Try the new key from each front-end; yield the failures that stop the rotation."""
+        """Try the new key from each front-end; yield the failures that stop the rotation.
+
+        key.sh prints a line for each failed login. A host outside site.yml stops the rotation only
+        if the old key still works there (``only-old``). Each such host also gets a note, because
+        b2ct does not edit its authorized_keys.
+        """
         script = _oneadmin_key_command("try", *self.peers, *self.unmanaged_hosts)
         failed_hosts = set()
         for frontend, output in run_on_nodes(
@@ -158,7 +178,11 @@ class _OneadminKeyRotation:
 
 
 def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
-    """Plan to rotate the SSH host keys of some nodes, and finish interrupted rotations."""
+    """Plan to rotate the SSH host keys of some nodes, and finish interrupted rotations.
+
+    ``host_keys.sh look`` prints "begun" on a node with an interrupted rotation, and then the type
+    and text of each key. Nodes that share a key must be rotated together.
+    """
     work = Work(remedy=REMEDY)
     script = partial(role_script_command, "base", "host_keys.sh")
     # Query all nodes: any of them may have the others' keys in its known_hosts file.
@@ -237,7 +261,11 @@ class _HostKeyRotation:
                 self.work.notes.append(f"{name}: {key_type} SHA256:{digest.decode().rstrip('=')}")
 
     def edit_known_hosts(self, verb: str) -> None:
-        """Add the new keys to all known_hosts files, or replace the old ones, per ``verb``."""
+        """Update the known_hosts files on all nodes and on the workstation.
+
+        ``verb`` is ``add`` to add the new keys beside the old ones, or ``replace`` to drop the old
+        ones.
+        """
         lines = "".join(f"{' '.join(row)}\n" for rows in self.keys.values() for row in rows)
         known_hosts.edit_known_hosts(self.running, self.running.site.nodes, self.files, verb, lines)
 

@@ -51,6 +51,7 @@ class TarError(B2ctError):
     """tar, or a command before it in the pipeline, failed on a node."""
 
     def __init__(self, node: str, description: str, code: int, stderr: str) -> None:
+        """Build the message from stderr. ``description`` names the data that were being read."""
         super().__init__(
             f"{node}: cannot read {description}: {printable(' '.join(stderr[:2000].split()))}"
         )
@@ -129,7 +130,8 @@ def from_script(
 ) -> Iterator[bytes]:
     """Stream the archive that a script on a node writes to standard output.
 
-    The script gets ``names`` on standard input, each terminated by a NUL.
+    The script gets ``names`` on standard input, each terminated by a NUL. Raise TarError after the
+    last chunk if the script failed, and B2ctError if it sends no data for too long.
     """
     names_input = b""
     if names is not None:
@@ -166,6 +168,7 @@ def from_script(
 
 
 def _write_and_close(pipe: IO[bytes], data: bytes) -> None:
+    """Write a process's whole input and close the pipe, even if the process has exited."""
     with contextlib.suppress(BrokenPipeError), pipe:  # the exit code reports the failure
         pipe.write(data)
 
@@ -237,7 +240,10 @@ def _is_zeros(data: bytes) -> bool:
 
 
 def _is_header(block: bytes) -> bool:
-    """Return whether a block has a valid tar checksum, whose own field counts as blanks."""
+    """Return whether a block has a valid tar checksum.
+
+    The checksum is stored in octal in bytes 148 to 155, which count as blanks in the sum.
+    """
     checksum = sum(block[:148]) + 8 * ord(" ") + sum(block[156:])
     return block[148:156].strip(b"\0 ").lstrip(b"0") == b"%o" % checksum
 

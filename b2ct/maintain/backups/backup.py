@@ -68,8 +68,9 @@ _RELEASE_BOUND_PARTS: Final = (DATABASE, "opennebula")
 class BackupPart:
     """A set of files to back up from a node.
 
-    ``script`` prints their paths. If ``busy``, files may change while they are read. ``node`` is
-    empty if no node is active. The nodes in ``others`` have the same files.
+    ``what`` describes the files in messages. ``script`` prints their paths, and ``user`` reads
+    them. If ``busy``, files may change while they are read. ``node`` is empty if no node is active.
+    The nodes in ``others`` have the same files, and are tried if ``node`` fails.
     """
 
     name: str
@@ -86,7 +87,9 @@ class BackupPart:
 def parts(running: RunningSite, notes: list[str]) -> Iterator[BackupPart]:
     """Yield the parts to back up, each with the node that has its data now.
 
-    Items that will be left out are added to ``notes``.
+    A part is one tar archive of the backup. The parts with images and VM disks are skipped if
+    site.yml disables ``backup.images``, or if oned lists nothing for them. Items that will be left
+    out are added to ``notes``.
     """
     assert running.site.backup is not None
     for site_store in site_stores(running):
@@ -201,7 +204,9 @@ class _CountedChunks:
 class BackupRun:
     """The steps and state of one backup.
 
-    ``earlier`` holds the existing backups, unless they are of a different cloud.
+    ``about`` describes the cloud that is being saved. ``earlier`` holds the existing backups,
+    unless they are of a different cloud (``is_new_cloud``). ``may_be_empty`` accepts parts that
+    have become empty. ``missing`` has a message for each item that this backup lacks.
     """
 
     running: RunningSite
@@ -237,7 +242,11 @@ class BackupRun:
         self.restic.run("init")
 
     def save(self, part: BackupPart) -> list[str]:
-        """Save and verify a part, trying each of its nodes in turn; return the problems."""
+        """Save and verify a part, trying each of its nodes in turn; return the problems.
+
+        The first call removes stale restic locks. If no node can supply the part, it is recorded as
+        failed, so that :meth:`finish` can reuse the previous backup's copy.
+        """
         if not self._snapshots and not self._failed:
             self.restic.unlock()
         problems = []
@@ -259,13 +268,20 @@ class BackupRun:
         return problems
 
     def _inherit_age(self, part: str, source: StoredBackup | None) -> None:
-        """Record that a part's data are only as recent as in the backup ``source``."""
+        """Record that a part's data are only as recent as in the backup ``source``.
+
+        The time is empty if there is no such backup, or if it lacks the part.
+        """
         self._last_good_times[part] = (
             source.time_of(part) if source and part in source.snapshots else ""
         )
 
     def _check_not_emptied(self, part: str) -> list[str]:
-        """Return a problem if a part has become (nearly) empty since an earlier backup."""
+        """Return a problem if a part has become (nearly) empty since an earlier backup.
+
+        That usually means an unmounted or replaced disk. The last backup with the data is recorded,
+        so that pruning keeps it. With ``--consent`` (``may_be_empty``), nothing is checked.
+        """
         contents = self._contents[part]
         full_backup = (
             None
@@ -288,7 +304,11 @@ class BackupRun:
         ]
 
     def _save_files(self, part: BackupPart) -> None:
-        """Save a part without the holes of sparse files; redo it with holes if one changed."""
+        """Save a part without the holes of its sparse files, if that is safe.
+
+        tar can write a damaged archive if a sparse file changes while it is read. The part is then
+        saved again, with the holes included.
+        """
         try:
             sparse_files = self._store_and_verify(part.name, self._stream_archive(part))
             # Check even if the archive looks intact: an extra block of a changed sparse file can
@@ -308,7 +328,11 @@ class BackupRun:
         )
 
     def _read_paths(self, part: BackupPart, paths: Sequence[str]) -> Iterator[bytes]:
-        """Stream an archive of some image paths or logical volumes from the part's node."""
+        """Stream an archive of some image paths or logical volumes from the part's node.
+
+        Access to the SAN is checked afterwards, also after a tar error, so that a lost SAN is not
+        mistaken for missing files.
+        """
         read = from_script if part.name == VOLUMES else partial(from_node, user=part.user)
         try:
             yield from read(self.running.hosts, part.node, part.what, part.script, paths)
@@ -323,7 +347,12 @@ class BackupRun:
             member_with_san(self.running, [part.node])
 
     def _save_images(self, part: BackupPart) -> None:
-        """Save a part with images or VM disks, retrying if a file changes while it is read."""
+        """Save a part with images or VM disks, retrying if a file changes while it is read.
+
+        Afterwards, the planning-time messages about unsaved items (``part.left_out``) are replaced
+        with those of the actual read. If none of the files existed, the part counts as no newer
+        than the previous backup.
+        """
         self._require_san(part)
         archiver = self._image_archiver(part)
         for tries_left in reversed(range(_IMAGE_ATTEMPTS)):
@@ -347,7 +376,12 @@ class BackupRun:
             self._inherit_age(part.name, self.previous)
 
     def _stream_archive(self, part: BackupPart, *, sparse: bool = True) -> Iterator[bytes]:
-        """Stream a part's tar archive; tolerate changed files if the part is marked busy."""
+        """Stream a part's tar archive from its node.
+
+        tar exits with code 1 and prints warnings if files change while it reads them. That is
+        expected for a ``busy`` part, so the warnings are kept in ``_change_warnings`` instead of
+        raised.
+        """
         if part.name in ONED_LISTED_PARTS:
             yield from self._image_archiver(part).archive(list_part(self.running, part.name))
             return
@@ -387,7 +421,12 @@ class BackupRun:
         return _CountedChunks(chunks, self.progress, f"reading {part}", total)
 
     def _reuse_previous(self, part: str) -> str:
-        """Reuse a part of the previous backup if possible; return the outcome as text."""
+        """Fill in a part that could not be saved with the previous backup's copy, if possible.
+
+        Return the outcome as the end of a message. The copy must be readable and, for OpenNebula's
+        database and files, of the same release. If the previous backup had reused it too
+        (``lenders``), the message names the backup that it first came from.
+        """
         previous = self.previous
         if not previous or part not in previous.snapshots:
             return "the backup lacks it"
@@ -411,7 +450,11 @@ class BackupRun:
         return f"it is taken from the backup {dict(previous.lenders).get(part, previous.name)}"
 
     def site_changes(self) -> list[str]:
-        """Return site changes that make the parts inconsistent; a backup can take hours."""
+        """Return a problem for each change of the site since this backup was planned.
+
+        A backup can take hours. After another operation has started, or the cloud or its release
+        has changed, the saved parts may not belong together.
+        """
         reasons = [
             str(operation) for operation in blocking_entries(self.running.record.read(), "backup")
         ]
@@ -425,7 +468,12 @@ class BackupRun:
         return [f"no backup was made: {reason}" for reason in reasons]
 
     def finish(self) -> list[str]:
-        """Reuse old copies of failed parts, write the marker, and notify the control nodes."""
+        """Complete the backup by writing its marker snapshot; return the problems.
+
+        Only a backup with a marker counts as complete. Failed parts are first filled in from the
+        previous backup, and a backup without a database is refused. Finally, the backup is recorded
+        on the control nodes.
+        """
         if not self._snapshots:
             return ["no backup was made: no part was saved"]
         gaps = [
@@ -473,7 +521,10 @@ class BackupRun:
         )
 
     def prune(self) -> list[str]:
-        """Remove incomplete backups, and those that the retention policy does not keep."""
+        """Remove incomplete backups, and those that the retention policy does not keep.
+
+        Nothing is removed unless this run has completed its own backup.
+        """
         site = self.running.site
         assert site.backup is not None
         if not self._is_marked:

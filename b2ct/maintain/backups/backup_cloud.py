@@ -35,6 +35,7 @@ _CLOUD_ID_DIGITS = 12
 def describe_cloud(running: RunningSite, *, counting: bool = True) -> BackupMetadata:
     """Return the ID and release of the running cloud, as far as its nodes answer.
 
+    The ID is a salted hash of a key that never changes: oned's one_key, or else the site CA's key.
     With ``counting``, also ask oned for the numbers of VMs and images.
     """
     control_nodes = list(running.site.with_role(Role.CONTROL))
@@ -73,11 +74,16 @@ def _count_pool(oned: Oned, method: str, state: int = NOT_DONE) -> int:
 
 
 def _clean_version(text: str) -> str:
+    """Return the text of a VERSION file, shortened and made safe to print."""
     return printable(text.strip()[:40])
 
 
 def backup_metadata(restic: Restic, backup: StoredBackup) -> BackupMetadata:
-    """Return a backup's metadata; for a backup without a marker, derive it from its files."""
+    """Return a backup's metadata, including the cloud's ID and release.
+
+    Earlier b2ct releases wrote no marker snapshot (``mark``) with metadata. For their backups, the
+    ID and the release are derived from the saved key and version files.
+    """
     if backup.mark:
         return backup.about
 
@@ -111,7 +117,12 @@ def _read_identity_files(restic: Restic, snapshot: str, part: str) -> dict[str, 
 def cloud_mismatch(
     running: RunningSite, restic: Restic, current: BackupMetadata, backups: list[StoredBackup]
 ) -> str:
-    """Return why the running cloud may not be the one of the latest backups, or ""."""
+    """Return why the running cloud may not be the one of the latest backups, or "".
+
+    There are two signs: the cloud's ID differs from the last known one, or the database knows fewer
+    VMs than the last backup counted. The search stops at a backup that the admin has confirmed as a
+    new cloud (``anew``).
+    """
     for backup in reversed(backups):
         try:
             cloud_id = backup_metadata(restic, backup).cloud

@@ -38,7 +38,11 @@ class FileChangedError(B2ctError):
 
 @dataclass(frozen=True)
 class _WriteGuard:
-    """Paths that a VM may start to write to, with a check that asks oned whether one has."""
+    """Paths that a VM may start to write to, with a check that asks oned whether one has.
+
+    ``owner`` names the VM or image in messages. ``is_at_rest`` returns False once the paths may
+    have been written to; ``reason`` then explains why they are not saved.
+    """
 
     owner: str
     paths: list[str]
@@ -47,7 +51,11 @@ class _WriteGuard:
 
 
 def _write_guards(running: RunningSite, part_listing: PartListing) -> Iterator[_WriteGuard]:
-    """Yield a guard for each stored VM whose disks are used in place, then for each volume."""
+    """Yield a guard for each group of paths that a VM could write to during the backup.
+
+    These are the disks that a stopped or undeployed VM would use in place when it resumes, and then
+    the logical volume of each idle image.
+    """
     for vm in dict.fromkeys(part_listing.writers.values()):
         paths = [path for path, writer in part_listing.writers.items() if writer is vm]
         yield _WriteGuard(str(vm), paths, partial(is_still_stored, running, vm), _REASON_STARTED)
@@ -76,7 +84,12 @@ class ImageArchiver:
     _changed_paths: dict[str, str] = field(default_factory=dict)
 
     def archive(self, part_listing: PartListing) -> Iterator[bytes]:
-        """Stream the archive of a listing, and record which items could not be saved."""
+        """Stream the archive of a listing, and record which items could not be saved.
+
+        A path that cannot be read is copied from the previous backup, unless oned no longer lists
+        it. Afterwards, ``held`` has the paths in the archive, and ``missing`` and ``notes`` have
+        the messages for the admin.
+        """
         self.held = {}
         unreadable = part_listing.unreadable | self._changed_paths
         readable_paths = [path for path in part_listing.owners if path not in unreadable]
@@ -110,7 +123,11 @@ class ImageArchiver:
         self.missing = messages + part_listing.unsaved_notes
 
     def _read_guarded(self, guard: _WriteGuard, unreadable: dict[str, str]) -> Iterator[bytes]:
-        """Stream a guard's paths, checking with oned before and after that no VM uses them."""
+        """Stream a guard's paths, checking with oned before and after that no VM uses them.
+
+        Paths that are in use beforehand are added to ``unreadable``. If they came into use during
+        the read, raise FileChangedError, so that the next attempt leaves them out.
+        """
         paths = [path for path in guard.paths if path not in unreadable]
         if not paths:
             return
@@ -123,7 +140,12 @@ class ImageArchiver:
             raise FileChangedError(f"{guard.owner} is not saved: {guard.reason}")
 
     def _read_from_node(self, paths: list[str], unreadable: dict[str, str]) -> Iterator[bytes]:
-        """Stream the tar members of some paths; add those tar rejects to ``unreadable``."""
+        """Stream the tar members of some paths; add those tar rejects to ``unreadable``.
+
+        A tar failure is tolerated only if its exit code is 1 or 2, and each message is about a
+        requested path. If such a path is already partly in the archive (``held``), raise
+        FileChangedError, so that the next attempt leaves it out.
+        """
         requested = set(paths)
         try:
             for name, _, data in members(self.read([f"/{path}" for path in paths])):
@@ -146,7 +168,11 @@ class ImageArchiver:
                 raise FileChangedError(error.message) from None
 
     def _copy_from_previous(self, unsaved: Collection[str]) -> Iterator[bytes]:
-        """Stream the tar members of unsaved paths from the previous backup."""
+        """Stream the tar members of unsaved paths from the previous backup.
+
+        Each copied path is recorded in ``held`` with the date on which it was last read from a
+        node. If the previous backup is unreadable, raise FileChangedError to retry without it.
+        """
         previous = self.previous
         if not unsaved or not previous or self.part not in previous.snapshots:
             return

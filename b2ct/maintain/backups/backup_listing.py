@@ -42,7 +42,11 @@ class PartListing:
     unsaved_notes: list[str] = field(default_factory=list)
 
     def add(self, path: str, owner: str, skip_reason: str = "", writer: Vm | None = None) -> None:
-        """Add a path and its owner, normalizing the double slashes that oned writes."""
+        """Add a path and its owner, normalizing the double slashes that oned writes.
+
+        A ``skip_reason`` marks the path as unreadable for now. ``writer`` is the stopped or
+        undeployed VM that would write to the path if it were resumed.
+        """
         path = re.sub("/+", "/", path).strip("/")
         self.owners[path] = owner
         if skip_reason:
@@ -60,7 +64,11 @@ class PartListing:
 
 
 def list_part(running: RunningSite, part: str) -> PartListing:
-    """Ask oned for the images and stored VMs of a part."""
+    """Ask oned for the images and stored VMs that belong to one part of the backup.
+
+    A stored VM is a stopped or undeployed one. ``part`` is ``images`` (files on the front-end),
+    ``san`` (files on GFS2) or ``volumes`` (logical volumes).
+    """
     parts: dict[str, PartListing] = defaultdict(PartListing)
     unsaved_notes = parts[VOLUMES if part == VOLUMES else IMAGES].unsaved_notes
     # The short description of a VM lacks the drivers of its disks.
@@ -92,7 +100,7 @@ def list_part(running: RunningSite, part: str) -> PartListing:
 
 
 def is_still_stored(running: RunningSite, vm: Vm) -> bool:
-    """Return whether a stored VM has not run since it was listed.
+    """Return whether a stopped or undeployed VM has not run since it was listed.
 
     Each start adds a history record with a new sequence number.
     """
@@ -120,7 +128,12 @@ def _add_image(
     image: Element,
     stored_vms: dict[int, Vm],
 ) -> None:
-    """Add an image's file or logical volume to its part, or note why it is not saved."""
+    """Add an image's file or logical volume to its part, or note why it is not saved.
+
+    A persistent image in use can be saved only if its single VM is in ``stored_vms``, which are
+    stopped or undeployed. Datastores that are neither on the front-end nor on the site's SAN are
+    not saved.
+    """
     state = text_of(image, "STATE")
     skip_reason = "" if state in _STABLE_IMAGE_STATES else "it is not ready"
     owner = f"the image {text_of(image, 'ID')}"
@@ -152,7 +165,7 @@ def _add_image(
 
 
 def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: Vm) -> None:
-    """Add a stored VM's folder and logical volumes to the parts that they belong to."""
+    """Add a stopped or undeployed VM's folder and logical volumes to their backup parts."""
     folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.vm_id}"
     # A VM keeps its driver when that of its datastore changes.
     driver = system_driver(vm) or text_of(datastore, "TM_MAD")
@@ -198,6 +211,7 @@ def _add_volumes(volumes: PartListing, volume_group: str, vm: Vm) -> None:
 
 
 def _volume_group(datastore: Element) -> str:
+    """Return the name that OpenNebula's LVM drivers give a datastore's volume group."""
     return f"vg-one-{text_of(datastore, 'ID')}"
 
 
@@ -219,7 +233,8 @@ def _has_san_bridge(site: Site, datastore: Element) -> bool:
 def _ran_on_san(site: Site, datastore: Element, vm: Vm) -> bool:
     """Return whether a VM's folder is on GFS2, which only the SAN members can read.
 
-    This is needed because earlier releases set no BRIDGE_LIST.
+    This fallback looks at the VM's last host, because earlier b2ct releases set no BRIDGE_LIST on
+    the datastore. It does not apply if all control nodes share the datastore.
     """
     placement = placements(site).get(text_of(datastore, "NAME"))
     if placement is None or set(site.with_role(Role.CONTROL)) <= set(placement.sharing):

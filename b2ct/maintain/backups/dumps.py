@@ -54,7 +54,11 @@ class Dumps:
 
 
 def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
-    """List the dumps on all database servers."""
+    """List the dumps on all database servers.
+
+    Galera's arbitrator has no data, and is skipped. A server that fails is reported in the result;
+    raise only if no server is reachable.
+    """
     # Send the script along: the nodes may have been deployed by a release that did not install it.
     source = script("database_dumps")
     servers = [

@@ -19,7 +19,8 @@ _SHRINK_FACTOR: Final = 10
 def part_stats(restic: Restic, backup: StoredBackup, part: str) -> ArchiveStats:
     """Return the file count and size of a part in a backup.
 
-    Earlier releases recorded neither; for their backups, only find out if there is any file.
+    Earlier b2ct releases recorded neither. For their backups, only look for a first file: the count
+    is then 0 or 1, and the size is 0.
     """
     if part in backup.contents:
         return backup.contents[part]
@@ -35,7 +36,12 @@ def part_stats(restic: Restic, backup: StoredBackup, part: str) -> ArchiveStats:
 def last_full_backup(
     restic: Restic, earlier: Sequence[StoredBackup], part: str, current: ArchiveStats
 ) -> StoredBackup | None:
-    """Return the last backup with a part's data, if the part has become empty since."""
+    """Return the last backup with a part's data, if the part has become empty since.
+
+    ``current`` describes the part now. It counts as empty if it has no files, or if both its file
+    count and its size have shrunk by more than ``_SHRINK_FACTOR``. Backups of earlier b2ct releases
+    have no ``contents``, so only a completely empty part is compared with them.
+    """
     for backup in reversed(earlier):
         if part not in backup.snapshots or part in backup.emptied:
             continue

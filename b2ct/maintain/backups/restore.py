@@ -61,7 +61,12 @@ HOLD_IF_DOWN: Final = (
 def restore(
     running: RunningSite, restic: Restic, progress: Progress, options: RestoreOptions
 ) -> Work:
-    """Plan a restore, or the remaining steps of an interrupted one."""
+    """Plan a restore, or the remaining steps of an interrupted one.
+
+    The job's facts are the progress notes of an interrupted restore: ``choice`` names its backup
+    and parts, and ``loaded`` means that OpenNebula's data are back in place. A rerun with the same
+    backup and parts resumes it. Any other restore needs ``--consent`` (``options.replace``).
+    """
     site = running.site
     job = running.job("restore")
     all_stores = site_stores(running)
@@ -134,7 +139,13 @@ def _job_with_options(job: Job, options: RestoreOptions) -> Job:
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to abandon a restore, which is possible only if it has replaced nothing."""
+    """Plan to abandon a restore, which is possible only if it has replaced nothing.
+
+    The job's facts record how far it got: ``living`` lists the parts that the nodes still had,
+    ``written`` those that it began to restore, and ``replaced`` those whose data it overwrote. If
+    it has ``stopped`` OpenNebula, that is started again, or only unmasked if its database or files
+    are missing.
+    """
     facts = job.facts
     work = Work()
     # Earlier releases did not record their progress.
@@ -164,7 +175,10 @@ def _remove_survivor_lists(running: RunningSite) -> None:
 
 
 def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> list[str]:
-    """Run roles of the stage opennebula as on a standby node; return the failures."""
+    """Run some Ansible roles of the stage opennebula without starting OpenNebula.
+
+    The front-ends are configured as standby nodes for this. Return the failures.
+    """
     ansible_args = (
         "--tags",
         ",".join(roles),
@@ -238,7 +252,11 @@ class _RestoreSteps(RestorePlan):
         return Step("Note which files have survived", partial(self.archives.note_survivors, stores))
 
     def _adaptation_steps(self) -> Iterator[Step]:
-        """Yield the steps that adapt the restored OpenNebula to the current release and nodes."""
+        """Yield the steps that adapt the restored OpenNebula to the current release and nodes.
+
+        ``self.older`` is the backup's release if it is of an older release line. Only then are the
+        configuration and the database migrated.
+        """
         if self.older and OPENNEBULA in self._stores_by_part:
             yield Step(
                 f"Migrate the configuration of OpenNebula {self.older}", self._migrate_configuration
@@ -259,7 +277,10 @@ class _RestoreSteps(RestorePlan):
         ]
 
     def _space_shortages(self) -> Iterator[str]:
-        """Yield the disk space problems that could not be checked before the deployment."""
+        """Yield the disk space problems that could not be checked before the deployment.
+
+        These concern file systems that only the early deployment stages create or mount.
+        """
         for site_store in self._stores_in_phase("stopped"):
             nodes = site_store.current_nodes(self.running)
             unchecked_nodes = [name for name in nodes if not self._is_mounted(site_store, name)]
@@ -267,7 +288,14 @@ class _RestoreSteps(RestorePlan):
                 yield from self.archives.space_shortages(site_store, unchecked_nodes)
 
     def _record_start(self) -> None:
-        """Record the chosen backup and parts in the job; take over an unfinished dump restore."""
+        """Record the chosen backup and parts in the job; take over an unfinished dump restore.
+
+        The job's facts are notes for a rerun: ``choice`` is the backup and its parts, ``living``
+        the parts that the nodes still have, and ``withdrawn`` those whose rotated key is not
+        restored. A new restore clears the progress of an earlier one. A job without ``living``
+        comes from an earlier b2ct release that recorded no progress, so all of its parts count as
+        ``replaced``.
+        """
         facts = self.job.facts
         dump_job = self.running.job(restore_dump.JOB_NAME)
         new_facts: dict[str, str | None] = {"living": " ".join(self._existing_parts())}
@@ -286,7 +314,10 @@ class _RestoreSteps(RestorePlan):
             dump_job.end()
 
     def _record_part(self, part: str, *keys: str) -> None:
-        """Add a part's name to each of the job facts ``keys``."""
+        """Record a part's progress in the job, so that a rerun or a give-up knows of it.
+
+        ``keys`` name the job's lists of parts to add it to: ``written``, ``replaced``, or both.
+        """
         facts = self.job.facts
         new_facts = {}
         for key in keys:
@@ -303,7 +334,10 @@ class _RestoreSteps(RestorePlan):
         return self._deploy(stages)
 
     def _deploy(self, stages: Collection[str]) -> list[str]:
-        """Deploy some stages and return the failures; those about skipped nodes become notes."""
+        """Deploy some stages on the nodes that take part in the restore; return the failures.
+
+        A failure that names a lost or skipped node is expected, and only becomes a note.
+        """
         skipped_nodes = {*self.running.site.nodes} - {*self._nodes_to_deploy}
         problems = self.running.deploy(
             stages, self._nodes_to_deploy if skipped_nodes else (), full=True
@@ -315,9 +349,11 @@ class _RestoreSteps(RestorePlan):
         return [problem for problem in problems if problem not in about_skipped]
 
     def _run_roles_stopped(self, *roles: str) -> list[str]:
+        """Run some Ansible roles without starting OpenNebula; return the failures."""
         return set_up_stopped(self.running, self._nodes_to_deploy, *roles)
 
     def _stop_opennebula(self) -> None:
+        """Stop OpenNebula, and record that first, so that a give-up can undo it."""
         self.job.note(stopped="yes")
         stop_opennebula(self.running)
 
@@ -325,7 +361,12 @@ class _RestoreSteps(RestorePlan):
         return Step(f"Restore {site_store.store.what}", partial(self._unpack, site_store))
 
     def _unpack(self, site_store: SiteStore) -> None:
-        """Restore one part, and record in the job that it was written or has replaced data."""
+        """Restore one part, and record in the job that it was written or has replaced data.
+
+        Rotated keys are left out, and so are the configuration and drivers of an ``older`` release.
+        The job's list ``living`` has the parts that the nodes still had at the start. A part with a
+        ``load`` command, such as a dump, counts as written only once that command starts.
+        """
         excluded_paths = (
             restore_keys.KEYS[site_store.name].paths
             if site_store.name in self.rotated_key_parts
@@ -351,11 +392,13 @@ class _RestoreSteps(RestorePlan):
             self._record_part(site_store.name, "replaced")
 
     def _migrate_configuration(self) -> None:
+        """Migrate the backup's configuration to the installed release on each control node."""
         for name in self._control_nodes:
             args = "configuration", self.older, self.archives.aside
             self.work.notes += restore_database.migrate(self.running, name, *args)
 
     def _migrate_database(self) -> None:
+        """Migrate the restored database to the installed release, on the active front-end."""
         frontend = self.running.frontend().name
         self.work.notes += restore_database.migrate(self.running, frontend, "database")
 
@@ -378,7 +421,11 @@ class _RestoreSteps(RestorePlan):
         return []
 
     def _reconcile(self) -> list[str]:
-        """Make the restored database match the nodes' VMs and images; return the problems."""
+        """Make the restored database match the nodes' VMs and images; return the problems.
+
+        On success, the job is marked as ``loaded``: oned may run from now on, so a rerun must not
+        load its data again.
+        """
         if database := self._stores_by_part.get(DATABASE):
             inventories, problems = restore_database.survey_nodes(self.running, self.choice.lost)
             if problems:
@@ -425,7 +472,11 @@ class _RestoreSteps(RestorePlan):
             run_with_input(self.running, name, "keep the findings", script, [text])
 
     def _end(self) -> None:
-        """Merge the saved findings into the notes, and remove the lists of surviving files."""
+        """Merge the saved findings into the notes, and remove the lists of surviving files.
+
+        The findings are the notes that were saved on the control nodes when the database was
+        reconciled, possibly by an earlier, interrupted run.
+        """
         notes = self.work.notes
         control_node = self._control_nodes[0]
         if self._stores_in_phase("stopped"):

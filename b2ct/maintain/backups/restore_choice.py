@@ -30,7 +30,12 @@ NodeReports = Mapping[str, Mapping[str, str]]
 
 @dataclass(frozen=True)
 class RestoreOptions:
-    """The options of a restore. ``lost`` names the hypervisors that are gone for good."""
+    """The command-line options of a restore.
+
+    ``backup`` names the backup, and ``only`` limits the parts. ``replace`` (``--consent``) allows
+    overwriting data that the nodes still have. ``lost`` (``--is-off``) names the hypervisors that
+    are gone for good.
+    """
 
     backup: str = ""
     only: Collection[str] = ()
@@ -54,7 +59,8 @@ def query_nodes(
 ) -> NodeReports:
     """Ask each node which parts, keys and OpenNebula release it has; return that by node.
 
-    A node that cannot be queried becomes an obstacle of ``work``.
+    A store's ``found`` command succeeds if the node still has that part's data. A node that cannot
+    be queried becomes an obstacle of ``work``.
     """
     scripts = {}
     for name in nodes:
@@ -80,7 +86,12 @@ def query_nodes(
 def choose_backup(
     running: RunningSite, backups: list[StoredBackup], name: str, work: Work
 ) -> StoredBackup:
-    """Return the named backup, or else the latest; add an obstacle if that is suspicious."""
+    """Return the named backup, or else the latest; add an obstacle if that is suspicious.
+
+    The latest backup may show a cloud that was deployed by mistake, or a broken one. So the admin
+    must choose if, unlike an earlier backup, it has another cloud ID, has no VMs, or was made while
+    oned did not answer.
+    """
     matching = [backup for backup in backups if name in ("", backup.name)]
     if not matching:
         description = f"no whole backup {name}".rstrip()
@@ -108,7 +119,11 @@ def choose_backup(
 def stores_in_backup(
     backup: StoredBackup, stores: list[SiteStore], options: RestoreOptions, work: Work
 ) -> list[SiteStore]:
-    """Return the stores that a backup contains; report the others as notes or obstacles."""
+    """Return the stores that a backup contains; report the others as notes or obstacles.
+
+    A missing part is an obstacle if it is the database, or if it is the only part requested and has
+    a ``found`` command, which detects its data on a node.
+    """
     work.notes += [f"the backup {backup.name}: {line}" for line in backup.about.missing]
     for site_store in stores:
         if site_store.name not in backup.snapshots:
@@ -143,7 +158,9 @@ def check_emptied_parts(
     """Report the empty parts of a backup.
 
     If such a part had data in an earlier backup, the admin must name a backup explicitly
-    (``is_chosen``); otherwise this adds an obstacle.
+    (``is_chosen``); otherwise this adds an obstacle. Images, VM disks and dumps are not checked.
+    Earlier b2ct releases recorded no ``contents``, so for their backups the older ones are
+    searched.
     """
     for store in stores:
         part = store.name
@@ -174,7 +191,11 @@ def other_lost_parts(
     backup: StoredBackup,
     node_reports: NodeReports,
 ) -> list[str]:
-    """Return a note for each part that this restore skips although no node has its data."""
+    """Return a note for each part that this restore skips although no node has its data.
+
+    Only parts with a ``found`` command can be detected on the nodes. A part that is empty in the
+    backup, or whose nodes did not all answer, gets no note.
+    """
     skipped = backup.snapshots.keys() - {store.name for store in restored}
     notes = []
     for store in all_stores:
@@ -197,7 +218,8 @@ def check_not_lost_again(
 ) -> None:
     """Add an obstacle if a finished restore's parts have disappeared from the nodes again.
 
-    Repeating only the final check would then be wrong.
+    A rerun of a finished restore normally repeats only its final check, which would then be wrong.
+    A part counts as lost if all of its nodes answer without it, and some backup has files of it.
     """
     stores = [store.without(options.lost) for store in all_stores if store.store.found]
     stores = [store for store in stores if not options.only or store.name in options.only]

@@ -48,7 +48,11 @@ def survey_nodes(running: RunningSite, lost: Collection[str]) -> tuple[dict[str,
 
 
 def reconcile(running: RunningSite, database: SiteStore, inventories: dict[str, Any]) -> list[str]:
-    """Make the database match the results of :func:`survey_nodes`; return the findings."""
+    """Make the database match the results of :func:`survey_nodes`; return the findings.
+
+    The findings are lines for the admin. The node program ``reconcile`` takes the path of an SQLite
+    file, or the name of a MariaDB database.
+    """
     node = database.current_nodes(running)[0]
     path_or_name = f"{ONEADMIN_HOME}/one.db"
     if database.role == "mariadb":

@@ -25,7 +25,11 @@ JOB_NAME: Final = "database restore"
 
 @contextlib.contextmanager
 def recorded(running: RunningSite, file: str, lost: Collection[str]) -> Iterator[None]:
-    """Record the job while the block runs the playbook; keep it while the note file exists."""
+    """Record a dump restore as unfinished while the block runs its playbook.
+
+    The playbook keeps a note file on the control nodes until it is done, and the job ends only once
+    that file is gone. Raise if a node in ``lost`` (``--is-off``) is not really off.
+    """
     if signs_of_activity := evidence_not_off(running.hosts, lost):
         raise B2ctError(
             f"--is-off is refused: {'; '.join(signs_of_activity)}", "it is for a node that is off"
@@ -57,7 +61,11 @@ def _read_note(running: RunningSite) -> str:
 
 
 def give_up(running: RunningSite, _job: Job) -> Work:
-    """Plan to abandon a dump restore that has not started to load the dump."""
+    """Plan to abandon a dump restore that has not started to load the dump.
+
+    The playbook's note file tells how far it got. It says "has stopped" if OpenNebula ran before,
+    and "may be incomplete until a restore succeeds" once the load begins.
+    """
     note = _read_note(running)
     # Earlier releases wrote this word into the note from the start.
     if "succeeds" in note:

@@ -85,7 +85,10 @@ def run_with_input(
 
 
 def _new_aside_folder() -> str:
-    """Return a timestamped folder for the files that a restore moves aside."""
+    """Return a timestamped folder for the files that a restore moves aside.
+
+    The name ends in the UTC time with milliseconds.
+    """
     return f"/var/backups/b2ct/restore-{datetime.now(UTC):%Y%m%dT%H%M%S.%f}"[:-3] + "Z"
 
 
@@ -120,7 +123,12 @@ class BackupArchives:
             return {name: stream.read() for name, stream in streams.items() if stream}
 
     def space_shortages(self, site_store: SiteStore, names: Iterable[str]) -> Iterator[str]:
-        """Yield a problem for each of the nodes that lacks the disk space for a part."""
+        """Yield a problem for each of the nodes that lacks the disk space for a part.
+
+        The store's ``room`` is the folder to measure; a store without one is not checked. If the
+        restore keeps existing files (``keep``, or on the SAN), their size is subtracted from the
+        need.
+        """
         folder = site_store.store.room
         if not folder:
             return
@@ -154,7 +162,8 @@ class BackupArchives:
     def note_survivors(self, stores: Iterable[SiteStore]) -> None:
         """List on each node the files of some stores that existed before the restore.
 
-        Each list is written only once, so that a rerun does not count files from a later
+        The restore does not overwrite these surviving files, which a store's ``keep`` command
+        prints. Each list is written only once, so that a rerun does not count files from a later
         deployment.
         """
         for site_store in stores:
@@ -181,6 +190,10 @@ class BackupArchives:
         shell_variables: str,
     ) -> bool:
         """Restore a part, except for ``excluded_paths``; return whether a file was replaced.
+
+        A store with a ``load`` command, such as a database, passes the first unpacked file to that
+        command, right after ``before_load`` is called. Logical volumes are restored under the
+        storage drivers' lock, except in thin pools that another SAN member has active.
 
         :param shell_variables: assignments that precede the store's ``load`` command.
         """
@@ -239,7 +252,11 @@ class BackupArchives:
 
 
 def _parse_free_space(output: str) -> tuple[int, int]:
-    """Return the free bytes, and the bytes already in the folder, from free_space.sh's output."""
+    """Return the free bytes, and the bytes already in the folder, from free_space.sh's output.
+
+    A line with three fields describes a file system, which counts only once. A line with one field
+    is the size of the folder's contents.
+    """
     free_by_file_system = {}
     used_bytes = 0
     for fields in map(str.split, output.splitlines()):
@@ -252,7 +269,11 @@ def _parse_free_space(output: str) -> tuple[int, int]:
 
 
 def _survivor_list(site_store: SiteStore) -> str:
-    """Return the path of a store's list of surviving files, or "all" for a SAN store."""
+    """Return the path of a store's list of surviving files, or "all" for a SAN store.
+
+    Surviving files existed before the restore, and are not overwritten. With "all", the unpack
+    program treats every existing file as one.
+    """
     # No deployment writes to the SAN's datastores, and the next run may use another member.
     return "all" if site_store.is_on_san else f"{RESTORE_NOTES}/{site_store.name}.kept"
 

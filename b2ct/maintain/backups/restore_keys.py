@@ -24,8 +24,8 @@ AUTHORIZED_KEYS: Final = f"{_SSH_FOLDER}/authorized_keys"
 class RotatableKey:
     """A key pair: its secret file, its public file, and the file by which nodes trust it.
 
-    ``paths`` are all of its paths in a backup. ``new_key_advice`` says what the admin must do if
-    the node generates a new key.
+    ``what`` names the key in messages. ``paths`` are all of its paths in a backup.
+    ``new_key_advice`` says what the admin must do if the node generates a new key.
     """
 
     what: str
@@ -70,6 +70,9 @@ def rotated_key_note(
 ) -> str | None:
     """Return a note if a part's key was rotated after the backup, and must not be restored.
 
+    The key counts as rotated if all nodes that have the secret key have a different one. If no node
+    has it, it counts as rotated if the nodes trust only other public keys.
+
     ``files`` are the backup's file contents by path; ``node_reports`` are the nodes' outputs for
     :data:`KEY_QUERIES`.
     """
@@ -108,7 +111,8 @@ def rotated_key_note(
 def _public_keys(text: str) -> Iterator[str]:
     """Yield the public keys in an SSH key file, or the key ID of a certificate.
 
-    The key ID stays the same when the certificate is renewed.
+    The key ID stays the same when the certificate is renewed. SSH keys are recognized by their
+    base64 text, which always starts with "AAAA".
     """
     with contextlib.suppress(ValueError):
         public_key = x509.load_pem_x509_certificate(text.encode()).public_key()

@@ -28,13 +28,22 @@ from b2ct.remote.record import Job
 
 
 def parts_in(facts: Mapping[str, str], key: str) -> set[str]:
-    """Return the part names that are listed in the job fact ``key``."""
+    """Return the part names in one of the lists that a restore's job has recorded.
+
+    ``facts`` are the job's progress notes. ``key`` names a space-separated list, such as
+    ``written``.
+    """
     return {*facts.get(key, "").split()}
 
 
 @dataclass
 class RestorePlan:
-    """A restore of some stores, with the nodes' reports about their current state."""
+    """A restore of some stores, with the nodes' reports about their current state.
+
+    A store is one part of the backup, with the nodes that it is restored to. ``choice`` holds the
+    admin's options. ``is_resumed`` means that this run continues an interrupted restore.
+    ``rotated_key_parts`` are the parts whose key was rotated since the backup, and is left out.
+    """
 
     running: RunningSite
     job: Job
@@ -55,6 +64,11 @@ class RestorePlan:
     rotated_key_parts: set[str] = field(default_factory=set)
 
     def _stores_in_phase(self, phase: str) -> list[SiteStore]:
+        """Return the stores that are restored in one phase.
+
+        ``first`` is before any deployment, ``stopped`` while OpenNebula is stopped, and ``last``
+        after the deployment.
+        """
         return [site_store for site_store in self.stores if site_store.store.restore == phase]
 
     @property
@@ -75,7 +89,12 @@ class RestorePlan:
         return self.is_resumed and "loaded" in self.job.facts
 
     def _existing_parts(self) -> dict[str, list[str]]:
-        """Return, by part, the nodes that have data which this restore did not write itself."""
+        """Return, by part, the nodes that have data which this restore did not write itself.
+
+        An interrupted restore has recorded two lists in its job: ``living``, the parts that the
+        nodes had at its start, and ``written``, those that it began to restore. Once a restore has
+        ``loaded`` its data, they count as existing for any other restore.
+        """
         facts = self.job.facts
         restored_parts: set[str] = set()
         if self.is_resumed or "loaded" not in facts:
@@ -94,7 +113,13 @@ class RestorePlan:
         return nodes_by_part
 
     def validate(self) -> None:
-        """Add the restore's obstacles to the work plan, and notes on what it will revert."""
+        """Add the restore's obstacles to the work plan, and notes on what it will revert.
+
+        Obstacles are existing data without ``--consent``, an interrupted restore that this one
+        would not complete, nodes that cannot be surveyed, mismatched releases, and a lack of disk
+        space. This also fills in ``files``, ``older``, ``skipped_hypervisors`` and
+        ``rotated_key_parts`` for the steps.
+        """
         running = self.running
         work = self.work
         facts = self.job.facts
@@ -154,7 +179,9 @@ class RestorePlan:
     def _is_mounted(self, store: SiteStore, name: str) -> bool:
         """Return whether a store's file system is already on a node, and so can be measured.
 
-        A deployment may still add volumes to the node.
+        The deployment may still mount the SAN, the HA pair's volumes, NFS exports or a datastore
+        volume. Outside an HA pair, the last two count as mounted if the node still has OpenNebula's
+        files.
         """
         if store.is_on_san:
             return False
@@ -168,7 +195,12 @@ class RestorePlan:
         return not site.ha and bool(self.node_reports.get(name, {}).get(OPENNEBULA))
 
     def _check_keys(self) -> None:
-        """Decide which keys are not restored because they were rotated; add notes on that."""
+        """Decide which keys are not restored because they were rotated; add notes on that.
+
+        A rotated key may have been stolen. ``--only authority --consent`` brings the old CA back
+        nevertheless. A resumed restore repeats its first run's decision, which the job has recorded
+        as ``withdrawn``.
+        """
         wants_old_ca = self.choice.replace and {*self.choice.only} == {"authority"}
         for part in restore_keys.KEYS.keys() & self._stores_by_part.keys():
             if not self.is_resumed and not wants_old_ca:

@@ -35,6 +35,11 @@ def backups_to_keep(
 ) -> set[str]:
     """Return the names of the backups to keep.
 
+    ``backups`` are oldest first. Kept are the newest ones, the last of each recent day, week and
+    month, and the last before an upgrade or a new cloud. Backups with a reused database, or made
+    while oned did not answer, cannot displace the newest good ones. ``lenders`` and ``emptied``
+    name the earlier backups that hold data for a backup.
+
     ``get_metadata`` may be slow, so it is called only where needed.
     """
     with_own_database = [backup for backup in backups if DATABASE not in dict(backup.lenders)]
@@ -68,7 +73,11 @@ def _is_last_before_change(
     later_backups: Sequence[StoredBackup],
     get_metadata: Callable[[StoredBackup], BackupMetadata],
 ) -> bool:
-    """Return whether a backup is the last before an upgrade, or the last of its cloud."""
+    """Return whether a backup is the last before an upgrade, or the last of its cloud.
+
+    Its release and cloud ID are each compared with the next later backup that has one. It is also
+    the last of its cloud if the admin has confirmed the next backup as a new cloud (``anew``).
+    """
     try:
         for key in ("release", "cloud"):
             if value := getattr(get_metadata(backup), key):

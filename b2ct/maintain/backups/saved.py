@@ -100,7 +100,11 @@ class StoredBackup:
 
     @property
     def is_suspect(self) -> bool:
-        """Whether oned did not answer during the backup: the database may be empty or damaged."""
+        """Whether oned did not answer during the backup: the database may be empty or damaged.
+
+        Such a backup has a marker snapshot (``mark``), but no VM count. Backups of earlier b2ct
+        releases have neither, and are not suspect.
+        """
         return bool(self.mark) and self.about.machines is None
 
     def __str__(self) -> str:
@@ -115,7 +119,8 @@ def date_of(time: str) -> str:
 def marker_tags(backup: StoredBackup, snapshots: list[Snapshot]) -> Iterator[str]:
     """Yield the restic tags that encode a backup's metadata on its marker snapshot.
 
-    ``snapshots`` must include the snapshots of the backup's parts.
+    The marker snapshot declares a backup complete, and its ``key=value`` tags let one restic call
+    list all backups. ``snapshots`` must include the snapshots of the backup's parts.
     """
     metadata = backup.about
     parts = backup.snapshots
@@ -174,7 +179,11 @@ def complete_backups(restic: Restic, site: str) -> list[StoredBackup]:
 
 
 def backups_in(snapshots: list[Snapshot]) -> list[StoredBackup]:
-    """Group snapshots into complete backups, and return these oldest first."""
+    """Group snapshots into complete backups, and return these oldest first.
+
+    A backup is complete if it has a marker snapshot. Earlier b2ct releases wrote none, and gave
+    each part's snapshot the tag "whole" instead.
+    """
     snapshots_by_backup: dict[str, dict[str, Snapshot]] = {}
     by_id = {}
     # If restic could not delete a snapshot after retagging it, both versions exist; the tagged one
@@ -205,7 +214,11 @@ def backups_in(snapshots: list[Snapshot]) -> list[StoredBackup]:
 def _backup_from_marker(
     name: str, marker: Snapshot, by_id: Mapping[str, Snapshot]
 ) -> list[StoredBackup]:
-    """Return a list with the backup that a marker describes; empty if its database is gone."""
+    """Return a list with the backup that a marker describes; empty if its database is gone.
+
+    This decodes the tags of :func:`marker_tags`. ``by_id`` has all snapshots by their original ID.
+    Any other part whose snapshot is gone is listed as missing.
+    """
     tags = {}
     for tag in sorted(marker["tags"]):
         key, _, value = tag.partition("=")

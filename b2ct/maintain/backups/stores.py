@@ -23,7 +23,10 @@ ONED_LISTED_PARTS: Final = (IMAGES, SAN, VOLUMES)
 
 @dataclass(frozen=True)
 class SiteStore:
-    """A role's backup declaration (its store), with the nodes that may have the data."""
+    """A role's backup declaration (its store), with the nodes that may have the data.
+
+    ``name`` is the name of the backup part, and ``role`` the Ansible role that declares it.
+    """
 
     name: str
     role: str
@@ -42,7 +45,11 @@ class SiteStore:
         )
 
     def current_nodes(self, running: RunningSite) -> list[str]:
-        """Return the node to back up from, followed by other nodes that a restore writes to."""
+        """Return the node to back up from, followed by other nodes that a restore writes to.
+
+        The store's ``node`` setting decides: any SAN member, the ``first`` node, the active
+        front-end, or ``each`` node with the active one first.
+        """
         if self.is_on_san:
             return [member_with_san(running, self.nodes)]
         if self.store.node == "first" or len(self.nodes) == 1:
@@ -52,7 +59,11 @@ class SiteStore:
         return ordered if self.store.node == "each" else ordered[:1]
 
     def sources(self, running: RunningSite) -> list[str]:
-        """Return the nodes that the store can be backed up from, the preferred one first."""
+        """Return the nodes that the store can be backed up from, the preferred one first.
+
+        Other nodes are fallbacks only if they have the same data: on the SAN, if the store is
+        declared ``alike``, or if it is restored to ``each`` node.
+        """
         if self.is_on_san:
             return list(self.nodes)
         try:
@@ -63,7 +74,11 @@ class SiteStore:
         return preferred + [name for name in self.nodes if has_copies and name not in preferred]
 
     def command(self, text: str, *args: str) -> str:
-        """Return the command for a store setting: a shell line, or a role's ``.sh`` script."""
+        """Return the command for a store setting: a shell line, or a role's ``.sh`` script.
+
+        ``text`` is the value of a setting such as ``files`` or ``load``. ``args`` become the
+        positional parameters.
+        """
         program, *script_args = text.split()
         if program.endswith(".sh"):
             return role_script_command(self.role, program, *script_args, *args)
@@ -91,7 +106,11 @@ def member_with_san(running: RunningSite, members: Iterable[str]) -> str:
 
 
 def _with_site_paths(store: Store, site: Site) -> Store:
-    """Return a store with the site's datastore folder in place of OpenNebula's default."""
+    """Return a store with the site's datastore folder in place of OpenNebula's default.
+
+    ``room`` is the folder that needs free space for a restore, and ``keep`` the command that lists
+    the files not to overwrite. A store on the SAN gets the SAN's mount point as its ``room``.
+    """
     if store.room != DATASTORES:
         return store
     if store.node == "member" and site.san:
@@ -101,7 +120,11 @@ def _with_site_paths(store: Store, site: Site) -> Store:
 
 
 def site_stores(running: RunningSite) -> list[SiteStore]:
-    """Return the stores that a site has, in the order in which they are restored."""
+    """Return the stores that a site has, in the order in which they are restored.
+
+    A store is data that a role declares for backup in its meta/b2ct.yml. It applies to the nodes of
+    its ``group`` whose variables match its ``when``.
+    """
     stores = []
     for role in sorted(arguments_by_role()):
         declared = role_declaration(role)

@@ -35,7 +35,11 @@ _WORKERS_IN_THE_WAY = "workers are in the way, which --remove-workers terminates
 
 @dataclass(frozen=True)
 class MigrationOptions:
-    """How VMs are migrated: ``jobs`` at a time, waiting at most ``limit_s`` for each."""
+    """How VMs are migrated: ``jobs`` at a time, waiting at most ``limit_s`` for each.
+
+    ``consents`` are the disruptions that the admin has allowed. ``may_stay`` tells which VMs may
+    remain on their host without that being a problem.
+    """
 
     consents: Consents
     jobs: int
@@ -45,13 +49,21 @@ class MigrationOptions:
     keeps_workers: bool = False
 
     def site_consents(self, running: RunningSite) -> Consents:
-        """Return the consents, plus site.yml's permission to remove opportunistic workers."""
+        """Return the consents, plus site.yml's permission to remove opportunistic workers.
+
+        Workers are disposable batch VMs. Opportunistic ones only backfill free capacity, so they
+        can be terminated without the admin's consent.
+        """
         if self.keeps_workers:
             return replace(self.consents, remove_workers=False)
         return replace(self.consents, opportunistic=opportunistic_workers(running.site))
 
     def _blocked_by_workers(self, cloud: CloudSnapshot, goal: Goal, consents: Consents) -> set[int]:
-        """Return the IDs of the VMs that are stuck only because workers may not be removed."""
+        """Return the IDs of the VMs that are stuck only because workers may not be removed.
+
+        Workers are disposable batch VMs. The migration is planned twice, with and without
+        terminating them, and the results are compared.
+        """
         if self.keeps_workers or not any(vm.is_worker for vm in cloud.vms.values()):
             return set()
         with_removal = replace(consents, remove_workers=True, named=None)
@@ -67,8 +79,8 @@ class MigrationOptions:
     ) -> list[str]:
         """Migrate VMs to reach a goal; return a reason for each VM that stays.
 
-        ``announced`` are the details of the plan that the admin saw. A worker that they do not name
-        is removed only if it is opportunistic.
+        ``announced`` are the details of the plan that the admin saw. A worker (a disposable batch
+        VM) that they do not name is removed only if it is opportunistic.
         """
         moves = [detail for detail in announced if isinstance(detail, Move)]
         announced_workers = {worker.number for move in moves for worker in move.removed}
@@ -87,12 +99,18 @@ class MigrationOptions:
     def step(
         self, running: RunningSite, cloud: CloudSnapshot, goal: Callable[[CloudSnapshot], Goal]
     ) -> tuple[Step, list[str]]:
-        """Return the step that migrates VMs to reach a goal, and why some VMs would stay."""
+        """Return the step that migrates VMs to reach a goal, and why some VMs would stay.
+
+        ``goal`` returns the permitted target hosts of each VM that must move. A VM that might end
+        up running twice is not moved.
+        """
         targets_by_vm = goal(cloud)
         with running.oned() as oned:
             duplicate_check = DuplicateVmCheck(running.hosts, oned, self.consents.fenced)
-            doubts = duplicate_check.duplicate_risks(cloud, targets_by_vm)
-        safe_targets = {vm_id: targets_by_vm[vm_id] for vm_id in targets_by_vm.keys() - doubts}
+            duplicate_risks = duplicate_check.duplicate_risks(cloud, targets_by_vm)
+        safe_targets = {
+            vm_id: targets_by_vm[vm_id] for vm_id in targets_by_vm.keys() - duplicate_risks
+        }
         consents = self.site_consents(running)
         planned = plan_migrations(cloud, safe_targets, consents)
         if planned.stuck:
@@ -102,7 +120,7 @@ class MigrationOptions:
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
             f"{cloud.vms[vm_id]}: {reason}"
-            for vm_id, reason in (doubts | planned.stuck).items()
+            for vm_id, reason in (duplicate_risks | planned.stuck).items()
             if vm_id in duplicate_check.misplaced_ids or not self.may_stay(cloud.vms[vm_id])
         ]
         move = partial(self.move, running, goal, planned.moves)
@@ -126,7 +144,8 @@ def require_hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str
 def attach_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> Work:
     """Attach a job to a work plan for some hosts, and return the plan.
 
-    The first step that changes something also removes the hosts from earlier, unfinished jobs.
+    The first step that changes something also removes the hosts from earlier, unfinished jobs. If
+    the plan changes nothing, a step is added for that where needed.
     """
     job = replace(job, known={"hosts": " ".join(names)})
     first_change = next((step for step in work.steps if not step.read_only), None)
@@ -154,7 +173,11 @@ def attach_job(running: RunningSite, job: Job, names: Sequence[str], work: Work)
 def release_from_jobs(
     running: RunningSite, names: Sequence[str], keep_job: Job | None = None
 ) -> None:
-    """Remove hosts from unfinished drains, resumes and evacuations, except ``keep_job``."""
+    """Remove hosts from unfinished drains, resumes and evacuations, except ``keep_job``.
+
+    A job without any other host ends. Otherwise the hosts are dropped from its list of hosts, and
+    from the arguments (``words``) of the command that would finish it.
+    """
     for entry in list(running.record.entries.values()):
         job = running.job(entry.command, entry.subject)
         hosts = entry.facts.get("hosts", "").split()
@@ -171,7 +194,11 @@ def release_from_jobs(
 
 
 def disable(running: RunningSite, names: Sequence[str]) -> None:
-    """Disable hosts in OpenNebula, all before any migration, so no VM moves among them."""
+    """Disable hosts in OpenNebula, all before any migration, so no VM moves among them.
+
+    An update job with the note ``resume`` would enable the host at its end, so that note is
+    removed.
+    """
     with running.oned() as oned:
         disable_hosts(oned, names)
     # Keep an unfinished update from re-enabling a host that the admin has drained since.
@@ -255,7 +282,12 @@ def resume(
     bring_back: bool,
     checked: bool,
 ) -> Work:
-    """Plan to put drained hypervisors back into service."""
+    """Plan to put drained hypervisors back into service.
+
+    With ``checked``, the hosts' checks must pass first. With ``bring_back``, the VMs that the drain
+    moved away return. A host that was offline has no capacity data yet (``awaits_monitoring``), so
+    the moves back to it cannot be shown in the plan.
+    """
     cloud = read_cloud_state(running)
     work = Work()
     hosts = [host for host in cloud.hosts.values() if host.name in names]

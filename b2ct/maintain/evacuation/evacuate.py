@@ -44,7 +44,10 @@ def hypervisors_of(site: Site, building: str) -> tuple[str, ...]:
 def fail_over_from(
     running: RunningSite, nodes: Collection[str], limit_s: float | None = None
 ) -> None:
-    """Fail over the HA pair, unless its services already run outside these nodes."""
+    """Fail over the HA pair, unless its services already run outside these nodes.
+
+    First wait up to ``limit_s`` for the VM and image transfers on these nodes to finish.
+    """
     pair_nodes = running.seen_as(PairNodes)
     state = pair.query_pair_status(pair_nodes)
     if state.active is None or state.active.name in nodes:
@@ -62,7 +65,11 @@ def _has_no_transfers(running: RunningSite, nodes: Collection[str]) -> bool:
 
 
 def evacuate(running: RunningSite, building: str, migration: drain.MigrationOptions) -> Work:
-    """Plan to move the VMs and the HA pair's services out of a building, where possible."""
+    """Plan to move the VMs and the HA pair's services out of a building, where possible.
+
+    If transfers keep oned busy, the failover comes last instead of first. The notes list the
+    services that will go down with the building.
+    """
     site = running.site
     nodes = nodes_of(running.site, building)
     hosts = hypervisors_of(site, building)
@@ -172,7 +179,11 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
 def confirm_fencing(
     running: RunningSite, names: Sequence[str], survivors: Sequence[str]
 ) -> list[str]:
-    """Tell Pacemaker that members are off; until then, GFS2 stays frozen on the survivors."""
+    """Tell Pacemaker that members are off; until then, GFS2 stays frozen on the survivors.
+
+    ``names`` are the fenced members. Return the problems, including a lack of quorum among the
+    ``survivors``, which also keeps GFS2 frozen.
+    """
     # Check again: the admin's confirmation may be outdated if an earlier run did the fencing.
     if signs_of_activity := liveness.evidence_not_off(running.hosts, names, power=False):
         return signs_of_activity

@@ -54,6 +54,9 @@ def remove(
 ) -> Work:
     """Plan to remove a node, or the leftovers of a node that is no longer in site.yml.
 
+    A name that cannot be a node's is refused as unknown. If an earlier removal lacks only its final
+    check, just that is planned.
+
     :param dead: the admin knows that the node is off, and stays off.
     """
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
@@ -65,7 +68,10 @@ def remove(
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to abandon a removal, which is possible while site.yml still lists the node."""
+    """Plan to abandon a removal, which is possible while site.yml still lists the node.
+
+    ``job.subject`` is the node's name.
+    """
     if job.subject not in running.site.nodes:
         return Work(obstacles=["it has left site.yml, and the site may still have its traces"])
     commands = f"{running.command('deploy')}, and then b2ct node resume"
@@ -74,7 +80,10 @@ def give_up(running: RunningSite, job: Job) -> Work:
 
 @dataclass
 class _NodeRemoval:
-    """Plans and performs the removal of the node ``name``."""
+    """Plans and performs the removal of the node ``name``.
+
+    ``dead`` means that the admin has declared the node off for good, with ``--is-off``.
+    """
 
     running: RunningSite
     name: str
@@ -143,7 +152,12 @@ class _NodeRemoval:
         return work
 
     def _query_nodes(self) -> None:
-        """Collect the node's aliases and the reachable nodes; add the obstacles found."""
+        """Collect the node's aliases and the reachable nodes; add the obstacles found.
+
+        The aliases come from site.yml, from the other nodes' /etc/hosts, and from the job of an
+        interrupted removal. The node itself must answer and not be this workstation, or, if it was
+        declared dead, show no sign of life.
+        """
         running = self.running
         name = self.name
         work = self.work
@@ -183,7 +197,8 @@ class _NodeRemoval:
         """Find out if the node is in the Pacemaker cluster, and add obstacles or steps.
 
         Pacemaker is asked because the node may have left the list of members before it leaves the
-        site.
+        site. The cluster must have quorum, and before an online node leaves, all remaining members
+        must be online. ``state.missing`` reports what is lacking.
         """
         name = self.name
         work = self.work
@@ -239,7 +254,11 @@ class _NodeRemoval:
             ]
 
     def _plan_opennebula(self) -> None:
-        """Add the steps that fence or drain the node, and delete its host in OpenNebula."""
+        """Add the steps that fence or drain the node, and delete its host in OpenNebula.
+
+        A dead node is fenced only if it has VMs, or if a step that reports it to Pacemaker is
+        already planned.
+        """
         running = self.running
         names = [self.name]
         work = self.work
@@ -287,7 +306,11 @@ class _NodeRemoval:
                     oned.call("one.host.delete", host.number)
 
     def _clean_up_node(self) -> None:
-        """Take the node out of its clusters, and remove its services and keys; data stay."""
+        """Take the node out of its clusters, and remove its services and keys; data stay.
+
+        The node is treated as if it had no role, so that all of its services count as leftovers and
+        are pruned. Whatever cannot be removed is listed in the notes.
+        """
         running = self.running
         target = self.running.targets[self.name]
         run_on_node = partial(running.run, self.name, timeout_s=_STOP_TIMEOUT_S)
@@ -322,7 +345,10 @@ class _NodeRemoval:
         return guest_problems or reasons_node_is_needed(self.running, self.name)
 
     def _record_aliases(self) -> None:
-        """End the node's other unfinished jobs, and save its aliases in the removal's job."""
+        """End the node's other unfinished jobs, and save its aliases in the removal's job.
+
+        A rerun needs the aliases to clean the known_hosts files once the node has left site.yml.
+        """
         running = self.running
         record = self.running.record
         drain.release_from_jobs(running, [self.name])
@@ -333,7 +359,11 @@ class _NodeRemoval:
         running.job("node remove", self.name).note(names=" ".join(sorted(self.aliases)))
 
     def _edit_site_step(self, edited: NodeRemoval) -> Step:
-        """Return the step that deletes the node from site.yml, or asks the admin to do it."""
+        """Return the step that deletes the node from site.yml, or asks the admin to do it.
+
+        ``edited.text`` is None if the file cannot be edited safely. The step then fails with
+        instructions.
+        """
         file = self.running.loaded.path
         lines = [f"the entry at {file}:{line}" for line in edited.lines]
         if edited.text is not None:
@@ -355,7 +385,11 @@ class _NodeRemoval:
         )
 
     def _check_site(self) -> list[str]:
-        """Run the checks on the remaining nodes, and return the failures."""
+        """Run the checks on the remaining nodes, and return the failures.
+
+        ``not_ignored`` is carried over, so that ``--ignore-check`` still covers only the failures
+        from before the removal.
+        """
         with self._open_edited_site() as running:
             running.not_ignored.update(self.running.not_ignored)
             return running.check(tuple(running.site.nodes))
@@ -380,7 +414,11 @@ class _NodeRemoval:
 
 
 def _unique_duties(site: Site, name: str) -> Iterator[str]:
-    """Yield an obstacle if a node has a duty whose replacement would start without data."""
+    """Yield an obstacle if a node does something that no other node can simply take over.
+
+    A successor of the first control node, the only database server or the batch controller would
+    start without its data. The HA pair needs both of its nodes.
+    """
     if name in site.ha_nodes:
         yield f"{name} is in the failover pair, which needs two nodes; replace it instead"
         return
@@ -397,7 +435,8 @@ def _unique_duties(site: Site, name: str) -> Iterator[str]:
 def _prune_leftovers(running: RunningSite, fleet: Fleet, name: str = "") -> list[Leftover]:
     """Remove the nodes' leftovers that hold no data; return the remaining ones.
 
-    With ``name``, consider only the fence device and the renewal of that name.
+    Leftovers are files and services that site.yml no longer asks for. With ``name``, consider only
+    the BMC credentials and the certificate renewal of that former node.
     """
     removed: set[Leftover] = set()
     while True:

@@ -22,7 +22,10 @@ def surviving_ha_node(site: Site, off: Collection[str]) -> str | None:
 
 
 def start_alone_step(running: RunningSite, name: str, limit_s: float) -> Step:
-    """Return the step that fences the other node, and waits until this one has the VIP."""
+    """Return the step that fences the other node, and waits until this one has the VIP.
+
+    This starts the HA pair's services on ``name`` while its peer stays dead.
+    """
     ha_pair = resolve_ha_pair(running.site)
     assert ha_pair is not None
     peer = ha_pair.peer(running.site.resolved[name]).name

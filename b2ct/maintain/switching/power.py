@@ -54,7 +54,11 @@ class RoleService:
 
 
 def _cluster_service(group: str, resources: str, *quorum_actions: PowerAction) -> RoleService:
-    """Return the service of a Corosync and Pacemaker cluster with the given resources."""
+    """Return the service of a Corosync and Pacemaker cluster with the given resources.
+
+    ``group`` is the inventory group of its members, and ``resources`` describes the resources in
+    step titles. ``quorum_actions`` run between the start of Corosync and that of Pacemaker.
+    """
     start = (
         PowerAction("start-corosync", "Start Corosync", also_single_node=True),
         *quorum_actions,
@@ -112,7 +116,10 @@ def _lone_frontend_args(site: Site, variables: Variables) -> Sequence[str] | Non
 
 
 def _alerts_args(site: Site, variables: Variables) -> Sequence[str] | None:
-    """Return empty arguments for the monitoring server if it sends alerts, or else None."""
+    """Select the node that sends alerts: the monitoring server, if mail or a webhook is set.
+
+    Return its power.sh arguments, which are empty. None means that the node is skipped.
+    """
     sends_alerts = site.monitoring.mail or site.monitoring.webhook
     return (
         ()
@@ -184,7 +191,11 @@ AFTER_VMS: Final = (
 
 
 def power_command(role: str, *args: str) -> str:
-    """Return the command that runs a role's power.sh with some arguments."""
+    """Return the command that runs a role's power.sh with some arguments.
+
+    The base role's hold.sh is prepended. It provides the functions that keep services from starting
+    by themselves.
+    """
     source = role_program("base", "hold.sh") + role_program(role, "power.sh")
     return shlex.join(["sh", "-c", source, "power.sh", *args])
 
@@ -231,7 +242,11 @@ class PowerControl:
         self.run("opennebula_node", args_by_node)
 
     def _action_steps(self, service: RoleService, actions: Iterable[PowerAction]) -> Iterator[Step]:
-        """Yield a step for each action that applies, run on the nodes that have the service."""
+        """Yield a step for each action that applies, run on the nodes that have the service.
+
+        With ``alone``, the actions that affect a whole cluster are skipped. A ``without_peer``
+        action runs only if just one member of a two-node cluster takes part.
+        """
         args_by_node = {}
         for name, target in self.running.targets.items():
             if name in self.nodes and service.group in ("all", *target.groups):
@@ -261,7 +276,11 @@ class PowerControl:
         return []
 
     def _bootstrap_galera(self, servers: Collection[str]) -> list[str]:
-        """Bootstrap Galera on the server that stopped last, unless a cluster already runs."""
+        """Bootstrap Galera on the server that stopped last, unless a cluster already runs.
+
+        A second bootstrap would create two separate clusters. Raise unless exactly one server
+        reports that it stopped last, and so has the newest data.
+        """
         state_command = power_command("mariadb", "state")
         states = {
             name: self.running.run(name, "ask the database", state_command) for name in servers

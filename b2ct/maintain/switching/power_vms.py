@@ -74,12 +74,18 @@ def read_hosts_and_vms(oned: Oned) -> tuple[dict[int, Host], list[PlacedVm]]:
 
 
 def is_disposable_worker(vm: PlacedVm) -> bool:
-    """Return whether a VM is an unlocked worker, which the hook terminates once it is off."""
+    """Return whether a VM is an unlocked worker: a batch VM that is not restarted.
+
+    b2ct's OpenNebula hook terminates such a VM as soon as it is off.
+    """
     return vm.is_worker and not vm.locked
 
 
 def locked_vm_notes(vms: Iterable[PlacedVm]) -> list[str]:
-    """Return a note for each locked VM that the shutdown will stop despite its lock."""
+    """Return a note for each locked VM that the shutdown will stop despite its lock.
+
+    ``own_lock`` is false for a lock that a restore has set, which the startup does not lift.
+    """
     notes = []
     for vm in vms:
         if vm.locked and vm.state is VmState.RUNNING:
@@ -123,7 +129,11 @@ class VmShutdown:
         return wait_until_ok(self._advance, self.policy.grace_s + limit_s)
 
     def stop_on_host(self, host_name: str, vm_ids: Collection[int]) -> list[str]:
-        """Shut down some VMs of one host; return a problem for each that outlasts its grace."""
+        """Shut down some VMs of one host; return a problem for each that outlasts its grace.
+
+        The VMs are recorded on the host first, so that they can be started again later. Other VMs,
+        the host's status and the zone stay as they are.
+        """
 
         def advance() -> list[str]:
             """Record and stop the VMs that still run; return a line for each that is not off."""
@@ -148,7 +158,13 @@ class VmShutdown:
         return wait_until_ok(advance, self.policy.grace_s)
 
     def _advance(self) -> list[str]:
-        """Do one round of the shutdown; return what is still pending, or nothing when done."""
+        """Do one round of the shutdown; return what is still pending, or nothing when done.
+
+        Each round disables the enabled hosts, and takes the next measure against each running VM.
+        Once no VM is active, the zone is disabled, and one more round confirms that none was
+        started meanwhile. If one was, the zone is enabled again, because a disabled zone refuses
+        all changes.
+        """
         zone_disabled = is_zone_disabled(self.oned)
         hosts, vms = read_hosts_and_vms(self.oned)
         active_vms = [vm for vm in vms if vm.state in _ACTIVE_STATES]
@@ -202,7 +218,9 @@ class VmShutdown:
     def _stop_vm(self, vm: PlacedVm, guests_to_press: list[str]) -> bool:
         """Take the next measure to stop a VM; return False if none is left.
 
-        A guest whose power button is to be pressed is appended to ``guests_to_press``.
+        A disposable worker is terminated, if the plan announced that. Any other VM is asked to shut
+        down until its grace period ends, and then gets the policy's actions. A guest whose power
+        button is to be pressed is appended to ``guests_to_press``.
         """
         vm_id = vm.number
         now = time.monotonic()
@@ -279,7 +297,12 @@ class _VmStartup:
     _resume_errors: dict[int, str] = field(default_factory=dict)
 
     def advance(self) -> list[str]:
-        """Enable the ready hosts and start their VMs; return a summary and what is pending."""
+        """Enable the ready hosts and start their VMs; return a summary and what is pending.
+
+        This is one polling round, and the result is empty when nothing is left to wait for. A
+        host's shutdown note lists the VMs to start, and is cleared once they all run. Higher
+        priorities start first.
+        """
         hosts = read_hosts(self.oned)
         noted_hosts = [
             host
@@ -308,7 +331,9 @@ class _VmStartup:
     def _check_hosts(self, hosts: Sequence[Host]) -> tuple[list[Host], list[str]]:
         """Return the hosts that can start their VMs, and a line for each host still awaited.
 
-        Offline hosts with VMs, and hosts that miss the deadline, become this round's failures.
+        A host is awaited until OpenNebula has monitored it, but only if it has VMs to start, or is
+        a node of site.yml that must be enabled. Offline hosts with VMs, and hosts that miss the
+        deadline, become this round's failures.
         """
         needed_hosts = [
             host
@@ -337,7 +362,11 @@ class _VmStartup:
         return ready_hosts, waiting
 
     def _start_vm(self, vm: PlacedVm, host: Host) -> bool:
-        """Resume a VM, unless that was tried before; return whether it is still starting."""
+        """Resume a VM, unless that was tried before; return whether it is still starting.
+
+        A VM that is neither resumed now nor busy booting is added to ``failed``. So a refused
+        resume is reported in the next round.
+        """
         is_off = vm.state in AT_REST
         if is_off and vm.number not in self._resume_errors and host.name not in self.skipped_hosts:
             self._resume_errors[vm.number] = ""

@@ -31,7 +31,11 @@ from b2ct.text.console import human_count
 def shutdown(
     running: RunningSite, off_nodes: Collection[str], policy: ShutdownPolicy, limit_s: float
 ) -> Work:
-    """Plan to shut down the site and power off its nodes; ``off_nodes`` are already off."""
+    """Plan to shut down the site and power off its nodes; ``off_nodes`` are already off.
+
+    The job stays open until the next startup. A workstation that is itself a node powers off last,
+    after a delay.
+    """
     site = running.site
     job = running.job("shutdown")
     work = Work(job=job, keeps_job_open=True, obstacles=evidence_not_off(running.hosts, off_nodes))
@@ -85,7 +89,9 @@ def _query_nodes(
 ) -> dict[str, dict[str, str]]:
     """Return the boot ID and the guests of each reachable node.
 
-    An unreachable node is an obstacle, unless an earlier run has told it to power off.
+    An unreachable node is an obstacle, unless an earlier run has told it to power off, or no node
+    answers at all. Even then it is one if it shows signs of life, or if its name does not resolve,
+    which says nothing about its power.
     """
     queries = {
         "boot": f"cat {BOOT_ID}",
@@ -176,7 +182,8 @@ def _shut_down_vms(
 def _power_off(power: PowerControl, names: Sequence[str], unreachable: list[str]) -> list[str]:
     """Power off some nodes, and wait until they stop answering; return the problems.
 
-    Nodes that cannot be reached are reported in ``unreachable`` instead.
+    Nodes that cannot be reached are reported in ``unreachable`` instead. The others are first
+    recorded in the job as ``off``, so that a rerun does not expect them to answer.
     """
     hosts = power.running.hosts
     job = power.running.job("shutdown")

@@ -32,6 +32,8 @@ def startup(
 ) -> Work:
     """Plan to start all nodes except ``off_nodes``, and their VMs.
 
+    The job is recorded on the nodes, so the first step, which powers them on, runs without one.
+
     :param consent: one node of the HA pair may start without the other.
     """
     names = [name for name in running.site.nodes if name not in off_nodes]
@@ -138,9 +140,11 @@ def _power_on_nodes(
 
 
 def _finish_key_writes(power: PowerControl, work: Work) -> list[str]:
-    """Finish interrupted writes of keys, and add reminders of unfinished operations.
+    """Finish an interrupted rotation's key writes; add reminders of unfinished operations.
 
-    The record is on the nodes, so it may have been unreadable when the startup was planned.
+    Cluster members with different keys might fail to join. The record of operations is on the
+    nodes, so it may have been unreadable when the startup was planned. The results are only notes:
+    the returned list of problems is always empty.
     """
     running = power.running
     notes = reminders(running.record, running.loaded.path.parent)
@@ -152,7 +156,8 @@ def _finish_key_writes(power: PowerControl, work: Work) -> list[str]:
 def _start_startup_job(power: PowerControl) -> list[str]:
     """Replace the record's shutdown job with a startup job; return the failures.
 
-    Each node that stays off gets a startup entry of its own.
+    Each node that stays off after a shutdown gets a startup entry of its own, as a reminder. The
+    base role's ``start`` cancels a delayed power-off that is still pending.
     """
     running = power.running
     running.record.read()

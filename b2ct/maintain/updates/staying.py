@@ -18,7 +18,7 @@ from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, PlacedVm, VmState,
 
 @dataclass(frozen=True)
 class StayingVms:
-    """The VMs that the plan leaves on the host ``name``."""
+    """The VMs that stay on the host ``name`` during its update, as no other host can take them."""
 
     name: str
     vms: Collection[PlacedVm] = ()
@@ -27,7 +27,8 @@ class StayingVms:
     def on_host(cls, name: str, cloud: CloudSnapshot, consents: Consents) -> StayingVms:
         """Find the VMs that cannot leave a host, and are off or may be restarted.
 
-        Running workers are excluded: they are terminated once off, which needs a separate consent.
+        Running workers (disposable batch VMs) are excluded: they are terminated once off, which
+        needs a separate consent.
         """
         stuck_ids = plan_migrations(cloud, evacuation_goal([name], cloud), consents).stuck
         stuck_vms = [cloud.vms[vm_id] for vm_id in stuck_ids]

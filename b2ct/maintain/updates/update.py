@@ -39,8 +39,9 @@ _PACKAGES_TIMEOUT_S: Final = 3600.0
 class _NodeUpdateState:
     """A node's pending updates. ``held`` means that it is kept out of its clusters.
 
-    Its job has these facts: ``boot``, the boot ID before the restart; ``resume``, set if the node
-    gets its VMs back; and ``installing``, set once the package installation starts.
+    ``boot`` is the current boot ID. The job keeps these facts for a rerun: ``boot``, the boot ID
+    before the restart; ``resume``, set if the node gets its VMs back; and ``installing``, set once
+    the package installation starts.
     """
 
     name: str
@@ -52,12 +53,19 @@ class _NodeUpdateState:
 
     @property
     def has_restarted(self) -> bool:
-        """Whether the node has rebooted since its update started to install packages."""
+        """Whether the node has rebooted since its update started to install packages.
+
+        The job recorded the boot ID at that time; ``self.boot`` is the current one.
+        """
         return (self.job.facts.get("boot") or self.boot) != self.boot
 
 
 def update(running: RunningSite, names: Sequence[str], migration: drain.MigrationOptions) -> Work:
-    """Plan a rolling update of some nodes. Planning refreshes their package lists."""
+    """Plan a rolling update of some nodes. Planning refreshes their package lists.
+
+    Unfinished updates of other nodes are completed too. A ``held`` node is one that its unfinished
+    update still keeps out of its clusters.
+    """
     site = running.site
     work = Work()
     nodes = _query_nodes(running, tuple(site.nodes), names, work)
@@ -124,7 +132,9 @@ def _plan_vm_moves(
 ) -> dict[str, StayingVms]:
     """Plan the drain of some hypervisors, and return the VMs that stay on each.
 
-    Obstacles are added to ``work``, and moves that remove workers to ``removals``.
+    Obstacles are added to ``work``, and moves that terminate workers to ``removals``. A host whose
+    update has already started adds no obstacles, and is planned only if the admin allows removing
+    workers or interrupting VMs.
     """
     not_started = [name for name in names if not running.job("update", name).is_started]
     consents = migration.site_consents(running)
@@ -150,7 +160,11 @@ def _plan_vm_moves(
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
-    """Plan to put a node back into service without its updates."""
+    """Plan to put a node back into service without its updates.
+
+    ``job.subject`` is the node's name. This is refused between the start of the installation and
+    the reboot, when packages may be half installed.
+    """
     work = Work()
     name = job.subject
     if name not in running.record.answering:
@@ -261,7 +275,11 @@ class _NodeUpdate:
         yield Step(f"{name}: restart", self._restart, precheck=precheck)
 
     def return_steps(self, *, checked: bool = True) -> Iterator[Step]:
-        """Yield the steps that start the node's services, and put it back into service."""
+        """Yield the steps that start the node's services, and put it back into service.
+
+        A give-up passes ``checked=False``: the node's checks are skipped, and VMs that fail to
+        start only become notes.
+        """
         yield from self._power.start_steps(BEFORE_VMS)
         if checked:
             yield Step(
@@ -273,7 +291,11 @@ class _NodeUpdate:
         yield Step(f"{self.node.name}: back into service", resume)
 
     def _stand_by(self) -> None:
-        """Make the node the standby of the HA pair, failing over if it is active."""
+        """Make the node the standby of the HA pair, failing over if it is active.
+
+        Raise if no node is active while an interrupted update still keeps this one out of the HA
+        pair (``held``).
+        """
         running = self.running
         name = self.node.name
         if self.node.held and not pair.query_pair_status(running.seen_as(PairNodes)).active:
@@ -284,7 +306,11 @@ class _NodeUpdate:
         fail_over_from(running, [name])
 
     def _drain(self) -> list[str]:
-        """Disable the host and migrate its VMs away; return why some VMs stay."""
+        """Disable the host and migrate its VMs away; return why some VMs stay.
+
+        The job's note ``resume`` makes the update enable the host again at its end. A host that was
+        drained before does not get it, and stays drained.
+        """
         name = self.node.name
         job = self.node.job
         if not drain.is_drained(self.running, name):
@@ -295,7 +321,11 @@ class _NodeUpdate:
         return migration.move(self.running, partial(evacuation_goal, [name]), self.removals)
 
     def _reasons_not_to_stop(self) -> list[str]:
-        """Wait for running transfers; then return why the node must not stop now."""
+        """Wait for running transfers; then return why the node must not stop now.
+
+        Stopping a database server outside the HA pair interrupts oned, so in that case the
+        transfers of all control nodes are awaited.
+        """
         name = self.node.name
         site = self.running.site
         hosts_oned_database = name in site.database_nodes and name not in site.ha_nodes
@@ -305,7 +335,11 @@ class _NodeUpdate:
         return guest_problems or reasons_node_is_needed(self.running, name)
 
     def _install(self) -> None:
-        """Install the package updates, and note if the node will boot an older kernel."""
+        """Install the package updates, and note if the node will boot an older kernel.
+
+        The current boot ID is recorded first, so that a rerun can tell whether the node has
+        restarted. Dollar signs are doubled because systemd would expand them.
+        """
         self.node.job.note(installing="yes", boot=self.node.boot)
         # A systemd unit keeps running if the connection breaks, and a second run waits for its
         # lock.
@@ -327,7 +361,10 @@ class _NodeUpdate:
             )
 
     def _restart(self) -> list[str]:
-        """Reboot the node and wait for a new boot ID; return a problem if it does not return."""
+        """Reboot the node and wait for a new boot ID; return a problem if it does not return.
+
+        A broken connection (``result.error``) is expected during the reboot, and is no failure.
+        """
         name = self.node.name
         # Read the boot ID again: the node may have restarted since the plan was made.
         old_boot_id = self.running.run(name, "be asked", f"cat {BOOT_ID}")

@@ -31,7 +31,9 @@ from b2ct.text.console import say
 def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work:
     """Plan an upgrade, or the rest of one; with ``back``, plan its rollback.
 
-    Planning may refresh the nodes' package lists.
+    The job's facts are the milestones of an unfinished upgrade; see :class:`Fact`. Setting another
+    release line in site.yml also asks for a rollback, which is possible only until the zone is
+    enabled again (``OPENED``). Planning may refresh the nodes' package lists.
     """
     site = running.site
     job = running.job("upgrade")
@@ -125,7 +127,12 @@ def _query_installations(live_site: RunningSite) -> tuple[dict[str, str], dict[s
 def _plan_new_upgrade(
     running: RunningSite, versions: dict[str, str], unreachable: dict[str, str], work: Work
 ) -> UpgradePlan | None:
-    """Return the plan of a new upgrade; None if nothing is due, or there is an obstacle."""
+    """Return the plan of a new upgrade; None if nothing is due, or there is an obstacle.
+
+    A node is due if it has an older release line than site.yml, or if its repository has newer
+    packages. If a control node is due, all nodes with OpenNebula are upgraded. ``versions`` and
+    ``unreachable`` hold the installed version or the error of each node.
+    """
     site = running.site
     line = running.site.opennebula.version
     if newer_nodes := [

@@ -33,7 +33,8 @@ def upgrade_space_problems(
 ) -> Iterator[str]:
     """Yield a problem for each file system that is too full for the upgrade.
 
-    The new packages are assumed to be as large as the installed ones.
+    The new packages are assumed to be as large as the installed ones. Control nodes also keep the
+    old packages for a rollback, and the database needs space for its dump and its migration.
     """
     site = running.site
     scripts = {name: [_SPACE_SCRIPT] for name in names}

@@ -63,7 +63,10 @@ class Fact(StrEnum):
 
 @dataclass(frozen=True)
 class UpgradePlan:
-    """An upgrade of ``nodes`` from the version ``old``; ``front`` was the active control node."""
+    """An upgrade of ``nodes`` from the version ``old`` to the release line ``line``.
+
+    ``front`` is the control node that was active when the upgrade began.
+    """
 
     old: str
     line: str
@@ -84,7 +87,8 @@ class _ConnectionLostError(B2ctError):
 class Upgrade:
     """The steps of an upgrade, each of which is safe to repeat.
 
-    ``installed_nodes`` have OpenNebula and ``unreachable`` did not answer; any other node is new.
+    ``facts`` are the milestones reached so far; see :class:`Fact`. ``installed_nodes`` have
+    OpenNebula and ``unreachable`` did not answer; any other node is new.
     """
 
     running: RunningSite
@@ -149,7 +153,11 @@ class Upgrade:
         self._note(Fact.PLAN, json.dumps(asdict(self.plan)))
 
     def fetch(self) -> list[str]:
-        """Switch to the new repository and download the packages; return the failures."""
+        """Switch to the new repository and download the packages; return the failures.
+
+        Unreachable nodes are recorded in the job as ``missed``, so that the hypervisors among them
+        can catch up later.
+        """
         if missed := sorted(self.unreachable.intersection(self.plan.nodes)):
             self._job.note(missed=" ".join(missed))
         return self._fetch(self.nodes)
@@ -162,7 +170,10 @@ class Upgrade:
         return []
 
     def freeze_cloud(self) -> None:
-        """Disable the hosts and the zone, and wait for running transfers to finish."""
+        """Disable the hosts and the zone, and wait for running transfers to finish.
+
+        The enabled hosts are recorded only by the first run, because a rerun finds them disabled.
+        """
         with self.running.oned() as oned:
             hosts = read_hosts(oned).values()
             enabled_ids = [
@@ -197,7 +208,11 @@ class Upgrade:
             self._run_as_units("migrate the configuration", scripts)
 
     def migrate(self) -> None:
-        """Migrate the database once, on the front-end; after a killed run, reload the dump."""
+        """Migrate the database once for all control nodes, on the front-end.
+
+        If an earlier migration was killed halfway, the dump is loaded and the migration starts
+        again.
+        """
         frontend = self.plan.front
         result = self.running.hosts.run(
             frontend, _as_systemd_unit(_frontend_command("migrate")), timeout_s=STEP_TIMEOUT_S
@@ -214,7 +229,11 @@ class Upgrade:
         )
 
     def apply_settings(self) -> list[str]:
-        """Reapply site.yml's settings, closing what onecfg opened before any service listens."""
+        """Reapply site.yml's settings to the migrated configuration; return the failures.
+
+        This must happen before any service listens, to close what onecfg's migration has opened. On
+        success, the new release is recorded as ready to start.
+        """
         if not (failed := self.play("upgrade_settings", self.control)):
             self._require_no_failover()
             self._note(Fact.READY)
@@ -265,7 +284,10 @@ class Upgrade:
         self._note(Fact.SERVING)
 
     def deploy(self) -> list[str]:
-        """Deploy OpenNebula's roles, which also copy new accounts to the standby node."""
+        """Deploy OpenNebula's roles, which also copy new accounts to the standby node.
+
+        The HA stage runs too if the new release line has other systemd units. Return the failures.
+        """
         site = self.running.site
         units_changed = site.ha and line_of(self.plan.old).units != site.opennebula.line.units
         stages = ["ha", "opennebula"] if units_changed else ["opennebula"]
@@ -278,7 +300,10 @@ class Upgrade:
         return wait_until_ok(lambda: self.running.check(names), self.limit_s)
 
     def run_or_roll_back(self, action: Callable[[], Iterable[str] | None]) -> list[str]:
-        """Run a step; if it fails, roll the upgrade back. Return the problems."""
+        """Run a step; if it fails, roll the upgrade back. Return the problems.
+
+        A lost connection causes no rollback, because the step may still be running on the node.
+        """
         try:
             problems = list(action() or ())
         except _ConnectionLostError:
@@ -298,7 +323,13 @@ class Upgrade:
         return [*problems, rollback_note]
 
     def go_back(self) -> None:
-        """Roll back the repositories, packages, configuration, database and host states."""
+        """Roll back the repositories, packages, configuration, database and host states.
+
+        Packages, configuration and database need restoring only if OpenNebula was stopped
+        (``STOPPED``). Once the rollback has begun (``BACK``), ``READY`` means that the old release
+        is back in place, so a rerun skips that part. Raise if users may have worked with the new
+        release.
+        """
         if self.was_opened():
             self._note(Fact.OPENED)
             raise B2ctError("somebody has enabled the zone, so users' work would be lost")
@@ -337,7 +368,11 @@ class Upgrade:
         )
 
     def was_opened(self) -> bool:
-        """Return whether the new oned runs and somebody has enabled its zone."""
+        """Return whether the new oned runs and somebody has enabled its zone.
+
+        Users may then have made changes that a rollback would lose. An oned that does not answer
+        counts as not opened.
+        """
         if Fact.READY in self.facts and Fact.BACK not in self.facts:
             with contextlib.suppress(B2ctError), self.running.oned() as oned:
                 return not is_zone_disabled(oned)
@@ -399,7 +434,11 @@ class Upgrade:
         return scripts
 
     def _database_command(self, verb: str, *args: str) -> tuple[str, str]:
-        """Return the node that has the database, and the command that runs ``verb`` there."""
+        """Return the node that has the database, and the command that runs ``verb`` there.
+
+        ``verb`` is ``tables``, ``dump`` or ``load``. Without ``args``, MariaDB's script gets the
+        name of the database.
+        """
         frontend = self.plan.front
         servers = self.running.site.database_nodes
         variables = self.running.targets[frontend].variables
@@ -412,7 +451,10 @@ class Upgrade:
         return name, role_script_command("mariadb", "upgrade.sh", verb, *args)
 
     def _load_dump(self) -> None:
-        """Load the pre-upgrade dump, and remove the migration's state files."""
+        """Load the pre-upgrade dump, and remove the migration's state files.
+
+        ``migrating`` is removed only after the load, so that an interrupted load is repeated.
+        """
         self._run_on_frontend(f"rm -f {_MIGRATION_FOLDER}/migrated && sync {_MIGRATION_FOLDER}")
         name, script = self._database_command("load", self.facts[Fact.DUMP])
         self._run_as_units("load the dump", {name: script})
@@ -469,7 +511,9 @@ def _frontend_command(*args: str) -> str:
 def _as_systemd_unit(script: str) -> str:
     """Return a command that runs a script as a systemd unit, with a log and a lock.
 
-    The script keeps running if the connection breaks, and the next script waits for it.
+    The script keeps running if the connection breaks, and the next script waits for it. On failure,
+    the command prints this script's part of the log, which follows the last line that starts with
+    "=".
     """
     logged_script = f"(umask 077 && date +=%c >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
     unit = shlex.join(["flock", "/run/b2ct-upgrade", "sh", "-c", logged_script]).replace("$", "$$")

@@ -88,6 +88,9 @@ class SbdTimeouts:
 def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimeouts:
     """Return SBD's timeouts, with defaults for those that site.yml leaves out.
 
+    The default watchdog timeout is longer with several paths, so that a failed one is noticed in
+    time. With an ``arbitrator``, it must outlast Corosync's wait for that vote.
+
     :param paths: whether a path can fail while the disk is still reachable.
     """
     default = WATCHDOG_PATHS_S if paths else _WATCHDOG_S

@@ -73,7 +73,11 @@ _Portal = Annotated[
 
 
 def _validate_erase_consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
-    """Refuse an ``erase`` setting that only lists disks; accept an empty list."""
+    """Refuse an ``erase`` setting that only lists disks; accept an empty list.
+
+    The setting must map each disk to the content that may be lost, so that the consent does not
+    cover data that are written later.
+    """
     if value in ([], ()):
         return {}
     if isinstance(value, list | tuple | str):
@@ -142,7 +146,11 @@ _Seconds = Annotated[int, Field(ge=1, le=2**31 - 1), NOT_A_BOOLEAN, SECONDS]
 
 
 def _number_or(*keywords: str) -> BeforeValidator:
-    """Return a validator that accepts a number or one of some keywords."""
+    """Return a validator that accepts a number or one of some keywords.
+
+    It exists for its error message, which names the keywords. The field's own type checks the
+    number.
+    """
 
     def validate(value: Any) -> Any:  # noqa: ANN401 - raw YAML
         if value is False and "off" in keywords:  # YAML reads the word off as False

@@ -23,7 +23,10 @@ _EXAMPLE_SUBNETS: Final = {4: "10.20.0.0/24", 6: "2001:db8:20::/64"}
 
 
 def _as_text(value: Any, example: str) -> str:  # noqa: ANN401 - raw YAML value
-    """Return a YAML scalar as text; refuse a list, a mapping or an empty value."""
+    """Return a YAML scalar as text; refuse a list, a mapping or an empty value.
+
+    ``example`` is a valid value to show in the error message.
+    """
     if isinstance(value, str):
         return value.strip()
     if isinstance(value, dict | list):

@@ -28,8 +28,8 @@ class BondMode(StrEnum):
 class BondOption:
     """A bonding option. ``networkd`` is its systemd.netdev(5) line; ``{}`` is the value.
 
-    ``values`` is None if the value is a NIC or a list of addresses. ``needs`` names another option
-    that must not be 0.
+    ``values`` is None if the value is a NIC or a list of addresses. ``modes`` are the bonding modes
+    in which it has an effect. ``needs`` names another option that must not be 0.
     """
 
     networkd: str
@@ -102,7 +102,11 @@ def with_defaults(mode: BondMode, options: Mapping[str, str]) -> dict[str, str]:
 def option_problems(
     mode: BondMode, options: Mapping[str, str], members: Collection[str]
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield name, message and hint of each option that the kernel would refuse or not use."""
+    """Yield name, message and hint of each option that the kernel would refuse or not use.
+
+    ``members`` are the bond's NICs. Conflicts between options are checked only if each option is
+    valid by itself.
+    """
     invalid_options = []
     for name, value in options.items():
         if problem := _option_problem(name, value, mode, members):
@@ -129,7 +133,11 @@ def _option_problem(
 
 
 def _expected_values(name: str, value: str, option: BondOption, members: Collection[str]) -> str:
-    """Describe the values that an option accepts; return "" if ``value`` is one of them."""
+    """Describe the values that an option accepts; return "" if ``value`` is one of them.
+
+    ``primary`` must be one of the bond's ``members``. The only other option without fixed values is
+    ``arp_ip_target``, a list of addresses.
+    """
     values = members if name == "primary" else option.values
     if values is None:
         is_valid = _are_arp_targets(value.split(","))

@@ -102,7 +102,12 @@ def merged_bmc(profile_bmc: Bmc | None, node_bmc: Bmc | None) -> Bmc | None:
 def resolved_bmc(
     node: str, bmc: Bmc | None, fence: Sequence[ResolvedFenceDevice]
 ) -> ResolvedBmc | None:
-    """Return a node's BMC; missing values come from its fence devices, if unambiguous."""
+    """Return a node's BMC; missing values come from its fence devices, if unambiguous.
+
+    Return None if site.yml has neither BMC settings nor a BMC fence device for the node. The
+    result's ``fences`` is true if such a device logs in as the same user with a password, and not
+    with a key file or a script.
+    """
     bmc_devices = [
         device for device in fence if device.agent in BMC_AGENTS and device.options.get("ip")
     ]
@@ -130,7 +135,10 @@ def _single_value(values: set[str]) -> str:
 
 
 def _redfish_url(device: ResolvedFenceDevice) -> str:
-    """Return the Redfish URL of a fence device's BMC; empty if it has no valid one."""
+    """Return the Redfish URL of a fence device's BMC; empty if it has no valid one.
+
+    Only fence_redfish's port is kept. Other agents' ports are for other protocols, such as IPMI.
+    """
     host = device.options["ip"].strip("[]")
     port = device.options.get("ipport")
     url = f"https://[{host}]" if ":" in host else f"https://{host}"
@@ -143,7 +151,10 @@ def _redfish_url(device: ResolvedFenceDevice) -> str:
 
 
 def _is_bmc_at(device: ResolvedFenceDevice, url: str) -> bool:
-    """Return whether a fence device is the BMC at a URL; the port must match, too."""
+    """Return whether a fence device is the BMC at a URL; the port must match, too.
+
+    Several BMCs behind one host name differ only by their ports.
+    """
     return bool(url) and _redfish_url(device).removesuffix(":443") == url.lower().removesuffix(
         ":443"
     )

@@ -97,7 +97,11 @@ class ResolvedFenceDevice:
 def resolved_fence_devices(
     node: str, devices: tuple[FenceDevice, ...]
 ) -> tuple[ResolvedFenceDevice, ...]:
-    """Return a node's fence devices with names, levels, and ``{node}`` expanded."""
+    """Return a node's fence devices with names, levels, and ``{node}`` expanded.
+
+    Each device starts a new fencing level, unless it has ``with_previous``. The option ``plug`` or
+    ``port`` moves from the options to the field ``plug``.
+    """
     resolved: list[ResolvedFenceDevice] = []
     for position, device in enumerate(devices):
         level = resolved[-1].level if resolved else 0

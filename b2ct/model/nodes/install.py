@@ -57,7 +57,11 @@ class UrlType(StrEnum):
 
     @classmethod
     def of(cls, url: str) -> UrlType:
-        """Guess a URL's type from the words ``metalink`` and ``mirrorlist`` in it."""
+        """Guess a URL's type from the words ``metalink`` and ``mirrorlist`` in it.
+
+        Only the forms that the distributions use count: a path component of that name, or a bare
+        host ``mirrorlist.…``. Any other URL is a ``baseurl``.
+        """
         without_query = url.partition("?")[0]
         without_scheme = without_query.partition("//")[2]
         host, _, path = without_scheme.partition("/")

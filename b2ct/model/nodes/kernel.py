@@ -49,7 +49,11 @@ def argument_name(argument: str) -> str:
 
 
 def _validate_argument(text: str) -> str:
-    """Validate one kernel argument, and refuse those that b2ct must control."""
+    """Validate one kernel argument, and refuse those that b2ct must control.
+
+    A bare number is usually the rest of an argument like ``a=1,2``, which YAML has split at the
+    comma.
+    """
     if not _ARGUMENT_PATTERN.fullmatch(text):
         raise ValueError(
             f"{text!r} is not one kernel argument; write NAME or NAME=VALUE in each entry, with"
@@ -137,7 +141,11 @@ class ResolvedKernel:
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """All kernel arguments for these settings: consoles, IOMMU, and the node's own."""
+        """All kernel arguments for these settings: consoles, IOMMU, and the node's own.
+
+        The IOMMU arguments are added only for PCI passthrough, and only if the node does not set
+        them itself. The console ``none`` gives just ``console=tty0``.
+        """
         own_names = set(map(argument_name, self.own_arguments))
         iommu = [
             argument

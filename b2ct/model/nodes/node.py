@@ -23,7 +23,10 @@ from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeNa
 
 
 def _option_text(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Convert a bonding option's YAML value to the text that the kernel expects."""
+    """Convert a bonding option's YAML value to the text that the kernel expects.
+
+    A list is joined with commas, and a boolean becomes 1 or 0.
+    """
     if isinstance(value, list):
         return ",".join(map(str, value))
     return str(int(value)) if isinstance(value, int) else value
@@ -90,14 +93,20 @@ def _expand_address(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
 
 
 def _parse_none(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Turn ``none`` into None; refuse an empty value, which is likely a truncated line."""
+    """Turn a node's volume entry ``none`` into None, which removes the profile's volume.
+
+    An empty value is refused, because it is more likely a truncated line than a decision.
+    """
     if value is None:
         raise ValueError("is empty; give it a size, or write none to leave out the hardware's")
     return None if value == "none" else value
 
 
 def _parse_disk_none(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    """Turn a node's disk entry ``none`` into None; refuse an empty value."""
+    """Turn a node's disk entry ``none`` into None, which removes the profile's disk.
+
+    An empty value is refused, because it is more likely a truncated line than a decision.
+    """
     if value is None:
         raise ValueError("is empty; select a disk, or write none to leave out the hardware's")
     return _parse_none(value)

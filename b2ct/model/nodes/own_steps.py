@@ -23,7 +23,11 @@ NO_SECRETS_HINT: Final = (
 
 
 def _in_site_folder(name: str, info: ValidationInfo) -> str:
-    """Return a path relative to the site's folder, which the validation context names."""
+    """Prefix a file name from site.yml with the site's folder.
+
+    The loader passes that folder in pydantic's validation context. Without it, the name stays
+    relative.
+    """
     return str(Path((info.context or {}).get("folder", ""), name))
 
 
@@ -65,7 +69,11 @@ def read_site_file(file: Path, limit: int) -> bytes:
 
 
 def read_script(file: Path) -> bytes:
-    """Read and validate the install script, converting Windows encodings and line ends."""
+    """Read and validate the install script, converting Windows encodings and line ends.
+
+    The script must be text that starts with a ``#!`` line. It must hold no secret, because anyone
+    with the install medium can read it.
+    """
     raw = read_site_file(file, _MAX_SCRIPT_BYTES)
     if raw.startswith((b"\xff\xfe", b"\xfe\xff")):
         try:

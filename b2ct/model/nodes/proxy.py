@@ -102,8 +102,9 @@ CaCertificates = Annotated[str, AfterValidator(_validate_ca_pem)]
 def matches_destination(url: str, destinations: Iterable[str]) -> bool:
     """Return whether a URL's host matches one of some domains, hosts and subnets.
 
-    There are no DNS lookups, so a name never matches a subnet. ``is_direct`` in
-    ``plugins/module_utils/package_access.py`` makes the same decision on the nodes.
+    A host name without a dot always matches. There are no DNS lookups, so a name never matches a
+    subnet. ``is_direct`` in ``plugins/module_utils/package_access.py`` makes the same decision on
+    the nodes.
     """
     host = (urlsplit(url).hostname or "").rstrip(".")
     try:

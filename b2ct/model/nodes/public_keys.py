@@ -53,7 +53,10 @@ class PublicKey(NamedTuple):
 
     @property
     def strings(self) -> list[bytes]:
-        """The decoded fields of the body (RFC 4253, 6.6): the type, then the key's numbers."""
+        """The decoded fields of the body (RFC 4253, 6.6): the type, then the key's numbers.
+
+        Each field is preceded by its length in four bytes. Raise ValueError if the body is damaged.
+        """
         try:
             blob = base64.b64decode(self.body, validate=True)
         except ValueError:
@@ -97,7 +100,10 @@ def parse_public_key(text: str) -> PublicKey:
 
 
 def _parse_rfc4716(text: str) -> PublicKey:
-    """Parse a public key in the RFC 4716 format (``BEGIN SSH2 PUBLIC KEY``)."""
+    """Parse a public key in the RFC 4716 format (``BEGIN SSH2 PUBLIC KEY``).
+
+    This format does not name the key's type, so that is read from the first field of the body.
+    """
     match = _RFC4716_PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(_DAMAGED_KEY_MESSAGE)

@@ -37,10 +37,11 @@ class Family(StrEnum):
 class Release:
     """Facts about one release.
 
-    ``url`` is the distribution's install tree (EL) or archive (Debian). ``handler`` is
-    pykickstart's version name. ``suite`` is Debian's code name. ``roles`` are the node roles that
-    b2ct supports on the release. ``python`` is the interpreter for Ansible, where its own choice is
-    wrong. ``ansible_before`` is the first ansible-core that cannot manage the release.
+    ``url`` is the distribution's install tree (EL) or archive (Debian). A ``legacy`` release gets
+    no security updates. ``handler`` is pykickstart's version name. ``suite`` is Debian's code name.
+    ``roles`` are the node roles that b2ct supports on the release. ``python`` is the interpreter
+    for Ansible, where its own choice is wrong. ``ansible_before`` is the first ansible-core that
+    cannot manage the release.
     """
 
     id: ReleaseId

@@ -66,9 +66,10 @@ NO_CLUSTER_IDS: Final = (
 
 
 def _refuse_cluster_id_list(limits: object) -> object:
-    """Refuse a list of IDs in a quota's CLUSTER_IDS, which would look like a fraction.
+    """Refuse a list of IDs in a quota's CLUSTER_IDS, with a hint to ``quota.clusters``.
 
-    A single ID passes here, and is reported by a rule of `b2ct check`.
+    All values here are numeric limits, so ``100,101`` would be reported as a misspelt decimal
+    number. A single ID passes here, and is reported by a rule of `b2ct check`.
     """
     if isinstance(limits, dict):
         cluster_ids = str(limits.get("CLUSTER_IDS", 0))
@@ -243,7 +244,11 @@ class CloudImage(_Owned):
 
     @property
     def has_known_datastore(self) -> bool:
-        """Whether ``datastore`` is reliable: for a manually made image, only if it is set."""
+        """Whether ``datastore`` really names the datastore that holds the image.
+
+        For an image that was created by hand (``existing``), the default says nothing, so site.yml
+        must set it.
+        """
         return not self.existing or "datastore" in self.model_fields_set
 
 
@@ -334,7 +339,11 @@ class CloudAcl(Model):
 
     @property
     def scope(self) -> tuple[object, ...]:
-        """The rule's normalized users, resources and selector; one rule is kept per scope."""
+        """Whom and what the rule concerns, in a form that can be compared with other rules.
+
+        The tuple holds the users, the resource types and the resource selector. A deployment keeps
+        one rule for each scope.
+        """
         # In a rule about users, '#name' selects a user.
         which = _selector_by_id(self.which, "#") if self.resources == ("USER",) else self.which
         return (
@@ -347,7 +356,9 @@ class CloudAcl(Model):
 def _selector_by_id(selector: str, prefixes: str) -> str:
     """Normalize an ACL selector: replace the name of a built-in object with its ID.
 
-    Names are replaced only after one of the ``prefixes``. A numeric ID loses its leading zeros.
+    A selector is ``@group``, ``#user`` or ``%cluster``. Built-in objects have the same IDs in every
+    OpenNebula: their positions in the lists of names. Names are replaced only after one of the
+    ``prefixes``. A numeric ID loses its leading zeros.
     """
     prefix = selector[:1]
     name = selector[1:]

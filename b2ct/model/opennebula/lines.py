@@ -34,7 +34,11 @@ class WebService:
 
 @dataclass(frozen=True)
 class ReleaseLine:
-    """Facts about one release line. ``systems`` are named like ``Release.group``."""
+    """The packages, services and drivers of one OpenNebula release line, such as 7.0.
+
+    ``systems`` are the OS releases that it has public packages for, such as ``el9`` or
+    ``debian12``.
+    """
 
     name: str
     systems: tuple[str, ...]

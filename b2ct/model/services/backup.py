@@ -52,10 +52,11 @@ class Backup(Model):
 
 
 def backup_note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> str:
-    """Return the command that writes :data:`BACKUP_NOTE`, dated by the node's own clock.
+    """Return the command that records a finished backup in a control node's note file.
 
-    ``ages_s`` has the age of each part that is not up to date. None stands for a part without any
-    copy, and makes the backup overdue at once.
+    The file's mtime is set back to the age of the oldest part, by the node's own clock. ``ages_s``
+    has the age of each part that is not up to date. None stands for a part without any copy, and
+    makes the backup overdue at once.
     """
     overdue_s = backup.hours * 3600
     effective_ages = {part: overdue_s if age is None else age for part, age in ages_s.items()}
@@ -73,22 +74,25 @@ def backup_note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> s
 def backup_problem(backup: Backup | None, hours: int | None, note: str = "") -> str:
     """Return the problem with a last backup that is ``hours`` old, or "" if there is none.
 
-    ``hours`` is None if no backup was made. ``note`` is the text of :data:`BACKUP_NOTE`; earlier
-    releases wrote a date there.
+    ``hours`` is None if no backup was made. ``note`` is the text of :data:`BACKUP_NOTE`: JSON that
+    names the ``oldest`` part and the ``unsaved`` ones. Earlier releases wrote a date there, which
+    is ignored.
     """
     if backup is None:
         return "the site has no backup: see docs/core/operate-the-site.md, Take a first backup"
     if hours is None:
         return "no backup was made since the front-end was installed: run b2ct backup"
     try:
-        facts = json.loads(note) if note.startswith("{") else {}
+        note_data = json.loads(note) if note.startswith("{") else {}
     except ValueError:
-        facts = {}
-    if facts.get("format", 1) != 1:
+        note_data = {}
+    if note_data.get("format", 1) != 1:
         return f"{BACKUP_NOTE} was written by a newer b2ct: update b2ct"
-    if unsaved := facts.get("unsaved"):
+    if unsaved := note_data.get("unsaved"):
         return f"the last backup lacks the part {', '.join(unsaved)}: run b2ct backup"
-    subject = f"backup of the part {facts['oldest']}" if facts.get("oldest") else "backup"
+    overdue_item = (
+        f"backup of the part {note_data['oldest']}" if note_data.get("oldest") else "backup"
+    )
     if hours >= backup.hours:
-        return f"the last {subject} is {hours} hours old: run b2ct backup"
+        return f"the last {overdue_item} is {hours} hours old: run b2ct backup"
     return ""

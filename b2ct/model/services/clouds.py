@@ -82,7 +82,10 @@ class OtherCloud(Model):
 
     @property
     def amazon_region(self) -> str | None:
-        """The region of an endpoint at Amazon; None for other endpoints."""
+        """The region of an endpoint at Amazon; None for other endpoints.
+
+        Amazon's endpoint without a region in its name is us-east-1.
+        """
         match = _AMAZON_ENDPOINT.match(self.endpoint.lower())
         return (match["region"] or "us-east-1") if match else None
 

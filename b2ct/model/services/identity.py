@@ -24,7 +24,8 @@ _SCHEMES: Final = {"ldaps": (636, "simple_tls"), "ldap": (389, "start_tls")}
 def compact_dn(dn: str) -> str:
     """Return a DN without spaces around its commas, as LDAP servers write it.
 
-    The authentication driver compares DNs as plain text.
+    The authentication driver compares DNs as plain text. Characters after a backslash stay as they
+    are.
     """
     return re.sub(r"(\\.)| *(,) *", r"\1\2", dn)
 
@@ -113,7 +114,11 @@ class Identity(Model):
     )
 
     def oned_settings(self, site_settings: dict[str, Any]) -> dict[str, Any]:
-        """Return the site's oned.conf settings, plus those that LDAP and X.509 logins need."""
+        """Return the site's oned.conf settings, plus those that LDAP and X.509 logins need.
+
+        b2ct's drivers are appended to AUTH_MAD's list. With LDAP, its driver also becomes the
+        default, which handles people who have no OpenNebula account yet.
+        """
         settings = dict(site_settings)
         if self.ldap:
             auth_mad = site_settings.get("AUTH_MAD", {})

@@ -27,7 +27,11 @@ class Verify(Model):
     accept: tuple[AcceptedCheck, ...] = Field((), description="Checks that may fail")
 
     def reason_to_accept(self, check: str, node: str) -> str:
-        """Return why site.yml lets the check ``AREA.NAME`` fail on a node; "" if it does not."""
+        """Return why site.yml lets the check ``AREA.NAME`` fail on a node; "" if it does not.
+
+        A check may have a parameter in brackets. An entry without one accepts all parameters, and a
+        unit's name in an entry may end in ``.service``.
+        """
         names = (check, check.partition("[")[0])
         for entry in self.accept:
             if entry.check.replace(".service]", "]") in names and node in entry.nodes:

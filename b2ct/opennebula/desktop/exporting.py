@@ -83,7 +83,12 @@ def export_vm(
 
 
 def _select_disks(vm: Element, only_disk_ids: Sequence[int]) -> tuple[dict[int, str], list[str]]:
-    """Return the image name of each disk to export, by ID in boot order, and notes on the rest."""
+    """Choose the disks of a VM to export, and return ``(image_names, notes)``.
+
+    ``image_names`` maps each disk's ID to the name of its image, in the order of ``only_disk_ids``
+    or else in boot order. ``notes`` tell the admin what is left out, such as a CD-ROM, swap or the
+    TPM.
+    """
     disks = {number_of(disk, "DISK_ID"): disk for disk in vm.findall("TEMPLATE/DISK")}
     boot_order = vm.findtext("TEMPLATE/OS/BOOT", "").replace(" ", "").split(",")
     boot_positions = {device: position for position, device in enumerate(dict.fromkeys(boot_order))}
@@ -112,6 +117,7 @@ def _select_disks(vm: Element, only_disk_ids: Sequence[int]) -> tuple[dict[int, 
 
 
 def _hardware_of(vm: Element) -> Hardware:
+    """Read the virtual hardware of a VM from its XML, for the OVF descriptor and the report."""
     return Hardware(
         cpus=size_of(vm, "TEMPLATE/VCPU") or 1,
         memory=Vm(vm).memory,

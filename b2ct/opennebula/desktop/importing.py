@@ -44,6 +44,7 @@ class ImportRequest:
     cpu_model: str = ""
 
     def __post_init__(self) -> None:
+        """Raise B2ctError if the CPU model or the name cannot be used in a template."""
         if not re.fullmatch(r"[\w.-]*", self.cpu_model):
             raise B2ctError(
                 f"{self.cpu_model!r} is not a CPU model", "see: virsh cpu-models x86_64"
@@ -61,7 +62,10 @@ class ImportRequest:
 
 
 def import_vm(transfer: Transfer, request: ImportRequest) -> Imported:
-    """Convert and upload the disks, and create the template.
+    """Import a desktop VM: convert and upload its disks, and create a template for them.
+
+    The hardware options of the request override the desktop VM's own settings, which override the
+    defaults.
 
     :raises B2ctError: a file or an option is wrong, a name is taken, or OpenNebula fails.
     """
@@ -110,7 +114,11 @@ def import_vm(transfer: Transfer, request: ImportRequest) -> Imported:
 
 
 def _default_cpu_model(oned: Oned) -> str:
-    """Return host-passthrough, which needs KVM, or an x86-64-v2 model if a host only emulates."""
+    """Return the CPU model for an imported VM when the admin has not chosen one.
+
+    This is host-passthrough, which needs KVM. If any host only emulates with QEMU, it is Westmere,
+    which has the x86-64-v2 instructions.
+    """
     qemu_hosts = oned.info("one.hostpool.info").findall("HOST[VM_MAD='qemu']")
     return "Westmere" if qemu_hosts else "host-passthrough"
 
@@ -118,9 +126,10 @@ def _default_cpu_model(oned: Oned) -> str:
 def _network_ids(
     oned: Oned, names: Sequence[str] | None, admin: Element, owner: Element
 ) -> list[int]:
-    """Return the IDs of the named networks; without ``names``, that of the only network.
+    """Return the IDs of the networks to which the imported VM connects.
 
-    A network of another user, such as a reservation, can be selected only by its ID.
+    Without ``names``, the only eligible network is used. Eligible networks are the site's and those
+    of ``owner``. A network of another user, such as a reservation, can be selected only by its ID.
     """
     all_networks = oned.pool("one.vnpool.info")
     ownership = Ownership.read(oned.info, text_of(admin, "NAME"))
@@ -165,7 +174,10 @@ def _require_unused_name(oned: Oned, name: str, user_ids: Collection[int]) -> No
 def upload_disk(
     transfer: Transfer, disk: Disk, position: int, datastore_id: int, request: ImportRequest
 ) -> int:
-    """Import a disk as a temporary image, and return its ID."""
+    """Upload a disk as a temporary image, wait until it is ready, and return its ID.
+
+    ``position`` is the disk's number in the VM, where 1 is the boot disk.
+    """
     attributes = {
         "NAME": transfer.image_name(position),
         "TYPE": "OS" if position == 1 else "DATABLOCK",

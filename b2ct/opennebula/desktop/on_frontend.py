@@ -52,7 +52,11 @@ def receive_file(stream: IO[bytes]) -> "Iterator[bytes]":
 def _read_image(
     source: str, driver_folder: str, image_id: str, action_xml: str
 ) -> "Iterator[bytes]":
-    """Yield an image's content, from its file or else through the datastore's export driver."""
+    """Yield an image's content, from its file or else through the datastore's export driver.
+
+    With an empty ``driver_folder``, ``source`` is always read as a file. ``action_xml`` is the
+    driver's input, which describes the image and its datastore.
+    """
     if not driver_folder or os.path.isfile(source):  # noqa: PTH113 - pathlib raises if a folder is closed
         with Path(source).open("rb") as file:
             yield from iter(lambda: file.read(_BLOCK_BYTES), b"")

@@ -22,6 +22,8 @@ class CopiedDisk:
 
 @dataclass(frozen=True)
 class _Report:
+    """The fields that import and export reports share. ``id`` is that of the template or the VM."""
+
     id: int
     name: str
     hardware: Hardware

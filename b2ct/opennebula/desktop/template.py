@@ -18,10 +18,10 @@ _UEFI_BEFORE_7: Final = {"FIRMWARE": OVMF_CODE, "FIRMWARE_SECURE": True}
 
 
 def dev_prefix(virtio: bool) -> str:
-    """Return the ``DEV_PREFIX`` of the disks.
+    """Return the ``DEV_PREFIX`` of an imported VM's disks: "vd" for virtio, otherwise "hd".
 
-    On q35, "hd" means the ports of the chipset's SATA controller. With "sd" each disk gets a
-    controller of its own behind a PCI bridge, which no desktop has.
+    On q35, "hd" means the ports of the chipset's SATA controller. "sd" is avoided because it gives
+    each disk a controller of its own behind a PCI bridge, which no desktop hypervisor has.
     """
     return "vd" if virtio else "hd"
 

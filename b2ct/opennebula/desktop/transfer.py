@@ -48,7 +48,11 @@ _EXIT_TIMEOUT_S: Final = 30.0
 
 @dataclass(frozen=True)
 class Transfer:
-    """A running import or export. ``limit_s`` is the timeout for OpenNebula's work on one image."""
+    """A running import or export, with its connections to oned and to the front-end.
+
+    ``limit_s`` is the timeout for OpenNebula's work on one image. The three streams are stdin,
+    stdout and stderr of the ``on_frontend`` program, which receives and sends the files.
+    """
 
     oned: Oned
     name: str
@@ -95,14 +99,20 @@ class Transfer:
                 yield block
 
     def wait_for_image(self, image_id: int, label: str) -> Element:
-        """Wait until an image leaves the state LOCKED, ready or failed, and return it."""
+        """Wait until OpenNebula has written an image or has failed to, and return the image.
+
+        The image is LOCKED while it is being written. The caller must check its final state.
+        """
         polls = self._poll_until_timeout(f"copying {label}")
         while (image := self.oned.info("one.image.info", image_id)).findtext("STATE") == LOCKED:
             next(polls)
         return image
 
     def begin(self) -> None:
-        """Fail if this transfer is already running; delete the images of a killed run."""
+        """Take this transfer's lock on the front-end, and delete the images that a killed run left.
+
+        :raises B2ctError: a transfer of the same name is already running.
+        """
         with self._reporting_remote_errors():
             self._requests.write(on_frontend.BEGIN)
             self._requests.flush()
@@ -148,7 +158,11 @@ class Transfer:
 
     @contextlib.contextmanager
     def _reporting_remote_errors(self) -> Iterator[None]:
-        """Turn a broken connection into a B2ctError with the remote program's last error."""
+        """Turn a broken connection into a B2ctError with the remote program's last error.
+
+        When the program has exited, a write raises BrokenPipeError, and parsing its empty response
+        raises ValueError.
+        """
         try:
             yield
         except (BrokenPipeError, ValueError):
@@ -170,7 +184,10 @@ class Transfer:
 def open_transfer(
     hosts: RemoteHosts, frontend: Frontend, name: str, limit_s: float, progress: Progress
 ) -> Iterator[Transfer]:
-    """Begin the transfer ``import-NAME`` or ``export-ID``; remove its temporary images afterwards.
+    """Start the file transfer program on the front-end, and yield a Transfer that uses it.
+
+    ``name`` is ``import-NAME`` or ``export-ID``. The transfer's temporary images are deleted on
+    exit.
 
     :raises B2ctError: a transfer of this name is already running.
     """
@@ -214,7 +231,7 @@ def open_transfer(
 
 
 def _remove_temporary_images(hosts: RemoteHosts, frontend: Frontend, transfer: Transfer) -> None:
-    """Delete the transfer's temporary images; only warn if that fails."""
+    """Delete the transfer's temporary images, or warn that the next run will have to."""
     try:
         # Use a new client: after Ctrl-C, the first may still hold the response to an interrupted
         # call.

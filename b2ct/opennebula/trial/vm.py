@@ -101,7 +101,7 @@ _STATE_NAMES: Final = {
 
 
 class _StepError(Exception):
-    """The current step has failed; the message is OpenNebula's or ssh's reason."""
+    """The test VM's current step has failed. The message is OpenNebula's or ssh's reason."""
 
     def __init__(self, reason: str, hint: str = "") -> None:
         super().__init__(reason)
@@ -160,9 +160,9 @@ def try_vm(
 
     :param hosts: connections to the front-end and to the hypervisors.
 
-    :param keep: keep the VM, even if a step fails; its security groups stay unchanged.
+    :param keep: keep the VM, even if a step fails, and leave its security groups unchanged.
 
-    :param script: a shell script to run as root on the VM; the report has its output.
+    :param script: a shell script to run as root on the VM. The report has its output.
 
     :raises B2ctError: OpenNebula does not answer, or refuses to create the VM.
     """
@@ -260,7 +260,10 @@ class _Trial:
         )
 
     def run(self, key: KeyPair, port: int, script: str) -> tuple[str, str, str]:
-        """Run all steps. Return the problem, a hint and the VM's log; all are empty on success."""
+        """Wait until the VM runs and accepts the ssh key, then check its security groups.
+
+        Return ``(problem, hint, VM log)``. All three are empty on success.
+        """
         try:
             self._wait_until_running()
             self._wait_for_ssh(key, port, script)
@@ -273,7 +276,12 @@ class _Trial:
         return "", "", ""
 
     def _evaluate_port_probe(self) -> str:
-        """Record whether the security groups dropped the probe; return a problem, or ""."""
+        """Judge from the port probe whether the security groups filter; return a problem, or "".
+
+        The probe tried a "closed" port, which the groups should drop ("silent"), and a "control"
+        port, which they open. If both are silent, the VM's own firewall may be the cause, so
+        nothing is proved. Unless there is a problem, the outcome is stored in ``filtering``.
+        """
         port = self._ports["closed"]
         if self._driver not in FILTERING_DRIVERS:
             driver = f"the driver {self._driver}" if self._driver else "an unknown driver"
@@ -295,7 +303,7 @@ class _Trial:
         return ""
 
     def _mark_steps_done(self, count: int) -> None:
-        """Record the current time as the end of the first ``count`` steps that lack one."""
+        """Mark the first ``count`` steps as done, giving the newly done ones the current time."""
         while len(self._step_end_times) < count:
             self._step_end_times.append(time.monotonic())
 
@@ -306,6 +314,9 @@ class _Trial:
 
     def _refresh_vm(self) -> ElementTree.Element:
         """Fetch and return the VM's XML, and record its host and the steps that it has completed.
+
+        A history record shows that the scheduler has placed the VM (step 1), and its RSTIME that
+        the image is copied (step 2).
 
         :raises _StepError: the VM has failed or ended.
         """
@@ -350,7 +361,11 @@ class _Trial:
             time.sleep(_POLL_INTERVAL_S)
 
     def _wait_for_ssh(self, key: KeyPair, port: int, script: str) -> None:
-        """Log in to the VM from a node that reaches it, probe a closed port, run the script."""
+        """Log in to the VM from a node that reaches it, probe a closed port, and run the script.
+
+        That node is the front-end, unless ssh must come from the VM's bridge. Then it is the VM's
+        host, which joins the bridge with the address of the VM's last NIC alias (``own``).
+        """
         vm = self._refresh_vm()
         self.address = address_of(vm, "NIC")
         self.client = self.host if self._bridged else self._frontend.name
@@ -402,7 +417,11 @@ class _Trial:
         return {"reason": program.error or "no answer"}
 
     def _wait_for_login(self, program: LineProgram) -> str:
-        """Follow the ssh program's events until login succeeds; return the reason if it fails."""
+        """Follow the ssh program's events until login succeeds; return the reason if it fails.
+
+        The event "answers" means that the VM's SSH server responds, and "in" that it has accepted
+        the key.
+        """
         reason = "no answer"
         for event in _read_events(program, self._deadline):
             if event.get("event") == "in":
@@ -422,7 +441,10 @@ def _message_attribute(vm: ElementTree.Element, attribute_name: str) -> str:
 
 
 def _read_events(program: LineProgram, deadline: float) -> Iterator[dict[str, str]]:
-    """Yield the ssh program's events until the deadline, and ``{}`` during each long pause."""
+    """Yield the ssh program's events until it exits or the deadline passes.
+
+    While no event comes, ``{}`` is yielded every few seconds, so that the caller can poll the VM.
+    """
     while time.monotonic() < deadline:
         try:
             line = program.read(_STATE_POLL_S)

@@ -53,7 +53,10 @@ class Amount(NamedTuple):
         return cls._make(map(sum, values_by_field))
 
     def priced(self, rates: Rates | None) -> Amount:
-        """Return the amount with its cost, rounded to cents so that all sums of costs agree."""
+        """Return the amount with its cost at these rates, or unchanged if there are no rates.
+
+        The cost is rounded to cents here, so that all later sums of costs agree.
+        """
         if rates is None:
             return self
         # The seconds are integers, so at this precision only the division is inexact.
@@ -69,7 +72,11 @@ class Amount(NamedTuple):
         return None if self.wall_s and not self.priced_s else self.cost
 
     def figures(self) -> dict[str, float | None]:
-        """Return the report's columns by name. A value that was not measured is None, not 0."""
+        """Return the report's columns by name. A value that was not measured is None, not 0.
+
+        ``efficiency`` is the CPU time used per allocated core time. ``measured`` is the fraction of
+        the core time for which the CPU time is known.
+        """
         measured = self.measured_core_s
         unrounded = {
             "wall_hours": self.wall_s / 3600,
@@ -92,7 +99,11 @@ class Amount(NamedTuple):
 
 @dataclass(frozen=True)
 class UsageReport:
-    """Usage by month, organisation and user up to ``counted``, shown grouped by the keys ``by``."""
+    """A site's usage, counted until the time ``counted``.
+
+    ``amounts`` is keyed by (month, organisation, user). ``by`` names those of the three by which
+    the output is grouped.
+    """
 
     site: str
     counted: datetime
@@ -118,7 +129,11 @@ class UsageReport:
     def select(
         self, by: Sequence[str], first: str, last: str, organisations: Sequence[str]
     ) -> UsageReport:
-        """Limit the report to the months ``first`` to ``last``, and to any given organisations."""
+        """Return the report for the months ``first`` to ``last``, to be grouped by the keys ``by``.
+
+        If ``organisations`` are given, only their usage is kept, and the usage in other clouds
+        (``abroad``) is dropped.
+        """
         counted_organisations = sorted({organisation for _, organisation, _ in self.amounts})
         for name in organisations:
             if name not in counted_organisations:
@@ -187,7 +202,7 @@ class UsageReport:
         return {key: Amount.total(groups[key]) for key in sorted(groups)}
 
     def as_json(self) -> dict[str, Any]:
-        """Return the report for ``--json``."""
+        """Return the report for ``--json``, with any usage in other clouds under ``abroad``."""
         rows = [
             dict(zip(self.by, key, strict=True)) | self._json_figures(amount)
             for key, amount in self.grouped(*self.by).items()
@@ -234,7 +249,7 @@ class UsageReport:
         return f"{title}\n\n{table(headings, body)}\n"
 
     def as_csv(self) -> str:
-        """Return CSV with a UTF-8 BOM, for Excel."""
+        """Return the report as CSV, starting with the BOM by which Excel recognises UTF-8."""
         output = io.StringIO()
         writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC)
         writer.writerow([*self.by, *self._figures(Amount())])

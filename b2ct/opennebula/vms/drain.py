@@ -81,7 +81,11 @@ def return_goal(names: Collection[str], cloud: CloudSnapshot) -> Goal:
 
 
 def disable_hosts(oned: Oned, names: Collection[str]) -> None:
-    """Disable the named hosts for the scheduler, and record their former status and VMs."""
+    """Disable the named hosts, so that the scheduler places no more VMs on them.
+
+    A host's status and VMs are first saved in its drain record, to be restored later. A host that
+    is already disabled or offline keeps that status.
+    """
     for host in read_hosts(oned).values():
         if host.name in names:
             if not host.drained:
@@ -92,7 +96,11 @@ def disable_hosts(oned: Oned, names: Collection[str]) -> None:
 
 
 def resume_monitoring(oned: Oned, names: Collection[str]) -> None:
-    """Change drained hosts from offline to disabled, so that OpenNebula monitors them again."""
+    """Change drained hosts from offline to disabled, so that OpenNebula monitors them again.
+
+    This applies only to hosts that were set offline during the drain, not to those that were
+    offline before it.
+    """
     for host in read_hosts(oned).values():
         if host.name in names and host.awaits_monitoring and host.state == "offline":
             oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
@@ -108,7 +116,10 @@ def restore_host_status(oned: Oned, names: Collection[str]) -> None:
 
 
 def _write_drain_record(oned: Oned, host: Host, former_status: str, vm_ids: Iterable[int]) -> None:
-    """Store a host's former status and VM IDs in an attribute of the host."""
+    """Store a drained host's former status and VM IDs in its ``DRAINED`` attribute.
+
+    A later run reads this record to return the host to service. Empty values clear it.
+    """
     record = " ".join([former_status, *map(str, sorted(vm_ids))])
     oned.call("one.host.update", host.number, f'{DRAINED}="{record}"', _MERGE)
 
@@ -117,7 +128,8 @@ def _write_drain_record(oned: Oned, host: Host, former_status: str, vm_ids: Iter
 class VmMigrator:
     """Migrates VMs, ``jobs`` at a time. It replans each round, because users keep working.
 
-    ``limit_s`` is how long it waits while no VM makes progress. A VM that cannot move is not
+    ``goal`` returns, for the current state of the cloud, the IDs of the hosts to which each VM may
+    move. ``limit_s`` is how long to wait while no VM makes progress. A VM that cannot move is not
     reported if ``may_stay`` accepts it.
     """
 
@@ -137,6 +149,9 @@ class VmMigrator:
 
     def run(self) -> list[str]:
         """Migrate every VM that can move, and return a message for each VM that stays.
+
+        At the start, and again before each cold migration, the hypervisors are asked whether a move
+        could make a VM run twice. If so, that VM stays and the moves are replanned.
 
         :raises B2ctError: the timeout expires, oned does not answer, or a VM runs on a host where
         it should not.
@@ -166,7 +181,11 @@ class VmMigrator:
             was_idle = not (awaited_ids or current_plan.moves)
 
     def _remaining_goal(self, cloud: CloudSnapshot) -> Goal:
-        """Return the goal without moving or risky VMs, and without targets that have failed."""
+        """Return the VMs that still have to move, each with the hosts that are left to try.
+
+        VMs that are already moving, or that could end up running twice, are left out. A VM whose
+        moves have failed too often gets no hosts.
+        """
         remaining: dict[int, Collection[int]] = {}
         for vm_id, target_ids in self.goal(cloud).items():
             if vm_id in self._active_moves or self._duplicate_risk(cloud.vms[vm_id]):
@@ -179,7 +198,11 @@ class VmMigrator:
         return remaining
 
     def _check_duplicate_risk(self, cloud: CloudSnapshot, vm_ids: Collection[int]) -> bool:
-        """Ask the hypervisors whether moving any of these VMs could make it run twice."""
+        """Return whether moving any of these VMs could make it run twice.
+
+        The hypervisors are asked which guests they really run. Each risk found is recorded, which
+        keeps that VM out of later plans.
+        """
         failed_ids = [vm_id for vm_id in vm_ids if self._failures[vm_id]]
         risks = self.duplicate_check.duplicate_risks(cloud, vm_ids, failed_ids)
         self._duplicate_risks |= {
@@ -195,7 +218,10 @@ class VmMigrator:
         return "" if has_started_since else reason
 
     def _report_stuck(self, cloud: CloudSnapshot, current_plan: MigrationPlan) -> list[str]:
-        """Return why each VM stays; raise B2ctError if a VM runs on an unexpected host."""
+        """Return a message for each VM that could not be moved, unless ``may_stay`` accepts it.
+
+        :raises B2ctError: one of the VMs runs on a host where OpenNebula does not expect it.
+        """
         risks = {
             vm_id: reason
             for vm_id in self.goal(cloud)
@@ -215,7 +241,12 @@ class VmMigrator:
         return lines
 
     def _start_move(self, move: Move) -> None:
-        """Start a planned move: terminate the workers that it removes, then migrate the VM."""
+        """Start a planned move: terminate the worker VMs that it displaces, then migrate the VM.
+
+        A move without a target only terminates its VM, a worker that fits nowhere. If the source
+        host is drained, the VM is added to its drain record, so that it can return later. A refused
+        migration is recorded as a failure, not raised.
+        """
         vm_id = move.machine.number
         source = read_hosts(self.oned)[move.source.number]
         # The scheduler may have placed the VM just before the host was disabled.
@@ -268,7 +299,8 @@ class VmMigrator:
         """Process the moves that have ended: retry a failed VM once, and record failures.
 
         After a failed live migration, oned lists the VM on its former host. But the driver can also
-        fail after the guest has arrived on the target (vmm_mad/remotes/kvm/migrate).
+        fail after the guest has arrived on the target (vmm_mad/remotes/kvm/migrate), so the
+        hypervisors are asked where it runs.
         """
         for vm_id, move in list(self._active_moves.items()):
             vm = cloud.vms.get(vm_id)

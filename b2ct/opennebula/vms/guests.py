@@ -28,6 +28,9 @@ def unmanaged_guests(
 ) -> tuple[list[str], ...]:
     """Return three lists of messages: zombie VMs, wild guests, and hosts where virsh failed.
 
+    Both zombies and wild guests run on a host where OpenNebula does not manage them. A zombie has
+    an OpenNebula name, ``one-ID``, and a wild guest has any other.
+
     :param read_hosts: returns OpenNebula's hosts. It is called before and after libvirt is queried,
     because VMs come and go meanwhile.
     """
@@ -76,9 +79,12 @@ class DuplicateVmCheck:
     def duplicate_risks(
         self, cloud: CloudSnapshot, vm_ids: Collection[int], failed_ids: Collection[int] = ()
     ) -> dict[int, str]:
-        """Return, by VM ID, why it is unsafe to move some of these VMs.
+        """Ask the hypervisors about these VMs, and return by VM ID why any is unsafe to move.
 
-        ``failed_ids`` are the VMs for which an earlier move has failed.
+        A VM is unsafe if it runs on an unexpected host, or if its move needs a host that does not
+        answer. If it is not running, or is among the ``failed_ids`` whose earlier move has failed,
+        it is also unsafe if it may run on a host that does not answer. VMs that are moving now are
+        skipped.
         """
         requested_vms = [cloud.vms[vm_id] for vm_id in vm_ids]
         settled_vms = [vm for vm in requested_vms if not is_moving(vm, cloud.hosts.values())]
@@ -126,9 +132,11 @@ class DuplicateVmCheck:
     def _why_may_run_elsewhere(
         self, vm: PlacedVm, hosts: Mapping[str, Host], failed_queries: Mapping[str, CommandResult]
     ) -> str:
-        """Name a host that could not be queried and may run the VM; empty if there is none.
+        """Return a message if the VM may run on a host where ``virsh list`` failed, else "".
 
-        A dead host that has never had the VM does not block its move.
+        That is so for any such host that is evidently up, or that OpenNebula sees as on. A host
+        that seems dead counts only if it once had the VM, and no fence device confirms that it is
+        off.
         """
         for name, result in failed_queries.items():
             if liveness.liveness_of(result) is liveness.Liveness.ALIVE or hosts[name].state == "on":

@@ -21,7 +21,10 @@ _MERGE: Final = 1
 
 
 def act_despite_lock(oned: Oned, vm: PlacedVm, action: str) -> None:
-    """Call one.vm.action, lifting the owner's lock for the call. A restore's lock stays.
+    """Perform a one.vm.action on a VM, lifting its owner's lock for the duration of the call.
+
+    The lifted lock is recorded on the VM's host, so that a later run can restore it if this one is
+    killed. A lock set by a restore from backup is never lifted.
 
     :raises RefusedError: oned refuses the action.
     """

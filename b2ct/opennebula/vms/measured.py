@@ -29,7 +29,11 @@ class MonitoringWatch:
     _first_timestamps: dict[int, int] | None = None
 
     def missing(self, oned: Oned, hosts: Iterable[Host]) -> dict[str, str]:
-        """Return a message, by name, for each host with no monitoring data since the first call."""
+        """Return a message, by name, for each host with no monitoring data since the first call.
+
+        The first call only notes the current timestamps, so it reports every host. A host whose
+        capacity is still zero is reported too.
+        """
         timestamps = {
             number_of(record, "ID"): number_of(record, "TIMESTAMP")
             for record in oned.info("one.hostpool.monitoring", 0)

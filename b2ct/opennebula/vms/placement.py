@@ -35,10 +35,12 @@ class MoveKind(StrEnum):
 
 @dataclass(frozen=True)
 class Consents:
-    """The disruptions that the admin has allowed. ``fenced`` are hosts known to be off.
+    """The disruptions that the admin has allowed for moving VMs.
 
-    Once a plan has been shown, only the workers in ``named`` may be removed. Workers of the
-    ``opportunistic`` users need no consent: their dispatcher backfills free capacity at any time.
+    ``interrupt`` allows pausing or restarting a VM, and ``remove_workers`` terminating worker VMs.
+    Once a plan has been shown, only the workers whose IDs are in ``named`` may be removed.
+    ``fenced`` has the IDs of hosts known to be off. Workers of the ``opportunistic`` users need no
+    consent, because their dispatcher backfills free capacity at any time.
     """
 
     interrupt: bool = False
@@ -178,7 +180,11 @@ class _Planner:
         return self.result
 
     def _placement_order(self, vms: Sequence[PlacedVm]) -> tuple[float, ...]:
-        """Return a sort key: workers last; high priority, few possible hosts, large RAM first."""
+        """Return the sort key that decides which set of VMs is placed first.
+
+        Sets with only worker VMs come last. Otherwise the order is highest priority, then fewest
+        possible hosts, then most memory.
+        """
         possible_hosts = [
             capacity
             for capacity in self._allowed_targets(vms)
@@ -244,7 +250,11 @@ class _Planner:
         return ""
 
     def _why_needs_dead_host(self, vm: PlacedVm) -> str:
-        """Return why a VM cannot leave its powered-off host; empty if it can."""
+        """Return why a VM cannot leave its powered-off host; empty if it can.
+
+        All its disks must be on shared storage. It must also be in the state UNKNOWN, or be powered
+        off or suspended with drivers that can move it without the host.
+        """
         if not self.cloud.is_shared(vm):
             return f"its disks are on its host, which is off; {DEAD_HOST_HELP}"
         if vm.local_disks:
@@ -268,7 +278,11 @@ class _Planner:
         yield from capacity.rejections(vm, self.affinities)
 
     def _rejection(self, vms: Sequence[PlacedVm], capacity: _TargetCapacity) -> str:
-        """Return why a host cannot take these VMs even without its workers; empty if it can."""
+        """Return why a host cannot take these VMs, whatever its free CPU and memory; else "".
+
+        Such a host is ruled out even if its worker VMs may be terminated. The caller appends the
+        host's name to the text.
+        """
         partner_ids = self.affinities.together.get(vms[0].number, frozenset())
         partner_ids -= {vm.number for vm in vms}
         partners = (self.cloud.vms[vm_id] for vm_id in partner_ids & self.cloud.vms.keys())
@@ -293,7 +307,11 @@ class _Planner:
     def _workers_to_displace(
         self, vms: Sequence[PlacedVm], capacity: _TargetCapacity
     ) -> list[PlacedVm]:
-        """Return the workers to terminate so that these VMs fit; if none do, all removable ones."""
+        """Return the worker VMs to terminate on a host so that ``vms`` fit there.
+
+        Workers that need no consent go first. If ``vms`` cannot fit at all, all removable workers
+        are returned. Workers never displace other workers.
+        """
         if all(vm.is_worker for vm in vms):
             return []
         workers = filter(self.consents.may_remove, capacity.workers)
@@ -302,10 +320,11 @@ class _Planner:
         )
 
     def _place(self, vms: Sequence[PlacedVm]) -> None:
-        """Plan the move of a set of VMs to the cheapest host, or record why no host fits.
+        """Plan the move of a set of VMs to the best host, or record why no host fits.
 
-        The cost counts displaced regular workers first, then all displaced workers, then a change
-        of cluster, then free memory.
+        The best host is the one on which the fewest workers must be terminated, counting first
+        those that need the admin's consent. Ties go to a host in the same cluster, then to the
+        emptiest host, or with ``pack`` the fullest.
         """
         candidates = []
         hosts_by_reason = defaultdict(list)
@@ -341,7 +360,11 @@ class _Planner:
 
 
 def _move_kind(vm: PlacedVm) -> MoveKind:
-    """Return how a VM has to be migrated, given its state and its devices."""
+    """Return how a VM has to be migrated, given its state and its devices.
+
+    PCI devices, shared folders or an unknown state force a restart. Pinned CPUs, or disks that a
+    live migration would damage, force a pause.
+    """
     if vm.state in AT_REST:
         return MoveKind.OFF
     if vm.devices or vm.has_folders or vm.state is VmState.UNKNOWN:

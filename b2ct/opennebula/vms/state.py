@@ -74,7 +74,11 @@ class Host:
 
     @property
     def awaits_monitoring(self) -> bool:
-        """Whether a drained host lacks capacity data, which oned drops for an offline host."""
+        """Whether a drained host must be monitored again before it can take VMs.
+
+        oned forgets the capacity of a host that is set offline. A host that was offline before the
+        drain stays so, and is not waited for.
+        """
         return self.drained and self.former_status != "offline" and not self.share("TOTAL_CPU")
 
     def share(self, path: str) -> int:
@@ -84,11 +88,16 @@ class Host:
 
 @dataclass(frozen=True)
 class PlacedVm:
-    """A VM. As for hosts, ``cpu`` is in 1/100 CPU, ``memory`` in KiB and ``disk`` in MiB.
+    """A VM, with the details that are needed to choose a host for it and to migrate it.
 
-    During a migration, ``host`` is the target. ``disk`` is the size of the VM's files in the system
-    datastore. ``devices`` are its PCI devices. ``error`` may come from a failure long ago. If the
-    VM's XML is ``too_large`` to read, at most its name, owner, state and host are known.
+    As for hosts, ``cpu`` is in 1/100 CPU, ``memory`` in KiB and ``disk`` in MiB. ``disk`` is the
+    size of the VM's files in the system datastore. During a migration, ``host`` is the target.
+    ``devices`` are its PCI devices. ``error`` may come from a failure long ago. If the VM's XML is
+    ``too_large`` to read, at most its name, owner, state and host are known.
+
+    ``requirements`` are oned's automatic and the owner's scheduling requirements. ``pinned`` means
+    pinned CPUs, and ``has_folders`` a folder shared with the host. ``relaunch`` means that the VM
+    is restarted if its host dies.
     """
 
     number: int
@@ -162,7 +171,11 @@ def read_hosts(oned: Oned) -> dict[int, Host]:
 
 
 def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
-    """Yield the VMs with these IDs, except for terminated ones."""
+    """Yield the VMs with these IDs, except for terminated ones.
+
+    A VM whose full XML is too large to read comes last, marked ``too_large``. It is built from
+    oned's short listing, or is a BUSY placeholder if that is too large as well.
+    """
     sorted_ids = sorted(vm_ids)
     oversized_ids = set[int]()
 
@@ -190,7 +203,11 @@ def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
 
 
 def count_vms(oned: Oned) -> Counter[str]:
-    """Count the VMs in each state. A VM without a host counts as waiting or stored."""
+    """Count the VMs in each state.
+
+    A VM without a host counts as "stored" if it is stopped or undeployed, otherwise as "waiting". A
+    VM that is too large to read counts as unknown.
+    """
     counts: Counter[str] = Counter()
 
     def count_unreadable(_vm_id: int, reason: str) -> None:
@@ -228,7 +245,11 @@ def _int_at(element: Element, path: str) -> int:
 
 
 def host_of(element: Element) -> Host:
-    """Build a Host from oned's HOST element."""
+    """Build a Host from oned's HOST element.
+
+    The ``DRAINED`` attribute of a drained host holds its former status, followed by its former VM
+    IDs.
+    """
     former_status, *former_ids = element.findtext(f"TEMPLATE/{DRAINED}", "").split() or [""]
     state = _int_at(element, "STATE")
     return Host(

@@ -95,7 +95,10 @@ def public_name(site: Site) -> str:
 
 
 def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> CloudAccess:
-    """Read the workers' credentials, and the site CA's certificate from the first control node.
+    """Return the address, credentials and CA with which organisations reach the cloud.
+
+    The site CA's certificate is read from the first control node, unless site.yml gives the
+    front-end and the grid CE certificates of their own.
 
     :raises B2ctError: the node does not answer, or has no certificate yet.
     """

@@ -43,7 +43,11 @@ def _fetch_report(hosts: Hosts) -> dict[str, Any]:
 
 
 def read_remote_usage(hosts: Hosts) -> dict[str, RemoteCloudUsage]:
-    """Return this month's use of each cloud in site.yml, and of former clouds still in use."""
+    """Return this month's use of each remote cloud, as the bursting controller counted it.
+
+    A cloud that is no longer in site.yml is included only if it still has VMs, or hours in this
+    month.
+    """
     report = _fetch_report(hosts)
     usage_by_cloud = {}
     for name, counters in report["clouds"].items():
@@ -58,7 +62,7 @@ def read_remote_usage(hosts: Hosts) -> dict[str, RemoteCloudUsage]:
 
 
 def remote_usage_by_month(hosts: Hosts) -> dict[tuple[str, str], tuple[int, float]]:
-    """Return the number of VMs started and their hours, by month and remote cloud."""
+    """Return ``(VMs started, hours)`` for each ``(month, remote cloud)`` of cloud bursting."""
     usage = {}
     for name, counters in _fetch_report(hosts)["clouds"].items():
         for month, hours in counters["hours"].items():

@@ -29,7 +29,7 @@ class HostSize:
 
 
 def host_sizes(loaded: LoadedSite, vault: VaultOptions, login: Login) -> tuple[HostSize, ...]:
-    """Return each host's capacity; nothing if a host is unmonitored or oned is unreachable."""
+    """Return each host's capacity, or ``()`` if any is unmonitored or oned is unreachable."""
     try:
         with open_cloud(loaded, vault, login) as (hosts, frontend):
             argv = [

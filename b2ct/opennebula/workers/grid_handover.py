@@ -30,7 +30,11 @@ With a token in BEARER_TOKEN:
 
 
 def grid_facts(site: Site, partition: str, ca_pem: str) -> dict[str, Any] | None:
-    """Return a partition's CE endpoint, limits and token claims; None if it takes no grid jobs."""
+    """Return what an organisation needs to submit grid jobs to a partition, as JSON data.
+
+    That is the CE's endpoint and CA, the wall time limit (half a worker's lifetime), and the claims
+    of each accepted token. The result is None if the partition takes no grid jobs.
+    """
     tokens = []
     for account in grid.accounts(site):
         if account["partition"] == partition:
@@ -48,7 +52,10 @@ def grid_facts(site: Site, partition: str, ca_pem: str) -> dict[str, Any] | None
 
 
 def grid_text(site: Site, facts: dict[str, Any]) -> str:
-    """Format the result of :func:`grid_facts` for the organisation's administrators."""
+    """Return the instructions for submitting grid jobs, for the organisation's admins.
+
+    ``facts`` has the endpoint, queue, limits and token claims from :func:`grid_facts`.
+    """
     workers = site.workers[facts["queue"]]
     claims = []
     for token in facts["tokens"]:

@@ -104,7 +104,11 @@ class Handover:
         }
 
     def as_text(self) -> str:
-        """Return the instructions as text to send to the organisation's administrators."""
+        """Return the instructions as text to send to the organisation's administrators.
+
+        A partition that takes grid jobs gets the instructions for the grid CE instead of those for
+        starting VMs.
+        """
         if self._grid_facts:
             return grid_text(self.site, self._grid_facts)
         workers = self.workers

@@ -36,7 +36,11 @@ _RESPONSE_TIMEOUT_S: Final = 30.0
 
 @dataclass(frozen=True)
 class ProbeResult:
-    """The result of a probe: ``vm_count`` workers exist, and ``limit`` are allowed."""
+    """What DIRAC or an EC2 client sees of the cloud, for one entry of ``workers``.
+
+    ``vm_count`` workers exist, and ``limit`` are allowed. ``problems`` would keep it from starting
+    more.
+    """
 
     name: str
     endpoint: str
@@ -86,9 +90,15 @@ class Probes:
 def probe(
     access: CloudAccess, name: str, workers: Workers, hosts: Sequence[HostSize] = ()
 ) -> ProbeResult:
-    """Make the calls that DIRAC makes before it starts a worker.
+    """Query the cloud as DIRAC does before it starts a worker, and report what would stop it.
+
+    Workers that are started through EC2 are probed through the EC2 interface instead.
+
+    :param name: the entry of ``workers``, which is also the name of its OpenNebula user and
+    template.
 
     :param hosts: the sizes of the hypervisors, if they are known.
+
     :raises B2ctError: the cloud does not answer, or refuses the user.
     """
     if workers.started_by is StartedBy.EC2:
@@ -154,7 +164,11 @@ def _probe_ec2(
 def _name_problems(
     kind: str, pool: list[ElementTree.Element], name: str, owner: str
 ) -> Iterator[str]:
-    """Yield a problem if the site's object is invisible, or another object has the same name."""
+    """Yield the problems in finding the site's image or template by name, as DIRAC does.
+
+    ``pool`` is what the workers' user can see. It must have the object of ``owner``, and no other
+    of that name.
+    """
     site_object = find_owned(pool, name, owner)
     if site_object is None:
         yield f"the user cannot see the {kind} {name!r}; run the stage opennebula again"
@@ -203,7 +217,11 @@ def _worker_vm_problems(vms: list[ElementTree.Element], workers: Workers) -> Ite
 def _query_as_user(
     access: CloudAccess, user: str, method: str, *arguments: int
 ) -> ElementTree.Element:
-    """Call oned with a worker user's credentials, as DIRAC does, and return the XML root."""
+    """Call oned with a worker user's credentials, as DIRAC does, and return the XML root.
+
+    Errors become a B2ctError with a hint. Only TooLargeError passes through, so that the pool
+    reader can request smaller ranges.
+    """
     try:
         login = f"{user}:{access.password(user)}"
         oned = client.Client(

@@ -38,7 +38,12 @@ _DOCS_PAGE: Final = "docs/optional/connect-to-other-clouds.md, Set up cloud burs
 
 @dataclass(frozen=True)
 class SendOptions:
-    """Where the cloud downloads the image from, and where it stores it; None means the default."""
+    """The options of `b2ct workers send-image`, where None means the default.
+
+    The remote cloud downloads the image from ``url``, or else from a temporary HTTP server on the
+    workstation at ``listen``. ``may_go_unchecked`` allows a download without a checksum, for a
+    cloud that does not accept one.
+    """
 
     url: str | None
     listen: str | None
@@ -92,7 +97,11 @@ def open_remote_cloud(loaded: LoadedSite, name: str, vault: VaultOptions) -> Ope
 def send_worker_image(
     site: Site, cloud: OpenNebula, options: SendOptions, limit_s: float, progress: Progress
 ) -> SentImage:
-    """Have the remote cloud download the worker image if it lacks it; remove the old ones."""
+    """Have a remote cloud download the worker image if it lacks it, and remove the old ones.
+
+    The image's name contains its checksum. A failed or unfinished copy of that name is deleted and
+    downloaded again.
+    """
     image = worker_image(site)
     cloud_name = cloud.settings["name"]
     name = f"{cloud.mark}-{image.sha256[:12]}"
@@ -112,7 +121,11 @@ def send_worker_image(
 
 
 def _remove_old_images(site: Site, cloud: OpenNebula, new_name: str) -> tuple[list[str], list[str]]:
-    """Delete old images that no VM uses and site.yml does not name; return them, and warnings."""
+    """Delete the images sent earlier, and return ``(removed names, warnings)``.
+
+    An image stays if a VM uses it, or if an entry of ``clouds`` in site.yml names it, directly or
+    by its EC2 ID. There is a warning for each cloud whose new workers would not get ``new_name``.
+    """
     removed = []
     kept = []
     outdated_clouds: dict[str, str] = {}
@@ -169,7 +182,10 @@ def _import_from_url(
     *,
     progress: Progress,
 ) -> None:
-    """Create an image from a URL, serving the file locally if needed, and wait for it."""
+    """Have the remote cloud import the image file from a URL, and wait until it is done.
+
+    Without ``options.url``, the workstation serves the file over HTTP meanwhile.
+    """
     datastore_id = _datastore_id(cloud, options.datastore)
     deadline = time.monotonic() + limit_s
     with file.open("rb") as stream:
@@ -200,7 +216,11 @@ def _import_from_url(
 def _allocate_image(
     cloud: OpenNebula, attributes: dict[str, str], datastore_id: int, options: SendOptions
 ) -> int:
-    """Allocate the image and return its ID; omit a restricted SHA1 only with consent."""
+    """Create the image in the remote cloud, and return its ID.
+
+    Some clouds let only admins set the SHA1 attribute. The call is then repeated without it, but
+    only with the admin's consent, because the download goes unverified.
+    """
     try:
         return int(cloud.oned.call("one.image.allocate", write_template(attributes), datastore_id))
     except RefusedError as error:

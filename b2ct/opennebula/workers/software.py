@@ -101,7 +101,11 @@ def worker_script(site: Site, workers: Workers) -> str:
 
 
 def worker_problems(output: str) -> list[str]:
-    """Return the problems in the output of :func:`worker_script`."""
+    """Return the CVMFS problems in the JSON lines that :func:`worker_script` printed.
+
+    A failover to another proxy counts as a problem. Empty or malformed output means that the check
+    did not run, and its end is quoted.
+    """
     try:
         records = [json.loads(line) for line in output.splitlines() or [""]]
         problems: list[str] = []
@@ -138,7 +142,11 @@ def _sum_counter(logs: dict[str, dict[str, Any]], key: str) -> int:
 def read_logs(
     hosts: RemoteHosts, seconds: float, addresses: Sequence[str] = ()
 ) -> dict[str, dict[str, Any]]:
-    """Return each cache's log summary, or its ``error``, for the given clients or for all."""
+    """Return a summary of the last ``seconds`` of each Squid cache's log, by node name.
+
+    Only the clients in ``addresses`` are counted, or all if none is given. For a cache whose log
+    cannot be read, the summary is ``{"error": reason}``.
+    """
     command = shlex.join(["python3", "-Ic", script("cache_log"), f"{seconds:.0f}", *addresses])
     results = hosts.run_each(dict.fromkeys(cache_addresses(hosts.site), command))
     return {
@@ -159,7 +167,10 @@ def _client_addresses(site: Site, workers: Workers, report: VmReport) -> list[st
 def check_workers(
     hosts: RemoteHosts, frontend: Frontend, name: str, limit_s: float, progress: Progress
 ) -> tuple[WorkerUse, ...]:
-    """Test CVMFS on a new worker, and on a second if the first passes and a cache exists.
+    """Start test workers for an entry of ``workers``, and check that CVMFS works on them.
+
+    If the first passes and the site has a cache, a second one reads the same files and must get
+    cache hits.
 
     :raises B2ctError: OpenNebula does not answer, or refuses to create a VM.
     """

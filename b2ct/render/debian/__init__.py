@@ -13,7 +13,7 @@ SUFFIX = "preseed"
 
 
 def text(site: Site, release: Release, node: ResolvedNode | None, hashes: Hashes) -> str:
-    """Render the preseed of one node, or without ``node`` that for all nodes of ``release``."""
+    """Render the preseed for one node or, if ``node`` is None, for all nodes of ``release``."""
     return render_template("preseed.j2", view=preseed_view(site, release, node, hashes))
 
 

@@ -41,6 +41,7 @@ def _system_answers(site: Site) -> tuple[_Answer, ...]:
 
 
 def _account_answers() -> tuple[_Answer, ...]:
+    """Return the answers that lock root's password and make the installer create no user."""
     # The script creates the accounts, because the installer saves its answers, including password
     # hashes.
     return (
@@ -51,6 +52,7 @@ def _account_answers() -> tuple[_Answer, ...]:
 
 
 def _package_answers(site: Site, mirror: str, release: Release) -> tuple[_Answer, ...]:
+    """Return the answers for apt's sources, and for a minimal, fully upgraded system."""
     suite = release.suite
     security = security_mirror(site, release)
     return (

@@ -82,13 +82,17 @@ def language(site: Site) -> str:
 
 
 def keyboard(site: Site) -> tuple[str, str]:
-    """Return XKB layout and variant."""
+    """Split the site's keyboard setting into its XKB ``(layout, variant)``."""
     layout, _, variant = site.site.keyboard.partition("-")
     return layout, variant
 
 
 def installer_keyboard(site: Site) -> str:
-    """Return the keymap for the installer's own questions."""
+    """Return the keymap that Debian's installer uses while it runs.
+
+    The installer offers only some layouts, and French only as ``fr(latin9)``. Any other falls back
+    to ``us``, which does not affect the installed system.
+    """
     layout, _ = keyboard(site)
     if layout == "fr":
         return "fr(latin9)"

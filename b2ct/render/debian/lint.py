@@ -77,7 +77,12 @@ def problems(path: str, text: str) -> tuple[Problem, ...]:
 
 
 def _check_disks(parsed: ParsedPreseed) -> Findings:
-    """Yield a finding for each answer that could erase an unchecked or wrong disk."""
+    """Yield a finding for each answer that could erase an unchecked or wrong disk.
+
+    Answers that write to a disk must be ``guarded``: set by the preseed's script after it has
+    checked the disk. The script must call ``guard_disk`` for that check, and ``last_screen`` for
+    consent.
+    """
     for answer in parsed.answers:
         if not _DISK_WRITING_QUESTION.fullmatch(answer.question):
             continue
@@ -115,13 +120,22 @@ def _check_disks(parsed: ParsedPreseed) -> Findings:
 
 
 def _is_disk_placeholder(parsed: ParsedPreseed, answer: Answer) -> bool:
-    """Return whether an answer's script line uses ``@{disk}`` and no literal device name."""
+    """Return whether an answer's script line uses ``@{disk}`` and no literal device name.
+
+    The answer's value cannot show this, because parsing has replaced the placeholder with a sample
+    device.
+    """
     line = next(line for line in parsed.script if line.number == answer.number)
     return "@{disk}" in line.text and not _KERNEL_DISK_NAME.search(line.text)
 
 
 def _check_commands(parsed: ParsedPreseed) -> Findings:
-    """Yield a finding if early commands are missing or ignore failure, or no scrub check runs."""
+    """Yield a finding for each safety step that the preseed's commands lack.
+
+    A failed early command must stop the installation. Erasing a disk needs a partman/early_command
+    that chooses it. The script must check (``check-scrub``) that no copy of the preseed stays on
+    the disk.
+    """
     for question in ("preseed/early_command", "partman/early_command"):
         answer = parsed.static_answer(question)
         if answer is not None and not _STOPS_ON_FAILURE.search(answer.value):
@@ -168,7 +182,11 @@ def _check_secrets(parsed: ParsedPreseed) -> Findings:
 
 
 def _check_sources(parsed: ParsedPreseed) -> Findings:
-    """Yield a finding for each package source that is unencrypted or unverified."""
+    """Yield a finding for each package source that is unencrypted or unverified.
+
+    This covers the debconf answers and the script. In the deb822 sources that the script writes,
+    each ``URIs:`` line needs a ``Signed-By:`` before the next one.
+    """
     for question in _INSECURE_QUESTIONS:
         answer = parsed.static_answer(question)
         if answer is not None and answer.value == "true":

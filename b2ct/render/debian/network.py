@@ -44,7 +44,11 @@ _NETWORK_PREFIX = "30-b2ct"
 
 
 def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
-    """Return the directives that bring up a node's network during installation."""
+    """Return the directives that bring up a node's network during installation.
+
+    A directive is a line such as ``vlan PARENT TAG``. b2ct's installer script runs them, because
+    Debian's netcfg supports neither bonds nor VLANs.
+    """
     (link,) = install_links(node)
     ip = link_ip_config(site, node, link)
     assert ip is not None
@@ -70,7 +74,10 @@ def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
 
 
 def _address_directives(link: Link, ip: IpConfig, device: str) -> list[str]:
-    """Return the directives for a link's IPv4 and IPv6 addresses and gateways."""
+    """Return the installer script's directives for a link's IP addresses and gateways.
+
+    ``auto`` accepts IPv6 router advertisements, which a static address without a gateway needs too.
+    """
     lines = []
     if ip.ipv4 == "dhcp":
         lines.append(f"dhcp {device}")
@@ -92,7 +99,11 @@ def _route_directives(routes: Iterable[Route], device: str) -> list[str]:
 
 
 def profile_directives(site: Site, server: UnknownServer) -> tuple[str, ...]:
-    """Return the network directives for a server not in site.yml, using the dialog's answers."""
+    """Return the installer script's network directives for a server that is not in site.yml.
+
+    The script fills the ``@{…}`` placeholders with what the admin enters at the console. It keeps a
+    line that starts with ``@static``, ``@dhcp`` or ``@gateway`` only if that applies.
+    """
     lines = ["card @{card}"]
     device = server.device
     if server.vlan:
@@ -142,8 +153,8 @@ def resolv_conf(servers: Iterable[str], search: Sequence[str]) -> TargetFile:
 def hosts_file(site: Site, name: str, addresses: Iterable[str]) -> TargetFile:
     """Return /etc/hosts, where the node's name resolves to its address, as OpenNebula needs.
 
-    The line of an address with the prefix ``@static `` is kept only if the dialog set a static
-    address.
+    An address may have the prefix ``@static ``. The installer then keeps its line only if the admin
+    enters a static address at the console.
     """
     names = f"{name}.{site.site.domain} {name}"
     node_lines = [f"{address} {names}" for address in addresses]
@@ -164,7 +175,11 @@ def node_addresses(node: ResolvedNode) -> tuple[str, ...]:
 
 
 def profile_network_files(server: UnknownServer) -> tuple[TargetFile, ...]:
-    """Return the networkd files for the single NIC, and any VLAN, of a server not in site.yml."""
+    """Return the networkd files for the single NIC, and any VLAN, of a server not in site.yml.
+
+    The installer fills the ``@{…}`` placeholders with what the admin enters at the console. It
+    keeps a line that starts with ``@static``, ``@dhcp`` or ``@gateway`` only if that applies.
+    """
     address_lines = ["[Network]", "IPv6AcceptRA=yes"]
     if server.subnet:
         address_lines = [
@@ -226,7 +241,10 @@ def _netdev_lines(interface: Interface) -> list[str]:
 
 
 def _network_lines(interface: Interface, attachment_lines: list[str]) -> list[str]:
-    """Return the lines of a .network file; ``attachment_lines`` name its bond, bridge and VLANs."""
+    """Return the lines of an interface's systemd-networkd .network file.
+
+    ``attachment_lines`` name the bond or bridge that it belongs to, and the VLANs on top of it.
+    """
     if interface.mac:
         # All NICs of a bond share the bond's MAC address, so only the permanent one identifies a
         # NIC.

@@ -38,7 +38,11 @@ _QUESTION_NAME = re.compile(r"[A-Za-z0-9_.+-]+(?:/[A-Za-z0-9_.+-]+)+")
 
 @dataclass(frozen=True)
 class Answer:
-    """A debconf line. ``guarded`` means that the script sets it, after checking the disk."""
+    """A debconf line of a preseed, with its line ``number``.
+
+    ``guarded`` means that it is not static, but set by the preseed's script after that has checked
+    the disk.
+    """
 
     number: int
     owner: str
@@ -59,7 +63,7 @@ class ParsedPreseed:
     problems: tuple[Problem, ...]
 
     def static_answer(self, question: str) -> Answer | None:
-        """Return the last answer to a question that the script does not set; None if none."""
+        """Return the last answer to a question outside the script, or None if there is none."""
         answers = [
             answer for answer in self.answers if answer.question == question and not answer.guarded
         ]
@@ -67,7 +71,11 @@ class ParsedPreseed:
 
 
 def parse(path: str, text: str, fragment: str) -> ParsedPreseed:
-    """Parse a preseed; ``fragment`` names the script fragment that has the guarded answers."""
+    """Parse a preseed into its debconf answers, its embedded script and its syntax problems.
+
+    The script writes files, called fragments, at install time. ``fragment`` names the one with the
+    answers that apply only after the disk has been checked. These are marked ``guarded``.
+    """
     lines = text.split("\n")
     script = tuple(
         NumberedLine(line_number, line.removeprefix(SCRIPT_MARK))

@@ -54,7 +54,10 @@ class _RecipeEntry:
     specifiers: tuple[str, ...]
 
     def text(self) -> str:
-        """Return the entry in recipe syntax: minimum, priority, maximum, file system, options."""
+        """Return the entry in recipe syntax: minimum, priority, maximum, file system, options.
+
+        A volume that takes the remaining space gets a very high priority, and no maximum (-1).
+        """
         min_mb = _mib_to_mb(MIN_REST_MIB)
         sizes = f"{self.mb} {self.mb} {self.mb}" if self.mb else f"{min_mb} {_GREEDY_PRIORITY} -1"
         return f"{sizes} {self.file_system} {' '.join(self.specifiers)} ."
@@ -73,7 +76,10 @@ def min_volume_mib(volume: Volume) -> int:
 
 
 def raw_volumes(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
-    """Return ``NAME`` for each DRBD backing volume; ``NAME GROUP`` if on an additional disk."""
+    """Return a line for each DRBD backing volume, which must stay without a file system.
+
+    The line is ``NAME``, or ``NAME GROUP`` for a volume on an additional disk.
+    """
     return tuple(
         f"{name} {volume_group_name(volume.disk)}" if volume.disk else name
         for name, volume in volumes.items()
@@ -106,7 +112,11 @@ def unsupported_by_preseed(nodes: Iterable[ResolvedNode]) -> str:
 
 
 def storage_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
-    """Return the debconf answers for the disk, its partitions and its volumes."""
+    """Return the debconf answers for the disk, its partitions and its volumes.
+
+    The installer script replaces ``@{disk}`` with the chosen disk, and keeps the ``@bios`` or the
+    ``@efi`` line, depending on the firmware.
+    """
     if not any(volume.mount == "/" for volume in volumes.values()):
         raise B2ctError("no volume is mounted on /", "give one volume `mount: /`")
     # partman gives the remaining space to the last volume.
@@ -185,7 +195,10 @@ _BOOT_AND_PV = (
 
 
 def _recipe_entry(name: str, volume: Volume) -> _RecipeEntry:
-    """Return the entry of a logical volume in partman's recipe."""
+    """Return the entry of a logical volume in partman's recipe.
+
+    A DRBD backing volume gets no ``method``, so partman creates it without a file system.
+    """
     mb = _mib_to_mb(whole_extents(size_mib(volume)))
     specifiers = ["$lvmok{ }", f"in_vg{{ {VOLUME_GROUP} }}", f"lv_name{{ {name} }}"]
     if volume.purpose is VolumePurpose.DRBD:

@@ -76,7 +76,8 @@ class PreseedView(InstallView):
 
     ``answers`` are the static debconf lines, and ``files`` are written on every server.
     ``passwords`` are pairs of account and hash. ``repository_keys`` are ``NAME=URL``. ``kept`` are
-    the names of all volumes that keep their data on some node.
+    the names of all volumes that keep their data on some node. ``consoles`` are the kernel's
+    console arguments. ``access`` are shell lines that set up the proxy, CAs and mirror.
     """
 
     answers: tuple[str, ...]
@@ -117,7 +118,12 @@ def preseed_view(
 
 
 def _installation(site: Site, server: ResolvedNode | UnknownServer) -> Installation:
-    """Return the disk size, fragments and files to install a node or an unknown server."""
+    """Return the server-specific parts of a preseed: minimum disk size, fragments and files.
+
+    Fragments are files that the installer script reads, whereas ``files`` go to the installed
+    system. A server that is not in site.yml gets placeholders, which are filled from a dialog at
+    its console.
+    """
     if isinstance(server, ResolvedNode):
         directives = network.install_directives(site, server)
         files = network.network_files(interfaces(site, server))
@@ -139,7 +145,11 @@ def _installation(site: Site, server: ResolvedNode | UnknownServer) -> Installat
 
 
 def _disk_fragments(site: Site, server: ResolvedNode | UnknownServer) -> tuple[Fragment, ...]:
-    """Return a server's non-empty fragments: partman and package answers, and volume lists."""
+    """Return the files (fragments) from which the installer script sets up a server's disks.
+
+    They hold the partman and package answers, the volumes of each volume group, the DRBD backing
+    volumes, and the mount options. Empty ones are left out.
+    """
     packages_answer = (
         f"d-i pkgsel/include string {' '.join(packages(site, server.release, server.roles))}"
     )

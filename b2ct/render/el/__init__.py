@@ -20,7 +20,7 @@ def text(
     hashes: Hashes,
     image: LiveImage | None = None,
 ) -> str:
-    """Render the kickstart of one node, or without ``node`` that for all nodes of ``release``.
+    """Render the kickstart for one node or, if ``node`` is None, for all nodes of ``release``.
 
     :param image: the system image to install instead of packages from a mirror.
     """

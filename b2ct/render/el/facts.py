@@ -51,15 +51,19 @@ class PackageSelection:
 
 @dataclass(frozen=True)
 class ReleaseFacts:
-    """The properties of one major release.
+    """What the installer and the installed system of one major EL release support and need.
 
-    ``trees`` are the repositories below the release's base address, the first one being the
-    install tree. ``boot_mib`` is the size of /boot, ``efi_mib`` that of the EFI partition.
-    ``vlan_at_install``: whether the installer brings up a VLAN by itself.
-    ``https_mirror``: whether the installer opens the network for an https:// mirror; without
-    it an unattended installation needs http://.
-    ``sshd_include``: whether sshd reads /etc/ssh/sshd_config.d.
-    ``firewall_drop``: services that the firewall's default zone opens beside ssh.
+    ``trees`` are the repositories below the release's base address, the first one being the install
+    tree. ``boot_mib`` is the size of /boot, ``efi_mib`` that of the EFI partition.
+    ``firewall_drop`` are the services that the firewall's default zone opens besides ssh.
+
+    ``display``, ``keyboard``, ``boot_drive`` and ``root_locked`` are the release's spelling of a
+    kickstart command or option. ``reqpart``, ``sshkey`` and ``eula`` say whether those commands can
+    be used.
+
+    ``vlan_at_install`` says whether the installer brings up a VLAN by itself. ``https_mirror`` says
+    whether it opens the network for an https:// mirror. If not, an unattended installation needs
+    http://. ``sshd_include`` says whether sshd reads /etc/ssh/sshd_config.d.
     """
 
     major: int
@@ -115,7 +119,7 @@ def _with_common_packages(*names: str) -> tuple[str, ...]:
 def _modern_facts(
     major: int, python_package: str, *, boot_mib: int, time_style: TimeStyle
 ) -> ReleaseFacts:
-    """Return the facts of EL 8 or later."""
+    """Return the installer's capabilities, the packages and the defaults for EL 8 or later."""
     release_packages = (*_MODERN_PACKAGES, "policycoreutils-python-utils", python_package)
     return ReleaseFacts(
         major=major,

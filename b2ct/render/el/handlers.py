@@ -58,5 +58,9 @@ def _cached_handler(version: str) -> _ReusableHandler:
 
 
 def handler(version: str) -> Any:  # noqa: ANN401 - pykickstart has no types
-    """Return a reset handler for a version such as ``RHEL9``. Use only one at a time."""
+    """Return pykickstart's handler for a version such as ``RHEL9``, in its initial state.
+
+    Creating a handler is slow, so each call resets and returns the same object. Use only one at a
+    time in a process.
+    """
     return _cached_handler(version).reset()

@@ -17,7 +17,11 @@ from b2ct.render.views import Installation, UnknownServer, installed_json
 def installation(
     facts: ReleaseFacts, site: Site, hashes: Hashes, server: ResolvedNode | UnknownServer
 ) -> Installation:
-    """Return the disk size, fragments and files to install a node or an unknown server."""
+    """Return the server-specific parts of a kickstart: minimum disk size, fragments and files.
+
+    Fragments are the kickstart's network, storage and package commands, which %pre writes for the
+    server. ``files`` go to the installed system. An UnknownServer is one that is not in site.yml.
+    """
     if isinstance(server, ResolvedNode):
         network_commands = network_install.network_lines(facts, site, server)
         routes = network_install.node_routes(server)
@@ -55,7 +59,7 @@ def installation(
 def package_lines(
     facts: ReleaseFacts, site: Site, server: ResolvedNode | UnknownServer
 ) -> tuple[str, ...]:
-    """Return the lines of %packages for a server."""
+    """Return the lines of %packages for a server, without the packages that %post installs."""
     release = server.release
     selection = facts.hypervisor if Role.HYPERVISOR in server.roles else facts.control
     environment = (f"@^{selection.environment}",) if selection.environment else ()
@@ -72,8 +76,9 @@ def package_lines(
 def post_install_packages(site: Site, release: Release) -> tuple[str, ...]:
     """Return the site's packages that dnf installs in %post, instead of Anaconda.
 
-    Anaconda would not verify the signatures of an additional repository, and it stops at a package
-    group that does not exist.
+    These are packages from an additional repository, whose signatures Anaconda would not verify,
+    and unknown package groups, at which it would stop if they do not exist. Legacy releases get
+    none.
     """
     repository_names = {source.name for source in media_sources(site, release)}
     names = []

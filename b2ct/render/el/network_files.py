@@ -164,6 +164,7 @@ def _keyfile_ipv6(ip: IpConfig | None) -> list[str]:
 
 
 def _keyfile_dns(servers: list[str], search: tuple[str, ...]) -> list[str]:
+    """Return a keyfile's DNS lines. The given name servers replace automatically learnt ones."""
     lines = []
     if servers:
         lines += ["ignore-auto-dns=true", f"dns={';'.join(servers)};"]

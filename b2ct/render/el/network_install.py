@@ -26,7 +26,11 @@ from b2ct.render.parts import Fragment, nic_placeholder, vlan_device
 
 
 def network_lines(facts: ReleaseFacts, site: Site, node: ResolvedNode) -> tuple[str, ...]:
-    """Return the ``network`` commands of a node, with placeholders for NIC names."""
+    """Return the kickstart ``network`` commands that bring up a node for its installation.
+
+    NICs appear as placeholders that %pre fills. The last link gets the IPv4 default route, and the
+    last link with IPv6 the IPv6 one.
+    """
     lines = [f"network --hostname={node.fqdn}"]
     defined_bonds: set[str] = set()
     links = install_links(node)
@@ -52,7 +56,11 @@ def network_lines(facts: ReleaseFacts, site: Site, node: ResolvedNode) -> tuple[
 
 
 def vlan_options(device: str, tag: int) -> list[str]:
-    """Return the options for a VLAN; Anaconda's default name can be too long for the kernel."""
+    """Return the ``network`` command's options for a VLAN on ``device``.
+
+    The interface is named explicitly if Anaconda's default, ``DEVICE.TAG``, could be too long for
+    the kernel.
+    """
     name = vlan_device(device, tag)
     options = [f"--vlanid={tag}"]
     if name != f"{device}.{tag}":
@@ -71,7 +79,11 @@ def node_routes(node: ResolvedNode) -> tuple[Fragment, ...]:
 
 
 def routes_script(routes: Iterable[tuple[str, Route]]) -> tuple[Fragment, ...]:
-    """Return a script for NetworkManager-dispatcher(8) that sets routes, each on its device."""
+    """Return a NetworkManager-dispatcher(8) script that sets static routes in the installer.
+
+    ``routes`` are pairs of device and route. The result is a tuple of one file, or empty if there
+    are no routes.
+    """
     lines = [
         f'[ "$1" != {device} ] || ip route replace {route.to} via {route.via} dev {device}'
         for device, route in routes
@@ -122,7 +134,11 @@ def _link_lines(
 def _address_options(
     facts: ReleaseFacts, link: Link, ip: IpConfig, default_route_versions: Container[int]
 ) -> list[str]:
-    """Return a link's address options; it has the default route for ``default_route_versions``."""
+    """Return the ``network`` command's options for a link's addresses and gateways.
+
+    ``default_route_versions`` has the IP versions (4, 6) whose default route goes through this
+    link.
+    """
     options: list[str] = []
     net4 = link.network.ipv4
     net6 = link.network.ipv6

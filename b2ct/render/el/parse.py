@@ -38,7 +38,10 @@ _SECTIONS = frozenset(
 
 @dataclass(frozen=True)
 class Command:
-    """A kickstart command outside of sections. ``in_fragment`` means that %pre writes it."""
+    """A kickstart command outside of sections, with its line ``number``.
+
+    ``in_fragment`` means that it is not static, but in a file that %pre writes for an %include.
+    """
 
     number: int
     text: str
@@ -81,7 +84,10 @@ class Section:
 
 @dataclass(frozen=True)
 class ParsedKickstart:
-    """A parsed kickstart, with the problems that pykickstart found."""
+    """A parsed kickstart for EL ``major``, with the problems that pykickstart found.
+
+    ``sets`` has, for each node, the files (fragments) that %pre writes for the %include lines.
+    """
 
     path: str
     major: int
@@ -94,7 +100,11 @@ class ParsedKickstart:
 
 
 def parse(path: str, text: str, major: int) -> ParsedKickstart:
-    """Parse ``text`` and validate it with pykickstart for Enterprise Linux ``major``."""
+    """Parse a kickstart, and validate it with pykickstart for Enterprise Linux ``major``.
+
+    The files (fragments) that %pre writes for the %include lines are validated too: the first
+    node's as part of the whole text, the others by themselves.
+    """
     lines = text.splitlines()
     parsed_sets = fragment_sets(lines)
     expanded_lines, includes, fragment_indices = _expand_includes(lines, parsed_sets)
@@ -126,9 +136,10 @@ def _original_line_number(expanded_lines: Sequence[NumberedLine], line_number: i
 def _expand_includes(
     lines: Sequence[str], sets: Sequence[FragmentSet]
 ) -> tuple[list[NumberedLine], tuple[NumberedLine, ...], frozenset[int]]:
-    """Replace the ``%include`` lines by the first node's fragments.
+    """Replace each ``%include`` line by the file that %pre would write for the first node.
 
-    Return all lines, the ``%include`` lines, and the indices of lines from fragments.
+    Return three things: the expanded lines, the included paths with their line numbers, and the
+    indices of the expanded lines that come from included files.
     """
     first_fragments = sets[0].fragments if sets else {}
     combined: list[NumberedLine] = []
@@ -176,9 +187,11 @@ def _split_sections(
 def _validate_fragment_set(
     path: str, major: int, fragment_set: FragmentSet, *, first_is_validated: bool
 ) -> list[Problem]:
-    """Return the problems of one node's fragments, for every variant that %pre may write.
+    """Validate the kickstart files (fragments) that %pre writes for one node.
 
-    ``first_is_validated``: the first variant was already validated as part of the whole text.
+    Their conditional lines, such as those for BIOS or UEFI only, give several variants, and each
+    distinct one is validated. With ``first_is_validated`` the first variant is skipped, because it
+    was validated as part of the whole text.
     """
     problems: list[Problem] = []
     for name, fragment in fragment_set.fragments.items():
@@ -232,7 +245,11 @@ def _one_line(message: object) -> str:
 
 
 def _validate(version: str, lines: Sequence[str]) -> _Messages:
-    """Parse lines with pykickstart, and return (line, message) of every error and warning."""
+    """Parse lines with pykickstart, and return (line, message) of every error and warning.
+
+    Two harmless warnings are dropped: about several BIOS boot partitions, and about a VLAN with the
+    same ``--device`` as another line.
+    """
     with warnings.catch_warnings(record=True) as caught_warnings:
         warnings.simplefilter("always")
         warnings.simplefilter("ignore", ResourceWarning)  # from unrelated garbage collection
@@ -255,10 +272,10 @@ def _validate(version: str, lines: Sequence[str]) -> _Messages:
 
 
 def _is_vlan_of_same_device(handler: Any, message: str) -> bool:  # noqa: ANN401
-    """Return whether a "device already defined" warning is false: the VLAN IDs differ.
+    """Return whether a pykickstart warning "device already defined" is a false alarm.
 
-    pykickstart compares only ``--device``. On EL 7 and 8, a bond and a VLAN on it are two lines,
-    both with ``--device=bond0``.
+    It is if the lines' VLAN IDs differ, because pykickstart compares only ``--device``. On EL 7 and
+    8, a bond and a VLAN on it are two lines, both with ``--device=bond0``.
     """
     match = _DEFINED_TWICE.search(message)
     if match is None:

@@ -30,9 +30,13 @@ _VOLUMES_FILE = "/etc/b2ct/volumes"
 def render_static(
     site: Site, hashes: Hashes, nodes: Sequence[ResolvedNode], firmware: str | None = None
 ) -> list[Rendered]:
-    """Return the validated static kickstart of each node.
+    """Return a validated static kickstart for each node, for PXE, Foreman or Cobbler.
 
-    :param firmware: ``bios`` or ``uefi``; needed for nodes with several disks.
+    A static kickstart has no %pre script that inspects the server, so site.yml must name every
+    disk.
+
+    :param firmware: ``bios`` or ``uefi``, which nodes with several disks need.
+
     :raises ProblemsError: with every problem of every node.
     """
     kickstarts: list[Rendered] = []
@@ -91,7 +95,11 @@ def _refusals(node: ResolvedNode, firmware: str | None) -> Iterator[tuple[str, s
 
 
 def _render_text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str | None) -> str:
-    """Render a node's kickstart with all placeholders and conditions resolved from site.yml."""
+    """Render a node's static kickstart, resolving from site.yml what %pre would otherwise.
+
+    The ``@{…}`` placeholders for disks and NICs are filled in, and the lines for the other firmware
+    are dropped.
+    """
     view = kickstart_view(site, node.release, node, hashes)
     (installation,) = view.nodes
     values = _placeholder_values(node)
@@ -143,7 +151,10 @@ def _substitute(line: str, values: dict[str, str]) -> str:
 
 
 def _name_device_by_mac(node: ResolvedNode, line: str) -> str:
-    """Replace a ``--device`` NIC with its MAC address. Bond members must keep their names."""
+    """Make a ``network`` line's ``--device`` name its NIC by MAC address, if that is known.
+
+    Bond members are left alone, because they can only be given by name.
+    """
     macs = {
         f"--device={nic_placeholder(name)} ": f"--device={mac} " for name, mac in node.macs.items()
     }

@@ -64,7 +64,12 @@ def raw_volumes(volumes: Mapping[str, Volume]) -> tuple[RawVolume, ...]:
 def storage_lines(
     facts: ReleaseFacts, groups: Sequence[VolumeGroup], boot_loader: BootLoader
 ) -> tuple[str, ...]:
-    """Return the commands for the disks, the volumes and the boot loader."""
+    """Return the kickstart commands for the disks, the volumes and the boot loader.
+
+    The first group is the system's. %pre fills the ``@{disk…}`` placeholders. It keeps lines that
+    start with ``@efi`` or ``@bios`` only on that firmware, and ``@new:GROUP`` only if that group,
+    which keeps its data, does not exist yet.
+    """
     system_group, *other_groups = groups
     if not any(volume.mount == "/" for volume in system_group.volumes.values()):
         raise B2ctError("no volume is mounted on /", "give one volume `mount: /`")
@@ -105,7 +110,11 @@ def storage_lines(
 
 
 def kept_mounts(groups: Sequence[VolumeGroup]) -> tuple[str, ...]:
-    """Return the fstab lines of the kept volumes, which the installer skips if they exist."""
+    """Return fstab lines for the volumes that keep their data across a reinstallation.
+
+    If their volume group already exists, the installer leaves it alone and does not mount them. The
+    prefix ``@old:GROUP`` makes a line apply only in that case.
+    """
     return tuple(
         f"@old:{group.name} /dev/mapper/{group.name}-{name} {volume.mount} auto"
         f" {','.join(volume.options) or 'defaults'} 0 0"
@@ -116,7 +125,11 @@ def kept_mounts(groups: Sequence[VolumeGroup]) -> tuple[str, ...]:
 
 
 def _disk_placeholders(group: VolumeGroup) -> list[str]:
-    """Return the placeholders of a group's disks."""
+    """Return the placeholders that %pre replaces with the disks of a volume group.
+
+    A single system disk is ``@{disk}``. RAID members and additional disks are ``@{disk:GROUP-1}``
+    and so on.
+    """
     if group.disk is None or (group.key is None and group.raid is None):
         return ["@{disk}"]
     return [f"@{{disk:{group.name}-{number + 1}}}" for number in range(len(group.disk.drives))]
@@ -139,7 +152,11 @@ def _part_or_raid_lines(
 
 
 def _volume_group_lines(facts: ReleaseFacts, group: VolumeGroup, pv_name: str) -> list[str]:
-    """Return the commands for a volume group: its PV, the group, and its non-DRBD volumes."""
+    """Return the kickstart commands for a volume group: its PV, the group, and its volumes.
+
+    For DRBD backing volumes only space is reserved. %post creates them, because ``logvol`` cannot
+    make a volume without a file system.
+    """
     reserved_mib = sum(whole_extents(volume.mib) for volume in raw_volumes(group.volumes))
     if reserved_mib and group.raid is not None:
         reserved_mib += _ESTIMATE_ERROR_MIB * len(_disk_placeholders(group))
@@ -167,6 +184,7 @@ def _bootloader_line(facts: ReleaseFacts, boot_loader: BootLoader) -> str:
 
 
 def _logvol_line(facts: ReleaseFacts, group_name: str, name: str, volume: Volume) -> str:
+    """Return a volume's ``logvol`` command. A volume without a size grows to fill the group."""
     if volume.purpose is VolumePurpose.SWAP:
         mount_point = "swap"
         file_system = "swap"

@@ -20,7 +20,7 @@ _INDENT: Final = 10
 
 
 def node_summary(site: Site, node: ResolvedNode) -> tuple[str, ...]:
-    """Return the lines that describe the installation of one node."""
+    """Return the header comment of a node's kickstart: its roles, disks, networks and kernel."""
     rows = [("Node", f"{node.fqdn}: {', '.join(role.value for role in node.roles)}")]
     for group in node.groups:
         assert group.disk is not None
@@ -100,6 +100,7 @@ def _describe_volume(name: str, volume: Volume) -> str:
 
 
 def _describe_link(node: ResolvedNode, link: Link) -> str:
+    """Describe a node's link to a network in one line: addresses, device, bond, VLAN, bridge."""
     addresses = " and ".join(str(address) for address in (link.ipv4, link.ipv6) if address)
     text = f"{link.network_name}: {addresses or 'no address'} on {link.device}"
     if bond := node.bonds.get(link.device):

@@ -22,7 +22,11 @@ _IFCFG_FOLDER = "/etc/sysconfig/network-scripts"
 
 
 def network_lines(facts: ReleaseFacts, site: Site, server: UnknownServer) -> tuple[str, ...]:
-    """Return the ``network`` commands, with a conditional variant for each address method."""
+    """Return the kickstart ``network`` commands for a server that is not in site.yml.
+
+    %pre fills the ``@{…}`` placeholders with what the admin enters at the console. It keeps only
+    the line whose prefixes, such as ``@static`` or ``@dhcp``, match those answers.
+    """
     subnet = server.subnet
     vlan_arguments = vlan_options("@{card}", server.vlan) if server.vlan else []
     device_options = " ".join(["--device=@{card}", *vlan_arguments])
@@ -50,7 +54,7 @@ def routes(server: UnknownServer) -> tuple[Fragment, ...]:
 
 
 def network_files(facts: ReleaseFacts, site: Site, server: UnknownServer) -> tuple[TargetFile, ...]:
-    """Return the files of the NIC and its VLAN, in the release's format: keyfile or ifcfg."""
+    """Return the keyfiles or ifcfg files for the NIC and VLAN of a server not in site.yml."""
     search = site.site.search_domains
     if facts.network_files is NetworkFiles.KEYFILE:
         return _keyfiles(server, search)
@@ -58,7 +62,10 @@ def network_files(facts: ReleaseFacts, site: Site, server: UnknownServer) -> tup
 
 
 def _keyfiles(server: UnknownServer, search: tuple[str, ...]) -> tuple[TargetFile, ...]:
-    """Return the NetworkManager keyfile of the NIC, and that of its VLAN if it is tagged."""
+    """Return the NetworkManager keyfile of the NIC, and that of its VLAN if it is tagged.
+
+    %pre fills in ``@{card}`` and ``@{mac}``, the name and MAC address of the chosen NIC.
+    """
     ethernet = (
         "[connection]",
         "id=@{card}",
@@ -88,7 +95,11 @@ def _keyfiles(server: UnknownServer, search: tuple[str, ...]) -> tuple[TargetFil
 
 
 def _keyfile_addresses(server: UnknownServer, search: tuple[str, ...]) -> tuple[str, ...]:
-    """Return a keyfile's IP sections, with conditional lines for DHCP and a static address."""
+    """Return a keyfile's IP sections for a server that is not in site.yml.
+
+    %pre keeps the ``@dhcp`` or the ``@static`` lines, and fills the ``@{…}`` placeholders,
+    according to the admin's answers. Without an IPv4 subnet, only IPv6 autoconfiguration is used.
+    """
     subnet = server.subnet
     route_lines = keyfile_routes(server.routes)
     if subnet is None:
@@ -111,7 +122,11 @@ def _keyfile_addresses(server: UnknownServer, search: tuple[str, ...]) -> tuple[
 def _ifcfg_files(
     facts: ReleaseFacts, server: UnknownServer, search: tuple[str, ...]
 ) -> tuple[TargetFile, ...]:
-    """Return the ifcfg file of the NIC, and that of its VLAN if it is tagged."""
+    """Return the ifcfg file of the NIC, and that of its VLAN if it is tagged.
+
+    %pre fills in ``@{card}`` and ``@{mac}``, the name and MAC address of the chosen NIC. On EL 6,
+    which has no systemd, NetworkManager must not manage the devices.
+    """
     nm_lines = () if facts.systemd else ("NM_CONTROLLED=no",)
     common = ("ONBOOT=yes", *nm_lines, f"MTU={server.mtu}")
     ethernet = ("DEVICE=@{card}", "TYPE=Ethernet", "HWADDR=@{mac}", *common)
@@ -128,7 +143,11 @@ def _ifcfg_files(
 
 
 def _ifcfg_addresses(subnet: IPv4Network | None, search: tuple[str, ...]) -> tuple[str, ...]:
-    """Return an ifcfg file's IP settings, with conditional lines for DHCP and a static address."""
+    """Return an ifcfg file's IP settings for a server that is not in site.yml.
+
+    %pre keeps the ``@dhcp`` or the ``@static`` lines, and fills the ``@{…}`` placeholders,
+    according to the admin's answers. Without an IPv4 subnet, only IPv6 autoconfiguration is used.
+    """
     if subnet is None:
         return ("BOOTPROTO=none", "IPV6INIT=yes", "IPV6_AUTOCONF=yes")
     return (

@@ -61,7 +61,12 @@ def kickstart_view(
     hashes: Hashes,
     image: LiveImage | None = None,
 ) -> KickstartView:
-    """Return the values for one node's kickstart, or for that of all nodes of ``release``."""
+    """Return the template values for one node's kickstart, or for all nodes of ``release``.
+
+    Only the latter, for ``node`` None, also installs servers that are not in site.yml
+    (``profiles``). With ``image``, that system image is installed instead of packages from a
+    mirror.
+    """
     facts = FACTS[release.major]
     common = install_view(
         site,
@@ -121,7 +126,8 @@ def source_lines(
 def trust_lines(site: Site) -> tuple[str, ...]:
     """Return a %pre section that makes the installer trust the site's CAs, if it has any.
 
-    Anaconda runs %pre before it reads a repository. Only recent releases have %certificate.
+    This works because Anaconda runs %pre before it reads a repository. %certificate is not used,
+    because only recent releases have it.
     """
     if not site.site.trust:
         return ()
@@ -132,7 +138,10 @@ def trust_lines(site: Site) -> tuple[str, ...]:
 def system_lines(
     facts: ReleaseFacts, site: Site, end: str, selinux: SelinuxMode | None = None
 ) -> tuple[str, ...]:
-    """Return the locale, time and security commands, then ``end``, which reboots or powers off."""
+    """Return the kickstart commands for locale, time, SELinux, firewall and services.
+
+    :param end: the last command, which reboots or powers off after the installation.
+    """
     site_info = site.site
     keyboard = f"keyboard {facts.keyboard}{quote(site_info.keyboard)}"
     timezone_line = f"timezone {quote(site_info.timezone)} --utc"

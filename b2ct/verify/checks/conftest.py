@@ -82,7 +82,11 @@ def warn(record_property: Callable[[str, object], None]) -> Callable[[str], None
 
 
 def _fixture_alias(old: str, new: str) -> object:
-    """Return an alias of fixture ``new`` named ``old``; it adds the old variable names too."""
+    """Return a fixture named ``old`` that gives the value of the renamed fixture ``new``.
+
+    A site's own checks may still use the old name. Such checks also use the old names of Ansible
+    variables, so a mapping gets those keys as well.
+    """
 
     @pytest.fixture(scope="session", name=old)
     def alias(request: pytest.FixtureRequest) -> object:

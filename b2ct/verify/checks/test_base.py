@@ -38,7 +38,10 @@ def _is_el(host: Host) -> bool:
 
 
 def _required_rules(variables: Variables) -> set[Rule]:
-    """Return the firewall rules that must exist, except those for ssh."""
+    """Return the (protocol, port, source) rules that must be open, except those for ssh.
+
+    An empty port stands for a protocol without ports, and an empty source for any address.
+    """
     rules = [
         *variables.get("base_firewall_rules", ()),
         *variables.get("base_firewall_extra_rules", ()),
@@ -254,7 +257,11 @@ def _format_rules(rules: list[Rule]) -> str:
 
 
 def _firewalld_rules(host: Host) -> set[Rule]:
-    """Return the rules that are open in firewalld's default zone."""
+    """Return the (protocol, port, source) rules that are open in firewalld's default zone.
+
+    The check fails unless that zone is ``b2ct``, drops everything else, and has no unexpected
+    service or rich rule.
+    """
     # Read everything in one call, because each firewall-cmd takes half a second.
     zone_listing, _, rich_rules = host.run("firewall-cmd --list-all").stdout.partition(
         "rich rules:"
@@ -324,7 +331,10 @@ def _assert_no_other_drop_table(host: Host) -> None:
 
 
 def _parse_nft_rule(expressions: list[dict[str, Any]]) -> set[Rule]:
-    """Return the (protocol, port, source) tuples that an nftables JSON rule accepts."""
+    """Return the (protocol, port, source) tuples that an nftables JSON rule accepts.
+
+    An empty port stands for a protocol without ports, and an empty source for any address.
+    """
     if not any("accept" in expression for expression in expressions):
         return set()
     ports: list[str] = []

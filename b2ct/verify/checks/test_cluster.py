@@ -58,7 +58,7 @@ def test_links(host: Host, variables: Mapping[str, Any]) -> None:
     )
     connected_count = len(re.findall(r"LINK: \d+ .*\bconnected\b", output))
     members = variables["cluster_members"]
-    # Expect one link per address of the other members. The first member's count replaces our own.
+    # Expect one link per address of the other members, assuming ours are as many as the first's.
     address_counts = [len(member["addresses"]) for member in members.values()]
     expected = sum(address_counts) - address_counts[0]
     assert connected_count >= expected, f"{connected_count} of {expected} links are connected"

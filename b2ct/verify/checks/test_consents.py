@@ -34,7 +34,7 @@ _FALSE_STRINGS = ("no", "false", "off", "0")
 
 
 def _lvm_rows(host: Host, command: str, fields: str) -> list[list[str]]:
-    """Return the rows that vgs or lvs prints for the volume groups that b2ct installed."""
+    """Return the ``fields`` that vgs or lvs prints for b2ct's volume groups, row by row."""
     selector = f"vg_name=~'^{VOLUME_GROUP}(_|$)'"
     result = host.run(
         f"{command} --noheadings --separator , --options %s --select %s", fields, selector

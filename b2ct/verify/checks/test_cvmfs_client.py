@@ -45,7 +45,11 @@ def test_configuration(
 
 
 def _probe_cvmfs(host: Host, variables: Mapping[str, Any], mode: str) -> dict[str, Any]:
-    """Run the ``cvmfs_use`` script in mode ``servers`` or ``mounts``; return its report."""
+    """Probe the CVMFS caches (mode ``servers``) or mounts (``mounts``) from the host.
+
+    The returned report has ``problems``, and ``failovers``: how often each repository has switched
+    proxy since it was mounted.
+    """
     caches = variables["cvmfs_client_proxies"]
     repositories = variables["cvmfs_client_repositories"]
     return dict(

@@ -70,7 +70,10 @@ def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -
 
 
 def _missing_image_warnings(oned: Oned, templates: list[Element]) -> Iterator[str]:
-    """Yield a warning for each template disk whose image is deleted or in error."""
+    """Yield a warning for each template disk whose image is deleted or in error.
+
+    An image that is too large to read is passed to the pool's callback, and counts as usable.
+    """
     usable_ids = set[str | None]()
     images = oned.pool("one.imagepool.info", lambda image_id, _: usable_ids.add(str(image_id)))
     usable_ids |= {image.findtext("ID") for image in images if image.findtext("STATE") != ERROR}

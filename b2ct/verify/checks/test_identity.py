@@ -33,7 +33,11 @@ _IDENTITY_SCRIPT = script("oned_identity")
 
 @pytest.fixture(scope="module")
 def oned(host: Host, variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the auth drivers and groups of the running oned; an empty dict on a standby."""
+    """Return the authentication settings of the running oned; an empty dict on a standby.
+
+    The keys are ``drivers`` (the auth drivers), ``default`` (DEFAULT_AUTH), ``groups`` (group IDs
+    by name) and ``people`` (user names).
+    """
     if not is_active(host.check_output, variables):
         return {}
     frontend = Frontend.of("", variables)

@@ -31,7 +31,11 @@ print("connected")
 
 @pytest.fixture
 def services(host: Host, variables: Variables) -> Sequence[Mapping[str, Any]]:
-    """Return a director's services, each with its firewall mark from keepalived.conf."""
+    """Return the services that this LVS director balances; skip the check on other nodes.
+
+    A service keeps the firewall mark with which it was deployed, so the mark in keepalived.conf
+    overrides the inventory's.
+    """
     if not variables["lvs_director"]:
         pytest.skip("this node is a server, not a director")
     marks = lvs_marks(host.run("cat %s", KEEPALIVED_CONF).stdout)

@@ -29,7 +29,11 @@ ONED_LOGIN_SCRIPT = script("client_mariadb")
 
 @pytest.fixture(autouse=True)
 def server(request: pytest.FixtureRequest, variables: Mapping[str, Any]) -> None:
-    """Skip server checks on a Galera arbitrator, and arbitrator checks on a server."""
+    """Skip server checks on a Galera arbitrator, and arbitrator checks on a server.
+
+    The check's name decides: with "member" in it, the check runs on both, with "arbitrator" only on
+    the arbitrator, and otherwise only on servers.
+    """
     if "member" in request.node.name:
         return
     is_arbitrator = variables["mariadb_member"] == "arbitrator"

@@ -74,7 +74,10 @@ def server(variables: Mapping[str, Any]) -> None:
 
 
 def _http_get(host: Host, url: str, *password_file: str) -> str:
-    """Fetch a URL from the host and return the body; fail the check on an error."""
+    """Fetch a URL from the host and return the body; fail the check on an error.
+
+    ``password_file`` is at most one path on the host, with the password for basic authentication.
+    """
     result = host.run(
         "python3 -c %s %s" + " %s" * len(password_file), HTTP_GET_SCRIPT, url, *password_file
     )

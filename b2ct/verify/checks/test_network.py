@@ -27,7 +27,7 @@ def interfaces(variables: Mapping[str, Any]) -> Sequence[Interface]:
 
 @pytest.fixture(scope="session")
 def links(host: Host, interfaces: Sequence[Interface]) -> dict[str, Link]:
-    """Return the kernel's state of each device, by its name in site.yml."""
+    """Return the kernel's state (``ip address``) of each existing device, by site.yml name."""
     kernel_links = json.loads(host.check_output("ip -details -json address show"))
     # Match NICs by their permanent MAC address, because a bond port uses a different one. Exclude
     # devices stacked on a NIC, such as OpenNebula's VLANs, which inherit its address.
@@ -256,7 +256,10 @@ def test_default_route(
 
 
 def _needs_default_route(ip_settings: Mapping[str, Any]) -> bool:
-    """Return whether a default route must exist; router advertisements may not give one."""
+    """Return whether an interface's IPv4 or IPv6 settings promise a default route.
+
+    That takes a static gateway or DHCP, because router advertisements need not give one.
+    """
     return bool(ip_settings.get("default")) and (
         bool(ip_settings.get("gateway")) or ip_settings["method"] == "dhcp"
     )

@@ -85,7 +85,11 @@ def active(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def _run_client(host: Host, program: str, url: str, address: str, *extra_arguments: str) -> None:
-    """Run a program of :mod:`b2ct.verify.clients`; if it prints a reason, skip the check."""
+    """Run a test client on the host against ``url``, connecting to ``address``.
+
+    ``program`` is one of :mod:`b2ct.verify.clients`. If it fails, the check fails. Anything that it
+    prints is a reason to skip the check.
+    """
     if reason := clients.run(host, program, url, address, ONEADMIN_HOME, *extra_arguments):
         pytest.skip(reason)
 
@@ -97,7 +101,10 @@ def _run_client_by_name(host: Host, variables: Mapping[str, Any], program: str) 
 
 
 def _oned_setting(host: Host, name: str) -> str:
-    """Return one value from oned.conf, or "" if unset; the file's password stays on the node."""
+    """Return one value from oned.conf, or "" if it is not set.
+
+    The value is extracted on the node, because the file also holds a password.
+    """
     script = rf's/^[[:space:]]*{name}[[:space:]]*=[[:space:]]*"?([^"[:space:]]*).*/\1/p'
     return str(host.check_output("sed -nE %s %s", script, ONED_CONF)).partition("\n")[0]
 
@@ -227,7 +234,11 @@ def test_onegate(host: Host, variables: Mapping[str, Any], active: None) -> None
 
 
 def _unguarded_drivers(drivers: Iterable[str], variables: Mapping[str, Any]) -> list[str]:
-    """Return a problem for each ``server*`` auth driver that the site does not allow."""
+    """Return a problem for each ``server*`` auth driver that the site does not allow.
+
+    Such a driver lets an account act for other users. Only b2ct's own driver and those of
+    ``opennebula.server_accounts`` are allowed.
+    """
     allowed = {DRIVER, *variables["opennebula_frontend_server_accounts"].values()}
     return [
         f"oned has the driver {name}"
@@ -248,7 +259,7 @@ def test_guard_is_set_up(host: Host, variables: Mapping[str, Any]) -> None:
 
 @pytest.fixture(scope="module")
 def guard(host: Host, active: None) -> dict[str, Any]:
-    """Return the report of the guard's self-test, ``b2ct-guard check``."""
+    """Return the self-test report of b2ct-guard, the API filter in front of oned."""
     result = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} check")
     assert result.rc == 0, f"{printable(result.stderr.strip())}; run the stage opennebula"
     return dict(json.loads(result.stdout))
@@ -355,7 +366,10 @@ def test_server_accounts(variables: Mapping[str, Any], guard: Mapping[str, Any])
 
 
 def _real_hypervisors(job: Job) -> list[str]:
-    """Return the names of the hypervisors, except those with the dummy driver."""
+    """Return the names of the hypervisors, except those with the dummy driver.
+
+    A plain inventory has no site.yml that names the drivers, so all its hypervisors count.
+    """
     if not has_site(job.site):
         return list(job.fleet.groups["hypervisor"])
     simulated = {

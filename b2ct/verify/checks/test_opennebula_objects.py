@@ -111,7 +111,7 @@ def _differences(spec: Mapping[str, Any], element: Element, **actual: object) ->
 
 
 def _state_problems(spec: Mapping[str, Any], element: Element, *good_states: str) -> list[str]:
-    """Return a problem with oned's error if the object is in none of the given states."""
+    """Return a list with the object's state and error; empty if the state is a good one."""
     state = element.findtext("STATE")
     error = element.findtext("TEMPLATE/ERROR")
     return [] if state in good_states else [f"{spec['name']} is in state {state}: {error}"]
@@ -334,7 +334,11 @@ def test_images_are_ready(cloud: CloudObjects) -> None:
 
 
 def _placement_problem(cloud: CloudObjects, template: Element) -> str:
-    """Return why no VM of a template can be scheduled, or "" if one can."""
+    """Return why no VM of a template can be scheduled, or "" if one can.
+
+    One cluster must have the template's datastores and networks, a monitored host, and an enabled
+    system datastore (TYPE 1, STATE 0) whose transfer driver fits.
+    """
     stores = []
     networks = []
     for section, key, kind in (("DISK", "IMAGE", "images"), ("NIC", "NETWORK", "networks")):

@@ -79,7 +79,7 @@ def test_site_is_closed(
 
 
 def _probe_targets(site: Site, variables: Mapping[str, Any], gateway: str) -> Iterator[Endpoint]:
-    """Yield the endpoints to probe: gateway, site equipment and the nodes' allowed ports."""
+    """Yield the endpoints to probe: gateway, site equipment, and node ports open to VMs."""
     yield Endpoint("the gateway", gateway, SSH_PORT)
     yield from infrastructure_endpoints(site)
     node_by_address = {node.address: name for name, node in site.resolved.items()}

@@ -30,7 +30,7 @@ def shared(variables: Mapping[str, Any]) -> str:
 
 @pytest.fixture(scope="module")
 def member(job: Job) -> san.MemberStatus:
-    """Return this member's SAN status, as `b2ct san status` queries it."""
+    """Return this cluster member's SAN status, as `b2ct san status` queries it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
         return san.query_san_status(members, [name]).members[0]

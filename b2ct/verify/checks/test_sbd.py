@@ -21,7 +21,7 @@ LATER = ("test_file_is_in_use",)
 
 @pytest.fixture(scope="module")
 def member(job: Job) -> sbd.SbdStatus:
-    """Return this member's SBD status, as `b2ct fence status` queries it."""
+    """Return this cluster member's SBD status, as `b2ct fence status` queries it."""
     name = job.target.name
     with job.open(ClusterMembers, [name]) as members:
         return sbd.query_sbd_status(members, [name])[0]

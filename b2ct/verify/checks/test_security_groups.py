@@ -21,7 +21,10 @@ RULES_SCRIPT = Path(__file__).with_name("security_group_rules.sh").read_text("ut
 
 @pytest.fixture(autouse=True)
 def _is_needed(job: Job) -> None:
-    """Skip the check if no virtual network of the site has a filtering driver."""
+    """Skip the check if no virtual network has a driver that applies security groups.
+
+    A plain inventory has no site.yml to tell, so there the check always runs.
+    """
     if not has_site(job.site):
         return
     if not any(

@@ -37,7 +37,10 @@ def flavour(variables: Mapping[str, Any]) -> str:
 
 @pytest.fixture(scope="module")
 def settings(host: Host, flavour: str) -> list[tuple[str, str]]:
-    """Return Squid's configuration as (directive, value) pairs, in file order."""
+    """Return Squid's configuration as (directive, value) pairs, in file order.
+
+    With frontier-squid, b2ct's settings are in b2ct.conf instead of squid.conf.
+    """
     name = "b2ct.conf" if flavour == "frontier-squid" else "squid.conf"
     text = host.check_output("cat /etc/squid/%s", name)
     directives = []

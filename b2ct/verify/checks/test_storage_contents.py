@@ -31,7 +31,7 @@ _POLL_INTERVAL_S = 5
 
 @pytest.fixture(scope="module")
 def storages(oned_datastores: list[dict[str, Any]]) -> list[SharedStorage]:
-    """Return the shared folders and volume groups."""
+    """Return the datastores' shared folders and volume groups; skip the check without any."""
     shared_storages = list(storage_contents.shared_storages(oned_datastores))
     if not shared_storages:
         pytest.skip("no datastore is on shared storage")

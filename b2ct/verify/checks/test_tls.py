@@ -33,7 +33,11 @@ Service = Mapping[str, Any]
 
 @pytest.fixture(scope="module")
 def services(host: Host, variables: Mapping[str, Any]) -> tuple[Service, ...]:
-    """Return the settings of each certificate on the host, including those of other roles."""
+    """Return the settings of each certificate on the host, including those of other roles.
+
+    Each is the service's service.json plus ``name`` and ``folder``. The check fails if a
+    certificate of ``tls_certificates`` is missing.
+    """
     settings_files = host.run(f"ls -1 {TLS_FOLDER}/*/service.json").stdout.split()
     settings = []
     for path in settings_files:
@@ -54,7 +58,10 @@ def _expires_within(host: Host, path: str, days: int) -> bool:
 
 
 def _tls_endpoints(host: Host) -> list[tuple[str, int]]:
-    """Return the (address, port) pairs on which this node listens on one of the TLS ports."""
+    """Return the (address, port) pairs on which this node listens on one of the TLS ports.
+
+    A wildcard address is returned as ``localhost``, so that a client can connect to it.
+    """
     endpoints = set()
     for line in host.check_output("ss -Hltn").splitlines():
         address, _, port = line.split()[3].rpartition(":")

@@ -54,7 +54,12 @@ def filtered(wanted: list[Record]) -> list[Record]:
 
 @pytest.fixture(scope="module")
 def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
-    """Return oned's data on the site's bridged networks, by name, and the NICs of all VMs."""
+    """Return oned's data on the site's bridged networks, and on the NICs of all VMs.
+
+    ``networks`` maps each name to its data, or to None if it is missing. ``cards`` has [VM ID,
+    network ID, driver, bridge] for each NIC. ``left_out`` names objects that were too large to
+    read.
+    """
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
     frontend = Frontend.of("", variables)
@@ -134,7 +139,11 @@ def _connection(network: Record) -> NetworkWiring:
 
 
 def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> Iterator[str]:
-    """Yield the problems that an earlier configuration has left in a network or its NICs."""
+    """Yield the problems that an earlier configuration has left in a network or its NICs.
+
+    ``spec`` is the network as site.yml defines it, and ``network`` as oned has it. ``nics`` has [VM
+    ID, network ID, driver, bridge] for the NICs of all VMs.
+    """
     name = spec["name"]
     actual = _connection(network)
     if actual.vlan_id in map(str, spec.get("reserved_ids", ())):

@@ -49,5 +49,8 @@ def test_closed_port(report: VmReport) -> None:
 
 
 def _only_the_filter_failed(report: VmReport) -> bool:
-    """Return whether the VM reached the last step, but filtering was not confirmed."""
+    """Return whether the test VM completed all steps, but its security group test failed.
+
+    ``report.filtering`` has a text if that test passed or was skipped.
+    """
     return len(report.steps) == len(STEPS) and not report.filtering

@@ -21,7 +21,10 @@ _SUDO_GROUPS = frozenset({"sudo", "wheel"})
 
 
 class Account(NamedTuple):
-    """An account in /etc/passwd."""
+    """A local account, from /etc/passwd, /etc/shadow and /etc/group.
+
+    ``password`` is whether it has a password that is not locked.
+    """
 
     uid: int
     home: str
@@ -31,7 +34,11 @@ class Account(NamedTuple):
 
 
 def former_accounts(site: dict[str, Any]) -> Iterator[Item]:
-    """Yield the leftovers of former admins and batch users: accounts, keys and home dirs."""
+    """Yield the leftovers of former admins and batch users: accounts, keys and home dirs.
+
+    ``site`` has the node's variables. On a node that has left the group ``batch``, all batch users
+    count as former ones.
+    """
     accounts = _read_accounts()
     if "batch" not in (site.get("group_names") or ["batch"]):
         site = {**site, "batch_users": []}
@@ -61,6 +68,9 @@ def _former_admins(site: dict[str, Any], accounts: dict[str, Account]) -> Iterat
 
     An admin is recognized by the sudoers file that every installer and release writes for each
     admin, or, once that file is removed, by the admin's record.
+
+    To prevent a lockout, nobody is locked until a current admin can log in. Check mode
+    (``foreseen``) skips that condition, because it creates no accounts.
     """
     admin_keys = {admin["name"]: admin["ssh_keys"] for admin in site["base_admins"]}
     batch_users = {user["name"] for user in site.get("batch_users") or ()}
@@ -119,7 +129,7 @@ def _former_batch_users(site: dict[str, Any], accounts: dict[str, Account]) -> I
 
 
 def _leftover_home(name: str, account: Account) -> Iterator[Item]:
-    """Yield a leftover for a locked account's home directory, unless it is empty."""
+    """Yield a locked account's home directory as an item to clean up, unless it is empty."""
     if has_files(account.home):
         detail = f"the files of a locked account, in {account.home}"
         yield Item("home", name, detail, partial(empty_folder, account.home), data=True)
@@ -146,6 +156,7 @@ def _sudoers_file(name: str) -> Path:
 
 
 def _has_sudo(name: str) -> bool:
+    """Return whether b2ct's sudoers file for this account still grants it full sudo."""
     rule = rf"^{re.escape(name)} ALL=\(ALL\) (NOPASSWD: )?ALL$"
     return bool(re.search(rule, read_text(_sudoers_file(name)), re.MULTILINE))
 
@@ -161,7 +172,11 @@ def _has_excess_access(account: Account, *, is_batch_user: bool) -> bool:
 
 
 def _lock_admin(name: str, account: Account | None, *, is_batch_user: bool) -> None:
-    """Revoke a former admin's sudo, keys and sessions; lock all but batch users' accounts."""
+    """Revoke a former admin's sudo, SSH keys and sessions, and lock the account.
+
+    The account of someone who is now a batch user is not locked. The admin's record notes whether
+    b2ct locked the password, so that it can be unlocked if the admin returns.
+    """
     if account is not None:
         locked = bool(_read_record(name, account).get("locked")) or (
             account.password and not is_batch_user
@@ -183,6 +198,7 @@ def _lock_admin(name: str, account: Account | None, *, is_batch_user: bool) -> N
 
 
 def _lock_batch_user(name: str, account: Account | None) -> None:
+    """Delete a former batch user's SSH keys, end the sessions, and expire the account."""
     node_path(f"/etc/ssh/b2ct-batch/{name}").unlink(missing_ok=True)
     if account is not None:
         _end_sessions(account)
@@ -203,6 +219,7 @@ def _end_sessions(account: Account) -> None:
 
 
 def _without_keys(blobs: set[str], authorized_keys: str) -> str:
+    """Return the text of authorized_keys without the keys that have these base64 parts."""
     return "".join(
         line for line in authorized_keys.splitlines(keepends=True) if not blobs & _key_blobs([line])
     )
@@ -212,6 +229,7 @@ def _read_accounts() -> dict[str, Account]:
     """Return the local accounts by name, from /etc/passwd, /etc/shadow and /etc/group."""
 
     def read_table(name: str, field_count: int) -> dict[str, list[str]]:
+        """Return the split rows of a file in /etc by name; skip malformed and NIS (+/-) rows."""
         rows = (line.split(":") for line in read_text(node_path(f"/etc/{name}")).splitlines())
         return {row[0]: row for row in rows if len(row) == field_count and row[0][:1] not in "+-"}
 
@@ -233,7 +251,11 @@ def _read_accounts() -> dict[str, Account]:
 
 
 def _read_record(name: str, account: Account | None) -> dict[str, Any]:
-    """Return an admin's record; empty if it is missing or belongs to another user ID."""
+    """Return what b2ct has recorded about an admin: ``uid``, and ``keys`` or ``locked``.
+
+    The result is empty without a record, or if it is about an earlier account of that name, which
+    had another user ID.
+    """
     try:
         record: dict[str, Any] = json.loads(read_text(node_path(f"{ADMIN_RECORDS_DIR}/{name}")))
     except ValueError:

@@ -18,7 +18,12 @@ class RefusedError(Exception):
 
 
 class Item(NamedTuple):
-    """A leftover: the fields of :class:`b2ct.leftovers.model.Leftover`, and a removal function."""
+    """A leftover: something that b2ct created here and that site.yml no longer asks for.
+
+    ``data`` is whether its removal destroys data, and ``access`` whether it still grants access.
+    ``blocked`` says why it cannot be removed now. Except for ``remove``, these are the fields of
+    :class:`b2ct.leftovers.model.Leftover`.
+    """
 
     kind: str
     name: str

@@ -26,7 +26,12 @@ def find_leftovers(site: dict[str, Any]) -> list[Item]:
 
 
 def handle_request(request: dict[str, Any]) -> dict[str, Any]:
-    """List the leftovers, and remove the item that ``request["remove"]`` names, if any."""
+    """List this node's leftovers, and remove one of them if the request asks for it.
+
+    ``request["site"]`` has the node's variables, and ``request["remove"]`` is ``[kind, name]``.
+    Nothing is removed unless it still is a leftover. The response has ``leftovers`` as they were
+    before the removal, or ``error``.
+    """
     try:
         leftovers = find_leftovers(request["site"])
         for item in leftovers:

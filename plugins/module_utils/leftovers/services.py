@@ -80,7 +80,10 @@ class Service(NamedTuple):
         return self.within in groups and not groups.isdisjoint(self.groups.split())
 
     def is_switched_on(self, variables: dict[str, Any]) -> bool:
-        """Return whether a node's variables enable the service; a missing switch is on."""
+        """Return whether a node's variables enable the service.
+
+        ``switches`` are the names of those variables. One that is missing counts as enabled.
+        """
         combine = any if self.any_switch else all
         return combine(variables.get(switch, True) for switch in self.switches)
 
@@ -371,7 +374,12 @@ PER_NAME_FILES = (
 
 
 def former_services(site: dict[str, Any]) -> Iterator[Item]:
-    """Yield leftovers of former services, HA resources, nodes, certificates and the like."""
+    """Yield leftovers of former services, HA resources, nodes, certificates and the like.
+
+    ``site`` has the node's variables; ``pair_units`` are the units that the HA pair should start.
+    While the removal of any service is blocked, certificates are kept too, because that service may
+    still use them.
+    """
     cluster_units = _cluster_units()
     pair_units = site.get("pair_units")
     # Stopping one of these units would cause a failover, or the HA pair would restart it.
@@ -403,7 +411,12 @@ def former_services(site: dict[str, Any]) -> Iterator[Item]:
 
 
 def _service_leftovers(name: str, site: dict[str, Any], protected: set[str]) -> Iterator[Item]:
-    """Yield a service's leftovers (units, files, data), unless it belongs on this node."""
+    """Yield a service's leftovers (units, files, data), unless it belongs on this node.
+
+    Its marker file shows that b2ct installed it. After the removal, a file in
+    ``FORMER_SERVICES_DIR`` shows that its data may remain. ``protected`` are the units that a
+    cluster starts, and that must not be stopped.
+    """
     service = SERVICES[name]
     is_member = service.has_member(site["group_names"])
     if is_member and service.is_switched_on(site):
@@ -434,7 +447,11 @@ def _service_leftovers(name: str, site: dict[str, Any], protected: set[str]) -> 
 
 
 def _blocking_reason(service: Service, protected: set[str]) -> str:
-    """Return why a service must not be removed now, or an empty string."""
+    """Return why a service must not be removed now, or an empty string.
+
+    Either a cluster starts one of its units (``protected``), or one of its ``busy_checks`` shows
+    that it is in use.
+    """
     if units := ", ".join(sorted(protected.intersection(service.units))):
         return f"a cluster starts {units}; remove that from ha.units, or stop the cluster here"
     for files, pattern, reason in service.busy_checks:
@@ -484,7 +501,11 @@ def _stop_unit(unit: str) -> None:
 
 
 def _stop_service(name: str) -> None:
-    """Stop a service. Files that show it as enabled are deleted last."""
+    """Stop and disable a service's units, and remove its SSH keys and live configuration.
+
+    What shows the service as enabled is undone last, so an interrupted run finds it again. For that
+    reason a configuration file is first emptied, and deleted only after the reload.
+    """
     service = SERVICES[name]
     if service.data or service.kept_dirs:
         node_path(FORMER_SERVICES_DIR).mkdir(parents=True, exist_ok=True)
@@ -510,7 +531,11 @@ def _stop_service(name: str) -> None:
 
 
 def _remove_service(name: str) -> None:
-    """Stop a service and delete its units and settings, the marker file last."""
+    """Stop a service, and delete its units and settings.
+
+    The marker file, which shows that b2ct installed the service, is deleted last. So an interrupted
+    run finds the service again.
+    """
     service = SERVICES[name]
     _stop_service(name)
     unit_files = [

@@ -15,7 +15,11 @@ _SECRET = re.compile(r"<name>b2ct ([0-9a-f-]{36})</name>")
 
 
 def former_storage(site: dict[str, Any]) -> Iterator[Item]:
-    """Yield the NFS mounts and libvirt Ceph secrets that site.yml no longer asks for."""
+    """Yield the NFS mounts and libvirt Ceph secrets that site.yml no longer asks for.
+
+    ``site`` has the node's variables. If ``nfs_paths`` or ``ceph_secret`` is missing from them,
+    that kind is not checked.
+    """
     for unit in node_glob("/etc/systemd/system/*.automount") if "nfs_paths" in site else ():
         match = _DESCRIPTION.search(read_text(unit))
         if match and match[1] not in site["nfs_paths"]:

@@ -70,7 +70,10 @@ class Bans:
         return [document for document in self.all if text_of(document, "TEMPLATE/USER") == name]
 
     def note(self, user: Element) -> str:
-        """Return the date and reason of a user's ban, even if re-enabled; else ``""``."""
+        """Return the date and reason of a user's ban, or ``""`` if the user is not banned.
+
+        A ban still counts if somebody has enabled the account again.
+        """
         documents = self.documents(user)
         if documents:
             return printable(text_of(documents[-1], "TEMPLATE/NOTE"))
@@ -81,7 +84,11 @@ class Bans:
         return ""
 
     def is_by_hand(self, user: Element) -> bool:
-        """Return whether a user has a manual ban, as opposed to one from a ban list."""
+        """Return whether a user has a manual ban, as opposed to one from a ban list.
+
+        Only a list's ban has the attribute ``LISTED``. An earlier release's ban, which has no
+        document, counts as manual.
+        """
         dates = [document.find(f"TEMPLATE/{LISTED}") for document in self.documents(user)]
         return any(date is None for date in dates) if dates else bool(self.note(user))
 
@@ -121,7 +128,12 @@ class BanManager:
     ) -> "list[str]":
         """Ban a user: try every step even if some fail, and return the remaining problems.
 
-        Oned reports success even if it cannot store an account, so the account is read back.
+        The steps: record the ban in a document, mark the account (which invalidates its OneGate
+        key), disable it, and revoke its tokens. ``note`` is the ban's date and reason.
+
+        Oned reports success even if it cannot store an account, so the account is read back. If the
+        change is missing, it is tried again with only the essential attributes. With
+        ``is_last=False`` the caller will repeat the ban, so a missing mark alone causes no retry.
 
         :param attributes: further attributes of a new ban document.
         """
@@ -169,7 +181,11 @@ class BanManager:
         return [problem for problem in problems if problem]
 
     def lift(self, user: Element, *, enable: bool = True) -> None:
-        """Lift a ban. Its document is deleted last, so that a rerun can finish the job."""
+        """Lift a user's ban: restore the OneGate key and, with ``enable``, enable the account.
+
+        The ban's document is deleted last, so that a rerun finds the ban and finishes the job. An
+        earlier release's ban has no document, so it gets one first.
+        """
         bans = Bans.read(self._oned.info)
         if not bans.documents(user):
             self.record(user, bans.note(user), [])

@@ -34,7 +34,10 @@ _PCI_MODEL_KEYS = ("VENDOR", "DEVICE", "CLASS")
 
 
 class VmResources(NamedTuple):
-    """A VM's ID and resources in a host's units: CPU in 1/100, memory in KiB, disk in MiB."""
+    """A VM's ID (``number``) and the resources that it needs.
+
+    The units are those of a host: CPU in 1/100, memory in KiB, disk in MiB.
+    """
 
     number: int
     cpu: int
@@ -48,7 +51,10 @@ class VmResources(NamedTuple):
 
 
 def resources_of(vm: Vm) -> VmResources:
-    """Return the resources that a VM needs. A VM's short XML has only CPU and memory."""
+    """Return the resources that a VM needs on a host.
+
+    For a VM from oned's short pool listing, only CPU and memory are known.
+    """
     return VmResources(
         vm.vm_id,
         int(vm.cpu * 100),
@@ -63,7 +69,10 @@ def resources_of(vm: Vm) -> VmResources:
 
 
 def _uses_system_datastore(disk: Element) -> bool:
-    """Return whether the scheduler charges a disk to the system datastore."""
+    """Return whether the scheduler charges a disk to the system datastore.
+
+    The rule is that of OpenNebula's VirtualMachineXML.cc.
+    """
     target_key = "LN_TARGET" if text_of(disk, "CLONE").upper() == "NO" else "CLONE_TARGET"
     return text_of(disk, target_key, "SYSTEM").upper() == "SYSTEM"
 
@@ -105,7 +114,10 @@ class HostCapacity:
         return number_of(self.element, f"HOST_SHARE/{path}", 0)
 
     def free_disk(self, datastore_id: int) -> float:
-        """Return the MiB that are free in a local datastore."""
+        """Return the free MiB in a local datastore, less what planned placements reserve.
+
+        Without a figure for that datastore, the host's overall free disk space counts.
+        """
         free_mib = self.element.findtext(f"HOST_SHARE/DATASTORES/DS[ID='{datastore_id}']/FREE_MB")
         if not free_mib and not self._host_share("DATASTORES/MAX_DISK"):
             return float("inf")  # the host has not reported its disk space
@@ -115,6 +127,8 @@ class HostCapacity:
 
     def rejections(self, vm: "HasVmResources", affinities: Affinities) -> "Iterator[str]":
         """Yield the reasons why a VM may not run on this host, regardless of capacity.
+
+        Each reason is a phrase to which the caller appends host names.
 
         :raises ValueError: the VM's requirements cannot be parsed.
         """
@@ -134,8 +148,8 @@ class HostCapacity:
     ) -> "list[dict[str, str]] | None":
         """Return the PCI devices that remain after placing ``vms``; None if one is missing.
 
-        The devices of the ``preempted`` VMs count as free. Devices are chosen as in
-        HostSharePCI.cc.
+        The devices of the ``preempted`` VMs count as free (``VMID`` -1). As in HostSharePCI.cc, a
+        request gets the first free device of its vendor, device and class, or else of its address.
         """
         preempted_ids = {str(vm.number) for vm in preempted}
         remaining = [
@@ -159,7 +173,10 @@ class HostCapacity:
     def shortage(
         self, vms: "Sequence[HasVmResources]", preempted: "Sequence[HasVmResources]" = ()
     ) -> str:
-        """Describe the resource that ``vms`` lack once ``preempted`` are gone; "" if none."""
+        """Return what the host lacks for ``vms`` once ``preempted`` are gone; "" if they fit.
+
+        The result is a phrase to which the caller appends host names.
+        """
         if sum(vm.memory for vm in vms) > self.memory + sum(vm.memory for vm in preempted):
             return "too little memory on"
         if sum(vm.cpu for vm in vms) > self.cpu + sum(vm.cpu for vm in preempted):

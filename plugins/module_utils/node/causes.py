@@ -5,7 +5,10 @@ from collections.abc import Iterable
 
 
 class Cause(str, enum.Enum):
-    """Where a failure originates: in the site, outside, or at a limit. Most serious first."""
+    """The cause of a failure, most serious first.
+
+    It is a fault of the site itself, a fault of an external system, or a limit that was reached.
+    """
 
     SITE = "site"
     OUTSIDE = "outside"
@@ -33,7 +36,11 @@ class Problem(str):
 
 
 def of_program(name: str, problem: str) -> Cause:
-    """Return the cause of a problem that a helper service reports."""
+    """Return the cause of a problem that the helper service ``name`` reports.
+
+    A plain string has no cause of its own. It counts as external if the service depends on external
+    systems, and otherwise as the site's fault.
+    """
     if isinstance(problem, Problem):
         return problem.cause
     return Cause.OUTSIDE if name in _OUTSIDE_PROGRAMS else Cause.SITE

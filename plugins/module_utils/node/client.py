@@ -296,6 +296,7 @@ def _unmarshal(reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
 
 
 def _error_text(error: BaseException) -> str:
+    """Return a short description of an error, for use inside a message."""
     if isinstance(error, (TimeoutError, socket.timeout)):
         return "no answer in time"
     if isinstance(error, OSError) and error.strerror:
@@ -324,6 +325,7 @@ def _parse_endpoint(endpoint: str) -> "tuple[str, int, str, bool]":
 
 
 def _tls_context(ca_file: "str | None", ca_pem: str) -> ssl.SSLContext:
+    """Return a TLS context that trusts the given CA, or else the system's trust store."""
     try:
         context = ssl.create_default_context(cafile=ca_file or None, cadata=ca_pem or None)
     except (OSError, ssl.SSLError) as error:

@@ -26,14 +26,20 @@ _COMPLETION_TIME = re.compile(
 
 
 class HostSurvey(NamedTuple):
-    """What a host reports over SSH: its boot time by this node's clock, and its running VMs."""
+    """What a host reports over SSH.
+
+    ``booted`` is its boot time by this node's clock, and ``guests`` are the IDs of its running VMs.
+    """
 
     booted: float
     guests: "frozenset[int]"
 
 
 def listed_hosts(key: str) -> "list[str]":
-    """Return a list from the settings: the ``fenced``, ``cluster`` or ``lvm`` hosts."""
+    """Return a list of host names from /etc/b2ct/host-failure.json.
+
+    ``key`` is ``fenced``, ``cluster`` or ``lvm``.
+    """
     try:
         return list(json.loads(Path(SETTINGS).read_text(encoding="utf-8"))[key])
     except FileNotFoundError:  # a deployment has updated the program, but not reached this role
@@ -71,7 +77,11 @@ def last_fencing(history: str, node_name: str) -> int:
 
 
 def fenced_by_cluster(host_name: str) -> float:
-    """Return when Pacemaker last fenced a host, by this node's clock; 0 if that is unknown."""
+    """Return when Pacemaker last fenced a host, by this node's clock; 0 if that is unknown.
+
+    The other cluster members are asked over SSH. Each also prints its current time, so that a
+    difference between the clocks cancels out.
+    """
     members = listed_hosts("cluster")
     if host_name not in members:
         return 0
@@ -90,7 +100,10 @@ def fenced_by_cluster(host_name: str) -> float:
 
 
 def fenced_at(host: Element) -> float:
-    """Return when a host was fenced in its current outage, by Pacemaker or b2ct; 0 if it wasn't."""
+    """Return when a host was fenced in its current outage, by Pacemaker or b2ct; else 0.
+
+    A recorded time that lies in the future is ignored.
+    """
     fenced_by_b2ct = number_of(host, f"TEMPLATE/{FENCED_AT}", 0)
     latest = max(
         fenced_by_b2ct if fenced_by_b2ct <= time.time() else 0,

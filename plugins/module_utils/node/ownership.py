@@ -22,6 +22,8 @@ def find_owned(
 ) -> "Element | None":
     """Return the named object of one of the owners, or else the one that b2ct created.
 
+    A name alone is not enough, because any user can create an object of that name.
+
     :param owners: user names, in order of preference.
     :param recorded_ids: the IDs of this kind of object in b2ct's record.
     """
@@ -39,6 +41,9 @@ def find_owned(
 class Ownership:
     """Picks the site's own object among OpenNebula objects that have the same name.
 
+    It relies on b2ct's record: a document in oned that lists the objects which b2ct has created
+    (``made``), or is about to create (``coming``).
+
     :param login: the name of the user who deploys.
     :param documents: that user's documents of the record's type.
     :param admins: the group oneadmin, whose members may have made the site's objects by hand.
@@ -47,6 +52,11 @@ class Ownership:
     def __init__(
         self, login: str, documents: "Iterable[Element]", admins: "Element | None"
     ) -> None:
+        """Parse b2ct's record in the oldest document; a damaged record counts as empty.
+
+        ``made`` lists created objects as [kind, ID]; ``coming`` lists planned ones as [kind, name,
+        owner].
+        """
         self._login = login
         members = [] if admins is None else admins.findall("USERS/ID")
         self._admin_ids = {number_of(member, ".") for member in members}
@@ -64,9 +74,11 @@ class Ownership:
     def find(
         self, kind: str, objects: "Iterable[Element]", name: str, owner: str = ""
     ) -> "Element | None":
-        """Return the site's object of a kind and name; ``owner`` is its configured owner.
+        """Return the site's object of a kind and name, or None.
 
-        Without an owner or any other match, an admin's object counts if it is the only one.
+        In order of preference, it belongs to ``owner`` (its owner in site.yml) or to the deploying
+        user, or b2ct has recorded its ID. Without an owner or any other match, an admin's object
+        counts if it is the only one.
         """
         same_name = [element for element in objects if text_of(element, "NAME") == name]
         # The record has an object's ID only after a deployment; until then, match by planned owner.

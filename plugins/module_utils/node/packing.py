@@ -103,7 +103,10 @@ def script(program: str) -> str:
 
 
 def script_of(file: Path) -> str:
-    """Like :func:`script`, but for a module with a ``main`` in another package."""
+    """Return a module of another package and its dependencies as one script.
+
+    The script is for ``python3 -c``, and calls the module's ``main``.
+    """
     imports = f"from b2ct_{file.parent.name}.{file.stem} import main"
     return f"{inline(file.stem, folder=file.parent)}{imports}\nmain()\n"
 

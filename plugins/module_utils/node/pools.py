@@ -130,7 +130,11 @@ def read_pools(query_oned: "Callable[..., Element]", login: str, record_type: in
 def _read_trimmed_pool(
     query_oned: "Callable[..., Element]", api_kind: str, root: Element
 ) -> "Iterator[Element]":
-    """Yield a pool's objects without secrets; note unreadable objects in ``root``."""
+    """Yield a pool's objects without secrets.
+
+    For each unreadable object, a ``LEFT_OUT`` element is added to ``root``. oned lists quotas as
+    separate elements; they are merged into their user or group.
+    """
 
     def on_skip(object_id: int, reason: str) -> None:
         note = SubElement(root, "LEFT_OUT")
@@ -160,7 +164,11 @@ def _read_trimmed_pool(
 
 
 def _trim(element: Element, salt: str) -> None:
-    """Remove secrets and unneeded attributes from an object's XML, in place."""
+    """Remove secrets and unneeded attributes from an object's XML, in place.
+
+    A user gets ``PROOF``, a salted hash, instead of the password. Of OneGate's key, only the prefix
+    that a ban has added is kept, as ``GATE_PREFIX``.
+    """
     if element.tag == "VM":
         tags = ("ID", "NAME", "UID", "GID", "HISTORY_RECORDS")
         element[:] = [child for child in element if child.tag in tags]

@@ -73,7 +73,11 @@ def _tokenize(text: str) -> "Iterator[str | Requirement]":
 
 
 def _parse_expression(tokens: "list[str | Requirement]", depth: int) -> Requirement:
-    """Pop operands joined by ``&`` and ``|`` from the reversed tokens; return a predicate."""
+    """Parse operands joined by ``&`` and ``|``, and return their combined predicate.
+
+    ``tokens`` is in reverse order, and is consumed from its end. As in OpenNebula, both operators
+    have the same precedence.
+    """
     first = _parse_operand(tokens, depth)
     later_operands = []
     while tokens and tokens[-1] in ("&", "|"):
@@ -106,7 +110,12 @@ def _parse_operand(tokens: "list[str | Requirement]", depth: int) -> Requirement
 
 
 def _compile_comparison(name: str, operator_sign: str, value: str) -> Requirement:
-    """Return a predicate that compares a host's attribute with a number or a glob pattern."""
+    """Return a predicate that compares a host's attribute with a number or a glob pattern.
+
+    ``@>`` is true if any occurrence of the attribute matches, while the other operators use only
+    the first. A missing attribute never matches. ``CURRENT_VMS`` tests whether a VM ID is on the
+    host.
+    """
     is_number = value[0] in "-0123456789"
     compare = _COMPARE[operator_sign]
     if max(len(name), len(value)) > _MAX_OPERAND_LENGTH:

@@ -34,7 +34,9 @@ def settings_of(name: str) -> Any:  # noqa: ANN401 - JSON
 def run_forever(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) -> NoReturn:
     """Call ``work`` in a loop, and publish the problems that it yields in the state file.
 
-    A :class:`Problem` carries its own cause; a plain string gets the service's default cause.
+    `b2ct verify` and the alerts read that file. A problem is logged only when it is new. A
+    :class:`Problem` carries its own cause, and a plain string gets the service's default cause.
+    After a OneError, the next round starts within 10 seconds.
     """
     previous_problems: list[Problem] = []  # novermin
     while True:
@@ -55,14 +57,22 @@ def run_forever(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) 
 
 
 def encode_state(problems: "list[Problem]", pause_s: float) -> str:
-    """Return the state file's JSON: a round's problems, their causes and the next deadline."""
+    """Return the JSON for a helper service's state file, after one round of its work.
+
+    It has the problems and their causes. ``due`` is the time after which the next round counts as
+    stuck.
+    """
     causes = [problem.cause.value for problem in problems]
     due = time.time() + pause_s + _MAX_ROUND_S
     return json.dumps({"problems": problems, "causes": causes, "due": due})
 
 
 def problems_from_state(name: str, state_json: str, now: float) -> "list[Problem]":
-    """Return a helper service's problems from its state file, including an overdue round."""
+    """Return the problems that a helper service has published in its state file.
+
+    The service rewrites the file after each round of its work. It is also a problem if there is no
+    file (``state_json`` is empty), or if the next round is overdue.
+    """
     if not state_json:
         return [Problem("it does not run, or has not ended its first round")]
     published = json.loads(state_json)

@@ -37,7 +37,11 @@ def password_hash(file: Path) -> str:
 
 
 def guard_mismatches(oned: Client) -> "list[str]":
-    """Describe each setting of oned that keeps the services from using the guard."""
+    """Describe each setting of oned that keeps the services from using the guard.
+
+    The guard is b2ct's local proxy in front of oned's API. The services are the web interfaces,
+    OneFlow and OneGate, which act for their users as serveradmin.
+    """
     user = oned.info("one.user.info", ID)
     mismatches = []
     hashes = {password_hash(file) for file in _auth_files(Path(oned.auth_file).parent)}
@@ -52,9 +56,10 @@ def guard_mismatches(oned: Client) -> "list[str]":
 
 
 def put_behind_guard(oned: Client) -> None:
-    """Point zone 0 to the guard, and give serveradmin the guard's auth driver.
+    """Make the services that act as serveradmin use the guard, b2ct's proxy for oned.
 
-    The password is replaced too, because users may have read the old one.
+    Point zone 0 to the guard, and give serveradmin the auth driver that accepts only calls which
+    the guard has approved. The password is replaced too, because users may have read the old one.
     """
     oned.call("one.zone.update", 0, f'ENDPOINT="{GUARD_ENDPOINT}"', 1)
     replace_password(oned, DRIVER)
@@ -63,7 +68,8 @@ def put_behind_guard(oned: Client) -> None:
 def replace_password(oned: Client, driver: str = "") -> str:
     """Set a new serveradmin password in oned, then in the auth files, and return it.
 
-    The old password is not needed, so a second run repairs an interrupted one.
+    With ``driver``, also change the account's auth driver. The old password is not needed, so a
+    second run repairs an interrupted one.
     """
     password = secrets.token_hex(32)
     folder = Path(oned.auth_file).parent
@@ -104,7 +110,10 @@ def accounts(oned: Client) -> "Iterator[Element]":
 
 
 def other_server_accounts(oned: Client) -> "dict[str, str]":
-    """Return the auth driver by name of each other enabled account that may act for users."""
+    """Return {name: auth driver} of the other accounts that may act for any user.
+
+    These are the enabled accounts, apart from serveradmin, whose driver starts with ``server``.
+    """
     return {
         printable(text_of(user, "NAME")): printable(text_of(user, "AUTH_DRIVER"))
         for user in accounts(oned)

@@ -40,7 +40,7 @@ def longest_wait_s(*, others_boot: bool) -> int:
 
 
 def is_usable(state: "set[str]") -> bool:
-    """Return whether a node has a worker that runs jobs, or that Slurm can give jobs to."""
+    """Return whether a Slurm node with these state flags runs jobs, or can be given some."""
     if state & OFF_STATES or state & {INVALID, "NOT_RESPONDING"}:
         return False
     return bool(state & {"MIXED", "ALLOCATED"}) or ("IDLE" in state and not state & BLOCKED_STATES)
@@ -91,9 +91,10 @@ def set_node_state(node: str, state: str, reason: str) -> None:
 
 
 def set_availability(nodes: NodeStates, drain_reason: str = "") -> None:
-    """Resume the powered-down nodes, or drain them so that Slurm chooses other nodes.
+    """Drain the Slurm nodes that have no VM, or resume them if ``drain_reason`` is empty.
 
-    :param drain_reason: why the nodes cannot get a VM now; empty to resume them.
+    Slurm then chooses other nodes while these cannot get a VM. ``drain_reason`` says why they
+    cannot.
     """
     if drain_reason:
         names = [

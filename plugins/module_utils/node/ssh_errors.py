@@ -55,6 +55,8 @@ _UNUSABLE_KEY = re.compile(r'Load key ".*|Identity file .* not accessible.*|no s
 def diagnose(stderr: str, login_command: str) -> Tuple[str, str]:
     """Return (reason, remedy) from ssh's stderr. An unreachable node gets no remedy.
 
+    If the login to a jump host has failed, the reason starts with ``AT_JUMP_HOST``.
+
     :param login_command: the command with which the admin logs in by hand.
     """
     lines = [line.strip() for line in stderr.splitlines() if line.strip()]

@@ -60,7 +60,11 @@ class Subject(NamedTuple):
         return self._replace(parts=self.parts[::-1])
 
     def matches(self, certificate: "Subject") -> bool:
-        """Return whether a certificate has this subject, in either order if none is known."""
+        """Return whether a certificate has exactly this subject DN.
+
+        If the order of this DN's attributes is unknown, as in the comma form, the reverse order
+        matches too.
+        """
         is_reversed = not self.is_ordered and certificate.parts == self.parts[::-1]
         return certificate.parts == self.parts or is_reversed
 
@@ -73,6 +77,9 @@ class Subject(NamedTuple):
 
 def read_subject(text: str) -> Subject:
     """Parse a subject DN in slash or comma form, which may begin with ``subject=``.
+
+    OpenSSL prints the comma form in either order. It is taken as reversed unless it starts with C,
+    DC or O.
 
     :raises ValueError: the text is not a subject DN.
     """
@@ -131,7 +138,11 @@ def _parse_comma_form(text: str) -> "tuple[tuple[str, str], ...]":
 
 
 def _decode_escape(match: Any) -> str:  # noqa: ANN401 - a match, whose type Python 3.6 cannot name
-    """Return the text that a matched escape sequence stands for."""
+    """Return the text that a matched escape sequence stands for.
+
+    The match's group is ``sign`` for an escaped punctuation mark, ``wide`` for a Unicode code
+    point, or ``bytes`` for hexadecimal bytes in UTF-8 or else Latin-1.
+    """
     digits = re.sub(r"[\\xXUW]", "", match.group())
     if match.lastgroup == "sign":
         return str(match.group("sign"))

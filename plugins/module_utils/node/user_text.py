@@ -124,7 +124,10 @@ def read_xml(text: str) -> Element:
 
 
 def read_unpruned(text: str) -> Element:
-    """Parse XML like :func:`read_xml`, but keep the elements that users have injected."""
+    """Parse XML like :func:`read_xml`, but keep the elements that users have injected.
+
+    If the text is not well-formed, try again after :func:`sanitize_xml`.
+    """
     try:
         return _parse_xml(text)
     except UnreadableError:
@@ -132,6 +135,7 @@ def read_unpruned(text: str) -> Element:
 
 
 def _parse_xml(text: str) -> Element:
+    """Parse XML with the hardened parser, or raise UnreadableError."""
     builder = TreeBuilder()
     parser = hardened_parser()
     parser.StartElementHandler = builder.start

@@ -43,7 +43,11 @@ class Affinities:
             )
 
     def _apply_policy(self, policy: str, vm_sets: "Sequence[frozenset[int]]") -> None:
-        """Record that sets of VMs must share one host (AFFINED) or avoid each other's hosts."""
+        """Record an AFFINED or ANTI_AFFINED rule between sets of VMs, and ignore any other.
+
+        AFFINED puts all of them on one host, together with the VMs already tied to them.
+        ANTI_AFFINED keeps each set away from the hosts of the other sets.
+        """
         if policy == "AFFINED":
             members = frozenset().union(*vm_sets)
             members = members.union(*(self.together.get(vm_id, ()) for vm_id in members))

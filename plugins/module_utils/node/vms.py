@@ -104,7 +104,10 @@ class Vm:
 
     @property
     def files(self) -> "list[Element]":
-        """The VM's disks that are files in the system datastore; see :func:`size_of`."""
+        """The VM's disks that are files in the system datastore.
+
+        Their sizes are user input, so read them with :func:`size_of`.
+        """
         disks = self.element.findall("TEMPLATE/DISK")
         return [disk for disk in disks if text_of(disk, "DISK_TYPE", "FILE") == "FILE"]
 
@@ -172,6 +175,9 @@ def read_in_ranges(
     last_id: int = -1,
 ) -> "Iterator[Element]":
     """Yield a pool's objects, splitting any range of IDs whose response is too large.
+
+    Real IDs are small, so a huge range is split near its start instead of in the middle. A single
+    object that is too large is reported to ``on_skip`` with its ID and a message.
 
     :param query_range: returns the objects between two IDs; -1 means no limit.
     """

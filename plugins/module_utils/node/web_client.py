@@ -90,7 +90,11 @@ class WebClient:
         body: "str | None" = None,
         headers: "dict[str, str] | None" = None,
     ) -> Response:
-        """Send a request; exit unless the response has an expected status."""
+        """Send a request, and exit unless the response has an expected status.
+
+        Status 429 is retried, because nginx rate-limits logins. Cookies are kept for later
+        requests.
+        """
         headers = dict(headers or {})
         if self.cookies:
             headers["Cookie"] = "; ".join(self.cookies.values())
@@ -107,7 +111,10 @@ class WebClient:
         return response
 
     def connection(self) -> http.client.HTTPConnection:
-        """Return a connection to the given address, with the URL's host for TLS and ``Host``."""
+        """Return a connection to the configured address, which stands in for the URL's host.
+
+        The ``Host`` header and the TLS verification still use the URL's host name.
+        """
         host = self.url.hostname or ""
         connection: http.client.HTTPConnection
         if self.url.scheme == "https":
@@ -145,6 +152,7 @@ class WebClient:
     def _send(
         self, method: str, path: str, body: "str | None", headers: "dict[str, str]"
     ) -> Response:
+        """Send one request on a new connection. Exit if the server does not answer."""
         connection = self.connection()
         try:
             connection.request(method, path, body and body.encode(), headers)
@@ -166,6 +174,7 @@ class ProxiedClient(Client):
         self._web = web
 
     def exchange(self, method: str, body: bytes, is_read_only: bool) -> bytes:
+        """POST an XML-RPC request to the web server's /RPC2, and return the response body."""
         headers = {"Content-Type": "text/xml"}
         response = self._web.request("POST", "/RPC2", body=body.decode(), headers=headers)
         return response.text.encode()

@@ -47,8 +47,9 @@ def removed_ranges_in_use(comparison: SiteComparison) -> Iterator[str]:
 def overlapping_ranges(comparison: SiteComparison, *, new: bool) -> Iterator[str]:
     """Describe each address range of the site that overlaps a range of another network.
 
-    Networks on different layer 2 segments may have the same addresses. An orphaned network without
-    a VLAN counts as being on every segment, because its bridge may have been renamed with it.
+    Networks on different layer 2 segments may have the same addresses. An orphaned network is one
+    that is no longer in site.yml. Without a VLAN it counts as being on every segment, because its
+    bridge may have been renamed with it.
 
     :param new: only for ranges that a deployment adds or enlarges.
     """
@@ -77,7 +78,11 @@ def overlapping_ranges(comparison: SiteComparison, *, new: bool) -> Iterator[str
 
 
 def _planned_networks(comparison: SiteComparison) -> list[_Network]:
-    """Return oned's networks and the site's new ones, with their ranges after deployment."""
+    """Return all networks with the address ranges that they will have after a deployment.
+
+    Start from oned's networks, without the ranges that were removed from a network in site.yml.
+    Then add the networks and ranges that site.yml requests.
+    """
     removed_ranges = set(comparison.orphaned_keys("range"))
     networks_by_id = {}
     for network_id, element in comparison.pools.all_of("network").items():
@@ -148,7 +153,12 @@ def foreign_rules(comparison: SiteComparison) -> Iterator[str]:
 
 
 def changed_image_sources(comparison: SiteComparison) -> Iterator[str]:
-    """Describe each image that was imported from another cloud image than site.yml names."""
+    """Describe each image that was imported from another cloud image than site.yml names.
+
+    b2ct's deployment record has each image's ``origin``: the name of its cloud image, or "" for
+    another source. An image without a recorded origin, or with the requested checksum, is not
+    reported.
+    """
     for desired, image_id, checksum_differs in _existing_images(comparison):
         desired_origin = desired.get("cloud_image") or ""
         origins = [
@@ -179,7 +189,11 @@ def changed_image_files(comparison: SiteComparison) -> Iterator[str]:
 def _existing_images(
     comparison: SiteComparison,
 ) -> Iterator[tuple[Mapping[str, Any], int, bool | None]]:
-    """Yield (settings, ID, whether the SHA-256 differs or None) per existing site image."""
+    """Yield (settings, ID, checksum differs) for each image of site.yml that oned has.
+
+    The last item is None unless both SHA-256 checksums are known. Images marked ``existing`` are
+    skipped.
+    """
     for desired in comparison.desired_objects("image"):
         element = comparison.pools.find("image", desired["name"], desired.get("owner") or "")
         if element is not None and not desired.get("existing"):

@@ -83,13 +83,16 @@ def has_disk_from(vm: Vm, datastore: Element) -> bool:
 
 
 def guarded_changes(datastore: Element, requested: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
-    """Return the old and new value of each changed attribute that data can depend on.
+    """Return {key: (old, new)} for each changed attribute that stored data can depend on.
+
+    Setting an attribute that had no value does not count, nor does another name for the same
+    server.
 
     :param datastore: the datastore's XML from oned, with its whole template.
 
     :param requested: its new attributes, including ``TYPE``, ``DS_MAD`` and ``TM_MAD`` if they are
-    to be set. A driver with ``update_tm_mad`` other than ``always`` does not belong here, nor does
-    the ``BRIDGE_LIST`` that follows from a SAN (``only_registered_bridges``).
+    to be set. Callers omit a driver whose option ``update_tm_mad`` is not ``always``, and the
+    ``BRIDGE_LIST`` that follows from a SAN (option ``only_registered_bridges``).
     """
     current = {"TYPE": type_of(datastore)}
     current.update({key: text_of(datastore, key) for key in ("DS_MAD", "TM_MAD")})
@@ -113,7 +116,8 @@ def _bridge_list_change(
 ) -> dict[str, tuple[str, str]]:
     """Return the change of ``BRIDGE_LIST``, if it would move where images are kept.
 
-    The ``fs`` driver keeps images on the hosts of ``BRIDGE_LIST``, or else on the front-end.
+    The ``fs`` driver keeps images on the hosts of ``BRIDGE_LIST``, or else on the front-end. So the
+    list must not become empty or stop being empty. It may gain a host only on a shared file system.
     """
     if text_of(datastore, "DS_MAD") != "fs" or "BRIDGE_LIST" not in requested:
         return {}

@@ -161,7 +161,10 @@ class Kind:
         """Raise an error if the object cannot be changed as the task requests."""
 
     def plan_extras(self, element: Element) -> ChangePlan:
-        """Return the plan for everything other than the settings and the template."""
+        """Return the plan for parts other than the settings and the template.
+
+        Subclasses override this hook. By default there are no such parts.
+        """
         return ChangePlan([])
 
     def before_step(self, step: Step) -> None:
@@ -179,7 +182,10 @@ class Kind:
         return printable(error) or "oned gives no reason"
 
     def check_deletion(self, element: Element) -> None:
-        """Raise an error if a deleted object that still exists shows that deletion failed."""
+        """Raise an error if the object's state shows that its deletion has failed.
+
+        ``wait_until_gone`` calls this hook while the object still exists. The default does nothing.
+        """
 
     # -- methods of all kinds --------------------------------------------------------------------
 
@@ -205,7 +211,8 @@ class Kind:
     def read_listed(self, listed: Element) -> Element | None:
         """Return the full XML of a pool entry, or None if the object has been removed since.
 
-        The keys that oned encrypts are added to ``secret_keys``.
+        A key whose value differs between the pool entry and the decrypted XML is one that oned
+        encrypts. It is added to ``secret_keys``, so that the diff hides it.
         """
         try:
             element = self.read(number_of(listed, "ID"))
@@ -223,9 +230,10 @@ class Kind:
     ) -> Element:
         """Poll until the object is ready, and return its XML.
 
-        :param started_at: the monotonic time from which ``wait_timeout`` counts.
+        A failure is an error, unless oned retries this type by itself (``recovers``). Then it is
+        only a warning. After a change (``just_changed``) it may be outdated, so polling continues.
 
-        :param just_changed: the object was just changed, so a reported failure may be outdated.
+        :param started_at: the monotonic time from which ``wait_timeout`` counts.
         """
         timeout_s = self.params["wait_timeout"]
         pause = 0.1
@@ -306,7 +314,7 @@ class Kind:
         return plan
 
     def requested_extras(self) -> dict[str, Any]:
-        """Return a new object's values for the diff, without settings and template."""
+        """Return the values that a new object's diff shows besides its settings and template."""
         return {}
 
     def _plan_template(self, element: Element, plan: ChangePlan) -> None:
@@ -396,7 +404,11 @@ def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: 
 
 
 def manage(module: AnsibleModule, resource: Kind, changes: list[str]) -> dict[str, Any]:
-    """Bring an object to the task's state, log to ``changes``, and return the result."""
+    """Bring an object to the task's ``state``, and return the module's result.
+
+    A description of each change is appended to ``changes``, so that it can be reported even after
+    an error.
+    """
     if resource.params["state"] == "absent" and not resource.absent_is_change:
         return _ensure_absent(module, resource, changes)
     return _ensure_present(module, resource, changes)

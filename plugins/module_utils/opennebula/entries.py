@@ -30,7 +30,11 @@ def run_with_entries(
     required_one_of: Sequence[Sequence[str]] = (),
     mutually_exclusive: Sequence[Sequence[str]] = (),
 ) -> None:
-    """Run a module that takes one object's options, or a list of them in ``entries``."""
+    """Run a module that takes one object's options, or a list of them in ``entries``.
+
+    Each entry is validated by itself, so that a bad one does not stop the others. At the top level,
+    ``entries`` can replace any required option, and excludes the options of a single object.
+    """
     entry_options = {
         key: spec for key, spec in {**kind.options, **options}.items() if key not in OWNERS_OPTION
     }
@@ -92,7 +96,11 @@ def _manage_entries(
 def _resource_for_entry(
     validator: ArgumentSpecValidator, module: AnsibleModule, task: Kind, entry: Mapping[str, Any]
 ) -> Kind:
-    """Validate an entry, mask its secrets in the output, and return its ``Kind`` instance."""
+    """Validate an entry, mask its secrets in the output, and return its ``Kind`` instance.
+
+    The instance gets the task's parameters, such as ``state`` and the connection, overridden by
+    those of the entry.
+    """
     set_options = {key: value for key, value in entry.items() if value is not None}
     secrets = [
         set_options.get(key) for key, spec in validator.argument_spec.items() if spec.get("no_log")

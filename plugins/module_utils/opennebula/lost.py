@@ -38,8 +38,9 @@ _DATA_LOSS_NOTES = {
 class Orphan:
     """An object or setting that site.yml no longer lists, and the steps that remove it.
 
-    ``users`` names whatever still uses it and blocks its removal. ``after`` has the kind and name
-    of other orphans that use it, and must be removed first.
+    ``users`` names whatever still uses it and blocks its removal. ``data`` says that removing it
+    loses data. ``after`` has the kind and name of other orphans that use it, and must be removed
+    first.
     """
 
     kind: str
@@ -77,7 +78,11 @@ def orphaned_access(comparison: SiteComparison) -> Iterator[Orphan]:
 
 
 def _leave_group_steps(comparison: SiteComparison, user_id: int, group_id: int) -> tuple[Step, ...]:
-    """Return the steps that remove a user from a group; none if the user must stay in it."""
+    """Return the steps that remove a user from a group; none if the user must stay in it.
+
+    A user stays in the primary group. The exception is an admin whom site.yml has dropped: that
+    user moves from oneadmin to ``users``, and must then stay there.
+    """
     user = comparison.pools.all_of("user")[user_id]
     description = (
         f"take user {text_of(user, 'NAME')!r} out of group"
@@ -129,9 +134,10 @@ def orphaned_ranges(comparison: SiteComparison, *, in_site: bool) -> Iterator[Or
 
 
 def orphaned_objects(comparison: SiteComparison, *, at_once: bool = False) -> Iterator[Orphan]:
-    """Yield the orphaned objects, each after the objects that use it.
+    """Yield the objects that b2ct created and site.yml has dropped, in order of removal.
 
-    :param at_once: an object counts as in use even if only orphans before it use it.
+    Each comes after the objects that use it. Use by an earlier, removable orphan does not block its
+    removal, unless ``at_once`` is set.
     """
     pools = comparison.pools
     removable: dict[tuple[str, int], tuple[str, str]] = {}
@@ -167,7 +173,12 @@ def orphaned_objects(comparison: SiteComparison, *, at_once: bool = False) -> It
 
 
 def orphaned_quotas(comparison: SiteComparison) -> Iterator[Orphan]:
-    """Yield the quota limits that site.yml has dropped, per user or group that remains."""
+    """Yield the quota limits that site.yml has dropped, per user or group that remains.
+
+    Each orphan has the steps that reset these limits. The owner's other limits are sent along,
+    because oned resets what a call omits. The owner kind ``default`` is the default quota of all
+    users.
+    """
     metrics_by_owner: dict[tuple[str, int], dict[tuple[str, str], list[str]]] = {}
     for owner_kind, owner_id, option, object_id, metric in comparison.orphaned_keys("limit"):
         kind = quotas.SECTIONS[option][1]
@@ -209,6 +220,7 @@ def orphaned_quotas(comparison: SiteComparison) -> Iterator[Orphan]:
 
 
 def _label(pools: Pools, kind: str, object_id: int) -> str:
+    """Name an object for messages, such as ``VM 7 (web)`` or ``image alma9``."""
     name = pools.name(kind, object_id)
     return f"VM {object_id} ({name})" if kind == "machine" else f"{kind} {name}"
 
@@ -248,7 +260,9 @@ def _removal_blockers(
 def _dependents(pools: Pools, kind: str, element: Element) -> Iterator[tuple[str, int]]:
     """Yield (kind, ID) of each object that depends on ``element``.
 
-    oned itself refuses only some removals of objects that are in use.
+    oned itself refuses only some removals of objects that are in use. So look at the ID lists in
+    the element's XML, at other objects that refer to it by ID, and at templates that refer to it by
+    name.
     """
     element_id = text_of(element, "ID")
     for other_kind, paths in _DEPENDENT_LISTS.get(kind, {}).items():

@@ -38,6 +38,7 @@ def _lower(value: Any) -> Any:  # noqa: ANN401 - parts of a template
 
 
 def _merge_value(requested: Any, current: Any) -> Any:  # noqa: ANN401 - parts of a template
+    """Return the value to send: a vector merged into the current one, or else as requested."""
     if isinstance(requested, Mapping) and isinstance(current, Mapping):
         return {**current, **requested}
     return requested
@@ -58,7 +59,10 @@ def _is_equivalent(requested: Any, current: Any, unordered: bool) -> bool:  # no
 
 
 def is_stored_as(requested: Any, current: Any) -> bool:  # noqa: ANN401 - as above
-    """Return whether oned has a text or vector as requested. Since 7.4, oned trims texts."""
+    """Return whether oned's current text or vector equals the requested one.
+
+    The request also matches without surrounding whitespace, because oned trims texts since 7.4.
+    """
     if isinstance(requested, Mapping) and isinstance(current, Mapping):
         return requested.keys() == current.keys() and all(
             is_stored_as(value, current[key]) for key, value in requested.items()
@@ -80,6 +84,7 @@ def _as_list(value: Any) -> list[Any]:  # noqa: ANN401 - as above
 
 
 def _sorted_texts(values: list[Any]) -> list[str]:
+    """Return texts and vectors as sorted strings, to compare lists regardless of order."""
     return sorted(
         repr(sorted(value.items())) if isinstance(value, Mapping) else str(value)
         for value in values

@@ -76,7 +76,11 @@ class NetworkWiring:
         return self.driver in _TAGGING_DRIVERS and len(self.port) > _MAX_DEVICE_NAME_LENGTH
 
     def collides_with(self, other: NetworkWiring) -> bool:
-        """Whether two networks share a bridge, a port or a tunnel, but not all of them."""
+        """Return whether two networks share some, but not all, of bridge, port and VXLAN ID.
+
+        They would then be joined by accident, or one would lose its uplink. Two networks with the
+        same wiring are fine.
+        """
         if not (self.port and other.port):
             return False
         same_bridge = bool(self.bridge) and self.bridge == other.bridge
@@ -107,6 +111,11 @@ class NetworkChange:
         template: Mapping[str, Any],
         clusters: Collection[int] = (),
     ) -> None:
+        """Work out the network's wiring ``before`` and ``after`` the change.
+
+        What the request omits stays as it is. Without any cluster, the network is in the default
+        cluster 0.
+        """
         self.name = name
         self.is_new = existing is None
         self._existing = Element("VNET") if existing is None else existing
@@ -124,7 +133,11 @@ class NetworkChange:
         )
 
     def attributes_to_reset(self) -> dict[str, str]:
-        """Return new values for the attributes that a changed driver would misinterpret."""
+        """Return new values for the attributes that a changed driver would misinterpret.
+
+        When a network stops tagging (802.1Q, VXLAN), its device, MTU and manual VLAN ID are
+        cleared. When it starts tagging, it gets a bridge named after the VLAN ID.
+        """
         old = self.before.driver
         new = self._template.get("VN_MAD")
         if old in _TAGGING_DRIVERS and new in _INTERCHANGEABLE_DRIVERS:
@@ -162,9 +175,10 @@ class NetworkChange:
         return self.after.vlan_id if has_new_device else ""
 
     def refuse_unusable_vlan_id(self, reserved_ids: Collection[int]) -> Iterator[Refusal]:
-        """Yield a refusal if the VLAN ID that oned chose is reserved, or makes too long a name.
+        """Yield a refusal if the network's automatic VLAN ID cannot be used.
 
-        Call this only for an edit that causes the conflict.
+        That is so if another network needs the ID (``reserved_ids``), or if it makes the device
+        name too long. Call this only for an edit that causes the conflict.
         """
         vlan_id = self.before.vlan_id
         if not self.has_automatic_vlan or vlan_id != self.after.vlan_id:
@@ -194,7 +208,11 @@ class NetworkChange:
                 )
 
     def _refuse_rewiring_in_use(self) -> Iterator[Refusal]:
-        """Yield a refusal if the driver or bridge changes while the network has leases."""
+        """Yield a refusal if the driver or bridge changes while the network has leases.
+
+        Addresses on hold (``VM`` is -1) do not count. A change between interchangeable drivers is
+        allowed.
+        """
         leases = self._existing.findall("AR_POOL/AR/LEASES/LEASE")
         active_leases = [lease for lease in leases if text_of(lease, "VM") != "-1"]
         if not active_leases:
@@ -226,6 +244,7 @@ class NetworkChange:
             yield self._vlan_refusal(new, fault)
 
     def _vlan_refusal(self, new_id: str, fault: str) -> Refusal:
+        """Return the refusal of a VLAN ID. ``fault`` continues "network NAME …"."""
         old_id = self.before.vlan_id
         message = f"network {self.name!r} {fault}"
         hint = f"correct site.yml; or, to give it another ID, {_RECREATE_HINT}"
@@ -295,7 +314,10 @@ def _lease_index(lease: Element, address_range: Element) -> int:
 
 
 def unchanged_networks(networks: Iterable[Element]) -> list[NetworkChange]:
-    """Return a no-op change for each network. Reservations, which users edit, are skipped."""
+    """Wrap existing networks as changes that change nothing, for the collision check.
+
+    Reservations are skipped, because users can edit them.
+    """
     return [
         NetworkChange(printable(text_of(network, "NAME")), network, {})
         for network in networks
@@ -308,7 +330,11 @@ def refusals(
 ) -> list[Refusal]:
     """Return the changes of a site's virtual networks that must not be made.
 
+    Check each network by itself first. Then check each new or rewired one for collisions with all
+    others, including those that site.yml does not list.
+
     :param networks: the value of ``opennebula_objects_networks``.
+
     :param new_vlans: the IDs of the VLANs that nodes are about to get.
     """
     refused: list[Refusal] = []

@@ -73,7 +73,11 @@ class Pools:
         return self._objects[kind]
 
     def find(self, kind: str, name: str, owner: str = "") -> Element | None:
-        """Return the site's object of this name, as the modules would choose it, or None."""
+        """Return the site's object of this name, or None.
+
+        Where names are unique only per owner, other users' objects of that name are ignored, just
+        as the Ansible modules ignore them.
+        """
         same_name = self._by_name[kind].get(name, [])
         if kind in OWNED_KINDS:
             return self._ownership.find(kind, same_name, name, owner)

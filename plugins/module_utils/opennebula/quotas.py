@@ -28,7 +28,11 @@ SECTIONS = {
 
 
 def unset_value(owner_kind: str, section: str) -> str:
-    """Return the value of an unset limit. The owner is ``user``, ``group`` or ``default``."""
+    """Return the value that oned shows for a quota limit that nobody has set.
+
+    That is -1 ("use the default") for a ``user`` or ``group``. It is -2 ("unlimited") for the
+    ``default`` quota itself, and for per-cluster limits.
+    """
     return _SPECIAL_VALUES[
         "unlimited" if owner_kind == "default" or section == CLUSTER else "default"
     ]

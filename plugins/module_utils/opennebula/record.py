@@ -39,10 +39,11 @@ _DEFAULT_VDC_RULES = ((["HOST"], ["MANAGE"]), (["NET"], ["USE"]), (["DATASTORE"]
 
 @dataclass
 class DeploymentRecord:
-    """What b2ct has done in OpenNebula.
+    """b2ct's record of what it has created in OpenNebula, stored there as a document.
 
-    ``made`` has the keys of what it has created, ``coming`` the desired items that it is about to
-    create, and ``locked`` the IDs of the users that it has disabled.
+    ``made`` has a key for each created thing: its kind and IDs, such as ``("image", 4)``.
+    ``coming`` has what b2ct is about to create, by kind and names, so that an interrupted run loses
+    nothing. ``locked`` has the IDs of the users that b2ct has disabled.
     """
 
     made: set[tuple[Any, ...]] = field(default_factory=set)
@@ -99,13 +100,20 @@ class DeploymentRecord:
 class SiteComparison:
     """Compares the objects in site.yml with those in oned, and with b2ct's record.
 
-    ``stored`` is the record as read, and ``record`` is the updated one. ``desired_keys`` has the
-    keys of everything that site.yml lists.
+    ``stored`` is the record as read, and ``record`` is the updated one. A key identifies a thing in
+    oned by kind and IDs, such as ``("image", 4)``. ``desired_keys`` has the keys of everything that
+    site.yml lists.
 
     :param lists: the site's objects, under the names of :data:`OBJECT_LISTS`.
     """
 
     def __init__(self, pools: Pools, lists: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
+        """Read b2ct's record of what it has created, and bring it up to date.
+
+        Forget what no longer exists in oned. Add what the last run announced (``coming``) and has
+        created, and existing things that b2ct adopts. What site.yml lists and oned still lacks
+        becomes the new ``coming``.
+        """
         self.pools = pools
         self.lists = lists
         self.stored = DeploymentRecord.read(pools)
@@ -141,14 +149,22 @@ class SiteComparison:
         return self.lists.get(f"{kind.replace(' ', '_')}s", ())
 
     def orphaned_keys(self, kind: str) -> list[tuple[Any, ...]]:
-        """Return the keys, without the kind, of what b2ct created and site.yml has dropped."""
+        """Return the ID tuples of a kind's things that b2ct created and site.yml has dropped.
+
+        Examples are ``(4,)`` for an image, and ``(user ID, group ID)`` for a ``member``. Unreadable
+        objects are left out.
+        """
         keys = ((kind, *key) for key in self.record.keys_of(kind))
         return [
             key[1:] for key in keys if key not in self.desired_keys and not self._is_unreadable(key)
         ]
 
     def foreign_rules(self) -> Iterator[int]:
-        """Yield the IDs of ACL rules not made by b2ct that a rule of the site would replace."""
+        """Yield the IDs of ACL rules not made by b2ct that a rule of the site would replace.
+
+        Such a rule has the same scope as one in site.yml, but other rights. The rules that oned
+        creates for the default VDC do not count.
+        """
         if self.stored.number is None:  # earlier releases kept no record
             return
         for rule in self.desired_objects("acl"):
@@ -162,7 +178,12 @@ class SiteComparison:
             )
 
     def desired_limits(self) -> Iterator[list[Any]]:
-        """Yield ``["limit", owner kind, owner, option, object, metric, value]`` per limit."""
+        """Yield a list for each quota limit in site.yml.
+
+        An example is ``["limit", "user", "ann", "datastores", "default", "SIZE", "100"]``: the
+        owner's kind and name, the quota option, the limited object's name, the metric and the
+        value. The object's name is "" for the option ``vm``.
+        """
         for quota in self.desired_objects("quota"):
             owner_kind = next((key for key in ("user", "group") if quota.get(key)), "default")
             for option, (section_name, kind) in quotas.SECTIONS.items():
@@ -184,7 +205,10 @@ class SiteComparison:
                         ]
 
     def keys(self, desired: Sequence[Any], *, exact: bool = True) -> list[tuple[Any, ...]]:
-        """Return the keys of the things in oned that match a desired item.
+        """Return the keys of the things in oned that match an item of site.yml.
+
+        The item is a kind followed by names, such as ``["member", "ann", "physics"]``. A key has
+        IDs instead, such as ``("member", 5, 100)``.
 
         :param exact: whether the rights of a rule and the value of a limit must be equal, too.
         """
@@ -217,7 +241,11 @@ class SiteComparison:
         )
 
     def _desired_items(self) -> Iterator[list[Any]]:
-        """Yield each object, image origin, range, membership, rule and limit of site.yml."""
+        """Yield everything that site.yml lists, each as a list of its kind and its names.
+
+        These are the objects, each image's ``origin`` (its cloud image), the address ranges, group
+        members and admins, ACL rules, and the quota limits that are set.
+        """
         for kind in KINDS:
             for settings in self.desired_objects(kind):
                 yield [kind, settings["name"], settings.get("owner") or ""]
@@ -259,7 +287,13 @@ class SiteComparison:
         )
 
     def _resolve_ids(self, kind: str, names: Sequence[Any], exact: bool) -> list[tuple[Any, ...]]:
-        """Translate the names in a desired item to the ID tuples of its matches in oned.
+        """Translate the names of an item of site.yml to the ID tuples of its matches in oned.
+
+        ``names`` is an item of ``_desired_items`` without its kind. For a ``range`` it is the
+        network, its owner, the range's addresses, and its index among ranges with the same
+        addresses. The last case is a quota ``limit``.
+
+        :param exact: whether the rights of a rule and the value of a limit must be equal, too.
 
         :raises OneError: a name does not exist.
         """
@@ -314,13 +348,21 @@ class SiteComparison:
         return self.pools.id_of(kind, name, owner or "")
 
     def _is_unreadable(self, key: Sequence[Any]) -> bool:
-        """Return whether a key's object cannot be read, so it is neither gone nor an orphan."""
+        """Return whether the object behind a key (kind, IDs…) exists but could not be read.
+
+        It then counts as neither gone nor orphaned. For a part of an object, such as a range or a
+        quota limit, that object decides.
+        """
         parent_kind = {"origin": "image", "range": "network", "member": "user", "admin": "user"}
         kind_and_id = key[1:3] if key[0] == "limit" else (parent_kind.get(key[0], key[0]), key[1])
         return tuple(kind_and_id) in self.pools.left_out
 
     def _exists(self, key: Sequence[Any]) -> bool:
-        """Return whether the thing that a key identifies still exists in oned."""
+        """Return whether the thing with a key (kind, IDs…) still exists in oned.
+
+        A quota limit has the key ``("limit", owner kind, owner ID, option, object ID, metric)``,
+        and exists as long as it is set. An ``origin`` exists as long as its image.
+        """
         kind = key[0]
         all_of = self.pools.all_of
         if kind == "range":
@@ -334,9 +376,11 @@ class SiteComparison:
         return key[1] in all_of("image" if kind == "origin" else kind)
 
     def _manageable_keys(self, desired: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Return the keys of a desired item that b2ct may record as its own.
+        """Return the keys (kind, IDs…) of an item of site.yml that b2ct may record as its own.
 
-        That excludes OpenNebula's built-in objects, other users' objects and the deploying user.
+        ``desired`` is a list such as ``[kind, name, owner]``. Excluded are other users' objects,
+        the deploying user, and OpenNebula's built-in objects, whose IDs are below the limit in
+        ``KINDS``.
         """
         kind = desired[0]
         keys = self.keys(desired)
@@ -349,7 +393,11 @@ class SiteComparison:
         return [key for key in keys if kind not in KINDS or key[1] >= KINDS[kind][2]]
 
     def _is_default_vdc_rule(self, desired: Sequence[Any]) -> bool:
-        """Return whether a desired item is an ACL rule that oned itself creates with a group."""
+        """Return whether an item of site.yml is an ACL rule that oned creates with a group.
+
+        The default VDC gives each new group such rules. The rule must exist already, or its group
+        must still be missing, so that oned will create both.
+        """
         if desired[0] != "rule":
             return False
         rule = desired[1]
@@ -361,14 +409,22 @@ class SiteComparison:
         )
 
     def _is_unmanaged_image(self, desired: Sequence[Any]) -> bool:
-        """Return whether a desired item is an ``existing`` image, which the site only uses."""
+        """Return whether an item of site.yml is about an image that the site only uses.
+
+        Such an image is marked ``existing``. ``desired`` starts with the item's kind and name.
+        """
         return desired[0] in ("image", "origin") and any(
             image.get("existing") and image["name"] == desired[1]
             for image in self.desired_objects("image")
         )
 
     def _should_adopt(self, desired: Sequence[Any], created: set[tuple[Any, ...]]) -> bool:
-        """Return whether an existing but unrecorded item should count as created by b2ct."""
+        """Return whether an item of site.yml that oned already has counts as created by b2ct.
+
+        If there is no record yet, everything does. Otherwise b2ct adopts only users and their
+        memberships, unless LDAP or SAML manages them, and the ``origin`` (source) of an image for
+        which ``created`` has none yet.
+        """
         if self.stored.number is None:  # earlier releases kept no record
             return True
         if desired[0] == "origin":

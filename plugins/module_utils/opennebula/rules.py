@@ -54,7 +54,10 @@ def encode_scope(rule: Mapping[str, Any], id_of: Callable[[str, str], int]) -> t
 
 
 def is_complete(masks: tuple[int, ...]) -> bool:
-    """Return whether all objects in a rule's scope exist. In check mode, they may not."""
+    """Return whether all objects that an ACL rule's bit masks refer to exist.
+
+    In check mode an object may not exist yet. Its mask then has the placeholder ``_NO_ID``.
+    """
     return all(mask & _NO_ID != _NO_ID for mask in masks)
 
 
@@ -89,7 +92,11 @@ def _encode_users(users: str, resolve_id: Callable[[str, str], int]) -> int:
 
 
 def _encode_resources(rule: Mapping[str, Any], resolve_id: Callable[[str, str], int]) -> int:
-    """Encode a rule's resource types and its ``which`` selector as a bit mask."""
+    """Encode a rule's resource types and its ``which`` selector as a bit mask.
+
+    The selector is ``*``, ``@group``, ``%cluster``, ``#ID`` or ``#name``. A name is possible only
+    with a single resource type.
+    """
     resources = sorted(set(rule["resources"]))
     type_bits = sum(RESOURCES[name] for name in resources)
     selector = rule.get("which", "*")

@@ -100,12 +100,16 @@ def scalar_text(value: Any, option_path: str) -> str:  # noqa: ANN401 - YAML dat
 
 
 def escaped_subject(subject: str) -> str:
-    """Return the subject of a certificate as the driver x509 has it: a blank is ``\\20``."""
+    """Return a subject DN as OpenNebula's x509 driver stores it, with blanks hex-escaped."""
     return re.sub(r"\s", lambda blank: f"\\{ord(blank[0]):x}", subject.strip(), flags=re.ASCII)
 
 
 def compose(template: Mapping[str, Any]) -> str:
-    """Serialize a normalised template for oned; as XML if a value ends in a backslash."""
+    """Serialize a normalised template for oned.
+
+    A value that ends in a backslash has no quoted form, so such a template is written as XML.
+    Leading blanks keep secrets out of oned's log, which shows the start of each argument.
+    """
     values = [value for _name, value in _flatten(template)]
     if any(value.endswith("\\") for value in values):
         if not all(values):
@@ -167,6 +171,7 @@ def _flatten(template: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _format_lines(template: Mapping[str, Any]) -> list[str]:
+    """Return a ``KEY=value`` line for each attribute, repeating the key for a list."""
     return [
         f"{key}={_format_value(item)}"
         for key, value in template.items()
@@ -185,6 +190,7 @@ def _quoted(value: str) -> str:
 
 
 def _as_xml(template: Mapping[str, Any]) -> str:
+    """Serialize a template as XML, with padding that keeps its values out of oned's log."""
     elements = []
     for key, value in template.items():
         for item in value if isinstance(value, list) else [value]:
@@ -229,12 +235,14 @@ class _TemplateParser:
         return match
 
     def name(self) -> str:
+        """Consume the key at the current position, and return it."""
         match = self.consume(_NAME)
         if match is None:
             raise self.error("a key")
         return match[0]
 
     def read_value(self) -> str:
+        """Consume a quoted or bare value, and return it unquoted."""
         match = self.consume(_QUOTED)
         if match is not None:
             return match[1].replace('\\"', '"')

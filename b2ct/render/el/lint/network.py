@@ -13,7 +13,7 @@ _NIC_PLACEHOLDER = re.compile(r"@\{nic:([^}]*)\}")
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems of the ``network`` lines."""
+    """Yield a finding for each unknown NIC in ``network`` lines, and if none has --activate."""
     for fragment_set in parsed.sets:
         if fragment_set.nics is not None:
             yield from _check_nic_names(fragment_set, _network_lines(fragment_set))
@@ -34,7 +34,11 @@ def _network_lines(fragment_set: FragmentSet) -> tuple[NumberedLine, ...]:
 
 
 def _check_nic_names(fragment_set: FragmentSet, lines: tuple[NumberedLine, ...]) -> Findings:
-    """Yield a finding for each device that is neither a node's NIC nor defined by these lines."""
+    """Yield a finding for each device in a node's ``network`` lines that does not exist.
+
+    A device must be a ``@{nic:NAME}`` placeholder for one of the node's NICs, or a bond, bridge or
+    team that these lines define.
+    """
     node_nics = fragment_set.nics or frozenset()
     virtual_devices: set[str] = set()
     for line in lines:

@@ -26,7 +26,11 @@ _UNSAFE_MESSAGES = {
 
 
 def problems(parsed: ParsedKickstart) -> Findings:
-    """Yield the problems with script headers, includes, unrendered Jinja and disabled security."""
+    """Yield a finding for each unsafe script or %include in a kickstart.
+
+    Scripts must stop the installation if they fail, keep security checks on, and remove the
+    installer's copies of the kickstart. No Jinja markup may be left.
+    """
     for section in parsed.sections:
         if section.name not in _SCRIPT_SECTIONS:
             continue
@@ -74,7 +78,11 @@ def _check_includes(parsed: ParsedKickstart) -> Findings:
 
 
 def _is_written_by_pre(parsed: ParsedKickstart, path: str) -> bool:
-    """Return whether %pre writes a file, as a fragment of every node or with a shell command."""
+    """Return whether a %pre script writes the file ``path``.
+
+    In b2ct's kickstarts, %pre writes one set of files (fragments) per node into ``FOLDER``, and
+    every set must have the file. Otherwise a redirection, ``tee`` or ``dd`` to the path counts.
+    """
     name = path.removeprefix(FOLDER)
     if parsed.sets and path.startswith(FOLDER):
         return all(name in fragment_set.fragments for fragment_set in parsed.sets)

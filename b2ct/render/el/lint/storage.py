@@ -47,7 +47,11 @@ def problems(parsed: ParsedKickstart) -> Findings:
 
 
 def _check_erasing(command: Command, only_use_commands: list[Command]) -> Findings:
-    """Yield findings for an erasing command, unless ``ignoredisk`` limits it to disks by ID."""
+    """Yield findings if a command, such as clearpart, could erase the wrong disk.
+
+    This is for commands that %pre does not generate, so no script has checked the disk. They are
+    safe only if ``ignoredisk --only-use`` (``only_use_commands``) names disks by ID.
+    """
     name = command.name
     if (
         name not in _ERASING_COMMANDS
@@ -98,7 +102,11 @@ def _check_disk_names(command: Command) -> Findings:
 
 
 def _check_storage_fragments(parsed: ParsedKickstart) -> Findings:
-    """Yield a finding if %pre's fragments use another disk than the chosen one, or no guard."""
+    """Yield findings if the storage commands that %pre writes could touch an unchecked disk.
+
+    They must name disks only by ``@{disk}`` placeholders, which %pre fills with the disks it has
+    chosen. Before it writes an erasing command, %pre must have checked that the disk may be erased.
+    """
     erases_disk = False
     for fragment_set in parsed.sets:
         for line in fragment_set.fragments.get("storage.ks", ()):
@@ -135,7 +143,12 @@ def _check_storage_fragments(parsed: ParsedKickstart) -> Findings:
 
 
 def _is_erasing_guarded(parsed: ParsedKickstart) -> bool:
-    """Return whether each function of %pre that writes fragments checks the disk first."""
+    """Return whether %pre always checks the disk before it writes the storage commands.
+
+    Each shell function that calls a writer must call that writer's guard first. For a server that
+    is not in site.yml (``profile_files``), the dialog must also ask for consent. A %pre that calls
+    neither ``node_files`` nor ``worker_files`` counts as unguarded.
+    """
     calls_by_function = _calls_by_function(parsed)
     for writer, guard in _WRITERS_AND_GUARDS:
         for calls in calls_by_function.values():
@@ -149,7 +162,10 @@ def _is_erasing_guarded(parsed: ParsedKickstart) -> bool:
 
 
 def _calls_by_function(parsed: ParsedKickstart) -> dict[str, list[str]]:
-    """Return, for each shell function in %pre, the first word of each line: its calls and more."""
+    """Return the first word of each line of each shell function in %pre, by function name.
+
+    This approximates the function's calls, in order. Keywords and assignments are included too.
+    """
     functions: dict[str, list[str]] = {}
     current_calls: list[str] = []
     for section in parsed.sections:

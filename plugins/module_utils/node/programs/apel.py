@@ -31,7 +31,11 @@ Record = Tuple[Receipt, str]
 
 
 def due_records(store: sqlite3.Connection, settings: Settings) -> Iterator[Record]:
-    """Yield the APEL records that must be sent. They contain no user-supplied text."""
+    """Yield (receipt, text) for each APEL record that must be sent.
+
+    A span is a period in which a VM ran; a receipt is the row for the table ``sent``. The records
+    contain no user-supplied text.
+    """
     spans = store.cursor()
     spans.row_factory = sqlite3.Row
     spans.execute(
@@ -51,7 +55,12 @@ def due_records(store: sqlite3.Connection, settings: Settings) -> Iterator[Recor
 def monthly_records(
     store: sqlite3.Connection, vm_spans: List[sqlite3.Row], settings: Settings
 ) -> Iterator[Record]:
-    """Yield a VM's cumulative record for each month, unless it was already delivered."""
+    """Yield (receipt, text) of a VM's cumulative record for each month, unless delivered.
+
+    ``vm_spans`` are the periods in which the VM ran. The receipt (VM UUID, month, status and
+    digest) is what the table ``sent`` stores. Before the month ``settings["open"]``, a record keeps
+    the status that was sent.
+    """
     first = vm_spans[0]
     wall_s = 0
     cpu_s = 0.0
@@ -101,7 +110,12 @@ def monthly_records(
 def due_messages(
     store: sqlite3.Connection, settings: Settings
 ) -> Iterator[Tuple[str, List[Receipt]]]:
-    """Yield the messages that must be sent, each with the receipts of its records."""
+    """Yield the APEL messages that must be sent, each with the receipts of its records.
+
+    A receipt is the row to store in the table ``sent`` after delivery. In ``meta``, ``counted`` is
+    the time of the last usage count, and ``origin`` the site name from which VM UUIDs are derived.
+    A month stays open to status changes until a day after its end.
+    """
     meta = dict(store.execute("SELECT key, value FROM meta"))
     if meta.get("format", 1) != 1:
         sys.exit(f"{USAGE_DB} has the format of a newer b2ct; deploy with that version")

@@ -42,7 +42,11 @@ _WAS_NAMED = "WAS_NAMED"
 
 
 class BanList(NamedTuple):
-    """A parsed ban list: user names and subject DNs, its date or 0, and any error."""
+    """A parsed ban list.
+
+    ``entries`` are normalized user names and subject DNs, ``date`` is its Last-Modified time or 0,
+    and ``fault`` says why it could not be fetched or fully parsed.
+    """
 
     entries: "frozenset[str]"
     date: int
@@ -85,7 +89,11 @@ def download(url: str, proxy: str) -> BanList:
 
 
 def parse(data: bytes, date: int) -> BanList:
-    """Parse a downloaded ban list. Valid lines are used even if other lines are invalid."""
+    """Parse a downloaded ban list. Valid lines are used even if other lines are invalid.
+
+    The result's ``fault`` names the first invalid line. A missing final line break sets ``doubt``,
+    because the list may be truncated.
+    """
     is_utf16 = data[:2] in (b"\xff\xfe", b"\xfe\xff")
     text = data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
     if text.lstrip()[:1] in ("<", "{", "["):
@@ -134,7 +142,10 @@ def _normalize_entry(text: str) -> str:
 
 
 def _entries_matching(user: Element, subjects: "dict[str, str]") -> "Iterator[str]":
-    """Yield every list entry that would ban the user: the name and the subject DNs."""
+    """Yield every list entry that would ban the user: the name and the subject DNs.
+
+    ``subjects`` maps user names to their DNs. Each DN is yielded in both orders of its parts.
+    """
     name = text_of(user, "NAME")
     yield name.casefold()
     # OpenNebula's own driver x509 keeps subjects as the password.
@@ -149,7 +160,11 @@ def _entries_matching(user: Element, subjects: "dict[str, str]") -> "Iterator[st
 def apply_list(
     oned: Client, settings: "dict[str, Any]", ban_list: BanList, now: float
 ) -> "Iterator[str]":
-    """Ban and unban users according to the list, and yield a message for each problem."""
+    """Ban and unban users according to the list, and yield a message for each problem.
+
+    A list cannot ban an admin, and never lifts a manual ban. It lifts a ban from an earlier list
+    only if it is complete and recent; see :func:`why_not_lifted`.
+    """
     manager = BanManager(oned, OneError, print)
     bans = Bans.read(oned.info)
     url = settings["url"]
@@ -192,16 +207,27 @@ def apply_list(
 def _ensure_banned(
     manager: BanManager, bans: Bans, user: Element, settings: "dict[str, Any]", date: float
 ) -> "Iterator[str]":
-    """Ban a listed user unless the ban is already fully in force; yield any problems."""
+    """Ban a listed user unless the ban is already fully in force; yield any problems.
+
+    In force means: recorded, OneGate key invalidated, account disabled, and no login token left. A
+    new ban also stores the list's date and the account's previous state, for lifting it later.
+    """
     name = text_of(user, "NAME")
     note = bans.note(user) if bans.documents(user) else ""
-    is_marked = GATE_PREFIX.match(text_of(user, "TEMPLATE/TOKEN_PASSWORD"))
-    if note and is_marked and not is_enabled(user) and user.find("LOGIN_TOKEN") is None:
+    is_onegate_key_invalid = GATE_PREFIX.match(text_of(user, "TEMPLATE/TOKEN_PASSWORD"))
+    if (
+        note
+        and is_onegate_key_invalid
+        and not is_enabled(user)
+        and user.find("LOGIN_TOKEN") is None
+    ):
         return
     note = note or f"{time.strftime('%Y-%m-%d %H:%M', time.gmtime())} UTC on {settings['url']}"
     was_enabled = is_enabled(user) and not bans.is_by_hand(user)
-    facts = {LISTED: date, _WAS_ENABLED: was_enabled, _WAS_NAMED: name in settings["users"]}
-    attributes: dict[str, Any] = {key: str(int(value)) for key, value in facts.items()}  # novermin
+    ban_details = {LISTED: date, _WAS_ENABLED: was_enabled, _WAS_NAMED: name in settings["users"]}
+    attributes: dict[str, Any] = {
+        key: str(int(value)) for key, value in ban_details.items()
+    }  # novermin
     for problem in manager.close(user, note, **attributes):
         yield Problem(f"{name}: {problem}")
     print(f"{name} is banned")
@@ -233,9 +259,10 @@ def _should_reenable(ban: Element, name: str, users: "dict[str, bool]") -> bool:
     """Return whether to enable an account when its ban is lifted.
 
     It must have been enabled before the ban, and not be disabled in, or removed from, site.yml.
+    ``users`` maps each user in site.yml to whether site.yml allows the account to be enabled.
     """
-    was_named = number_of(ban, f"TEMPLATE/{_WAS_NAMED}") == 1
-    return number_of(ban, f"TEMPLATE/{_WAS_ENABLED}") == 1 and users.get(name, not was_named)
+    was_in_site_yml = number_of(ban, f"TEMPLATE/{_WAS_NAMED}") == 1
+    return number_of(ban, f"TEMPLATE/{_WAS_ENABLED}") == 1 and users.get(name, not was_in_site_yml)
 
 
 def main() -> int:

@@ -46,6 +46,11 @@ class WorkerPool:
     """The VMs of one kind of workers, managed as that kind's OpenNebula user."""
 
     def __init__(self, endpoint: str, settings: "dict[str, Any]") -> None:
+        """Set up the pool with a client that logs in as the pool's own user.
+
+        ``nodes`` is the prefix of its Slurm node names, and ``overflows`` is whether jobs may burst
+        to another cloud. A VM is retired shortly before half of its lifetime (1800 s per hour).
+        """
         self.name = settings["name"]
         self.nodes = settings["nodes"]
         self.oned = Client(
@@ -57,7 +62,9 @@ class WorkerPool:
         self.retire_after_s = settings["lifetime_hours"] * 1800 - slurm.LIFETIME_MARGIN_S
 
     def find(self, kind: str, name: str, owner: str, owner_id: int = ALL) -> Element:
-        """Return an object by name and owner: any user can share an object of that name.
+        """Return the OpenNebula object of a kind that has this name and this owner.
+
+        The owner matters, because any user can share an object of the same name.
 
         :param owner: may be empty if ``owner_id`` is given.
         """
@@ -123,7 +130,11 @@ class WorkerPool:
             log(f"{name}: VM {vm_id} is removed: {reason}")
 
     def adjust(self) -> bool:
-        """Start and terminate VMs to match Slurm's nodes; return whether all starts worked."""
+        """Start and terminate VMs to match Slurm's nodes; return whether all starts worked.
+
+        With cloud bursting, a node whose VM is refused or waits too long for a host is powered
+        down, so that its jobs go to the other cloud.
+        """
         template, image_id = self.template()
         by_node = self.vms_by_node()
         # Read the nodes after the VMs: a VM that starts now belongs to a node that Slurm has just
@@ -168,7 +179,10 @@ class WorkerPool:
         return all_started
 
     def overflow(self, name: str) -> None:
-        """Power down a node that gets no VM, so that its jobs burst to another cloud, if any."""
+        """Power down a node that gets no VM, so that its jobs burst to another cloud.
+
+        The touched file records when this cloud was last full. Without bursting, nothing happens.
+        """
         if self.overflows:
             Path(CLOUD_FULL_DIR, self.name).touch()
             set_node_state(name, "power_down_force", "the cloud is full")
@@ -188,7 +202,11 @@ class WorkerPool:
 
 
 def adjust_all(only_check: bool = False) -> int:
-    """Start and terminate the VMs of all worker pools, and return the exit code."""
+    """Start and terminate the VMs of all worker pools, and return the exit code.
+
+    With ``only_check``, only look up each pool's template and image. If a pool with cloud bursting
+    fails, its Slurm nodes are drained, so that jobs go to the other cloud.
+    """
     syslog.openlog("b2ct-batch", syslog.LOG_PID, syslog.LOG_DAEMON)
     settings = json.loads(Path(FOLDER, "pools.json").read_text(encoding="utf-8"))
     complete = True

@@ -30,7 +30,11 @@ _HOST = re.compile(r"[a-z0-9.:\[\]-]{1,253}")
 
 
 def _lines_since(since: float) -> "Iterator[str]":
-    """Yield the log lines after a Unix time, including those in the last rotated log."""
+    """Yield Squid's log lines after a Unix time, including those in the last rotated log.
+
+    At most the last ``_MAX_BYTES`` are read. Each line starts with its Unix time, so it can be
+    compared as bytes.
+    """
     byte_budget = _MAX_BYTES
     since_text = b"%.3f" % since
     rotated = [LOG.with_name(LOG.name + suffix) for suffix in (".0", ".1")]

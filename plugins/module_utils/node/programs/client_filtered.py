@@ -9,7 +9,8 @@ from ..web_client import ProxiedClient, WebClient
 def main() -> None:
     """Exit with an error unless the API filter refuses a forbidden call.
 
-    If the filter is missing, oned refuses the invalid credentials, so nothing is created.
+    The filter forbids this template's value, ``]``. If the filter is missing, oned refuses the
+    invalid credentials, so nothing is created.
     """
     web = WebClient()
     try:

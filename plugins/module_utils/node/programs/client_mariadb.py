@@ -25,7 +25,10 @@ def _database_settings(oned_conf: str) -> "dict[str, str]":
 
 
 def main() -> None:
-    """Replace this process with MariaDB's client."""
+    """Test oned's database login by replacing this process with MariaDB's client.
+
+    The client prints "logged in". If oned uses SQLite, nothing is printed.
+    """
     settings = _database_settings(Path(sys.argv[1]).read_text())
     if settings["BACKEND"] != "mysql":
         return

@@ -42,7 +42,10 @@ class _OcciClient(WebClient):
         return connection
 
     def get(self, path: str, credentials: str, *expected: int) -> Response:
-        """Send an authenticated GET request; ``expected`` are the acceptable statuses."""
+        """Send an authenticated GET request; ``expected`` are the acceptable statuses.
+
+        A request over the Unix socket bypasses nginx, so it needs the headers that nginx would set.
+        """
         if self._socket_path:
             headers = {"X-Auth-Token": basic_token(credentials), "X-Forwarded-Proto": "https"}
         else:

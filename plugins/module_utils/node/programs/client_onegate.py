@@ -22,7 +22,7 @@ def _token_file(web: WebClient, vm_id: int) -> Path:
 
 
 def _vms_with_tokens(web: WebClient, endpoint: str) -> "list[int]":
-    """Return the IDs of some active VMs that have a token, in ascending order."""
+    """Return the IDs of the oldest and newest active VMs that have a OneGate token, ascending."""
     oned = Client(endpoint, login=web.login)
     try:
         vms = list(read_pool(oned.info, "one.vmpool.info", lambda *_skipped: None, state=_ACTIVE))
@@ -35,6 +35,7 @@ def _vms_with_tokens(web: WebClient, endpoint: str) -> "list[int]":
 
 
 def _check_wrong_token(web: WebClient, path: str) -> None:
+    """Exit with an error unless OneGate refuses an invalid token."""
     headers = {"X-ONEGATE-TOKEN": "wrong", "X-ONEGATE-VMID": "0"}
     response = web.request("GET", path, (401,), headers=headers)
     if response.text != "Not authorized":

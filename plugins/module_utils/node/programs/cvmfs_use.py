@@ -50,7 +50,10 @@ def _run(*argv: str) -> str:
 
 
 def _repository_config(name: str) -> str:
-    """Return a repository's settings, like ``cvmfs_config showconfig`` but much cheaper."""
+    """Return a CVMFS repository's settings.
+
+    ``cvmfs_config showconfig`` shows the same, but starts about a thousand processes.
+    """
     return _run("cvmfs2", "-o", "parse", name, "/")
 
 

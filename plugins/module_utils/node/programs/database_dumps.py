@@ -29,7 +29,11 @@ TIMESTAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)[.\d]*Z")
 
 
 def count_objects(file: Path) -> "dict[str, int] | None":
-    """Count the objects in a dump; None if it is damaged or incomplete."""
+    """Count the objects in a gzipped SQL dump; None if it is damaged or incomplete.
+
+    Terminated VMs are not counted. String literals are removed before rows are split, because they
+    may contain commas and parentheses.
+    """
     counts = dict.fromkeys(TABLES.values(), 0)
     verb = b""
     table = b""

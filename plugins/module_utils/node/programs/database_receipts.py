@@ -14,7 +14,12 @@ ROLES = ("opennebula_frontend", "opennebula_objects", "identity")
 
 
 def main() -> None:
-    """Remove the receipts of ``ROLES``, but keep the marker of a role that has not finished."""
+    """Make the next deployment rerun the roles whose work is in OpenNebula's database.
+
+    A deployment can skip a role that has a receipt, so the receipts of ``ROLES`` are removed from
+    the file in the first argument. An entry without ``hash`` marks a role that has started but not
+    finished, and is kept.
+    """
     file = Path(sys.argv[1])
     try:
         folder_fd = os.open(file.parent, os.O_RDONLY)

@@ -80,7 +80,11 @@ def run_level(node: str, level: "list[Device]", action: str) -> bool:
 
 
 def print_power_status(node: str, levels: "list[list[Device]]") -> int:
-    """Print the node's power status from the first level that answers; return the exit code."""
+    """Print whether the node has power, and return the exit code ON, OFF or FAILED.
+
+    The fencing levels are tried in order. The node is on if any device of a level says so, and off
+    only if all devices of that level say so.
+    """
     for level in levels:
         codes = []
         for device in level:
@@ -98,7 +102,11 @@ def print_power_status(node: str, levels: "list[list[Device]]") -> int:
 
 
 def switch_power(node: str, levels: "list[list[Device]]", action: str) -> int:
-    """Switch the node off or on, trying level after level, and return the exit code."""
+    """Switch the node off or on, trying one fencing level after another; return the exit code.
+
+    Success is ``ON`` (0) for any action. A reboot returns as soon as the node is off: a background
+    job switches it on again after ``OFF_TIME_S``.
+    """
     for level_number, level in enumerate(levels, 1):
         if run_level(node, level, "off" if action == "reboot" else action):
             power = "on" if action == "on" else "off"

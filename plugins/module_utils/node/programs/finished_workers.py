@@ -31,7 +31,10 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
 
 
 class RetryingClient(Client):
-    """A client that retries while oned is unreachable; this program's calls are repeatable."""
+    """A client that retries each call while oned is unreachable.
+
+    That is safe here, because all calls of this program can be repeated.
+    """
 
     def call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - what XML-RPC carries
         """Call a method, and retry with growing pauses while oned is unreachable."""

@@ -24,7 +24,9 @@ def update_copy(
 ) -> "Iterator[str]":
     """Update the local copy from a downloaded ban list, and yield the problems.
 
-    New bans are always added; bans are dropped only if the list is complete and recent.
+    The copy has a heading with the date of the newest list, then one banned name per line. New bans
+    are always added; bans are dropped only if the list is complete and recent. A faulty list never
+    creates the first copy, so the grid compute element (CE) admits nobody until a good one arrives.
     """
     text = copy_file.read_text(encoding="utf-8") if copy_file.exists() else ""
     first_line, _, body = (text or f"{HEADING} 0").partition("\n")

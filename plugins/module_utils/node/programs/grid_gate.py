@@ -62,7 +62,11 @@ class Issuer:
         self._lock = threading.Lock()
 
     def key(self, key_id: str) -> Any:  # noqa: ANN401 - RSA or EC
-        """Return the public key with this ID; refetch the keys if it is unknown or old."""
+        """Return the issuer's public key with this ID.
+
+        An unknown ID may be that of a new key, so the keys are then fetched again, as they are when
+        they have expired. Keys that are merely due for a refresh are fetched in the background.
+        """
         age_s = time.monotonic() - self._fetched_at
         if key_id not in self._keys or age_s > EXPIRY_S:
             self._refresh()
@@ -101,7 +105,11 @@ class Issuer:
 
 
 def has_required_claims(account: "dict[str, str]", claims: "dict[str, Any]") -> bool:
-    """Return whether a token has all claims that an account requires."""
+    """Return whether a token has the issuer, audience, group and scope that an account needs.
+
+    ``account`` is a local account's entry in the settings; only the claims that it names are
+    compared.
+    """
     offered = {
         "issuer": claims["iss"],
         "audience": claims["aud"],

@@ -55,7 +55,10 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
 
 
 def run(*argv: str) -> "subprocess.CompletedProcess[str]":
-    """Run a program and capture its output as text, in a way that works on Python 3.6."""
+    """Run a program, and capture its output as text.
+
+    The arguments ``capture_output`` and ``text`` are avoided, because Python 3.6 lacks them.
+    """
     pipe = subprocess.PIPE
     return subprocess.run(argv, stdout=pipe, stderr=pipe, universal_newlines=True, check=False)
 
@@ -101,7 +104,11 @@ def routers(host_name: str) -> "list[str]":
 
 
 def refuse_if_isolated(oned: Client, name: str) -> None:
-    """Raise an error if this node's own network may be the cause of the host's failure."""
+    """Raise an error if this node's own network may be the cause of the host's failure.
+
+    That is assumed if more than a quarter of the hosts (and more than one) have failed, or if
+    neither another host nor a router answers a ping.
+    """
     states = {
         text_of(host, "NAME"): text_of(host, "STATE")
         for host in oned.info("one.hostpool.info").findall("HOST")
@@ -139,7 +146,10 @@ def fence(name: str) -> None:
 
 
 def runs_elsewhere(oned: Client, vm: Vm) -> bool:
-    """Return whether another host reports a VM, as it can after a failed live migration."""
+    """Return whether another host reports a VM, as it can after a failed live migration.
+
+    oned lists such a VM among that host's ``ZOMBIES``.
+    """
     for host in oned.info("one.hostpool.info").findall("HOST"):
         is_zombie_there = str(vm.vm_id) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
         if is_zombie_there and text_of(host, "ID") != text_of(vm.last, "HID"):
@@ -159,7 +169,11 @@ def _disk_obstacle(oned: Client, vm: Vm, datastore_id: int) -> str:
 
 
 def reschedule(oned: Client, vm_id: int, host_id: int) -> bool:
-    """Reschedule a VM marked B2CT_RELAUNCH. Return False while oned thinks that it runs."""
+    """Reschedule a VM of a failed host if it has B2CT_RELAUNCH and can move.
+
+    Return False if the caller should try again, because oned does not yet show the VM as UNKNOWN.
+    Return True in all other cases, whether the VM was rescheduled or stays.
+    """
     vm = read_vm(oned, vm_id)
     if not vm.flag(RELAUNCH) or number_of(vm.element, "RESCHED") == 1:
         return True
@@ -182,7 +196,11 @@ def reschedule(oned: Client, vm_id: int, host_id: int) -> bool:
 
 
 def relaunch(oned: Client, vm_ids: "list[int]", host_id: int, timeout_s: int) -> bool:
-    """Reschedule the marked VMs as they turn UNKNOWN; return whether that worked for all."""
+    """Reschedule the VMs that have B2CT_RELAUNCH; return whether that worked for all.
+
+    Each must first turn UNKNOWN in oned. Raise an error if one has not done so within
+    ``timeout_s``.
+    """
     waiting = set(vm_ids)
     all_succeeded = True
     for remaining_s in range(timeout_s, -1, -5):
@@ -218,7 +236,9 @@ def active_vm_starts(oned: Client, vm_ids: "list[int]") -> "dict[int, int]":
 def ensure_vms_stopped(oned: Client, host_id: int, may_fence: bool) -> "list[int] | None":
     """Return the IDs of a failed host's VMs that are certainly off, fencing it if needed.
 
-    Return None if that cannot be known without fencing, and ``may_fence`` is false.
+    A host that answers over SSH is not fenced: only the VMs that its reboot has stopped are
+    returned. Any other host must have been fenced since its last VM started. Return None if that
+    needs fencing now, but ``may_fence`` is false.
     """
     host = oned.info("one.host.info", host_id, False)
     name = text_of(host, "NAME")
@@ -254,7 +274,10 @@ def ensure_vms_stopped(oned: Client, host_id: int, may_fence: bool) -> "list[int
 def handle_failed_host(
     oned: Client, host_id: int, options: argparse.Namespace, timeout_s: int
 ) -> bool:
-    """Wait for a failed host, then fence it; return whether all marked VMs were rescheduled.
+    """Make sure that a failed host's VMs are off, and relaunch those with B2CT_RELAUNCH.
+
+    The host gets ``options.cycles`` minutes to recover before it is fenced. Return whether all of
+    those VMs could be rescheduled.
 
     :param timeout_s: how long to wait for VMs that oned does not yet show as UNKNOWN.
     """

@@ -70,9 +70,11 @@ def hook_options(oned: Client) -> "argparse.Namespace | None":
 
 
 def volume_action(oned: Client, vm_id: int, host_id: int) -> str:
-    """Return ``activate``, ``forget`` or ``""`` for the held volumes of a VM.
+    """Return what b2ct-volumes should do for a VM that was on a host before its reboot.
 
-    The VM was on the host before its reboot; the result is an action of b2ct-volumes.
+    A rebooted host holds back its VMs' LVM volumes, because they may be active elsewhere by now.
+    The result is ``activate`` if the VM still belongs there, ``forget`` if it does not, and ``""``
+    if it is too early to tell.
     """
     try:
         vm = read_vm(oned, vm_id)
@@ -90,7 +92,10 @@ def volume_action(oned: Client, vm_id: int, host_id: int) -> str:
 
 
 def release_volumes(oned: Client, host: Element, folder: str) -> None:
-    """Activate the volumes of a VM that belongs on a host, or remove the host's links to them."""
+    """Activate a VM's held LVM volumes on a rebooted host, or make the host forget them.
+
+    That depends on whether the VM still belongs there. ``folder`` is ``DATASTORE_ID/VM_ID``.
+    """
     vm_id = int(folder.partition("/")[2])
     with exclusive_lock():
         action = volume_action(oned, vm_id, number_of(host, "ID"))
@@ -100,7 +105,11 @@ def release_volumes(oned: Client, host: Element, folder: str) -> None:
 
 
 def held_folders(host: Element) -> "list[str] | None":
-    """Return DATASTORE/VM for each VM with held volumes on a host; None if unreachable."""
+    """Return ``DATASTORE_ID/VM_ID`` for each VM whose LVM volumes a host holds back.
+
+    After a reboot, a host keeps them inactive until the front-end decides. Return None if the host
+    is unreachable.
+    """
     try:
         output = run_on(text_of(host, "NAME"), f"{VOLUMES_PROGRAM} held", "")
     except HostError as error:
@@ -117,9 +126,10 @@ def stopped_unexpectedly(vm: Vm) -> bool:
 
 
 def resume_after_reboot(oned: Client, vm_id: int) -> None:
-    """Resume a marked VM if its host's reboot has stopped it.
+    """Resume a VM that has B2CT_RELAUNCH, if its host's reboot has stopped it.
 
-    oned records a guest's own shutdown in the same way. The host's boot time tells them apart.
+    oned records a guest's own shutdown in the same way. The host's boot time tells them apart. A
+    deployment file written since the boot shows that the VM was resumed in between.
     """
     vm = read_vm(oned, vm_id)
     if not vm.flag(RELAUNCH) or not stopped_unexpectedly(vm):
@@ -140,7 +150,10 @@ def resume_after_reboot(oned: Client, vm_id: int) -> None:
 
 
 def run_logging_errors(subject: str, work: "Callable[[], bool | None]") -> bool:
-    """Run a step, log its error instead of raising it, and return whether it succeeded."""
+    """Run a step, and return whether it succeeded: it neither raised nor returned False.
+
+    An error is only logged, prefixed with ``subject``, so that it stops no other step.
+    """
     try:
         return work() is not False
     except (OneError, HostError) as error:
@@ -149,7 +162,11 @@ def run_logging_errors(subject: str, work: "Callable[[], bool | None]") -> bool:
 
 
 def release_all(oned: Client, hosts: "list[Element]") -> "set[int]":
-    """Release the held volumes of these hosts; return the VMs for which that may have failed."""
+    """Activate or forget the LVM volumes that these hosts have held back since a reboot.
+
+    Return the IDs of the VMs for which that may have failed, including all VMs of an unreachable
+    host.
+    """
     lvm_names = listed_hosts("lvm")
     lvm_hosts = [host for host in hosts if text_of(host, "NAME") in lvm_names]
     with ThreadPoolExecutor(MAX_PARALLEL_HOSTS) as threads:
@@ -165,7 +182,11 @@ def release_all(oned: Client, hosts: "list[Element]") -> "set[int]":
 
 
 def recover(oned: Client) -> bool:
-    """Activate held volumes, resume VMs and handle failed hosts; return whether all worked."""
+    """Do one round of recovery from host failures, and return whether all of it worked.
+
+    Activate the LVM volumes that rebooted hosts hold back. If the site has the host-failure hook,
+    also resume the VMs that a reboot has stopped, and do the hook's work for each host in ERROR.
+    """
     hosts = oned.info("one.hostpool.info").findall("HOST")
     hosts_up = {number_of(host, "ID"): host for host in hosts if text_of(host, "STATE") in _HOST_UP}
     options = hook_options(oned)

@@ -18,7 +18,11 @@ PLAIN_NAME = re.compile(r"[A-Za-z0-9_.@+!()*,?~\[\]-]+")
 
 
 def has_plain_name(request: bytes) -> bool:
-    """Return whether the user name in oned's auth request can map to only one account."""
+    """Return whether the user name in oned's auth request can map to only one account.
+
+    The LDAP driver also accepts % escapes, Unicode case variants and distinguished names. With
+    those, one person could get several accounts.
+    """
     try:
         return bool(PLAIN_NAME.fullmatch(text_of(read_xml(request.decode()), "USERNAME")))
     except (UnreadableError, UnicodeError):

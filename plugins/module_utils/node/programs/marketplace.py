@@ -92,7 +92,11 @@ def _sync_links(names: "set[str]") -> None:
 
 
 def _unshare_images(oned: Client, banned: "set[str]") -> None:
-    """Make banned authors' endorsed images private; oned cannot disable an image in use."""
+    """Make the endorsed images of banned authors private.
+
+    An endorsed image belongs to oneadmin, and names the owner of its appliance as the author. It is
+    not disabled, because oned cannot disable an image that a VM uses.
+    """
     for image in read_pool(oned.info, "one.imagepool.info", lambda *_: None, MINE):
         is_shared = any(
             text_of(image, f"PERMISSIONS/{scope}_U") == "1" for scope in ("GROUP", "OTHER")

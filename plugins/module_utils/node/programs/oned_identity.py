@@ -8,7 +8,7 @@ from ..user_text import text_of
 
 
 def main() -> None:
-    """Print oned's auth drivers, its groups and the enabled LDAP users as JSON."""
+    """Print oned's auth drivers, its groups and the enabled LDAP users (``people``) as JSON."""
     oned = OnedSession().client
     config = oned.info("one.system.config")
     groups = oned.info("one.grouppool.info").findall("GROUP")

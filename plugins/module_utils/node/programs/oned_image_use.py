@@ -13,7 +13,10 @@ from ..user_text import text_of
 
 
 def _describe(image: Element, ownership: Ownership) -> "dict[str, Any]":
-    """Return an image's entry for the report; the caller fills in its VMs."""
+    """Return an image's entry for the report.
+
+    ``ours`` is whether the image belongs to the site. The caller fills in the list of its VMs.
+    """
     return {
         "name": image.findtext("NAME"),
         "sha256": image.findtext("TEMPLATE/B2CT_SHA256"),
@@ -25,7 +28,11 @@ def _describe(image: Element, ownership: Ownership) -> "dict[str, Any]":
 
 
 def main() -> None:
-    """Print a JSON pair: the matching images, and a message for each unreadable object."""
+    """Print the images with the checksums in the arguments, each with the VMs that use it.
+
+    The output is a JSON pair: those images, and a message for each object that was too large to
+    read.
+    """
     session = OnedSession()
     ownership = session.ownership()
     images = {}

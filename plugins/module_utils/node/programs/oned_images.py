@@ -11,7 +11,11 @@ from ..user_text import text_of
 
 
 def main() -> None:
-    """Print the names of the site's images that exist in OpenNebula, as JSON."""
+    """Print the names of the site's images that exist in OpenNebula, as JSON.
+
+    An optional argument, a JSON object, has the owner of each image to look for, by name. Without
+    it, all images are considered.
+    """
     session = OnedSession()
     images = list(session.pool("one.imagepool.info"))
     ownership = session.ownership()

@@ -13,6 +13,7 @@ from ..user_text import text_of
 def _describe_network(
     network: Element, group_names: "dict[str | None, str | None]"
 ) -> "dict[str, object]":
+    """Return a network's settings, its security groups by name, and its cluster IDs."""
     keys = ("ID", "VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")
     group_ids = text_of(network, "TEMPLATE/SECURITY_GROUPS").split(",")
     return {
@@ -24,7 +25,10 @@ def _describe_network(
 
 
 def _describe_nic(vm: Element, nic: Element) -> "list[str | None]":
-    """Return [VM ID, network ID, driver, bridge]; a reservation counts as its parent."""
+    """Return [VM ID, network ID, driver, bridge] for a NIC.
+
+    For a NIC in a reservation, the ID is that of the parent network.
+    """
     network_id = nic.findtext("PARENT_NETWORK_ID") or nic.findtext("NETWORK_ID")
     return [vm.findtext("ID"), network_id, nic.findtext("VN_MAD"), nic.findtext("BRIDGE")]
 

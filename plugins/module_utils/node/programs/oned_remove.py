@@ -15,7 +15,10 @@ _ERROR_STATE = "5"
 
 
 def _wait_until_deleted(oned: Client, info_method: str, object_id: int) -> None:
-    """Wait until oned has deleted an object in the background; exit if that fails."""
+    """Wait until oned has deleted an object; exit on an error or a timeout.
+
+    oned deletes images and networks in the background, where the deletion can still fail.
+    """
     deadline = time.monotonic() + DELETION_TIMEOUT_S
     while True:
         try:
@@ -30,7 +33,10 @@ def _wait_until_deleted(oned: Client, info_method: str, object_id: int) -> None:
 
 
 def main() -> None:
-    """Make the calls in order, and stop at the first that fails."""
+    """Make the oned calls that remove a leftover object, and stop at the first that fails.
+
+    The argument is a JSON list of [method, arguments] pairs. Each deletion is awaited.
+    """
     session = OnedSession()
     for method, arguments in json.loads(session.arguments[0]):
         session.client.call(method, *arguments)

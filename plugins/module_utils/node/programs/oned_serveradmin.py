@@ -17,7 +17,11 @@ _DRIVERS_WITH_PASSWORD = (DRIVER, "server_cipher")
 
 
 def main() -> None:
-    """Change serveradmin's password in oned, or store the new password on a standby."""
+    """Change serveradmin's password in oned, or store the new password on a standby.
+
+    With the argument ``new``, change it and print it. Without, read it from standard input and
+    store it.
+    """
     session = OnedSession()
     oned = session.client
     if not session.arguments:

@@ -27,6 +27,7 @@ _IP_HEADER_SIZE = 20
 
 
 def _answers_ping(address: str) -> bool:
+    """Return whether an address answers one of five ICMP echo requests."""
     with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as icmp:
         for _attempt in range(5):
             icmp.sendto(_ECHO_REQUEST, (address, 0))

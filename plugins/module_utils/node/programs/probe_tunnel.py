@@ -13,7 +13,11 @@ _PAYLOAD_SIZE = 4 << 20
 
 
 def main() -> None:
-    """Test the VPN's firewall and a large echo transfer; print a line for each fault."""
+    """Test a VPN tunnel against the far end's echo service; print a line for each fault.
+
+    The far end first reports whether it can reach this node's ssh port, which must be closed. Then
+    it echoes a large payload, because with a wrong MTU only small packets get through.
+    """
     address = sys.argv[1]
     port = int(sys.argv[2])
     timeout_s = float(sys.argv[3])

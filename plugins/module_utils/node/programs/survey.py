@@ -72,7 +72,12 @@ def domains() -> "list[str]":
 
 
 def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str, Any]":
-    """Return this node's guests and VM folders by VM ID, its volumes and its image files."""
+    """Return this node's guests and VM folders by VM ID, its volumes and its image files.
+
+    The VM folders and image files are those in the datastores below ``folder``. The volumes are
+    OpenNebula's logical volumes, and its RBD images in ``pools``. ``unreadable`` lists the IDs of
+    the VMs whose XML cannot be parsed.
+    """
     guests = {}
     unreadable_vm_ids = set()
     for name in domains():

@@ -56,7 +56,10 @@ def _is_busy(kind: str, element: Element) -> bool:
 def busy_objects(
     query: "Callable[..., Element]", on_unreadable: "Callable[[int, str], object]"
 ) -> "Iterator[tuple[str, str]]":
-    """Yield a label such as ``VM 7`` and the name of each busy object; see :func:`read_pool`."""
+    """Yield (label, name) of each VM, image or appliance that waits for a driver.
+
+    A label looks like ``VM 7``. ``query`` and ``on_unreadable`` are passed to :func:`read_pool`.
+    """
     # VMs change fastest, so they are read last.
     for kind in ("marketapp", "image", "vm"):
         for element in read_pool(query, f"one.{kind}pool.info", on_unreadable):
@@ -66,7 +69,10 @@ def busy_objects(
 
 
 def _driver_processes() -> "Iterator[tuple[str, str]]":
-    """Yield label and script of each driver action that systemd would kill together with oned."""
+    """Yield (label, script) of each driver action that systemd would kill with oned.
+
+    An example is ``("process 4711", "tm/ssh/clone")``.
+    """
     for process in _PROC.glob("[0-9]*"):
         try:
             if b"/opennebula.service" not in (process / "cgroup").read_bytes():

@@ -68,6 +68,10 @@ class TrialVm:
         OpenNebula itself removes the VM after its lifetime. With a lifetime of 0 the VM stays, and
         has only the security groups of its template and network.
 
+        The result has the VM's ID (``number``), its SSH ``user``, the network ``driver``, and
+        whether SSH must come from the VM's bridge (``bridged``). The security groups should block
+        the port ``closed`` and admit the port ``control``. A port of 0 is not tested.
+
         :param probe: ``port`` is the SSH port, ``drivers`` are the network drivers that enforce
         security groups, and ``here`` says whether the VM may run on this host.
         """
@@ -127,6 +131,7 @@ class TrialVm:
         }
 
     def _read_pool(self, kind: str) -> "list[ElementTree.Element]":
+        """Return the objects of an OpenNebula pool, such as ``template`` or ``vn``."""
         # Unreadable objects are skipped; the caller then reports them as missing.
         return list(read_pool(self._oned.info, f"one.{kind}pool.info", lambda *_: None))
 
@@ -167,8 +172,9 @@ class TrialVm:
     def _attach_probe_group(self, ssh_port: int, *, bridged: bool) -> "tuple[int, int]":
         """Attach a security group that admits only the SSH client to the VM, which is on hold.
 
-        Return a port that stays closed, and a control port that is open although nothing listens on
-        it. If the VM's other groups leave no port closed, detach them.
+        Return (closed port, control port): the first stays blocked, and the second is open although
+        nothing listens on it. Both differ from the SSH port, and are 0 if the client's address is
+        unknown. If the VM's other groups leave no port closed, detach them.
         """
         vm = self._oned.info("one.vm.info", self._vm_id)
         address = address_of(vm, "NIC")
@@ -210,7 +216,11 @@ class TrialVm:
         return ""
 
     def keep(self) -> None:
-        """Mark the VM as kept for the admin, so that the cleanup leaves it running."""
+        """Leave the VM running for the admin, and exempt it from the cleanup.
+
+        The cleanup finds its VM by the attribute ``MARK``. Once that is overwritten, ``remove`` no
+        longer matches the VM.
+        """
         self._oned.call("one.vm.update", self._vm_id, f'{MARK}="{KEPT}"', 1)
         self.remove()
 
@@ -227,7 +237,11 @@ class TrialVm:
         return self._remove_marked(_is_leftover)
 
     def _remove_marked(self, mark_matches: Any) -> "list[int]":  # noqa: ANN401 - a function
-        """Remove the test VMs and security groups whose mark matches; return the VM IDs."""
+        """Remove selected test VMs and their security groups, and return the VM IDs.
+
+        Each has the attribute ``MARK``, which names the process that created it. ``mark_matches``
+        gets that value, and returns whether to remove the object.
+        """
         # Check the name too: the admin's other VMs can inherit the mark from a user's template.
         vms = read_vms(self._oned, lambda *_: None, owner=MINE)
         vm_ids = [
@@ -241,6 +255,7 @@ class TrialVm:
         return vm_ids
 
     def _terminate_and_wait(self, vm_id: int) -> None:
+        """Terminate a VM, and wait until it is DONE. Raise OneError after the timeout."""
         deadline = time.monotonic() + REMOVAL_TIMEOUT_S
         while True:
             vm = self._oned.info("one.vm.info", vm_id)
@@ -307,7 +322,11 @@ def _security_group_ids(vm: ElementTree.Element) -> "list[str]":
 
 
 def _closed_port(vm: ElementTree.Element, excluded_ports: "tuple[int, ...]") -> int:
-    """Return a TCP port that the first NIC's security groups block; 0 if there is none."""
+    """Return a TCP port that the first NIC's security groups block; 0 if there is none.
+
+    Search downwards from ``_HIGHEST_PROBE_PORT``, skipping ``excluded_ports`` and the range of each
+    inbound rule.
+    """
     group_ids = set(_security_group_ids(vm))
     if not group_ids:
         return 0  # without security groups, the driver allows everything
@@ -339,14 +358,17 @@ def _client_alias(nic: ElementTree.Element) -> ElementTree.Element:
 
 
 def _is_leftover(mark: str) -> bool:
-    """Return whether the process named in a mark ran on this host and has ended."""
+    """Return whether a test VM's creator ran on this host and has ended.
+
+    ``mark`` is the creator's ``HOST PID START_TIME``. The start time detects a reused PID.
+    """
     host, _, process = mark.partition(" ")
     pid, _, start_time = process.partition(" ")
     return host == socket.gethostname() and pid.isdecimal() and _start_time(pid[:10]) != start_time
 
 
 def _start_time(pid: "int | str") -> str:
-    """Return the start time of a process; an empty text if there is none."""
+    """Return a process's start time from /proc/PID/stat, or "" if it does not exist."""
     try:
         with Path(f"/proc/{pid}/stat").open() as file:
             return file.read().rpartition(")")[2].split()[19]
@@ -367,7 +389,10 @@ def read_requests() -> Any:  # noqa: ANN401 - an iterator, which Python 3.6 cann
 
 
 def serve(vm: TrialVm) -> None:
-    """Call the VM's method for each request, and remove the VM when the requests end."""
+    """Call the VM's method for each request, and remove the VM when the requests end.
+
+    The removal ignores signals, and is retried until it succeeds or times out.
+    """
     try:
         for method_name, *arguments in read_requests():
             try:
@@ -393,7 +418,7 @@ def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
 
 
 def main() -> None:
-    """Serve requests; a signal ends them, so that the VM is still removed."""
+    """Serve requests, turning signals into a normal exit so that the VM is still removed."""
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(signal_number, _exit_on_signal)
     serve(TrialVm(*sys.argv[1:4]))

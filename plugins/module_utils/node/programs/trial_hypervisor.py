@@ -98,6 +98,7 @@ def ssh_responds(address: str, port: int) -> bool:
 def _ssh_argv(
     address: str, port: int, user: str, key_file: str, connect_timeout_s: float
 ) -> "list[str]":
+    """Return the ssh command that logs in to the test VM with only the given key."""
     # Skip the host key check: the VM is new, and nothing secret is sent to it.
     options = (
         *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "LogLevel=ERROR"),
@@ -207,7 +208,12 @@ def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401
 
 
 def main() -> None:
-    """Read the request, wait for SSH, log in, and run the optional port probe and script."""
+    """Read the request, wait for SSH, log in, and run the optional port probe and script.
+
+    Progress is printed as JSON events. With ``bridge``, connect from that bridge with the address
+    ``own``. ``closed`` and ``control`` are ports that the security groups should block and admit.
+    After ``limit_s`` without a login, return without the event ``in``.
+    """
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(signal_number, _exit_on_signal)
     signal.signal(signal.SIGALRM, _on_alarm)

@@ -5,10 +5,9 @@ Usage: unpack USER SURVIVORS WRITTEN ASIDE [PATH...]
 Each file is written under a temporary name, and then renamed. The file SURVIVORS lists files that
 existed before the restore. These are kept, unless the file WRITTEN shows that a restore created
 them and they have not changed since. Replaced files are saved in ASIDE/replaced, or next to the new
-file. Archive members below a PATH go to ASIDE/not-restored. The program prints a JSON report. If
-SURVIVORS is the word "all", every existing file counts as listed.
+file. Archive members below a PATH go to ASIDE/not-restored. The program prints a JSON report.
 
-If SURVIVORS is the word "all", every file that is in place counts as listed.
+If SURVIVORS is the word "all", every existing file counts as listed.
 
 Earlier releases may have saved surplus blocks after a sparse file that shrank while tar read it.
 These are skipped, even if they look like the end of the archive, and the file is reported.
@@ -57,7 +56,11 @@ class CountingTarInfo(tarfile.TarInfo):
 
 
 def read_members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.TarInfo]":
-    """Yield all members. Append the path of each one with surplus blocks to ``damaged``."""
+    """Yield all members of an archive, and add the paths of damaged ones to ``damaged``.
+
+    A member is damaged if surplus blocks follow it. Earlier releases may have saved those after a
+    sparse file that shrank while tar read it. A truncated archive raises ReadError.
+    """
     previous_name = ""
     previous_end = 0
     invalid_before = 0
@@ -139,7 +142,11 @@ def file_fingerprint(path: str, status: os.stat_result) -> bytes:
 
 
 def local_owner_ids(member: tarfile.TarInfo) -> "tuple[int, int]":
-    """Return a member's UID and GID on this node, by name; ``(-1, -1)`` if not run as root."""
+    """Return the UID and GID that a member's user and group names have on this node.
+
+    A name that no longer exists gets ``NO_ACCOUNT_ID``, because its saved ID may now be somebody
+    else's. Only root can change owners, so any other user gets ``(-1, -1)``.
+    """
     uid = NO_ACCOUNT_ID if member.uname else member.uid
     gid = NO_ACCOUNT_ID if member.gname else member.gid
     with contextlib.suppress(KeyError):
@@ -150,7 +157,11 @@ def local_owner_ids(member: tarfile.TarInfo) -> "tuple[int, int]":
 
 
 def renumber_survivors(folder_fd: int, member: tarfile.TarInfo) -> None:
-    """Change the owner of a folder's existing files from the archive's IDs to this node's."""
+    """Give the existing files of a folder's owner the IDs which that user has now.
+
+    After a reinstall, the user may have other IDs than those in the archive's ``member``, while the
+    files that survived below the folder still have the old ones.
+    """
     uid, gid = local_owner_ids(member)
     for _, folders, files, parent_fd in os.fwalk(dir_fd=folder_fd):
         for name in folders + files:
@@ -171,6 +182,16 @@ class Unpacker:
         written_log: "IO[bytes]",
         aside_folder: str,
     ) -> None:
+        """Prepare to restore an archive.
+
+        :param survivors: the paths of files that existed before the restore and must be kept. None
+        means all existing files.
+
+        :param written_log: fingerprints of the files that a restore has written. These may be
+        replaced again.
+
+        :param aside_folder: receives backups of the replaced files.
+        """
         self.tar = tar
         self.written_log = written_log
         self.aside_folder = aside_folder
@@ -206,7 +227,10 @@ class Unpacker:
             raise OSError(error.errno, error.strerror, path) from None
 
     def _note_ownerless(self, member: tarfile.TarInfo, path: str) -> bool:
-        """Report a path, and return True, if it is the top of a deleted user's file tree."""
+        """Add a path to the report's ``ownerless`` list if its owner's account is gone.
+
+        Only the top of such a tree is listed. Return whether the path was added.
+        """
         ownerless_paths = self.report.get("ownerless")
         if local_owner_ids(member)[0] != NO_ACCOUNT_ID or (
             ownerless_paths and path.startswith(f"{ownerless_paths[-1]}/")
@@ -216,7 +240,11 @@ class Unpacker:
         return True
 
     def _restore_folder(self, member: tarfile.TarInfo, path: str, folder_fd: int) -> None:
-        """Set a folder's owner and mode from the archive, if this process may change them."""
+        """Set a folder's owner and mode from the archive, if this process may change them.
+
+        If the folder still has the archive's numeric IDs, but its owner now has others, the
+        existing files below it get the new IDs too.
+        """
         status = os.fstat(folder_fd)
         if os.geteuid() not in (0, status.st_uid):
             return
@@ -232,7 +260,9 @@ class Unpacker:
     def _restore_file(self, member: tarfile.TarInfo, path: str, folder_fd: int, name: str) -> None:
         """Restore a file or link via a temporary name, and back up the file that it replaces.
 
-        A file that survived is left alone, and reported if it differs from the archive.
+        A file in ``survivors`` existed before the restore. It is left alone, and reported if it
+        differs from the archive. The exception is a file that an earlier restore wrote and that has
+        not changed since.
         """
         try:
             existing = os.lstat(name, dir_fd=folder_fd)
@@ -287,7 +317,7 @@ class Unpacker:
                     self.report.setdefault("stale", []).append(path)
 
     def _has_newer_disk(self, vm_folder: str, folder_fd: int) -> bool:
-        """Return whether one of the VM's surviving disks differs from the archive."""
+        """Return whether a disk of the VM was kept although it differs from the archive."""
         disk_prefixes = [f"{vm_folder}/disk."]
         for name in os.listdir(folder_fd):
             # A persistent disk is a link to its image.
@@ -382,9 +412,11 @@ def refuse_newer_format(written_log: "IO[bytes]", log_path: str) -> None:
 def unpack(
     user: str, survivors_path: str, log_path: str, aside_folder: str, *excluded_paths: str
 ) -> "dict[str, Any]":
-    """Unpack standard input, and return the report.
+    """Unpack the tar archive on standard input below / as ``user``, and return the report.
 
-    The parameters are the command-line arguments that the module's docstring describes.
+    The file ``survivors_path`` lists existing files that must be kept, and the word "all" keeps
+    every one. The file ``log_path`` records what restores have written. ``aside_folder`` receives
+    replaced files, and the members below ``excluded_paths``.
     """
     survivors = Path(survivors_path).read_bytes() if Path(survivors_path).exists() else b""
     for directory in (Path(log_path).parent, Path(aside_folder)):

@@ -56,7 +56,10 @@ def point_tmpdir_to(folder: Path) -> None:
 
 
 def allow_imports(oned: Client, folder: Path) -> "Iterator[str]":
-    """Put the upload folder into each datastore's ``SAFE_DIRS``; yield a line per change."""
+    """Put the upload folder into the ``SAFE_DIRS`` of each image and file datastore.
+
+    It replaces any former upload folder there. Yield a line for each changed datastore.
+    """
     for datastore in oned.info("one.datastorepool.info"):
         safe_dirs = text_of(datastore, "TEMPLATE/SAFE_DIRS").split()
         # The trailing slash matters: the drivers compare only path prefixes.
@@ -109,7 +112,11 @@ def _remove(upload: Path) -> None:
 
 
 def _run(command: str, datastores: Path) -> "Iterator[str]":
-    """Link the upload folder or the fallback; ``tidy`` also cleans up and yields changes."""
+    """Point the web interface's tmpdir to the upload folder, or to /var/tmp on failure.
+
+    The command ``tidy`` also removes finished uploads and updates ``SAFE_DIRS``, and yields a line
+    for each change.
+    """
     try:
         folder = create_upload_folder(datastores)
     except OSError as error:
@@ -124,7 +131,7 @@ def _run(command: str, datastores: Path) -> "Iterator[str]":
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Run the program. Return 0, 1 on an error, or EX_TEMPFAIL if oned is unavailable."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
     )

@@ -29,7 +29,10 @@ def _unreachable_sites(settings: "dict[str, Any]") -> "list[dict[str, Any]]":
 
 
 def watch(settings: "dict[str, Any]") -> "Iterator[str]":
-    """Reconnect to unreachable sites, and yield a message for each that stays down."""
+    """Reconnect the VPN to unreachable sites, and yield a message for each that stays down.
+
+    WireGuard resolves a peer's name only once, so its endpoint is set again.
+    """
     reason_by_site = {}
     for site in _unreachable_sites(settings):
         reason_by_site[site["name"]] = f"no answer from {site['endpoint']}"

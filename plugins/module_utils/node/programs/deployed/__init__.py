@@ -11,7 +11,11 @@ from . import numbers, rules, state, storage
 
 
 def compare(options: "dict[str, Any]") -> "dict[str, Any]":
-    """Return the setting changes that must be refused, and facts to compare across nodes."""
+    """Compare the desired settings in ``options`` with what this node runs.
+
+    In the result, ``edits`` are the setting changes that must be refused. The other keys describe
+    the node's state, for comparison with other nodes.
+    """
     edits = [
         edit._asdict()
         for option, rule in {**rules.BY_OPTION, **storage.BY_OPTION}.items()

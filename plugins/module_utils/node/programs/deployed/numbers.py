@@ -8,7 +8,10 @@ from . import state
 
 
 def keep_numbers(desired: "dict[str, int]", deployed: "dict[str, int]") -> "dict[str, int]":
-    """Return each name's deployed number; a new name gets its desired or a free number."""
+    """Return a number for each desired name, such as a DRBD minor, keeping deployed numbers.
+
+    A new name gets its desired number if that is free, and otherwise another free one.
+    """
     numbers = dict(deployed)
     for name, number in desired.items():
         if name not in numbers:
@@ -20,7 +23,10 @@ def keep_numbers(desired: "dict[str, int]", deployed: "dict[str, int]") -> "dict
 
 
 def cluster_ids(members: "dict[str, Any]") -> "dict[str, int]":
-    """Return the deployed Corosync IDs of the members that keep their first address."""
+    """Return the deployed Corosync node IDs of the desired members, by name.
+
+    A member whose first address changes is left out.
+    """
     return {
         name: node_id
         for name, (node_id, addresses) in state.corosync_members().items()
@@ -29,7 +35,11 @@ def cluster_ids(members: "dict[str, Any]") -> "dict[str, int]":
 
 
 def pair_volumes(volumes: "list[dict[str, str]]") -> "list[dict[str, str]]":
-    """Return the volumes of an HA pair with their deployed devices, in the deployed order."""
+    """Return the volumes of an HA pair with their deployed devices, in the deployed order.
+
+    The desired DRBD minors follow from positions in a list, but a deployed volume must keep its
+    minor. If any device is not /dev/drbdN, the list is returned unchanged.
+    """
     desired_minors = {}
     for volume in volumes:
         match = re.fullmatch(r"/dev/drbd(\d+)", volume["device"])

@@ -39,7 +39,10 @@ class Edit(NamedTuple):
 
 
 def _check_hostname(new: str) -> "Iterator[Edit]":
-    """Refuse a new host name or domain while VMs, the HA pair or a cluster use the old one."""
+    """Refuse a new host name or domain while VMs, the HA pair or a cluster use the old one.
+
+    A new domain matters only to a running HA pair whose DRBD resources lack the new full name.
+    """
     old = state.hostname()
     if new.lower() in ("", old.lower()):
         return
@@ -69,8 +72,8 @@ def _check_pair_engine(new: str) -> "Iterator[Edit]":
 def _check_groups(groups: "list[str]") -> "Iterator[Edit]":
     """Refuse to remove the node from a cluster, SAN, front-end or NAT network in use.
 
-    The firewall would close the ports of a cluster that the node leaves, and the other members
-    would fence the node.
+    ``groups`` are the node's desired inventory groups. The firewall would close the ports of a
+    cluster that the node leaves, and the other members would fence the node.
     """
     engines = [engine for engine in ("heartbeat", "pacemaker") if f"pair_{engine}" in groups]
     yield from _check_pair_engine(engines[0] if engines else "none")
@@ -241,8 +244,9 @@ def _check_san(new: "dict[str, str]") -> "Iterator[Edit]":
 def _check_lvm(new: "dict[str, str]") -> "Iterator[Edit]":
     """Refuse another SAN driver or volume group while OpenNebula has LVM volumes.
 
-    This applies only if the role san has edited lvm.conf; otherwise the volume groups are the
-    admin's.
+    This applies only if the role san has written its ``hints`` line into lvm.conf; otherwise the
+    volume groups are the admin's. A SAN with GFS2 (the Pacemaker resource ``shared-files``) is left
+    to :func:`_check_gfs2`.
     """
     if '\thints = "none"' not in state.read_files("/etc/lvm/lvm.conf").splitlines():
         return
@@ -267,7 +271,11 @@ def _check_lvm(new: "dict[str, str]") -> "Iterator[Edit]":
 
 
 def _check_gfs2(new: "dict[str, str]") -> "Iterator[Edit]":
-    """Refuse to move, rename or drop the GFS2 file system, unless it is mounted and empty."""
+    """Refuse to move, rename or drop the GFS2 file system, unless it is mounted and empty.
+
+    ``new`` has the desired SAN settings. The deployed ones are read from the Pacemaker resource
+    that mounts GFS2.
+    """
     resource = state.pacemaker_resources().get("shared-files")
     if resource is None:
         return
@@ -321,7 +329,11 @@ def _check_datastore_path(new: str) -> "Iterator[Edit]":
 
 
 def _original_location(oned_conf: str, current: str) -> str:
-    """Return DATASTORE_LOCATION after the module oned_conf has undone its own change, if any."""
+    """Return the value that DATASTORE_LOCATION gets back when site.yml no longer sets it.
+
+    When the module oned_conf changes a setting, it notes the original value in a comment, as JSON.
+    Without such a comment, the current value stays.
+    """
     note = state.first_match(r'^# Changed by b2ct[^:]*: (\["DATASTORE_LOCATION".*)', oned_conf)
     if not note:
         return current

@@ -66,13 +66,16 @@ def _find(folder: str, *expression: str) -> "tuple[int, str]":
 
 
 def _first_file(folder: str) -> "tuple[int, str]":
-    """Return find's exit code and the first file in a folder, ignoring OpenNebula's probes."""
+    """Return find's exit code and the first file that it finds below a folder.
+
+    lost+found is ignored, and so is ``.monitor``, a file of OpenNebula's monitoring probes.
+    """
     skipped = ("-name", "lost+found", "-prune", "-o", "!", "-name", ".monitor")
     return _find(folder, *skipped, "!", "-type", "d", "-print", "-quit")
 
 
 def hidden_by_mount(folder: str) -> str:
-    """Return a file that a new mount would hide; ``""`` if the folder is a mount point."""
+    """Return a file that a mount on the folder would hide; ``""`` if none, or if it is mounted."""
     if f" {folder} " in read_files("/proc/mounts"):
         return ""
     _, file = _first_file(folder)
@@ -80,13 +83,20 @@ def hidden_by_mount(folder: str) -> str:
 
 
 def is_empty(folder: str) -> bool:
-    """Whether a datastore folder is known to have no files but those of OpenNebula's probes."""
+    """Return whether a folder is known to have no files but those of OpenNebula's probes.
+
+    A missing folder, for which find exits with 1, is empty. After any other failure of find, such
+    as a timeout, the folder does not count as empty.
+    """
     code, file = _first_file(folder)
     return not file and (code == 0 or (code == 1 and not node_path(folder).exists()))
 
 
 def vms(folder: str = DATASTORES) -> str:
-    """Return the VMs that run here, or else those with files here, such as ``VMs 3 and 4``."""
+    """Name the VMs that run on this node, as a phrase such as ``VMs 3 and 4``.
+
+    If none runs, name those that have files in the datastores below ``folder``.
+    """
     names = "\n".join(file.name for file in node_path("/run/libvirt/qemu").glob("one-*.xml"))
     ids = re.findall(r"one-(\d+)\.xml", names)
     if not ids:
@@ -146,7 +156,10 @@ def ca_key() -> str:
 
 
 def is_site_ca() -> bool:
-    """Whether this is a control node whose CA is the trusted one."""
+    """Return whether this is a control node that holds the site's certificate authority.
+
+    It must have the CA's key and OpenNebula's TLS folder, and must trust that same CA.
+    """
     is_trusted = (
         read_files("/etc/b2ct/ca/ca.pem").strip() == read_files("/etc/b2ct/tls/ca.pem").strip()
     )
@@ -197,7 +210,7 @@ def heartbeat_conf() -> str:
 
 
 def is_heartbeat_alone() -> bool:
-    """Whether Heartbeat knows that the other node has stopped."""
+    """Return whether Heartbeat reports the other node of the HA pair as dead."""
     nodes = re.findall(r"(?m)^node (\S+)", heartbeat_conf())
     return any(run_command("cl_status", "nodestatus", node)[1].strip() == "dead" for node in nodes)
 
@@ -235,7 +248,10 @@ def _parameters(resource: Element) -> "dict[str, str]":
 
 
 def pair_engine() -> str:
-    """Return ``heartbeat`` or ``pacemaker`` if an HA pair is running here; else ``""``."""
+    """Return ``heartbeat`` or ``pacemaker`` if an HA pair is running here; else ``""``.
+
+    A Pacemaker cluster is an HA pair if it has the pair's virtual IP, ``b2ct-address``.
+    """
     if heartbeat_conf():
         return "heartbeat"
     return "pacemaker" if "b2ct-address" in pacemaker_resources() else ""
@@ -285,7 +301,7 @@ def lvs_marks(keepalived_conf: str) -> "dict[str, int]":
 def relay_ports() -> "dict[str, int]":
     """Return the relay port of each cache in the workers' VPN, by cache address.
 
-    If a cache has several ports, the higher ones are leftovers.
+    If a cache has several ports, the first one counts: the higher ones are leftovers.
     """
     units = read_files("/etc/systemd/system/b2ct-tunnel-cache-*.socket")
     relays = re.findall(r"to the cache (\S+).*?ListenStream=\S+:(\d+)", units, re.DOTALL)

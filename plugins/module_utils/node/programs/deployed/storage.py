@@ -13,7 +13,10 @@ _CEPH_CONF = "/etc/ceph/b2ct.conf"
 
 
 def _devices_by_wwid(wwids: "Iterable[str]") -> "set[Path]":
-    """Return the block devices with these WWIDs; udev's wwn-0x links omit the first digit."""
+    """Return the block devices with these WWIDs.
+
+    The first digit of each WWID is ignored, because udev's ``wwn-0x...`` links omit it.
+    """
     suffixes = tuple(wwid[1:] for wwid in wwids)
     links = state.node_path("/dev/disk/by-id").glob("*")
     return {link.resolve() for link in links if link.name.endswith(suffixes)}
@@ -82,7 +85,11 @@ def _check_sbd_removal(has_no_sbd: bool) -> "Iterator[Edit]":
 
 
 def _check_sbd_timeouts(sbd: "dict[str, Any]", disk: str, header: str) -> "Iterator[Edit]":
-    """Refuse timeouts that differ from the SBD disk's header, unless it may be erased."""
+    """Refuse SBD timeouts that differ from those in the header of an SBD disk.
+
+    The change is allowed if SBD is stopped, and the setting ``erase`` names the disk with its
+    signature. ``header`` is the output of ``sbd dump``.
+    """
     signature = "SBD " + state.first_match(r"^UUID\s*:\s*(\S+)", header)
     if not state.is_running("sbd") and sbd["erase"].get(disk, "").startswith(signature):
         return

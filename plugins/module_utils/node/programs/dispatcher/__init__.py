@@ -21,7 +21,11 @@ MAX_HOLD_S = 6 * 3600
 
 
 def dispatch(cloud: DispatcherClient, users: "list[str]", backfill: Backfill) -> bool:
-    """Hold and release workers to keep within the limits; return whether any changed."""
+    """Hold and release worker VMs to keep within the limits; return whether any changed.
+
+    Each of ``users`` owns one kind of workers, and may have an equal share of ``MAX_PENDING``
+    pending. ``backfill`` limits the opportunistic users further, to the free capacity.
+    """
     pending = [vm for vm in cloud.list_vms(state=PENDING) if not vm.locked]
     held = [vm for vm in cloud.list_vms(state=HOLD) if not vm.locked]
     # Pending workers come first in each queue, so they stay pending if the limit allows.

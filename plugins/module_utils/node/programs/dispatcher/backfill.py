@@ -38,7 +38,10 @@ _READY_SYSTEM_DATASTORE = "DATASTORE[TYPE='1'][STATE='0']"
 
 
 class _PlacementAttempts:
-    """The hosts tried for a waiting VM; the scheduler may reject a host, as for NUMA."""
+    """The hosts that were tried for one waiting VM.
+
+    Several may be needed: the scheduler can reject a host for reasons unknown here, such as NUMA.
+    """
 
     def __init__(self) -> None:
         self._chosen_host: int | None = None  # novermin
@@ -48,16 +51,24 @@ class _PlacementAttempts:
         self.preempted_at: dict[int, float] = {}  # novermin
 
     def is_being_placed(self, now: float) -> bool:
-        """Return whether the VM has just got capacity, so the scheduler may be placing it."""
+        """Return whether the VM got capacity so recently that it is probably being placed.
+
+        During that time, the scheduler may still choose another host for it.
+        """
         return (
             self._chosen_host in self.fits_since
             and now - self.fits_since[self._chosen_host] < PLACEMENT_DELAY_S
         )
 
     def choose(self, costs: "dict[int, tuple[int, ...]]", now: float) -> "int | None":
-        """Return the host with the lowest preemption cost, skipping hosts tried in vain.
+        """Return the ID of the cheapest host to try for the VM, or None if no host is left.
 
-        The previous choice is kept if it costs no more. Return None if no host is left to try.
+        ``costs`` has a sort key for each host, starting with the number of active workers to
+        preempt there. The previous choice is kept if it preempts no more of them.
+
+        A host has failed if the VM still waits after having capacity there for
+        ``ATTEMPT_TIMEOUT_S``. Within ``ATTEMPT_WINDOW_S``, at most ``MAX_HOSTS`` hosts may fail,
+        and at most as many may lose workers.
         """
         self.fits_since = {
             host: since for host, since in self.fits_since.items() if now - since < ATTEMPT_WINDOW_S
@@ -99,7 +110,11 @@ class Backfill:
     def adjust(
         self, pending: "list[Vm]", queues: "dict[str, list[Vm]]", now: float
     ) -> "dict[str, list[Vm]]":
-        """Preempt workers for waiting regular VMs; return the queued workers that now fit."""
+        """Preempt workers for waiting regular VMs; return the queued workers that now fit.
+
+        Regular VMs are those of all users but the opportunistic ones. ``queues`` and the result
+        have the workers by user. A unit is a set of VMs that must be placed on one host together.
+        """
         if not self._users:
             return {}
         allowed: dict[str, list[Vm]] = {user: [] for user in self._users}  # novermin
@@ -142,7 +157,10 @@ class Backfill:
         return allowed
 
     def _waiting_regular_vms(self, pending: "list[Vm]") -> "list[Vm]":
-        """Return the waiting VMs that may preempt workers; first those from a failed host."""
+        """Return the waiting VMs that may preempt workers: unlocked and not opportunistic.
+
+        VMs that wait to be rescheduled away from a failed host come first, then the pending ones.
+        """
         hosts = self._cloud.oned.info("one.hostpool.info")
         failed_hosts = [
             host for host in hosts if number_of(host, "STATE") not in _SCHEDULABLE_STATES
@@ -160,7 +178,11 @@ class Backfill:
         return [vm for vm in waiting if vm.owner_name not in self._users and not vm.locked]
 
     def _preemptible_workers(self, now: float) -> "dict[int, Vm]":
-        """Return the preemptible workers by ID: those already ending, then the youngest."""
+        """Return the preemptible workers by ID: those already ending, then the youngest.
+
+        Left out are workers that someone other than their owner has locked, and those that hang:
+        they are neither running nor gone ``ATTEMPT_TIMEOUT_S`` after being told to terminate.
+        """
         if self._user_ids.keys() != set(self._users):
             pool = read_pool(self._cloud.oned.info, "one.userpool.info", lambda *_: None)
             ids = {text_of(account, "NAME"): number_of(account, "ID") for account in pool}
@@ -201,7 +223,8 @@ class Backfill:
     ) -> bool:
         """Pick a host for a unit of VMs, and terminate the workers that are in its way.
 
-        Return whether any workers must go. With ``defer``, none is terminated yet.
+        A unit is a set of VMs that must be placed on one host together. Return whether any workers
+        must go. With ``defer``, none is terminated yet.
         """
         vm = unit[0]
         attempts = self._attempts[unit[0].vm_id]
@@ -246,6 +269,10 @@ class _SiteCapacity:
     """The capacity of the hosts that the scheduler uses."""
 
     def __init__(self, cloud: DispatcherClient) -> None:
+        """Read the hosts, VM groups and system datastores from oned.
+
+        ``is_draining`` is whether a host that is being drained still has VMs.
+        """
         query_oned = cloud.oned.info
         hosts = list(query_oned("one.hostpool.info"))
         schedulable = [host for host in hosts if number_of(host, "STATE") in _SCHEDULABLE_STATES]
@@ -266,7 +293,11 @@ class _SiteCapacity:
         return self._affinities.together.get(vm.vm_id, frozenset()) - {vm.vm_id}
 
     def placement_unit(self, vm: Vm, waiting: "Sequence[Vm]") -> "list[Vm]":
-        """Return a VM and the waiting VMs of its VM group that must be placed with it."""
+        """Return a VM and the waiting VMs of its VM group that must be placed with it.
+
+        Affine VMs are placed together or not at all. But once one of them is on a host, each of the
+        others is placed alone.
+        """
         affine_ids = self._affine_vm_ids(vm)
         if not affine_ids or any(affine_ids & capacity.vm_ids for capacity in self.capacities):
             return [vm]
@@ -275,7 +306,9 @@ class _SiteCapacity:
     def placements(
         self, unit: "Sequence[Vm]", workers: "dict[int, Vm]"
     ) -> "Iterator[tuple[HostCapacity, list[VmResources]]]":
-        """Yield each host that can take a unit of VMs, with the workers to preempt there.
+        """Yield each host that can take all VMs of ``unit``, with the workers to preempt there.
+
+        If a host already has a VM to which they are affine, only such hosts are considered.
 
         :raises ValueError: the VM's scheduling requirements cannot be parsed.
         """
@@ -310,7 +343,10 @@ class _SiteCapacity:
                 yield capacity, victims
 
     def reserve_slots(self, worker: Vm) -> "Iterator[bool]":
-        """Reserve free capacity for one more such worker per iteration, until none is left."""
+        """Yield True for each further VM like ``worker`` that fits into the free capacity.
+
+        Each iteration reserves that capacity.
+        """
         try:
             capacities = [capacity for capacity, _ in self.placements([worker], {})]
         except ValueError:
@@ -344,6 +380,9 @@ def _is_ending(worker: Vm) -> bool:
 
 
 def _preemption_cost(victims: "list[VmResources]", workers: "dict[int, Vm]") -> "tuple[int, ...]":
-    """Return a sort key that prefers preempting the fewest, then youngest, active workers."""
+    """Return a sort key that prefers preempting the fewest, then youngest, active workers.
+
+    The key is (number of active victims, negated ID of the oldest of them, number of all victims).
+    """
     working_ids = [victim.number for victim in victims if not _is_ending(workers[victim.number])]
     return len(working_ids), -min(working_ids, default=0), len(victims)

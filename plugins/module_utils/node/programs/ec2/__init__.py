@@ -30,7 +30,11 @@ _LAUNCH_MARKER_DIR = "/run/b2ct-tokens"
 
 
 def main() -> int:
-    """Run the gateway as an unprivileged user; with a URL, print the users it refuses."""
+    """Run the EC2 gateway, or check a running one.
+
+    Without arguments, bind the privileged port, drop root, and serve for ever. With a URL as the
+    argument, send a test request there for each enabled user, and print those who are refused.
+    """
     settings = rounds.settings_of(NAME)
     if sys.argv[1:]:
         context = ssl._create_unverified_context()  # noqa: S323 - other checks judge the certificate

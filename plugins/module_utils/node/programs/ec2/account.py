@@ -32,7 +32,10 @@ def encode_metadata(metadata: "dict[str, Any]") -> str:
 
 
 def decode_metadata(element: Element, template: str) -> "dict[str, Any]":
-    """Return the strings and ``tags`` in an object's EC2 metadata, which is untrusted.
+    """Return the strings and ``tags`` that the gateway has stored in an object.
+
+    ``template`` is the XML section with the attribute. The object's owner can write anything there,
+    so malformed content is ignored.
 
     :raises NewerFormatError: a newer b2ct has written the metadata.
     """
@@ -78,7 +81,11 @@ class Account:
         self._rate_lock = threading.Lock()
 
     def __enter__(self) -> None:
-        """Admit a request, or raise RequestLimitExceeded if the user exceeds a rate limit."""
+        """Admit a request, or raise RequestLimitExceeded if the user exceeds a rate limit.
+
+        The rate limit is a leaky bucket: each request moves ``_busy_until`` ahead, and that may be
+        at most ``MAX_BURST`` requests ahead of the clock.
+        """
         with self._rate_lock:
             now = time.monotonic()
             if (
@@ -92,7 +99,11 @@ class Account:
         self._request_slots.release()
 
     def trusts(self, kind: str, element: Element) -> bool:
-        """Return whether an image or template is the user's own, or the site's."""
+        """Return whether an image or template is the user's own, or the site's.
+
+        It is the site's if its owner is one of the site's ``owners``, or the owner that the
+        settings give for its name.
+        """
         configured_owner = self._objects.get(kind, {}).get(text_of(element, "NAME"))
         return text_of(element, "UNAME") in (self.oned.user, configured_owner, *self._owners)
 

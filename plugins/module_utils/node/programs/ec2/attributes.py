@@ -37,7 +37,10 @@ def describe_instance_attribute(account: Account, request: Values) -> Values:
 
 
 def modify_instance_attribute(account: Account, request: Values) -> None:
-    """Handle ModifyInstanceAttribute: set the type or user data of a stopped instance."""
+    """Handle ModifyInstanceAttribute: set the type or user data of a stopped instance.
+
+    Any other attribute may only be set to the value that it already has.
+    """
     name, value = _requested_change(request)
     with account.lock:
         (instance,) = find_instances(account, [request["InstanceId"]])
@@ -53,7 +56,10 @@ def modify_instance_attribute(account: Account, request: Values) -> None:
 
 
 def _requested_change(request: Values) -> "tuple[str, Values]":
-    """Return name and new value of the attribute to modify, in either of EC2's two forms."""
+    """Return the name and the new value of the one attribute to modify.
+
+    EC2 has two forms: ``Attribute=userData&Value=...``, and ``UserData.Value=...``.
+    """
     changes = {
         key[0].lower() + key[1:]: part.get("Value", "") if isinstance(part, dict) else part
         for key, part in request.items()

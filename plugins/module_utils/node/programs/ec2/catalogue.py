@@ -45,10 +45,11 @@ def _trusted_objects(account: Account, kind: str) -> "list[Element]":
 
 
 def images(account: Account) -> "dict[str, Element]":
-    """Return the OS images by their AMI ID.
+    """Return the OS images (``TYPE`` 0) that the user may launch, by their AMI ID.
 
-    A name's AMI ID stays bound to the owner whose image first had it; a document of the user
-    records that image's ID and owner. Another owner's image of that name gets a different AMI ID.
+    An AMI ID is derived from the image's name, and stays bound to the owner whose image first had
+    it. A document of the user stores these bindings as "ID OWNER". Another owner's image of that
+    name gets a different AMI ID.
     """
     by_ami_id = {}
     with account.image_id_lock:
@@ -73,7 +74,10 @@ def images(account: Account) -> "dict[str, Element]":
 
 
 def _store_owners(account: Account, document: "Element | None", bindings: Values) -> None:
-    """Save the AMI ID bindings in the user's document; only warn if that is not allowed."""
+    """Save in the user's document which image and owner each AMI ID is bound to.
+
+    If the user is not authorized to write documents, only print a warning.
+    """
     text = write_template({"NAME": "b2ct-image-owners", ATTRIBUTE: encode_metadata(bindings)})
     try:
         if document is None:

@@ -60,7 +60,10 @@ class Gateway:
     def answer(
         self, method: str, target: str, headers: Message, body: bytes
     ) -> "tuple[int, bytes]":
-        """Handle a request; return HTTP status and body. Client input is never logged."""
+        """Authenticate an EC2 request and run its action; return HTTP status and body.
+
+        Errors and all actions except Describe* are logged, but never with text that a client wrote.
+        """
         log_prefix = "a request"
         try:
             request = Request(method, target, headers, body)

@@ -150,7 +150,11 @@ def describe_instances(account: Account, request: Values) -> Values:
 
 
 def describe_instance_status(account: Account, request: Values) -> Values:
-    """Handle DescribeInstanceStatus; a VM is healthy if its hypervisor reports it."""
+    """Handle the EC2 action DescribeInstanceStatus.
+
+    Oned knows only whether the hypervisor reports a VM, so a running VM is impaired only in the
+    state UNKNOWN.
+    """
     ids = request.get("InstanceIds")
     statuses = []
     for instance in find_instances(account, ids) if ids else _all_instances(account):
@@ -174,7 +178,8 @@ def describe_instance_status(account: Account, request: Values) -> Values:
 def _state_change(instance: Vm, target_states: "tuple[str, str]") -> Values:
     """Return an instance's previous and current state for a start, stop or terminate.
 
-    ``target_states`` has the transitional state and the final state.
+    ``instance`` was read before the action. ``target_states`` has the transitional state and the
+    final state, such as ``("stopping", "stopped")``.
     """
     before = state_of(instance)
     return {
@@ -215,7 +220,8 @@ def _has_persistent_disk(instance: Vm) -> bool:
 def _refuse_data_loss(instance: Vm) -> None:
     """Refuse to terminate an instance if oned would not save its persistent disk.
 
-    See DispatchManager::terminate for these states.
+    That is so for a failed VM, and for one that has run before and is now pending or on hold. See
+    DispatchManager::terminate.
     """
     if not _has_persistent_disk(instance):
         return
@@ -229,7 +235,10 @@ def _refuse_data_loss(instance: Vm) -> None:
 
 
 def terminate(account: Account, instance: Vm) -> None:
-    """Terminate an instance: gracefully if it has a persistent disk, otherwise hard."""
+    """Terminate an instance, which deletes its non-persistent disks.
+
+    The guest's shutdown is awaited only if it has a persistent disk.
+    """
     _run_vm_action(
         account, "terminate" if _has_persistent_disk(instance) else "terminate-hard", instance
     )
@@ -262,7 +271,11 @@ def start_instances(account: Account, request: Values) -> Values:
 
 
 def stop_instances(account: Account, request: Values) -> Values:
-    """Handle StopInstances. With Force, also end a shutdown that the guest ignores."""
+    """Handle the EC2 action StopInstances.
+
+    With ``Force``, also end a shutdown that the guest ignores. An ephemeral VM is refused, because
+    it would be terminated once it is off.
+    """
     target_states = ("stopping", "stopped")
     is_forced = request.get("Force")
     instances = _find_in_states(account, request, "running", *target_states)
@@ -300,7 +313,10 @@ def create_tags(account: Account, request: Values) -> None:
 
 
 def delete_tags(account: Account, request: Values) -> None:
-    """Handle DeleteTags. A key without a value matches any value; no ``Tags`` deletes all."""
+    """Handle the EC2 action DeleteTags.
+
+    A key without a value matches any value. A request without ``Tags`` deletes all tags.
+    """
 
     def is_kept(key: str, value: str) -> bool:
         to_delete = request.get("Tags") or [{"Key": key}]

@@ -36,7 +36,10 @@ def read_key_pairs(account: Account) -> "list[Values]":
 
 
 def _store_key_pair(account: Account, request: Values, public_key: str, digest: bytes) -> Values:
-    """Store a public key as a new key pair, and return its name, fingerprint and ID."""
+    """Store a public key as a new key pair, and return its name, fingerprint and ID.
+
+    ``digest`` is the fingerprint as bytes. The key pair becomes a document of the user in oned.
+    """
     name = request["KeyName"]
     fingerprint = ":".join(f"{byte:02x}" for byte in digest)
     if not re.fullmatch("[ -~]{1,255}", name):

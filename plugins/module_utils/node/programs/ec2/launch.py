@@ -95,7 +95,11 @@ def _template_overrides(account: Account, request: Values, metadata: Values) -> 
 
 
 def _recent_instances(account: Account) -> "list[Vm]":
-    """Return the user's VMs, including terminated VMs whose client tokens still count."""
+    """Return the user's VMs, including terminated VMs whose client tokens still count.
+
+    A token counts for ``TOKEN_LIFETIME_S`` after the launch. Terminated VMs are read in pages; if
+    oned lists the newest first, reading stops at a page that reaches beyond that age.
+    """
     instances = list(vm.read_vms(account.oned, lambda *_: None, extended=False, owner=vm.MINE))
     offset = 0
     while True:
@@ -125,7 +129,11 @@ def _launch_marker(account: Account, name: str, count: int) -> Path:
 def _launch_instance(
     account: Account, template_id: int, name: str, overrides: str, marker: Path
 ) -> Vm:
-    """Instantiate a template, and return the VM. The marker stays if the call times out."""
+    """Instantiate a template, and return the new VM.
+
+    The ``marker`` file exists during the call. After a timeout it stays, because oned may still
+    create the VM, and a retry must not launch a second one.
+    """
     marker.touch()
     timed_out = False
     try:
@@ -150,7 +158,12 @@ def _launch_instance(
 
 
 def run_instances(account: Account, request: Values) -> Values:
-    """Handle RunInstances. A repeated client token returns the instances already launched."""
+    """Handle the EC2 action RunInstances.
+
+    The VMs are named after the hash of the client token. So a repeated request finds and returns
+    the instances that were already launched. After a lost call to oned, it first waits until
+    ``account.unsettled_until``, because that call's VM may still appear.
+    """
     _validate(request)
     token = request.get("ClientToken", "")
     name = "ec2-" + hashlib.sha256((token or str(uuid.uuid4())).encode()).hexdigest()[:24]
@@ -205,7 +218,8 @@ def _launch_up_to(  # noqa: PLR0917
 ) -> None:
     """Launch VMs until ``launched`` has ``count`` entries.
 
-    As in EC2, all of them are terminated if MinCount is not reached.
+    As in EC2, all of them are terminated if MinCount is not reached. They are also renamed, so that
+    a retry with the same client token does not find them.
     """
     try:
         while len(launched) < count:

@@ -33,7 +33,8 @@ def is_busy(instance: Vm) -> bool:
 def state_of(instance: Vm) -> str:
     """Return a VM's EC2 state name.
 
-    EC2 has no failure state, so a failed VM is shown as stopped, for the client to terminate.
+    EC2 has no failure state, so a failed VM is shown as stopped, for the client to terminate. An
+    ephemeral VM that has powered off counts as shutting down, because it is to be terminated.
     """
     if instance.state == vm.DONE:
         return "terminated"

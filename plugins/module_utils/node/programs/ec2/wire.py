@@ -27,7 +27,11 @@ def load_model() -> Any:  # noqa: ANN401 - botocore has no types
 
 
 def read_request(operation: Any, parameters: "dict[str, str]") -> Values:  # noqa: ANN401
-    """Convert flat query parameters into the nested values that a boto3 caller passes."""
+    """Convert flat query parameters into the nested values that a boto3 caller passes.
+
+    A name such as ``Filter.1.Name`` is a path in a tree, whose leaves have their text under the key
+    ``.``. ``operation`` is botocore's model of the action.
+    """
     tree: dict[str, Any] = {}  # novermin
     for name, value in parameters.items():
         if name not in COMMON_PARAMETERS:

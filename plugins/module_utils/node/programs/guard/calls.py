@@ -22,7 +22,10 @@ _PARSE_ERRORS = (
 
 
 class Call(NamedTuple):
-    """An XML-RPC call to oned. ``login`` is the credentials; ``arguments`` follow them."""
+    """An XML-RPC call to oned.
+
+    ``login`` is its first parameter, the credentials. ``arguments`` are the remaining parameters.
+    """
 
     method: str
     login: str
@@ -37,6 +40,7 @@ def read_call(body: bytes) -> Call:
     tags = []
 
     def start_element(tag: str, attributes: "dict[str, str]") -> None:
+        """Pass an XML element to the unmarshaller, and enforce the limit on elements."""
         tags.append(tag)
         if len(tags) > _MAX_ELEMENTS:
             raise RejectionError("the call has too many parameters")

@@ -92,7 +92,9 @@ _READ_LOCK = threading.Lock()
 def with_safe_devices(call: Call, as_caller: "Callable[[Call], Client]") -> Call:
     """Validate the disk and image attributes in a call's templates, and return the call.
 
-    If the call saves a VM as a template, the inherited attributes are removed.
+    If the call saves a VM as a template (``onevm save``), the admin-only attributes that the VM
+    inherited from datastores and networks are removed. ``as_caller`` returns an oned client with
+    the call's credentials.
 
     :raises RejectionError: the call has a value that only an admin may set.
     """
@@ -107,7 +109,8 @@ def with_safe_devices(call: Call, as_caller: "Callable[[Call], Client]") -> Call
 def _checked_template(call: Call, text: str, as_caller: "Callable[[Call], Client]") -> str:
     """Validate one template argument, and return the text to pass on to oned.
 
-    Admins may set any value, and users may keep the values that the object already has.
+    Admins may set any value, and users may keep the values that the object already has. oned is
+    asked about those two exceptions only if a value would be refused or dropped.
     """
     template = templates.read(text)
     if call.method == "one.image.allocate":
@@ -154,13 +157,20 @@ def _check_appliances(
 
 
 def _saves_a_vm(call: Call, template: templates.Template) -> bool:
-    """Return whether this is the last call of save_as_template in virtual_machine_ext.rb."""
+    """Return whether the call is the last step of ``onevm save``.
+
+    That step (save_as_template in virtual_machine_ext.rb) appends SAVED_TEMPLATE_ID to a template.
+    """
     appends = call.method == "one.template.update" and call.arguments[2:3] == (_APPEND,)
     return appends and "SAVED_TEMPLATE_ID" in dict(template)
 
 
 def _marked_values(template: templates.Template) -> "Iterator[Value]":
-    """Yield (path, value) pairs; prefix image-only paths that occur in a volatile disk."""
+    """Yield a template's (path, value) pairs, marking those that a volatile disk must not have.
+
+    Paths such as ``DISK/SOURCE`` belong only in a disk from an image. In a volatile disk (type FS
+    or SWAP) they get ``_VOLATILE_PREFIX``, so that :func:`_violation` refuses them.
+    """
     for attribute in template:
         values = list(templates.values([attribute]))
         types = {value.strip().upper() for path, value in values if path == "DISK/TYPE"}
@@ -170,7 +180,10 @@ def _marked_values(template: templates.Template) -> "Iterator[Value]":
 
 
 def _violation(call: Call, path: str, value: str) -> str:
-    """Return why an ordinary user may not set this attribute value; ``""`` if allowed."""
+    """Return why an ordinary user may not set this attribute value; ``""`` if allowed.
+
+    Some paths are only for admins. Others have a rule: a regex for the value, and its description.
+    """
     if not value:
         return ""
     is_image = call.method.startswith("one.image.")
@@ -214,9 +227,10 @@ def _stored_values(call: Call, oned: Client) -> "Iterator[Value]":
 def _without_inherited(
     template: templates.Template, stored: "Counter[Value]"
 ) -> templates.Template:
-    """Return the template without the attributes that a VM inherits.
+    """Return the template without the attributes that a VM inherits from datastores and networks.
 
-    Values that the stored template already has are kept, because oned insists on them.
+    ``stored`` counts the (path, value) pairs in the stored template. As many of those are kept,
+    because oned insists on them.
     """
 
     def is_kept(path: str, value: str) -> bool:

@@ -17,6 +17,9 @@ _HARMLESS_TEXT = re.compile(r"(?!_)[\w.-]*", re.ASCII)
 def filter_call(call: Call, driver_of: "Callable[[object], str]") -> Call:
     """Validate each string parameter by its kind; return the call with rewritten templates.
 
+    The kinds, from ``methods.PARAMETERS``, are template, name, text and password. A password may
+    contain ``]]>`` only if oned stores just its hash.
+
     :param driver_of: asks oned for the authentication driver of an account.
     :raises RejectionError: only an admin may make this call.
     """
@@ -44,14 +47,20 @@ def filter_call(call: Call, driver_of: "Callable[[object], str]") -> Call:
 
 
 def _check_unknown(label: str, argument: object) -> None:
-    """Refuse a parameter of unknown kind unless all of its strings are harmless."""
+    """Refuse a parameter of unknown kind unless all of its strings are harmless.
+
+    A harmless string is a plain word, which is safe wherever oned stores it.
+    """
     for value in argument if isinstance(argument, list) else [argument]:
         if isinstance(value, str) and not _HARMLESS_TEXT.fullmatch(value):
             raise RejectionError(f"{label} is a text that the filter does not know for this method")
 
 
 def _sanitized_template(method: str, text: str) -> str:
-    """Validate every value in a template, and return the template in unambiguous form."""
+    """Validate every value in a template, and return the template in unambiguous form.
+
+    The text is written anew, so that oned cannot parse it differently than the filter did.
+    """
     template = templates.read(text)
     for path, value in templates.values(template):
         check_attribute(path, value, names_object=not method.endswith(".update"))
@@ -59,7 +68,11 @@ def _sanitized_template(method: str, text: str) -> str:
 
 
 def _password_driver(call: Call, driver_of: "Callable[[object], str]") -> object:
-    """Return the auth driver under which oned would store the call's password."""
+    """Return the auth driver under which oned would store the call's password.
+
+    For one.user.passwd that is the account's current driver, and for one.user.chauth the new one.
+    one.user.allocate names it in its third argument, or else gets the default driver.
+    """
     if call.method == "one.user.passwd":
         return driver_of(call.arguments[0])
     if call.method == "one.user.chauth":

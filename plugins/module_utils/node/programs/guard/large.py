@@ -47,7 +47,10 @@ def spooled(stream: BufferedIOBase, size: int, head: bytes = b"") -> "Iterator[I
 
 
 def delay_refusal() -> None:
-    """Throttle refusals of unread large calls, whose callers could resend at once."""
+    """Pause before refusing a large call that was not read.
+
+    Its caller could otherwise send the next one at once. The lock makes all refusals take turns.
+    """
     with _REFUSAL_LOCK:
         time.sleep(_BETWEEN_REFUSALS_S)
 

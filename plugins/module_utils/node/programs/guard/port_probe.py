@@ -30,7 +30,10 @@ def is_reachable(target: str) -> bool:
 
 
 def why_unfiltered(oned: Client) -> str:
-    """Send a call that the filter must refuse; return why it did not, or ``""``."""
+    """Return ``""`` if the API filter is in front of this client's endpoint, else why not.
+
+    The test is a call that the filter must refuse: it has the forbidden value ``]``.
+    """
     try:
         oned.call("one.template.allocate", 'B2CT_VERIFY="]"')
     except RefusedError as error:

@@ -13,7 +13,11 @@ from .tokens import Tokens
 
 
 def report(oned: Client, guard: str = serveradmin.GUARD_ENDPOINT) -> "dict[str, Any]":
-    """Return the guard's problems, oned's auth drivers, and accounts that need attention."""
+    """Self-test the guard (the API filter in front of oned), and return a report.
+
+    It has the ``problems``, oned's auth ``drivers``, the server accounts other than serveradmin
+    (``servers``), and the users whose names FireEdge cannot put into a token (``without_web``).
+    """
     config = oned.info("one.system.config")
     names = (text_of(account, "NAME") for account in serveradmin.accounts(oned))
     return {
@@ -36,7 +40,11 @@ def _accepts(endpoint: str, login: str) -> bool:
 
 
 def _token_problems(oned: Client, guard: str) -> "Iterator[str]":
-    """Yield a problem if a valid token is refused, and for each misused token accepted."""
+    """Yield a problem if the guard refuses a valid token, or if a misused one is accepted.
+
+    Services log in as ``serveradmin:USER[:GROUP]:TOKEN``; the part before the token is the claim.
+    ``guard`` is the guard's endpoint. 999999999 stands for a group that the user is not in.
+    """
     tokens = Tokens(oned.auth_file)
     expiry = int(time.time()) + 120
     own_claim = f"{serveradmin.NAME}:{serveradmin.NAME}"

@@ -7,7 +7,11 @@ INTERNAL = 0x2000
 
 
 def raise_unless_refusal(error: OneError) -> None:
-    """Re-raise an error that is a failure of oned, and not due to the caller or its objects."""
+    """Re-raise an error if oned itself has failed.
+
+    Return if oned has refused the caller, or if one of the objects is unreadable: both are answers
+    to the guard's query.
+    """
     is_refusal = isinstance(error, RefusedError) and error.code not in (INTERNAL, REPLICATION)
     if not is_refusal and not isinstance(error, BadAnswerError):
         raise error

@@ -74,11 +74,17 @@ class Relay(ThreadPoolServer):
         self.oned = parts.hostname, parts.port or 0
 
     def exchange_token(self, body: bytes) -> "bytes | None":
-        """Return the request with its token replaced by the secret; None to leave it as is."""
+        """Return the request with a valid service token replaced by the guard's secret, else None.
+
+        serveradmin's auth driver accepts only that secret. Tokens are exchanged only on the socket
+        of the web services.
+        """
         return self.token_exchange.exchange(body) if self.token_exchange else None
 
     def validate(self, call: Call) -> Call:
-        """Return the filtered call for oned; an admin's call passes even if it is rejected.
+        """Return the call as oned should get it, after all checks of the filter.
+
+        An admin's call that fails a check is passed on unchanged.
 
         :raises RejectionError: the call is refused.
         :raises OneError: oned cannot be queried.
@@ -287,7 +293,12 @@ class _CallHandler(BaseHTTPRequestHandler):
             chunk = oned.recv(_CHUNK_BYTES)
 
     def _relay_account(self, oned: socket.socket, account: str, *, is_login: bool) -> None:
-        """Relay a one.user.info response to a web service, unless it is unsafe for tokens."""
+        """Relay a one.user.info response to a web service, or refuse it if it is unsafe.
+
+        The service creates its tokens for the name in the response, so the account's attributes
+        must not be able to fake that name. ``is_login`` is whether the call came without a valid
+        service token.
+        """
         head = self._first_response_chunk(oned)
         if not head:
             return
@@ -324,7 +335,11 @@ class _CallHandler(BaseHTTPRequestHandler):
         self.wfile.write(refusal)
 
     def _discard_rest(self) -> None:
-        """Discard input until the caller hangs up: most send everything before they read."""
+        """Read and discard input until the caller hangs up.
+
+        Most clients send the whole call before they read the response, and would otherwise miss the
+        refusal.
+        """
         self.connection.shutdown(socket.SHUT_WR)
         remaining = _MAX_DISCARDED_BYTES
         while remaining > 0:
@@ -343,13 +358,20 @@ def _account_rejection(file: "IO[bytes]", *, is_login: bool) -> str:
 
 
 def _claimed_user(call: Call) -> str:
-    """Return the user name that the call's credentials claim, without password or token."""
+    """Return the user name that the call's credentials claim, without password or token.
+
+    A service's credentials are ``serveradmin:USER:TOKEN``; for those, return USER.
+    """
     names = call.login.split(":")[:-1] or ["?"]
     return printable(names[1] if names[0] == "serveradmin" and names[1:] else names[0], 128)
 
 
 def serve() -> None:
-    """Create the secret, and relay calls on systemd's sockets for ever."""
+    """Create the guard's secret, and relay calls on systemd's sockets for ever.
+
+    The guard puts this secret in place of a valid service token; serveradmin's auth driver reads it
+    from ``SECRET_FILE``.
+    """
     # A short GIL switch interval: after each system call, a small call waits this long for a large
     # one.
     sys.setswitchinterval(0.0005)

@@ -74,7 +74,11 @@ class TamperingScan:
             self._unreadable.append(error.reason)
 
     def _tampering_signs(self, element: Element) -> "Iterator[str]":
-        """Yield a phrase for each sign that an object's XML was tampered with."""
+        """Yield a phrase for each sign that an object's XML was tampered with.
+
+        Duplicate or too deeply nested elements suggest injected XML. The objects of ordinary users
+        are also checked for restricted and unsafe values.
+        """
         if element.find("SCHED_ACTIONS/ID") is not None:
             # The pool listing has only the IDs of scheduled actions.
             try:
@@ -89,7 +93,11 @@ class TamperingScan:
             yield from _unsafe_values(element)
 
     def _restricted_signs(self, element: Element) -> "Iterator[str]":
-        """Yield a phrase for each restricted value from neither an admin nor the network."""
+        """Yield a phrase for each restricted attribute that the owner seems to have set.
+
+        A value is legitimate if an admin's template has it too, or, in a NIC, if the NIC's network
+        has it.
+        """
         for path in {"VM": _TEMPLATE_ONLY_PATHS, "VMTEMPLATE": _RESTRICTED}.get(element.tag, ()):
             for value in element.findall(f"TEMPLATE/{path}"):
                 if value.text and (path, value.text) not in self._admin_values:

@@ -32,7 +32,10 @@ _UNQUOTED = re.compile(r"[^=#,\[\] \t\n]+")
 
 
 def read(text: str) -> Template:
-    """Parse a template in either syntax into (name, value or vector) pairs, in order."""
+    """Parse an OpenNebula template, in text or XML syntax, into (name, content) pairs.
+
+    The content is a string, or a dict for a vector attribute such as ``NIC=[...]``.
+    """
     return _read_xml(text) if text.startswith("<") else _TextReader(text).template()
 
 
@@ -46,7 +49,10 @@ def values(template: Template) -> "Iterator[tuple[str, str]]":
 
 
 def write(template: Template, *, as_xml: bool) -> str:
-    """Serialize a template, as XML if requested or if the text syntax cannot express it."""
+    """Serialize a template, as XML if requested or if the text syntax cannot express it.
+
+    It starts with padding, because oned logs the first 20 characters of each argument.
+    """
     padding = _LOG_PADDING if template else ""
     # In the text syntax, a trailing backslash would escape the closing quote.
     if as_xml or any(value.endswith("\\") for _, value in values(template)):
@@ -96,7 +102,7 @@ class _TextReader:
         return template
 
     def _read_vector(self) -> "dict[str, str]":
-        """Parse a vector up to its ``]``; of duplicate keys, the first wins."""
+        """Parse a vector attribute up to its ``]``. Of duplicate keys, the first wins."""
         vector: dict[str, str] = {}  # novermin
         while not self._next_token(_CLOSE):
             if vector:
@@ -153,7 +159,10 @@ class _TextReader:
 
 
 def _read_xml(text: str) -> Template:
-    """Parse XML as Template::rebuild_attributes does: two levels, and no empty elements."""
+    """Parse a template in XML syntax, and keep only what oned would keep.
+
+    That is two levels of elements, and no empty ones (Template::rebuild_attributes).
+    """
     template: Template = []
     for element in _parse_xml(text):
         if len(element):

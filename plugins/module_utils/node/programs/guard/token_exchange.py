@@ -34,7 +34,10 @@ GROUP_CACHE_S = 5.0
 
 
 class TokenExchange:
-    """Replaces a token with the secret, if it was issued for exactly this user and group."""
+    """Replaces a service's valid token with the secret that serveradmin's auth driver accepts.
+
+    A token is valid only for exactly the user and group for which it was issued.
+    """
 
     def __init__(self, oned: str, tokens: Tokens, secret: str) -> None:
         self._endpoint = oned
@@ -69,7 +72,8 @@ class TokenExchange:
     def _rejection_reason(self, call: "re.Match[bytes]") -> str:
         """Return why the call's token is invalid for the user it claims; ``""`` if valid.
 
-        A decrypted token is the claim followed by a ten-digit expiry time.
+        The claim is the credentials' prefix, ``serveradmin:USER[:GROUP]:``. A decrypted token is
+        that claim, or serveradmin's own, followed by a ten-digit expiry time.
         """
         plaintext = self._tokens.open(call.group("token"))
         if (
@@ -89,7 +93,11 @@ class TokenExchange:
         return ""
 
     def _group_ids(self, name: str) -> "frozenset[str]":
-        """Return an account's group IDs; none if it is disabled. oned checks neither."""
+        """Return an account's group IDs, cached briefly; none if the account is disabled.
+
+        For a service's call, oned itself checks neither the group nor whether the account is
+        enabled.
+        """
         cached_until, groups = self._group_cache.get(name, (0.0, frozenset()))
         if time.monotonic() >= cached_until:
             oned = Client(self._endpoint, login=f"serveradmin:{name}:{self._secret}")
@@ -115,8 +123,8 @@ def is_token_safe_name(name: bytes) -> bool:
 def why_account_unsafe(reply: bytes, *, is_login: bool) -> str:
     """Return why a service must not get this one.user.info response; ``""`` if it may.
 
-    The services create their tokens for the name in it, and oned does not escape the account's
-    attributes.
+    The services create their tokens for the name in it. oned does not escape the account's
+    attributes, so a user could inject another NAME. An error response is always safe.
     """
     if b"<boolean>1</boolean>" not in reply:
         return ""

@@ -65,7 +65,10 @@ def check_name(label: str, text: str) -> None:
 
 
 def check_attribute(path: str, value: str, *, names_object: bool) -> None:
-    """Reject an attribute's value if oned cannot store it safely at this path.
+    """Raise ``RejectionError`` if oned cannot safely store a value at an attribute's path.
+
+    A path looks like ``CONTEXT/START_SCRIPT``. The few attributes that oned writes without CDATA
+    get the stricter check.
 
     :param names_object: whether oned takes the object's name from the attribute NAME.
     """

@@ -27,7 +27,10 @@ class ThreadPoolServer(socketserver.TCPServer):
         threading.Thread(target=self._serve_connections, daemon=True).start()
 
     def _serve_connections(self) -> None:
-        """Serve connections until enough threads are idle; always leave one thread waiting."""
+        """Accept and serve connections in this thread, until enough other threads are idle.
+
+        The last idle thread starts another one before it serves, so that one is always waiting.
+        """
         while self._idle_threads < _MAX_IDLE_THREADS:
             with self._lock:
                 self._idle_threads += 1

@@ -29,7 +29,11 @@ SETTINGS = "/etc/b2ct/idle.json"
 
 
 def run(arguments: "list[str]", now: int) -> int:
-    """Run the program as of the Unix time ``now``, and return the exit code."""
+    """Evaluate the idle policy as of the Unix time ``now``, and return the exit code.
+
+    With --act, do the next step for each VM. With --check-mail, only test the mail server.
+    Otherwise print a JSON report.
+    """
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--act", action="store_true")
     parser.add_argument("--check-mail", action="store_true")

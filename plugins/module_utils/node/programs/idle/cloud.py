@@ -39,7 +39,10 @@ class CloudView:
         return {number_of(element, "ID"): element for element in pool.findall(kind.upper())}
 
     def refresh(self) -> None:
-        """Reload the hosts and the zone's state, and clear the cache of owners."""
+        """Reload the hosts and the zone's state, and clear the cache of owners.
+
+        A host is usable in the states 1 and 2, in which it is monitored and enabled.
+        """
         self.hosts = self._pool_by_id("host")
         self._owners: dict[int, dict[str, str]] = {}  # novermin
         self.usable_host_ids = {
@@ -67,7 +70,8 @@ class CloudView:
     def write_note(self, vm_id: int, note: Note) -> None:
         """Sign a VM's new note, and store it on the front-end and in the VM's attributes.
 
-        One of the two copies is enough: oned's refusal is raised only if the local copy failed too.
+        The note records the idle program's last step for the VM. One of the two copies is enough:
+        oned's refusal is raised only if the local copy failed too.
         """
         vm = self.vms[vm_id]
         has_copy = True
@@ -100,7 +104,10 @@ class CloudView:
         return self._owners[vm.owner][path]
 
     def obstacle(self, vm: IdleVm) -> str:
-        """Return why no action on a VM is possible now, such as a lock by `b2ct restore`."""
+        """Return why no action on a VM is possible now, or ``""``.
+
+        Locks are respected, because `b2ct restore` uses them.
+        """
         if self.is_zone_disabled:
             return "the zone is disabled"
         if vm.locked:
@@ -110,7 +117,11 @@ class CloudView:
         return ""
 
     def why_untouchable(self, vm: IdleVm) -> str:
-        """Return why a VM must not be undeployed or woken now; ``""`` if it may be."""
+        """Return why a VM must not be undeployed or woken now; ``""`` if it may be.
+
+        b2ct lists the VMs of a host that it drains or shuts down in an attribute of that host.
+        Those VMs are left alone.
+        """
         if self.owner_attribute(vm, "ENABLED") != "1":
             return "its owner is disabled"
         for host in self.hosts.values():
@@ -132,7 +143,12 @@ class CloudView:
         return "" if shared and not vm.has_local_disks else text_of(datastore, "BASE_PATH")
 
     def why_no_disk_space(self, vm: IdleVm, free_percent: int) -> str:
-        """Return why the front-end lacks space for this VM and other incoming VMs, or ``""``."""
+        """Return why the front-end lacks space to undeploy this VM, or ``""``.
+
+        ``free_percent`` of the disk must stay free. Other VMs whose files are still to come count
+        too: those being undeployed, those whose undeploy has failed, and woken ones that will be
+        undeployed again.
+        """
         if not self._transfer_folder(vm):
             return ""
         path = Path(self._transfer_folder(vm))
@@ -160,7 +176,10 @@ class CloudView:
         )
 
     def why_no_host(self, vm: IdleVm, preemptible_users: "list[str]") -> str:
-        """Return why an undeployed VM might stay pending if resumed, which cannot be undone.
+        """Return why an undeployed VM might find no host if it is resumed, or ``""``.
+
+        A resume cannot be undone, so the VM would stay pending. Capacity that preemptible workers
+        use counts as free.
 
         :param preemptible_users: the users whose VMs are opportunistic workers.
         """

@@ -41,7 +41,10 @@ class Note(NamedTuple):
 
 
 def _parse_note(vm_id: int, text: str) -> Note:
-    """Parse a note's text; return an empty note if it is malformed or for another VM."""
+    """Parse the text of a VM's idle note: format, VM ID, step, and the numeric fields.
+
+    Return an empty note if the text is malformed, or belongs to another VM.
+    """
     match = _NOTE_PATTERN.fullmatch(text)
     if not match or int(match[1]) != vm_id:
         return Note()
@@ -51,7 +54,8 @@ def _parse_note(vm_id: int, text: str) -> Note:
 def _legacy_note(vm: Vm) -> Note:
     """Return an earlier release's unsigned note, if it says that b2ct has woken the VM.
 
-    Such a note only causes the VM to be shut down again, which its owner could do anyway.
+    The VM's history must show a start since the note. Trusting such a note is harmless: it only
+    causes the VM to be shut down again, which its owner could do anyway.
     """
     note = _parse_note(vm.vm_id, vm.attribute(NOTE))
     last = vm.last
@@ -65,7 +69,10 @@ def _legacy_note(vm: Vm) -> Note:
 
 
 class NoteStore:
-    """Signs and verifies notes, and keeps a copy of each in a folder on the front-end."""
+    """Signs and verifies notes, which record the idle program's last step for each VM.
+
+    A note is stored in an attribute of its VM, and as a file in a folder on the front-end.
+    """
 
     def __init__(self, auth_file: str, folder: Path) -> None:
         self._signer = NoteSigner(auth_file)
@@ -73,7 +80,10 @@ class NoteStore:
 
     @staticmethod
     def location(vm: Vm) -> str:
-        """Return the string that binds a signature to this VM; IDs recur after a restore."""
+        """Return the string that binds a note's signature to this VM.
+
+        It includes the VM's creation time, because oned reuses IDs after a restore.
+        """
         return f"vm {vm.vm_id} {number_of(vm.element, 'STIME')} {NOTE}"
 
     def _verified_note(self, vm_id: int, location: str, text: str) -> Note:
@@ -89,7 +99,10 @@ class NoteStore:
         return self._verified_note(vm_id, location, text)
 
     def latest(self, vm: Vm) -> Note:
-        """Return the newer of a VM's two signed notes, or else its unsigned legacy note."""
+        """Return a VM's current note: the newer of the front-end's copy and the VM's attribute.
+
+        If neither has a valid signature, fall back to an earlier release's unsigned note.
+        """
         vm_id = vm.vm_id
         location = self.location(vm)
         notes = (
@@ -105,7 +118,10 @@ class NoteStore:
 
     @staticmethod
     def with_next_serial(previous: Note, note: Note) -> Note:
-        """Return a note with a serial number above all earlier ones, even if those are lost."""
+        """Return a note with a serial number above all earlier ones.
+
+        The current time is a lower bound, so this holds even if the earlier notes are lost.
+        """
         return note._replace(serial=max(previous.serial + 1, int(time.time())))
 
     def save_copy(self, vm_id: int, text: str) -> None:

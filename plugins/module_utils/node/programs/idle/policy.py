@@ -27,7 +27,11 @@ SHUTDOWN_ACTIONS = (5, 6, 9, 10, 19, 20, 44)
 
 
 class Verdict(NamedTuple):
-    """A VM's status and detail for the report, and the task to do for it in this run."""
+    """The idle policy's decision about a VM.
+
+    ``status`` and ``detail`` go into the report, and ``problem`` flags that entry for the admin.
+    ``task`` is the step to do in this run, such as ``tell`` (mail the owner) or ``undeploy``.
+    """
 
     status: str = ""
     detail: str = ""
@@ -98,7 +102,11 @@ class IdlePolicy:
         return idle_s, hour * HOUR, is_quiet
 
     def owner_address(self, vm: IdleVm) -> str:
-        """Return the mail address of a VM's owner; ``""`` unless it is one plain address."""
+        """Return the mail address of a VM's owner; ``""`` unless it is one plain address.
+
+        A user without EMAIL, other than oneadmin (ID 0), gets NAME@domain if the settings have a
+        mail domain.
+        """
         address = self.cloud.owner_attribute(vm, "TEMPLATE/EMAIL")
         domain = self.settings["mail"].get("domain")
         if domain and not address and vm.owner != 0:
@@ -108,7 +116,8 @@ class IdlePolicy:
     def off_since(self, vm: IdleVm) -> int:
         """Return when a VM was switched off.
 
-        The note is preferred, because oned resets its own time with each backup and migration.
+        The time in b2ct's own note about the VM is preferred, because oned resets its time with
+        each backup and migration.
         """
         if vm.note.step == "off":
             return vm.note.time
@@ -135,7 +144,12 @@ class IdlePolicy:
         return Verdict(verdict.status, obstacle) if obstacle else verdict
 
     def _verdict_running(self, vm: IdleVm) -> Verdict:
-        """Return the verdict for a running VM: if idle for long, its owner is notified."""
+        """Return the verdict for a running VM: if it is idle for long, its owner is notified.
+
+        The note's step ``told`` counts only if that mail went to the present owner, in this idle
+        period, and for the configured action. Of the tasks, ``tell`` mails the owner, ``forget``
+        discards an earlier mail, and ``note on`` records that the VM is running again.
+        """
         note = vm.note
         if note.step == "off":
             return Verdict(task="note on")
@@ -160,7 +174,10 @@ class IdlePolicy:
         return Verdict("idle", idle_text, "tell" if is_quiet and not too_soon else "")
 
     def _verdict_notified(self, vm: IdleVm, idle_text: str, is_quiet: bool) -> Verdict:
-        """Return the verdict for an idle VM whose owner was notified: undeploy it when due."""
+        """Return the verdict for an idle VM whose owner was notified: undeploy it when due.
+
+        The note's ``due`` is the deadline in that mail, or 0 if the mail announced no undeploy.
+        """
         due = vm.note.due
         if not due:
             return Verdict("told", idle_text)
@@ -172,7 +189,11 @@ class IdlePolicy:
         return Verdict("told", f"{idle_text}; the grace period is over", "undeploy")
 
     def _verdict_undeploying(self, vm: IdleVm) -> Verdict:
-        """Return the verdict for a VM that an earlier run has started to undeploy."""
+        """Return the verdict for a VM that an earlier run has started to undeploy.
+
+        Once it is undeployed, the task is to mail the owner (``confirm``), or just to record that
+        (``note off``). ``vm.state`` is empty while the VM is between two states.
+        """
         if vm.state == "undeployed":
             task = "confirm" if self.settings["mail"] and self.owner_address(vm) else "note off"
             return Verdict("undeployed", f"since {format_time(vm.note.time)}", task)
@@ -185,7 +206,11 @@ class IdlePolicy:
         return Verdict("undeploying", f"since {format_time(vm.note.time)}")
 
     def _verdict_off(self, vm: IdleVm) -> Verdict:
-        """Return the verdict for a VM that is off: wake it if it is due and nothing blocks."""
+        """Return the verdict for a VM that is off: wake it for a while if it was off for long.
+
+        The wake period must fit into the daily window (start and length in minutes), and at most
+        ``at_once`` VMs may be awake. The task ``note off`` only records since when the VM is off.
+        """
         wake = self.settings["wake"]
         since = self.off_since(vm)
         is_noted_off = vm.note.step == "off"
@@ -215,7 +240,11 @@ class IdlePolicy:
         return Verdict(vm.state, detail, "" if reason else "wake")
 
     def _verdict_woken(self, vm: IdleVm) -> Verdict:
-        """Return the verdict for a VM that b2ct has woken: wait, shut it down, or let it be."""
+        """Return the verdict for a VM that b2ct has woken: wait, shut it down, or let it be.
+
+        If someone else has restarted, stopped or exempted it since, b2ct gives it up: the task
+        ``note on`` records it as an ordinary VM again.
+        """
         note = vm.note
         if vm.state in OFF_STATES and self.now > note.time + 60:
             return self._verdict_wake_over(vm)
@@ -245,7 +274,11 @@ class IdlePolicy:
         return self._verdict_wake_over(vm)
 
     def _verdict_wake_over(self, vm: IdleVm) -> Verdict:
-        """Return the verdict that takes a woken VM back to its former off state."""
+        """Return the verdict that takes a woken VM back to its former state, off or undeployed.
+
+        Without disk space for an undeploy, it is only powered off. The task ``note back`` records
+        that it has arrived.
+        """
         is_running = vm.state == "running"
         shortage = ""
         if vm.note.state == UNDEPLOYED and vm.state != "undeployed":

@@ -37,7 +37,10 @@ addresses are kept. To get one back, resume it in the web interface, or run:
 
 
 def mail_owner(policy: IdlePolicy, task: str, vms_with_details: "list[tuple[IdleVm, str]]") -> None:
-    """Send an owner one mail about several VMs, then record that in each VM's note."""
+    """Send an owner one mail about several VMs, then record that in each VM's note.
+
+    ``task`` is ``tell`` for a warning about idle VMs, or ``confirm`` after they were undeployed.
+    """
     settings = policy.settings
     first_vm = vms_with_details[0][0]
     subject, text = MAILS[task]
@@ -59,7 +62,11 @@ def mail_owner(policy: IdlePolicy, task: str, vms_with_details: "list[tuple[Idle
 
 
 def perform_task(policy: IdlePolicy, vm: IdleVm, task: str) -> None:
-    """Do a task that needs no mail: write the VM's new note, then run its action, if any."""
+    """Do a task that needs no mail: write the VM's new note, then run its action, if any.
+
+    The note tells the next run what was done. It is written first, and restored if oned refuses the
+    action.
+    """
     cloud = policy.cloud
     now = policy.now
     old_note = vm.note

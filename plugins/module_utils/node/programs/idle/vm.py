@@ -20,7 +20,11 @@ OFF_STATES = ("off", "undeployed")
 
 
 class IdleVm:
-    """The facts that the idle policy needs. The VM's XML is dropped, as it can be huge."""
+    """The attributes of a VM that the idle policy needs.
+
+    The VM's XML is not kept, because it can be huge. ``note`` records the idle program's last step
+    for the VM.
+    """
 
     def __init__(self, vm: vms.Vm, notebook: NoteStore, now: int) -> None:
         self.vm_id = vm.vm_id
@@ -52,12 +56,19 @@ class IdleVm:
 
     @property
     def holds_wake_slot(self) -> bool:
-        """Whether the VM occupies a wake slot: a signed note proves that b2ct woke it."""
+        """Whether the VM counts towards the limit on VMs that are woken at the same time.
+
+        That needs a signed note (one with a serial), which proves that b2ct woke it.
+        """
         return self.is_woken and self.note.serial > 0
 
 
 def _exemption_reason(vm: vms.Vm, now: int) -> str:
-    """Return why a VM is exempt, or ``""``. An unreadable B2CT_EXEMPT also exempts it."""
+    """Return why a VM is exempt from the idle policy, or ``""``.
+
+    B2CT_EXEMPT may be a last day, as YYYY-MM-DD. Any other value but NO exempts the VM, even an
+    unreadable one.
+    """
     value = vm.attribute("B2CT_EXEMPT")
     with contextlib.suppress(ValueError):
         if value and time.strptime(value, "%Y-%m-%d")[:3] < time.localtime(now)[:3]:

@@ -55,6 +55,8 @@ def _run_on_host(host: str, datastores: str, **request: object) -> str:
 def ensure_cached(source: str, host: str, datastores: str) -> str:
     """Fetch an image into a hypervisor's cache if necessary, and return its path there.
 
+    ``source`` is ``FRONTEND:PATH``. Raise CacheError if the image cannot be cached.
+
     :return: an empty string if the hypervisor is the front-end itself.
     """
     frontend, _, path = source.partition(":")
@@ -79,7 +81,11 @@ def ensure_cached(source: str, host: str, datastores: str) -> str:
 
 
 def clone(source: str, disk: str, *driver_args: str) -> int:
-    """Run the driver's clone script on the cached copy; fall back to the original image."""
+    """Copy an image to a VM's disk with the driver's clone script; return the exit code.
+
+    The hypervisor's cached copy is tried first, then the original image. ``source`` and ``disk``
+    are ``HOST:PATH``.
+    """
     script = str(Path(sys.argv[0]).with_name("clone"))
     host, _, path = disk.partition(":")
     datastores = str(Path(path).parents[2])
@@ -106,7 +112,11 @@ def clone(source: str, disk: str, *driver_args: str) -> int:
 
 
 def stage(source: str, datastores: str, *hosts: str) -> int:
-    """Copy an image into the hosts' caches; print a JSON line as each host finishes."""
+    """Copy an image into the hosts' caches in advance; print a JSON line as each finishes.
+
+    ``source`` is ``FRONTEND:PATH``. Without the front-end's name, this node's canonical name is
+    used.
+    """
     os.environ["SSH_AUTH_SOCK"] = _SSH_AGENT_SOCKET
     if source.startswith(":"):  # as oned does without HOSTNAME
         addresses = socket.getaddrinfo(socket.gethostname(), 0, flags=socket.AI_CANONNAME)

@@ -68,7 +68,11 @@ def _is_complete(copy: Path, image: "dict[str, Any]") -> bool:
 
 
 def _evict_to_fit(folder: Path, size: int, percent: int) -> None:
-    """Evict images until a new image fits in the cache, and a VM's copy fits on the disk."""
+    """Evict images until a new image fits in the cache, and a VM's copy fits on the disk.
+
+    So twice the image's ``size`` must be free. The cache may use ``percent`` of the disk. Exit if
+    even an empty cache would not do.
+    """
     images = _eviction_order(folder)
     disk = shutil.disk_usage(str(folder))
     limit = disk.total * percent // 100

@@ -65,7 +65,8 @@ class Checks:
     def collect_passed(self, runs: "dict[int, object]") -> "list[int]":
         """Collect finished checks, and return the IDs of the VMs that have passed.
 
-        A check is discarded if the VM's entry in ``runs`` has changed since the check started.
+        ``runs`` has a value for each quarantined VM that changes when the VM restarts, migrates or
+        gets another NIC. A check is discarded if that value has changed since the check started.
         """
         self.failed = {vm_id: failure for vm_id, failure in self.failed.items() if vm_id in runs}
         passed_ids = []

@@ -64,7 +64,11 @@ class Nic(NamedTuple):
 
 
 class VmRun(NamedTuple):
-    """Where a VM has run since its last start or migration, and the keys of its blocked NICs."""
+    """A VM's current run, which lasts until its next start or migration.
+
+    ``sequence`` is the number of its history record, and ``blocked`` has the keys of its NICs that
+    are still in quarantine.
+    """
 
     host: str
     sequence: int
@@ -88,7 +92,11 @@ class QuarantineController:
         self._mirror_addresses: dict[str, tuple[list[str], float]] = {}  # novermin
 
     def round(self, oned: Client, now: int) -> "Iterator[str]":
-        """Release the VMs that passed, update hosts, start due checks; yield the problems."""
+        """Do one round of the quarantine, and yield the problems.
+
+        Find the running VMs on quarantined bridges, and release those whose check has passed. Then
+        send the new state to all hosts, start the checks that are due, and inform the owners.
+        """
         networks = list(read_pool(oned.info, "one.vnpool.info", lambda *_: None))
         bridges = {number_of(network, "ID"): text_of(network, "BRIDGE") for network in networks}
         vms = list(read_vms(oned, lambda *_: None, extended=False))
@@ -182,10 +190,11 @@ class QuarantineController:
         nics: "list[Nic]",
         now: int,
     ) -> None:
-        """Accept the VMs that predate the quarantine, and expire passes of long-stopped VMs.
+        """Update the record of which NICs have passed the quarantine check.
 
-        A network that is no longer quarantined keeps its passes: a standby may just lack the
-        setting.
+        When a network is first quarantined, its existing VMs count as passed. A pass expires once
+        its VM has been off for ``off_days``. A network that is no longer quarantined keeps its
+        passes: a standby may just lack the setting.
         """
         passed = {}
         max_off_s = self._settings["off_days"] * 86400 + _SEEN_INTERVAL_S
@@ -261,7 +270,12 @@ class QuarantineController:
                 yield Problem(reason, Cause.OUTSIDE)
 
     def _desired_state(self, nics: "list[Nic]", record: QuarantineRecord) -> str:
-        """Return the JSON that tells hypervisors which NICs are released or blocked."""
+        """Return the JSON that tells hypervisors which NICs are released or blocked.
+
+        ``free`` are the released NICs, ``held`` the blocked ones with their addresses, and
+        ``unfit`` blocked ones without an address. A blocked NIC may reach ``mirrors`` (address,
+        protocol, port), which include the name servers, and may use ARP with ``near``.
+        """
         settings = self._settings
         tcp = socket.IPPROTO_TCP
         udp = socket.IPPROTO_UDP
@@ -296,7 +310,10 @@ class QuarantineController:
     def _update_hosts(
         self, oned: Client, desired: str, runs: "dict[int, VmRun]"
     ) -> "Iterator[str]":
-        """Send the state to all hosts, so it also holds after a migration; yield problems."""
+        """Send the desired quarantine state (JSON) to all hosts, and yield their problems.
+
+        Every host gets the whole state, so a released VM stays released after a migration.
+        """
 
         def update_host(host: str) -> str:
             """Send the state to a host if it has changed or is due; return its problems."""
@@ -327,9 +344,9 @@ class QuarantineController:
     def _notify_owners(
         self, oned: Client, running: "list[Vm]", runs: "dict[int, VmRun]", addressless: "set[int]"
     ) -> "Iterator[str]":
-        """Write each VM's status into its note, and mail the owner after repeated failures.
+        """Show each VM's quarantine status in its attribute B2CT_JAIL, for its owner to read.
 
-        Yield the failures that are the site's fault.
+        After repeated failures, also mail the owner. Yield the failures that are the site's fault.
         """
         previous_notes = self._notes
         self._notes = {}
@@ -400,7 +417,11 @@ def _nics_of(vm: Vm, bridges: "dict[int, str]") -> "Iterator[Nic]":
 
 
 def _last_running(oned: Client, vm_id: int, seen_at: int, now: int, max_off_s: int) -> int:
-    """Return when a VM last ran after ``seen_at``, stopping at a pause of ``max_off_s``."""
+    """Return until when a VM has run since ``seen_at``, according to its history.
+
+    Runs after a pause of ``max_off_s`` or more do not count, because the VM's pass expired in that
+    pause.
+    """
     try:
         vm = read_vm(oned, vm_id)
     except (BadAnswerError, RefusedError):  # caused by the VM's owner

@@ -89,6 +89,9 @@ def _apply_nft(changes: str) -> None:
 def block_nics(vm_base64: bytes, bridges: "list[str]") -> None:
     """Block a VM's NICs that are on one of the quarantined bridges.
 
+    They are added to the nftables set ``shut``. A NIC that is being attached is also removed from
+    the set ``free``, which has the released NICs.
+
     :param vm_base64: the VM's XML in base64, as a network driver's hook receives it.
     """
     vm = read_xml(base64.b64decode(vm_base64).decode("utf-8", "replace"))
@@ -137,7 +140,12 @@ def _released_nics() -> "set[str]":
 
 
 def update(desired: "dict[str, Any]", drivers: "list[str]") -> None:
-    """Atomically replace the nftables sets with the front-end's state; print any problems."""
+    """Atomically replace the nftables sets with the front-end's state; print any problems.
+
+    In ``desired``, ``free`` are the released NICs, and ``held`` and ``unfit`` the blocked ones with
+    and without an address. A running NIC that was released and is not mentioned stays released.
+    Raise ValueError if one of the network ``drivers`` lacks the quarantine hook.
+    """
     devices = list(_running_nics())
     running = {name for domain, _, name in devices if name.startswith(f"{domain}-")}
     unchecked = {name for name, _ in desired["held"]}.union(desired.get("unfit", ()))

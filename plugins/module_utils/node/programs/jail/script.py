@@ -25,12 +25,18 @@ _MAX_SHOWN_CHARS = 400
 
 
 def has_commands(script: str) -> bool:
-    """Return whether a script has any command; with only comments, every VM would pass."""
+    """Return whether a check script has anything but comments and blank lines.
+
+    A script without commands would let every VM pass.
+    """
     return bool(re.search(r"(?m)^[ \t]*[^#\s]", script))
 
 
 def _interpreter(script: str) -> "list[str]":
-    """Return the command of the script's #! line, or sh; shells get ``-e``."""
+    """Return the command of the script's #! line, or else sh.
+
+    A shell gets ``-e``, so that it stops at the first failed command.
+    """
     argv = script[2:].partition("\n")[0].split() if script.startswith("#!") else []
     argv = [argument for argument in argv if argument not in ("-", "--")] or ["sh"]
     return [*argv, "-e"] if any(Path(argument).name in _SHELLS for argument in argv) else argv

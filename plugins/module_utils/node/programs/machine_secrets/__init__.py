@@ -33,7 +33,9 @@ GRACE_PERIOD_S = 600
 
 
 def tar_archive(grant: "dict[str, Any]") -> bytes:
-    """Return a grant's files as a tar archive; the same files give the same bytes.
+    """Return the secret files of one VM's grant as a tar archive.
+
+    The same files give the same bytes.
 
     :raises ValueError: a file is not a string, or not base64. The message never quotes it.
     """
@@ -62,7 +64,10 @@ def _is_named(vm: Vm, name: str, owner: str) -> bool:
 
 
 class SecretDistributor:
-    """Delivers secrets to VMs. Each grant has ``owner``, ``files`` and ``base64_files``."""
+    """Delivers secret files to the VMs that they are granted to.
+
+    ``grants`` maps each VM's name to its ``owner``, ``files`` and ``base64_files``.
+    """
 
     def __init__(self, grants: "dict[str, Any]") -> None:
         self._grants = grants
@@ -85,7 +90,11 @@ class SecretDistributor:
                     yield f"{name} lacks its secrets: {problem}"
 
     def _deliver_grant(self, oned: Client, name: str, vms: "list[Vm]") -> str:
-        """Deliver a grant's files to the running VM of that name; return a problem or ``""``."""
+        """Deliver secret files to the running VM with this name and the granted owner.
+
+        Return a problem, or ``""``; it is no problem if no such VM runs. A failed delivery counts
+        only ``GRACE_PERIOD_S`` after the VM started or last had its files.
+        """
         grant = self._grants[name]
         try:
             files = tar_archive(grant)

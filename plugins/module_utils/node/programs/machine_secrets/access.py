@@ -22,7 +22,11 @@ _ADMIN_GROUP = 0
 
 
 def why_no_secrets(oned: Client, vm: Vm) -> str:
-    """Return why a VM must not get secrets, with a remedy; ``""`` if it may."""
+    """Return why a VM must not get secrets, with a remedy; ``""`` if it may.
+
+    It must not if its owner is banned or disabled, if other users have access to it, or if its
+    memory could be written to a disk.
+    """
     owner = oned.info("one.user.info", vm.owner)
     if not is_enabled(owner) or Bans.read(oned.info).note(owner):
         return (
@@ -49,7 +53,10 @@ def _rule_bits(rule: Element, name: str) -> int:
 
 
 def _covers(rule: Element, vm: Vm) -> bool:
-    """Return whether an ACL rule grants USE, MANAGE or ADMIN on this VM."""
+    """Return whether an ACL rule grants USE, MANAGE or ADMIN on this VM.
+
+    In the rule's RESOURCE, the bits below ``_VM`` are its scope: all objects, a group's, or one ID.
+    """
     resource = _rule_bits(rule, "RESOURCE")
     scopes = (_ALL, _GROUP | number_of(vm.element, "GID"), _INDIVIDUAL | vm.vm_id)
     return (

@@ -8,7 +8,11 @@ MAX_AGE_S = 300  # age in seconds after which metrics are outdated
 
 
 def nagios_status(settings: "dict[str, Any]", content: str, now: float) -> "tuple[int, str]":
-    """Return a Nagios exit code and status line for the content of the metrics file."""
+    """Return a Nagios exit code (0 to 3) and status line for the text of the metrics file.
+
+    A failed collector, an expiring certificate or an outdated backup is CRITICAL. A failed unit or
+    a request that Squid refused is a WARNING.
+    """
     samples = parse_samples(content)
     age = now - samples.get("metrics_time_seconds", [({}, 0.0)])[0][1]
     if age > MAX_AGE_S:

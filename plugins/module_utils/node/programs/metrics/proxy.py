@@ -49,7 +49,10 @@ def collect_squid_log(_settings: "dict[str, Any]") -> "Iterable[Sample]":
 
 
 def squid_page(port: int, page: str) -> str:
-    """Return a page of squid's cache manager, whose URL differs before squid 5."""
+    """Return a page of Squid's cache manager.
+
+    Its URL differs before Squid 5, so both forms are tried.
+    """
     error_message = ""
     for path in (f"/squid-internal-mgr/{page}", f"cache_object://127.0.0.1/{page}"):
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)

@@ -34,7 +34,11 @@ def collect_held_updates(_: "dict[str, Any]") -> "Iterable[Sample]":
 
 
 def collect_helper_services(_: "dict[str, Any]") -> "Iterable[Sample]":
-    """Yield the number of problems of each helper service that should run on this node."""
+    """Yield the number of problems of each helper service that should run on this node.
+
+    Each service publishes its problems in a state file. On a standby, only the stationary services
+    count: the others run beside the active oned.
+    """
     for name in (*rounds.FRONTEND_SERVICES, *rounds.STATIONARY_SERVICES):
         is_configured = Path(rounds.SETTINGS_PATH.format(name)).exists()
         if is_configured and (name in rounds.STATIONARY_SERVICES or not is_standby()):

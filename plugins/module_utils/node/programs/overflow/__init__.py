@@ -84,7 +84,11 @@ class BurstController:
 
 
 def clear() -> int:
-    """Remove the VMs in all clouds, using only the ledger; return the exit code."""
+    """Remove the VMs in all remote clouds, and return the exit code.
+
+    With empty settings, every cloud in the ledger counts as removed from the site, so its scaler
+    empties it and then forgets it. A cloud that is still in the ledger afterwards is reported.
+    """
     controller = BurstController(
         {"device": "", "subnet": "0.0.0.0/32", "clouds": [], "lost_minutes": 15}
     )

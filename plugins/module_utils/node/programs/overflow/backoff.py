@@ -22,7 +22,12 @@ class Backoff(NamedTuple):
     reason: str = ""
 
     def after_failure(self, started_at: float, now: float, reason: str) -> "Backoff":
-        """Return the back-off after a VM failed. VMs that ran together count as one round."""
+        """Return the new back-off after a VM that was launched at ``started_at`` has failed.
+
+        VMs that ran together count as one failed round. Each new round doubles the pause, up to a
+        limit. From the second round on, the pause is also at least a multiple of the failed VM's
+        lifetime.
+        """
         if self.rounds and started_at < self.since:
             return self._replace(until=max(self.until, now + FULL_CLOUD_PAUSE_S))
         pause_s: float = min(FULL_CLOUD_PAUSE_S * 2**self.rounds, MAX_PAUSE_S)  # novermin

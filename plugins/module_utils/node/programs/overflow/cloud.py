@@ -13,7 +13,10 @@ VM_OFF = "is off"
 
 
 class ListedVm(NamedTuple):
-    """A remote VM with the site's mark. ``token`` identifies the launch that created it."""
+    """One of the site's VMs, as a remote cloud lists it.
+
+    ``ident`` is its ID in that cloud, and ``token`` identifies the launch that created it.
+    """
 
     ident: str
     token: str
@@ -29,7 +32,10 @@ class CloudFullError(NotStartedError):
 
 
 class RemoteCloud(ABC):
-    """An account in a remote cloud. Each method raises ``OneError`` on failure."""
+    """An account in a remote cloud. Each method raises ``OneError`` on failure.
+
+    ``mark`` is the label by which the site recognizes its own VMs there.
+    """
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self.settings = settings
@@ -37,7 +43,10 @@ class RemoteCloud(ABC):
 
     @abstractmethod
     def list_vms(self) -> "list[ListedVm]":
-        """Return all VMs with the site's mark that are not terminating; never a partial list."""
+        """Return all VMs that carry the site's label (``mark``) and are not terminating.
+
+        Never return a partial list.
+        """
 
     @abstractmethod
     def check(self) -> None:
@@ -45,7 +54,11 @@ class RemoteCloud(ABC):
 
     @abstractmethod
     def start(self, token: str, user_data: bytes) -> None:
-        """Launch a VM that has mark and token from the start, and terminates when off."""
+        """Launch a VM that terminates when it is off.
+
+        From its first moment, it must carry the site's label (``mark``) and the ``token`` that
+        identifies this launch.
+        """
 
     @abstractmethod
     def remove(self, vm_id: str) -> None:

@@ -56,7 +56,11 @@ class Ec2(RemoteCloud):
         )
 
     def _call(self, action: str, **parameters: object) -> Any:  # noqa: ANN401 - boto3 is untyped
-        """Call a boto3 method, and translate its exceptions into the scaler's errors."""
+        """Call a boto3 method, and translate its exceptions into the scaler's errors.
+
+        ``NotStartedError`` means that the request was certainly refused. After a plain
+        ``OneError``, it may have been carried out.
+        """
         from botocore import exceptions, parsers
 
         try:
@@ -73,7 +77,10 @@ class Ec2(RemoteCloud):
             raise OneError(str(error)[:300]) from None
 
     def list_vms(self) -> "list[ListedVm]":
-        """Return the instances with the site's tag; recheck it, as some clouds ignore filters."""
+        """Return the instances that have the site's tag and are not terminating.
+
+        The tag is checked here again, because some clouds ignore filters.
+        """
         vms: list[ListedVm] = []  # novermin
         tag_filter = {"Name": f"tag:{_TAG}", "Values": [self.mark]}
         request: dict[str, Any] = {"Filters": [tag_filter]}  # novermin

@@ -45,8 +45,9 @@ class Instance:
 class CloudState:
     """The VMs and pauses of one remote cloud.
 
-    It includes the cloud's credentials, so that a cloud removed from the settings can still be
-    emptied. The attribute names are keys of ledger.json.
+    ``cloud`` has its settings, and ``starts`` its VMs by launch token. The settings include the
+    credentials, so that a cloud removed from the site can still be emptied. The attribute names are
+    keys of ledger.json.
     """
 
     def __init__(self, stored: "dict[str, Any]") -> None:
@@ -66,7 +67,11 @@ class CloudState:
 
 
 class Ledger:
-    """The state of every remote cloud, and the launches and VM seconds by cloud and month."""
+    """The persistent state of cloud bursting, in ledger.json.
+
+    ``books`` has the state of each remote cloud. ``started`` and ``seconds`` count the launches and
+    the VM seconds, by cloud name and month.
+    """
 
     def __init__(self) -> None:
         self._text = (
@@ -81,7 +86,10 @@ class Ledger:
         }
 
     def state_of(self, cloud: "dict[str, Any]") -> CloudState:
-        """Return the state for a configured cloud, creating it; changed settings end a pause."""
+        """Return the ledger's state for a cloud in the settings, creating it if necessary.
+
+        If the cloud's settings have changed, any pause of its launches ends.
+        """
         # For EC2 the user is left out, because each new access key of an account has a new ID.
         key_parts = [
             *map(cloud.__getitem__, _CLOUD_IDENTITY_KEYS),
@@ -109,7 +117,7 @@ class Ledger:
             instance.counted = until
 
     def count_launch(self, cloud_name: str, now: float) -> None:
-        """Count a VM that is listed for the first time in the cloud's monthly launches."""
+        """Add one to a cloud's launches in this month, when a VM is listed for the first time."""
         months = self.started.setdefault(cloud_name, {})
         month = month_of(now)
         months[month] = months.get(month, 0) + 1

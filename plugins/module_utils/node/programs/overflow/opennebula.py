@@ -55,7 +55,11 @@ class OpenNebula(RemoteCloud):
         return self._oned
 
     def list_vms(self) -> "list[ListedVm]":
-        """Return the user's own VMs that have the site's mark and are not terminating."""
+        """Return the site's workers in this cloud that are not terminating.
+
+        They are the user's own VMs named MARK-TOKEN: the site's label, and the token of their
+        launch.
+        """
         pattern = re.escape(self.mark) + "-([0-9a-f]{32})"
         pool = vm.read_vms(self.oned, _fail_on_unreadable, extended=False, owner=vm.MINE)
         with_matches = ((worker, re.fullmatch(pattern, worker.name)) for worker in pool)

@@ -40,7 +40,10 @@ _PROBING = "a worker has failed, so one VM is tried first"
 
 
 class Scaler:
-    """Launches and removes the VMs in one remote cloud."""
+    """Launches and removes the VMs in one remote cloud, to match its Slurm nodes.
+
+    With ``is_former``, the cloud is no longer in the settings, and is only emptied.
+    """
 
     def __init__(
         self,
@@ -118,7 +121,10 @@ class Scaler:
         return self.listing_error or self.check_error or failure_reason or pause_reason
 
     def _is_probing(self) -> bool:
-        """Return whether a probe VM is running: one that has not joined, after a failure."""
+        """Return whether a trial VM is under way after a failure.
+
+        That is so if a round has failed, and a VM exists that has not yet joined Slurm.
+        """
         unproven = (
             instance for instance in self.cloud_state.starts.values() if not instance.has_joined
         )
@@ -144,7 +150,9 @@ class Scaler:
     def _list_vms(self, now: float, *, is_needed: bool) -> "dict[str, ListedVm] | None":
         """List the cloud's VMs by their token in the ledger; None if skipped or failed.
 
-        A VM that the ledger lacks is added without a node, so that it will be removed.
+        A cloud without known VMs is listed only now and then, unless Slurm needs a node
+        (``is_needed``). A VM that the ledger lacks is added without a node, so that it will be
+        removed. The second failure in a row pauses launches.
         """
         if not self.cloud_state.starts and (
             self.is_former or (now < self.next_listing and not is_needed)
@@ -180,7 +188,10 @@ class Scaler:
         return listed
 
     def _check_cloud(self, now: float) -> None:
-        """Detect a missing template or image before a job does; end the pause once it exists."""
+        """Check that the cloud has the template and image, before a job needs them.
+
+        Once a missing one exists again, end the pause or back-off that its absence has caused.
+        """
         self.next_check = now + _IDLE_INTERVAL_S
         try:
             self.cloud.check()
@@ -195,7 +206,11 @@ class Scaler:
             self.check_error = ""
 
     def _was_kept_alive(self, instance: Instance, nodes: "NodeStates | None", now: float) -> bool:
-        """Return whether a worker has kept getting keepalives, so it has not powered off."""
+        """Return whether a worker probably still runs, for when its cloud cannot be listed.
+
+        Its Slurm node must be in use, and it must have been alive within ``grace_s``. After a
+        longer gap in the site's keepalives, a worker powers itself off.
+        """
         is_awake = not (nodes or {}).get(instance.node, slurm.UNUSED_STATES) & {
             "DOWN",
             *slurm.UNUSED_STATES,
@@ -205,7 +220,12 @@ class Scaler:
     def _account_usage(
         self, listed: "dict[str, ListedVm] | None", nodes: "NodeStates | None", now: float
     ) -> None:
-        """Add the VMs' running time to the ledger, and forget the VMs that are gone."""
+        """Add the VMs' running time to the ledger, and forget the VMs that are gone.
+
+        A VM is gone if the listing lacks it, unless it was only just launched. Without a listing
+        (``listed`` is None), only a former cloud's VMs are forgotten, after their lifetime.
+        ``instance.key`` is set as long as a VM is still wanted.
+        """
         for token, instance in list(self.cloud_state.starts.items()):
             state = listed[token].state if listed and token in listed else ""
             if state in (VM_RUNNING, VM_PENDING) or (
@@ -241,7 +261,9 @@ class Scaler:
     ) -> str:
         """Return why a VM must be removed; ``""`` if it stays.
 
-        This also records that a worker has joined Slurm, or has failed to join.
+        ``wait_s`` is how long it may wait for a host. This also records that a worker has joined
+        Slurm, or has failed to join. A joined worker whose node is powering up again belongs to an
+        earlier use of that node.
         """
         reason = ""
         state = listed_vm.state if listed_vm else ""
@@ -280,14 +302,20 @@ class Scaler:
 
     @staticmethod
     def _is_refused(instance: Instance, node_state: "set[str]") -> bool:
-        """Return whether Slurm rejects a worker. Draining a joined worker is no rejection."""
+        """Return whether Slurm will not use a worker: its node is invalid, or blocked on arrival.
+
+        A worker that has already joined may be drained; that is no refusal.
+        """
         if node_state & slurm.UNUSED_STATES or slurm.is_usable(node_state):
             return False
         is_new = not instance.has_joined and not node_state & {"POWERING_UP", "POWER_DOWN"}
         return slurm.INVALID in node_state or (is_new and bool(node_state & slurm.BLOCKED_STATES))
 
     def _remove_unneeded(self, listed: "dict[str, ListedVm]", now: float) -> "Iterator[str]":
-        """Terminate the VMs that have lost their node; yield a problem for each that lingers."""
+        """Terminate the VMs that are no longer wanted; yield a problem for each that lingers.
+
+        Those are the VMs without a Slurm node and VPN key in the ledger.
+        """
         unneeded_ids = (
             vm.ident for token, vm in listed.items() if not self.cloud_state.starts[token].key
         )
@@ -305,7 +333,11 @@ class Scaler:
                 yield f"{self.name}: machine {vm_id} cannot be removed: {reason}"
 
     def _launch_obstacle(self, now: float) -> str:
-        """Return why no VM may be launched now, or ``""``. Each VM needs an hour of budget."""
+        """Return why no VM may be launched now, or ``""``.
+
+        The month's budget must have an hour left for each wanted VM (one with a VPN key), and for
+        the new one. The setting ``number`` is the cloud's limit on VMs.
+        """
         if (
             self._hours_left(now)
             < sum(bool(instance.key) for instance in self.cloud_state.starts.values()) + 1
@@ -317,7 +349,11 @@ class Scaler:
         return self.cloud_state.paused(now) or (_PROBING if self._is_probing() else "")
 
     def _launch_needed(self, nodes: NodeStates, listed: "dict[str, ListedVm]", now: float) -> None:
-        """Launch VMs for the nodes that power up, or power them down so the jobs move on."""
+        """Launch a VM for each Slurm node that is powering up.
+
+        If launches are blocked, the node is powered down instead, so that its jobs go elsewhere.
+        Nodes whose VM is gone, or is past half of its lifetime, are powered down too.
+        """
         by_node = {instance.node: instance for instance in self.cloud_state.starts.values()}
         free_slots = self.cloud_state.cloud["number"] - len(self.cloud_state.starts)
         free_slots = min(
@@ -341,7 +377,7 @@ class Scaler:
         self._offer_nodes(nodes, self._launch_obstacle(now))
 
     def _offer_nodes(self, nodes: NodeStates, obstacle: str) -> None:
-        """Offer the cloud's nodes to Slurm, unless there is an obstacle.
+        """Make the cloud's nodes available in Slurm, or drain them with ``obstacle`` as the reason.
 
         After a failure, offer only one node, so that jobs are not assigned only to be requeued.
         """

@@ -42,7 +42,10 @@ class Tunnel:
         return private_key, wg("pubkey", stdin=private_key), address
 
     def admit(self, peers: "dict[str, str]") -> None:
-        """Make the device's peers exactly these (address by public key); keep live sessions."""
+        """Make the WireGuard device's peers exactly ``peers``, addresses by public key.
+
+        Only the differences are applied, so the sessions of unchanged peers continue.
+        """
         lines = wg("show", self.device, "allowed-ips").splitlines()
         present = dict(line.split("\t", 1) for line in lines)
         changes = [["peer", key, "remove"] for key in present if key not in peers]

@@ -19,7 +19,11 @@ from .database import Database
 
 
 def main() -> None:
-    """Reconcile the database with the nodes' surveys, commit, and print the findings."""
+    """Make a restored database safe for hosts that kept running, and print the findings.
+
+    The argument names the database. Standard input has JSON with what the program survey found on
+    each node.
+    """
     database = Database(sys.argv[1])
     reconciler = Reconciler(database, json.loads(sys.stdin.buffer.read().decode()))
     lines = [

@@ -54,7 +54,11 @@ def image_key(disk: str) -> str:
 
 
 class Reconciler:
-    """Compares a database with the nodes. Each public method yields lines for the admin."""
+    """Compares a restored database with the nodes. Each public method yields lines for the admin.
+
+    ``nodes`` has the output of the program survey by node name, or None for a node that was not
+    queried. In it, ``guests`` are the running VMs, and ``folders`` the VMs that have files there.
+    """
 
     def __init__(self, database: Database, nodes: "dict[str, Any]") -> None:
         self.unqueried = [name for name, node in nodes.items() if node is None]
@@ -92,7 +96,10 @@ class Reconciler:
         return objects
 
     def _nodes_by_vm(self, kind: str) -> "dict[int, set[str]]":
-        """Return by VM ID the nodes that list the VM under ``guests`` or ``folders``."""
+        """Return by VM ID the names of the nodes on which the VM was found.
+
+        ``kind`` is ``guests`` for where it runs, or ``folders`` for where it has files.
+        """
         nodes_by_vm = {}  # type: dict[int, set[str]]
         for name, node in self.nodes.items():
             for vm_id in node[kind]:
@@ -115,18 +122,26 @@ class Reconciler:
         return vm_ids_by_resource
 
     def _from_all_nodes(self, kind: str) -> "set[Any]":
-        """Return the union of one list of the survey over all nodes."""
+        """Return the union of what all nodes report under a key, such as ``volumes``."""
         return {item for node in self.nodes.values() for item in node[kind]}
 
     def _ids_in_volumes(self, table: str) -> "set[int]":
-        """Return the IDs of a table's objects that appear in the names of the nodes' volumes."""
+        """Return the IDs of a table's objects that appear in the names of the nodes' volumes.
+
+        ``COUNTERS`` has the regex for each table, in which only one group matches. Without a regex,
+        nothing matches.
+        """
         matches = (
             re.match(COUNTERS[table][1] or "(?!)", name) for name in self._from_all_nodes("volumes")
         )
         return {int(max(match.groups(""))) for match in matches if match}
 
     def raise_counters(self) -> "Iterator[str]":
-        """Raise the ID counters, so that new objects start above all IDs that may be in use."""
+        """Raise the ID counters, so that new objects start above all IDs that may be in use.
+
+        Each counter also skips a gap, for objects that were created after the dump and left no
+        trace on the nodes.
+        """
         last_ids = {
             counter[0]: int(counter[1])
             for counter in self.database.query("SELECT * FROM pool_control")
@@ -181,7 +196,12 @@ class Reconciler:
             )
 
     def lock_changed_vms(self) -> "Iterator[str]":
-        """Lock the VMs whose real state differs from the dump; yield advice for each."""
+        """Lock the VMs whose real state differs from the dump, and yield advice for each.
+
+        Also lock a VM whose address another VM now uses, or that has an overdue scheduled terminate
+        or revert. VMs without files on any node are only listed, unless a node was not queried or
+        lacks its SAN mount.
+        """
         is_due_sql = f"type = 'VM' AND time > done AND time < {int(time.time())}"
         endangered_ids = {
             number_of(action, "PARENT_ID")
@@ -296,7 +316,11 @@ class Reconciler:
             )
 
     def check_images(self) -> "Iterator[str]":
-        """Lock images with users that the dump lacks; report missing and unknown image files."""
+        """Lock each image that a VM uses although the dump does not record that use.
+
+        Also yield lines for images whose files are missing, and for image files that OpenNebula
+        does not know.
+        """
         files = self._from_all_nodes("files")
         vms_by_image = {}  # type: dict[str, set[int]]
         for disk, vm_ids in self._vms_using("disks").items():

@@ -46,6 +46,7 @@ def element_spans(text: bytes, *path: str) -> "list[tuple[int, int]]":
         starts.append(parser.CurrentByteIndex)
 
     def end_element(tag: str) -> None:
+        """Record the byte span of an element that ends, if it is at the wanted path."""
         start = starts.pop()
         if len(starts) == len(path) and tuple(tags[1:]) == path:
             end = text.index(b">", start) + 1
@@ -65,6 +66,7 @@ class Database:
     """OpenNebula's database. Reads are immediate; changes are queued for :meth:`commit`."""
 
     def __init__(self, name: str) -> None:
+        """Use the MariaDB database of this name, or the SQLite file if ``name`` starts with /."""
         self.name = name
         self.changes = ["BEGIN"]
         self._is_sqlite = name.startswith("/")
@@ -84,7 +86,10 @@ class Database:
         return f"CAST({column} AS {'BLOB' if self._is_sqlite else 'BINARY'})"
 
     def texts(self, table: str, where: str = "1 = 1", column: str = "body") -> "dict[int, bytes]":
-        """Return the raw XML of a table's objects by ID, reading it in chunks."""
+        """Return the raw XML of a table's objects by ID.
+
+        It is read as hexadecimal chunks, because by default MariaDB allows no value above 16 MiB.
+        """
         texts: dict[int, bytes] = {}  # novermin
         binary_column = self._as_binary(column)
         for offset in range(0, sys.maxsize, _CHUNK_BYTES):
@@ -142,7 +147,8 @@ class Database:
     def lock(self, table: str, object_id: int, level: int, *columns: str) -> str:
         """Queue a lock in oneadmin's name, which the object's owner cannot remove.
 
-        Return a phrase for the admin: ``locked``, or why the object is not locked.
+        ``columns`` are further copies of its XML, besides ``body``. Return a phrase for the admin:
+        ``locked``, or why the object is not locked.
         """
         lock = f"<LOCKED>{level}</LOCKED><OWNER>0</OWNER><TIME>{int(time.time())}</TIME>"
         for column in ("body", *columns):

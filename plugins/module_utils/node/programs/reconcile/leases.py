@@ -35,7 +35,12 @@ class AddressHolds:
     def _hold_in_range(
         self, range_xml: bytes, offset: int, vm_ids_by_mac: "dict[str, set[int]]"
     ) -> None:
-        """Hold the used addresses of one address range, which starts at byte ``offset``."""
+        """Add the edit that puts the used addresses of one address range on hold.
+
+        The range starts at byte ``offset`` of the network's XML. Its ALLOCATED has pairs of address
+        index and owner. An owner is an object type in the high bits (bit 36 for a VM), plus the
+        object's ID.
+        """
         address_range = parse_body(range_xml)
         held_before = len(self.held)
         first_mac = _mac_to_int(text_of(address_range, "MAC", "0"))

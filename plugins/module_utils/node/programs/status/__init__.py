@@ -31,7 +31,11 @@ def nagios_status(prometheus: Prometheus) -> "tuple[int, str]":
 
 
 def main() -> int:
-    """Write the page, or print Nagios's status line."""
+    """Write the page, or print Nagios's status line.
+
+    While Prometheus does not answer, the page is rendered again for up to ``--wait`` seconds. After
+    that it is written with the error, and the exit code is 1.
+    """
     parser = argparse.ArgumentParser(prog="b2ct-status", description=(__doc__ or "").split("\n")[0])
     commands = parser.add_subparsers(dest="command")
     commands.required = True

@@ -61,10 +61,10 @@ class Prometheus:
 
 
 def severity(alert: "dict[str, Any]") -> str:
-    """Return the severity of an alert."""
+    """Return ``critical`` for a critical alert, and ``warning`` for any other."""
     return "critical" if alert["labels"].get("severity") == "critical" else "warning"
 
 
 def summary(alert: "dict[str, Any]") -> str:
-    """Return the summary of an alert."""
+    """Return an alert's ``summary`` annotation, or its name if it has none."""
     return printable(alert["annotations"].get("summary") or alert["labels"].get("alertname"))

@@ -65,7 +65,11 @@ def _handler_for(step: Step) -> "Callable[[Step], int]":
 
 
 def _dispatch(step: Step) -> int:
-    """Pass the step to its handler, and return the exit code. Steps of a VM hold its lock."""
+    """Pass a call of a storage driver's script to its handler, and return the exit code.
+
+    The ``http`` driver is the marketplace's. A step that belongs to a VM holds that VM's lock, and
+    first cleans up after any earlier step that was killed.
+    """
     if step.driver == "http":
         return market.run(step)
     if (step.driver, step.action) in _STAGED_IMPORTS:

@@ -39,7 +39,12 @@ def _note_name(volume: BlockVolume) -> str:
 
 
 def is_of_earlier_attempt(step: Step, volume: BlockVolume, path: Path) -> bool:
-    """Return whether an earlier attempt of the current operation created the volume."""
+    """Return whether an earlier attempt of the current operation created the volume.
+
+    ``creating_volume`` keeps a note per volume: "unfinished" during the creation, and afterwards
+    the key of the VM's history record. A volume with no note, or with the key of an unrelated
+    record, may hold user data.
+    """
     # Each attach starts a new history record, and takes an ID that none of the VM's disks has.
     is_attach = text_of(step.disk(path), "ATTACH") == "YES"
     records = step.vm.records if is_attach else [step.vm.last]
@@ -47,7 +52,7 @@ def is_of_earlier_attempt(step: Step, volume: BlockVolume, path: Path) -> bool:
 
 
 def forget_attempt(step: Step, volume: BlockVolume) -> None:
-    """Drop a volume's note, so that no later step mistakes the volume for a leftover."""
+    """Delete the record of a volume's creation, so no later step removes it as a leftover."""
     step.notes.remove(_note_name(volume))
 
 

@@ -64,7 +64,11 @@ def why_unusable(host: str, datastore: Element) -> str:
 
 
 def _has_storage(host: str, datastore: Element) -> bool:
-    """Return whether a host can use a datastore. An unreachable host raises StepError."""
+    """Return whether a host can use a datastore. An unreachable host raises StepError.
+
+    For a file-based datastore, its folder must be writable. If the folder does not exist yet, its
+    parent must be.
+    """
     if text_of(datastore, "TM_MAD") in (*LVM_DRIVERS, "ceph"):
         # LVM and Ceph tools fail by themselves without the storage, so only check that the host is
         # up.

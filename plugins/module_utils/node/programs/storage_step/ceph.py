@@ -44,12 +44,16 @@ class RbdDisk(BlockVolume):
         self.rbd("rm", self.name)
 
     def size_mib(self) -> int:
-        """Return the image's size."""
+        """Return the image's size in MiB."""
         return int(json.loads(self.rbd("info", "--format=json", self.name))["size"]) >> 20
 
 
 def clone(step: Step) -> int:
-    """Run ``clone``, or ``ln`` in ssh mode, and repair what an earlier attempt left."""
+    """Run Ceph's ``clone`` or ``ln`` script, and repair what an interrupted attempt left.
+
+    In ssh mode the script exports the image to a file on the host, so an old file is removed first.
+    Otherwise it makes an RBD clone, and a failed run is retried once.
+    """
     if step.mode == "ssh":
         host, path = split_location(step.arguments[1])
         run_on(host, "rm", "-f", path)  # rbd export overwrites nothing
@@ -72,7 +76,11 @@ def clone(step: Step) -> int:
 
 
 def create_volatile(step: Step) -> int:
-    """Run ``mkimage`` or ``mkswap``, after removing any image of an earlier attempt."""
+    """Run ``mkimage`` or ``mkswap`` to create a volatile disk as an RBD image.
+
+    The scripts fail if an earlier attempt has left the image, so that is removed first. The third
+    argument from the end is the disk's ``HOST:PATH``.
+    """
     image = RbdDisk(step, step.arguments[-3])
     with creating_volume(step, image, split_location(step.arguments[-3])[1]):
         if step.run():
@@ -81,7 +89,11 @@ def create_volatile(step: Step) -> int:
 
 
 def resize(step: Step) -> int:
-    """Run ``resize``, unless the image already has the new size: the script would fail."""
+    """Run Ceph's ``resize`` script, unless the RBD image already has the new size.
+
+    The script would fail if an earlier attempt has succeeded. In ssh mode (``step.mode``) the disk
+    is a file on the host, and the script always runs.
+    """
     if not step.mode and RbdDisk(step, step.arguments[0]).size_mib() == int(step.arguments[1]):
         return 0
     return step.run()

@@ -44,7 +44,12 @@ def _delete_volume(step: Step, place: DiskLocation) -> int:
 
 
 def _run_with_link(step: Step, place: DiskLocation, volume: Volume) -> None:
-    """Run the driver's ``delete`` script with the disk's symlink to the volume in place."""
+    """Run the driver's ``delete`` script with the disk's symlink to the volume in place.
+
+    The folder of a stopped or undeployed VM (``is_stored``) may be on the front-end. The link is
+    then created on the storage host only for this run. Such a VM's volume is also activated only
+    for this run.
+    """
     unlink_call = (place.host, "remove_link_and_empty_folder", place.path)
     is_link_temporary = place.folder_host == FRONT_END
     with ExitStack() as cleanup:

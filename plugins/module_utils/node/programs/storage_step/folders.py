@@ -52,13 +52,20 @@ def _volume_links(vm: Vm) -> "set[str]":
 
 
 def is_same_folder(source: Folder, target: Folder) -> bool:
-    """Return whether a probe created at the target shows at the source (shared storage)."""
+    """Return whether two hosts see the same VM folder, as on a shared file system.
+
+    To find out, create a temporary folder next to the target, and look for it next to the source.
+    """
     with staging_folder(target.host, target.path) as probe:
         return is_true_on(source.host, "-e", source.path.with_name(probe.name))
 
 
 def move(vm: Vm, source: Folder, target: Folder) -> None:
-    """Move a VM's folder, or finish an interrupted move. Refuse if disks would be lost."""
+    """Move a VM's folder, or finish an interrupted move. Refuse if disks would be lost.
+
+    An empty or missing source means that an earlier attempt has completed the copy, provided that
+    the target has all the disks.
+    """
     if is_same_folder(source, target):
         return
     source_files = source.files()

@@ -121,6 +121,7 @@ def _run(argv: "list[str]", stdin: "IO[bytes] | None" = None) -> "subprocess.Com
 
 
 def _command_error(host: str, exit_code: int, stderr: str) -> StepError:
+    """Return a StepError that names the host and quotes the end of a command's stderr."""
     # Keep two lines, because tar's last line only says that it has failed.
     reason = " ".join(stderr.strip().splitlines()[-2:]) or f"exit code {exit_code}"
     return StepError(f"{host or 'the front-end'}: {printable(reason, 300)}")

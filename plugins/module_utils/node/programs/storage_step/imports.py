@@ -11,9 +11,10 @@ from .step import Step
 
 
 def run_with_staging(step: Step) -> int:
-    """Run ``cp`` or ``mkfs`` in a private staging folder, and remove the folder afterwards.
+    """Run a datastore's ``cp`` or ``mkfs`` script with a temporary staging folder.
 
-    The scripts themselves leave their staged files behind when they fail.
+    The scripts leave their staged files behind when they fail. So ``STAGING_DIR`` in their request
+    is replaced by a new subfolder on the bridge host, which is removed afterwards.
     """
     action = read_action(sys.stdin.buffer.read())
     if stays_compressed(step.driver, text_of(action, "IMAGE/PATH")):

@@ -92,9 +92,10 @@ class Volume(BlockVolume):
 
     @contextmanager
     def temporarily_active(self, notes: Notes) -> "Iterator[None]":
-        """Activate an unused volume for the duration of the block.
+        """Activate a volume that no VM uses, for the duration of the block.
 
-        A note records the activation, so that the next step can undo it if this one is killed.
+        The activation is recorded in ``notes``, the VM's on-disk state, so that the VM's next
+        storage step can undo it if this one is killed.
         """
         notes.set(_ACTIVE_VOLUME_NOTE, f"{self.host} {self.group} {self.name}")
         try:
@@ -108,7 +109,7 @@ class Volume(BlockVolume):
 
 
 def deactivate_temporary(notes: Notes) -> None:
-    """Deactivate the volume that a step activated temporarily, and remove its note.
+    """Undo the activation that ``Volume.temporarily_active`` has recorded in ``notes``.
 
     A thin pool must never be active on two hosts.
     """
@@ -131,7 +132,11 @@ def clean_up_after_earlier_step(notes: Notes) -> None:
 
 
 def volume_of(step: Step, host: str, path: Path) -> Volume:
-    """Return the volume of a disk with the path ``…/DATASTORE/VM/disk.NUMBER``."""
+    """Return the logical volume of a disk with the path ``…/DATASTORE/VM/disk.NUMBER``.
+
+    With the ``lvm`` driver, a persistent or read-only disk is the image's own volume. The other LVM
+    drivers name the volume group after the system datastore.
+    """
     vm_and_disk_id = f"{path.parent.name}-{path.suffix[1:]}"
     if step.driver != "lvm":
         return Volume(host, f"vg-one-{path.parent.parent.name}", f"lv-one-{vm_and_disk_id}")

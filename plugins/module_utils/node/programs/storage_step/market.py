@@ -22,7 +22,11 @@ _LOCK = ".lock"
 
 
 def run(step: Step) -> int:
-    """Run the http driver's ``import`` or ``delete``."""
+    """Run the marketplace's ``import`` or ``delete``, enforcing its size limit.
+
+    A marketplace whose template has no size limit (``SIZE``) is left to the ``http`` driver's own
+    scripts.
+    """
     action = read_action(step.arguments[0].encode())
     if action.find(f"{_SETTINGS}/{SIZE}") is None:
         return step.run()
@@ -46,7 +50,11 @@ def _discard_interrupted_copy(folder: Path) -> None:
 
 
 def _publish(step: Step, action: Element, folder: Path) -> int:
-    """Import an appliance's disk through an empty incoming folder, one import at a time."""
+    """Import an appliance's disk through an empty incoming folder, one import at a time.
+
+    The script's ``PUBLIC_DIR`` is redirected to that folder, so that only a complete disk reaches
+    the public one.
+    """
     incoming = folder / _INCOMING
     (public_dir,) = action.findall(f"{_SETTINGS}/PUBLIC_DIR")
     public_dir.text = str(incoming)
@@ -62,7 +70,11 @@ def _publish(step: Step, action: Element, folder: Path) -> int:
 
 
 def _available_bytes(action: Element, folder: Path) -> int:
-    """Return the bytes left under both the marketplace's size limit and free-space reserve."""
+    """Return how many bytes a new appliance may take in the marketplace's folder.
+
+    The folder must stay within its size limit, and the file system must keep its reserve of free
+    space.
+    """
     used_bytes = sum(disk_sizes(folder).values())
     left_in_quota = number_of(action, f"{_SETTINGS}/{SIZE}") - used_bytes
     left_on_volume = shutil.disk_usage(folder).free - number_of(action, f"{_SETTINGS}/{KEEP_FREE}")

@@ -32,7 +32,11 @@ _RECOVER_SUCCESS = 1
 
 
 def migrate_live(step: Step) -> int:
-    """Run ``premigrate`` or ``failmigrate``, unless the migration would damage the VM."""
+    """Run ``premigrate`` or ``failmigrate``, unless the migration would damage the VM.
+
+    oned runs ``premigrate`` before a live migration, and ``failmigrate`` to roll it back. There is
+    nothing to roll back if this function has refused the migration.
+    """
     source, target, folder = step.arguments[:3]
     stdin = sys.stdin.buffer.read()
     vm = step.vm
@@ -94,7 +98,11 @@ def _runs_on(vm: Vm, host: str) -> bool:
 
 
 def migrate_cold(step: Step) -> int:
-    """Run ``mv`` for a disk or the VM's folder."""
+    """Handle the driver's ``mv`` action, which moves a disk or the VM's folder.
+
+    If the VM was in state UNKNOWN, its source host may be dead. Check that first, and refuse if the
+    VM still runs there.
+    """
     source, source_path = split_location(step.arguments[0])
     target, target_path = split_location(step.arguments[1])
     source_is_up = step.vm.lcm not in _FROM_UNKNOWN_STATES or _is_up_without_vm(step.vm, source)
@@ -134,7 +142,12 @@ def _still_running_error(vm: Vm, host: str) -> StepError:
 def _move_folder(step: Step, source: Folder, target: Folder, *, source_is_up: bool) -> None:
     """Move the VM's folder for a cold migration, or refuse if disks would be lost.
 
-    :param source_is_up: the source host can be reached.
+    On a shared file system, the folder moves only if the datastore changes. If the VM was in state
+    UNKNOWN, the folder moves only if it holds disks and the source host is reachable
+    (``source_is_up``).
+
+    With LVM, ``claim_folder`` records the new host, which must activate the VM's volumes after a
+    reboot.
     """
     vm = step.vm
     if step.driver in NEED_SHARED_FS_DRIVERS:
@@ -154,7 +167,12 @@ def _move_folder(step: Step, source: Folder, target: Folder, *, source_is_up: bo
 
 
 def _move_volume(step: Step) -> int:
-    """Run ``mv`` for an LVM disk, and return the exit code."""
+    """Run ``mv`` for an LVM disk, and return the exit code.
+
+    A thick volume that changes its datastore is copied here, because ``fs_lvm_ssh/mv`` would skip
+    its zero blocks. A VM that was in state UNKNOWN may arrive without its folder, so the disk's
+    symlink is recreated on the target.
+    """
     source_path = split_location(step.arguments[0])[1]
     target, target_path = split_location(step.arguments[1])
     # The scripts of 6.10 do not create the disk's symlink, and later ones fail if it exists.
@@ -173,7 +191,11 @@ def _move_volume(step: Step) -> int:
 
 
 def _move_to_volume_group(step: Step) -> None:
-    """Copy a disk's volume to the target datastore's volume group, and remove the original."""
+    """Copy a disk's volume to the target datastore's volume group, and remove the original.
+
+    The copy runs on the target host. The disk's symlink is changed in the source folder, which
+    moves in a later step. If the original is gone, an earlier attempt has completed the copy.
+    """
     source, source_path = split_location(step.arguments[0])
     target, target_path = split_location(step.arguments[1])
     old_volume = volume_of(step, target, source_path)

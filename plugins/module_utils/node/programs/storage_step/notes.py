@@ -22,14 +22,17 @@ class Notes:
         self.folder = folder
 
     def get(self, name: str) -> str:
-        """Return a note, or an empty string."""
+        """Return the value stored under a name, or an empty string."""
         try:
             return os.readlink(self._path(name))
         except FileNotFoundError:
             return ""
 
     def set(self, name: str, text: str) -> None:
-        """Write a note atomically, and flush it to disk."""
+        """Store a value under a name atomically, and flush it to disk.
+
+        The value is the target of a symlink, because a short one needs no free disk block.
+        """
         self.remove("new")
         self._path("new").symlink_to(text)
         self._path("new").replace(self._path(name))
@@ -40,7 +43,7 @@ class Notes:
             os.close(folder_fd)
 
     def remove(self, name: str) -> None:
-        """Remove a note, if it exists."""
+        """Remove the value stored under a name, if there is one."""
         with suppress(FileNotFoundError):
             self._path(name).unlink()
 
@@ -68,7 +71,11 @@ class Notes:
 
     @contextmanager
     def locked(self, *, wait: bool) -> "Iterator[None]":
-        """Hold the VM's step lock. oned can start a retry while a step is still running."""
+        """Hold the lock that lets only one storage step at a time work on the VM.
+
+        oned can start a retry while a step is still running. Without ``wait``, that raises
+        StepError.
+        """
         self.folder.mkdir(parents=True, exist_ok=True)
         with self._path("step.lock").open("a") as lock:
             try:

@@ -23,7 +23,11 @@ _VOLUME_TO_FILE_DRIVERS = ("fs_lvm", "fs_lvm_ssh")
 
 
 def save_persistent_disk(step: Step) -> int:
-    """Run ``mvds``: write a persistent disk back to its image, and remove it from the VM."""
+    """Run ``mvds``: write a persistent disk back to its image, and remove it from the VM.
+
+    Until that succeeds, a note marks the disk as unsaved, so that ``delete`` refuses to remove it.
+    On a shared file system the disk is normally a link to its image, and needs no copy.
+    """
     if step.driver == "lvm":
         host = locate_disk(step).host
         return step.run(host=host, bridge=host)  # the disk is the image itself
@@ -60,7 +64,11 @@ def refuse_if_unsaved(step: Step) -> None:
 
 
 def save_as(step: Step) -> int:
-    """Run ``cpds``: copy a disk or one of its snapshots to a new image."""
+    """Run ``cpds``: copy a disk or one of its snapshots to a new image.
+
+    The script's third argument is the snapshot's ID, or negative for the disk itself. ``is_stored``
+    means that the VM is stopped or undeployed, so that its volume must be activated for the copy.
+    """
     place = locate_disk(step)
     snapshot_id = int(step.arguments[2])
     if step.driver in _VOLUME_TO_FILE_DRIVERS:
@@ -106,7 +114,11 @@ def _require_saved(step: Step, place: DiskLocation) -> None:
 
 
 def _save_volume(step: Step, place: DiskLocation) -> None:
-    """Save a persistent disk's logical volume to its image file, then remove the volume."""
+    """Save a persistent disk's logical volume to its image file, then remove the volume.
+
+    If the volume is already gone, an earlier attempt must have saved it, and left a note that says
+    so.
+    """
     volume = volume_of(step, place.host, place.path)
     forget_attempt(step, volume)
     if volume.exists():
@@ -149,12 +161,18 @@ def _dump_volume(step: Step, volume: Volume, *, is_unused: bool) -> None:
 
 
 def _require_mounted(host: str, path: Path) -> None:
+    """Raise StepError if a path is missing on a host, as when its datastore is unmounted."""
     if not is_true_on(host, "-e", path, "-o", "-L", path):
         raise StepError(f"{path} is missing. Mount its datastore, and try again")
 
 
 def _save_files(step: Step, place: DiskLocation) -> None:
-    """Save a file-based persistent disk to its image, then remove the disk's files."""
+    """Save a file-based persistent disk to its image, then remove the disk's files.
+
+    The disk and its snapshots are copied to a staging folder next to the image, and replace the
+    image only when they are complete. If the disk is already gone, an earlier attempt must have
+    saved it.
+    """
     host = place.folder_host
     image_host = host if step.driver in SHARED_FS_DRIVERS else FRONT_END
     if is_true_on(host, "-e", place.path):

@@ -40,7 +40,11 @@ class Step:
 
     @property
     def notes(self) -> Notes:
-        """The VM's notes, in oned's folder ``vms/<ID>``, which lies next to ``remotes``."""
+        """The on-disk key-value store that keeps the VM's state between storage steps.
+
+        It is in oned's folder ``vms/<ID>``, which lies next to ``remotes``. The VM ID is the
+        script's second-to-last argument.
+        """
         return Notes(Path(self.script).parents[3] / "vms" / str(int(self.arguments[-2])))
 
     def disk(self, path: Path) -> Element:

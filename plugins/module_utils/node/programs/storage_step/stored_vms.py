@@ -36,7 +36,9 @@ class DiskLocation(NamedTuple):
 def locate_disk(step: Step) -> DiskLocation:
     """Locate the disk or folder in the first argument of ``delete``, ``mvds`` or ``cpds``.
 
-    If the host that oned has named cannot reach the storage, choose another one.
+    For a stopped or undeployed VM (``is_stored``), oned names the front-end, which may lack the
+    shared storage. On a retry it names the VM's last host, although the folder has moved to the
+    front-end. If the named host cannot reach the storage, choose another one.
     """
     host, path = split_location(step.arguments[0])
     vm = step.vm

@@ -13,7 +13,12 @@ _LUKS_MAGIC = b"LUKS\xba\xbe"
 
 
 def create(step: Step) -> int:
-    """Run ``clone``, ``ln``, ``mkimage`` or ``mkswap`` so that the new volume is zeroed."""
+    """Run an LVM driver's ``clone``, ``ln``, ``mkimage`` or ``mkswap`` on zeroed storage.
+
+    A new thick volume would expose the LUN's old data. So it is created and zeroed here, and the
+    script's own ``lvcreate`` is overridden. The third argument from the end is the disk's
+    ``HOST:PATH``.
+    """
     host, path = split_location(step.arguments[-3])
     if step.driver == "lvm":
         call_helper(host, "unlink_disk", path)  # the script's ln -s would fail on an old link
@@ -42,7 +47,11 @@ def create(step: Step) -> int:
 
 
 def _size_for_image(step: Step, path: Path) -> int:
-    """Return the size in bytes that ``fs_lvm_ssh/clone`` gives a volume."""
+    """Return the size in bytes that ``fs_lvm_ssh/clone`` gives a volume.
+
+    That is the disk's ``SIZE``, plus 4 MiB for the header of a LUKS image. It is at least the image
+    file's size, rounded up to a whole MiB.
+    """
     image = split_location(step.arguments[0])[1]
     with image.open("rb") as file:
         header_mib = 4 if file.read(len(_LUKS_MAGIC)) == _LUKS_MAGIC else 0

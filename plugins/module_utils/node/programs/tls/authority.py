@@ -13,7 +13,11 @@ from .store import CA_DIR, CA_FORMAT, locked, write_file
 
 
 def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
-    """Create the CA's key and certificate; reissue it if the name constraints change."""
+    """Create the CA's key and certificate; reissue it if the name constraints change.
+
+    Return ``changed``, and the ``certificate`` as PEM. With ``--check``, an existing certificate is
+    not replaced and no new CA is created.
+    """
     cert_file = CA_DIR / "ca.pem"
     key_file = CA_DIR / "key.pem"
     if not options.subject or "/" in options.subject:

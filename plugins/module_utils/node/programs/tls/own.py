@@ -49,7 +49,11 @@ def renewal_reason(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR09
 
 
 def request(options: argparse.Namespace) -> "dict[str, Any]":
-    """Print whether a certificate is due, and its request; create its key if it is missing."""
+    """Print whether a certificate is due, and its request; create its key if it is missing.
+
+    ``due`` is the reason for a renewal, or empty. ``request`` is the CSR. A new key stays in
+    .key-new.pem until its certificate is installed, so that the service keeps a matching pair.
+    """
     name = checked_name(options.name)
     if options.check and not (SERVICES_DIR / name / "service.json").exists():
         return {"changed": True, "due": "there is none", "request": ""}
@@ -81,7 +85,11 @@ def install(options: argparse.Namespace) -> "dict[str, Any]":
 
 
 def install_certificate(name: str, settings: "dict[str, Any]", chain_pem: str) -> str:
-    """Validate a PEM chain against the key and the site's CA, install it, return the expiry."""
+    """Install a service's new certificate, and return its expiry as ``YYYY-MM-DD``.
+
+    The certificate must come from the site's CA and match the service's key. If the CSR was made
+    with a new key (.key-new.pem), that key replaces the old one.
+    """
     folder = SERVICES_DIR / name
     new_key_file = folder / ".key-new.pem"
     key_file = folder / "key.pem"
@@ -126,7 +134,11 @@ def write_pem_files(
 
 
 def import_certificate(options: argparse.Namespace) -> "dict[str, Any]":
-    """Check and install the admin's own certificate (JSON on standard input)."""
+    """Check and install the admin's own certificate (JSON on standard input).
+
+    The JSON object has the PEM texts ``key``, ``certificate`` and optionally ``chain``, the
+    ``names`` that the certificate must cover, and the files' ``owner`` and ``group``.
+    """
     name = checked_name(options.name)
     material = json.loads(sys.stdin.read())
     folder = SERVICES_DIR / name

@@ -96,14 +96,21 @@ def verify_chain(leaf: str, intermediates: str, root: str) -> bool:
 
 
 def new_key(key_type: str) -> str:
-    """Return a new RSA or EC private key as PEM. It touches no file and no command line."""
+    """Return a new RSA or EC private key as PEM.
+
+    openssl prints it to a pipe, so it appears in no file and no process list.
+    """
     if key_type == "rsa":
         return openssl("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:3072")
     return openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256")
 
 
 def key_type_of(key: str) -> str:
-    """Return the type of a PEM private key: ``rsa`` or ``ec``."""
+    """Return the type of a PEM private key: ``rsa`` or ``ec``.
+
+    Some openssl versions print only the key's size, so 3072 bits, the size of b2ct's RSA keys, also
+    means RSA.
+    """
     first_line = openssl("pkey", "-noout", "-text", stdin=key).splitlines()[0]
     return "rsa" if "RSA" in first_line or "3072" in first_line else "ec"
 

@@ -17,7 +17,10 @@ REPLY_TIMEOUT_S = 20
 
 
 def fetch_certificate(name: str, settings: "dict[str, Any]") -> str:
-    """Return the newest certificate that the CA has published for this node, or ""."""
+    """Return the newest certificate that the CA has published for this node, or "".
+
+    The node that has the CA's key reads the file directly. Any other node asks the CA over TCP.
+    """
     host = settings["host"]
     if (CA_DIR / "key.pem").exists():
         path = PUBLISHED_DIR / host / (name + ".pem")
@@ -38,7 +41,11 @@ def fetch_certificate(name: str, settings: "dict[str, Any]") -> str:
 
 
 def renew(_: argparse.Namespace) -> "dict[str, Any]":
-    """Renew all certificates that are due; the daily timer runs this."""
+    """Renew all certificates that are due; the daily timer runs this.
+
+    On the CA's node, first re-sign every node's expiring certificates. A service whose settings
+    name no ``authority`` is skipped. One failed renewal does not stop the others.
+    """
     actions: list[str] = []  # novermin
     errors: list[str] = []  # novermin
     if (CA_DIR / "key.pem").exists():

@@ -44,7 +44,11 @@ def publish(host: str, name: str, cert_pem: str) -> None:
 
 
 def approve(options: argparse.Namespace) -> "dict[str, Any]":
-    """Sign a node's CSR (standard input) for its names, and record it."""
+    """Sign a node's CSR (standard input) for its names, and record it.
+
+    The CSR is stored with the approved names and lifetime, so that the CA can later renew the
+    certificate by itself. The result's ``certificate`` is followed by that of the CA.
+    """
     host = checked_name(options.host)
     name = checked_name(options.name)
     names = [normalize_name(alt_name) for alt_name in options.names]

@@ -38,7 +38,10 @@ def write_file(path: Path, text: str, mode: int, owner: str = "root", group: str
 
 @contextlib.contextmanager
 def locked(folder: Path) -> "Iterator[None]":
-    """Lock a folder, so that only one process at a time changes it; refuse a newer format."""
+    """Lock a folder, so that only one process at a time changes it.
+
+    Raise TlsError if its file ``format`` shows that a newer b2ct has written the folder.
+    """
     with (folder / ".lock").open("w") as lock_file:
         fcntl.flock(lock_file, fcntl.LOCK_EX)
         format_file = folder / "format"

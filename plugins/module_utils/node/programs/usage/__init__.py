@@ -26,9 +26,11 @@ from .store import STORE, monthly_totals, open_store, read_meta
 
 
 def status(store: sqlite3.Connection, oned: Client, now: int) -> "dict[str, Any]":
-    """Return the accounting status: ages, hosts without CPU samples, and skipped data.
+    """Return the health of usage accounting, as JSON data.
 
-    The ages are the seconds since the last collection and since the last report was sent.
+    ``counted_s`` and ``sent_s`` are the seconds since the last collection and since the last report
+    was sent. ``silent`` lists the hosts on which a running VM has had no CPU sample for ``GAP_S``.
+    ``left_out`` has messages about the data that the last collection skipped.
     """
     counted_at = read_meta(store, "counted")
     sent_at = read_meta(store, "sent")

@@ -49,7 +49,11 @@ class UsageReader:
         return read_vms(self.oned, self._skip_vm, extended=False, state=state)
 
     def list_vms_paged(self, state: int) -> "Iterator[Vm]":
-        """Yield the VMs in a state page by page, to save memory. A VM may appear twice."""
+        """Yield the VMs in a state page by page, to save memory.
+
+        If a page is too large, start again with ``list_vms``, so a VM may appear twice. A negative
+        end ID tells oned the page size.
+        """
         offset = 0
         page_is_full = True
         try:
@@ -63,7 +67,9 @@ class UsageReader:
     def earliest_creation(self, now: int) -> int:
         """Return the creation time of the oldest VM, or ``now`` if there is no VM.
 
-        The order within a page is a setting of oned, so search ID ranges upwards from 0.
+        The order within a page is a setting of oned. So take any VM's ID from a tiny page, and
+        search ID ranges upwards from 0 to that ID. If a response is too large, read all VMs
+        instead.
         """
         try:
             any_vm_id = number_of(self.oned.info("one.vmpool.info", ALL, 0, -2, ANY_STATE), "VM/ID")

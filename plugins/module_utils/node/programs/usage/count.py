@@ -38,7 +38,11 @@ TRAFFIC_KEYS = ("NETRX", "NETTX")
 
 
 class Sample(NamedTuple):
-    """The counters of a QEMU process. ``time`` is the front-end's; unknown bytes are negative."""
+    """One monitoring sample of the counters of a VM's QEMU process.
+
+    ``time`` is by the front-end's clock, and ``age`` is the process's age in seconds. ``net_bytes``
+    is negative if the traffic is unknown.
+    """
 
     vm: int
     process: str
@@ -50,7 +54,10 @@ class Sample(NamedTuple):
 
 @lru_cache(maxsize=None)
 def month_of(day: int) -> "tuple[str, int]":
-    """Return ``YYYY-MM`` and the end timestamp of the UTC month of a day since 1970."""
+    """Return the UTC month of a day as (``YYYY-MM``, timestamp at which the month ends).
+
+    ``day`` counts the days since 1970.
+    """
     year, month = time.gmtime(day * DAY_S)[:2]
     return f"{year}-{month:02}", calendar.timegm((year + month // 12, month % 12 + 1, 1, 0, 0, 0))
 
@@ -59,6 +66,11 @@ class UsageCollector:
     """One collection run, which brings the usage database up to the time ``now``."""
 
     def __init__(self, store: sqlite3.Connection, oned: Client, now: int) -> None:
+        """Read the VMs' current states, and what earlier runs have stored.
+
+        ``lost_at`` holds the last sign of life of each VM that went into state UNKNOWN, by VM ID
+        and start of its history record.
+        """
         self.store = store
         self.sql = store.execute
         self.now = now
@@ -78,7 +90,11 @@ class UsageCollector:
         self.last_sample_at = dict(self.sql("SELECT vm, max(time) FROM sample GROUP BY vm"))
 
     def run(self, since: int = 0) -> None:
-        """Store new history records and samples. With ``since``, reread history from then on."""
+        """Store new history records and samples. With ``since``, reread history from then on.
+
+        The table ``meta`` records when this run took place (``counted``), when the first one did
+        (``begun``), and up to when the history has been ``read``.
+        """
         new_samples = list(self._fresh_samples())
         self._read_history(
             since or read_meta(self.store, "read") or self.reader.earliest_creation(self.now)
@@ -93,7 +109,11 @@ class UsageCollector:
             self.sql("INSERT OR IGNORE INTO meta VALUES('begun', ?)", (self.now,))
 
     def _read_history(self, start: int) -> None:
-        """Store the history from ``start`` to now, in periods that keep responses small."""
+        """Store the history from ``start`` to now, in periods that keep responses small.
+
+        Each period is scaled so that its response has about ``MAX_HISTORY_ELEMENTS`` XML elements.
+        It lasts between an hour and ten days, and at most doubles.
+        """
         period_s = DAY_S
         while start < self.now:
             end = min(start + period_s, self.now)
@@ -120,7 +140,11 @@ class UsageCollector:
             start = end
 
     def _add_record(self, record: Element, end: int) -> None:
-        """Update a VM's spans to cover a history record up to ``end``, one span per month.
+        """Store a history record's running time up to ``end`` in the table ``span``.
+
+        A span is an interval in which a VM ran within one record and one month, with one owner and
+        size. The last span is extended if all of these are unchanged, and is cut back if the VM
+        turns out to have stopped earlier.
 
         Records arrive in order. A record is identified by its RSTIME, because ``onedb
         purge-history`` changes SEQ.
@@ -214,6 +238,9 @@ class UsageCollector:
 
         The tuple holds the previous sample of the same QEMU process or None, the new sample, and
         the time of the VM's previous sample from any process.
+
+        oned repeats old values under new timestamps, so a sample is new only if its process has
+        aged. After a long pause, only about the last ``MAX_SAMPLES`` are requested.
         """
         latest = {row[:2]: Sample(*row) for row in self.sql("SELECT * FROM sample")}
         window_s = self.now - self.previous_run_at + OVERLAP_S
@@ -239,7 +266,12 @@ class UsageCollector:
     def _add_sample(
         self, previous: "Sample | None", sample: Sample, vm_last_sample_at: int
     ) -> None:
-        """Distribute the CPU time since the previous sample over the spans that it overlaps."""
+        """Add a VM's CPU time since the previous sample to its rows in the table ``span``.
+
+        A span is an interval in which the VM ran. Each gets a share in proportion to its overlap
+        with the sampled time. The hourly activity is updated only if the VM ran for all of that
+        time, with no gap in the samples and valid traffic counters.
+        """
         vm_id = sample.vm
         end = sample.time
         begin = previous.time if previous else end - sample.age
@@ -290,7 +322,11 @@ class UsageCollector:
             )
 
     def _prune(self) -> None:
-        """Mark VMs that oned no longer lists as gone, and delete old samples and activity."""
+        """Mark VMs that oned no longer lists as gone, and delete old samples and activity.
+
+        Activity is kept for ``ACTIVITY_DAYS``. The samples and activity of a VM are deleted a day
+        after it is gone.
+        """
         for (vm_id,) in self.sql("SELECT vm FROM machine WHERE gone IS NULL").fetchall():
             oldest_hour = self.now // HOUR_S - ACTIVITY_DAYS * 24
             self.sql("DELETE FROM activity WHERE vm = ? AND hour < ?", (vm_id, oldest_hour))

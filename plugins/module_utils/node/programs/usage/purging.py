@@ -14,7 +14,11 @@ from .count import DAY_S, UsageCollector
 def unrecorded_vms(
     store: sqlite3.Connection, reader: UsageReader, end: int
 ) -> "list[tuple[int, int]]":
-    """Return (creation time, ID) of the VMs that ended before ``end`` and are not recorded."""
+    """Return (creation time, ID) of ended VMs that are missing from the usage database.
+
+    Only VMs that ended before ``end`` count. One without a history record never ran, and is
+    ignored.
+    """
     missing = []
     for vm in reader.list_vms_paged(DONE):
         key = number_of(vm.element, "STIME"), vm.vm_id
@@ -27,7 +31,11 @@ def unrecorded_vms(
 
 
 def purge(store: sqlite3.Connection, oned: Client, now: int, days: int) -> None:
-    """Collect usage, then purge the VMs that ended more than ``days`` ago from OpenNebula."""
+    """Collect usage, then purge the VMs that ended more than ``days`` ago from OpenNebula.
+
+    The history is reread from the creation of the oldest VM that the usage database lacks. If a VM
+    is still missing after that, nothing is purged.
+    """
     if days < 1:
         raise OneError("VMs must stay for at least one day")
     cutoff = now - days * DAY_S

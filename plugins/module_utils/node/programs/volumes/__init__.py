@@ -36,7 +36,11 @@ _MAX_NAMES_IN_ERROR = 5
 
 
 def _save_volume(group: str, path: str, output: "IO[bytes]") -> None:
-    """Write a volume as a tar member. Raise LayoutError if its extents change meanwhile."""
+    """Write a volume as a tar member. Raise LayoutError if its extents change meanwhile.
+
+    A volume that does not exist is skipped. The member's group name holds the volume's thin pool,
+    if it has one.
+    """
     name = Path(path).name
     segments = volume_layout(group, name)
     if not segments:
@@ -70,7 +74,11 @@ def save(group: str) -> int:
 
 
 def _remove_unfinished(group: str, busy_pools: "tuple[str, ...]") -> None:
-    """Remove the temporary volume of an interrupted restore, and deactivate its thin pool."""
+    """Remove the temporary volume of an interrupted restore, and deactivate its thin pool.
+
+    ``busy_pools`` are the thin pools that another host has active. A volume in one of them can only
+    be removed there, so that raises VolumeError.
+    """
     volume = describe_volume(group, UNFINISHED_LV)
     if not volume:
         return
@@ -109,7 +117,10 @@ def _create_thick(group: str, name: str, size: int, content: "IO[bytes]") -> Non
 
 
 def _try_create_volume(group: str, member: tarfile.TarInfo, content: "IO[bytes]") -> bool:
-    """Create a thin or thick volume from a member; on failure, print why and return False."""
+    """Create a volume from a tar member. On failure, print why and return False.
+
+    The member's group name is the thin pool, and is empty for a thick volume.
+    """
     name = Path(member.name).name
     try:
         if member.gname:
@@ -123,7 +134,12 @@ def _try_create_volume(group: str, member: tarfile.TarInfo, content: "IO[bytes]"
 
 
 def restore(group: str, *busy_pools: str) -> int:
-    """Create the archive's volumes that the group lacks, and report those that differ."""
+    """Restore missing logical volumes from the tar archive on stdin, and print a report.
+
+    An existing volume is only compared, and listed under ``differ`` if it differs. A missing one is
+    skipped and listed under ``busy`` if its thin pool, the member's group name, is among the
+    ``busy_pools`` that another host has active.
+    """
     differing = []
     in_busy_pool = []
     failed = []

@@ -23,7 +23,10 @@ _LEASE_S = 300
 
 @contextmanager
 def _locked(group: str) -> "Iterator[None]":
-    """Hold the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb)."""
+    """Switch to oneadmin, and hold the LVM drivers' lock files of a volume group.
+
+    These are the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb).
+    """
     switch_user("oneadmin")
     with ExitStack() as open_locks:
         for lock_file in lock_files(group):
@@ -43,7 +46,11 @@ def lock(group: str) -> int:
 
 
 def lease(group: str) -> int:
-    """Fork a process that holds the locks, and print the token file for :func:`release`."""
+    """Hold the LVM drivers' locks in a background process, and print its token file.
+
+    The locks outlive this command. They end when :func:`release` deletes the token file, or after
+    ``_LEASE_S``.
+    """
     if not LOCK_FOLDER.is_dir():  # oned cannot be running without this folder
         return 0
 

@@ -47,7 +47,11 @@ def pool_of(group: str, name: str) -> str:
 
 
 def volume_layout(group: str, name: str) -> "list[Segment]":
-    """Return the LUN segments of a thick or thin volume in order; empty if it is missing."""
+    """Return the LUN segments of a thick or thin volume in order; empty if it is missing.
+
+    A thin volume's blocks are located with the pool's metadata, without activating the pool. Blocks
+    that the pool does not map come from the external origin, if there is one, or are zeros.
+    """
     volume = describe_volume(group, name)
     if not volume.get("thin_id"):
         return linear_layout(group, name)
@@ -116,7 +120,8 @@ def _parse_mappings(superblock: ElementTree.Element) -> "list[ThinMapping]":
 def create_thin(group: str, pool: str, name: str, size: int, content: "IO[bytes]") -> None:
     """Create and fill a thin volume, as datastore_mad/remotes/lvm.rb does.
 
-    Its pool is created or extended as needed. No other host may have the pool active.
+    Its pool is created or extended as needed. No other host may have the pool active. The volume
+    gets its name only when it is complete. After a failure, a new pool is removed again.
     """
     pool_path = f"{group}/{pool}"
     volume_path = f"{group}/{UNFINISHED_LV}"

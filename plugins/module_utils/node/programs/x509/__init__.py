@@ -21,7 +21,11 @@ from .tool import RefusedError
 
 
 def run(action: str, settings_file: Path, scratch: Path) -> "list[str]":
-    """Run ``login``, ``fetch`` or ``check``, and return the error messages."""
+    """Run ``login``, ``fetch`` or ``check``, and return the error messages.
+
+    ``login`` validates a user's certificate for oned. ``fetch`` downloads and stores each CA's CRL,
+    and ``check`` validates the stored CRLs. ``settings["lists"]`` is the folder of the CRLs.
+    """
     settings = json.loads(settings_file.read_text("utf-8"))
     authorities = [UserCa(name, settings, scratch) for name in settings["authorities"]]
     if action == "login":

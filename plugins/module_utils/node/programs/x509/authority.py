@@ -20,6 +20,7 @@ class UserCa:
     """A CA whose users may log in, with the locally stored copy of its CRL."""
 
     def __init__(self, name: str, settings: "dict[str, Any]", scratch: Path) -> None:
+        """Read a CA's settings, and write its certificate to ``scratch`` for OpenSSL."""
         ca_settings = settings["authorities"][name]
         self.name = name
         self.url = ca_settings["revocation_list"]

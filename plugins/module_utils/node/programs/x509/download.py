@@ -13,7 +13,10 @@ DOWNLOAD_TIMEOUT_S = 30
 
 
 class _RedirectHandler(urllib.request.HTTPRedirectHandler):
+    """Follows HTTP redirects without reading their body, whose size the server controls."""
+
     def redirect_request(self, *args: Any) -> Any:  # noqa: ANN401
+        """Close the redirect's response, ``args[1]``, and return the follow-up request."""
         # Close the response first, or urllib would read the redirect's whole body into memory.
         args[1].close()
         return super().redirect_request(*args)

@@ -29,6 +29,10 @@ class RevocationList:
     """
 
     def __init__(self, pem: bytes, ca_file: Path, max_age_s: float) -> None:
+        """Verify a PEM CRL's signature, and read its dates, number and distribution point.
+
+        Raise RefusedError if the CRL is partial, or has a critical extension that is not supported.
+        """
         args = ("crl", "-noout", "-text", "-lastupdate", "-nextupdate", "-crlnumber")
         failure = "the CRL is not signed by this CA"
         # OpenSSL 1.1 and 3.0 exit with 0 after a wrong signature.
@@ -61,7 +65,11 @@ class RevocationList:
         return set(re.findall(r"(?m)^ {4}Serial Number: (\S+)", self._text))
 
     def downgrade_from(self, stored: "RevocationList") -> str:
-        """Return why this CRL must not replace the stored one, or "" if it may."""
+        """Return why this CRL must not replace the stored one, or "" if it may.
+
+        It must not be older, or limited to another distribution point. With the same date and no
+        higher number, it counts as older if it lacks a serial that the stored one revokes.
+        """
         # Once the stored CRL has expired, the CA may have restarted its numbering or moved its CRL.
         stored_is_valid = stored.expires_at >= time.time()
         if stored_is_valid and self.distribution_point not in ("", stored.distribution_point):
