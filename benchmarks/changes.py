@@ -22,7 +22,11 @@ MAX_OVERHEAD = 0.10
 
 
 def measure(arguments: list[str]) -> tuple[float, float]:
-    """Run `b2ct deploy`; return its total seconds and the seconds spent comparing settings."""
+    """Run `b2ct deploy`, and return (total seconds, seconds spent comparing settings).
+
+    The comparison is the step that finds which settings changed since the last deployment. The
+    command's output goes to stderr, to keep stdout for the table.
+    """
     changed_settings = Session._changed_settings
     durations = []
 

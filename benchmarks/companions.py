@@ -46,7 +46,11 @@ def timed(action):
 
 
 def measure_describe_instances(vm_count):
-    """Create VMs on hold, and print the time to list them via the EC2 gateway and via oned."""
+    """Create VMs on hold, and print the time to list them via the EC2 gateway and via oned.
+
+    Each time is the median of 15 calls. The gateway's peak memory is printed too, and the VMs are
+    removed at the end.
+    """
     settings = settings_of("ec2")
     user, secret = min(settings["secrets"].items())
     oned = Client(login=f"{user}:{settings['passwords'][user]}")
@@ -75,7 +79,11 @@ def measure_describe_instances(vm_count):
 
 
 def measure_secret_delay():
-    """Reset a VM three times, and print how long its secrets take to arrive each time."""
+    """Reset a VM three times, and print how long its secrets take to arrive each time.
+
+    It picks the first running VM for which secrets are configured. The time counts from the guest
+    agent's first response after the reset.
+    """
     granted = {(name, grant["owner"]) for name, grant in settings_of("machine-secrets").items()}
     running_vms = (vm for vm in read_vms(Client(), print) if vm.lcm == RUNNING)
     vm_with_secrets = next(vm for vm in running_vms if (vm.name, vm.owner_name) in granted)

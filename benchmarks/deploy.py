@@ -87,13 +87,16 @@ class Measurement:
         return self.controller_s + self.hosts_s
 
     def ratio_cells(self, other: Measurement) -> str:
-        """Return two table cells: the wall time ratio, raw and corrected for CPU speed."""
+        """Return two table cells: the wall time relative to ``other``, raw and corrected.
+
+        The correction divides out the change in CPU speed that the calibration loop measured.
+        """
         ratio = self.wall_s / other.wall_s
         return f"{ratio:.2f} | {ratio * other.loop_ms / self.loop_ms:.2f}"
 
 
 def _loop_time() -> Iterator[float]:
-    """Yield the CPU time of a short calibration loop."""
+    """Yield the CPU time of a fixed loop, as a sample of the computer's current speed."""
     started_at = time.thread_time()
     sum(n * n for n in range(50_000))
     yield time.thread_time() - started_at
@@ -120,7 +123,10 @@ class Site:
 
     @contextmanager
     def without(self, *nodes: str) -> Iterator[None]:
-        """Leave some nodes out of site.yml until the block ends."""
+        """Leave some nodes out of site.yml until the block ends.
+
+        cache1 is the only cache node, so the settings that depend on it are left out with it.
+        """
         original_text = self.file.read_text()
         settings = yaml.safe_load(original_text)
         settings["nodes"] = {
@@ -133,7 +139,10 @@ class Site:
         self.file.write_text(original_text)
 
     def run(self, *argv: str | Path) -> str:
-        """Run a command and return its stdout; exit if it fails or falls back to plain ssh."""
+        """Run a command and return its stdout; exit if it fails.
+
+        A fallback to plain ssh counts as a failure, because it would distort the timings.
+        """
         result = self.session.run([str(arg) for arg in argv], extra=self.environment,
                                 capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
         if result.returncode or "plain ssh is used" in result.stderr:
@@ -174,7 +183,11 @@ class Site:
 
 @contextmanager
 def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
-    """Start the control node and the cache of the scenario `site`, and some hypervisors."""
+    """Start containers for a control node, a cache node and hypervisors, and yield the site.
+
+    The inventory is a copy of the test scenario `site`, and nothing is deployed yet. With
+    ``installed``, the hypervisors use an image that already has Debian's packages.
+    """
     releases = ["debian12", *["installed"] * installed]
     images.ensure(releases)
     session = Session(f"bench-{os.getpid()}")
@@ -207,7 +220,10 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
 
 
 def _set_hypervisors(folder: Path, hypervisors: int, extra_variables: str) -> None:
-    """Rewrite the inventory to have control1, cache1 and the given number of hypervisors."""
+    """Rewrite the inventory to have control1, cache1 and the given number of hypervisors.
+
+    Each hypervisor is a copy of node2. ``extra_variables`` is YAML to append to its host_vars.
+    """
     settings = yaml.safe_load((folder / "site.yml").read_text())
     model_node = settings["nodes"]["node2"]
     variables = (folder / "host_vars/node2.yml").read_text()
@@ -237,7 +253,11 @@ def _measure_deployments(hosts: Site) -> dict[str, Measurement]:
 
 
 def comparison_table(commit: str) -> Iterator[str]:
-    """Yield the lines of a table that compares this checkout with ``commit`` on three hosts."""
+    """Yield the lines of a table that compares this checkout with ``commit`` on three hosts.
+
+    The small changes of site.yml are measured only for this checkout. Their baseline is the
+    `--full` deployment of ``commit``.
+    """
     with site() as hosts:
         current = _measure_deployments(hosts)
         hosts.measure("deploy", changes=True)  # adds the cache node
@@ -265,7 +285,10 @@ def comparison_table(commit: str) -> Iterator[str]:
 
 
 def scaling_table(counts: Sequence[int]) -> Iterator[str]:
-    """Yield a table: for each site size, the first deployment and adding one hypervisor."""
+    """Yield a table of the first deployment and of adding one hypervisor, by site size.
+
+    The ratios compare the time to add a hypervisor with that at the smallest site.
+    """
     yield (
         "| hypervisors | wall s | controller, CPU s | its MB | one more, wall s |"
         f" {_RATIO_COLUMNS} |"

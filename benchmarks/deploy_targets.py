@@ -42,7 +42,11 @@ class Cost(NamedTuple):
 
 @dataclass(frozen=True)
 class Comparison:
-    """A line of the table. ``cost`` and ``baseline`` name measurements."""
+    """A row of the table, which compares two measurements.
+
+    ``cost`` and ``baseline`` are the names of the measurements. ``target`` is the highest allowed
+    ratio of their wall times, if there is one.
+    """
 
     title: str
     cost: str
@@ -70,7 +74,7 @@ def median(costs: Sequence[Cost]) -> Cost:
 
 
 def measure_deployment(hosts: Site, *, changes: bool = True) -> Cost:
-    """Measure one deployment."""
+    """Deploy once and return the cost. ``changes`` says whether changes are expected."""
     measured = hosts.measure("deploy", changes=changes)
     return Cost(measured.wall_s, measured.cpu_s)
 
@@ -114,9 +118,10 @@ def measure_full_startup(hosts: Site) -> dict[str, Cost]:
 
 
 def compare_full_startups(hosts: Site, former: Site, rounds: int) -> dict[str, Cost]:
-    """Return the median start-up costs of `deploy --full` for both commits.
+    """Return the median start-up costs of `deploy --full` for both commits, by event name.
 
-    The commits alternate on one site, so that other load affects both.
+    ``former`` is the same site with the earlier commit, and its names have the prefix "former ".
+    The commits alternate, so that other load affects both.
     """
     samples: dict[str, list[Cost]] = {}
     for _ in range(rounds):
@@ -137,7 +142,7 @@ def measure_new_site(hosts: Site, rows: Collection[str], rounds: int) -> dict[st
 
 
 def user_costs(hosts: Site) -> dict[str, Cost]:
-    """Measure adding the second user, 300 users at once, and then one more."""
+    """Measure adding the second user to a site, then 300 users at once, then one more."""
     deploy_with_users(hosts, 1)
     costs = {"second user": deploy_with_users(hosts, 2)}
     # Add exactly USER_COUNT new users. The last user is thus the 303rd, although its row says
@@ -148,7 +153,10 @@ def user_costs(hosts: Site) -> dict[str, Cost]:
 
 
 def measure(rows: Collection[str], commit: str, hypervisors: int, rounds: int) -> dict[str, Cost]:
-    """Run the measurements that the selected table rows need, and return them by name."""
+    """Run the measurements that the selected table rows need, and return them by name.
+
+    Names with the prefix "former " belong to ``commit``, the earlier version to compare with.
+    """
     with site(hypervisors) as hosts, hosts.without("cache1"):
         costs = measure_new_site(hosts, rows, rounds)
         if "full" in rows:

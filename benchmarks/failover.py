@@ -42,7 +42,11 @@ def disruption_of(pair: LabPair, kind: str) -> Disruption:
 
 
 def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[DrillReport]]:
-    """Run the drills of each kind, and return their reports."""
+    """Run ``count`` failover drills of each kind, and return their reports by kind.
+
+    After each drill it prints the outage of the virtual IP, the total outage and the number of lost
+    writes.
+    """
     reports_by_kind: dict[str, list[DrillReport]] = {}
     for kind in kinds:
         for drill_number in range(1, count + 1):
@@ -62,7 +66,11 @@ def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[D
 
 
 def table(reports_by_kind: dict[str, list[DrillReport]]) -> str:
-    """Return the medians and maxima of the reports as a Markdown table."""
+    """Return the drill reports as a Markdown table, with a row for each kind of drill.
+
+    The times of the steps and of the recovery ("as before") are medians. "worst of both" has the
+    longest times until the virtual IP and the service answered. The last two columns count writes.
+    """
     headers = ["what", "drills", *_STEPS, "worst of both", "as before", "acknowledged", "lost"]
     lines = [f"| {' | '.join(headers)} |", f"|{'---|' * len(headers)}"]
     for kind, reports in reports_by_kind.items():

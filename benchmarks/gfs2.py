@@ -69,7 +69,10 @@ print(json.dumps(found))
 
 
 def measure_node(lab: Lab, node: str, folder: str, mib: int, files: int) -> dict[str, float]:
-    """Run the measurement on one node, and return its rates."""
+    """Run the file benchmark in ``folder`` on one node, and return its rates by operation.
+
+    ``mib`` is the size of the large file, and ``files`` the number of small files.
+    """
     command = f"python3 - {folder} {mib} {files}"
     result = lab.run(node, command, stdin=BENCHMARK_SCRIPT, limit_s=3600)
     if result.returncode:
@@ -79,7 +82,10 @@ def measure_node(lab: Lab, node: str, folder: str, mib: int, files: int) -> dict
 
 
 def measure(lab: Lab, rounds: int, mib: int, files: int) -> dict[str, list[dict[str, float]]]:
-    """Measure all cases in each round, so that other load of the host affects all of them."""
+    """Return the rates of each round for ext4 and GFS2, on one node and on all nodes at once.
+
+    Every round runs all four cases, so that other load on the host affects them equally.
+    """
     nodes = [guest.name for guest in lab.running.guests]
     rates_by_case: dict[str, list[dict[str, float]]] = {}
     for round_number in range(1, rounds + 1):

@@ -64,11 +64,16 @@ def peak_mb(pid):
 
 
 def send_large_calls(endpoint, refusals):
-    """Flood the endpoint with large calls that have a wrong password; count the refusals."""
+    """Flood the endpoint with calls of 4 MiB that have a wrong password.
+
+    It runs in a child process, and stores the number of refused calls in the shared value
+    ``refusals``.
+    """
     body = xmlrpc.client.dumps(("nobody:wrong", LARGE_ATTRIBUTE), "one.template.allocate").encode()
     deadline = time.monotonic() + LOAD_S
 
     def client(_):
+        """Send large calls without a pause until the deadline, and return how many were sent."""
         count = 0
         while time.monotonic() < deadline:
             connection = http.client.HTTPConnection(urlsplit(endpoint).netloc, timeout=300)
@@ -93,9 +98,10 @@ def time_small_calls(endpoint, login, seconds):
 
 
 def measure_under_flood(endpoint, login, pid):
-    """Print the latency of a user's calls while other clients flood the guard.
+    """Print the latency of a user's calls while other clients flood the guard, oned's proxy.
 
-    The idle latency is measured before and after the flood.
+    The idle latency is measured before and after the flood. ``pid`` is the guard's process, whose
+    peak memory is printed too.
     """
     idle = time_small_calls(endpoint, login, 5)
     fork_context = multiprocessing.get_context("fork")
@@ -135,7 +141,11 @@ def measure_simulated():
 
 
 def measure_on_front_end():
-    """Compare calls through the guard with direct calls to oned, then run the flood benchmark."""
+    """Compare calls through the guard with direct calls to oned, then run the flood benchmark.
+
+    The guard is b2ct's proxy in front of oned. Its token endpoint (route "guard") is compared with
+    the route "direct", and its password endpoint ("filter") with the route "password".
+    """
     sys.path.insert(0, "/usr/lib/b2ct/b2ct_node.zip")
     from b2ct_node.client import Client
     from b2ct_node.programs.guard.relay import SECRET_FILE

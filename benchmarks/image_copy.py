@@ -74,7 +74,10 @@ def throttled_device(
 
 
 def time_commands(commands: str, image: Image, speeds: tuple[int, int]) -> float:
-    """Run shell commands with a fresh USB key and disk, and return the elapsed seconds."""
+    """Run shell commands with a fresh USB key and disk, and return the elapsed seconds.
+
+    Both devices are throttled files. ``speeds`` is (USB key, disk) in MB/s, with 0 for unlimited.
+    """
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary:
         folder = Path(temporary)
         for name in ("system", "target"):
@@ -92,7 +95,7 @@ def time_commands(commands: str, image: Image, speeds: tuple[int, int]) -> float
 
 
 def main() -> None:
-    """Print the table."""
+    """Print a table that compares the copy with plain reading and writing, by device speed."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("folder", type=Path)
     parser.add_argument("--rounds", type=int, default=3)

@@ -44,11 +44,15 @@ _LIMIT_S = 1800
 
 
 def measure(server: QemuServer, ssh_key: Path, image: Manifest) -> dict[str, float]:
-    """Install and start a server, and return its column of the table."""
+    """Install a virtual server, boot it, and return the seconds of each step by row title.
+
+    The last rows compare the copy of the system with a plain read and write of as many bytes.
+    """
     column: dict[str, float] = {}
     started_at = time.monotonic()
 
     def record_step(step: str) -> None:
+        """Record the time since the previous step ended."""
         column[step] = time.monotonic() - started_at - sum(column.values())
 
     with QemuVm(server.spec("install"), server.folder) as vm:
@@ -78,7 +82,10 @@ def measure(server: QemuServer, ssh_key: Path, image: Manifest) -> dict[str, flo
 
 
 def _time_read_and_write(ssh: Ssh, image: Manifest) -> float:
-    """Return the seconds that dd needs to read the image's size and write its unpacked size."""
+    """Return the seconds that dd needs to read the image's size and write its unpacked size.
+
+    No way to copy the image from the USB key (/dev/sda) can be faster than this.
+    """
     ssh.run("systemctl is-system-running --wait", check=False)
     script = f"""date +%s.%N
         dd if=/dev/sda of=/dev/null bs=1M count={image.size >> 20}
@@ -130,7 +137,7 @@ def compare_layouts(folder: Path, public_key: str, firmware: Firmware) -> None:
 
 
 def main() -> None:
-    """Print the table."""
+    """Print the installation times by firmware, or with --mirror by disk layout."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--firmware", nargs="+", choices=("bios", "uefi"), default=("bios", "uefi"))
     parser.add_argument("--mirror", action="store_true", help="compare one disk with a mirror")

@@ -60,7 +60,10 @@ def measure_site(file: Path) -> dict[str, float]:
 
 
 def main(rounds: int) -> int:
-    """Print a Markdown table; the sizes alternate, so that other load affects both."""
+    """Print a table of both site sizes, and return 1 if a figure grows more than allowed.
+
+    The sizes alternate, so that other load affects both.
+    """
     collect_rarely()  # as the command b2ct does
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
         files = [Path(folder) / str(count) / "site.yml" for count in NODE_COUNTS]

@@ -27,7 +27,7 @@ NODE_COUNTS = (10, 100, 1_000, 5_000)
 
 
 def median_load_time(text: str, rounds: int) -> float:
-    """Return the median time to load a site file."""
+    """Return the median time to load ``text`` as a site file, whether it is valid or not."""
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "site.yml"
         file.write_text(text)

@@ -122,7 +122,7 @@ def run(lab: Lab, node: str, command: str, stdin: str | None = None, *, user: st
 
 
 def install(lab: Lab, checkout: Path, release: str) -> None:
-    """Put the drivers and the image on the nodes."""
+    """Install the transfer drivers of an OpenNebula release and the test image on the nodes."""
     argv = ["git", "-C", str(checkout), "archive", "--format=tar.gz", release, *SOURCES]
     archive = base64.b64encode(
         subprocess.run(argv, capture_output=True, check=True).stdout
@@ -180,9 +180,10 @@ def start(lab: Lab, driver: str, vm_id: int) -> None:
 
 
 def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, vm_ids: range) -> float:
-    """Return the seconds that a step takes for all VMs.
+    """Return the seconds that ``step`` (``clone`` or ``start``) takes for all VMs.
 
-    Disks are cloned one at a time: under emulation, the driver lvm times out on its own lock.
+    VMs start four at a time. Disks are cloned one at a time, because under emulation the driver lvm
+    times out on its own lock.
     """
     started_at = time.monotonic()
     with ThreadPoolExecutor(1 if step is clone else 4) as pool:
@@ -191,7 +192,10 @@ def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, vm_ids: 
 
 
 def restart(lab: Lab, node: str) -> int:
-    """Restart a node, and return the number of its volumes when all are active again."""
+    """Reboot a node, wait until its logical volumes are active, and return their number.
+
+    A VM's disk.0 is a symbolic link to its volume, and dangles while the volume is inactive.
+    """
     find_links = f"find {DATASTORES} -name disk.0 -type l"
     run(lab, node, "sync")
     lab.power(node, "reboot")

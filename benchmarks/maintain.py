@@ -89,7 +89,11 @@ def _local_site(folder: Path) -> RunningSite:
 
 
 def _measure_drain_plan(endpoint: str, login: Path) -> str:
-    """Return table cells: seconds to plan a drain and to read the pools, their ratio, and MB."""
+    """Return table cells: seconds to plan a drain and to read the pools, their ratio, and MB.
+
+    Reading oned's host and VM pools is the lower bound for planning. The drained host has 20 VMs.
+    ``login`` is the file with oned's credentials.
+    """
     with open_oned(_local_site(login).hosts, Frontend("here", endpoint, str(login), "")) as oned:
 
         def plan_drain() -> None:
@@ -121,7 +125,11 @@ def drain(folder: Path, _options: argparse.Namespace) -> None:
 
 
 def _measure_backup(folder: Path, file: Path) -> str:
-    """Return table cells: backup seconds of b2ct and of tar with restic, their ratio, and MB."""
+    """Return table cells: backup seconds of b2ct and of tar with restic, their ratio, and MB.
+
+    Both save ``file`` to a new repository and read it back. The plain pipeline is the lower bound,
+    and runs first.
+    """
     restic = Restic(str(folder / "repository"), "password")
     environment = os.environ | {
         "RESTIC_REPOSITORY": restic.repository,
@@ -153,7 +161,7 @@ def backup(folder: Path, options: argparse.Namespace) -> None:
 
 
 def status(_folder: Path, _options: argparse.Namespace) -> None:
-    """Print the time of `b2ct status` on four hosts."""
+    """Deploy four containers, and compare `b2ct status` with a trivial command on all of them."""
     from benchmarks.deploy import site
 
     with site() as hosts:

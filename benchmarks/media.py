@@ -83,7 +83,11 @@ sync "$OUT/key.img"
 
 
 def cases(base: Path) -> list[Case]:
-    """Return the commands to measure for a base ISO, with their baselines and targets."""
+    """Return the commands to measure for a base ISO, with their baselines and targets.
+
+    A target is the largest acceptable ratio to the slowest baseline. The cases without one are
+    references: `cp`, `md5sum` and the usual tools for the same job.
+    """
     size = str(base.stat().st_size + (128 << 20))
     root = str(ROOT)
     return [

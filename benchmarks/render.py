@@ -37,7 +37,10 @@ MAX_RATIO = 1.3
 
 
 def bare_parse(item: tuple[str, str]) -> None:
-    """Parse a text with pykickstart, without the files that %pre would write."""
+    """Parse a kickstart with pykickstart alone. ``item`` is (syntax version, text).
+
+    Missing includes are ignored, because %pre would write them only during an installation.
+    """
     handler, text = item
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
@@ -64,7 +67,10 @@ def timed(work: Callable[[], object]) -> float:
 
 
 def table_row(count: int, rounds: int) -> str:
-    """Return the row for ``count`` nodes. The cases alternate, so other load affects both."""
+    """Return the table row that compares b2ct with bare pykickstart for ``count`` nodes.
+
+    The two alternate, so that other load affects both.
+    """
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
         file = Path(folder) / "site.yml"
         file.write_text(site_text(count))

@@ -41,7 +41,11 @@ def temporary_cloud(*, tuned: bool) -> Iterator[RealCloud]:
 
 
 def submit_burst(count: int, *, tuned: bool, paced: bool) -> tuple[float, int, int]:
-    """Submit VMs back to back; return seconds, running VMs, and the peak of pending VMs."""
+    """Submit VMs back to back; return (seconds until all run, running VMs, peak of pending VMs).
+
+    ``tuned`` applies b2ct's scheduler settings. With ``paced``, b2ct's dispatcher handles the VMs
+    as workers. If the scheduler stalls, the time counts as an hour.
+    """
     with temporary_cloud(tuned=tuned) as cloud:
         cloud.start(5)
         user = cloud.user("belle")
@@ -92,7 +96,10 @@ def scheduler_table(count: int) -> Iterator[str]:
 
 
 def cache_table(_count: int) -> Iterator[str]:
-    """Yield a table of the image transfers for 20 VMs, with and without the image cache."""
+    """Yield a table of the image transfers for 20 VMs, with and without the image cache.
+
+    The transfers are the bytes that the front-end sent, divided by the size of the image.
+    """
     yield "| 20 machines of one image, two hypervisors | images from the front-end | s | aim |"
     yield "|---|---|---|---|"
     for title, percent, target in (("without a cache", 0, ""), ("with b2ct's", 10, "2.1")):
@@ -112,6 +119,7 @@ def cache_table(_count: int) -> Iterator[str]:
 
 
 def main() -> None:
+    """Run the selected benchmarks in separate namespaces, and print their tables."""
     parts = {"scheduler": scheduler_table, "cache": cache_table}
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter

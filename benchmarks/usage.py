@@ -34,12 +34,14 @@ PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44)
 def sum_usage(folder: Path, store: str, past: ScriptedOned | None = None) -> None:
     """Sum the usage from the oned replies recorded in ``folder``, and check the total.
 
-    With ``past``, first generate each reply from that history and record it.
+    ``store`` is the path of the usage database, and the file "truth" has the expected wall seconds.
+    With ``past``, a simulated oned, each reply is first generated and recorded.
     """
     gc.disable()  # as the usage program's main() does
 
     class Replay(usage.Client):
         def exchange(self, method, body, is_read_only):
+            """Return the recorded reply, from a file that is named after the request's hash."""
             file = folder / hashlib.sha256(body).hexdigest()
             if past:
                 text = past.text(method, *xmlrpc.client.loads(body)[0][2:])
@@ -54,7 +56,11 @@ def sum_usage(folder: Path, store: str, past: ScriptedOned | None = None) -> Non
 
 
 def prepare(folder: Path) -> None:
-    """Write a year of accounting replies; the folder's name is the number of VMs."""
+    """Write a year of oned's accounting replies for as many VMs as the folder's name says.
+
+    The *.xml files are the input of the step "parse", and the recorded replies that of "sum". The
+    file "truth" has the expected total of wall seconds.
+    """
     vm_count = int(folder.name)
     vms = random_year_of_vms(vm_count, vm_count // 500)
     folder.mkdir()
@@ -75,6 +81,10 @@ STEPS = {
 
 
 def main() -> None:
+    """Compare summing the usage with parsing the same records, and print the table.
+
+    Each step runs in a new process: the program calls itself with the hidden option --step.
+    """
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--machines", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=3)

@@ -62,7 +62,8 @@ def of_a_worker(namespaces, folder):
 def compare(build, rounds):
     """Print the throughput of the VPN that ``build`` sets up, under three firewall rule sets.
 
-    The bare tunnel is the same tunnel without any rule, and so without connection tracking.
+    The baseline "bare" is the same tunnel without any rule, and so without connection tracking. For
+    a remote worker's VPN, the time to add a peer is printed too.
     """
     with tempfile.TemporaryDirectory() as folder, VpnHosts() as namespaces:
         client, server, address, endpoints = build(namespaces, Path(folder))

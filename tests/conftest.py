@@ -38,6 +38,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    """Prepare the run: restore Ctrl-C, and give the Python interpreter a plain path.
+
+    The plugin ``Guard`` fails the run if tests leave new files in the checkout.
+    """
     # A shell starts background jobs with SIGINT ignored; the tests of Ctrl-C would wait for ever.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     alias_python(config)

@@ -140,7 +140,10 @@ def exclusive_lines(results: dict[str, Result]) -> dict[str, list[str]]:
 
 
 def report(all_jobs: list[Job], results: dict[str, Result]) -> str:
-    """Return a table of the slow test files, sorted by exclusive lines per CPU second."""
+    """Return a table of the slow test files, with the most own lines per CPU second first.
+
+    A file's own lines are the product lines that no other job covers.
+    """
     exclusive = exclusive_lines(results)
     slow = [job.name for job in all_jobs if job.markers == SLOW and job.name in results]
     slow.sort(key=lambda name: len(exclusive[name]) / results[name].cpu_s, reverse=True)

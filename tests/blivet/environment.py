@@ -42,7 +42,11 @@ class BlivetEnvironment:
         return _HERE / f"{self.name}.txt"
 
     def plan(self, layouts: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
-        """Return what blivet plans for each layout, all in one process; see planner.py."""
+        """Return what blivet plans for each layout, all in one process; see planner.py.
+
+        The planner runs in the unpacked Debian release's Python, started through that release's own
+        dynamic loader and libraries.
+        """
         root = self._ensure_root()
         libraries = [root / "usr/lib" / _ARCHITECTURE, root / "lib" / _ARCHITECTURE]
         loader = next(

@@ -35,7 +35,11 @@ class Disk:
 def layout_from_kickstart(
     storage_ks: str, major: int, *, efi: bool, disks: Iterable[Disk]
 ) -> dict[str, Any]:
-    """Return the layout that these storage commands describe on a server with ``disks``."""
+    """Convert a kickstart's storage commands into the JSON layout that planner.py reads.
+
+    ``major`` is the EL release, and ``disks`` are the server's disks. The commands must wipe
+    exactly the target disks and boot from the first, because the planner assumes that.
+    """
     handler = handler_of(f"RHEL{major}")
     KickstartParser(handler).readKickstartFromString(storage_ks)
     target_disks = handler.ignoredisk.onlyuse
@@ -77,7 +81,11 @@ def layout_from_kickstart(
 def _supported_options(
     command: Any, supported: set[str], redundant: Collection[str] = ()
 ) -> dict[str, Any]:
-    """Return a command's supported options; assert that all others have their defaults."""
+    """Return the options of a kickstart command that planner.py supports.
+
+    Assert that all others have their defaults, so that none is silently ignored. ``redundant``
+    names further attributes that only repeat an option's value.
+    """
     defaults = vars(type(command)())
     changed = {name for name, value in vars(command).items() if value != defaults.get(name)}
     unknown = changed - supported - _REDUNDANT_ATTRIBUTES - set(redundant)

@@ -49,9 +49,10 @@ def mib(size_mib):
 
 
 def plan(layout):
-    """Plan a layout, and under ``again`` a reinstallation over the result of the first plan.
+    """Return blivet's plan of partitions and volumes for a layout.
 
-    blivet raises the error with which the installer would stop.
+    The key ``again`` has the plan for a reinstallation, on the disks as the first plan leaves them.
+    If the layout is impossible, blivet raises the error with which the installer would stop.
     """
     blivet.arch.is_efi = lambda: layout["efi"]
     storage = blivet.Blivet()
@@ -93,7 +94,10 @@ def clear_disks(storage, disks):
 
 
 def plan_partitions(storage, disk, layout):
-    """Plan partitions and volumes on a disk with an empty partition table."""
+    """Plan all of a layout's partitions, arrays and volumes; return the plan as JSON data.
+
+    The disks must have empty partition tables. ``disk`` is the boot disk.
+    """
     if layout["reqpart"]:
         add_boot_loader_partition(storage, disk, layout)
     for command in layout["part"]:
@@ -112,7 +116,11 @@ def plan_partitions(storage, disk, layout):
 
 
 def add_disk(storage, disk_spec):
-    """Add a disk that is blank, or holds a volume group."""
+    """Add a disk file to blivet's device tree.
+
+    With ``members``, it is a multipath device over those paths. With ``group``, it already holds a
+    volume group of that name; otherwise it is blank.
+    """
     size = Size(Path(disk_spec["path"]).stat().st_size)
     if disk_spec["members"]:
         members = []
@@ -201,7 +209,11 @@ def add_volume(storage, command):
 
 
 def format_for(command):
-    """Return the blivet format that a ``part``, ``raid`` or ``logvol`` command asks for."""
+    """Return the blivet format that a ``part``, ``raid`` or ``logvol`` command asks for.
+
+    In a kickstart, the mount point ``pv.NAME`` means an LVM physical volume, and ``raid.NAME`` a
+    RAID member.
+    """
     special_formats = {"swap": "swap", "biosboot": "biosboot", "pv": "lvmpv", "raid": "mdmember"}
     if kind := special_formats.get(command["mountpoint"].partition(".")[0]):
         return get_format(kind)
@@ -253,6 +265,7 @@ def describe_device(device, name):
 
 
 def plan_or_refusal(layout):
+    """Return a layout's plan, or blivet's error text under the key ``refusal``."""
     try:
         return plan(layout)
     except (StorageError, ValueError) as error:

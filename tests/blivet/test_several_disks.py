@@ -37,7 +37,12 @@ DISK_SETUPS = [
 
 
 def run_pre_script(folder, major, disk_setup):
-    """Run %pre on the smallest disks; return the node, each group's disks, and the layout."""
+    """Run %pre on a fake server with the smallest disks that it accepts.
+
+    ``disk_setup`` has the (disk count, RAID level) of the system and of the data volume group, and
+    whether the server has UEFI. Return the node, the disk names of each volume group, and the
+    layout for blivet.
+    """
     *raid_specs, efi = disk_setup
     names = iter(f"sd{letter}" for letter in "hgfedcba")
     disks = [sorted(next(names) for _ in range(count)) for count, _ in raid_specs]
@@ -81,7 +86,10 @@ def run_pre_script(folder, major, disk_setup):
 
 @pytest.mark.parametrize("major", [9, 10], ids=["blivet-3.6", "blivet-3.13"])
 def test_blivet_plans_raids_and_extra_disks_as_in_site_yml(tmp_path, major):
-    """Each setup is bootable, has its RAID levels and volumes, and reinstalls identically."""
+    """Each setup is bootable, has its RAID levels and volumes, and reinstalls identically.
+
+    ``plan["again"]`` is the plan for a reinstallation, which must equal the rest of ``plan``.
+    """
     cases = [
         run_pre_script(tmp_path / str(index), major, disk_setup)
         for index, disk_setup in enumerate(DISK_SETUPS)
@@ -122,7 +130,10 @@ def assert_system_disks_bootable(plan, disks, *, efi):
 
 
 def assert_volumes_fit(plan, group, disks):
-    """Assert that a group's volumes are planned as declared, with space left only for DRBD."""
+    """Assert that a volume group's volumes are planned as site.yml declares, on ``disks``.
+
+    DRBD volumes are created later by %post, so the plan must leave space for them, but little more.
+    """
     planned = {volume_plan["name"]: volume_plan for volume_plan in plan["volumes"]}
     free_bytes = plan["groups"][group.name]
     for name, volume in group.volumes.items():

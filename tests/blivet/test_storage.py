@@ -89,7 +89,7 @@ class StorageCase:
     server: FakeServer
 
     def disks(self) -> list[Disk]:
-        """Return the server's disks for blivet; the paths of a multipath device count as a disk."""
+        """Return the server's disks for blivet; a multipath device and its paths are one disk."""
         dev_folder = self.server.root / "dev"
         disks = [
             Disk(dev_folder / path.name, self.hardware.sector)
@@ -120,7 +120,10 @@ def render_pre_script(major: int, volumes_name: str) -> tuple[str, dict[str, Vol
 
 
 def start_pre_script(folder: Path, major: int, *, efi: bool, hardware_name: str) -> StorageCase:
-    """Start %pre on a fake server with the named hardware, and return the case."""
+    """Start %pre on a fake server with the named hardware, and return the case.
+
+    ``major`` is the EL release. site.yml selects the disk with the serial number CHOSEN.
+    """
     hardware = HARDWARE[hardware_name]
     facts = FACTS[major]
     pre_script, volumes = render_pre_script(major, hardware.volumes)
@@ -143,7 +146,12 @@ def start_pre_script(folder: Path, major: int, *, efi: bool, hardware_name: str)
 
 
 def plan_differences(case: StorageCase, plan: dict) -> list[str]:
-    """Return how a plan differs from site.yml and from what the firmware needs."""
+    """Return a message for each way in which blivet's plan is wrong for the case.
+
+    The plan must match site.yml, and be the same on a reinstallation (``again``). Outside LVM,
+    there may be only /boot and the firmware's partition: an EFI partition of 200 to 600 MiB, or on
+    GPT with BIOS a 1 MiB biosboot partition.
+    """
     if "refusal" in plan:
         return [f"blivet refuses it: {plan['refusal']}"]
     mismatches = []
@@ -173,7 +181,11 @@ def plan_differences(case: StorageCase, plan: dict) -> list[str]:
 
 
 def volume_differences(case: StorageCase, plan: dict) -> list[str]:
-    """Return how the planned logical volumes and free space differ from site.yml."""
+    """Return how the planned logical volumes and free space differ from site.yml.
+
+    DRBD volumes are created later by %post, so the plan must leave extents free for them. A volume
+    of size ``rest`` may exceed its minimum, and must leave at most one further extent free.
+    """
     extent_bytes = plan["extent_bytes"]
     planned = {volume["name"]: volume for volume in plan["volumes"]}
     free_extents = plan["group_bytes"] // extent_bytes
@@ -226,6 +238,10 @@ def wait_for_success(*cases: StorageCase) -> None:
 
 @pytest.mark.parametrize("majors", [(8, 9), (10,)], ids=["blivet-3.6", "blivet-3.13"])
 def test_blivet_plans_selected_disk_as_in_site_yml(start_case, majors):
+    """For each hardware and firmware, blivet turns the output of %pre into the declared layout.
+
+    ``majors`` are the EL releases that share a blivet version.
+    """
     cases = []
     for major in majors:
         for efi in (False, True):
@@ -248,8 +264,9 @@ def test_blivet_plans_selected_disk_as_in_site_yml(start_case, majors):
 def test_blivet_refuses_too_small_disk_and_duplicate_group_name(start_case, major):
     """The server changes after %pre has accepted it: a disk shrinks, or gains a volume group.
 
-    A group of another name, or on the target disk, is harmless. The last assertion shows that the
-    comparison does detect a wrong size.
+    blivet refuses the shrunken disk, and a group named b2ct on the other disk. A group of another
+    name, or on the target disk, is harmless. The last assertion shows that ``plan_differences``
+    does detect a wrong size.
     """
     two_disks = start_case(major, efi=True, name="two identical disks")
     small_disk = start_case(major, efi=True, name="virtio")

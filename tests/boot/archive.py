@@ -108,6 +108,7 @@ class ProxyArchive:
         raise AssertionError
 
     def _handler(self) -> type[BaseHTTPRequestHandler]:
+        """Return the request handler class that serves this archive."""
         archive = self
 
         class Handler(BaseHTTPRequestHandler):

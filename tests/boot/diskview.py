@@ -58,7 +58,10 @@ def read_at(image: Path, offset: int, size: int) -> bytes:
 
 
 def mbr(image: Path) -> tuple[Partition, ...]:
-    """Return the used entries of the partition table in the first sector."""
+    """Return the used entries of the partition table in the first sector.
+
+    The MBR's four entries of 16 bytes start at byte 446; byte 4 of an entry is its type.
+    """
     sector = read_at(image, 0, SECTOR)
     assert sector[510:] == b"\x55\xaa", "no MBR"
     partitions = []
@@ -72,7 +75,11 @@ def mbr(image: Path) -> tuple[Partition, ...]:
 
 
 def _gpt_copy(image: Path, lba: int) -> tuple[bytes, bytes]:
-    """Return the header and the entries of the GPT at a sector, after checking their CRCs."""
+    """Return the header and the entries of the GPT at a sector, after checking their CRCs.
+
+    The header's CRC, at byte 16, is computed with that field zeroed. Byte 24 holds the header's own
+    sector, and byte 72 the location, count, size and CRC of the entries.
+    """
     header = read_at(image, lba * SECTOR, 92)
     assert header[:8] == b"EFI PART", f"no GPT at sector {lba}"
     header_crc = struct.unpack_from("<I", header, 16)[0]
@@ -85,7 +92,11 @@ def _gpt_copy(image: Path, lba: int) -> tuple[bytes, bytes]:
 
 
 def gpt(image: Path) -> tuple[Partition, ...]:
-    """Return the GPT's partitions; assert that both copies are valid, equal and linked."""
+    """Return the GPT's partitions, after checking the primary GPT against its backup.
+
+    Both must be valid and refer to each other, and the backup must be in the last sector. Their
+    entries, usable range and disk GUID (header bytes 40 to 72) must be equal.
+    """
     header, entries = _gpt_copy(image, 1)
     last_sector = image.stat().st_size // SECTOR - 1
     backup_lba, first_usable, last_usable = struct.unpack_from("<QQQ", header, 32)
@@ -111,7 +122,11 @@ def gpt(image: Path) -> tuple[Partition, ...]:
 
 
 def boot_catalog(image: Path) -> tuple[BootImage, ...]:
-    """Return the bootable entries of the El Torito catalogue, the default one first."""
+    """Return the bootable entries of the El Torito catalogue, the default one first.
+
+    The boot record in block 17 points to the catalogue. In it, the first byte of an entry is 0x90
+    for a section header, 0x91 for the last section header, and 0x88 for a bootable image.
+    """
     record = read_at(image, 17 * BLOCK, BLOCK)
     assert record[:39].rstrip(b"\0") == b"\0CD001\x01EL TORITO SPECIFICATION", "no El Torito"
     catalog = read_at(image, struct.unpack_from("<I", record, 71)[0] * BLOCK, BLOCK)
@@ -144,7 +159,8 @@ def boot_catalog(image: Path) -> tuple[BootImage, ...]:
 def check_boot_info_table(image: Path, boot: BootImage, length: int) -> None:
     """Check the boot info table, with which isolinux and grub locate their own file.
 
-    ``length`` is the size of that file in bytes.
+    ``length`` is the size of that file in bytes. From its byte 8, the table has the block of the
+    superblock, the file's own block and size, and a checksum of the file from byte 64 on.
     """
     content = read_at(image, boot.block * BLOCK, length)
     superblock_at, block, size, checksum = struct.unpack_from("<IIII", content, 8)
@@ -165,7 +181,11 @@ def check_boot_info_table(image: Path, boot: BootImage, length: int) -> None:
 
 
 def check_grub2_boot_info(image: Path, boot: BootImage) -> None:
-    """Check grub's own pointers: in its boot image (byte 2548) and in the MBR (byte 0x1b0)."""
+    """Check grub's own pointers: in its boot image (byte 2548) and in the MBR (byte 0x1b0).
+
+    Both count 512-byte sectors, four to an ISO block. The MBR must point four sectors into the boot
+    image, and the image itself one sector further.
+    """
     in_boot_image = struct.unpack("<Q", read_at(image, boot.block * BLOCK + 2548, 8))[0]
     assert in_boot_image == boot.block * 4 + 5, (
         f"grub2 boot info: {in_boot_image} in block {boot.block}"
@@ -175,7 +195,10 @@ def check_grub2_boot_info(image: Path, boot: BootImage) -> None:
 
 
 def check_isohybrid_mbr(image: Path, boot: BootImage) -> None:
-    """Check that the isohybrid MBR points to the actual location of isolinux.bin."""
+    """Check that the isohybrid MBR points to the actual location of isolinux.bin.
+
+    The pointer, at byte 432, counts 512-byte sectors, four to an ISO block.
+    """
     pointer = struct.unpack("<I", read_at(image, 432, 4))[0]
     assert pointer == boot.block * 4, f"isohybrid MBR points to sector {pointer}"
     magic = read_at(image, boot.block * BLOCK + 64, 4)
@@ -210,7 +233,11 @@ class _OffsetFile(io.RawIOBase):
 
 
 def volume_labels(image: Path, offset: int = 0) -> dict[int, str]:
-    """Return the volume ids by descriptor type: 1 is ISO 9660's, 2 is Joliet's."""
+    """Return the volume ids by descriptor type: 1 is ISO 9660's, 2 is Joliet's.
+
+    The ISO starts at byte ``offset``. Its volume descriptors start at block 16 and end with type
+    255.
+    """
     labels: dict[int, str] = {}
     for block in range(16, 32):
         descriptor = read_at(image, offset + block * BLOCK, BLOCK)
@@ -232,7 +259,11 @@ class Tree:
 
 
 def read_tree(image: Path, start: int = 0) -> Tree:
-    """Read the Rock Ridge tree whose superblock is 16 blocks after the sector ``start``."""
+    """Return the SHA-256 of every file in an ISO's Rock Ridge tree, and where the last ends.
+
+    ``start`` is the sector at which the file system begins, such as the start of a partition; its
+    superblock is 16 blocks further on.
+    """
     files: dict[str, str] = {}
     end = 0
     with image.open("rb") as handle:

@@ -123,6 +123,9 @@ def build_site_usb_key(
 
     ``complete`` adds the installer components that the mirror lacks. ``with_local_cas`` adds this
     host's local CA certificates, which the guest also needs behind a proxy that intercepts TLS.
+
+    All additions are extra initrds. One of them always makes the installer trust the key of
+    ``mirror``.
     """
     site_file = folder / "site.yml"
     site_file.write_text(site_text)
@@ -217,6 +220,7 @@ class SystemLog:
         return self.target.read_bytes()[self._mark_offset :].decode("utf-8", "replace")
 
     def _collect(self) -> None:
+        """Write each syslog datagram to the file, without its priority, until an empty one."""
         with self.target.open("wb") as log:
             while message := self._socket.recv(65535):
                 log.write(re.sub(rb"^<\d+>", b"", message).rstrip(b"\0\n") + b"\n")
@@ -224,7 +228,10 @@ class SystemLog:
 
 
 def wait_for_log(log: SystemLog, pattern: str, vm: QemuVm, *, limit_s: float) -> None:
-    """Wait until the guest has logged ``pattern``; fail if the VM ends or the time runs out."""
+    """Wait until the guest has logged ``pattern``; fail if the VM ends or the time runs out.
+
+    The QMP query only serves to raise an error once QEMU has exited.
+    """
     expression = re.compile(pattern)
     deadline = vm.deadline(limit_s)
     while not expression.search(log.text()):

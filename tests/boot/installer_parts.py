@@ -93,9 +93,11 @@ def needed_components(
     kernel: str,
     roots: Iterable[str] | None = None,
 ) -> list[str]:
-    """Return the components that the installer will fetch: by priority, plus dependencies.
+    """Return the names of the components (udebs) that the installer will fetch from the index.
 
-    ``roots`` starts from these names instead of from the priorities.
+    These are the components of standard or higher priority, those that partman requests later, and
+    their dependencies. Installed components and those of other kernels are left out. ``roots``
+    starts from the given names instead.
     """
     installed_names = set(installed)
     for_kernel = {
@@ -124,9 +126,10 @@ def needed_components(
 
 
 def components_for_kernel(index: Mapping[str, Component], kernel: str) -> dict[str, Component]:
-    """Return index entries for a kernel that the index lacks, derived from a similar kernel.
+    """Make up index entries for a kernel that the index lacks, from those of a similar kernel.
 
-    The result is empty if the index has the kernel, or has no kernel of the same flavour.
+    This is needed when the mirror's index is older than the installer. The result is empty if the
+    index has the kernel, or has no kernel of the same flavour.
     """
     kernels = {
         component.fields["Kernel-Version"]
@@ -149,7 +152,12 @@ def components_for_kernel(index: Mapping[str, Component], kernel: str) -> dict[s
 
 
 def missing_components_archive(initrd: Path, mirror: str, suite: str) -> Path | None:
-    """Return a cpio archive of the components that the mirror lacks; None if it has them all."""
+    """Return a cpio archive of the installer components that the mirror lacks, or None.
+
+    A partial mirror lists components (udebs) that it does not have, which stops the installer in
+    ``initrd``. They are rebuilt from ordinary packages. The archive, which is cached, is to be
+    appended to the initrd.
+    """
     listing = subprocess.run(
         f"gzip -dc '{initrd}' | cpio -i --quiet --to-stdout var/lib/dpkg/status",
         shell=True, check=True, capture_output=True, text=True,
@@ -194,6 +202,7 @@ def missing_components_archive(initrd: Path, mirror: str, suite: str) -> Path | 
 
 
 def _url_exists(url: str) -> bool:
+    """Return whether a HEAD request finds the URL; errors other than 404 are raised."""
     request = urllib.request.Request(url.replace("+", "%2b"), method="HEAD")
     try:
         with urllib.request.urlopen(request, timeout=60):
@@ -208,6 +217,7 @@ class _ComponentArchive:
     """Collects component files for a cpio archive; ``folder`` is scratch space."""
 
     def __init__(self, folder: Path, initrd: Path, mirror: str, suite: str, kernel: str) -> None:
+        """Extract the initrd's kernel modules and dpkg status, which the archive adds to."""
         self.folder = folder
         self.mirror = mirror
         self.suite = suite
@@ -264,7 +274,7 @@ class _ComponentArchive:
         self._mark_installed(components)
 
     def _mark_installed(self, components: list[Component]) -> None:
-        """Add the components to the installer's dpkg status as already installed."""
+        """List the components as installed in the dpkg status, so the installer skips them."""
         copied_fields = ("Version", "Depends", "Provides", "Kernel-Version")
         for component in components:
             lines = [f"Package: {component.name}", "Status: install ok installed"]
@@ -320,7 +330,11 @@ class _ComponentArchive:
         return sorted(debs.glob("*.deb"))
 
     def _add_modules(self, kernel_package: Path) -> None:
-        """Add the required kernel modules, their dependencies, and updated depmod indexes."""
+        """Add the required kernel modules, their dependencies, and updated depmod indexes.
+
+        ``source`` is the modules folder of the unpacked kernel package, and ``target`` that of the
+        extracted initrd. Only the modules that the initrd lacks are added.
+        """
         source = next(
             folder
             for folder in kernel_package.rglob(f"lib/modules/{self.kernel}")

@@ -45,7 +45,8 @@ def check_probe_report(
 ) -> None:
     """Assert that the guest found its kickstart and stage 2 by the label on its command line.
 
-    Exactly the given ``devices`` must have that label.
+    Exactly the given ``devices`` must have that label. Stage 2 of the test ISOs has 2 MiB; the
+    probe reports ``-`` for it if the command line names no label.
     """
     assert not report.errors
     assert report.firmware == firmware.partition("-")[0]

@@ -32,7 +32,11 @@ class ProbeReport:
 
 
 def parse_probe_output(console: str) -> ProbeReport:
-    """Parse the probe's lines in the console output; raise ValueError if it did not finish."""
+    """Parse the probe's lines in the console output; raise ValueError if it did not finish.
+
+    The probe is the init script of the test initrd. It prints each finding as ``B2CT-KIND VALUE``,
+    and ``B2CT-END`` last.
+    """
     lines = [line.partition("B2CT-")[2].strip() for line in console.splitlines() if "B2CT-" in line]
     if "END" not in lines:
         raise ValueError("the guest's probe did not come to its end")
@@ -90,7 +94,7 @@ def boot_and_probe(
     limit_s: float = LIMIT_S,
     press_enter: bool = False,
 ) -> ProbeReport:
-    """Boot ``medium`` in QEMU, and return what the probe in the guest found.
+    """Boot ``medium`` in QEMU, and return what the init script of its test initrd found.
 
     ``press_enter`` skips the menu's countdown. GRUB calibrates its clock at startup, so on a busy
     host ten seconds can become minutes.

@@ -188,7 +188,11 @@ class QemuVm:
         return os.waitid(os.P_PID, self._process.pid, options) is not None
 
     def _reap(self) -> None:
-        """Record the CPU and wall time of the ended process, reap it, and call ``on_end``."""
+        """Record the CPU and wall time of the ended process, reap it, and call ``on_end``.
+
+        The times are read from /proc while the process is still a zombie; the two fields are utime
+        and stime.
+        """
         assert self._process
         if self._process.returncode is not None:
             return
@@ -306,6 +310,7 @@ class QemuVm:
         return self._sockets / name
 
     def _command_line(self) -> list[str]:
+        """Return QEMU's command line for the VM, with sockets for the serial console and QMP."""
         spec = self.spec
         accel = os.environ.get("B2CT_TEST_ACCEL", "tcg")
         argv = ["qemu-system-x86_64", "-name", spec.name, "-nodefaults", "-no-reboot"]
@@ -354,7 +359,11 @@ class QemuVm:
 
 
 def _collapse_repeats(text: str) -> str:
-    """Collapse each run of a repeated character into a single character, unless escaped."""
+    """Collapse each run of a repeated character into a single character, unless escaped.
+
+    QEMU's serial port sometimes sends a character twice. This is applied to both the console output
+    and the regular expression, in which a character after a backslash is kept.
+    """
     return re.sub(r"(?<!\\)([^\\\n])\1+", r"\1", text)
 
 
@@ -371,6 +380,7 @@ def free_port() -> int:
 
 
 def _drive_arguments(index: int, drive: Drive) -> list[str]:
+    """Return QEMU's arguments for a drive; ``snapshot=on`` discards the guest's writes."""
     name = f"drive{index}"
     drive_options = f"if=none,id={name},format={drive.format},cache=unsafe,file={drive.path}"
     if drive.bus.endswith("-cd"):
@@ -393,6 +403,7 @@ def _drive_arguments(index: int, drive: Drive) -> list[str]:
 
 
 def _network_arguments(index: int, network: Network) -> list[str]:
+    """Return QEMU's arguments for a virtio NIC without boot ROM, on a user-mode network."""
     backend = f"user,id=net{index},restrict={'on' if network.restrict else 'off'}"
     backend += f",{network.options}" if network.options else ""
     for host_port, guest_port in network.forwards:

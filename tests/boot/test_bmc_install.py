@@ -38,7 +38,12 @@ pytestmark = [pytest.mark.boot, pytest.mark.install]
 def test_install_through_bmc_ends_with_ssh_login(
     tmp_path: Path, ssh_key: Path, monkeypatch
 ) -> None:
-    """The new host key replaces the old; the decoy disk is untouched; a rerun is refused."""
+    """`b2ct install` boots a server from its BMC's virtual CD, and ends with a working SSH login.
+
+    Powering on the emulated BMC starts the QEMU server. Afterwards the CD is ejected, the new host
+    key has replaced the old in known_hosts, and the other disk is unchanged. A second run is
+    refused, because the server is installed.
+    """
     port = free_port()
     test_finished = Event()
     decoy_disk = blank_disk(tmp_path / "other.img", 16)

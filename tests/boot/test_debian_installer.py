@@ -140,6 +140,10 @@ def usb_key_and_log(tmp_path_factory):
 def test_known_server_partitions_unattended_over_bond_in_bios(
     usb_key_and_log, tmp_path: Path
 ) -> None:
+    """A server whose MACs are in site.yml is recognised and partitioned without any prompt.
+
+    The USB key and the decoy disk, which comes before the target disk, must stay unchanged.
+    """
     usb_key, log = usb_key_and_log
     log.mark()
     decoy_disk = blank_disk(tmp_path / "wrong.img", 16)
@@ -167,7 +171,12 @@ def test_known_server_partitions_unattended_over_bond_in_bios(
 def test_unknown_server_installs_by_dialog_and_is_discovered_in_uefi(
     usb_key_and_log, tmp_path: Path
 ) -> None:
-    """The dialog rejects a name and addresses in use; `b2ct discover` then adds the node."""
+    """A server whose MACs are not in site.yml is installed by answering the installer's prompts.
+
+    The dialog rejects a name and addresses that are in use. The installer also records the server
+    on the USB key, from which `b2ct discover` adds it to site.yml, with the next free name and
+    address.
+    """
     usb_key, log = usb_key_and_log
     log.mark()
     decoy_disk = blank_disk(tmp_path / "wrong.img", 16)
@@ -181,6 +190,7 @@ def test_unknown_server_installs_by_dialog_and_is_discovered_in_uefi(
     )
 
     def answer(question: str, text: str, limit_s: float = 600) -> None:
+        """Wait until the console shows the prompt ``question``, a regex, and type ``text``."""
         vm.wait_for(rf"{question}\s*$", limit_s=limit_s)
         vm.send(f"{text}\n")
 

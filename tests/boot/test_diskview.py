@@ -14,7 +14,10 @@ from tests.support.media.bases import STYLES, Style, cached_base, make_base
 
 @pytest.mark.parametrize("style", STYLES)
 def test_readers_accept_every_base_iso_style(style: Style) -> None:
-    """EL 10 boots with GRUB and an appended EFI partition; older styles use isohybrid."""
+    """EL 10 boots with GRUB and an appended EFI partition; older styles use isohybrid.
+
+    El Torito's platform 0 is BIOS and 0xEF is UEFI. An ISO block has four sectors of 512 bytes.
+    """
     base = cached_base(style)
     bios, uefi = diskview.boot_catalog(base)
     assert (bios.platform, uefi.platform) == (0, 0xEF)
@@ -60,6 +63,7 @@ _DAMAGES: dict[str, tuple[Callable[[Path], int], str]] = {
 
 @pytest.mark.parametrize("damage", _DAMAGES)
 def test_readers_detect_flipped_bit_in_boot_structures(damage: str, tmp_path: Path) -> None:
+    """Each ``_DAMAGES`` entry gives the byte to damage, and the error that a reader must raise."""
     iso = make_base("el7", tmp_path / "base.iso")
     offset_of, message = _DAMAGES[damage]
     _flip_bit(iso, offset_of(iso))

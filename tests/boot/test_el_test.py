@@ -47,7 +47,11 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 def test_el_test_boots_iso_and_reports_that_nothing_was_installed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mirror: str
 ) -> None:
-    """The ISO boots the probe instead of Anaconda: it finds the kickstart and powers off."""
+    """`make el-test` fails with a clear message and cleans up if the installer installs nothing.
+
+    Instead of Anaconda, the ISO boots a probe initrd that reports the kickstart it finds and powers
+    off. Its report shows that the right kickstart reached the guest.
+    """
     iso = bootable_base("el9")
     for name, value in (("RUNS", tmp_path / "runs"), ("REQUIRED_DISK_BYTES", 0), ("FREE_MIB", 0)):
         monkeypatch.setattr(el_test, name, value)
@@ -109,7 +113,11 @@ def server(servers: tuple[ServerVm, ...]) -> ServerVm:
 
 
 def test_qemu_accepts_hardware_of_each_test_server(servers: tuple[ServerVm, ...]) -> None:
-    """QEMU starts, paused, with each server's configuration for installation and first boot."""
+    """QEMU starts, paused, with each server's configuration for installation and first boot.
+
+    ``-S`` keeps the CPU from running. Setting each of the ``idle_cables`` down shows that QEMU has
+    a NIC of that name.
+    """
     usb_key = servers[0].folder / "key.img"
     usb_key.write_bytes(bytes(1 << 20))
     for server in servers:
@@ -127,6 +135,11 @@ PAUSED_VM = VmSpec("stopped", memory_mib=64, extra=("-S",))
 def test_follow_installer_raises_on_failure_shown_on_console(
     server: ServerVm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The failure's text, without its terminal escapes, is in the error and the status line.
+
+    The VM is paused, and the test writes its console log. ``_LAST_WORDS_S`` is the wait for further
+    output.
+    """
     monkeypatch.setattr(el_vms, "_LAST_WORDS_S", 0)
     status_output = io.StringIO()
     with QemuVm(PAUSED_VM, server.folder) as vm:
@@ -159,6 +172,7 @@ def test_installer_crash_ends_wait_for_prompt(
 def test_follow_installer_gives_up_when_installer_is_inactive(
     server: ServerVm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A paused VM shows no activity, so an idle timeout of 0 s expires at once."""
     monkeypatch.setattr(el_vms, "IDLE_TIMEOUT_S", 0)
     monkeypatch.setattr(el_vms, "_POLL_INTERVAL_S", 0.1)
     with (

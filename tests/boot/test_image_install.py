@@ -97,6 +97,7 @@ def test_system_image_build_is_reproducible(
 def test_usb_key_installs_image_and_server_accepts_ssh_login(
     work_folder: Path, prepared_site, ssh_key: Path
 ) -> None:
+    """Only the target disk changes, its volume group is tagged, and the first boot is checked."""
     server = QemuServer(work_folder, "bios", prepared_site.key.out)
     digests_before = server.untouched_disk_digests()
     install(server)
@@ -130,7 +131,11 @@ def test_debian_12_image_installs_and_boots_in_uefi(
 def test_image_installs_behind_raid_controller_or_multipath(
     work_folder: Path, prepared_site, ssh_key: Path, controllers
 ) -> None:
-    """The first attempt is cut off. With two paths, LVM keeps working when a path fails."""
+    """The image installs and boots on a disk behind a RAID controller, or with two SCSI paths.
+
+    A power cut interrupts the first attempt. With two paths, LVM must still be able to write after
+    a path has failed.
+    """
     disk = blank_disk(work_folder / "right.img", 16)
     qemu_args: tuple[str, ...] = ()
     for index, controller in enumerate(controllers, 1):
@@ -215,7 +220,11 @@ def test_kept_volume_survives_power_cut_during_reinstall(
 
 
 def write_to_volume(disk: Path, volume: str, text: str) -> None:
-    """Write the file ``precious`` to an ext4 file system on a logical volume."""
+    """Write the file ``precious`` to an ext4 file system on a logical volume.
+
+    The volume is found in the disk image through the LVM metadata of the third partition, and
+    written with debugfs, so nothing is mounted.
+    """
     start = gpt(disk)[2].start * 512
     group = read_volume_group(disk, start)
     start += group.first_extent_byte + group.first_extents[volume] * group.extent_bytes
@@ -231,6 +240,7 @@ def write_to_volume(disk: Path, volume: str, text: str) -> None:
 def test_install_succeeds_after_ten_random_power_cuts(
     work_folder: Path, prepared_site, ssh_key: Path
 ) -> None:
+    """No interrupted attempt changes the USB key or the decoy disk, or blocks the last attempt."""
     server = QemuServer(work_folder, "bios", prepared_site.key.out)
     digests_before = server.untouched_disk_digests()
     for attempt in range(10):
@@ -271,7 +281,11 @@ def test_damaged_image_is_refused_without_changing_disk(work_folder: Path, prepa
 def test_unknown_server_is_recorded_and_installs_by_dialog(
     work_folder: Path, prepared_site
 ) -> None:
-    """The test stops when copying begins; from there, all servers install the same way."""
+    """A server whose MACs are not in site.yml is installed by answering the installer's prompts.
+
+    It is also recorded on the USB key, for `b2ct discover`. The test stops when copying begins;
+    from there, all servers install the same way.
+    """
     ask_everything = prepared_site.site.install.model_copy(update={"ask": tuple(Question)})
     usb_key = make_usb_key(
         prepared_site.site.with_sections(install=ask_everything),

@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 @pytest.fixture(scope="module")
 def iso(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Build an installer ISO for all nodes of a site, with their Debian system images on it."""
     folder = tmp_path_factory.mktemp("iso")
     (folder / "site.yml").write_text(site_text("http://mirror.example.org/debian", SSH_KEY))
     site = load_site(folder / "site.yml").without_requirements()
@@ -41,7 +42,10 @@ def iso(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_image_iso_boots_and_never_installs_on_its_own_medium(
     iso: Path, tmp_path: Path, firmware, bus
 ) -> None:
-    """The VM has no disk, so the installer finds its image and then stops."""
+    """The VM has no disk, so the installer finds its system image and then stops.
+
+    Attached by USB, the ISO looks like a disk, and the installer must refuse to install on it.
+    """
     spec = server_spec("iso", (Drive(iso, bus, boot=True),), None)
     with QemuVm(dataclasses.replace(spec, firmware=firmware), tmp_path) as vm:
         vm.wait_for(r"b2ct: this server is server1 of site lab", limit_s=900)

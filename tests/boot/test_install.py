@@ -44,12 +44,16 @@ def test_usb_key_installs_debian_and_server_accepts_ssh_login(tmp_path: Path) ->
     )
     # The archive keeps running, because the installed system uses it as its mirror too.
     with proxy_archive() as mirror:
-        sha256 = install(folder, mirror, ssh_key)
-        check_first_boot(folder, ssh_key, sha256)
+        preseed_sha256 = install(folder, mirror, ssh_key)
+        check_first_boot(folder, ssh_key, preseed_sha256)
 
 
 def install(folder: Path, mirror: ProxyArchive, ssh_key: Path) -> str:
-    """Build the site's USB key and install on ``right.img``; return the preseed's SHA256."""
+    """Build the site's USB key and install on ``right.img``; return the preseed's SHA256.
+
+    Assert that the USB key and a decoy disk stay unchanged, and that the new volume group is tagged
+    with the site and the preseed.
+    """
     decoy_disk = blank_disk(folder / "wrong.img", 16)
     target_disk = blank_disk(folder / "right.img", 16)
     with SystemLog(folder / "syslog") as log:

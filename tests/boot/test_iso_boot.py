@@ -34,6 +34,7 @@ _QUICK_CASES = {("el6", "bios", "ahci-cd"), ("el7", "uefi", "ahci-cd"), ("el10",
 def test_built_iso_boots_and_guest_finds_kickstart(
     style: Style, firmware: Firmware, bus: Bus, tmp_path: Path
 ) -> None:
+    """The ISO boots a probe in place of Anaconda, which reports the files that it finds."""
     iso = tmp_path / f"iso-{style}.iso"
     build_iso(bootable_base(style), iso, two_node_plan())
     report = boot_and_probe(iso, tmp_path, firmware=firmware, bus=bus)

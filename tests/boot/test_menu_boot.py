@@ -50,6 +50,7 @@ def _build_medium(menu: Menu, folder: Path) -> Drive:
 
 
 def _select_menu_entry(vm: QemuVm, steps_down: int) -> None:
+    """Wait for the boot menu, and boot the entry ``steps_down`` lines below the first."""
     vm.wait_for(_COUNTDOWN, limit_s=_LIMIT_S)
     vm.run_for(1)
     vm.send(_KEY_DOWN * steps_down)
@@ -75,7 +76,10 @@ def test_second_menu_entry_boots_with_second_nodes_kickstart(menu: Menu, tmp_pat
 
 @pytest.mark.parametrize("menu", _LOCAL_MENUS, ids="-".join)
 def test_local_disk_menu_entry_boots_installed_system(menu: Menu, tmp_path: Path) -> None:
-    """The local disk is the third menu entry; its system prints a message when it boots."""
+    """The local disk is the third menu entry; its system prints a message when it boots.
+
+    ``menu`` is (medium, ISO style, firmware, bus).
+    """
     disk = Drive(write_local_disk(tmp_path / "local.img"), "ahci")
     drives = (_build_medium(menu, tmp_path), disk)
     with QemuVm(VmSpec("local", firmware=menu[2], drives=drives), tmp_path) as vm:

@@ -72,7 +72,10 @@ def installed_server(tmp_path: Path, install_once) -> Callable[[Firmware], Multi
 
 
 def b2ct(*arguments: object, status: int = 0) -> str:
-    """Run b2ct and assert its exit status; return stdout, and stderr too from status 2."""
+    """Run b2ct, assert that it exits with ``status``, and return its stdout.
+
+    For an error (status 2 or higher), the result includes stderr.
+    """
     result = CliRunner().invoke(main, list(map(str, arguments)), catch_exceptions=False)
     print(result.output)
     assert result.exit_code == status, result.output
@@ -93,6 +96,8 @@ def test_server_survives_losing_both_mirror_disks_in_turn(
     """`b2ct disk replace` rebuilds the mirror on a new disk, which can then boot alone.
 
     The server boots without the first disk, gets the new disk SYS2, and then loses the second disk.
+    Each system disk is a member of two arrays, or three under UEFI. The disk OTHER is in no RAID
+    and must stay unchanged.
     """
     server = installed_server(firmware)
     system_arrays = 3 if firmware == "uefi" else 2
@@ -156,7 +161,12 @@ def debugfs_path_of(disk: Path, volume: str) -> str:
 def test_interrupted_reinstall_preserves_other_disks_and_kept_volume(
     installed_server, site_folder: Path, tmp_path
 ) -> None:
-    """The system mirror and the RAID 5 are recreated; the kept volume is on another mirror."""
+    """A file on the volume ``images`` (``keep: true``) survives two reinstallations.
+
+    The first ends in a power cut, and the second completes. They recreate the system mirror and the
+    RAID 5, while the kept volume is on another mirror, DATA0 and DATA1. The changed ``ask_timeout``
+    only makes the USB key differ from the one that installed the server.
+    """
     server = installed_server("bios")
     (tmp_path / "precious").write_text("the data of a year")
     data_disks = [server.folder / serial for serial in ("DATA0", "DATA1")]

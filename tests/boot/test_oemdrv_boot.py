@@ -29,6 +29,10 @@ KICKSTART = b"# kickstart of the OEMDRV test\ntext\n"
 def test_guest_finds_kickstart_on_oemdrv_medium(
     style: Style, firmware: Firmware, bus: Bus, kind: str, tmp_path: Path
 ) -> None:
+    """An unmodified ISO boots without ``ks=``, and finds ks.cfg by the volume label OEMDRV.
+
+    ``bus`` attaches that ISO. ``kind`` makes the OEMDRV medium a USB key or a second ISO.
+    """
     base = bootable_base(style, console="ttyS0", timeout_s=1)
     oemdrv_image = tmp_path / "oemdrv"
     build_oemdrv(oemdrv_image, {"/ks.cfg": KICKSTART}, kind=kind)
@@ -47,6 +51,7 @@ def test_guest_finds_kickstart_on_oemdrv_medium(
 
 
 def test_guest_finds_no_kickstart_without_oemdrv_medium(tmp_path: Path) -> None:
+    """Negative control: the unmodified ISO alone has an installer (stage 2), but no kickstart."""
     base = bootable_base("el9", console="ttyS0", timeout_s=1)
     report = boot_and_probe(base, tmp_path, firmware="bios", bus="ahci-cd")
     assert not report.kickstarts

@@ -83,5 +83,8 @@ def test_invalid_qemu_option_is_reported_at_start(tmp_path: Path) -> None:
     ],
 )
 def test_repeated_console_characters_are_collapsed(text: str, collapsed: str) -> None:
-    """QEMU's serial port can double characters; a regular expression must stay intact."""
+    """A serial console can double characters, so ``wait_for`` compares collapsed texts.
+
+    It collapses the search pattern too, which must remain a valid regular expression.
+    """
     assert _collapse_repeats(text) == collapsed

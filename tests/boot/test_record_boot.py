@@ -46,7 +46,12 @@ poweroff -f
 
 
 def test_pre_script_records_server_on_mounted_and_unmounted_usb_key(tmp_path: Path) -> None:
-    """Both runs write the same record; the key ends up read-only, with a clean FAT."""
+    """The kickstart's %pre saves the server's MACs and disks on the USB key it booted with.
+
+    The VM's init runs it twice: with the USB key mounted, as under Anaconda, and unmounted, as in
+    the Debian installer. Both runs write the same record. The mount ends up read-only again, and
+    the FAT is clean.
+    """
     usb_key = tmp_path / "key.img"
     build_oemdrv(usb_key, {"/ks.cfg": b"#"}, kind="stick")
     pre_script = script(rendered_kickstart("almalinux-9", None), "%pre")

@@ -325,7 +325,9 @@ def as_root(admin: Admin, node: str, script: str) -> str:
 def test_killed_rehearsal_resumes_and_installs_server(tmp_path: Path) -> None:
     """The first rehearsal is killed while the server copies its system.
 
-    The second run reinstalls without asking, although site.yml does not allow erasing any disk.
+    The second run reinstalls without asking, although site.yml does not allow erasing any disk. The
+    shared LUN and the USB key must stay unchanged. The rest checks the installed server, and the
+    fence agent and NIC names that the lab gives it.
     """
     with (
         proxy_archive() as mirror,
@@ -401,7 +403,11 @@ def test_rehearsal_installs_deploys_and_verifies_cache_node(cache_site_admin: Ad
 def installed_cloud(
     folder: Path, sections: str, *nodes: str, convert_addresses: Callable[[str], str] = str
 ) -> Iterator[Admin]:
-    """Install a cloud's nodes without deploying, give them the package server; yield the admin."""
+    """Install a cloud's nodes in the lab without deploying them, and yield the site's admin.
+
+    ``sections`` continues the ``opennebula`` section of site.yml. A local server provides the
+    OpenNebula packages, and ``nodes`` are set up to trust it.
+    """
     build()
     with VENDOR.serving(which.folder()) as repository_url:
         opennebula_start = _OPENNEBULA.format(
@@ -426,15 +432,17 @@ def installed_cloud(
 
 
 def write_variables(file: Path, **variables: object) -> None:
+    """Write Ansible variables to a file in a new group_vars or host_vars folder."""
     file.parent.mkdir()
     file.write_text(json.dumps(variables))
 
 
 @pytest.mark.install
 def test_single_server_cloud_passes_rehearsal(tmp_path: Path) -> None:
-    """Rehearse from an unprepared workstation, with a sudo password and a failed unit.
+    """The rehearsal passes despite the obstacles of an ordinary workstation and server.
 
-    `make integration-test` runs this test.
+    The site's path has a space, the SSH configuration names a jump host, sudo needs a password, and
+    an unrelated unit (mcelog) has failed. `make integration-test` runs this test.
     """
     folder = tmp_path / "my sites"
     folder.mkdir()
@@ -463,7 +471,11 @@ def test_single_server_cloud_passes_rehearsal(tmp_path: Path) -> None:
 
 @pytest.mark.install
 def test_control_node_and_hypervisor_pass_rehearsal(tmp_path: Path) -> None:
-    """With the real OpenNebula packages, a worker VM also runs its job on the hypervisor."""
+    """A two-node cloud is installed, deployed and verified in VMs.
+
+    If the real OpenNebula packages are tested (``which.is_real()``), a worker VM also runs its job
+    on the hypervisor.
+    """
     sections = TWO_NODE_CLOUD.replace("{trial}", "small" if which.is_real() else "null")
     disk = small_worker.build()
     sha256 = hashlib.sha256(disk.read_bytes()).hexdigest()
@@ -481,6 +493,10 @@ def test_control_node_and_hypervisor_pass_rehearsal(tmp_path: Path) -> None:
 
 @pytest.mark.install
 def test_ipv6_only_cloud_passes_rehearsal(tmp_path: Path) -> None:
+    """The nodes end up with no global IPv4 address, and with the site's static IPv6 route.
+
+    The real OpenNebula packages need a longer driver timeout under emulation.
+    """
     nodes = ("control1", "node1")
     with installed_cloud(tmp_path, IPV6_CLOUD, *nodes, convert_addresses=as_ipv6) as admin:
         if which.is_real():
@@ -495,6 +511,11 @@ def test_ipv6_only_cloud_passes_rehearsal(tmp_path: Path) -> None:
 
 @pytest.mark.install
 def test_ha_pair_passes_rehearsal_and_fences_with_lab_power_switch(tmp_path: Path) -> None:
+    """After the rehearsal, a power drill fences control1, and the site still passes verify.
+
+    The lab replaces the BMCs with its own power switch, whose log must show the fence agent's
+    request.
+    """
     with installed_cloud(tmp_path, HA_PAIR_CLOUD, "control1", "control2") as admin:
         output = admin.run("rehearse", str(admin.site))
         print(output[-1500:])

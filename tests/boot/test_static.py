@@ -61,6 +61,7 @@ def _output_of(*argv: str | Path) -> str:
 
 
 def test_partition_tables_match_base_iso_and_cover_whole_image(built: BuiltIso) -> None:
+    """Compare the MBR and then the GPT of the built ISO with those of the distribution's ISO."""
     base_table = diskview.mbr(built.base)
     built_table = diskview.mbr(built.iso)
     assert [(p.number, p.kind, p.start) for p in built_table] == [
@@ -79,6 +80,11 @@ def test_partition_tables_match_base_iso_and_cover_whole_image(built: BuiltIso) 
 
 
 def test_efi_partition_points_at_el_torito_uefi_image(built: BuiltIso) -> None:
+    """The second partition and the second El Torito entry are the same range of the ISO.
+
+    0xEF is the UEFI platform ID, and an ISO block has 4 sectors. EL 7 to 9 list the partition in
+    both the GPT and the MBR.
+    """
     uefi = diskview.boot_catalog(built.iso)[1]
     assert uefi.platform == 0xEF
     tables = [built.gpt_or_none(built.iso)]
@@ -89,7 +95,11 @@ def test_efi_partition_points_at_el_torito_uefi_image(built: BuiltIso) -> None:
 
 
 def test_first_partition_contains_whole_file_tree(built: BuiltIso) -> None:
-    """On EL 10 the first partition has its own superblock and tree, which must match."""
+    """No file lies beyond the first partition, unless that is a protective MBR entry (0xEE).
+
+    On EL 10 the partition starts at block 16 and has its own superblock and tree, which must match
+    those of the whole ISO. Labels 1 and 2 are those of ISO 9660 and Joliet.
+    """
     full_tree = diskview.read_tree(built.iso)
     for table in (diskview.mbr(built.iso), built.gpt_or_none(built.iso)):
         if table and table[0].kind != 0xEE:
@@ -152,6 +162,10 @@ def test_xorriso_boot_report_matches_base_iso(built: BuiltIso) -> None:
 
 
 def test_bios_loader_boot_info_points_at_its_own_location(built: BuiltIso) -> None:
+    """The BIOS loader has its own block address patched in, which a rebuild must update.
+
+    So does the MBR's boot code: that of GRUB 2 on EL 10, and isohybrid's on older releases.
+    """
     bios_entry = diskview.boot_catalog(built.iso)[0]
     assert bios_entry.platform == 0
     loader_path = "images/eltorito.img" if built.style == "el10" else "isolinux/isolinux.bin"
@@ -177,6 +191,7 @@ def test_build_adds_kickstarts_and_changes_only_boot_files(built: BuiltIso) -> N
 
 
 def test_both_volume_descriptors_have_the_new_label(built: BuiltIso) -> None:
+    """Descriptor type 1 is that of ISO 9660, and type 2 that of Joliet."""
     assert diskview.volume_labels(built.iso) == {1: LABEL, 2: LABEL}
 
 
@@ -209,6 +224,11 @@ def _config_copies(built: BuiltIso, folder: Path) -> dict[str, str]:
 def test_every_boot_config_copy_has_kickstarts_and_new_label(
     built: BuiltIso, tmp_path: Path
 ) -> None:
+    """Check the BIOS and UEFI boot menus in the ISO's tree and in its EFI FAT image.
+
+    None may keep the base ISO's label. ``rd.live.check`` is there only with the media check, and
+    never on EL 6.
+    """
     copies = _config_copies(built, tmp_path)
     efi_name = "BOOTX64.conf" if built.style == "el6" else "grub.cfg"
     assert copies[f"fat:{efi_name}"] == copies[f"iso:EFI/BOOT/{efi_name}"]

@@ -105,6 +105,11 @@ def worker_vm(folder: Path, image, ssh_key: Path, firmware: Firmware, ssh_port: 
 def test_worker_applies_opennebula_context_and_configures_cvmfs(
     tmp_path: Path, built_image, ssh_key: Path
 ) -> None:
+    """The context ISO sets the hostname, the DNS server and user data that runs as root.
+
+    The user data writes the files ``pilot`` and ``ran-as``. The image must have no C compiler. With
+    ``check=False``, the output starts with the exit code, which ``[2:]`` drops.
+    """
     port = free_port()
     ssh = Ssh(ssh_key, port, "debian")
     started_at = time.monotonic()

@@ -59,7 +59,10 @@ def report_lines(selection: Selection) -> Iterator[str]:
 
 
 def runner_commands(selection: Selection, workers: int) -> Iterator[list[str]]:
-    """Yield the commands that run the selection: quick tests, slow tests, then scenarios."""
+    """Yield the commands that run the selection: quick tests, slow tests, then scenarios.
+
+    If no test is known to use some changed file (``unplaced``), all quick tests run.
+    """
     tests = sorted(selection.tests)
     for markers, files in ((QUICK, ["tests"] if selection.unplaced else tests), (SLOW, tests)):
         if files:

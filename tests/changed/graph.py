@@ -54,6 +54,7 @@ class DependencyGraph:
     """
 
     def __init__(self, root: Path, files: Iterable[str]) -> None:
+        """Build the graph from the imports of the files and from the names in their strings."""
         self.root = root
         self.files = sorted(files)
         self.users: dict[str, set[str]] = defaultdict(set)
@@ -87,7 +88,10 @@ class DependencyGraph:
     def dependents(
         self, files: Iterable[str], follow: Callable[[str], bool] = lambda _: True
     ) -> set[str]:
-        """Return these files and their transitive users; ``follow`` limits the traversal."""
+        """Return these files and all files that use them, directly or indirectly.
+
+        A user that ``follow`` rejects is included, but the search does not continue from it.
+        """
         reached = set(files)
         pending = list(reached)
         while pending:
@@ -97,7 +101,11 @@ class DependencyGraph:
         return reached
 
     def link_names(self, user: str, texts: set[str]) -> None:
-        """Record that ``user`` depends on each path, module, role or program named in ``texts``."""
+        """Record that ``user`` depends on each path, module, role or program named in ``texts``.
+
+        A contract test also counts as a reader of each folder that it names, or of the whole
+        checkout if it runs ``git ls-files``.
+        """
         text = "\n".join(texts)
         for name in set(re.findall(r"[\w*./-]+", text)):
             if "/" in name or "." in name:
@@ -122,7 +130,11 @@ class DependencyGraph:
                 self._link(user, self.files_under.get(folder, ()), reads=True)
 
     def _link(self, user: str, files: Iterable[str], *, reads: bool = False) -> None:
-        """Record ``user`` as a user of each file, or as a mere reader if ``reads`` is set."""
+        """Record that ``user`` runs each file, or that it only scans them if ``reads`` is set.
+
+        A change to a file affects all who run it, transitively, so mere mentions are dropped or
+        recorded as reads.
+        """
         is_test = is_test_code(user)
         for file in files:
             # Product code only cites Markdown pages in messages, and a role does not run its own
@@ -181,7 +193,13 @@ class DependencyGraph:
                     self._link(file, conftest, reads=folder == "tests")
 
     def _link_path(self, user: str, name: str) -> None:
-        """Link ``user`` to the files that a path, folder or glob pattern refers to."""
+        """Link ``user`` to the files that a path, folder or glob pattern refers to.
+
+        ``name`` may be only the end of a path. Matches in the folders above ``user`` take
+        precedence, and a name that is too common is ignored. A single file counts as run. The files
+        of a folder count as only read, unless the folder is small and belongs to ``user`` or is
+        named by a test. Python files in a folder always count as read.
+        """
         is_checkout_path = name.startswith(IN_CHECKOUT)
         pattern = _resolve_alias(re.sub(rf"^({IN_CHECKOUT})?(\.*/)+|[./]+$", "", name))
         fixed_prefix = re.sub(r"/?[^/]*\*.*", "", pattern)

@@ -72,7 +72,9 @@ class Selector:
     def select(self, changed: Iterable[str], *, thorough: bool = False) -> Selection:
         """Return the tests, scenarios and make targets that depend on the changed files.
 
-        For a central file only the closest dependents count, unless ``thorough`` is set.
+        A file is central if a large share of the tests depends on it. Then only its closest
+        dependents are selected, unless ``thorough`` is set. Long make targets are only listed, in
+        ``due``.
         """
         selection = Selection()
         selected: set[str] = set()
@@ -140,8 +142,10 @@ class Selector:
     def _narrow_to_closest(self, file: str, affected: set[str]) -> set[str]:
         """Return ``affected`` without the dependents reached only through other central files.
 
-        Contract tests are kept, and so is any dependent with the file's subject in its path or
-        strings.
+        A file is central if a large share of the tests depends on it. Contract tests are kept, and
+        so is any dependent whose path or strings contain the words of the file's name. The tests,
+        scenarios or make targets are not narrowed if only a small share of them depends on the
+        file.
         """
         graph = self.graph
         kept = graph.dependents([file], lambda user: not self._is_central(user))
@@ -176,16 +180,20 @@ class Selector:
         return _split_words(" ".join([name, *texts, *helpers]))
 
     def _idle_scenarios(self, file: str, selected: set[str]) -> set[str]:
-        """Return the scenarios whose playbook has the file's roles, but no host for them."""
+        """Return the selected scenarios that need not run, as they never apply the file's roles.
+
+        They reach these roles only through a playbook, have no host for them, and do not mention
+        them.
+        """
         graph = self.graph
         direct = graph.dependents([file], lambda user: not user.startswith("playbooks/"))
         roles = {name.split("/")[1] for name in direct if name.startswith("roles/")}
-        by_playbook = (selected - direct) & self.scenarios
+        reached_only_via_playbook = (selected - direct) & self.scenarios
         if not roles:
             return set()
         return {
             scenario
-            for scenario in by_playbook - self._real_scenarios
+            for scenario in reached_only_via_playbook - self._real_scenarios
             if not _has_hosts_for_roles(graph.root, scenario, roles)
             and not any(_split_words(role) <= self._vocabulary(scenario) for role in roles)
         }
@@ -196,14 +204,18 @@ def _has_hosts_for_roles(root: Path, scenario: str, roles: set[str]) -> bool:
     try:
         from tests.support.project.scenarios import active_roles
 
-        at_work = active_roles(root / "playbooks/site.yml", root / scenario / "inventory")
+        applied_roles = active_roles(root / "playbooks/site.yml", root / scenario / "inventory")
     except Exception:
         return True  # The change may have broken b2ct, which the tests will report.
-    return bool(roles & at_work)
+    return bool(roles & applied_roles)
 
 
 def _subject_words(file: str) -> set[str]:
-    """Return the words of a role's or program's name, or of the last part of the path."""
+    """Return the words that say what a file is about, to match it with tests by name.
+
+    They come from the name of its role or node program, or else from the last path component that
+    has more than stop words.
+    """
     owner = re.match(rf"(?:roles/|{PROGRAMS})(\w+)", file)
     names = [owner[1]] if owner else file.split("/")[::-1]
     return next(filter(None, (_split_words(name) - _STOP_WORDS for name in names)), set())

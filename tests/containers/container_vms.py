@@ -43,6 +43,7 @@ def main() -> None:
 
 
 def add_host(oned: Oned, login: str) -> None:
+    """Register the hypervisor node1 with the mock oned, so that VMs can be placed."""
     endpoint = f"http://127.0.0.1:{oned.port}/RPC2"
     print(xmlrpc.client.ServerProxy(endpoint).one.host.allocate(login, "node1", "kvm", "kvm", -1))
 

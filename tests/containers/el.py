@@ -39,7 +39,11 @@ _USR_MERGE_PREFIX = re.compile(r"^/(bin|sbin|lib|lib32|lib64|libx32)(?=/|$)")
 
 @dataclass(frozen=True)
 class Package:
-    """The recipe of one package in the repository."""
+    """The recipe of one RPM in the EL-like test repository (see tests/images/el/README.md).
+
+    ``from_`` names the Debian packages whose files it contains. ``move`` and ``drop`` relocate or
+    omit paths, ``files`` and ``links`` add some, and ``pre`` and ``post`` are scriptlets.
+    """
 
     name: str
     from_: tuple[str, ...] = ()
@@ -125,7 +129,11 @@ def base_packages(folder: Path, state: Path) -> BasePackages:
 
 
 def make_base(status: Path, target: Path, recipe: Path = RECIPES / "el-base.yml") -> None:
-    """Build the empty base RPMs into ``target``, with the versions from dpkg's status file."""
+    """Build the empty base RPMs into ``target``, with the versions from dpkg's status file.
+
+    The recipe maps each RPM name to a Debian package, or to a list of that package and further
+    names that the RPM provides.
+    """
     versions = _dpkg_versions(status.read_text())
     specs = []
     for name, entry in yaml.safe_load(recipe.read_text()).items():
@@ -231,6 +239,7 @@ def _spec_file_list(rpm: _Rpm, base_folders: frozenset[str]) -> str:
 
 
 def _sign(files: list[Path], work: Path) -> None:
+    """Sign RPM files in place with the test key, which is generated on first use."""
     key_file()
     with exclusive_gpg_agent(_GPG_HOME):
         result = subprocess.run(
@@ -262,8 +271,9 @@ def recipes() -> dict[str, Package]:
 def update(state: Path) -> Path:
     """Return the repository for the current recipes, and build it if it is not cached.
 
-    ``state`` is the base image's state folder. Several checkouts may share the cache, each with its
-    own recipes.
+    ``state`` is the folder with the base image's dpkg and apt state. Each RPM is cached in a pool
+    under a hash of its inputs, so only changed ones are rebuilt. Several checkouts may share the
+    cache, each with its own recipes.
     """
     packages = recipes()
     digest = hashlib.sha256(
@@ -374,7 +384,11 @@ def link_repository(repository: Path, target: Path) -> None:
 
 
 def _unpack(tree: Path, debs: Iterable[Path], package: Package) -> Path:
-    """Extract Debian packages into ``tree`` at EL's paths; add the recipe's files and links."""
+    """Extract Debian packages into ``tree`` at EL's paths, and return ``tree``.
+
+    The recipe's own files and links are added. A file is either its text, or a mapping with
+    ``content`` and ``mode``.
+    """
     raw = tree.with_name(tree.name + "-raw")
     raw.mkdir()
     tree.mkdir()
@@ -507,6 +521,7 @@ class _Apt:
         }
 
     def _apt(self, *arguments: str, cwd: Path | None = None) -> str:
+        """Run apt-get with the base image's state, and return its output; exit if it fails."""
         # Enable the package cache: containers turn it off in apt.conf.d, and then each call parses
         # all lists again.
         cache = "--option=Dir::Cache::pkgcache=pkgcache.bin"

@@ -63,6 +63,7 @@ class Engine:
         self.network = network
 
     def run(self, *arguments: str) -> str:
+        """Run a podman or docker command and return its output, or raise ScenarioError."""
         result = subprocess.run(
             [self.program, *arguments],
             stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
@@ -107,6 +108,7 @@ class Engine:
             )  # fmt: skip
 
     def start(self, container: Container, image: str, volumes: Sequence[str]) -> None:
+        """Start a host's container from ``image``, with systemd, on the scenario's network."""
         capabilities = sorted(BASIC_CAPABILITIES.union(container.capabilities))
         self.run(
             "run", "--detach", "--pull=never", f"--label={self.label}", f"--name={container.name}",
@@ -134,9 +136,11 @@ class Engine:
         raise NotImplementedError
 
     def _options(self, container: Container) -> list[str]:
+        """Return the engine's own options for running a container with systemd."""
         raise NotImplementedError
 
     def _init(self, container: Container) -> list[str]:
+        """Return the command that starts systemd in the container."""
         raise NotImplementedError
 
 
@@ -210,7 +214,11 @@ _ENGINES = {"podman": Podman, "docker": Docker}
 
 
 def chosen_engine() -> Engine:
-    """Return the session's Podman, else the engine in B2CT_ENGINE, else the installed one."""
+    """Return the session's Podman, else the engine in B2CT_ENGINE, else the installed one.
+
+    Outside a session, the label and the network are named after the scenario and the checkout, so
+    that runs in other checkouts are left alone.
+    """
     if in_session():
         return Podman(os.environ["B2CT_SESSION"], "service")
     installed = [program for program in _ENGINES if shutil.which(program)]

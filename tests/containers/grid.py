@@ -120,6 +120,7 @@ class GridJobs:
     """Shared grid job tests. A subclass defines ``workers()``, which returns running workers."""
 
     def test_a_job_starts_a_worker_and_returns_its_output(self):
+        """The job prints its user and its host: the account grid-belle, and the worker jobs-1."""
         assert not self.workers()
         pilot = Submitter()
         jobs = pilot.submit("id --name --user; hostname")
@@ -128,6 +129,7 @@ class GridJobs:
 
     @pytest.mark.parametrize("fault", INVALID_TOKENS)
     def test_invalid_token_is_refused_and_reason_is_logged(self, fault):
+        """The gate, which checks tokens for nginx, must refuse jobs and REST requests alike."""
         claims, reason = INVALID_TOKENS[fault]
         submitter = Submitter(**claims)
         assert submitter.submit("true") == []
@@ -145,6 +147,7 @@ class GridJobs:
         assert line.endswith("Permission denied")
 
     def test_ce_does_not_download_input_files_from_urls(self):
+        """The web server's log must show the gate's request for keys, but not the job's URL."""
         pilot = Submitter()
         jobs = pilot.submit("true", f'(inputfiles=("keys" "{IAM}/other/keys?staged"))')
         assert pilot.wait(jobs) == ["Failed"]
@@ -169,6 +172,7 @@ class GridJobs:
         until("it answers", lambda: Submitter().status() == "200", pause_s=3)
 
     def test_valid_token_is_refused_while_gate_is_down(self):
+        """The gate checks tokens for nginx. Without it, no request may reach ARC."""
         on("control1", "systemctl stop b2ct-grid-gate")
         status = Submitter().status()
         on("control1", "systemctl start b2ct-grid-gate")

@@ -20,7 +20,11 @@ from tests.containers.session import locked, podman_environment
 
 @dataclass(frozen=True)
 class Image:
-    """The recipe of a test image."""
+    """The recipe of a test image.
+
+    ``shape`` is the script in tests/images that gives it the layout of Debian or EL, and
+    ``arguments`` go to that script. ``packages`` are installed on top of the base list.
+    """
 
     name: str
     #: The Debian release that provides the userland.
@@ -82,7 +86,7 @@ def reference(image: Image) -> str:
 
 
 def state_folder(image: Image) -> Path:
-    """Return the folder with an image's dpkg and apt state from before its shape script ran."""
+    """Return the folder with an image's dpkg and apt state, saved before any conversion to EL."""
     return IMAGES / "state" / reference(image).rpartition(":")[2]
 
 

@@ -59,8 +59,8 @@ def deploy(
 ) -> list[TaskResult]:
     """Run `b2ct deploy`, and return (host, task, status) for each task result.
 
-    :param kill: a task result and a delay in seconds. b2ct gets SIGKILL that long after that host
-    has finished that task.
+    ``kill`` is (task result, delay in seconds): b2ct gets SIGKILL that long after that host has
+    finished that task. Without ``kill``, the deployment must succeed.
     """
     results: list[TaskResult] = []
     output = ""

@@ -34,6 +34,7 @@ def wait_for(host: str, condition: str) -> None:
 
 
 def install(host: str, *packages: str) -> None:
+    """Install Debian packages in a container, unless it has them already."""
     names = " ".join(packages)
     on(host, f"dpkg -s {names} || DEBIAN_FRONTEND=noninteractive apt-get install -qqy {names}")
 

@@ -35,7 +35,10 @@ Host *
 def b2ct(
     *args: str | Path, cwd: Path | None = None, **variables: str
 ) -> subprocess.CompletedProcess[str]:
-    """Run b2ct as an admin with a jump host and a sudo password; ``variables`` set its env."""
+    """Run b2ct as an admin with a jump host and a sudo password.
+
+    ``variables`` are added to its environment.
+    """
     key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
     config = _SSH_CONFIG.format(user=ADMIN, key=key)
     if not in_session():
@@ -59,6 +62,7 @@ def site_folder() -> Path:
 
 
 def main(command: str, *options: str) -> int:
+    """Run a b2ct command on the admin's copy of the site, and return its exit code."""
     result = b2ct(command, site_folder(), *options)
     sys.stdout.write(result.stdout)
     sys.stderr.write(result.stderr)

@@ -63,6 +63,10 @@ def engine_contents(workstation):
 
 @pytest.fixture(autouse=True)
 def unrelated_containers_and_volumes_survive(workstation):
+    """Fail a test that changes the user's own containers, volumes, networks or images.
+
+    Each of the two engines has two files with the word "precious".
+    """
     before = engine_contents(workstation)
     assert before.count("precious") == 4
     yield
@@ -79,6 +83,7 @@ def failure_output(workstation, command):
 
 
 def run_documented_scenario(workstation, command):
+    """Run a molecule command that the guide must show; check its tests and return its output."""
     assert f"\n{command}\n" in section("guides/test-with-molecule.md", "Test b2ct's roles")
     output = workstation.output(command)
     assert re.search(r"\b\d+ passed in ", output)
@@ -121,6 +126,7 @@ def test_user_container_named_like_a_node_is_reported_and_kept(workstation, engi
 
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_subnet_that_is_in_use_is_refused(workstation, engine):
+    """The user's own network "service" already has the subnet that the scenario needs."""
     output = failure_output(workstation, f"B2CT_ENGINE={engine} molecule create -s mariadb")
     assert "the network service has 10.89.0.0/24" in output
 
@@ -133,6 +139,7 @@ def unpack_podman_collection(folder):
 
 
 def test_documented_steps_for_testing_own_roles_work(workstation):
+    """Write the guide's YAML files and run its commands, except the installation from Galaxy."""
     page = section("guides/test-with-molecule.md", "Test your own roles")
     _install, create_site, run_test = re.findall(r"```sh\n(.*?)```", page, re.S)
     unpack_podman_collection(workstation.files)

@@ -116,7 +116,10 @@ def check_conflicts(engine: Engine, containers: Sequence[Container], subnet: str
 
 
 def _host_routes() -> dict[str, str]:
-    """Return "on <interface>" for each routed subnet, except default routes and their halves."""
+    """Return {subnet: "on <interface>"} for the host's routes.
+
+    The default route is left out, and so are its two halves (/1), which VPNs often add.
+    """
     if not shutil.which("ip"):
         return {}
     routes = json.loads(subprocess.check_output(["ip", "-json", "route"]))

@@ -88,7 +88,10 @@ def _image_for_release(release: str) -> str:
 
 
 def environment_of(image_names: Sequence[str], session: Session) -> dict[str, str]:
-    """Return the image variables for create.yml, and link the EL packages into the session."""
+    """Return the environment variables that tell create.yml the images and the RPM repository.
+
+    If an image is EL-like, the repository's files are also linked into the session's folder.
+    """
     repository = session.folder / "el-repository"
     repository.mkdir(exist_ok=True)
     if any(images.ALL[name].is_el for name in image_names):
@@ -106,7 +109,10 @@ def molecule(*arguments: str) -> list[str]:
 
 
 def run_scenario(name: str, *, quiet: bool) -> Outcome:
-    """Run `molecule test` for one scenario in a new session, and remove the session afterwards."""
+    """Run `molecule test` for one scenario in a new session, and remove the session afterwards.
+
+    With ``quiet``, the output goes to a log file. A scenario that ran no test counts as failed.
+    """
     outcome = Outcome(name)
     started_at = time.monotonic()
     session = Session(f"{name}-{os.getpid()}")
@@ -236,7 +242,11 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _run_in_kept_session(command: str, name: str, extra_args: list[str]) -> int:
-    """Run a step-by-step subcommand (up, down, in, or one of molecule) in a persistent session."""
+    """Run a subcommand of tools/molecule in a session that persists between calls.
+
+    "up" creates the session, "down" ends it, and "in" runs a program or a shell there. Any other
+    command is passed to molecule. Return the exit code.
+    """
     # Include the checkout's name, because several checkouts may share one cache.
     session = Session(f"{name}-{ROOT.name}")
     image_names = images_of(name)

@@ -111,7 +111,10 @@ class Session:
 
     @property
     def init(self) -> int | None:
-        """The PID of the session's first process, or None if the session is not running."""
+        """The PID of the session's first process, or None if the session is not running.
+
+        The command line is checked, because another process may have reused the PID in init.pid.
+        """
         try:
             pid = int((self.folder / "init.pid").read_text())
             argv = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -166,7 +169,7 @@ class Session:
         self._children = (unshare, slirp)
 
     def _await_init(self, unshare: subprocess.Popen[bytes]) -> None:
-        """Wait until the session's first process is ready, and write its PID to init.pid."""
+        """Wait up to ten minutes until the session's first process is ready, and write init.pid."""
         children = Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children")
         for _ in range(12_000):
             if unshare.poll() is not None:
@@ -182,6 +185,7 @@ class Session:
         return (self.folder / "session.log").read_text(errors="replace").strip() or "no message"
 
     def _write_files(self) -> None:
+        """Write the session's podman configuration, its resolv.conf and the admin's ssh key."""
         values = {"folder": self.folder, "images": IMAGES / "graph"}
         # Podman needs these even if no image has been built yet.
         for kind in ("images", "layers"):
@@ -252,7 +256,10 @@ class Session:
 
 
 def _remove_empty_cgroups(session_folder: Path) -> None:
-    """Remove the control groups that the session's containers made (own-cgroup.sh)."""
+    """Remove the empty cgroups that the session's containers created with own-cgroup.sh.
+
+    The containers are already gone, so their IDs come from podman's event log.
+    """
     events = session_folder / "events.log"
     if not events.exists():
         return
@@ -275,7 +282,10 @@ def remove_folder(folder: Path) -> None:
 
 
 def remove_dead_sessions() -> None:
-    """Remove the folders and cgroups that killed sessions have left behind."""
+    """Remove the folders and cgroups that killed sessions have left behind.
+
+    A folder that changed in the last two minutes stays, because its session may still be starting.
+    """
     if not SESSIONS.is_dir():
         return
     with locked("sessions"):

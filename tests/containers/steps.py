@@ -32,7 +32,11 @@ def check(engine: Engine, containers: Sequence[Container], subnet: str) -> None:
 
 
 def create(engine: Engine, containers: Sequence[Container], subnet: str, gateway: str) -> None:
-    """Create the scenario's network and containers, replacing those of an earlier run."""
+    """Create the scenario's network and containers, replacing those of an earlier run.
+
+    A session of tools/molecule brings locally built images. Plain `molecule` uses the official
+    images instead, and needs an ssh configuration to reach the containers.
+    """
     releases = sorted({container.image for container in containers})
     if in_session():
         images = {name: os.environ[f"B2CT_IMAGE_{name}"] for name in releases}
@@ -73,6 +77,7 @@ def set_up_ssh(engine: Engine, containers: Sequence[Container], folder: Path) ->
 
 
 def main(step: str) -> None:
+    """Run the step check, create or destroy. The first two read their request as JSON on stdin."""
     engine = chosen_engine()
     if step == "destroy":
         engine.destroy()

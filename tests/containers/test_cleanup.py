@@ -47,6 +47,10 @@ def store_contents(session):
 
 
 def test_plain_molecule_refuses_runner_only_scenario_and_removes_nothing(user_store):
+    """The scenario batch needs tools/molecule. Unsetting B2CT_SESSION imitates plain `molecule`.
+
+    Molecule still cleans up after the refusal, which must spare the user's network "service".
+    """
     podman(user_store, "network", "create", "service")
     before = store_contents(user_store)
     assert len(before["volumes"]) == 2
@@ -75,6 +79,7 @@ def test_destroy_removes_only_what_has_the_label_of_the_session(user_store):
 
 
 def test_cleanup_removes_dead_session_folder_but_not_other_folders(tmp_path, monkeypatch):
+    """Both folders are old, but only the one with the marker file b2ct-session is a session's."""
     monkeypatch.setattr(sessions, "SESSIONS", tmp_path)
     for name in ("dead/b2ct-session", "mine/notes"):
         file = tmp_path / name

@@ -101,6 +101,7 @@ def test_extra_privilege_is_reported_if_rootful_and_refused_if_rootless(containe
 
 
 def test_the_sudo_hint_keeps_the_chosen_image(monkeypatch):
+    """sudo drops the environment, so the suggested command must set B2CT_IMAGE_el9 again."""
     monkeypatch.setenv("B2CT_IMAGE_el9", "rockylinux:9")
     engine = Podman("test", "test")
     engine.info = lambda: EngineInfo(rootless=True, cgroup_v2=True)
@@ -109,6 +110,7 @@ def test_the_sudo_hint_keeps_the_chosen_image(monkeypatch):
 
 
 def test_rootful_engine_refuses_subnet_that_overlaps_host_route(fake_programs, tmp_path):
+    """A mock ``ip`` reports a VPN route to 10.89.0.0/16. Only a rootful engine would hide it."""
     routes = '[{"dst": "default", "dev": "eth0"}, {"dst": "10.89.0.0/16", "dev": "tun0"}]'
     (tmp_path / "ip").write_text(f"#!/bin/sh\necho '{routes}'\n")
     (tmp_path / "ip").chmod(0o755)
@@ -132,6 +134,7 @@ def test_rootless_containers_need_cgroup_v2():
 
 
 def test_host_check_lists_missing_programs(fake_programs):
+    """The scenario site builds packages, so it needs more programs than the scenario squid."""
     fake_programs("ssh", "python", "b2ct", "gpg", "openssl", "dpkg-deb")
     requirements.check_host("squid")
     with pytest.raises(ScenarioError, match="needs createrepo_c, rpmbuild, rpmsign on the PATH"):
@@ -140,6 +143,7 @@ def test_host_check_lists_missing_programs(fake_programs):
 
 @pytest.mark.parametrize("scenario", requirements.RUNNER_ONLY)
 def test_a_scenario_that_changes_its_host_needs_the_runner(scenario, fake_programs):
+    """Plain `molecule` must refuse it and point to b2ct's runner, and the guide must list it."""
     assert f"`{scenario}`" in re.search(r"\*b2ct's runner:[^.]*", MOLECULE_DOCS)[0]
     with pytest.raises(ScenarioError, match=f"sudo make molecule SCENARIO={scenario}"):
         requirements.check_host(scenario)
@@ -166,6 +170,7 @@ def test_molecule_guide_lists_untested_configurations():
 
 
 def test_ssh_reaches_only_the_containers_of_the_scenario(tmp_path):
+    """The mock engine has only node1. Any other address gets the ProxyCommand ``false``."""
     engine = Podman("test", "test")
     engine.run = lambda *_: "node1 0123abcd"
     steps.set_up_ssh(engine, [make_container()], tmp_path)

@@ -219,6 +219,11 @@ def archive_members(archive: Path) -> dict[str, tarfile.TarInfo]:
 
 
 def test_captured_image_has_packages_but_no_secrets(node: Node) -> None:
+    """The image has the distribution's packages, with the newer kernel and their original files.
+
+    It has no planted file and not the third-party package site-key. The capture must leave the node
+    unchanged.
+    """
     changes_before = node.changes()
     result = node.b2ct("image", "capture", str(node.site), "node1", "--user=root", "--json")
     assert result.returncode == 0, result.stderr
@@ -247,6 +252,7 @@ def wait_for_temp_cleanup(node: Node) -> None:
 
 
 def test_capture_fails_if_mirror_lacks_installed_package_version(node: Node) -> None:
+    """Downgrade chrony in the node's RPM database to a release that the repository lacks."""
     (older_rpm,) = (node.site / "rpms-9").rglob("chrony*.rpm")
     node.podman("cp", str(older_rpm), "node1:/root/older.rpm")
     command = "rpm --upgrade --oldpackage --justdb --nodeps /root/older.rpm"

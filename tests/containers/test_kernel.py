@@ -21,6 +21,7 @@ from tests.containers.kernel import vacate_root_cgroup
 def test_vacate_changes_nothing_unless_namespace_root_has_processes(
     tmp_path: Path, files: dict[str, str]
 ) -> None:
+    """Plain files imitate a cgroup. Only the root of a v2 namespace has cgroup.type."""
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     vacate_root_cgroup(tmp_path)
@@ -28,6 +29,7 @@ def test_vacate_changes_nothing_unless_namespace_root_has_processes(
 
 
 def test_vacate_moves_processes_from_namespace_root_to_child_cgroup(tmp_path: Path) -> None:
+    """Plain files imitate a cgroup. PID 0, a process outside the namespace, is not moved."""
     (tmp_path / "cgroup.type").write_text("domain\n")
     (tmp_path / "cgroup.procs").write_text("0\n7\n")
     vacate_root_cgroup(tmp_path)

@@ -57,6 +57,7 @@ def wait_until_gone(pids: list[int]) -> None:
 
 
 def test_killing_the_runner_ends_all_processes_of_its_session(session_name: str) -> None:
+    """A child process starts a session and gets SIGKILL while `sleep` runs in that session."""
     with subprocess.Popen(
         [sys.executable, "-c", _START_SESSION_SCRIPT, session_name],
         cwd=ROOT,

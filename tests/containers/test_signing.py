@@ -31,6 +31,7 @@ def has_agent(home: Path) -> bool:
 def test_no_gpg_agent_is_left_running_after_signing(
     gpg_home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Try all three signers: a mock vendor's repository, a detached signature and an RPM."""
     monkeypatch.setattr(Vendor, "_gpg_home", gpg_home)
     monkeypatch.setattr(el, "_GPG_HOME", gpg_home)
     monkeypatch.setattr(el, "key_file", lambda: None)

@@ -23,9 +23,10 @@ def _processes(session: Session) -> Iterator[tuple[Path, bool]]:
 
 
 def cpu_seconds(session: Session) -> tuple[float, float]:
-    """Return the CPU seconds used so far by the controller and by the hosts.
+    """Return the CPU seconds used so far, as (controller, hosts).
 
-    The time of an exited process is accounted to its parent: this process, or one in the session.
+    The session's containers are the hosts, and its other processes the controller. The time of an
+    exited process is accounted to its parent: this process, or one in the session.
     """
     children_usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     seconds = [children_usage.ru_utime + children_usage.ru_stime, 0.0]

@@ -34,7 +34,12 @@ class File:
 
 @dataclass(frozen=True)
 class Package:
-    """A package, the same for dpkg and rpm. ``post`` runs after its files are in place."""
+    """A mock package that is built for both dpkg and rpm.
+
+    The shell code ``pre`` runs before its files are in place, and ``post`` afterwards. On Debian,
+    its ``units`` are enabled and started. The suffixes ``_debian`` and ``_el`` add to one family
+    only.
+    """
 
     name: str
     files: dict[str, File] = field(default_factory=dict)

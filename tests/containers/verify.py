@@ -28,7 +28,8 @@ _EXIT_NO_TESTS = 5
 def roles(scenario: Path) -> list[str]:
     """Return the roles that a scenario's converge.yml lists, or imports from playbooks/.
 
-    A scenario that runs ``b2ct deploy`` has those of the whole site.
+    A scenario that runs ``b2ct deploy`` has the roles of the whole site. One that lists no role is
+    taken to test the role with its own name.
     """
     converge = scenario / "converge.yml"
     if runs_b2ct_deploy(converge):
@@ -56,7 +57,10 @@ def _roles_in_playbook(playbook: Path) -> list[str]:
 
 
 def main(scenario: Path) -> int:
-    """Run `b2ct verify` and the scenario's own tests; also fail if there is nothing to run."""
+    """Run `b2ct verify` and the scenario's own tests, and return the highest exit code.
+
+    A scenario with neither checks nor tests fails.
+    """
     folder = Path(os.environ["B2CT_SESSION_FOLDER"])
     for report in folder.glob("verify-*.xml"):
         report.unlink()
@@ -101,7 +105,11 @@ def main(scenario: Path) -> int:
 
 
 def use_engine(hosts: Sequence[str], folder: Path) -> None:
-    """Check that the scenario has these containers; with Docker, alias `podman` to `docker`."""
+    """Make sure that the tests' `podman exec NAME` reaches the scenario's own containers.
+
+    It fails if a host has no container with the scenario's label. With Docker, a link named
+    `podman` to `docker` is put first in PATH.
+    """
     engine = chosen_engine()
     if missing := sorted(set(hosts) - set(engine.own_containers())):
         raise ScenarioError(

@@ -30,7 +30,11 @@ class RoleUsage:
     reads_other_hosts: bool = False
 
     def add_data(self, value: Any, key: str = "") -> None:
-        """Scan a part of a parsed YAML file recursively; ``key`` is its parent key."""
+        """Record the variables, roles and other hosts that a piece of parsed YAML refers to.
+
+        ``key`` is the key above ``value``. Under keys such as ``when``, a string is a Jinja
+        expression without braces.
+        """
         short_key = key.rpartition(".")[2]
         if isinstance(value, Mapping):
             if short_key in _INCLUDES:

@@ -89,6 +89,7 @@ def source_copy(tmp_path_factory: pytest.TempPathFactory) -> SourceCopy:
 
 
 def test_inventory_has_new_group_variables_and_firewall_rule(source_copy: SourceCopy) -> None:
+    """With the guide's example service, syslog, only the control node receives logs."""
     exit_code, output = source_copy.run("ansible-inventory", "-i", "site.yml", "--list")
     assert exit_code == 0, output
     inventory = json.loads(output)
@@ -118,6 +119,7 @@ def test_inventory_has_new_group_variables_and_firewall_rule(source_copy: Source
 
 
 def test_check_rejects_new_service_without_control_node(source_copy: SourceCopy) -> None:
+    """The guide adds a `b2ct check` rule for its example service, syslog."""
     assert source_copy.run("b2ct", "check", "site.yml")[0] == 0
     text = (
         (source_copy.folder / "site.yml")
@@ -131,6 +133,7 @@ def test_check_rejects_new_service_without_control_node(source_copy: SourceCopy)
 
 
 def test_new_playbook_is_a_deploy_stage_and_passes_syntax_check(source_copy: SourceCopy) -> None:
+    """The playbook is that of syslog, the example service of the guide "Add a service"."""
     output = source_copy.run("b2ct", "deploy", "--help")[1]
     assert re.search(
         r"^ +syslog +Collect the logs of all nodes on the control nodes$", output, re.M
@@ -141,6 +144,7 @@ def test_new_playbook_is_a_deploy_stage_and_passes_syntax_check(source_copy: Sou
 
 
 def test_new_role_and_playbook_pass_the_contract_tests(source_copy: SourceCopy) -> None:
+    """They belong to syslog, the example service of the guide "Add a service"."""
     files = ("tests/contract/test_roles.py", "tests/contract/test_playbooks.py")
     pytest_args = ("-m", "pytest", "-q", "-p", "no:cacheprovider", "-k", "syslog")
     exit_code, output = source_copy.run("python", *pytest_args, *files)

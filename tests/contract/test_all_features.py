@@ -109,6 +109,7 @@ def test_check_accepts_all_features_site(site_dir: Path) -> None:
 
 
 def test_each_feature_is_enabled_or_listed_as_left_out(site_dir: Path) -> None:
+    """The all_features scenario enables every optional feature that ``LEFT_OUT`` does not list."""
     site = load_site(site_dir)
     missing = {*disabled_settings(site), *(SERVICES.keys() - enabled_services(site))}
     left_out = set(" ".join(LEFT_OUT.values()).split())
@@ -117,7 +118,7 @@ def test_each_feature_is_enabled_or_listed_as_left_out(site_dir: Path) -> None:
 
 
 def test_squid_cache_has_no_public_destination(site_dir: Path) -> None:
-    """`b2ct verify` would send requests to any public destination."""
+    """`b2ct verify` requests each destination, and the scenario must not contact public hosts."""
     site = load_site(site_dir)
     generated = inventory(site)
     variables = generated.site_variables | generated.host_variables["control1"]

@@ -14,6 +14,11 @@ from tests.lab.cloud.variants import VARIANTS
 
 
 def test_bonded_site_fits_one_lab_switch_and_keeps_its_drivers(tmp_path):
+    """The lab's site for the OpenNebula network drivers needs only one virtual switch.
+
+    Two of its three VMs have a bond of two NICs. Adapting site.yml to the lab must not change the
+    driver of any virtual network.
+    """
     variant = VARIANTS["networks"]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
     (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))

@@ -57,6 +57,10 @@ def setting_paths():
 
 
 def test_every_setting_has_a_change_class(setting_paths):
+    """Each setting declares if changing it on a deployed site is safe, disruptive or refused.
+
+    The last two assertions show that a new setting gets no class by default.
+    """
     assert [path for path in setting_paths if not on_change(path.split("."))] == [], (
         "model/changes.py"
     )
@@ -65,6 +69,11 @@ def test_every_setting_has_a_change_class(setting_paths):
 
 
 def test_declared_patterns_are_unique_and_match_a_setting(setting_paths):
+    """Check the setting patterns of ``CHANGE_POLICIES``.
+
+    If a pattern ends in ``*`` or in an upper-case OpenNebula attribute, only its section must
+    exist.
+    """
     assert len(PATTERNS) == len(set(PATTERNS))
     for pattern in PATTERNS:
         section, _, key = pattern.rpartition(".")
@@ -79,13 +88,17 @@ def test_each_unsafe_change_has_a_documented_procedure():
 
 
 def test_datastore_location_attributes_have_change_class_fixed():
+    """An attribute that says where a datastore's data lies cannot change while it is in use."""
     for key in datastore_changes.LOCATION_DEFAULTS:
         declared = on_change(["opennebula", "datastores", "a.b", "attributes", key])
         assert declared.change_class is ChangeClass.FIXED, key
 
 
 def test_location_like_attribute_is_safe_only_with_listed_reason():
-    """This covers free-form OpenNebula attributes that name a path, device, driver or ID."""
+    """Changing an OpenNebula attribute that names a path, device, driver or ID is suspect.
+
+    Such an attribute may have the change class SAFE only if ``SAFE_KEYS_BY_REASON`` says why.
+    """
     sections = {"datastore": "datastores", "network": "virtual_networks", "image": "images"}
     paths = [("opennebula", "settings", key) for key in frontend.oned_attributes()]
     for place, keys in readers.attribute_specs().items():

@@ -26,6 +26,7 @@ def selector() -> Selector:
 
 
 def test_changed_file_selects_its_test_and_under_a_third_of_all(selector) -> None:
+    """`make test-changed` finds the expected test for each kind of file, without running most."""
     for file, test in {
         RULE_FILE: "tests/unit/check/clusters/test_check_sbd.py",
         TEMPLATE_FILE: "tests/unit/roles/test_wpad.py",
@@ -45,6 +46,12 @@ def test_changed_file_selects_its_test_and_under_a_third_of_all(selector) -> Non
 
 
 def test_changed_file_selects_scenarios_targets_and_distant_tests(selector) -> None:
+    """Check what `make test-changed` selects for sample files of this checkout.
+
+    ``due`` holds the long make targets that it only recommends. A ``central`` file has so many
+    dependents that the distant ones need ``thorough``. No test is known to use an ``unplaced``
+    file, or else all tests do.
+    """
     for_template = selector.select([TEMPLATE_FILE])
     assert {"squid", "site"} <= for_template.scenarios
     assert "mariadb" not in for_template.scenarios

@@ -23,6 +23,7 @@ def pytest_configure(config):
 def test_checkout_guard_is_registered_only_in_main_pytest_process(
     request: pytest.FixtureRequest,
 ) -> None:
+    """The guard is the plugin that fails a session whose tests leave files in the checkout."""
     guards = [
         plugin for plugin in request.config.pluginmanager.get_plugins() if isinstance(plugin, Guard)
     ]
@@ -56,6 +57,7 @@ def test_file_left_in_checkout_outside_build_fails_the_session(
 def test_checkout_stays_visible_when_tmpfs_covers_its_parent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Some tests mount over a folder such as /var/lib, below which Jenkins has the checkout."""
     checkout_dir = tmp_path / "jenkins/my job"
     checkout_dir.mkdir(parents=True)
     (checkout_dir / "README.md").touch()

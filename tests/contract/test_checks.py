@@ -27,6 +27,7 @@ def test_every_check_has_a_short_docstring_as_its_report_title() -> None:
 
 
 def test_every_check_area_names_only_existing_inventory_groups() -> None:
+    """An area is a module of `b2ct verify` checks; it names the groups that it runs on."""
     group_names = {group.name for group in groups(load_site(ROOT / "inventories" / "example"))} | {
         "all"
     }
@@ -37,7 +38,10 @@ def test_every_check_area_names_only_existing_inventory_groups() -> None:
 
 
 def test_every_deployed_role_is_covered_by_a_check_area() -> None:
-    """A failing check makes its roles run again, so each role needs a check area."""
+    """A failing check makes its roles run again, so each role needs checks.
+
+    An area is a module of `b2ct verify` checks, which names the roles that it covers.
+    """
     deployed_roles = {role.name for stage in STAGES for role in stage_roles(stage)}
     roles_by_area = {area.name: set(area.roles) for area in areas((BUILTIN_CHECKS,))}
     # The system area has no real role: no role can free a full disk.

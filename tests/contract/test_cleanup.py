@@ -51,6 +51,7 @@ def test_bulk_removal_or_unlabelled_creation_is_flagged_as_unsafe(command):
 
 
 def test_containers_are_labelled_and_removed_only_by_label_or_name():
+    """No podman or docker command in the checkout may hit a developer's other containers."""
     argv = ["git", "grep", "--untracked", "-lIE", "podman|docker"]
     files = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
     assert "tests/containers/engine.py" in files
@@ -61,7 +62,10 @@ def test_containers_are_labelled_and_removed_only_by_label_or_name():
 
 
 def test_playbook_using_podman_imports_session_playbook_first():
-    """Molecule can run each step alone, as in `molecule prepare`."""
+    """session.yml refuses to run outside a test session, among the developer's own containers.
+
+    Each playbook needs it, because Molecule can run each step alone, as in `molecule prepare`.
+    """
     exempt = {SCENARIOS / "shared/session.yml"}
     playbooks = {file for file in SCENARIOS.glob("*/*.yml") if "podman" in file.read_text()}
     assert playbooks > exempt
@@ -71,6 +75,7 @@ def test_playbook_using_podman_imports_session_playbook_first():
 
 
 def test_tools_and_workflows_never_use_pkill_or_killall():
+    """Killing by name could hit unrelated processes. git grep exits with 1 if nothing matches."""
     argv = ["git", "grep", "-nwE", "pkill|killall", "Makefile", ".ci", ".github", "tools"]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False)
     assert (result.returncode, result.stdout) == (1, "")

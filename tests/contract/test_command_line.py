@@ -82,6 +82,10 @@ SYNONYM_OPTIONS = {
 
 @pytest.mark.parametrize("pattern", SYNONYM_OPTIONS)
 def test_no_command_uses_a_synonym_of_a_standard_option(pattern: str) -> None:
+    """For example, no command has ``--pretend`` in place of ``--dry-run``.
+
+    ``SYNONYM_OPTIONS`` lists the commands in which such an option means something else.
+    """
     command_names = {
         name
         for name, param in VISIBLE_PARAMETERS
@@ -91,6 +95,10 @@ def test_no_command_uses_a_synonym_of_a_standard_option(pattern: str) -> None:
 
 
 def test_nodes_are_positional_and_listing_commands_are_named_list() -> None:
+    """Check two naming conventions of the CLI; each assertion lists the accepted exceptions.
+
+    A NODE is an argument, not an option. A command whose help starts with "List" is named ``list``.
+    """
     node_options = {
         param.opts[-1]
         for _, param in VISIBLE_PARAMETERS
@@ -108,6 +116,7 @@ def test_nodes_are_positional_and_listing_commands_are_named_list() -> None:
 
 
 def test_shared_options_are_declared_once() -> None:
+    """Commands reuse one click declaration of each common option, and do not repeat it."""
     declared = Counter(
         option
         for file in (ROOT / "b2ct/commands").glob("*.py")
@@ -131,6 +140,7 @@ def test_shared_options_are_declared_once() -> None:
 
 
 def test_every_duration_option_accepts_units() -> None:
+    """A number without a unit means seconds only in the four commands listed here."""
     duration_pattern = r"How long|Give up if|SECONDS|MINUTES|--timeout"
     duration_options = {
         (name, param.opts[0]): param
@@ -181,6 +191,11 @@ REQUIRED_ARGS = {
     "row", [row for row in old_names(Kind.OPTION) if row.new], ids=lambda row: row.within + row.old
 )
 def test_old_option_name_still_works_but_is_hidden_from_help(row: OldName) -> None:
+    """The old and the new name parse to the same parameters, which differ from the defaults.
+
+    ``row.within`` is the command, and 77 and 88 are arbitrary values. The new name NODE stands for
+    a positional argument, so only its value is passed.
+    """
     argv = [row.within, EXAMPLE, *REQUIRED_ARGS.get(row.within, ())]
     (option,) = (param for param in COMMANDS[row.within].params if row.old in param.opts)
     values = [[]] if option.is_flag else [["77"], ["88"]][: 1 + option.multiple]
@@ -193,6 +208,10 @@ def test_old_option_name_still_works_but_is_hidden_from_help(row: OldName) -> No
 
 
 def test_old_node_options_work_but_not_with_positional_nodes() -> None:
+    """``--limit`` and ``--node`` are the deprecated forms of the NODE argument.
+
+    The last ``--limit`` wins, and an empty one sets no limit. An empty ``--node`` is kept.
+    """
     assert parse_params("deploy", EXAMPLE, "--limit", "a", "--limit", "b")["nodes"] == ("b",)
     assert parse_params("deploy", EXAMPLE, "--limit", "")["nodes"] == ()
     assert parse_params("rotate", EXAMPLE, "host-keys", "--node", "")["nodes"] == ("",)
@@ -214,6 +233,10 @@ def test_host_pattern_joins_nodes_and_rejects_unknown_names() -> None:
 def test_group_named_like_a_stage_prints_hint_about_stage_option(
     capsys: pytest.CaptureFixture,
 ) -> None:
+    """``cache`` is both a group of nodes and a stage.
+
+    The hint appears only if ``--stage`` is given too, here as ``--stage network``.
+    """
     site = load_site(Path(EXAMPLE))
     assert (host_pattern(site, ["cache"]), capsys.readouterr().err) == ("cache", "")
     assert host_pattern(site, ["cache"], ["network"]) == "cache"
@@ -223,6 +246,8 @@ def test_group_named_like_a_stage_prints_hint_about_stage_option(
 def test_backup_tells_site_named_list_from_list_subcommand(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """`b2ct backup list` backs up the site "list" if that exists and no other site follows."""
+
     def resolve(*argv: str) -> tuple[str, str]:
         """Return the command and the site name that `b2ct backup ARGV` resolves to."""
         with click.Context(main) as root:
@@ -238,6 +263,8 @@ def test_backup_tells_site_named_list_from_list_subcommand(
 
 
 def test_verify_json_option_does_not_consume_site_argument() -> None:
+    """``--json`` takes an optional file name, and means stdout (``-``) without one."""
+
     def parse_verify(*argv: str) -> tuple[str, ...]:
         """Return the site, the JSON file and the nodes that `b2ct verify` parses."""
         params = parse_params("verify", *argv)
@@ -304,7 +331,11 @@ _OPTION_CUES = "add|with|without|give|use|or|and|out|leave|name an?|as|but|[;:]"
 
 
 def mentioned_options(text: str) -> Iterator[tuple[str, str]]:
-    """Yield (command, option) for each b2ct option in a text; the command may be empty."""
+    """Yield (command, option) for each b2ct option that a text mentions.
+
+    The command is empty for an option outside a ``b2ct ...`` call. Such an option counts only next
+    to a cue word, as in "add --force", which excludes the options of other programs.
+    """
     call_pattern = r"b2ct ([a-z-]+)( [a-z-]+)?((?: (?!and |or |with |to |is )[^\s,;:`)]+)*)"
     for first, second, arguments in re.findall(call_pattern, text):
         if command_name := next(
@@ -354,6 +385,11 @@ def test_help_mentions_only_options_that_the_command_has() -> None:
 
 
 def test_error_hints_mention_only_options_that_the_command_has() -> None:
+    """Search the strings of all modules for options.
+
+    If a hint names no command, every command that can show it must have the option. ``SHOWN_BY`` or
+    the module's name gives these commands. ``count`` proves that the search finds hints.
+    """
     problems = []
     count = 0
     for file in (*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("iso_builder/**/*.py")):
@@ -396,6 +432,7 @@ def test_roles_and_installers_name_only_options_that_exist() -> None:
 
 
 def test_mentioned_options_finds_b2ct_options_and_ignores_others() -> None:
+    """An option outside a b2ct call has the command ""; the ``--all`` of ``ls`` is ignored."""
     text = "name another mirror with --mirror URL, or: b2ct usb image X --all --mirror; ls --all"
     assert {*mentioned_options(text)} == {
         ("", "--mirror"),

@@ -54,6 +54,7 @@ def test_documented_commands_exist(page: Path) -> None:
 
 
 def test_unknown_command_or_option_in_docs_would_be_detected() -> None:
+    """Negative control; the last assertion proves that the search finds the docs' commands."""
     parse_command_line("b2ct usb image torino --all -o torino.img")
     with pytest.raises(click.UsageError, match="No such option"):
         parse_command_line("b2ct usb image torino --whole")
@@ -73,6 +74,10 @@ PRODUCT_DIRS = ("b2ct", "inventories/example", "iso_builder", "playbooks", "plug
 
 
 def test_commands_in_pages_and_messages_need_no_checkout() -> None:
+    """Commands shown to users must work with an installed b2ct, without its source tree.
+
+    So playbooks are named ``b2ct.cloud.NAME``, and each playbook named that way must exist.
+    """
     files = [page for page in PAGES if page.parent.name != "developers"]
     files += [
         file for folder in PRODUCT_DIRS for file in (ROOT / folder).rglob("*") if file.is_file()

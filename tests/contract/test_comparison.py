@@ -24,12 +24,17 @@ def modules_matching(pattern: str, glob: str = "**/*.py") -> set[str]:
 
 
 def test_only_a_session_starts_ansible():
+    """Only ``Session`` compares the settings with the deployed ones, so nothing may bypass it.
+
+    Each assertion pins one link of the chain: the executable, its process, and the runner.
+    """
     assert modules_matching(r"[\"']ansible(-playbook)?[\"'],") <= {"deploy/start_ansible"}
     assert modules_matching(r"\bAnsibleProcess\(") == {"deploy/run"}
     assert modules_matching(r"\b_?[Rr]unner\(") == {"deploy/session"}
 
 
 def test_each_session_method_that_runs_playbooks_compares_settings():
+    """Before a playbook runs, site.yml must be compared with the settings already deployed."""
     tree = ast.parse((PACKAGE / "deploy/session.py").read_text())
     methods = [ast.unparse(node) for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)]
     playbook_methods = [method for method in methods if "self._runner(" in method]
@@ -39,7 +44,10 @@ def test_each_session_method_that_runs_playbooks_compares_settings():
 
 
 def test_each_command_that_changes_a_site_is_classified():
-    """Each command that locks a site is listed above as writing settings or not."""
+    """Each command that locks a site is listed as either writing settings to nodes or not.
+
+    This makes the author of a new command decide whether it must compare the settings first.
+    """
     commands = modules_matching(
         r"\b(locked|open_session)\(|\bmaintenance_(command|with_checks)\b",
         "commands/[a-z]*.py",

@@ -18,6 +18,11 @@ from tests.support.sites.cloud_sites import check_site
 
 @pytest.mark.parametrize("name", VARIANTS)
 def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path):
+    """A variant is a three-node lab site with local, NFS or Ceph datastores.
+
+    ``cut_off`` lists the settings that the lab changes because they name outside servers. Each
+    stage of the variant must have a test.
+    """
     variant = VARIANTS[name]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
     (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
@@ -31,6 +36,7 @@ def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path)
 
 
 def test_guide_contains_every_command_that_datastore_stages_run():
+    """The lab's datastore tests look up their commands in the guide, by their first words."""
     command_prefixes = re.findall(
         r'documented_command\("(.+?)"\)', inspect.getsource(datastore_stages)
     )

@@ -42,6 +42,7 @@ def test_docs_mention_glideinwms_only_as_a_limitation() -> None:
 
 
 def test_the_pictures_are_up_to_date() -> None:
+    """Two SVGs are regenerated and compared. For the others, the sources must be unchanged."""
     generator = runpy.run_path(str(ROOT / "tools" / "pictures"))
     for name, function_name in (("site.svg", "site"), ("deploy.svg", "deployment")):
         assert (DOCS / "pictures" / name).read_text() == generator[function_name](), (
@@ -72,6 +73,7 @@ def test_tutorials_name_no_address_from_the_vm_range() -> None:
 
 
 def test_roles_page_lists_every_role_under_its_stage() -> None:
+    """A role that runs in several stages need only be listed under the first of them."""
     text = (DOCS / "reference" / "roles.md").read_text()
     roles_by_stage = {
         stage: set(re.findall(r"roles/(\w+)/README", roles))
@@ -122,7 +124,10 @@ UNOWNED_NAMES = re.compile(
 
 
 def test_no_file_names_a_url_or_package_the_project_does_not_own() -> None:
-    """Users install from a checkout or a wheel: docs/guides/install-b2ct.md."""
+    """Anyone could register the name b2ct on PyPI, Galaxy or GitHub, and serve malicious code.
+
+    Users install from a checkout or a wheel: docs/guides/install-b2ct.md.
+    """
     folders = (*PRODUCT_DIRS, ".ci", "benchmarks", "docs", "extensions", "meta", "tools")
     files = [path for folder in folders for path in (ROOT / folder).rglob("*")]
     files += [*ROOT.glob("*.md"), *ROOT.glob("tests/*/README.md"), ROOT / "tests/README.md"]
@@ -136,6 +141,7 @@ def test_no_file_names_a_url_or_package_the_project_does_not_own() -> None:
 
 
 def test_unquoted_yaml_values_are_misread_as_the_docs_warn() -> None:
+    """YAML 1.1 reads these as a float, an octal number, a boolean and a base-60 integer."""
     data = parse("a: 6.10\nb: 0012\nc: no\nd: 52:54:00:20:00:11\n", "f").data
     assert data == {"a": 6.1, "b": 10, "c": False, "d": data["d"]}
     assert isinstance(data["d"], int)

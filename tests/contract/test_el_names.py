@@ -76,7 +76,11 @@ def role_variables(role: str, major: int) -> dict[str, Any]:
 
 
 def package_names(value: Any, major: int, *, in_package_list: bool = False) -> Iterator[str]:
-    """Yield the names of packages in a role's variables."""
+    """Yield the names of packages in a role's variables, for the EL release ``major``.
+
+    They are the values below a key that matches ``PACKAGE_VARIABLE``. Keys of other releases, such
+    as "Debian 13", are skipped. From a Jinja expression, the quoted strings are taken.
+    """
     if isinstance(value, Mapping):
         for key, child in value.items():
             release_key = re.fullmatch(r"(RedHat|Debian) (\d+)", str(key))
@@ -105,7 +109,10 @@ def role_tasks(role: str) -> Iterator[dict[str, Any]]:
 
 
 def installed_packages(role: str, major: int) -> set[str]:
-    """Return the packages that a role may install on a release."""
+    """Return the packages that a role may install on an EL release.
+
+    Fail if a task installs from a variable that ``package_names`` would not find.
+    """
     if role == "fence":
         return fence_packages(major)
     packages = set(package_names(role_variables(role, major), major))
@@ -135,6 +142,10 @@ ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.name not
 
 @pytest.mark.parametrize("major", EL_MAJORS)
 def test_role_packages_exist_in_an_enabled_el_repository(major: int) -> None:
+    """Look up each role's packages in el.txt, the table of what each EL release provides.
+
+    A release may lack a package only if a rule of `b2ct check` reports that.
+    """
     problems = []
     for role in ROLES:
         repository_ids = role_variables(role, major).get(f"__{role}_repositories", [])
@@ -165,6 +176,7 @@ def test_rules_that_report_missing_packages_are_registered() -> None:
 
 @pytest.mark.parametrize("major", EL_MAJORS)
 def test_kickstart_packages_units_and_firewall_services_exist_on_el(major: int) -> None:
+    """``el_facts`` reads el.txt, the table of the names that each EL release provides."""
     texts = {kind: rendered_kickstart(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
     for file in ROOT.glob(f"tests/golden/kickstart-worker/*-{major}-*.ks"):
         texts["worker"] = file.read_text()
@@ -187,6 +199,10 @@ def test_kickstart_packages_units_and_firewall_services_exist_on_el(major: int) 
 
 
 def test_systemd_units_in_checks_and_roles_exist_on_el() -> None:
+    """Each unit is listed in el.txt, the table of EL's names, and so is its package.
+
+    Units that b2ct installs itself, and those used only on Debian, are exempt.
+    """
     used_units: set[str] = set()
     for file in (ROOT / "b2ct/verify/checks").glob("test_*.py"):
         text = file.read_text()
@@ -215,6 +231,11 @@ def test_systemd_units_in_checks_and_roles_exist_on_el() -> None:
 
 
 def test_roles_use_expected_selinux_options_booleans_and_types() -> None:
+    """The roles use exactly the SELinux booleans and types that el.txt lists for EL.
+
+    The first assertion pins each task of the ``selinux`` module as "ROLE OPTION...", so that a new
+    use is noticed.
+    """
     selinux_tasks = {
         f"{role} {' '.join(task['b2ct.cloud.selinux'])}": task["b2ct.cloud.selinux"]
         for role in ROLES
@@ -253,7 +274,10 @@ def test_roles_use_expected_selinux_options_booleans_and_types() -> None:
 
 
 def test_each_package_fact_cites_a_listed_source() -> None:
-    """A package's row has one repository per EL release, then one source per release."""
+    """In el.txt, a package's row has one repository per EL release, then one source for each.
+
+    Every listed source is cited by some package, except ``policy``.
+    """
     rows = el_facts("package").values()
     assert {len(row) for row in rows} == {2 * len(EL_MAJORS)}
     cited_sources = {source for row in rows for source in row[len(EL_MAJORS) :]}

@@ -83,6 +83,7 @@ def read_json(file: Path) -> Any:
 
 @since("0.1.0")
 def test_released_media_record_and_lab_keep_every_field(stored: Path) -> None:
+    """Files written by an earlier release (``stored``) lose nothing when loaded and saved."""
     (record_file,) = stored.glob("store/records/*.json")
     assert_round_trip(MediaRecord, read_json(record_file))
     assert_round_trip(LabDescription, read_json(stored / "lab/lab.json"))
@@ -90,6 +91,7 @@ def test_released_media_record_and_lab_keep_every_field(stored: Path) -> None:
 
 @since("0.2.0")
 def test_released_image_manifest_and_publishers_keep_every_field(stored: Path) -> None:
+    """Files written by an earlier release (``stored``) lose nothing when loaded and saved."""
     (manifest_file,) = stored.glob("store/images/*/manifest.json")
     assert_round_trip(ImageManifest, read_json(manifest_file))
     assert_round_trip(dict[str, PublisherState], read_json(stored / "store/images/publishers.json"))
@@ -97,6 +99,7 @@ def test_released_image_manifest_and_publishers_keep_every_field(stored: Path) -
 
 @since("0.4.0")
 def test_released_unfinished_operations_keep_every_field(stored: Path) -> None:
+    """Files written by an earlier release (``stored``) lose nothing when loaded and saved."""
     files = list(stored.rglob("unfinished.json"))
     assert files
     for file in files:
@@ -105,6 +108,7 @@ def test_released_unfinished_operations_keep_every_field(stored: Path) -> None:
 
 @since("0.4.0")
 def test_released_ledger_keeps_every_field(stored: Path, monkeypatch) -> None:
+    """An earlier release's cloud bursting ledger loses nothing when loaded and saved."""
     file = stored / "ledger.json"
     original = read_json(file)
     file.write_text(json.dumps(original, indent=1))  # an unchanged text would not be saved

@@ -28,7 +28,11 @@ def test_site_yml_reference_is_up_to_date() -> None:
 
 
 def test_link_to_another_settings_section_is_marked_with_like() -> None:
-    """For example, SBD disks take the same settings as SAN LUNs, but are unrelated to them."""
+    """In the site.yml reference, a setting that only shares another's format links with "like".
+
+    For example, SBD disks take the same settings as SAN LUNs, but are unrelated to them. A link
+    without "like" must lead to the setting's own subsection.
+    """
     text = (REFERENCE / "site.md").read_text()
     assert "| `luns` | by name: [san.luns.NAME](#sanlunsname) |" in text
     assert "| `disk` | like [hardware.NAME.disk](#hardwarenamedisk) |" in text

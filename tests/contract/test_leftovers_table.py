@@ -36,6 +36,11 @@ def role_source(role: str) -> str:
 
 
 def test_each_group_specific_role_has_a_row_in_the_table() -> None:
+    """`b2ct prune` needs a row in ``SERVICES`` for each role that does not run on all nodes.
+
+    A row belongs to a role if the role writes its ``marker``, the file that shows that the service
+    was deployed.
+    """
     groups_by_role: dict[str, set[str]] = {}
     for imported in yaml.safe_load((ROOT / "playbooks/site.yml").read_text()):
         file = ROOT / "playbooks" / imported["ansible.builtin.import_playbook"]
@@ -61,6 +66,10 @@ def test_each_group_specific_role_has_a_row_in_the_table() -> None:
 
 
 def test_paths_and_units_in_the_table_appear_in_the_roles() -> None:
+    """``SERVICES`` tells `b2ct prune` what each service leaves on a node; nothing in it is stale.
+
+    Its ``switches``, the variables that enable a service, must be among those sent to the node.
+    """
     roles_text = role_source("*") + (ROOT / "meta/opennebula_lines.json").read_text()
     for service in SERVICES.values():
         for path in (
@@ -81,17 +90,23 @@ def test_paths_and_units_in_the_table_appear_in_the_roles() -> None:
 
 
 def test_base_role_reads_the_switches_of_the_services_it_stops() -> None:
+    """A switch is a variable that enables a service.
+
+    The base role stops a disabled service if its row in ``SERVICES`` has ``by_base`` set.
+    """
     tasks = (ROOT / "roles/base/tasks/withdraw.yml").read_text()
     switches = {name for row in SERVICES.values() if row.by_base for name in row.switches}
     assert [name for name in switches if name not in tasks] == []
 
 
 def test_front_end_row_lists_units_of_every_opennebula_release() -> None:
+    """`b2ct prune` must know every unit of a former front-end, whichever version it ran."""
     units = {f"{unit}.service" for line in LINES.values() for unit in line.units}
     assert units <= set(SERVICES["front-end"].units)
 
 
 def test_table_lists_config_files_that_optional_roles_render():
+    """`b2ct prune` knows each file that a role's template creates in /etc/b2ct."""
     listed_files = {
         file
         for service in SERVICES.values()

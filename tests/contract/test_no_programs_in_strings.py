@@ -85,6 +85,7 @@ def programs_in(source: str) -> list[str]:
 
 @pytest.mark.filterwarnings("ignore::SyntaxWarning", "ignore::DeprecationWarning")
 def test_the_product_has_no_program_in_a_string() -> None:
+    """Linters and type checkers cannot see a Python or shell program inside a string."""
     programs_by_file = {}
     for folder in ("b2ct", "iso_builder", "plugins"):
         for file in (ROOT / folder).rglob("*.py"):

@@ -41,7 +41,11 @@ def role_scripts() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 
 def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
-    """Yield (name, source, oldest Python) for code that b2ct runs with ``python3 -c``."""
+    """Yield (name, source, oldest Python) for code that b2ct runs with ``python3 -c``.
+
+    These are string constants that parse as Python, and modules whose docstring says that they run
+    on a node.
+    """
     yield "b2ct/opennebula/objects.py", pools_script(), OLDEST_SYSTEM_PYTHON
     for file in sorted(ROOT.glob("b2ct/**/*.py")):
         name = str(file.relative_to(ROOT))
@@ -57,6 +61,7 @@ def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 
 def is_python_source(value: object) -> bool:
+    """Return whether a value is a string of valid Python with an import or a call in it."""
     try:
         tree = ast.parse(value) if isinstance(value, str) else ast.parse("")
     except (SyntaxError, ValueError):

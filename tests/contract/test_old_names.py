@@ -30,6 +30,7 @@ PRODUCT_DIRS = ("b2ct", "iso_builder", "kickstart_templates", "playbooks", "plug
 
 
 def test_files_generated_from_old_names_table_are_up_to_date() -> None:
+    """A role with deprecated variables must also import the generated old_names.yml first."""
     stale = [
         name
         for name, text in OLD_NAMES_TOOL["files"]().items()
@@ -43,7 +44,10 @@ def test_files_generated_from_old_names_table_are_up_to_date() -> None:
 
 
 def test_product_code_uses_no_old_name() -> None:
-    """Old names that are ordinary English words cannot be searched for, and are skipped."""
+    """Deprecated names appear only in their table, in generated text and in Ansible tags.
+
+    Old names that are ordinary English words cannot be searched for, and are skipped.
+    """
     deprecated = {row.old for row in OLD_NAMES if re.search(r"_|^Boot", row.old)}
     deprecated -= {row.new for row in OLD_NAMES}
     pattern = re.compile(rf"(?<![\w-])({'|'.join(deprecated)})\b")
@@ -66,6 +70,11 @@ def test_each_old_tag_appears_wherever_its_new_tag_does() -> None:
 
 
 def test_old_json_status_keys_keep_their_meaning() -> None:
+    """The status JSON keeps the deprecated keys ``answers``, ``waits`` and ``said``.
+
+    They mean: the node is reachable, its HA engine is still activating, and the error text. Node a
+    is reachable and node b is not.
+    """
     nodes = (pair.NodeStatus("a", engine="activating"), pair.NodeStatus("b", error="no route"))
     nodes_json = pair.PairStatus("x", "heartbeat", "x", nodes).as_json()["nodes"]
     assert [(node["answers"], node["waits"]) for node in nodes_json.values()] == [
@@ -85,6 +94,7 @@ def test_old_json_status_keys_keep_their_meaning() -> None:
 
 
 def test_old_checks_and_their_successors_exist() -> None:
+    """A renamed check of `b2ct verify` is still known under both its old and its new name."""
     listed_checks = {
         (row.within, name) for row in old_names(Kind.CHECK) for name in (row.old, row.new)
     }
@@ -92,6 +102,7 @@ def test_old_checks_and_their_successors_exist() -> None:
 
 
 def test_inventory_still_sets_old_variables_for_user_playbooks() -> None:
+    """Both variables are deprecated, but an admin's own playbooks may still read them."""
     generated = inventory(load_site(ROOT / "inventories/example"))
     hostvars = generated.host_variables
     passwords_var = "opennebula_objects_user_passwords"
@@ -107,6 +118,11 @@ def test_inventory_still_sets_old_variables_for_user_playbooks() -> None:
 
 
 def test_python_api_accepts_old_names_and_argument_order() -> None:
+    """The old import path of ``Ports``, and ``ways``, ``BootWay`` and ``is_meant`` still work.
+
+    ``BlockDevice`` accepts its old 16 positional arguments as well as 18, which add ``slot`` and
+    ``by_path``. Each argument's value is its position, which shows the field that it ends up in.
+    """
     from b2ct.inventory.ports import Ports
 
     assert Ports("squid", (3128,), ()).as_rule()["ports"] == ["3128"]
@@ -156,7 +172,11 @@ def test_lab_run_accepts_old_keyword_for_stdin(monkeypatch: pytest.MonkeyPatch) 
 def _run_plays(
     folder: Path, plays: list[dict[str, Any]], *extra_args: str
 ) -> subprocess.CompletedProcess[str]:
-    """Run plays against role copies that only map the old variables and print a new one."""
+    """Run plays against role copies that only map the old variables and print a new one.
+
+    The variable ``shown`` names the one to print. Each play gets its own host, whose inventory
+    variables come from the play's extra key ``inventory``.
+    """
     roles = folder / "ansible_collections/b2ct/cloud/roles"
     for role in {*plain_aliases(Kind.ROLE), *(row.within for row in old_names(Kind.VARIABLE))}:
         shutil.copytree(ROOT / "roles" / role, roles / role)
@@ -199,7 +219,12 @@ def _run_plays(
 
 @pytest.mark.slow
 def test_old_role_and_variable_names_work_in_a_user_playbook(tmp_path: Path) -> None:
-    """Each case is a play and the value that the role must see under the new variable name."""
+    """Each case is a play and the value that the role must see under the new variable name.
+
+    The roles ``heartbeat`` and ``control_ha`` are now ``pair_heartbeat`` and ``pair_pacemaker``.
+    The boolean ``host_failure`` is replaced by the list ``fenced_hosts``. The last play shows that
+    a value under an old name is still validated.
+    """
 
     def play(role: str, shown: str, parameters: dict | None = None, **variables: object) -> dict:
         role_entry = {"role": f"b2ct.cloud.{role}", **(parameters or {})}

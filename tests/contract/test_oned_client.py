@@ -27,7 +27,10 @@ PRODUCT_SOURCES = {
 
 
 def test_only_oned_client_and_guard_use_xmlrpc() -> None:
-    """The search includes the text of programs that b2ct sends to nodes."""
+    """All calls to oned go through one client; the guard only parses the calls of others.
+
+    The search includes the text of programs that b2ct sends to nodes.
+    """
     xmlrpc_use = re.compile(r"\b(import|from)\b[\w ,.]*\bxmlrpc\b|\bxmlrpc\.client|\bpyone\b")
     assert [name for name, text in PRODUCT_SOURCES.items() if xmlrpc_use.search(text)] == [
         CLIENT_FILE,
@@ -36,7 +39,10 @@ def test_only_oned_client_and_guard_use_xmlrpc() -> None:
 
 
 def test_active_node_lookup_is_not_duplicated() -> None:
-    """There is one lookup for b2ct and one for Ansible; Heartbeat's scripts can use neither."""
+    """The HA pair's active node is the one where ``ip address show to VIP`` finds the VIP.
+
+    There is one lookup for b2ct and one for Ansible. Heartbeat's scripts can use neither.
+    """
     vip_query = re.compile(r"\baddr(ess)?\W+show\W+to\b")
     matching_files = [name for name, text in PRODUCT_SOURCES.items() if vip_query.search(text)]
     assert [name for name in matching_files if not name.startswith("roles/pair_heartbeat/")] == [
@@ -62,6 +68,10 @@ def test_node_package_needs_only_the_standard_library(tmp_path: Path) -> None:
 
 
 def test_with_oned_client_filter_embeds_client_in_a_user_program() -> None:
+    """The filtered program runs without any installed package (``-I -S``).
+
+    It prints the same as the unfiltered one, which imports the client from the collection.
+    """
     names = "Client, OneError, RefusedError, number_of, text_of"
     program = (
         "from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import"

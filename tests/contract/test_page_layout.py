@@ -45,6 +45,7 @@ def test_file_names_match_titles():
 
 
 def test_only_code_and_single_links_may_be_long():
+    """The link in the table, the code block (line 4) and the lone link (line 6) are accepted."""
     long_prose = "word " * 25
     link = f"[a page]({'x' * 120}.md)"
     text = (

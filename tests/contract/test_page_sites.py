@@ -224,7 +224,10 @@ SUBJECTS = {name: text for name, text in subjects() if any(site_yaml_blocks(text
 
 
 def unexpected_messages(site: yaml.Node, folder: Path, expected_notes: list[str]) -> list[str]:
-    """Return a site's problems, or else its notes that match none of ``expected_notes``."""
+    """Return a site's problems, or else its notes that match none of ``expected_notes``.
+
+    A note of the class ``Fault`` is never expected.
+    """
     (folder / "site.yml").write_text(yaml.serialize(site))
     try:
         notes = read_site(folder).notes
@@ -276,6 +279,12 @@ def new_site(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], yaml.N
 def test_yaml_examples_of_page_pass_check_in_a_new_site(
     subject: str, new_site: Callable[[str], yaml.Node], site_dir: Path
 ) -> None:
+    """Merge a page's YAML blocks into a new site one by one, and check the site after each.
+
+    ``subject`` is "page" or "page, heading". A note of `b2ct check` is allowed only if the page's
+    prose explains it. A block that starts with ``plugin:`` is a whole site, and replaces the one so
+    far.
+    """
     context = PAGE_CONTEXTS.get(subject, PageContext())
     prose = " ".join(PAGES[subject.partition(", ")[0]].split())
     assert [explanation for explanation in context.notes.values() if explanation not in prose] == []
@@ -319,6 +328,10 @@ def test_readme_example_needs_only_the_site_section_to_pass(site_dir: Path) -> N
 def test_faulty_example_yields_a_problem_or_note(
     example_yaml: str, expected_message: str, new_site: Callable[[str], yaml.Node], site_dir: Path
 ) -> None:
+    """Negative control for the pages' examples: a duplicate address, and an unknown building.
+
+    The last assertion also catches stale entries in ``PAGE_CONTEXTS``.
+    """
     assert expected_message in "".join(
         unexpected_messages(
             merge_yaml_nodes(new_site(""), yaml.compose(example_yaml)), site_dir, []

@@ -123,6 +123,10 @@ def passed_options(program: str) -> set[str]:
 
 @pytest.mark.parametrize("program", CALLERS)
 def test_each_passed_option_is_listed_as_tested_or_untested(program: str) -> None:
+    """Each option that b2ct's source passes to a program needs a test with the real program.
+
+    ``TESTED_OPTIONS`` names that test, or ``UNTESTED_OPTIONS`` says why there is none.
+    """
     listed = {
         *" ".join(TESTED_OPTIONS[program].values()).split(),
         *UNTESTED_OPTIONS.get(program, ()),

@@ -51,12 +51,14 @@ def test_role_message_citing_site_yml_also_names_a_variable_or_role(role: str) -
 
 
 def test_the_shipped_inventory_sets_only_declared_variables() -> None:
+    """Besides role variables, inventories/plain has only its own helpers, named ``cloud_*``."""
     files = ROOT.glob("inventories/plain/group_vars/**/*.yml")
     names = {name for file in files for name in re.findall(r"(?m)^(\w+):", file.read_text())}
     assert {name.partition("_")[0] for name in names - DECLARED_VARIABLES} == {"cloud"}
 
 
 def test_the_shipped_inventory_restricts_the_same_attributes_as_a_site() -> None:
+    """inventories/plain must copy the ``*RESTRICTED*`` oned.conf settings that site.yml gives."""
     site = inventory(load_site(ROOT / "extensions/molecule/plain/inventory"))
     settings = site.host_variables["control1"]["opennebula_frontend_settings"]
     restricted = {name: value for name, value in settings.items() if "RESTRICTED" in name}
@@ -66,6 +68,7 @@ def test_the_shipped_inventory_restricts_the_same_attributes_as_a_site() -> None
 
 @pytest.mark.parametrize(("name", "host"), [("ha2", "control2"), ("san3", "node1")])
 def test_the_plain_inventories_of_the_lab_match_their_sites(name: str, host: str) -> None:
+    """A hand-written hosts.ini inventory has the HA and SAN variables that site.yml generates."""
     site = inventory(load_site(ROOT / "tests/lab/sites" / name))
     variables = plain_variables(ROOT / "tests/lab/plain" / name, host)
     expected = {

@@ -50,6 +50,7 @@ def test_a_role_with_its_own_tag_gathers_its_facts(stage: str) -> None:
 
 
 def test_guard_play_also_runs_under_opennebula_role_tags() -> None:
+    """The first play refuses a change of the first control node; `--tags` must not skip it."""
     guard = yaml.safe_load((ROOT / "playbooks/opennebula.yml").read_text())[0]
     assert guard["vars"]["b2ct_guard"]
     assert {"opennebula_frontend", "opennebula_node"} <= set(guard["tags"])

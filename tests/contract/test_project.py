@@ -37,6 +37,7 @@ def test_ci_runs_the_command_of_the_readme() -> None:
 
 
 def test_collection_and_python_package_have_the_same_version() -> None:
+    """Galaxy needs semantic versioning, which writes 1.2.3.dev0 as 1.2.3-dev0."""
     galaxy_version = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
     assert galaxy_version == re.sub(r"^(\d+\.\d+\.\d+)\.?(?=\D)", r"\1-", __version__)
 
@@ -81,6 +82,7 @@ def test_ansible_core_requirement_is_2_16_or_newer_without_a_cap() -> None:
 
 
 def test_runtime_lock_has_passlib_and_not_libpass() -> None:
+    """The two packages install the same files, so they cannot coexist."""
     assert locked_versions("run").keys() & {"libpass", "passlib"} == {"passlib"}
 
 

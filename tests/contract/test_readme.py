@@ -44,6 +44,7 @@ def test_readme_commands_build_usb_image_for_a_new_site(
 
 
 def test_readme_playbook_commands_match_the_plain_scenario() -> None:
+    """The README shows the very commands that the Molecule scenario ``plain`` runs."""
     assert readme_commands("start a plain") == plain.COPY.splitlines()
     assert readme_commands("run playbooks") == plain.DEPLOY.splitlines()
 

@@ -106,6 +106,7 @@ def terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Terminal:
 
 
 def test_readme_make_targets_exist(terminal: Terminal) -> None:
+    """The terminal runs make with ``--dry-run``, and fails the test if a command fails."""
     terminal.run(*DEMO.splitlines(), *readme_commands("check roles"))
 
 
@@ -125,6 +126,7 @@ def test_readme_commands_produce_an_installer_image(
 
 
 def test_readme_first_cloud_on_el_produces_iso_and_kickstarts(terminal: Terminal) -> None:
+    """Follow the Debian walkthrough with AlmaLinux, and then the README's EL media commands."""
     before_media = DEBIAN_CLOUD.partition("b2ct usb image")[0].replace("debian-13", "almalinux-9")
     terminal.run(*before_media.splitlines(), *EL_MEDIA.splitlines())
     assert Path("torino.iso").stat().st_size
@@ -132,6 +134,7 @@ def test_readme_first_cloud_on_el_produces_iso_and_kickstarts(terminal: Terminal
 
 
 def test_plain_inventory_commands_work_with_b2ct_installed(terminal: Terminal) -> None:
+    """Run the documented commands for a hosts.ini inventory; Ansible then decrypts its vault."""
     terminal.run(*readme_commands("start a plain"), plain.PASSWORD)
     terminal.run(*readme_commands("run playbooks"), plain.ROLE_DOC)
     inventory = ["-i", "mycloud/hosts.ini", "--vault-password-file", "vault-password"]

@@ -53,6 +53,7 @@ def test_following_the_tutorial_produces_the_reference_site(tmp_path):
 
 @pytest.mark.parametrize("name", VARIANTS)
 def test_lab_variant_of_reference_site_is_valid_and_its_stages_exist(name, tmp_path):
+    """A variant has lab LUNs exactly if its site has a SAN, and each stage is a test function."""
     variant = VARIANTS[name]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
     assert bool(read_site(tmp_path).site.san) == bool(variant.lab_settings()["luns"])

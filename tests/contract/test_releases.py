@@ -52,6 +52,7 @@ def test_current_version_is_higher_than_each_release(release: Path) -> None:
 
 @each_release
 def test_released_interface_is_still_offered(release: Path, current_interface: set[str]) -> None:
+    """Each command, option or variable in a release's interface.txt must still exist."""
     released = stored(release / "interface.txt")
     assert released
     assert sorted(released - current_interface - INTENDED_REMOVALS) == [], (
@@ -60,12 +61,14 @@ def test_released_interface_is_still_offered(release: Path, current_interface: s
 
 
 def test_corrections_list_only_released_items_that_are_gone(current_interface: set[str]) -> None:
+    """corrections.txt (``INTENDED_REMOVALS``) lists the deliberate breaks; none may be stale."""
     released = {line for release in RELEASES for line in stored(release / "interface.txt")}
     assert INTENDED_REMOVALS - (released - current_interface) == set()
 
 
 @pytest.mark.parametrize("site", SITES, ids=lambda path: f"{path.parts[-3]}-{path.name}")
 def test_released_site_passes_check_and_renders_kickstart(site: Path, tmp_path: Path) -> None:
+    """The sites are from earlier releases. ``$6$`` starts the hash of a password from the vault."""
     result = run_b2ct(site.parents[1], "check", site)
     assert result.exit_code == 0, result.output
     if (site / "vault.yml").exists():
@@ -87,6 +90,7 @@ def test_released_oemdrv_media_can_be_inspected(
 
 @each_release
 def test_group_vars_and_host_vars_of_released_site_still_apply(release: Path) -> None:
+    """The stored site sets the first two; ``heartbeat_address`` is a deprecated variable."""
     (target,) = fleet(release / "sites/ha2/site.yml", ("control1",), VaultOptions()).targets
     assert target.variables["pair_heartbeat_deadtime"] == 45
     assert target.variables["base_updates"] is False
@@ -102,7 +106,10 @@ def test_group_vars_override_user_passwords_from_the_vault(tmp_path: Path) -> No
 
 
 def test_old_variable_in_group_vars_does_not_override_host_value(tmp_path: Path) -> None:
-    """The role copies the old variable to the new one, so it must carry the winning value."""
+    """The host_vars set ``pair_heartbeat_deadtime`` to 45, which must beat the group's 30.
+
+    The role copies the old variable to the new one, so the old one must carry the winning value.
+    """
     site = Path(shutil.copytree(HERE / "0.2.0/sites/ha2", tmp_path / "ha2"))
     (site / "group_vars/ha.yml").write_text("heartbeat_deadtime: 30\n")
     (target,) = fleet(site / "site.yml", ("control1",), VaultOptions()).targets
@@ -111,6 +118,7 @@ def test_old_variable_in_group_vars_does_not_override_host_value(tmp_path: Path)
 
 @each_release
 def test_custom_checks_of_released_site_still_pass(release: Path, tmp_path: Path) -> None:
+    """``mine`` and ``pair`` are the admin's own check modules, stored with the release's site."""
     site = Path(shutil.copytree(release / "sites/ha2", tmp_path / "ha2"))
     for file in site.glob("checks/*.txt"):  # stored as .txt, so that pytest does not collect them
         file.rename(file.with_suffix(""))
@@ -170,6 +178,7 @@ def programs_by_path() -> dict[str, str]:
 
 @pytest.mark.parametrize("path", RELEASED_PROGRAMS)
 def test_released_node_program_keeps_its_path_and_options(path, programs_by_path, tmp_path) -> None:
+    """An entry is the program's name, then options; a bare word switches to that subcommand."""
     name, *tokens = RELEASED_PROGRAMS[path].split()
     assert programs_by_path.get(path) == name
     script = install_program(name, tmp_path / "program")

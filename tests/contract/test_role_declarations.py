@@ -68,7 +68,11 @@ def scan_role_and_plays(folder: Path) -> RoleUsage:
 
 
 def declaration_fixes(folder: Path, settable: frozenset[str]) -> list[str]:
-    """Return the edits that a role's meta/b2ct.yml needs in order to match the role."""
+    """Return the edits that a role's meta/b2ct.yml needs in order to match the role.
+
+    ``reads`` and ``includes`` must be exact. ``hosts`` says how much the role depends on other
+    hosts, from "alone" to "together", and may claim more than the role needs.
+    """
     role = folder.name
     usage = scan_role_and_plays(folder)
     declared = roles.role_declaration(role)
@@ -106,6 +110,7 @@ def declaration_fixes(folder: Path, settable: frozenset[str]) -> list[str]:
 def test_role_declaration_matches_its_reads_includes_and_hosts(
     role: str, settable_variables: frozenset[str]
 ) -> None:
+    """A deployment trusts meta/b2ct.yml to decide whether it can skip an unchanged role."""
     assert declaration_fixes(ROOT / "roles" / role, settable_variables) == [], (
         f"roles/{role}/meta/b2ct.yml"
     )
@@ -124,6 +129,11 @@ STEP_VARIABLE_READERS = {
 
 
 def test_step_variable_is_read_only_by_the_files_of_its_step() -> None:
+    """A step is a task file that runs alone when only its variables have changed.
+
+    meta/b2ct.yml declares the steps. Any other task, handler or template that read such a variable,
+    directly or through vars/main.yml, would miss the change.
+    """
     readers = {}
     for role in ROLES:
         role_vars = roles.role_variables(role, "vars/main")
@@ -165,6 +175,7 @@ def wpad_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]
 def test_mismatch_between_role_and_declaration_is_reported(
     file: str, text: str, expected: str | None, wpad_copy: Path, settable_variables: frozenset[str]
 ) -> None:
+    """Write one file into a copy of the wpad role, and expect the fix for its meta/b2ct.yml."""
     (wpad_copy / file).parent.mkdir(exist_ok=True)
     (wpad_copy / file).write_text(text)
     assert declaration_fixes(wpad_copy, settable_variables) == ([expected] if expected else [])

@@ -58,6 +58,7 @@ def test_role_list_is_not_empty() -> None:
 
 @pytest.mark.parametrize("role", ROLES)
 def test_defaults_are_declared_variables(role: str) -> None:
+    """Each default belongs to an option in argument_specs.yml, which does not repeat its value."""
     assert set(role_defaults(role)) - set(role_options(role)) == set()
     duplicated_defaults = [
         name for name, option in role_options(role).items() if "default" in option
@@ -198,6 +199,7 @@ def test_dnf_config_manager_is_installed_right_before_its_only_use() -> None:
 
 
 def test_roles_use_no_b2ct_inventory_variable_without_a_default() -> None:
+    """Only site.yml provides these variables, and the roles must work with a plain inventory."""
     offenders = [
         f"{file.relative_to(ROOT)}: {name}"
         for file in sorted((ROOT / "roles").rglob("*"))

@@ -34,19 +34,24 @@ def with_included_roles(roles: set[str]) -> set[str]:
 
 
 def test_every_role_runs_in_a_scenario_except_lab_only_roles() -> None:
+    """The scenarios that need the real OpenNebula do not count, as they do not run by default."""
     folders = [SCENARIOS / name for name in runner.scenarios() if name not in runner.REAL_SCENARIOS]
-    at_work = [active_roles(folder / "converge.yml", folder / "inventory") for folder in folders]
+    roles_per_scenario = [
+        active_roles(folder / "converge.yml", folder / "inventory") for folder in folders
+    ]
     roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
-    assert roles - with_included_roles(set().union(*at_work)) == set(LAB_ONLY_ROLES)
+    assert roles - with_included_roles(set().union(*roles_per_scenario)) == set(LAB_ONLY_ROLES)
 
 
 def test_disabled_or_hostless_role_does_not_count_as_run() -> None:
+    """The ``site`` scenario runs all playbooks, but has no HA pair and does not enable rOCCI."""
     roles = active_roles(SCENARIOS / "site/converge.yml", SCENARIOS / "site/inventory")
     assert "opennebula_frontend" in roles
     assert not roles & {"drbd", "rocci"}
 
 
 def test_switch_table_matches_the_enabled_variables_of_roles() -> None:
+    """``ENABLING_VARIABLES`` maps each optional role to the variable that turns it on."""
     for file in ROOT.glob("roles/*/defaults/main.yml"):
         role = file.parents[1].name
         defaults = yaml.safe_load(file.read_text()) or {}
@@ -57,6 +62,11 @@ def test_switch_table_matches_the_enabled_variables_of_roles() -> None:
 
 @pytest.mark.parametrize("role", LAB_ONLY_ROLES)
 def test_lab_only_role_is_deployed_by_its_lab_test(role: str) -> None:
+    """A role that cannot run in a container must run in the lab's VMs instead.
+
+    The lab test is not run here: its source must name the site and the playbook that apply the
+    role.
+    """
     test, site, playbook = LAB_ONLY_ROLES[role]
     lab = ROOT / "tests/lab"
     assert role in active_roles(ROOT / f"playbooks/{playbook}.yml", lab / "sites" / site)
@@ -84,6 +94,7 @@ def test_scenario_has_inventory_images_admin_key_and_checks(scenario: str) -> No
 
 
 def test_el_like_image_recipes_have_no_duplicate_or_missing_package() -> None:
+    """A recipe builds a mock EL package from the Debian packages in its ``from_``."""
     packages = el.recipes()
     debian_packages = [debian for package in packages.values() for debian in package.from_]
     assert sorted(debian_packages) == sorted(set(debian_packages)), (

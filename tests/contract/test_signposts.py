@@ -90,6 +90,10 @@ def ends_with_path(file: str, partial_path: str) -> bool:
 
 
 def test_add_a_service_guide_names_each_file_that_lists_services() -> None:
+    """A developer who adds a service must learn of every list to extend.
+
+    A file counts as such a list if it names all of the unrelated ``SAMPLE_SERVICES``.
+    """
     command = ["git", "grep", "--files-with-matches", "--all-match", "--word-regexp"]
     for pattern in SAMPLE_SERVICES:
         command += ["-e", pattern]
@@ -103,6 +107,7 @@ def test_add_a_service_guide_names_each_file_that_lists_services() -> None:
 
 
 def test_files_named_in_add_a_service_guide_exist() -> None:
+    """test_syslog.py is exempt: it belongs to the guide's example service."""
     files = output_lines("git", "ls-files")
     names = code_spans(section(ADD_A_SERVICE, "4. Other lists")) - {"test_syslog.py"}
     for name in names:

@@ -44,6 +44,7 @@ def test_released_base_media_store_is_readable(stored, monkeypatch):
 
 @since("0.2.0")
 def test_released_system_images_and_revocations_are_readable(stored, monkeypatch):
+    """The stored revocation maps an image's digest to the reason, "a hole"."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
     assert [image.manifest.release for image in stored_images()] == ["debian-13"]
     assert revocations() == {"1" * 64: "a hole"}
@@ -56,6 +57,7 @@ def test_released_lab_state_is_readable(stored):
 
 @since("0.1.0")
 def test_released_ca_keeps_its_key_and_certificate(stored):
+    """Today's ``tls`` program must reuse the CA that an earlier release created, not renew it."""
     key = (stored / "ca/key.pem").read_bytes()
     tls_env = {"B2CT_TLS_AUTHORITY": stored / "ca", "B2CT_TLS_PUBLISHED": stored / "published"}
     arguments = "authority", "--subject", "torino", "--permit", "example.org"
@@ -76,6 +78,7 @@ def test_released_deploy_receipts_are_readable(stored):
 
 @since("0.3.0")
 def test_released_record_of_opennebula_objects_is_readable(stored):
+    """Document 3 says: b2ct created user 5, is about to create group belle, and locked user 7."""
     text = (stored / "objects.txt").read_text().partition("RECORD=")[2].strip('"')
     document = f"<DOCUMENT><ID>3</ID><TEMPLATE><RECORD>{text}</RECORD></TEMPLATE></DOCUMENT>"
     pools = SimpleNamespace(root=read_xml(f"<POOLS>{document}</POOLS>"))
@@ -86,6 +89,10 @@ def test_released_record_of_opennebula_objects_is_readable(stored):
 
 @since("0.3.0")
 def test_released_usage_db_is_readable_with_and_without_format_key(stored):
+    """The first pass deletes the key ``format``, so the second reads a database without it.
+
+    The row is: month, organisation, user, wall seconds and core seconds.
+    """
     path = str(stored / "usage.db")
     for _ in range(2):
         with contextlib.closing(usage.open_store(path, create=False)) as store, store:
@@ -96,6 +103,11 @@ def test_released_usage_db_is_readable_with_and_without_format_key(stored):
 
 @since("0.3.0")
 def test_released_idle_vm_note_is_readable(stored):
+    """A note records the last step taken for an idle VM, such as "told" (its owner) or "woken".
+
+    Release 0.3.0 kept it only in the VM attribute B2CT_IDLE. Later releases keep a signed copy in a
+    file, which is read here although the attribute is empty.
+    """
     if stored.name == "0.3.0":  # 0.3.0 neither signed notes nor kept copies of them
         attribute = (stored / "idle-attribute.txt").read_text().split('"')[1]
         (stored / "idle").mkdir()
@@ -114,6 +126,7 @@ def test_released_idle_vm_note_is_readable(stored):
 
 @since("0.4.0")
 def test_released_bursting_ledger_keeps_peers_and_hours(stored, monkeypatch):
+    """Read an earlier release's ledger, then restore its hours from that release's report."""
     monkeypatch.setattr(ledger, "LEDGER_FILE", str(stored / "ledger.json"))
     assert ledger.Ledger().peers() == {"key": "10.99.0.2"}
     assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
@@ -124,6 +137,7 @@ def test_released_bursting_ledger_keeps_peers_and_hours(stored, monkeypatch):
 
 @since("0.5.0")
 def test_grid_bans_are_lifted_only_by_a_newer_list(stored):
+    """The list stored by an earlier release bans eve. Its first line is a header, not a ban."""
     stored_list = stored / "grid-bans/listed"
     list_without_eve = b"mallory\ntrudy\n"
     (problem,) = grid_bans.apply_ban_list(stored_list, parse(list_without_eve, grid_bans.MONTH_AGO))

@@ -71,6 +71,7 @@ def inherited_files(files):
 
 @pytest.mark.slow
 def test_every_test_file_is_in_test_all_or_a_real_target():
+    """Some make target runs each test file; ``real-*`` are those that need upstream software."""
     real_targets = re.findall(r"^(real-[\w-]+):", MAKEFILE, re.M)
     # The check of the workflows has its own target, because Debian lacks actionlint.
     script = dry_run_make("test-all", "workflow-test", *real_targets)
@@ -91,6 +92,11 @@ def test_make_test_runs_linters_one_boot_test_and_one_scenario():
 
 
 def test_ci_runs_all_of_make_check_once_and_ansible_lint():
+    """CI's `make test` and `make integration-test` split the quick tests of `make check`.
+
+    The marker ``main_path`` keeps a test in `make test` although its file is marked
+    ``integration``.
+    """
     quick = coverage_report.QUICK
     assert marker_expressions(dry_run_make("check")) == [quick]
     assert marker_expressions(dry_run_make("test")) == [
@@ -119,6 +125,10 @@ def test_coverage_report_uses_same_markers_as_make_slow_test():
 
 
 def test_the_coverage_report_lists_only_lines_that_no_other_test_runs():
+    """A result is (CPU seconds, passed, covered lines); a row is seconds, own lines and name.
+
+    Job a shares both of its lines with other jobs, and job c was not measured.
+    """
     jobs = [coverage_report.Job(name, coverage_report.SLOW, ()) for name in ("a", "b", "c")]
     jobs.append(coverage_report.Job("quick", coverage_report.QUICK, ()))
     results = {

@@ -45,6 +45,7 @@ def test_no_file_imports_a_test_file():
 
 
 def test_unit_test_folders_mirror_the_source_tree():
+    """A test file directly in tests/unit is named after a b2ct module, a folder after a package."""
     for file in python_files("tests/unit"):
         top_entry = file.parts[2]
         if top_entry == file.name:

@@ -32,6 +32,7 @@ def test_workflow_has_read_only_permissions_and_pinned_actions(name: str) -> Non
 
 
 def test_every_scenario_and_the_lab_have_a_job() -> None:
+    """The scenarios that need the real OpenNebula, and the lab, run only in the weekly workflow."""
     matrix = workflow_jobs("test.yml")["molecule"]["strategy"]["matrix"]["scenario"]
     assert sorted([*matrix, *runner.REAL_SCENARIOS]) == runner.scenarios()
     weekly = workflow_jobs("weekly.yml")
@@ -42,6 +43,10 @@ def test_every_scenario_and_the_lab_have_a_job() -> None:
 
 
 def test_weekly_jobs_default_to_upstream_and_always_upload_logs() -> None:
+    """The jobs need no repository variables: they default to the signed upstream downloads.
+
+    The OpenNebula repository and key must be the same as in the role's defaults.
+    """
     weekly = workflow_jobs("weekly.yml")
     for job in (weekly["enterprise-linux"], weekly["real"]):
         assert "if" not in job
@@ -56,6 +61,10 @@ def test_weekly_jobs_default_to_upstream_and_always_upload_logs() -> None:
 
 
 def test_a_hosted_job_runs_plain_molecule_with_the_official_images() -> None:
+    """CI runs the handbook's Molecule commands with Podman and Docker, including EL 9.
+
+    It sets no ``B2CT_IMAGE`` variable, which would replace the official container images.
+    """
     job = workflow_jobs("test.yml")["plain-molecule"]
     matrix = job["strategy"]["matrix"]
     assert matrix["engine"] == ["podman", "docker"]

@@ -142,7 +142,11 @@ def _short_digest(*parts: object) -> str:
 
 
 def _publish(storage: Path, name: str, files: Mapping[str, bytes]) -> None:
-    """Create and publish a repository like ``cvmfs_server``, without web server or mounts."""
+    """Create, sign and publish a CVMFS repository with these files, below ``storage``.
+
+    This does what ``cvmfs_server mkfs`` and ``publish`` do, without their web server and mounts.
+    Large files are split into chunks of 4 to 16 MiB.
+    """
     target = storage / name
     tree = path_from_env("CVMFS_TREE")
     for part in ("txn", *(f"{number:02x}" for number in range(256))):

@@ -56,10 +56,15 @@ def worker_check_problems(rig: CvmfsRig, worker: SandboxHost) -> list[str]:
 
 
 def test_worker_check_uses_same_cvmfs_settings_as_dirac_template() -> None:
+    """b2ct's copy of the default.local that DIRAC's user data writes matches the real one."""
     assert dirac_settings() == software.DIRAC_SETTINGS
 
 
 def test_stratum_one_table_matches_servers_of_the_real_client(rig: CvmfsRig) -> None:
+    """For each domain and repository, b2ct lists the hosts that the real client resolves.
+
+    pacific-neutrino.org is omitted, because the cache does not allow its server's port.
+    """
     folder = real.path_from_env("CVMFS_CONFIG_TREE") / "etc/cvmfs"
     domains = {path.stem for path in folder.glob("domain.d/*.conf")}
     assert domains - set(SERVERS_BY_DOMAIN) == {"pacific-neutrino.org"}
@@ -78,6 +83,7 @@ def test_stratum_one_table_matches_servers_of_the_real_client(rig: CvmfsRig) -> 
 
 
 def test_worker_check_passes_and_second_worker_gets_cache_hits(rig: CvmfsRig) -> None:
+    """``rig.sent`` counts the origin's bytes by route, and all must go through the cache."""
     with rig.cache() as cache:
         for warm in (False, True):
             with rig.worker(dirac=True) as worker:
@@ -112,6 +118,11 @@ def test_worker_check_detects_proxy_set_only_in_default_local(rig: CvmfsRig) -> 
 def test_worker_loads_software_while_the_cache_is_down(
     rig: CvmfsRig, *, dirac: bool, backup: bool
 ) -> None:
+    """No cache is started, so the client falls back to CERN's backup proxies or goes direct.
+
+    Blocking port 3126 makes the backup proxies unreachable. ``rig.sent`` has the routes that were
+    used.
+    """
     names = ("belle.cern.ch", "belle.kek.jp")
     rig.sent.clear()
     with rig.worker(dirac=dirac) as worker:
@@ -126,6 +137,7 @@ def test_worker_loads_software_while_the_cache_is_down(
 
 
 def test_worker_goes_direct_when_cache_fails_after_the_mount(rig: CvmfsRig) -> None:
+    """The cache stops when its block ends. ``rig.sent`` has the routes that were used."""
     with rig.worker(dirac=True) as worker:
         with rig.cache():
             worker.run(mount_script("belle.cern.ch"))
@@ -166,7 +178,11 @@ def test_repository_of_another_domain_is_fetched_through_cache(rig: CvmfsRig) ->
 def test_ten_workers_download_only_one_copy_from_the_origin(
     rig: CvmfsRig, run_number: int, *, dirac: bool
 ) -> None:
-    """All workers start at the same time, with an empty cache."""
+    """All workers start at the same time, with an empty cache, and read the same files.
+
+    ``rig.sent`` counts the origin's bytes by route. The test is repeated, as the outcome depends on
+    timing.
+    """
     names = rig.site.workers["belle"].needed_repositories
     read_script = f"{mount_script(*names)}cat /cvmfs/{real.REPOSITORIES[0]}/data/* | cksum"
     with rig.cache() as cache, ExitStack() as stack, ThreadPoolExecutor(WORKERS) as pool:

@@ -151,7 +151,11 @@ def wait_for_pilot(
 def test_dirac_worker_vms_run_cvmfs_software_through_the_cache(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The first VM downloads its data file once; the second gets nearly all from the cache."""
+    """Build the worker image, and boot two VMs in turn whose DIRAC pilot reads from CVMFS.
+
+    The first VM makes the cache download a data file once, and the second gets nearly all from the
+    cache. ``rig.sent`` counts the origin server's bytes by route.
+    """
     monkeypatch.setenv("B2CT_BASE_DIR", str(real.FOLDER / "base"))
     monkeypatch.setenv("no_proxy", real.VENDOR.server)
     with real.VENDOR.serving(real.package_repository()) as mirror:

@@ -66,6 +66,10 @@ class SandboxHost:
     """A simulated host: a set of namespaces that ends with the ``with`` block."""
 
     def __init__(self, folder: Path, address: str, gateway: str) -> None:
+        """Start the host's namespaces, and connect it to the bridge ``site`` with this address.
+
+        ``folder`` is the mount point for its overlay root file system.
+        """
         self.address = address.partition("/")[0]
         unshare = ["unshare", "--mount", "--net", "--pid", "--ipc", "--kill-child"]
         argv = tied([*unshare, "sh", "-ec", _SANDBOX_SCRIPT, str(folder)])
@@ -118,7 +122,10 @@ class _OriginHandler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self) -> None:
-        """Serve a file or a Geo API reply, and count the bytes by the route of the request."""
+        """Serve a file or a Geo API reply, and count the bytes by the route of the request.
+
+        The Geo API ranks the servers listed in the URL; here their order is alphabetical.
+        """
         rig = self.server.world
         path = urlsplit(self.path).path
         file = rig.storage / path.removeprefix("/cvmfs/").lstrip("/")
@@ -258,7 +265,10 @@ class CvmfsRig:
 
 
 def cache_log(cache: SandboxHost, *addresses: str) -> dict:
-    """Return the summary of a cache's log that ``b2ct status`` and ``workers check`` use."""
+    """Return the summary of a cache's log that ``b2ct status`` and ``workers check`` use.
+
+    It covers the last two hours, and only the clients at ``addresses`` if any are given.
+    """
     argv = ["python3", "-Ic", script("cache_log"), "7200", *addresses]
     return json.loads(cache.run(shlex.join(argv)))
 

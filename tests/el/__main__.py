@@ -49,7 +49,11 @@ _EXIT_FAILED = 1
 
 @dataclass(frozen=True)
 class RunOptions:
-    """The options of a run. ``authority`` is a PEM CA; without ``deploys`` it ends at the login."""
+    """The options of a run.
+
+    ``authority`` is the mirror's CA certificate as PEM text. If ``deploys`` is false, the run ends
+    at the SSH login.
+    """
 
     case: InstallCase
     deploys: bool
@@ -188,7 +192,11 @@ def install_and_check(
 def boot_and_check(
     servers: list[ServerVm], site_file: Path, rhel_mirror: str, options: RunOptions
 ) -> bool:
-    """Boot the installed servers, log in, deploy and verify; return whether all passed."""
+    """Boot the installed servers, log in, deploy and verify; return whether all passed.
+
+    Only the NIC of a bond that carries SSH keeps its link, as each NIC has a separate QEMU network.
+    ``rhel_mirror`` is set for RHEL, which has no repositories without a subscription.
+    """
     with ExitStack() as stack:
         vms = [stack.enter_context(QemuVm(server.spec(), server.folder)) for server in servers]
         for server, vm in zip(servers, vms, strict=True):

@@ -9,7 +9,10 @@ from tests.boot.ssh import Ssh
 
 
 def check_installed(ssh: Ssh, node: ResolvedNode) -> None:
-    """Check the host name, volume group, kernel arguments and interfaces against site.yml."""
+    """Check the host name, volume group, kernel arguments and interfaces against site.yml.
+
+    The installer's record must also say that it has removed the kickstart (``scrubbed``).
+    """
     expect_equal("host name", ssh.run("cat /etc/hostname"), node.fqdn)
     record = json.loads(ssh.run("cat /etc/b2ct/installed.json"))
     expect_equal("kickstart removed", record["scrubbed"], True)

@@ -74,7 +74,8 @@ def read_product(iso: Path) -> Product:
 def verify_iso(iso: Path, product: Product, sha256: str, progress: Progress) -> VerifiedBase:
     """Return the ISO as a verified base, verifying it unless ``b2ct base`` already has.
 
-    :param sha256: what the admin vouches for; the vendor's signed list counts if empty.
+    :param sha256: the checksum given by the admin; if empty, the distribution's signed list is
+    used.
     """
     store = Store()
     if sha256 or store.by_path(iso) is None:

@@ -79,7 +79,11 @@ class ServerVm:
             disk.truncate(self.node.disk.size)
 
     def spec(self, installer: Path | None = None) -> VmSpec:
-        """Return the VM spec that boots from a USB key or ISO if given, or else from the disk."""
+        """Return the VM spec that boots from a USB key or ISO if given, or else from the disk.
+
+        An installer VM gets more memory, and a virtio port that saves Anaconda's logs to
+        ``installer_log``.
+        """
         node = self.node
         name = self.node.name
         assert node.disk

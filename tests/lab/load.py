@@ -29,7 +29,11 @@ class Request:
         self.socket.connect_ex(address)
 
     def go_on(self, http_request: bytes) -> str | None:
-        """Send or receive; return the body, an error starting with ``!``, or None if unfinished."""
+        """Send the request or read more of the response, whichever the socket is ready for.
+
+        Return None while unfinished. Then return the body, which names the server that answered, or
+        an error that starts with ``!``.
+        """
         try:
             if not self.sent:
                 error_code = self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)

@@ -39,7 +39,10 @@ echo 'deb [trusted=yes] file:/srv/offer ./' >/etc/apt/sources.list.d/offer.list
 
 
 def offer_update(lab: Lab, name: str, *, alone: bool = True) -> None:
-    """Offer a node a package update; ``alone`` removes the mirror, which is slow here."""
+    """Install version 1 of the dummy package ``offer`` on a node, and publish version 2.
+
+    With ``alone``, all other apt sources are removed, as the mirror is slow under emulation.
+    """
     remove_mirror = "rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/*" if alone else ""
     result = lab.run(name, remove_mirror + _OFFER_UPDATE_SCRIPT)
     assert result.returncode == 0, result.stderr
@@ -69,7 +72,10 @@ class MaintenanceRunner:
         return [self.lab.run(name, command).stdout.strip() for name in names or self.names]
 
     def power_events(self) -> list[str]:
-        """Return the log of the lab's power switch, which is the only fencing device."""
+        """Return the events of the lab's power switch, such as "node1: on".
+
+        The switch is the only fencing device, so any fencing shows up here.
+        """
         log = (self.lab.folder / "keeper.log").read_text(encoding="utf-8")
         return re.findall(r"\w+: (?:on(?= \(process)|off|already off)", log)
 
@@ -92,7 +98,11 @@ class MaintenanceRunner:
         assert self.power_events() == events_before
 
     def startup(self, late: str, engine: str) -> None:
-        """Start the site with the node ``late`` delayed, and assert that no node was fenced."""
+        """Start the site with the node ``late`` delayed, and assert that no node was fenced.
+
+        While that node is off, `b2ct startup` must time out and leave the cluster service
+        ``engine`` inactive.
+        """
         events_before = self.power_events()
         early = [name for name in self.names if name != late]
         for name in early:

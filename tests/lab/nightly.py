@@ -27,9 +27,10 @@ def set_up_firewall(inventory: Path, node: str) -> None:
 
 
 def reinstall(lab: Lab, node: str, held: str) -> None:
-    """Reinstall packages, and assert that firewall, addresses and bridge ports are unchanged.
+    """Reinstall the packages that restart services, as a nightly update might.
 
-    :param held: a package that apt must refuse.
+    Assert that the firewall, addresses and bridge ports are unchanged, and that no address was
+    dropped meanwhile. ``held`` is a package that b2ct holds, which apt must refuse to reinstall.
     """
 
     def run(command: str) -> str:

@@ -113,7 +113,11 @@ class LabPair:
         return self.nodes.run(self.nodes.other(self.active()), command).text
 
     def stored_records(self, recorder_name: str) -> set[int]:
-        """Return the numbers of the named recorder's records that are on the active node."""
+        """Return the numbers of the named recorder's records that are on the active node.
+
+        A recorder writes numbered records to the replicated volume during a drill, to detect lost
+        writes.
+        """
         content = self.nodes.run(self.active(), f"cat {MOUNT}/{FOLDER}/{recorder_name}").text
         return {int(token) for token in content.split() if token.isdigit()}
 

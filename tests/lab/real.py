@@ -49,7 +49,7 @@ _MARIADB_PACKAGES = ("mariadb-server-core", "galera-4", "gawk", "libdbi-perl", "
 
 
 def _debian_dependencies(site: Site, *packages: str) -> set[str]:
-    """Return the Debian packages that these OpenNebula packages depend on."""
+    """Return the Debian packages that these OpenNebula packages need, also through each other."""
     folder = which.folder()
     index_url = (
         f"{folder.as_uri() if folder else which.repository_setting('address')}"

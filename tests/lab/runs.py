@@ -160,7 +160,11 @@ class StorageLab:
         return result.returncode, result.stdout + result.stderr
 
     def consent_to_erase(self, anchor_line: str) -> None:
-        """Insert the ``erase:`` line that the last failed run suggested, above ``anchor_line``."""
+        """Consent to erasing disks, by copying the ``erase:`` line that the last run suggested.
+
+        The storage stage prints that line when it refuses to overwrite a disk. It is inserted into
+        site.yml above ``anchor_line``, with the same indentation.
+        """
         match = re.search(r"in site\.yml: (erase: \{[^}]*\})", self.log.read_text())
         assert match is not None, self.log.read_text()
         indent = " " * (len(anchor_line) - len(anchor_line.lstrip()))

@@ -96,7 +96,10 @@ def without_disks(san: SanLab, node: str, disks: Sequence[str]) -> Iterator[None
 
 @contextmanager
 def without_bmc(san: SanLab, node: str, nft_verdict: str) -> Iterator[None]:
-    """Block a member's packets to the lab's power switch, which is the other member's BMC."""
+    """Make the other member's BMC unreachable from ``node``, for the duration of the block.
+
+    The lab's power switch acts as the BMC. ``nft_verdict`` is "drop" or "reject".
+    """
     switch = json.loads(san.output_of(node, "cat /etc/b2ctlab/power.json"))
     rule = f"ip daddr {switch['ip']} tcp dport {switch['ipport']} {nft_verdict}"
     chain = f"chain out {{ type filter hook output priority 0; {rule}; }}"
@@ -157,6 +160,7 @@ def assert_no_loss(san: SanLab, reader: str, finished: dict[str, Writer]) -> Non
 
 
 def test_storage_deploys_only_after_consent_to_erase_sbd_disks(san: SanLab) -> None:
+    """The SBD disks hold old data, so the first run refuses and suggests an ``erase:`` line."""
     assert "survives the loss of hall-a or hall-b unattended" in b2ct_checked(
         "check", str(san.site)
     )
@@ -179,7 +183,11 @@ def test_storage_deploys_only_after_consent_to_erase_sbd_disks(san: SanLab) -> N
 def test_surviving_building_resumes_writes_after_victim_resets(
     san: SanLab, tmp_path: Path, victim: str, survivor: str, nft_verdict: str
 ) -> None:
-    """One building is cut off; its watchdog resets it before the other resumes writing."""
+    """One building is cut off; its watchdog resets it before the other resumes writing.
+
+    The victim loses the network and the other buildings' SBD disks, and neither member reaches the
+    other's BMC. So no fence agent can act, while the victim still has the data LUN.
+    """
     with writing(san, tmp_path) as active_writers:
         boot_ids = {node: san.boot_id(node) for node in MEMBERS}
         # The victim takes a lock that Pacemaker's monitor needs on the survivor.
@@ -212,6 +220,7 @@ def test_surviving_building_resumes_writes_after_victim_resets(
 
 
 def test_both_members_keep_writing_when_third_location_is_lost(san: SanLab, tmp_path: Path) -> None:
+    """The third location has control1, the quorum device, and an SBD disk; 2 of 3 votes remain."""
     with (
         writing(san, tmp_path) as active_writers,
         unplugged(san.lab, "control1", "lan0"),
@@ -251,13 +260,17 @@ def test_verify_passes_for_cluster_sbd_san_and_qdevice(san: SanLab) -> None:
 
 
 def prune_ids(san: SanLab, field: str) -> set[str]:
-    """Run `b2ct prune` and return the IDs in a report field; it fails without OpenNebula."""
+    """Run `b2ct prune` and return the IDs in a field of its JSON report.
+
+    Its exit code is ignored, because it always fails in this lab without OpenNebula.
+    """
     result = b2ct("prune", str(san.site), "--consent", "--json")
     assert result.stdout, result.stderr
     return {leftover["id"] for leftover in json.loads(result.stdout)[field]}
 
 
 def test_prune_removes_qdevice_keys_only_after_cluster_has_stopped(san: SanLab) -> None:
+    """Once site.yml has no arbitrator, its keys are only reported while the cluster runs."""
     san.edit_site("  arbitrator: control1\n", "")
     keys = {"control1:files:qnetd", "node1:files:qdevice", "node2:files:qdevice"}
     assert prune_ids(san, "leftovers") >= keys

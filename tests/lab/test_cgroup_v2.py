@@ -63,9 +63,15 @@ def console_output(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 def test_systemd_runs_a_service_in_a_container(console_output: str) -> None:
+    """A VM with cgroup v2 starts a scenario's container, and prints the service's cgroup.
+
+    The root cgroup must stay a plain "domain": Podman's controllers could make it "domain
+    threaded", which breaks systemd.
+    """
     assert "service: 0::/system.slice/probe.service\n" in console_output, console_output
     assert "root cgroup: domain\n" in console_output, console_output
 
 
 def test_br_netfilter_module_is_loaded_on_demand(console_output: str) -> None:
+    """The VM prints whether the module was loaded before and after ``load_bridge_filter``."""
     assert "br_netfilter: False True\n" in console_output, console_output

@@ -70,6 +70,7 @@ def pair(
 
 
 def test_ha_stage_creates_a_healthy_pair_that_serves_the_vip(pair: LabPair) -> None:
+    """``pair.answer()`` asks a test service at the VIP for the file ``name`` on the volume."""
     pair.play()
     pair.wait_healthy()
     assert pair.active() == "control1"
@@ -95,6 +96,7 @@ def test_second_run_changes_nothing_with_or_without_check_mode(pair: LabPair) ->
 
 
 def test_planned_switchover_and_switch_back_lose_no_write(pair: LabPair) -> None:
+    """A drill writes through the VIP during the switch; "one" is from an earlier test."""
     for target in ("control2", "control1"):
         report = drills.run_drill(
             pair.nodes, "switch", drills.disruption_of(drills.DrillKind.SWITCH), _ignore_progress
@@ -129,6 +131,7 @@ def test_power_loss_of_active_node_fails_over_without_data_loss(pair: LabPair) -
 
 
 def test_nightly_updates_cause_no_failover_or_service_restart(pair: LabPair) -> None:
+    """Reinstall packages on the active node, while a recorder writes through the VIP."""
     active = pair.active()
     nightly.set_up_firewall(pair.inventory, active)
     pair.wait_healthy()
@@ -144,6 +147,7 @@ def test_nightly_updates_cause_no_failover_or_service_restart(pair: LabPair) -> 
 
 
 def test_deleted_vip_is_restored_on_the_active_node(pair: LabPair) -> None:
+    """The test service at the VIP must again answer "one", as written by an earlier test."""
     active = pair.active()
     vip = pair.nodes.pair.address
     assert pair.nodes.run(active, f"ip address delete {vip} dev lan0").code == 0
@@ -229,7 +233,10 @@ def test_losing_both_links_fences_standby_without_split_brain(pair: LabPair) -> 
 
 
 def test_links_failing_in_sequence_do_not_fence_the_active_node(pair: LabPair) -> None:
-    """The standby is already outdated when the second link fails, so it must not take over."""
+    """The standby is already outdated when the second link fails, so it must not take over.
+
+    lan1 is the replication link, and lan0 the service network.
+    """
     active = pair.active()
     standby = pair.nodes.other(active)
     power_ons = pair.power_on_count(active)
@@ -270,6 +277,7 @@ def test_active_node_keeps_writing_diskless_after_its_disk_fails(pair: LabPair) 
 
 
 def test_full_volume_rejects_writes_but_causes_no_failover(pair: LabPair) -> None:
+    """Fill the replicated volume to its last block; writes resume once the space is freed."""
     active = pair.active()
     power_ons = {name: pair.power_on_count(name) for name in pair.nodes.names}
     # Allocate most of the space at once, without writing to it.
@@ -293,7 +301,11 @@ def test_full_volume_rejects_writes_but_causes_no_failover(pair: LabPair) -> Non
 
 
 def test_drbd_verify_reports_differing_block_and_repair_fixes_it(pair: LabPair) -> None:
-    """The weekly script waits for the result; the repair follows repair-the-ha-pair.md."""
+    """Corrupt a block on the standby's disk, bypassing DRBD, and run the weekly verify script.
+
+    The script must wait for the result, although the comparison is throttled to about 40 seconds.
+    The repair is the one that docs/guides/repair-the-ha-pair.md gives for this DRBD version.
+    """
     active = pair.active()
     standby = pair.nodes.other(active)
 
@@ -334,6 +346,7 @@ def test_drbd_verify_reports_differing_block_and_repair_fixes_it(pair: LabPair) 
 
 
 def test_dead_service_is_restarted_on_the_same_node(pair: LabPair) -> None:
+    """The test service at the VIP must again answer "two", as written by an earlier test."""
     active = pair.active()
     pid_before = pair.nodes.run(active, "systemctl show -P MainPID answer.service").text
     # Heartbeat relies on systemd to restart a killed service; Pacemaker also restarts one that was
@@ -429,6 +442,10 @@ def discard_copy(pair: LabPair, name: str) -> None:
 
 
 def test_startup_refuses_to_start_outdated_node_alone(pair: LabPair, tmp_path: Path) -> None:
+    """The standby misses writes, both nodes lose power, and only the standby boots again.
+
+    Even with ``--is-off`` and ``--consent``, it must neither fence its peer nor mount its old data.
+    """
     active = pair.active()
     standby = pair.nodes.other(active)
     with unplugged(pair.lab, standby, "lan1"):
@@ -447,6 +464,11 @@ def test_startup_refuses_to_start_outdated_node_alone(pair: LabPair, tmp_path: P
 
 
 def test_up_to_date_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) -> None:
+    """Both nodes lose power, and only the standby, whose copy is current, boots again.
+
+    ``startup --is-off`` fences the peer and takes over. The data written alone survives the peer's
+    return.
+    """
     dead = pair.active()
     survivor = pair.nodes.other(dead)
     assert pair.nodes.run(dead, f"echo last >{MOUNT}/name").code == 0
@@ -469,7 +491,11 @@ def test_up_to_date_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path:
 def test_returning_node_with_abandoned_newer_data_does_not_take_over(
     pair: LabPair, tmp_path: Path
 ) -> None:
-    """The survivor lost power first, so it does not know that its peer kept writing."""
+    """The survivor lost power first, so it does not know that its peer kept writing.
+
+    The admin starts the survivor alone, which abandons those writes. The returning peer must stay
+    disconnected (StandAlone) until its copy is discarded.
+    """
     dead = pair.active()
     survivor = pair.nodes.other(dead)
     pair.lab.power(survivor, "off")

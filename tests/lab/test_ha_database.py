@@ -106,7 +106,11 @@ def committed_rows(commit_log: Path) -> set[int]:
 def drill_under_load(
     pair: LabPair, kind: str, disrupt: drills.Disruption, first_row: int, folder: Path
 ) -> None:
-    """Run a failover drill while rows are committed, and assert that no commit is lost."""
+    """Run a failover drill while rows are committed, and assert that no commit is lost.
+
+    ``disrupt`` causes the failover, and ``kind`` names it in the report. Rows are numbered from
+    ``first_row``, which must differ for each drill.
+    """
     with committing_rows(pair, first_row, folder) as commit_log:
         report = drills.run_drill(pair.nodes, kind, disrupt, lambda *_: None, limit_s=TIMEOUT_S)
     print(report.as_text())

@@ -150,7 +150,10 @@ class VipClient:
         return json.loads(attempts[-1].stdout)["data"]["VM"]
 
     def create_objects(self, name: str) -> None:
-        """As the user, create an image, a template that uses it, and a VM that is not deployed."""
+        """As the user, create an image, a template that uses it, and a VM that is not deployed.
+
+        All three get this name, which is also written into the image's file.
+        """
         image_template = f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1"
         object_id = self.call(USER_LOGIN, "one.image.allocate", image_template, 1)
 
@@ -167,7 +170,11 @@ class VipClient:
         self.call(USER_LOGIN, "one.template.instantiate", object_id, name, True, "", False)
 
     def assert_has_objects(self, *names: str) -> None:
-        """Assert that the user can log in, and owns exactly the objects with these names."""
+        """Assert that the user can log in, and owns exactly the objects with these names.
+
+        This goes through FireEdge, OneFlow and XML-RPC. Each image's file must contain its name,
+        the API guard must run, and the standby must not run OpenNebula's hook manager.
+        """
         assert self.vm_from_fireedge(0)["UNAME"] == USER_LOGIN.partition(":")[0]
         self.cloud.output_of(self.node, f"{CURL} --user {USER_LOGIN} {VIP_URL}/oneflow/service")
         pools = {
@@ -255,6 +262,7 @@ def test_power_loss_of_active_node_fails_over_with_all_objects(cloud: HaCloud) -
 
 
 def test_update_reboots_both_nodes_without_fencing(cloud: HaCloud) -> None:
+    """``offer`` is a dummy package with an update. Fencing would replace a node's QEMU process."""
     for node in NODES:
         offer_update(cloud.lab, node, alone=False)
     old_boot_ids = {cloud.output_of(node, READ_BOOT_ID) for node in NODES}
@@ -270,6 +278,7 @@ def test_update_reboots_both_nodes_without_fencing(cloud: HaCloud) -> None:
 
 
 def test_one_node_starts_alone_after_a_shutdown(cloud: HaCloud) -> None:
+    """``startup --is-off`` fences the peer, which powers it on, but must not start its cluster."""
     dead, survivor = cloud.active_and_standby()
     cloud.b2ct("shutdown", "--consent")
     until("both are off", lambda: not any(map(cloud.lab.process, NODES)), TIMEOUT_S)
@@ -302,7 +311,10 @@ def test_both_nodes_are_replaced_by_fresh_installations(cloud: HaCloud) -> None:
 
 
 def test_failover_during_killed_restore_starts_oned_on_no_node(cloud: HaCloud) -> None:
-    """The services fail over while the restore installs OpenNebula's packages."""
+    """The HA services fail over while the restore installs OpenNebula, and it is then killed.
+
+    OpenNebula is installed but not yet configured or restored, so neither node may start it.
+    """
     argv = [Path(sys.executable).with_name("b2ct"), "restore", cloud.site]
     environment = os.environ | {"ANSIBLE_TIMEOUT": ANSIBLE_ENV["ANSIBLE_TIMEOUT"]}
     has_volume = "mountpoint /var/lib/one"
@@ -329,6 +341,7 @@ def test_failover_during_killed_restore_starts_oned_on_no_node(cloud: HaCloud) -
 
 
 def test_repeated_restore_brings_back_the_user_objects(cloud: HaCloud) -> None:
+    """Run the restore again, after the previous test has killed it halfway."""
     cloud.b2ct("restore")
     client = VipClient(cloud, cloud.active_and_standby()[1])
     client.assert_has_objects("first", "after-the-failover")

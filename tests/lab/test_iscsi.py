@@ -137,6 +137,7 @@ def test_rebooted_node_logs_in_to_the_target_automatically(san: IscsiLab) -> Non
 
 
 def test_san_grow_adds_a_lun_while_volumes_are_in_use(san: IscsiLab) -> None:
+    """The second LUN has 128 MiB, of which LVM keeps a little for its metadata."""
     free_mib_before = float(
         san.output_of("node1", f"vgs --noheadings --nosuffix --units m -o vg_free {VOLUME_GROUP}")
     )

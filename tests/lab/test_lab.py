@@ -36,6 +36,7 @@ def output_of(lab: Lab, node: str, command: str) -> str:
 
 
 def test_nodes_have_site_names_and_addresses_and_unique_ids(lab: Lab) -> None:
+    """The nodes share one image, yet each needs a correct clock and its own random state."""
     for name, address in (("node1", "10.77.0.21"), ("node2", "10.77.0.22")):
         assert output_of(lab, name, "hostname") == name
         assert output_of(lab, name, "hostname -f") == f"{name}.lab.example.org"
@@ -52,6 +53,7 @@ def test_nodes_have_site_names_and_addresses_and_unique_ids(lab: Lab) -> None:
 
 
 def test_libvirt_sees_the_same_firmware_uuid_on_all_nodes(lab: Lab) -> None:
+    """Like some real mainboards, the nodes share one UUID; libvirtd.conf must not hide that."""
     uuids = {
         output_of(lab, name, "cat /sys/class/dmi/id/product_uuid") for name in ("node1", "node2")
     }
@@ -104,6 +106,7 @@ def test_both_nodes_see_the_same_lun_over_two_paths(lab: Lab) -> None:
 
 
 def test_logical_volume_for_drbd_exists(lab: Lab) -> None:
+    """The lab creates the volumes with the purpose ``drbd``, as the installer would."""
     assert output_of(lab, "node2",
                      "lvs --noheadings -o vg_name,lv_name,lv_size --units m").split() == [
         "b2ct", "database", "64.00m",
@@ -143,6 +146,7 @@ def test_frozen_node_is_unreachable_until_thawed(lab: Lab) -> None:
 
 
 def test_broken_disk_path_returns_io_errors_until_repaired(lab: Lab) -> None:
+    """Break one of the LUN's two paths, and then the node's local disk (``own``, vdb)."""
     read_command = "dd if=/dev/{} of=/dev/null bs=512 count=1 iflag=direct"
     # Which path is sda depends on which answers the kernel first.
     paths = ("sda", "sdb")
@@ -172,6 +176,11 @@ def test_ansible_reaches_the_nodes(lab: Lab) -> None:
 def test_node_fences_its_peer_which_boots_again_with_its_data(
     lab: Lab, lab_clock: StepTimer
 ) -> None:
+    """node1 powers node2 off and on with the lab's fence agent.
+
+    The agent's status is 2 for a node that is off, and a repeated "off" succeeds. A cable pulled
+    beforehand stays pulled after the boot.
+    """
     lab.pull("node2", "lan1")
     fence_command = "printf 'action=%s\\nplug=node2\\n' {} | fence_b2ctlab"
     output_of(lab, "node1", fence_command.format("monitor"))

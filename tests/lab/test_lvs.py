@@ -146,7 +146,10 @@ class LabLvs:
         ]
 
     def is_healthy(self) -> bool:
-        """Return whether one director has both VIPs, and both list all six real server entries."""
+        """Return whether one director has both VIPs, and both directors see all real servers.
+
+        Three virtual services with two real servers each give six entries.
+        """
         holders = self.vip_holders()
         if len(holders) != 1 or holders != self.vip_holders(DIRECTOR_VIP):
             return False
@@ -166,7 +169,10 @@ class LabLvs:
         return self.vip_holders()[0]
 
     def client_clock_offset(self) -> float:
-        """Return how many seconds the client's clock is ahead of the host's."""
+        """Return how many seconds the client's clock is ahead of the host's.
+
+        Of four samples, the one with the shortest round trip counts.
+        """
         fastest_sample = (1e9, 0.0)
         for _ in range(4):
             sent_at = time.time()
@@ -245,6 +251,7 @@ def test_only_the_active_director_answers_arp_for_the_vips(lvs: LabLvs) -> None:
 
 
 def test_requests_are_balanced_across_all_servers(lvs: LabLvs) -> None:
+    """In 20 seconds of load without a fault, each of the two servers answers over a third."""
     fault_free = lvs.run_load(20, lambda: None)
     fault_free.assert_few_failures("nothing happens", 0)
     counts = Counter(request.responder for request in fault_free.requests)
@@ -253,6 +260,7 @@ def test_requests_are_balanced_across_all_servers(lvs: LabLvs) -> None:
 
 
 def test_requests_avoid_a_dead_server_until_it_returns(lvs: LabLvs) -> None:
+    """real1 loses power under load. Once the health check has noticed, only real2 answers."""
     lvs.wait_healthy()
     with lvs.power_fault("real1") as inject_fault:
         with_fault = lvs.run_load(60, inject_fault)
@@ -314,7 +322,10 @@ def test_open_connection_survives_a_director_failover(lvs: LabLvs) -> None:
 
 
 def test_directors_as_real_servers_share_load_and_survive_a_failure(lvs: LabLvs) -> None:
-    """Connections forwarded to the standby do not loop, and a single director is enough."""
+    """For ``DIRECTOR_VIP``, the two directors are also the real servers.
+
+    Connections forwarded to the standby must not loop back, and a single director must be enough.
+    """
     active = lvs.wait_healthy()
     standby = next(name for name in DIRECTORS if name != active)
     fault_free = lvs.run_load(20, lambda: None, address=DIRECTOR_VIP)

@@ -199,7 +199,11 @@ class NamespaceNodes:
 
 @pytest.fixture
 def members(bench, unpacked_packages, failing_checks, monkeypatch):  # noqa: F811 - fixtures
-    """Return the site's nodes as namespaces, with no cluster software running yet."""
+    """Return the site's nodes as namespaces, with no cluster software running yet.
+
+    ``bench`` is a test site with control1, three hypervisors and a mock oned. The result's
+    ``running`` is the ``RunningSite`` that maintenance operations take.
+    """
     monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 1)
     with contextlib.ExitStack() as stack:
         members = NamespaceNodes(bench, unpacked_packages, stack)
@@ -209,7 +213,10 @@ def members(bench, unpacked_packages, failing_checks, monkeypatch):  # noqa: F81
 
 @pytest.fixture
 def cluster(members, monkeypatch):
-    """Return a running three-node Pacemaker cluster with a fence device for each node."""
+    """Return a running three-node Pacemaker cluster with a fence device for each node.
+
+    A deployment is replaced by rewriting and reloading corosync.conf.
+    """
     members.write_corosync_conf(HYPERVISORS)
     for name in HYPERVISORS:
         members.run(name, "cat >/etc/corosync/authkey", OLD_AUTHKEY)
@@ -246,7 +253,11 @@ def assert_node3_is_gone(cluster):
 
 
 def test_key_rotation_and_node_removal_fence_no_node(cluster, tmp_path):
-    """Rotate the Corosync key with repeated interruptions, then remove node3 and its SBD slot."""
+    """Rotate the Corosync key with repeated interruptions, then remove node3 and its SBD slot.
+
+    The rotation is killed after 5 commands, and each retry gets 3 more. An unchanged ring ID shows
+    that the membership never changed. A second removal has nothing left to do.
+    """
 
     def ring_id():
         return cluster.run("node1", "corosync-quorumtool -s | grep Ring")
@@ -282,6 +293,10 @@ def test_key_rotation_and_node_removal_fence_no_node(cluster, tmp_path):
 
 
 def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
+    """node3 is killed, unreachable by SSH, and disabled in OpenNebula (status 1).
+
+    The fake fence agent always fails. Only node3 may ever be its target.
+    """
     cluster.site.put("node3", "down")
     cluster.processes["node3"].kill()
     cluster.site.stage.host("node3")["status"] = 1
@@ -292,6 +307,11 @@ def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
 
 
 def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch):
+    """Rotate the key of a running Heartbeat pair, with repeated interruptions.
+
+    The rotation is killed after 5 commands, and each retry gets 2 more. Both nodes end with the
+    same single key of 40 characters, and the active node1 has never restarted Heartbeat.
+    """
     pair = HYPERVISORS[:2]
     start_heartbeat = "systemctl start heartbeat"
     state = SimpleNamespace(active=SimpleNamespace(name="node1"))

@@ -94,6 +94,7 @@ def test_all_hosts_share_the_folder_and_a_second_run_changes_nothing(nfs: NfsLab
 
 
 def test_verify_warns_if_libvirt_cannot_enter_the_folder(nfs: NfsLab) -> None:
+    """root_squash locks root out, unless the export maps it to oneadmin's group, 9869."""
     assert "with anongid=9869" in " ".join(nfs.verify()[1].split())
     nfs.export("/srv/one", "rw,anongid=9869")
     assert "anongid" not in nfs.verify()[1]
@@ -143,6 +144,11 @@ def test_stage_refuses_to_replace_a_mounted_export_with_another(nfs: NfsLab) -> 
 
 
 def test_prune_unmounts_a_former_folder_unless_it_is_in_use(nfs: NfsLab) -> None:
+    """site.yml takes the mount away from node1, where a process still has a file open.
+
+    Once it is closed, prune removes the mount's units. The bare folder stays unwritable, and the
+    server keeps the data.
+    """
     nfs.edit_site("options: [vers=4.2]", "nodes: [control1]")
     nfs.output_of(
         "node1",

@@ -43,6 +43,7 @@ def test_stage_refuses_to_erase_lun_with_a_file_system(san: SanLab) -> None:
 
 
 def test_with_erase_consent_all_members_share_gfs2(san: SanLab) -> None:
+    """Add the ``erase:`` line that the previous test's refusal suggested. 9869 is oneadmin."""
     san.consent_to_erase("  luns:\n")
     exit_code, output = san.play("--tags", "san")
     assert exit_code == 0, output
@@ -56,7 +57,11 @@ def test_with_erase_consent_all_members_share_gfs2(san: SanLab) -> None:
 
 
 def test_stage_makes_folder_under_the_mount_unwritable_again(san: SanLab) -> None:
-    """The folder hidden by the mount is reset to root and mode 0500; GFS2 keeps its owner."""
+    """The folder hidden by the mount is reset to root and mode 0500; GFS2 keeps its owner.
+
+    That keeps oneadmin (9869) from writing to the local disk while GFS2 is not mounted. A private
+    mount namespace uncovers the folder.
+    """
     under_mount = f"unshare --mount sh -c 'umount --lazy {MOUNT} && %s {MOUNT}'"
     assert san.output_of("node2", under_mount % "stat -c %u:%a") == "0:500"
     san.output_of("node2", under_mount % "install -d -o 9869 -g 9869 -m 750")
@@ -90,6 +95,7 @@ def test_status_reports_all_fence_devices_and_lun_paths(san: SanLab) -> None:
 def test_member_that_dies_under_load_is_fenced_without_data_loss(
     san: SanLab, tmp_path: Path
 ) -> None:
+    """All three members append numbered records to one GFS2 file, and node3 loses power."""
     old_boot_id = san.boot_id("node3")
     with running_writers(san, NODES, tmp_path) as writer_of:
         until("all write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values()))
@@ -161,6 +167,10 @@ def test_all_members_remount_gfs2_after_a_full_power_cut(san: SanLab) -> None:
 
 
 def test_san_grow_adds_space_and_a_journal_while_mounted(san: SanLab) -> None:
+    """The LUN grows from 2 to 3 GiB, and site.yml drops the size limit and adds a journal.
+
+    Check mode only reports the changes; `b2ct san grow` applies them.
+    """
     size_mib_before = int(
         san.output_of("node2", f"df --block-size=1M --output=size {MOUNT} | tail -n 1")
     )
@@ -304,6 +314,7 @@ def read_ticks(san: SanLab, node: str) -> list[int]:
 
 
 def test_vm_live_migrates_on_gfs2_without_missing_a_write(san: SanLab) -> None:
+    """A tiny VM writes a numbered "tick" each second; node3 reads its disk and finds no gap."""
     san.output_of(
         "node1", f"mkdir -p /tmp/tree && cat >/tmp/tree/init <<'END'\n{TICK_INIT_SCRIPT}END"
     )
@@ -340,6 +351,7 @@ def test_vm_live_migrates_on_gfs2_without_missing_a_write(san: SanLab) -> None:
 
 
 def test_nightly_updates_do_not_interrupt_a_running_vm(san: SanLab) -> None:
+    """The previous test left a VM on node2 that writes a numbered "tick" each second."""
     nightly.set_up_firewall(san.site, "node2")
     qemu_pid = san.output_of("node2", "pgrep qemu-system")
     nightly.reinstall(san.lab, "node2", held="corosync")

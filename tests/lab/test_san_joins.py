@@ -33,6 +33,7 @@ def san(make_lab: MakeLab) -> SanLab:
 
 
 def test_two_members_share_gfs2_in_two_node_mode(san: SanLab) -> None:
+    """After the first deployment, node3 is not yet a member, so it runs no corosync."""
     exit_code, output = san.play()
     assert exit_code == 0, output
     for name in TWO_NODES:
@@ -42,7 +43,11 @@ def test_two_members_share_gfs2_in_two_node_mode(san: SanLab) -> None:
 
 
 def test_survivor_of_two_nodes_keeps_writing_after_power_loss(san: SanLab, tmp_path: Path) -> None:
-    """The survivor has no majority, but continues once it has fenced its peer."""
+    """The survivor has no majority, but continues once it has fenced its peer.
+
+    Each writer appends numbered records to one file on GFS2. No record that a writer has
+    acknowledged may be lost.
+    """
     old_boot_id = san.boot_id("node2")
     with running_writers(san, TWO_NODES, tmp_path) as writer_of:
         until(
@@ -61,7 +66,11 @@ def test_survivor_of_two_nodes_keeps_writing_after_power_loss(san: SanLab, tmp_p
 
 
 def test_split_brain_fences_one_of_two_nodes(san: SanLab, tmp_path: Path) -> None:
-    """Both nodes are alive and could write. node2 delays its fencing, so node1 survives."""
+    """Both nodes are alive and could write. node2 delays its fencing, so node1 survives.
+
+    The writers append numbered records to one file on GFS2. ``first`` keeps their numbers apart
+    from those of earlier tests, as a reused number would hide a lost record.
+    """
     old_boot_ids = {name: san.boot_id(name) for name in TWO_NODES}
     with running_writers(san, TWO_NODES, tmp_path, first=100_000) as writer_of:
         until(
@@ -77,6 +86,11 @@ def test_split_brain_fences_one_of_two_nodes(san: SanLab, tmp_path: Path) -> Non
 
 
 def test_a_third_member_joins_while_the_others_write(san: SanLab, tmp_path: Path) -> None:
+    """Adding node3 fences nobody, loses no record, and adds a vote and a GFS2 journal.
+
+    Without ``MEMBERS_LINE`` in site.yml, all three nodes are members. ``first`` keeps the writers'
+    record numbers apart from those of earlier tests.
+    """
     old_boot_ids = {name: san.boot_id(name) for name in TWO_NODES}
     san.edit_site(MEMBERS_LINE, "")
     san.edit_site("journals: 2, ", "journals: 3, ")
@@ -109,7 +123,10 @@ def test_a_second_run_changes_nothing(san: SanLab) -> None:
 
 
 def test_two_of_three_members_keep_writing_after_power_loss(san: SanLab, tmp_path: Path) -> None:
-    """The new member's vote counts: it forms a majority with either of the others."""
+    """The vote of the new member, node3, counts: with node2 it forms a majority.
+
+    ``first`` keeps the writers' record numbers apart from those of earlier tests.
+    """
     old_boot_id = san.boot_id("node1")
     with running_writers(san, THREE_NODES, tmp_path, first=300_000) as writer_of:
         until("all write", lambda: all(len(writer.numbers()) > 10 for writer in writer_of.values()))

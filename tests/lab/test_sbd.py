@@ -71,6 +71,7 @@ def sbd(make_lab: MakeLab) -> SbdLab:
 
 
 def test_stage_refuses_to_erase_sbd_disk_with_a_file_system(sbd: SbdLab) -> None:
+    """The playbook fails, says what the disk holds, and suggests an ``erase:`` setting."""
     sbd.output_of("node2", f"mke2fs -q -F -L home {SBD_DISK} 4M && sync {SBD_DISK}")
     checksum_before = sbd.output_of(
         "node2", f"dd if={SBD_DISK} iflag=direct bs=1M status=none | sha256sum"
@@ -90,6 +91,10 @@ def test_stage_refuses_to_erase_sbd_disk_with_a_file_system(sbd: SbdLab) -> None
 
 
 def test_with_erase_consent_sbd_disk_gets_the_site_timeouts(sbd: SbdLab) -> None:
+    """The admin adds the ``erase:`` line that the previous test's failed run suggested.
+
+    The line goes above ``disks:`` in site.yml. The playbook then writes the SBD header.
+    """
     sbd.consent_to_erase("    disks:\n")
     exit_code, output = sbd.play()
     assert exit_code == 0, output
@@ -141,6 +146,7 @@ def test_verify_passes_the_cluster_and_sbd_checks(sbd: SbdLab) -> None:
 
 
 def test_poison_pill_resets_the_member_and_it_rejoins(sbd: SbdLab) -> None:
+    """`b2ct fence test` fences node2 with a reset message (poison pill) on the SBD disk."""
     old_boot_id = sbd.boot_id("node2")
     started_at = time.monotonic()
     result = b2ct("fence", "test", str(sbd.site), "node2", "--consent", "--json")
@@ -183,7 +189,10 @@ def test_isolated_member_is_fenced_through_the_sbd_disk(sbd: SbdLab) -> None:
 
 @pytest.mark.parametrize("node", NODES)
 def test_watchdog_resets_the_node_when_sbd_hangs(sbd: SbdLab, node: str) -> None:
-    """This covers the hardware watchdog of node1 and the softdog of node2."""
+    """A stopped sbd no longer feeds the watchdog, so the node reboots and rejoins.
+
+    This covers the hardware watchdog of node1 and the softdog of node2.
+    """
     old_boot_id = sbd.boot_id(node)
     started_at = time.monotonic()
     sbd.output_of(node, "pkill -STOP -x sbd")

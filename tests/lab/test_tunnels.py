@@ -67,7 +67,11 @@ def apply_roles(pair, hosts, roles, play_vars):
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory):
-    """Return an undeployed pair with a VPN in its site, and a remote node ``far``."""
+    """Yield an HA pair that is not yet deployed, with a VPN in its site.yml.
+
+    The lab's third node, ``far``, plays the remote worker or the partner site. It runs the echo
+    server that b2ct's tunnel probe connects to.
+    """
     folder = tmp_path_factory.mktemp("tunnels")
     with running_lab(SITES / "vpn3", folder) as lab, open_lab_pair(lab) as lab_pair:
         install_all(lab, dict.fromkeys((*PAIR, "far"), "wireguard-tools"))
@@ -109,6 +113,11 @@ def pair(tmp_path_factory):
 
 
 def test_remote_worker_writes_nfs_home_directory_over_its_vpn(pair, tmp_path):
+    """The node ``far``, set up like a remote worker, mounts control1's NFS over WireGuard.
+
+    The system account ``games`` serves as the batch user, and /bin/bash as a file to copy. Finally,
+    the tunnel probe of `b2ct verify` must print no fault.
+    """
     install_all(pair.lab, {"control1": "nfs-kernel-server", "far": "nfs-common"})
     site_vars = control_node_variables(
         tmp_path, SITE.replace("endpoint: 10.20.0.11", "endpoint: 10.77.0.11")
@@ -133,6 +142,10 @@ def test_remote_worker_writes_nfs_home_directory_over_its_vpn(pair, tmp_path):
 
 
 def test_heartbeat_starts_the_site_to_site_vpn(pair):
+    """Once the HA pair is deployed, its active node brings up the VPN to the partner site.
+
+    The node ``far`` plays the partner site, padova. Heartbeat is the pair's cluster manager.
+    """
     write_file(pair, "far", "/etc/wireguard/padova.conf", PARTNER_WG_CONF)
     run_on(pair, "far", "wg-quick up padova")
     apply_roles(pair, "vpn", ["vm_network", "vpn"], {})

@@ -16,7 +16,11 @@ class OcciCloud:
     """Test objects with unique names, removed at the end, as the oned may be in real use."""
 
     def __init__(self, endpoint: str, login: str) -> None:
-        """Create a cluster with dummy drivers, two users, an image and a shared template."""
+        """Create a cluster with dummy drivers, two users, an image and a shared template.
+
+        Group 1 is OpenNebula's ``users``. The image is created only once oned has monitored the
+        datastore's free space. The final chmod lets everybody use the network, image and template.
+        """
         self.endpoint = endpoint
         self.login = login
         self._server = ServerProxy(endpoint)

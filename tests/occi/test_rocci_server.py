@@ -42,6 +42,7 @@ class LocalSources:
     """A replacement for the download client that serves GitHub archives from a local folder."""
 
     def get_small_file(self, url: str) -> bytes:
+        """Return the local archive of the repository that a GitHub URL names."""
         return (SOURCES / f"{url.split('/')[4]}.tar.gz").read_bytes()
 
 
@@ -95,7 +96,11 @@ def rocci_root(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @contextmanager
 def running_rocci(root: Path, library: Path, endpoint: str, folder: Path) -> Iterator[Path]:
-    """Start rOCCI-server with one of OpenNebula's Ruby libraries, and yield its socket."""
+    """Start rOCCI-server in a bubblewrap sandbox, and yield its Unix socket.
+
+    ``root`` is its root file system, ``library`` a version of OpenNebula's Ruby library, and
+    ``endpoint`` the XML-RPC URL that it calls.
+    """
     (folder / "run").mkdir()
     socket = folder / "run/puma.sock"
     settings = unit_environment(endpoint)
@@ -179,6 +184,7 @@ def wait_for_state(ask: SendRequest, path: str, state: str) -> None:
 def test_login_requires_valid_opennebula_credentials(
     occi_request: SendRequest, cloud: OcciCloud
 ) -> None:
+    """``/-/`` is OCCI's query interface. By default, requests carry a valid password."""
     assert occi_request("/-/", secret=None)[0] == 401
     assert occi_request("/-/", secret="wrong")[0] == 401
     assert occi_request("/-/")[0] == 200
@@ -187,13 +193,17 @@ def test_login_requires_valid_opennebula_credentials(
 def test_users_who_see_several_groups_are_refused(
     occi_request: SendRequest, cloud: OcciCloud
 ) -> None:
+    """This applies to a member of two groups, and to oneadmin, who sees all groups."""
     assert occi_request("/-/", user=cloud.user_in_two_groups)[0] == 401
     name, _, password = cloud.login.partition(":")
     assert occi_request("/-/", user=name, secret=password)[0] == 401
 
 
 def test_a_busy_client_is_neither_throttled_nor_banned(occi_request: SendRequest) -> None:
-    """Upstream allows 360 requests a minute, and 120 without credentials."""
+    """After 750 requests without credentials, a valid request still succeeds.
+
+    Upstream's defaults allow only 360 requests a minute, and 120 without credentials.
+    """
     assert {occi_request("/-/", secret=None)[0] for _ in range(750)} == {401}
     assert occi_request("/-/")[0] == 200
 
@@ -207,6 +217,7 @@ def test_verify_client_passes_against_rocci_server(
 def test_verify_client_fails_if_rocci_cannot_reach_oned(
     rocci_root: Path, cloud: OcciCloud, guard_endpoint: str, tmp_path: Path
 ) -> None:
+    """rOCCI-server's endpoint is a port that is bound but not listening, so calls fail."""
     with Socket() as closed:
         closed.bind(("127.0.0.1", 0))
         endpoint = f"http://127.0.0.1:{closed.getsockname()[1]}/RPC2"
@@ -220,6 +231,10 @@ def test_verify_client_fails_if_rocci_cannot_reach_oned(
 def test_guard_filter_rejects_unsafe_ssh_key_and_creates_no_vm(
     occi_request: SendRequest, cloud: OcciCloud
 ) -> None:
+    """b2ct's API filter refuses ``]]`` in the key, which could end a CDATA section in oned.
+
+    Status 204 for ``/compute/`` means that the user has no VMs.
+    """
     unsafe_request = documented_request(cloud).replace("alice@example.org", "alice]]")
     status, body = occi_request("/compute/", "--data-binary", unsafe_request)
     assert status >= 400
@@ -230,6 +245,11 @@ def test_guard_filter_rejects_unsafe_ssh_key_and_creates_no_vm(
 def test_documented_request_creates_vm_that_stops_and_deletes(
     occi_request: SendRequest, cloud: OcciCloud
 ) -> None:
+    """Follow a VM's life cycle over OCCI, starting with the request in the rOCCI guide.
+
+    ``/-/`` lists the templates, one of which is named after the user. Status 204 for ``/compute/``
+    means that the user has no VMs.
+    """
     status, categories = occi_request("/-/")
     assert status == 200
     assert f'title="{cloud.user}"' in categories

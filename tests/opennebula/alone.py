@@ -59,7 +59,11 @@ def sh(script: str) -> str:
 
 
 def isolate() -> None:
-    """Re-execute this program in new PID, mount, network and UTS namespaces."""
+    """Re-execute this program in new PID, mount, network and UTS namespaces.
+
+    Only the re-executed program returns from this call. It first sets up the front-end's host name
+    and bridge, and an /etc/hosts with node1 to node9.
+    """
     if "ONE_LOCATION" not in os.environ or os.getuid():
         raise SystemExit("run it as root, and set ONE_LOCATION: see tests/opennebula/README.md")
     if _SSHD_ENV_VAR not in os.environ:
@@ -91,6 +95,10 @@ class RealCloud(contextlib.ExitStack):
     """A fresh OpenNebula installation in a folder; use it as a context manager."""
 
     def __init__(self, folder: Path, settings: Mapping[str, Mapping[str, object]]) -> None:
+        """Copy the installation in ``ONE_LOCATION`` to ``folder``, and configure it.
+
+        ``settings`` maps the names of files in its etc/ to the values to set in them.
+        """
         super().__init__()
         self.folder = folder
         self.one_location = folder / "one"
@@ -167,14 +175,21 @@ class RealCloud(contextlib.ExitStack):
             return False
 
     def _is_monitored(self, datastore: int) -> bool:
-        """Return whether oned knows the capacity of the datastore and of every host."""
+        """Return whether oned knows the capacity of the datastore and of every host.
+
+        Host state 2 is MONITORED.
+        """
         hosts = self.oned.info("one.hostpool.info")
         sizes = [self.oned.info("one.datastore.info", datastore).findtext("TOTAL_MB")]
         sizes += [host.findtext("HOST_SHARE/TOTAL_CPU") for host in hosts]
         return "0" not in sizes and {host.findtext("STATE") for host in hosts} == {"2"}
 
     def add_disks(self, hosts: int, megabytes: int) -> None:
-        """Give each host its own ssh server, NIC and disk."""
+        """Give each dummy host its own disk, NIC and ssh server, so images can be copied to it.
+
+        Each host gets a network namespace on the front-end's bridge. Its disk is a tmpfs of
+        ``megabytes``, mounted on the datastores folder.
+        """
         key = self.folder / "key"
         sshd = Path(os.environ[_SSHD_ENV_VAR])
         sh(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
@@ -237,7 +252,10 @@ class RealCloud(contextlib.ExitStack):
         return image_id
 
     def dispatch(self, users: Sequence[str], opportunistic: Sequence[str] = ()) -> None:
-        """Start the dispatcher."""
+        """Start b2ct's dispatcher, which releases the held VMs of ``users`` to the scheduler.
+
+        The names in ``opportunistic`` are passed to it as ``--opportunistic`` options.
+        """
         replacements = oned_replacements(DEFAULT_ENDPOINT, self.login)
         program = install_program("dispatcher", self.folder / "b2ct-dispatcher", replacements)
         options = (f"--opportunistic={name}" for name in opportunistic)

@@ -17,7 +17,7 @@ SETTINGS = {
 
 
 def send() -> list[dict[str, str]]:
-    """Run the usage and APEL services, and return the records that were sent."""
+    """Collect the usage, run the nightly APEL service, and return the records that it sent."""
     run_on("control1", "systemctl start b2ct-usage")
     print_new_log = (
         "journalctl --sync; journalctl -u b2ct-apel -o cat --cursor-file /run/sent.cursor"

@@ -42,7 +42,7 @@ def add_queue(site: dict) -> None:
 
 
 def serve_homes() -> None:
-    """Export the home directories from control1 with NFS-Ganesha."""
+    """Export the home directories from control1 with NFS-Ganesha instead of kernel NFS."""
     run_on(
         "control1", "cat >/etc/ganesha/ganesha.conf; systemctl restart nfs-ganesha", GANESHA_CONF
     )

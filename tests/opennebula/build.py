@@ -45,7 +45,10 @@ def _input_hash() -> str:
 
 
 def _build_release_line(version: str, base: Path) -> None:
-    """Build a release line's repositories; all releases of a distribution share packages."""
+    """Build the apt and dnf repositories of one OpenNebula release line below ``base``.
+
+    All releases of a distribution get the same packages, so later ones copy the first.
+    """
     line_packages = packages(version)
     full_version = f"{version}.0"
     built_folders: dict[str, Path] = {}

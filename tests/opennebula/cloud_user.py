@@ -52,7 +52,10 @@ class Guest:
         return ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}")).findtext(path, "")
 
     def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
-        """Run a command in the guest, connecting from the control node (the scanner)."""
+        """Run a command in the guest as root, connecting from control1's network namespace.
+
+        The control node scans quarantined VMs, so it can reach them too.
+        """
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
                    "ConnectTimeout=20", "IdentitiesOnly=yes", "ServerAliveInterval=5")  # fmt: skip
         pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()

@@ -71,7 +71,10 @@ class CallRecorder:
         return value
 
     def wait_for_vm(self, vm_id: int, state: int) -> None:
-        """Wait until a VM is in a stable state; record only the last response."""
+        """Wait until a VM has this STATE and is stable, and record only the last response.
+
+        An ACTIVE VM (state 3) is stable in LCM state 3, RUNNING. In other states, LCM_STATE is 0.
+        """
         lcm_state = {3: "3"}.get(state, "0")
         deadline = time.monotonic() + _STEP_TIMEOUT_S
         while True:
@@ -88,12 +91,17 @@ def _mask_numbers(text: str) -> str:
 
 
 def _comparable(value: Any) -> Any:
-    """Return an XML response as masked values by element path; otherwise the type's name."""
+    """Reduce a response to what must be equal between the real oned and the test double.
+
+    For XML, that is the sorted texts of each element path, with IDs, times and other varying values
+    masked as ``N``. For any other value, it is the name of its type.
+    """
     if not str(value).startswith("<"):
         return type(value).__name__
     values_by_path: dict[str, list[str]] = {}
 
     def walk(element: ElementTree.Element, path: str) -> None:
+        """Add the masked text of each leaf below ``element`` to ``values_by_path``."""
         path = f"{path}/{element.tag}"
         for child in element:
             walk(child, path)
@@ -173,7 +181,7 @@ def _vm_template() -> str:
 
 
 def _wait_for_state(call: CallRecorder, method: str, object_id: int, state: str) -> None:
-    """Poll a new object until its driver has brought it to ``state``."""
+    """Poll a new object until it has this ``state``, and record only the last response."""
     deadline = time.monotonic() + _STEP_TIMEOUT_S
     while ElementTree.fromstring(call(method, object_id)).findtext("STATE") != state:
         assert time.monotonic() < deadline, f"{method} {object_id}: not in state {state}"
@@ -182,7 +190,11 @@ def _wait_for_state(call: CallRecorder, method: str, object_id: int, state: str)
 
 
 def _exercise_vm_calls(call: CallRecorder, login: str, object_ids: tuple[int, ...]) -> None:
-    """Make the calls about permissions, quotas, backup jobs and the life cycle of a VM."""
+    """Make the calls about permissions, quotas, backup jobs and the life cycle of a VM.
+
+    Many calls are meant to be refused: the responses are only recorded, for later comparison. The
+    VM states are 3 for ACTIVE, 6 for DONE and 8 for POWEROFF.
+    """
     user, group, image, net, template, host, security_group = object_ids
     instantiate = "one.template.instantiate"
     context = 'CONTEXT=[NETWORK="YES",USERDATA="eA=="]'

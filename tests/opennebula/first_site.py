@@ -31,7 +31,11 @@ ENVIRONMENT = {
 
 
 def run_unchecked(*argv: str | Path, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
-    """Run a command in the workstation's folder, and return its result even if it fails."""
+    """Run a command in the workstation's folder, and return its result even if it fails.
+
+    In the scenario first_cloud, b2ct commands that log in to nodes run on a workstation where
+    nothing was prepared for b2ct (see tests/support/ordinary.py).
+    """
     if _IS_ORDINARY and argv[0] == "b2ct" and argv[1] in _COMMANDS_THAT_LOG_IN:
         return ordinary_admin.b2ct(*argv[1:], cwd=FOLDER, **ENVIRONMENT)
     return subprocess.run(
@@ -86,6 +90,7 @@ def edit_site(change, name: str = "torino") -> None:
 
 
 def add_to_vault(values: dict, name: str = "torino") -> None:
+    """Add or replace variables in the site's encrypted vault.yml."""
     file = SITE.with_name(name) / "vault.yml"
     text = yaml.safe_dump(yaml.safe_load(run("ansible-vault", "view", file)) | values)
     run("ansible-vault", "encrypt", "--output", file, "-", stdin=text)

@@ -71,7 +71,11 @@ def run_commands(commands: str, exit_code: int = 0) -> str:
 
 
 def run_watching_containers(commands: str, container_exit_code: int, *action: str) -> str:
-    """Run commands; meanwhile apply a podman action to containers that exit with this code."""
+    """Run commands as ``run_commands`` does, while watching for containers that exit.
+
+    Every two seconds, ``podman ACTION`` is applied to each container that has exited with
+    ``container_exit_code``.
+    """
     exit_filters = "--filter=status=exited", f"--filter=exited={container_exit_code}"
     with ThreadPoolExecutor() as pool:
         future = pool.submit(run_commands, commands)
@@ -82,7 +86,11 @@ def run_watching_containers(commands: str, container_exit_code: int, *action: st
 
 
 def configure_ssh() -> None:
-    """Make ssh log in as the admin and refuse unknown host keys, in this session only."""
+    """Make ssh log in as the admin and refuse unknown host keys.
+
+    The configuration is bind-mounted in the session's own mount namespace, so the host's ssh is not
+    affected.
+    """
     file = FOLDER / "ssh_config"
     file.write_text(
         f"User {ADMIN}\nIdentityFile {os.environ['ANSIBLE_PRIVATE_KEY_FILE']}\nBatchMode yes\n"

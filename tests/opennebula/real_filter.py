@@ -90,7 +90,11 @@ def user_id_of(user):
 
 
 def try_joined_values(user, rng):
-    """Create a VM whose CONTEXT joins several values; return whether no XML was injected."""
+    """Create a VM whose CONTEXT joins several values, and return whether no XML was injected.
+
+    The values form XML markup only once oned has joined them. An injection shows as a ``MARK``
+    element or as other CONTEXT keys. The check is repeated after an update of CONTEXT.
+    """
     pieces, value = random_split_injection(rng)
     requested = {**SMALL_VM, **pieces, "CONTEXT": {"X": value, "Y": value}}
     vm_id = user.call("one.vm.allocate", in_any_syntax(rng, requested), HOLD)
@@ -104,7 +108,10 @@ def try_joined_values(user, rng):
 
 
 def try_non_cdata_fields(user, rng):
-    """Fill a field that oned stores without CDATA; return whether no XML was injected."""
+    """Fill a field that oned stores without CDATA, and return whether no XML was injected.
+
+    A successful injection shows as a ``MARK`` element in the VM or in the VM pool.
+    """
     action = {"ACTION": "snapshot-create", "TIME": "+99999", "REPEAT": "0", "DAYS": "1"}
     requested = {**SMALL_VM, "VCPU": "1", "SCHED_ACTION": action}
     field = rng.choice(("MEMORY", "VCPU", "ARGS", "DAYS"))
@@ -139,7 +146,11 @@ CASES_PER_PROBE = {
 
 
 def probe_results(user, probe):
-    """Yield (case number, whether stored intact) for each random call that is not refused."""
+    """Run a probe with many seeds, and yield (case number, whether the data is intact).
+
+    A probe is one of the ``try_*`` functions. Refused calls are skipped, and a response that is not
+    valid XML counts as corrupted.
+    """
     for case in range(CASES_PER_PROBE[probe]):
         try:
             yield case, probe(user, random.Random(f"{SEED} {case}"))
@@ -151,7 +162,11 @@ def probe_results(user, probe):
 
 @pytest.mark.parametrize("probe", CASES_PER_PROBE)
 def test_filtered_calls_are_stored_with_the_requested_structure(ada, probe):
-    """Enough random calls must pass the filter, and each of them must be stored intact."""
+    """Every random call that passes the API filter is stored without injected XML.
+
+    Each ``probe`` puts random markup into one kind of field. A minimum number of its calls must be
+    accepted, so that a filter that refuses everything fails the test.
+    """
     results = dict(probe_results(ada, probe))
     assert len(results) >= max(CASES_PER_PROBE[probe] // 30, 10)
     assert [case for case, is_intact in results.items() if not is_intact] == []
@@ -159,6 +174,7 @@ def test_filtered_calls_are_stored_with_the_requested_structure(ada, probe):
 
 @pytest.mark.parametrize("write", [template_as_text, template_as_xml])
 def test_oned_log_contains_no_template_values(cloud, ada, write):
+    """oned logs a call that came through the API filter, but not even part of its secret."""
     ada.call("one.user.update", user_id_of(ada), write({"K": "swordfish"}), APPEND)
     log = (cloud.one_location / "var/oned.log").read_text(errors="replace")
     assert "one.user.update invoked" in log and "swordf" not in log
@@ -175,6 +191,11 @@ def test_large_call_is_accepted_only_with_valid_credentials(filter_endpoint, ada
 
 @pytest.mark.parametrize("value", ORDINARY_VALUES)
 def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
+    """A harmless value survives the API filter, up to the VM's context.sh.
+
+    It is checked both directly and expanded from ``$DESCRIPTION``. A value that ends in a backslash
+    cannot be written in the text syntax, so it is sent only as XML.
+    """
     context = {"START_SCRIPT": value, "EXPANDED": "$DESCRIPTION"}
     requested = {**SMALL_VM, "DESCRIPTION": value, "CONTEXT": context}
     for write in (
@@ -190,7 +211,10 @@ def test_ordinary_content_reaches_the_guest_unchanged(cloud, ada, value):
 
 
 def test_filter_parses_text_templates_like_oned(cloud, ada):
-    """For random templates, oned stores the same whether or not the filter rewrote them."""
+    """For random templates, oned stores the same whether or not the filter rewrote them.
+
+    A group's template serves as the place to store them. Texts that oned refuses are skipped.
+    """
     fragments = ("A=", "b = ", "V=[", "K=", "]", ",", '"', '"x y"', '\\"', "x", "\n", " ", "#", ";")
     rng = random.Random(SEED)
     group_id = cloud.oned.call("one.group.allocate", "g")
@@ -232,17 +256,19 @@ def test_filter_allows_odd_passwords_and_admin_only_calls(cloud, filter_endpoint
 
 
 def test_tampering_scan_reports_nothing_after_filtered_calls(cloud):
+    """The scan for objects with injected XML finds none among those of the earlier tests."""
     assert TamperingScan(cloud.oned).suspects() == []
 
 
 @pytest.mark.parametrize("probe", CASES_PER_PROBE)
 def test_unfiltered_calls_can_corrupt_the_stored_structure(cloud, probe):
+    """As a control, each probe does inject XML when it bypasses the API filter."""
     unfiltered_user = cloud.user(probe.__name__)
     assert any(not is_intact for _, is_intact in probe_results(unfiltered_user, probe))
 
 
 def test_tampering_scan_finds_objects_from_unfiltered_calls(cloud):
-    """Relies on the objects that the previous test has corrupted."""
+    """The scan for injected XML reports VMs and users that the previous test has corrupted."""
     suspects = TamperingScan(cloud.oned).suspects()
     assert {line.split()[0] for line in suspects} == {"VM", "user"}, suspects
 

@@ -57,7 +57,10 @@ VMS = (
 
 
 def apply_action(oned, action, state, *vm_ids):
-    """Apply an action to VMs, wait for ``state``, then wait until the next second starts."""
+    """Apply an action to VMs, and wait until they have ``state``, a (STATE, LCM_STATE) pair.
+
+    Then wait for the next second, so that each action has its own time in oned's history.
+    """
 
     def state_of(vm_id):
         vm = oned.info("one.vm.info", vm_id)
@@ -92,7 +95,10 @@ def run_vm_lifecycles(oned):
 
 
 def stretch_history(database_file, now):
-    """Space the times in oned's history ``STEP_S`` apart, up to ``now``; return the first."""
+    """Spread the times in oned's VM history ``STEP_S`` apart, and return the earliest.
+
+    The latest time becomes ``now``. This turns a test run of seconds into months of usage.
+    """
     time_pattern = re.compile(r"(?<=TIME>)[1-9]\d{9}")
     with contextlib.closing(sqlite3.connect(database_file, timeout=60)) as database, database:
         records = database.execute("SELECT rowid, stime, etime, body FROM history").fetchall()
@@ -109,7 +115,11 @@ def stretch_history(database_file, now):
 
 @pytest.fixture(scope="module")
 def accounting(tmp_path_factory):
-    """Return oned's showback by month, group and user, and b2ct's sums of the same history."""
+    """Run the VMs through months of simulated history, and return both accounts of it.
+
+    ``showback`` holds oned's records by (month, group, user). ``sums`` is the JSON of the monthly
+    totals from b2ct's usage collector.
+    """
     folder = tmp_path_factory.mktemp("cloud")
     with RealCloud(folder, {"oned.conf": ONED_CONF}) as cloud:
         cloud.start(1, mariadb=False)
@@ -128,7 +138,11 @@ def accounting(tmp_path_factory):
 
 @pytest.fixture
 def costs_for(accounting, tmp_path, monkeypatch):
-    """Return a function from prices to the costs that `b2ct usage` reports; SSH is mocked."""
+    """Return a function that runs `b2ct usage` with the given prices, as YAML entries.
+
+    That function returns the costs by (month, group, user). Only SSH is mocked: it returns the
+    totals of the ``accounting`` fixture.
+    """
     options = (
         "--yes --release debian-13 --domain example.org --admin ada --disk only --dns 192.0.2.53"
     )
@@ -174,10 +188,19 @@ def assert_costs_match(costs, showback, factor=1):
 
 
 def without_overcommitted(showback):
+    """Return the showback records without the user whose VM has CPU below VCPU.
+
+    oned charges that VM by CPU and b2ct by VCPU, so their costs differ.
+    """
     return {key: records for key, records in showback.items() if key[2] != "overcommitted"}
 
 
 def test_monthly_cost_per_user_matches_showback(accounting, costs_for):
+    """`b2ct usage` and oned agree on a history of at least three months, with stopped VMs.
+
+    RHOURS counts only the running hours. The overcommitted VM is left out, because oned charges it
+    by CPU and b2ct by VCPU.
+    """
     b2ct_costs = costs_for(PRICES)
     assert b2ct_costs.keys() <= accounting.showback.keys()
     assert len({month for month, _, _ in b2ct_costs}) >= 3
@@ -187,6 +210,10 @@ def test_monthly_cost_per_user_matches_showback(accounting, costs_for):
 
 
 def test_doubled_price_applies_only_from_its_month_onwards(accounting, costs_for):
+    """b2ct matches oned's showback in the first month, and charges twice as much after it.
+
+    Only b2ct's prices are doubled. The keys are (month, group, user).
+    """
     showback = without_overcommitted(accounting.showback)
     second_month = sorted({month for month, _, _ in showback})[1]
     doubled_prices = (

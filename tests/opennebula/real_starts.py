@@ -30,7 +30,11 @@ def instantiate(user, template: int) -> int:
 
 
 def test_workers_are_preempted_for_user_vm_and_backfill_afterwards(cloud) -> None:
-    """Eight 2-CPU workers fill two hosts; a 3-CPU user VM preempts two on the same host."""
+    """Eight 2-CPU workers fill two hosts, and a user's 3-CPU VM preempts two of them.
+
+    Six more workers wait on hold. The two newest workers on the newest worker's host must go. When
+    the user's VM ends, two waiting workers take its place.
+    """
     cloud.start(2)  # a dummy host has 8 processors
     worker_type = next(iter(SITE.workers.values())).model_copy(update={"opportunistic": True})
     derived_template = with_workers(
@@ -67,7 +71,10 @@ def test_workers_are_preempted_for_user_vm_and_backfill_afterwards(cloud) -> Non
 
 
 def boot_and_terminate(cloud, image: int, count: int = 1) -> list[int]:
-    """Boot, check and terminate ``count`` VMs of an image in turn; return their LCM states."""
+    """Boot and terminate ``count`` VMs of an image in turn, and return their LCM states.
+
+    Each state is RUNNING or a failure. A running VM's disk must match the image.
+    """
     states = []
     for _ in range(count):
         vm_template = f"CPU=0.1\nMEMORY=16\nDISK=[IMAGE_ID={image}]"
@@ -75,6 +82,7 @@ def boot_and_terminate(cloud, image: int, count: int = 1) -> list[int]:
         cloud.oned.call("one.vm.deploy", vm_id, 0, False, -1, "")
 
         def state(vm_id: int = vm_id) -> int:
+            """Return the VM's LCM state, or -1 once the VM is gone."""
             return next((vm.lcm for vm in cloud.vms() if vm.vm_id == vm_id), -1)
 
         until("it runs or fails", lambda: state() in {RUNNING, *FAILURES}, pause_s=0.5)
@@ -89,7 +97,11 @@ def boot_and_terminate(cloud, image: int, count: int = 1) -> list[int]:
 
 
 def test_full_image_cache_does_not_fail_vm_starts(cloud) -> None:
-    """The host has a 100 MB disk with a 20 MB cache, which holds only one 12 MB image."""
+    """b2ct's image cache evicts images when space is needed, so every VM starts.
+
+    The host has a 100 MB disk with a 20 MB cache, which holds only one 12 MB image. At the end, an
+    image staged into the cache in advance boots without another copy.
+    """
     cloud.add_disks(1, 100)
     cloud.start(1, copies=True)
     first_image = cloud.add_image("first", 12)

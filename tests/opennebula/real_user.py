@@ -112,6 +112,10 @@ def enabled_buttons(etc: Path) -> set[str]:
     """Return the actions, as ``TAB:NAME``, that FireEdge's user and cloud views enable."""
 
     def enabled(node: Any, panel: str = "") -> Iterator[str]:
+        """Yield the enabled actions below a node of a view's YAML.
+
+        All actions of the attributes panel count as the one action ``attributes``.
+        """
         if not isinstance(node, dict) or node.get("enabled") is False:
             return
         for action, state in (node.get("actions") or {}).items():
@@ -129,12 +133,16 @@ def enabled_buttons(etc: Path) -> set[str]:
 
 
 def refused_only_by_b2ct(packaged: dict[str, str], cloud: UserCloud) -> dict[str, str]:
-    """Return the error of each action that works on stock OpenNebula but fails with b2ct."""
+    """Return the error of each action that works on stock OpenNebula but fails with b2ct.
+
+    ``packaged`` maps each action to its error on stock OpenNebula, or to "" if it worked.
+    """
     return {action: cloud.errors[action] for action in packaged
             if cloud.errors[action] and not packaged[action]}  # fmt: skip
 
 
 def test_workflows_cover_every_button_of_the_user_views(stock_errors):
+    """The simulated user has tried each FireEdge button: ``stock_errors`` has a key for it."""
     offered = {
         button for button in enabled_buttons(PACKAGED_ETC) if not UNTESTED_ACTIONS.fullmatch(button)
     }
@@ -152,6 +160,7 @@ def test_stock_configuration_refuses_exactly_the_admin_actions(stock_errors):
 
 
 def test_b2ct_refuses_nothing_but_the_listed_differences(stock_errors, hardened_cloud):
+    """Only the actions in ``DIFFERENCES`` work on stock OpenNebula but fail with b2ct."""
     listed = {action for refused, _ in DIFFERENCES.values() for action in refused}
     assert hardened_cloud.errors.keys() == stock_errors.keys()
     assert refused_only_by_b2ct(stock_errors, hardened_cloud).keys() == listed, (
@@ -168,6 +177,7 @@ def test_b2ct_allows_no_action_that_stock_configuration_refuses(stock_errors, ha
 
 
 def test_each_refused_action_has_a_working_alternative(hardened_cloud):
+    """The alternatives that the docs recommend ran without error on the cloud with b2ct."""
     errors = {
         action: hardened_cloud.errors[action]
         for _, alternatives in DIFFERENCES.values()
@@ -193,6 +203,11 @@ def test_deploy_disables_exactly_the_buttons_that_b2ct_refuses(
 
 
 def test_vm_from_saved_template_inherits_nic_and_ceph_attributes(hardened_cloud):
+    """Restricted attributes that `onevm save` must leave out are inherited again.
+
+    The user's workflows saved a VM with two NICs, an image disk and a volatile disk, and started a
+    new VM from that template.
+    """
     vm = hardened_cloud.info("vm", hardened_cloud.vm_from_saved)
     nics = [{key: nic.findtext(key) for key in B2CT_NETWORK_ATTRIBUTES} for nic in vm.iter("NIC")]
     assert nics == [B2CT_NETWORK_ATTRIBUTES] * 2
@@ -204,7 +219,11 @@ def test_vm_from_saved_template_inherits_nic_and_ceph_attributes(hardened_cloud)
 
 
 def test_guard_lists_every_inherited_and_restricted_attribute(hardened_cloud):
-    """Saving a VM as a template must leave these attributes out."""
+    """The API filter's ``INHERITED`` has all that oned.conf both inherits and restricts.
+
+    A NIC or disk gets these attributes from its network or datastore, but users may not set them.
+    Saving a VM as a template must therefore leave them out.
+    """
     entries = parse((hardened_cloud.one_location / "etc/oned.conf").read_text())
 
     def listed(name: str, prefix: str = "") -> set[str]:
@@ -221,6 +240,10 @@ def test_guard_lists_every_inherited_and_restricted_attribute(hardened_cloud):
     ["FS=ext4$x", "FORMAT=raw$x", "SIZE=1$x", "DISK_TYPE=RBD", "POOL_NAME=a", "SOURCE=a"],
 )
 def test_filter_refuses_unsafe_disk_attribute_in_every_call(hardened_cloud, attribute):
+    """Shell characters and admin-only attributes in a DISK are refused in all four calls.
+
+    This holds both for calls from the browser, through FireEdge, and for the user's own API calls.
+    """
     disk = f"DISK=[TYPE=fs,{attribute},SIZE=1]"
     vm = start_vm(hardened_cloud)
     own_template = hardened_cloud.call("template.clone", 0, attribute.partition("=")[0], False)
@@ -240,6 +263,10 @@ def test_filter_refuses_unsafe_disk_attribute_in_every_call(hardened_cloud, attr
 
 
 def test_filter_refuses_import_of_appliance_without_use_right(hardened_cloud):
+    """A user cannot create an image ``FROM_APP`` an admin's private appliance.
+
+    The test first deletes the default ACL rule that lets everybody use all appliances.
+    """
     app_template = "NAME=private TYPE=IMAGE ORIGIN_ID=0"
     app = hardened_cloud.oned.call("one.marketapp.allocate", app_template, hardened_cloud.market)
     hardened_cloud.wait("marketapp", app, "STATE", "1")
@@ -266,10 +293,17 @@ def test_admin_in_browser_may_set_restricted_disk_attributes(hardened_cloud):
 
 
 def test_tampering_scan_reports_nothing_after_ordinary_workflows(hardened_cloud):
+    """The scan for objects with injected XML raises no false alarm on a user's normal work."""
     assert TamperingScan(hardened_cloud.oned).suspects() == []
 
 
 def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_cloud, deployed_etc):
+    """FireEdge's uploads can be imported once `b2ct-uploads tidy` has allowed their folder.
+
+    ``link`` points FireEdge's tmpdir to the datastore volume. A path with ``..`` out of that folder
+    stays forbidden. The second ``tidy`` removes the imported files, and keeps ``arriving``, which
+    is not imported yet.
+    """
     settings = (deployed_etc / "fireedge/sunstone/sunstone-server.conf").read_text()
     tmpdir = Path(yaml.safe_load(settings)["tmpdir"])
     TMPDIR_LINK.parent.mkdir()
@@ -281,6 +315,7 @@ def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_clou
     assert tmpdir.resolve().parent == hardened_cloud.datastores
 
     def import_fails(path: Path) -> bool:
+        """Return whether the API filter or the driver's RESTRICTED_DIRS rejects this path."""
         try:
             image = hardened_cloud.call(
                 "image.allocate", {"NAME": "x", "PATH": str(path)}, ON_DISK_DS, False

@@ -18,7 +18,11 @@ def named_step(name: str, action: Callable[..., None], *arguments: str) -> Calla
 
 
 def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
-    """Return a test with one case per step. Use it as `test_step = in_order(first, second)`."""
+    """Return a test with one case per step. Use it as `test_step = in_order(first, second)`.
+
+    Steps after a failure are skipped. So are steps that have already passed in a kept session, so
+    that a rerun resumes at the failed step.
+    """
     assert len({step.__name__ for step in steps}) == len(steps), "two steps have the same name"
 
     @pytest.mark.parametrize("step", steps)

@@ -60,6 +60,7 @@ class UserCloud(RealCloud):
     """A real cloud that the user ada reaches in three ways: browser, CLI and OneFlow."""
 
     def __init__(self, folder: Path, *, hardened: bool) -> None:
+        """Configure oned as packaged or, if ``hardened``, with b2ct's restrictions and guard."""
         settings: Mapping[str, object] = _FAST_CONF
         if hardened:
             (folder / "site.yml").write_text(SITE_YAML)
@@ -75,7 +76,7 @@ class UserCloud(RealCloud):
         self.vm_from_saved = -1
 
     def open(self) -> None:
-        """Start all services, and create the storage, network and templates of an admin."""
+        """Start all services, and create the user ada, the storage, a network and templates."""
         self.start(2, mariadb=False)
         shutil.copy(self.login, self.service_login)
         if self.hardened:
@@ -170,7 +171,11 @@ class UserCloud(RealCloud):
 
     @contextlib.contextmanager
     def recording(self, *actions: str) -> Iterator[None]:
-        """Record the block's ``OneError``, if any, for each action; keep an earlier error."""
+        """Record the block's outcome in ``errors``, under the name of each action.
+
+        A ``OneError`` is swallowed and stored as its message, and success as "". The first error of
+        an action is never overwritten.
+        """
         error = ""
         try:
             yield
@@ -206,7 +211,10 @@ class UserCloud(RealCloud):
         return result.stdout
 
     def cli_as_fireedge(self, *argv: str) -> str:
-        """Run an OpenNebula command as FireEdge does: with the credentials of its systemd unit."""
+        """Run an OpenNebula command as FireEdge does: with the credentials of its systemd unit.
+
+        These are oneadmin's on stock OpenNebula, and deliberately invalid ones with b2ct.
+        """
         (self.folder / "no-login").write_text("no login:none\n")
         auth = "no-login" if self.hardened else self.login.name
         return self.cli(*argv, auth=auth, endpoint=self.service_endpoint)

@@ -67,7 +67,10 @@ ROLE_ACTIONS = (
 
 
 def press_button(cloud: UserCloud, action: str, method: str, *arguments: object) -> Any:
-    """Make a button's API call, and record the outcome; return None if it is refused."""
+    """Make the API call of a FireEdge button, and return its result, or None if refused.
+
+    The outcome is recorded in ``cloud.errors`` under ``action``, the button's name.
+    """
     with cloud.recording(action):
         return cloud.call(method, *arguments)
     return None
@@ -138,7 +141,10 @@ def attributes_of(cloud: UserCloud, kind: str, object_id: int, path: str) -> dic
 
 
 def edit_scheduled_action(cloud: UserCloud, vm: int) -> None:
-    """Add, change and delete a scheduled action. For a service, FireEdge does so to its VMs."""
+    """Add, change and delete a scheduled action of a VM.
+
+    FireEdge's buttons for a service make the same calls on the service's VMs.
+    """
     in_two_weeks = {"ACTION": "snapshot-create", "ARGS": "nightly", "TIME": "+1209600"}
     cloud.call("vm.schedadd", vm, {"SCHED_ACTION": in_two_weeks | {"WARNING": "-86400"}})
     action_id = int(cloud.info("vm", vm).findtext("TEMPLATE/SCHED_ACTION/ID", ""))
@@ -227,6 +233,7 @@ def manage_vm_devices(cloud: UserCloud) -> None:
     vm = start_vm(cloud)
 
     def change(action: str, method: str, *arguments: object, state: Any = RUNNING) -> None:
+        """Press a button of the VM, and wait until the VM is back in ``state``."""
         press_button(cloud, f"vm:{action}", f"vm.{method}", vm, *arguments)
         wait_for_state(cloud, vm, state)
 

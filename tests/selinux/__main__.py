@@ -49,7 +49,10 @@ class Run:
         return [guest.name for guest in self.lab.running.guests]
 
     def servers(self) -> None:
-        """Start the site's external servers (servers.sh) on the first node, once per boot."""
+        """Run the site's servers.sh, if it has one, on the first node, once per boot.
+
+        The script starts the servers that a real site would have elsewhere.
+        """
         script = SITES_FOLDER / self.name / "servers.sh"
         if script.exists() and run_on_node(
             self.lab, self.nodes[0], "test -e /run/servers || echo no"
@@ -119,7 +122,11 @@ _ESSENTIAL_STEPS = ("servers", "deploy", "restart")
 def _test_site(
     name: str, site: SiteScenario, policy: Path, steps: list[str], *, keep: bool
 ) -> bool:
-    """Start or reuse a site's lab, run the steps in it, and return whether all passed."""
+    """Start or reuse a site's lab, run the steps in it, and return whether all passed.
+
+    ``steps`` are names of methods of ``Run``. With ``keep``, a running lab is reused, and is left
+    running afterwards.
+    """
     folder = _BUILD_DIR / f"{name}-{policy.name}"
     lab = Lab.at(folder / "lab")
     if lab is not None and not (keep and lab.supervisor):
@@ -169,6 +176,7 @@ def _run_step(title: str, step: Callable[[], object]) -> bool:
 
 
 def main() -> int:
+    """Test each chosen site under the given SELinux policy, and return 1 if any fails."""
     parser = argparse.ArgumentParser(prog="python -m tests.selinux", description=__doc__)
     parser.add_argument("policy", type=Path, help="folder with the modules (*.pp) and contexts/")
     parser.add_argument("--site", action="append", choices=SITES, help="only this site")

@@ -90,7 +90,10 @@ def _with_selinux(guest: running.RunningGuest) -> running.RunningGuest:
 
 
 def _use_network_manager(site: Site, guest: Guest, identity_file: Path) -> None:
-    """Replace Debian's network files in a guest's identity file with the kickstart's keyfiles."""
+    """Replace Debian's network files with the kickstart's NetworkManager keyfiles.
+
+    ``identity_file`` is the JSON file that lists the files to install in the lab guest.
+    """
     devices = interfaces(site, guest.node)
     macs = {nic.name: nic.mac for nic in guest.nics}
     debian_paths = {network_file.path for network_file in network_files(devices)}

@@ -22,4 +22,5 @@ NOISE = {
 
 
 def is_noise(denial: Denial) -> bool:
+    """Return whether only Debian's programs cause a denial, so that it can be ignored."""
     return " ".join([denial.source, denial.target, denial.kind, *denial.permissions]) in NOISE

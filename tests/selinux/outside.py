@@ -24,7 +24,10 @@ _ROCCI_FOLDERS = (
 
 
 def make_downloads(folder: Path) -> None:
-    """Put the files that the roles download into the folder that the host serves."""
+    """Put the files that the roles download into the folder that the host serves.
+
+    These are a CVMFS package repository, a CRL, and a minimal mock of rOCCI's root file system.
+    """
     shutil.copytree(cvmfs.build() / "repo", folder / "cvmfs")
     shutil.copy(SCENARIOS / "opennebula_cloud/files/users.crl", folder)
     with tempfile.TemporaryDirectory() as temporary:

@@ -13,6 +13,10 @@ from tests.simulation.wiring import patched_b2ct
 
 
 def main():
+    """Run one simulation per seed, print a table of exit codes, and return whether any failed.
+
+    ``--without`` disables one of b2ct's safety checks, and stops at the first failure.
+    """
     parser = argparse.ArgumentParser("python -m tests.simulation", description=__doc__)
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")

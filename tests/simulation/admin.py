@@ -18,7 +18,12 @@ _MAX_ROUNDS = 14
 
 
 def recover_site(simulation):
-    """Follow b2ct's advice until `b2ct status` passes with the original cloud; else fail."""
+    """Follow b2ct's advice until `b2ct status` passes and the original cloud is back.
+
+    The original cloud has the first database (``birth`` 1) and its key. Each round tries the
+    advised commands, and whatever their failures advise, until one succeeds. If the same problems
+    come up again, it tries them all. A third time fails the simulation.
+    """
     world = simulation.world
     seen_states = []
     simulation.log("the admin sets to work")

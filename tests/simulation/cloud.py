@@ -81,7 +81,11 @@ class SimulatedCloud:
         self.oned.events = []
 
     def start(self, node):
-        """Return whether oned starts on a node; it creates any missing database or key."""
+        """Try to start oned on a node, and return whether it starts.
+
+        It needs installed packages of the database's release line. Like the real oned, it creates a
+        missing database or key.
+        """
         if not node.line:
             return False
         if not self.exists:
@@ -94,7 +98,7 @@ class SimulatedCloud:
         return self.data["line"] == node.line
 
     def add_hosts(self, names):
-        """Register the hosts that oned lacks, and return the errors."""
+        """Register the hosts that oned lacks, and return a list of error messages."""
         missing = [name for name in names if not self.oned.world.named("host", name)]
         if missing and self.data.get("closed"):
             return ["the zone is disabled"]
@@ -118,7 +122,11 @@ class SimulatedCloud:
         return bool(folder) and (self.world.shape.shared or folder.host == host)
 
     def settle(self):
-        """Advance pending VM operations, and update host and VM states as monitoring would."""
+        """Advance pending VM operations, and update host and VM states as monitoring would.
+
+        A migration (``move``) is set to fail if its target is faulty, or if the guest or its disks
+        cannot be taken from the source. A running VM on an unreachable host becomes UNKNOWN.
+        """
         if not self.world.oned_runs:
             return
         vms = self.oned.world.live_vms()
@@ -230,7 +238,11 @@ class SimulatedCloud:
         self._workers.add(vm_id)
 
     def survey(self, node):
-        """Return the data that the node program ``survey`` would print on this node."""
+        """Return the data that the node program ``survey`` would print on this node.
+
+        For each running guest and each VM folder, that is the MAC addresses and persistent images
+        that it uses.
+        """
         usage_by_vm = {
             vm_id: {"macs": folder.macs, "disks": folder.disks}
             for vm_id, folder in self.folders.items()
@@ -252,7 +264,11 @@ class SimulatedCloud:
         }
 
     def reconcile(self, nodes):
-        """Run the real post-restore comparison on real SQLite tables, and return its findings."""
+        """Reconcile a restored database with what the nodes really run, and return the findings.
+
+        ``nodes`` has the output of ``survey`` for each node. The double's data is written to a
+        SQLite file for b2ct's real code, and then read back.
+        """
         with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
             file = Path(folder, "one.db")
             database.save(self.oned, file)

@@ -31,7 +31,10 @@ def _keep_only_last_backup(patch):
 
 
 def _preempt_only_named_workers(patch):
-    """Make --remove-workers preempt only the workers that the plan has named."""
+    """Disable a safeguard: with --remove-workers, remove only the workers named in the plan.
+
+    Opportunistic workers that start after the planning then block a drain.
+    """
     real_preempts = Consents.may_preempt
     patch.setattr(
         Consents,

@@ -29,11 +29,13 @@ def require(condition, text="", code=1):
 
 
 def _stop_and_hold(world, node, unit):
+    """Stop a unit, and add the drop-in that keeps it from starting again."""
     node.files[HOLD_DROP_IN.format(unit)] = ""
     world.stop(node, unit)
 
 
 def _release_and_start(world, node, unit):
+    """Remove the drop-in that holds a unit back, and start the unit or fail the command."""
     node.files.pop(HOLD_DROP_IN.format(unit), None)
     require(world.start(node, unit), f"Failed to start {unit}")
 
@@ -50,6 +52,7 @@ def shut_down(world, node, *, restart):
 
 
 def _require_database(world, node):
+    """Fail the command unless this node is the active front-end and has a database."""
     require(node is world.frontend and world.cloud.exists, "unable to open database file")
 
 
@@ -69,7 +72,11 @@ def base_power(world, node, verb):
 
 
 def cluster_power(world, node, verb):
-    """Model stopping or starting a part of the cluster; ``verb`` is such as ``stop-pacemaker``."""
+    """Model the cluster's power script, with a ``verb`` such as ``stop-pacemaker``.
+
+    Stopping Pacemaker also keeps Corosync from starting again. ``resources`` is not a unit:
+    starting them only requires that Pacemaker runs.
+    """
     action, _, unit = verb.partition("-")
     if verb == "stop-pacemaker":
         node.files[HOLD_DROP_IN.format("corosync")] = ""
@@ -87,7 +94,11 @@ def cluster_member(world, node, verb, name=""):
 
 
 def pair_heartbeat_power(world, node, verb, _address):
-    """Model starting or stopping Heartbeat; only ``stop`` also stops the active node."""
+    """Model the script that starts or stops Heartbeat on a node of the HA pair.
+
+    The verb ``stop`` stops it on any node. Other verbs, except ``start``, stop it only on the
+    standby.
+    """
     if verb == "start":
         node.files.pop(HOLD_DROP_IN.format("heartbeat"), None)
         if "heartbeat" in node.enabled:
@@ -109,7 +120,10 @@ def opennebula_node_power(_, node, _verb, *guests):
 
 
 def opennebula_frontend_services(world, node, verb, part, *_):
-    """Model stopping and masking OpenNebula's services, or unmasking and starting them."""
+    """Model stopping and masking OpenNebula's services, or unmasking them.
+
+    After unmasking, oned is started only if ``part`` is ``active``, as on the active front-end.
+    """
     if verb == "stop":
         node.files[MASKED_MARKER] = ""
         node.active.discard("opennebula")
@@ -122,7 +136,10 @@ def opennebula_frontend_services(world, node, verb, part, *_):
 
 
 def opennebula_frontend_sqlite(world, node, verb, file=DATABASE_DUMP):
-    """Model dumping or restoring the database; restoring it under oned is a violation."""
+    """Model the script that dumps the database to ``file``, or restores it from there.
+
+    Restoring while oned runs is recorded as a bug of b2ct.
+    """
     if verb == "dump":
         _require_database(world, node)
         node.files[file] = json.dumps(world.cloud.data)
@@ -155,7 +172,10 @@ def _migrate_database(world, node):
 
 
 def opennebula_frontend_upgrade(world, node, verb, *_):
-    """Model the upgrade script: check the database's version, or migrate it at most once."""
+    """Model the upgrade script: check the database's version, or migrate it at most once.
+
+    Marker files track the migration. Exit code 75 means that an earlier one was interrupted.
+    """
     if verb in ("version", "check"):
         _require_database(world, node)
         require(world.cloud.data["line"] == node.line, "the database does not fit the packages")
@@ -170,7 +190,12 @@ def opennebula_frontend_upgrade(world, node, verb, *_):
 
 
 def opennebula_repository_packages(world, node, verb, line="", *_):
-    """Model the package steps of an upgrade: keep the old state, fetch, install, or roll back."""
+    """Model the package script of an upgrade to the release line ``line``.
+
+    ``keep`` saves the installed line and the repository, which ``old-packages`` and
+    ``old-repository`` restore. ``newer`` returns the repository's version if it is newer than the
+    installed one.
+    """
     files = node.files
     if verb == "keep":
         files.pop(f"{UPGRADE_BACKUP}/one.db", None)
@@ -190,7 +215,11 @@ def opennebula_repository_packages(world, node, verb, line="", *_):
 
 
 def opennebula_repository_installed(_, node, line=None):
-    """Return the installed version, or fail if it is not of the release line ``line``."""
+    """Model the script that reports or checks the installed OpenNebula version.
+
+    Without ``line``, return the version. With it, exit with code 3 if another release line is
+    installed.
+    """
     if line is None:
         return node.line and f"{node.line}.0"
     mismatch_message = f"OpenNebula {node.line}.0 is installed, and site.yml has {line}"

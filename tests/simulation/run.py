@@ -62,6 +62,11 @@ class Simulation:
     """One run of a random site through random events, all determined by ``seed``."""
 
     def __init__(self, seed, wiring, *, verbose_stream=False, plain=False):
+        """Choose a random site from ``seed``, write its site.yml, and deploy it.
+
+        ``wiring`` connects b2ct's commands to this simulation. With ``plain``, the site has no
+        helper services. If ``verbose_stream`` is a file, all events are printed to it.
+        """
         self.rng = rng = Random(seed)
         self.file = wiring.file
         self.verbose_stream = verbose_stream
@@ -112,7 +117,11 @@ class Simulation:
         self.check_invariants()
 
     def simulate_day(self):
-        """Simulate a day: user activity, faults, a random command, and maybe backup and status."""
+        """Simulate a day: user activity, faults, a random command, and maybe backup and status.
+
+        The numbers are the probabilities of each event. A command with ``--is-off`` is skipped if
+        the node still runs and b2ct could not notice that.
+        """
         rng = self.rng
         world = self.world
         world.now += rng.choice((600, 86400))
@@ -161,7 +170,11 @@ class Simulation:
                 self.run_b2ct(command, mishap_chance=0.4)
 
     def check_promises(self, command, output):
-        """Check that what a failed command's output promises is really possible."""
+        """Fail the simulation if a failed command's output promises something untrue.
+
+        If it suggests `b2ct give-up`, that must not be refused. If it says that the work is
+        complete, a rerun must take only one step, the final check.
+        """
         if give_up_hint := re.search(r"; or: b2ct (give-up SITE.*)", output):
             give_up_output = self.run_b2ct(f"{give_up_hint[1]} --dry-run")[1]
             if "cannot be given up" in give_up_output and "cannot be asked" not in give_up_output:
@@ -191,7 +204,11 @@ class Simulation:
             self.file.write_text(new_text)
 
     def user(self):
-        """Let a user create, resume, power off or terminate a VM, in the original cloud only."""
+        """Let a user create, resume, power off or terminate a random VM.
+
+        Users stay away from a cloud that is down or disabled, or that was deployed by mistake after
+        a loss (``birth`` above 1). Only VMs in state 8, POWEROFF, are resumed.
+        """
         cloud = self.world.cloud
         rng = self.rng
         if not self.world.oned_runs or cloud.data.get("closed") or cloud.data["birth"] != 1:
@@ -217,7 +234,10 @@ class Simulation:
                 cloud.settle()
 
     def break_node(self, name, *, lasting=False):
-        """Give a healthy node a random fault; with ``lasting``, not a mere restart."""
+        """Give a healthy node a random fault.
+
+        With ``lasting``, the fault is never a mere restart, which is the last of ``FAULTS``.
+        """
         world = self.world
         fault = self.rng.choice(FAULTS[: -1 if lasting else None])
         node = world.nodes[name]
@@ -244,7 +264,12 @@ class Simulation:
     # The hooks that wiring.py calls while a b2ct command runs.
 
     def on_progress(self, text):
-        """Handle a progress message; a new step may trigger backfill and the mishap countdown."""
+        """Handle a progress message of b2ct, where ``[N/TOTAL]`` announces a new step.
+
+        Before some steps, the dispatcher starts workers. Once the command is past the fraction
+        ``mishap_progress`` of its steps, a countdown of remote calls starts, after which the
+        pending fault (mishap) is injected.
+        """
         if step := re.match(r"\[(\d+)/(\d+)\]", text):
             self.world.is_disturbed = False
             self.step = text
@@ -260,7 +285,10 @@ class Simulation:
             print(text, file=self.verbose_stream)
 
     def on_contact(self, *_):
-        """Advance the clock at each remote call, and inject the pending mishap when it is due."""
+        """Advance the clock at each remote call of b2ct, and inject the pending fault when due.
+
+        If that fault is a kill, raise ``Killed`` to abort the command.
+        """
         self.world.now += 0.25
         if self.pending_mishap and self.countdown is not None:
             self.countdown -= 1
@@ -270,7 +298,11 @@ class Simulation:
             raise Killed
 
     def pause(self, seconds):
-        """Advance the clock; during ``startup``, also power on the nodes that b2ct waits for."""
+        """Advance the clock when b2ct sleeps.
+
+        During `b2ct startup`, also power on the nodes that it waits for, as an admin would. A node
+        named last on the command line, after ``--is-off``, stays off.
+        """
         self.world.now += seconds
         if self.line.startswith("startup"):
             left_out = self.line.split()[-1]
@@ -286,7 +318,7 @@ class Simulation:
         return must_fail
 
     def _inject_mishap(self):
-        """Make the pending mishap happen now."""
+        """Inject the fault that ``run_b2ct`` has scheduled to disturb the running command."""
         mishap = self.pending_mishap
         self.pending_mishap = None
         self.world.is_disturbed = True
@@ -303,7 +335,7 @@ class Simulation:
             self.user()
 
     def _during_db_migration(self, node):
-        """Maybe spend the pending mishap on rebooting the node during its database migration."""
+        """If a fault is pending, maybe replace it by a reboot in the middle of the migration."""
         if self.pending_mishap and self.rng.random() < 0.6:
             self.log(f"  in the migration, {node.name} restarts")
             self.pending_mishap = None
@@ -376,7 +408,10 @@ class Simulation:
         return code, output
 
     def contradictions(self, command, output, listed):
-        """Return the facts about the site that contradict a command's exit code 0."""
+        """Return messages for whatever in the site's true state contradicts a command's success.
+
+        ``listed`` names the nodes that site.yml had before the command.
+        """
         world = self.world
         argv = command.split()
         nodes = [world.nodes[name] for name in listed]

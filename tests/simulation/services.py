@@ -85,7 +85,11 @@ class HelperServices:
         self.crashed = ""
 
     def backfill(self):
-        """Top up the queue to three waiting workers, and run one round of the real dispatcher."""
+        """Top up the queue to three waiting workers, and run one round of the real dispatcher.
+
+        Nothing happens unless the site's original cloud (``birth`` 1) is running and enabled. If
+        the dispatcher has changed anything, four seconds pass so that the VMs can advance.
+        """
         cloud = self.world.cloud
         if not self.world.oned_runs or cloud.data.get("closed") or cloud.data["birth"] != 1:
             return
@@ -116,7 +120,11 @@ class HelperServices:
         return self.world.frontend.name if self.world.oned_runs else None
 
     def failed_checks(self, name, areas):
-        """Yield the failures that the real checks find in the services' state on this node."""
+        """Run the real checks on the helper services' state, and yield a ``Check`` per failure.
+
+        Only the active front-end has these services. Each failure also raises a monitoring alert,
+        which is yielded as a second failed check.
+        """
         if name != self._active_frontend:
             return
         for program, (area, check) in _CHECKS.items():

@@ -32,7 +32,11 @@ class UnknownCommandError(Exception):
 
 
 def run_script(world, node, script, stdin=""):
-    """Simulate a script, which may have ``@@`` sections; return its exit code and output."""
+    """Simulate a script on a node, and return its exit code and output.
+
+    A script may bundle several queries, each after a line ``echo @@NAME``. These sections are
+    simulated one by one, and the exit code is then always 0.
+    """
     preamble, *parts = _SECTION_HEADER.split(script)
     if not parts:
         return SimulatedShell(world, node, stdin).run(preamble)
@@ -151,6 +155,7 @@ class SimulatedShell:
         )
 
     def guests(self):
+        """Simulate ``virsh list``: return the names of the running guests."""
         require(self.node.fault != "without libvirt", "error: failed to connect to the hypervisor")
         return "\n".join(sorted(self.node.guests))
 
@@ -285,6 +290,7 @@ class SimulatedShell:
         return json.dumps(report)
 
     def has_database(self):
+        """Return "yes" if this node has OpenNebula's database, and otherwise ""."""
         return "yes" * (self.node is self.world.frontend and self.world.cloud.exists)
 
     def note_backup(self, age_s, file):
@@ -334,7 +340,11 @@ _SCRIPT_HANDLERS = {
 
 @lru_cache(maxsize=4096)
 def _parse_script(script):
-    """Return the ``SimulatedShell`` method that handles a script, and its arguments."""
+    """Return the ``SimulatedShell`` method that handles a script, and its arguments.
+
+    Known scripts are tried first, then calls of the roles' scripts. Anything else is parsed as a
+    list of simple commands, each as [operator, argv, redirect target].
+    """
     for pattern, handler in _SCRIPT_HANDLERS.items():
         if match := re.search(pattern, script):
             return handler, match.groups()

@@ -46,29 +46,34 @@ def simulate(*arguments):
 
 @pytest.mark.slow
 def test_first_400_seeds_pass_without_helper_services():
+    """Each seed simulates days of commands and faults on a site, printed as one "life"."""
     assert "400 of 400 lives pass" in (output := simulate(1, 400, "--plain")), output
 
 
 @pytest.mark.slow
 def test_first_100_seeds_pass_with_helper_services():
+    """Each seed simulates days of commands and faults on a site, printed as one "life"."""
     assert "100 of 100 lives pass" in (output := simulate(1, 100)), output
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", REGRESSION_SEEDS)
 def test_regression_seed_passes_without_helper_services(seed):
+    """The simulation run (a "life" in the output) of this seed once found a bug in b2ct."""
     assert "1 of 1 lives pass" in (output := simulate(seed, seed, "--plain")), output
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", REGRESSION_SEEDS_SERVICES)
 def test_regression_seed_passes_with_helper_services(seed):
+    """The simulation run (a "life" in the output) of this seed once found a bug in b2ct."""
     assert "1 of 1 lives pass" in (output := simulate(seed, seed)), output
 
 
 @pytest.mark.fuzz
 @pytest.mark.parametrize("options", [["--plain"], []], ids=["plain", "services"])
 def test_1000_random_seeds_pass(options):
+    """Look for new bugs with simulation runs ("lives" in the output) from a random seed on."""
     first_seed = secrets.randbelow(10**9)
     assert "1000 of 1000 lives pass" in (
         output := simulate(first_seed, first_seed + 999, *options)
@@ -78,10 +83,12 @@ def test_1000_random_seeds_pass(options):
 @pytest.mark.fuzz
 @pytest.mark.parametrize("guard", FAILURE_BY_GUARD)
 def test_simulation_detects_disabled_safety_check(guard):
+    """With one of b2ct's safety checks removed, a seed up to 2000 must fail as expected."""
     assert FAILURE_BY_GUARD[guard] in simulate(1, 2000, "--without", guard, "--plain")
 
 
 @pytest.mark.fuzz
 @pytest.mark.parametrize("guard", FAILURE_BY_SERVICE_GUARD)
 def test_simulation_with_services_detects_disabled_safety_check(guard):
+    """With one of b2ct's safety checks removed, a seed up to 2000 must fail as expected."""
     assert FAILURE_BY_SERVICE_GUARD[guard] in simulate(1, 2000, "--without", guard)

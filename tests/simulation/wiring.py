@@ -216,7 +216,11 @@ class Wiring:
         return {name: f"{name}: {text}" for name, (code, text) in results.items() if code}
 
     def _verify(self, _site, fleet, areas, *_, **__):
-        """Replace ``b2ct verify``: derive the failed checks from the simulated world."""
+        """Replace ``b2ct verify``: derive the failed checks from the simulated world.
+
+        It also notes in ``_is_broken`` whether the site itself is at fault, so that ``_check`` can
+        judge b2ct's reaction. External problems that helper services report do not count.
+        """
         names = [target.name for target in fleet.targets]
         services = self.simulation.services
         unreachable = self._unreachable(names)
@@ -235,7 +239,10 @@ class Wiring:
         return SimpleNamespace(checks=failed, failed=failed)
 
     def _check(self, real_check, running, *arguments):
-        """Let b2ct decide which failures stop a step; record a violation if it decides wrongly."""
+        """Run b2ct's real health check of a step, and record a violation if its verdict is wrong.
+
+        A step must be stopped exactly if the site is really broken, as noted by ``_verify``.
+        """
         problems = real_check(running, *arguments)
         if problems and not self._is_broken:
             self.world.violations.append(
@@ -246,7 +253,11 @@ class Wiring:
         return problems
 
     def _deploy(self, running, stages=(), names=(), *, held=True):
-        """Replace Ansible: apply the stages to the reachable nodes, and return the failures."""
+        """Replace Ansible: apply the stages to the reachable nodes, and return the failures.
+
+        b2ct's real refusal to deploy during an unfinished operation still applies. Nothing is
+        deployed if one of the selected control nodes is unreachable.
+        """
         loaded = site.read_site(self.file)
         self.world.listed = list(loaded.site.nodes)
         unreachable = self._unreachable(names := names or tuple(loaded.site.nodes))
@@ -278,7 +289,10 @@ class Wiring:
         return not failed
 
     def _play(self, running, _playbook, names, _option, tags, *_):
-        """Replace a playbook run with tags: change repository or front-end; return the failures."""
+        """Replace a tagged playbook run, and return the failures.
+
+        Depending on ``tags``, it switches the package repository or installs the front-end.
+        """
         unreachable = self._unreachable(names)
         line = running.site.opennebula.version
         for node in (self.world.nodes[name] for name in names if name not in unreachable):

@@ -85,7 +85,7 @@ class World:
         return bool(self.frontend and "opennebula" in self.frontend.active)
 
     def blame_b2ct(self, violation):
-        """Record a violation, unless a mishap during this step excuses b2ct."""
+        """Record a violation, unless a fault injected during this step excuses b2ct."""
         if not self.is_disturbed:
             self.violations.append(violation)
 
@@ -100,7 +100,11 @@ class World:
         return True
 
     def stop(self, node, unit):
-        """Stop a unit for b2ct; blame b2ct if, while guests run, quorum or the HA pair is lost."""
+        """Stop a unit on b2ct's request.
+
+        While guests run, it is a violation if this breaks the quorum, or if it leaves the HA pair
+        without a running oned.
+        """
         before = self.has_quorum(), self.oned_runs
         node.active.discard(unit)
         self._fail_over()
@@ -118,7 +122,11 @@ class World:
         return 2 * votes > len(self.members) or (votes, len(self.members)) == (1, 2)
 
     def _fail_over(self):
-        """Model Heartbeat: after a start it waits for its peer; an outdated copy never serves."""
+        """Model how Heartbeat chooses the active control node after a unit starts or stops.
+
+        After a cold start, it waits until both nodes are up. A node that was down while its peer
+        was active has an outdated DRBD copy, and cannot take over until both are up again.
+        """
         nodes_up = [node for node in self.control if "heartbeat" in node.active]
         previous = self.active_control
         if len(nodes_up) == 2:

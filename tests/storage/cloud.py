@@ -83,6 +83,11 @@ class SingleVmCloud:
     """Freshly created datastores and images, and the state of the one VM that uses them."""
 
     def __init__(self, storage):
+        """Wipe the hosts, and create the datastores and the two images of the VM.
+
+        ``lcm`` is the VM's LCM_STATE, ``history`` its (host, system datastore) placements, and
+        ``sizes`` the size of each of its disks in MiB.
+        """
         self.storage = storage
         self.lcm = 0
         self.history = [("node1", 0)]
@@ -219,7 +224,12 @@ class SingleVmCloud:
         )
 
     def step(self, action, *arguments, disk=None):
-        """Run a TM script as one_tm.rb does, on a disk or the VM's folder; return its success."""
+        """Run a TM driver script as one_tm.rb does, and return whether it succeeds.
+
+        The script acts on ``disk``, or on the VM's folder if that is None. ``self.fault``, if set,
+        may strike it. Earlier results can be replayed unless Ceph is changed, whose pool cannot be
+        saved.
+        """
         storage = self.storage
         is_image = disk in (COPY, PERSISTENT)
         script = ONE_HOME / "remotes/tm" / (storage.images if is_image else storage.system) / action
@@ -236,7 +246,7 @@ class SingleVmCloud:
         return names.get(disk, self.image_source(disk))
 
     def write(self, offset, byte):
-        """Write a block of one byte value to each disk as the guest would, and expect it there."""
+        """Write a block filled with ``byte`` to each disk as the guest, and update ``contents``."""
         data = bytes([byte]) * BLOCK_BYTES
         for disk, content in self.contents.items():
             self.contents[disk] = overwritten(content, offset, data)

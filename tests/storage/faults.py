@@ -55,7 +55,11 @@ class Fault:
         self.command = ""
 
     def is_failure_point(self, pid, argv):
-        """Return whether the storage has changed since the previous command started."""
+        """Return whether the storage has changed since the previous command started.
+
+        The fingerprint does not cover Ceph, so each ``rbd`` command that may write counts as a
+        change.
+        """
         previous = self.state
         self.state = (hosts.fingerprint(), self.ceph_changes)
         if argv[0].endswith("/rbd") and not _RBD_READ_COMMANDS.intersection(argv):
@@ -127,7 +131,11 @@ def full_disks(free_bytes):
 
 
 def run_or_replay(argv, stdin, fault):
-    """Like :func:`run`, but replay the cached result if the fault cannot strike in this run."""
+    """Like :func:`run`, but restore a cached result if the fault would not strike in this run.
+
+    An undisturbed script thus runs only once from the same storage state. A replay still counts off
+    the script's points of failure. Nothing is cached while the disks are full.
+    """
     if (hosts.LVM / "full").exists():
         return run(argv, stdin, fault)
     if fault and fault.command:

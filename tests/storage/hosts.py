@@ -95,7 +95,10 @@ def _replace_devices(cleanup):
 
 
 def _start_host(host, cleanup):
-    """Create a host's mount namespace with its own datastores; the front-end uses ours."""
+    """Give a host its own mount namespace, with its own datastores and volume links.
+
+    A waiting shell keeps the namespace alive. The front-end uses this process's namespace.
+    """
     pid = os.getpid()
     if host != "front":
         argv = ["unshare", "--mount", "sh", "-c", "echo; read -r end"]
@@ -159,7 +162,10 @@ def _is_empty_folder(path):
 
 
 def fingerprint():
-    """Return a number that changes whenever a file or a volume does. Empty folders do not count."""
+    """Return a number that changes whenever a file or a volume does.
+
+    Empty folders and the drivers' .host, .monitor and .lock files do not count.
+    """
     entries = []
     for path in walk_paths(*MUTABLE_FOLDERS, "lvm"):
         if path.endswith((".host", ".monitor", ".lock")) or _is_empty_folder(path):

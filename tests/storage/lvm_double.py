@@ -32,7 +32,11 @@ def write(path, content):
 
 
 def read_volumes(folder=FOLDER):
-    """Return the slot and the thin pool of each volume, by ``GROUP/NAME``."""
+    """Return the metadata of each volume, by ``GROUP/NAME``.
+
+    ``slot`` numbers its loop device, ``pool`` names its thin pool, if any, and ``skip`` is the
+    activation skip flag.
+    """
     return marshal.loads(read(f"{folder}/volumes"))
 
 
@@ -90,7 +94,10 @@ class LvmCommand:
         return read(f"{FOLDER}/{self.volume(name)['slot']}")
 
     def commit(self, name):
-        """Store the metadata; if nobody holds the group's lock, log the command in ``unlocked``."""
+        """Store the metadata, and check that the driver holds the volume group's lock.
+
+        If nobody holds it, the command is written to the file ``unlocked``, which fails the test.
+        """
         write_volumes(self.volumes)
         group = name.split("/")[0]
         for lock in (f"tm-fs_lvm-{group.split('-')[-1]}.lock", f"tm-onelvm-{group}.lock"):
@@ -168,6 +175,7 @@ class LvmCommand:
             self.activate(name)
 
     def lvchange(self):
+        """Activate (``-ay``) or deactivate (``-an``) volumes, or clear ``skip`` (``-kn``)."""
         for name in self.names:
             volume = self.volume(name)
             if "-ay" in self.options:

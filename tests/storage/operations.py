@@ -43,12 +43,14 @@ class Operation:
         self.cloud = cloud
 
     def leave_out_persistent_disk(self):
+        """Remove the VM's persistent disk, for operations where it would only add cases."""
         del self.cloud.sizes[PERSISTENT]
         del self.cloud.contents[PERSISTENT]
         self.kept = (COPY,)
 
     @staticmethod
     def applies_to(storage):
+        """Return whether this operation is tested on this kind of storage."""
         return True
 
     def prepare(self):
@@ -93,10 +95,15 @@ class Operation:
         assert is_intact, f"image {image_id} has wrong content"
 
     def check_finished(self):
+        """Assert what must hold once the operation has completed or been recovered."""
         self.check_disks()
 
     def leftovers(self):
-        """Return the files, volumes and RBD images that should not exist after the operation."""
+        """Return the files, volumes and RBD images that should not exist after the operation.
+
+        The datastores' own files and the images are always allowed. Unless the VM is terminated, so
+        are its files and volumes, but only at its final location.
+        """
         cloud = self.cloud
         vm_host = "front" if self.is_stored else cloud.host
         allowed = [
@@ -138,6 +145,7 @@ class Deploy(Operation):
         )
 
     def check_interrupted(self):
+        """Assert that both source images are unchanged."""
         for image in (COPY, PERSISTENT):
             self.check_image(image, image_content(image))
 
@@ -176,6 +184,7 @@ class AttachVolatile(Operation):
         )
 
     def recover(self):
+        """Attach the disk again, as the user would after the failure."""
         self.cloud.history.append(("node1", 0))  # each attach adds a history record
         has_succeeded = self.run()
         self.cloud.history.pop()
@@ -214,6 +223,7 @@ class MigrateRolledBack(MigrateCold):
         return storage.system in ("local", "ssh", "fs_lvm_ssh")
 
     def recover(self):
+        """Let the VM write on its old host if its disks are still there, and migrate it again."""
         cloud = self.cloud
         cloud.history.pop()
         if all(map(cloud.read_disk, cloud.sizes)):
@@ -243,6 +253,7 @@ class Relaunch(MigrateCold):
         return storage.system not in ("local", "ssh")
 
     def prepare(self):
+        """Also deactivate the volumes on node1, as the failure of that host would."""
         super().prepare()
         run_on("node1", "find", "/run/host/", "-type", "l", "-delete")
 
@@ -251,6 +262,7 @@ class Relaunch(MigrateCold):
         return super().run()
 
     def leftovers(self):
+        """Ignore the files on node1, which is down and cannot be cleaned up."""
         return [name for name in super().leftovers() if not name.startswith("node1/")]
 
 
@@ -264,6 +276,7 @@ class Undeploy(MigrateCold):
         Operation.prepare(self)
 
     def check_finished(self):
+        """Assert only that each disk has a complete copy, as no guest reads the disks now."""
         self.check_interrupted()
 
 
@@ -308,7 +321,11 @@ class MigrateLive(MigrateCold):
         (RIG / "node1.dev/qemu").touch()
 
     def run(self):
-        """Run premigrate, move the guest (the file ``qemu``), then postmigrate or failmigrate."""
+        """Run premigrate, move the guest, and run postmigrate, or failmigrate after a failure.
+
+        The file ``qemu`` stands for the running guest. The file ``recovered`` shows that a script
+        has called ``one.vm.recover``, which counts as success.
+        """
         cloud = self.cloud
         arguments = ("node1", "node2", cloud.folder)
         (RIG / "recovered").unlink(missing_ok=True)
@@ -342,6 +359,7 @@ class Terminate(Operation):
         )
 
     def check_interrupted(self):
+        """Also assert that the persistent image is entirely old or entirely new."""
         super().check_interrupted()
         self.check_image(PERSISTENT, image_content(PERSISTENT), self.cloud.contents[PERSISTENT])
 
@@ -397,6 +415,7 @@ class SaveAs(Operation):
         return self.cloud.step("cpds", self.disk_location(COPY, self.host), image, -1, disk=COPY)
 
     def recover(self):
+        """Save the disk again, on Ceph after removing the half-written image."""
         if self.cloud.storage.images == "ceph":
             run_on("front", "rbd", "rm", self.cloud.image_source(SAVED_IMAGE), check=False)
         return self.run()
@@ -442,6 +461,7 @@ class Resize(Operation):
         return self.cloud.step("resize", self.disk_location(COPY), 3, disk=COPY)
 
     def check_interrupted(self):
+        """Assert that a copy of the disk is intact, in either its old or its new size."""
         allowed = (self.old_content, self.cloud.contents[COPY])
         is_intact = any(copy in allowed for copy in self.cloud.copies(COPY))
         assert is_intact, "the disk is damaged, or has grown by old data"
@@ -474,6 +494,7 @@ class Snapshot(Operation):
         )
 
     def recover(self):
+        """Take the snapshot again under the next ID, as a new request would."""
         return self.run(snapshot=1)
 
 
@@ -482,6 +503,7 @@ class DeleteSnapshot(Snapshot):
     action = "snap_delete"
 
     def prepare(self):
+        """Take a snapshot, and then write to the disk so that the two differ."""
         super().prepare()
         cloud = self.cloud
         assert cloud.step("snap_create", self.disk_location(self.number), 0, disk=self.number)
@@ -491,7 +513,10 @@ class DeleteSnapshot(Snapshot):
         cloud.write(5 * BLOCK_BYTES, 0xB0)
 
     def recover(self):
-        """If the snapshot is already gone, the script fails, and ``recover --success`` is right."""
+        """Retry the deletion, and return whether it succeeds or the snapshot is already gone.
+
+        In the latter case the script fails, and the admin would use ``recover --success``.
+        """
         return self.run() or not self.has_snapshot()
 
     def has_snapshot(self):
@@ -522,6 +547,7 @@ class RevertPersistent(Revert):
     kept = (COPY,)
 
     def check_finished(self):
+        """Also assert that terminating the VM saves the reverted content to the image."""
         self.check_disks()
         self.run_undisturbed(Terminate)
         self.check_image(PERSISTENT, self.snapshot_content)

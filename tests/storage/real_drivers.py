@@ -53,6 +53,7 @@ class FakeOned:
     """An XML-RPC mock of oned that serves the XML files written by cloud.py."""
 
     def _dispatch(self, method, arguments):
+        """Answer an info call with the object's XML, and note ``one.vm.recover`` in a flag file."""
         object_type = method.split(".")[1]
         if method == "one.vm.recover":
             (RIG / "recovered").touch()
@@ -76,7 +77,10 @@ def start_ceph():
 
 @pytest.fixture(scope="module")
 def case_names(pytestconfig):
-    """Start the hosts and the oned mock; yield the list of cases, whose length is printed."""
+    """Start the hosts and the oned mock, and yield a list for the names of the fault cases.
+
+    The number of cases is printed at the end.
+    """
     names = []
     with hosts.running_hosts(), SimpleXMLRPCServer(("127.0.0.1", 0), logRequests=False) as server:
         server.register_instance(FakeOned())
@@ -131,7 +135,11 @@ class FaultCases:
             repair_hosts()
 
     def check_and_recover(self, name, *, has_succeeded):
-        """Check the disks after a fault, recover unless oned saw a success, and check again."""
+        """Check the disks after a fault, recover as an admin would, and check the result.
+
+        ``has_succeeded`` is what oned was told. A storage state that has already passed with the
+        same outcome is not checked again.
+        """
         print(name)
         self.case_names.append(name)
         operation = self.operation
@@ -174,6 +182,7 @@ def repair_hosts():
 
 @pytest.fixture(scope="module", params=COMBINATIONS)
 def cases(request, case_names):
+    """Return the runner of fault cases for each combination of storage and VM operation."""
     storage, operation_class = request.param
     if storage.images == "ceph":
         start_ceph()
@@ -189,11 +198,13 @@ def test_disks_survive_success_even_if_oned_misses_it(cases, oned_sees_success):
 
 
 def test_disks_survive_kill_at_every_failure_point(cases):
+    """The driver is killed before each command that follows a change, and inside ``rm -rf``."""
     cases.inject_at_each_point(faults.Kill)
     cases.inject_at_each_point(faults.KillDuringRemoval)
 
 
 def test_disks_survive_full_storage(cases):
+    """The operation runs with no free space, and with 192 KiB, so that it fails midway."""
     for free_bytes in (0, 192 << 10):
         with cases.fresh_operation() as operation:
             with faults.full_disks(free_bytes):
@@ -202,5 +213,6 @@ def test_disks_survive_full_storage(cases):
 
 
 def test_disks_survive_unreachable_host_at_every_failure_point(cases):
+    """Each host involved drops out, in turn, before each command that follows a change."""
     for host in cases.operation_class.hosts:
         cases.inject_at_each_point(functools.partial(faults.Unreachable, host))

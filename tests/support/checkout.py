@@ -27,6 +27,7 @@ class Guard:
         self._new_files: list[str] = []
 
     def _untracked(self) -> set[str]:
+        """Return the files that git does not track, including ignored ones but not known caches."""
         if not (self._root / ".git").exists():
             return set()
         argv = ["git", "ls-files", "-z", "--others", *(f"--exclude={cache}" for cache in CACHES)]

@@ -74,7 +74,11 @@ class KeyMaker:
     def make(
         self, name: str, *, expired: bool = False, subkey: bool = False, clock: str | None = None
     ) -> Key:
-        """Generate a key at the time ``clock``; it cannot make signatures dated before that."""
+        """Generate an ed25519 key, optionally at the faked time ``clock``.
+
+        A key cannot make signatures dated before its creation. An ``expired`` key was valid for one
+        day in 2020. With ``subkey``, the primary key only certifies and a subkey signs.
+        """
         clock = "20200101T000000" if expired else clock
         usage = "cert" if subkey else "sign"
         self.gpg(

@@ -23,7 +23,11 @@ _UNRELATED_KEY_COUNT = 7
 
 @contextlib.contextmanager
 def workstation(ssh_config: str) -> Iterator[dict[str, str]]:
-    """Yield the environment variables for b2ct, with this text as the admin's ssh_config."""
+    """Yield the environment of a workstation that was not prepared for b2ct.
+
+    Its locale is not installed, its TMPDIR contains a space, and its SSH agent holds only unrelated
+    keys. ``ssh_config`` is the text of the admin's ssh configuration.
+    """
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         # ssh passes this path on to ProxyJump's shell without quotes, so it has no space.

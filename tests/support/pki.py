@@ -30,6 +30,11 @@ class CertificateHolder:
     """A key and a certificate for /O=Lab/CN=name; without an issuer it is a root CA."""
 
     def __init__(self, name, issuer=None, *extensions, key="user", days=400, ca=False):
+        """Issue a certificate that is valid from 400 days ago until ``days`` from now.
+
+        ``key`` names a cached RSA key, so holders with the same ``key`` share it. ``ca`` makes an
+        intermediate CA.
+        """
         self.key = _rsa_key(key)
         self.name = x509.Name.from_rfc4514_string(f"CN={name},O=Lab")
         signer = issuer or self
@@ -62,8 +67,8 @@ class CertificateHolder:
     ) -> bytes:
         """Return a CRL, signed by this CA, that revokes the given holders.
 
-        The times are in days from now. ``marks`` and ``of_entry`` are (extension,
-        critical) pairs.
+        The times are in days from now. ``marks`` are extensions of the CRL itself, and ``of_entry``
+        extensions of each revoked entry; both are (extension, critical) pairs.
         """
         extensions = [
             x509.Extension(extension.oid, critical, extension) for extension, critical in of_entry
@@ -84,8 +89,9 @@ class CertificateHolder:
     def login(self, user: str, *chain: CertificateHolder, days: float = 1) -> str:
         """Return an X.509 login token like OpenNebula's X509Auth#login_token.
 
-        The claim is signed with RSA's private_encrypt, without a hash. The token carries the
-        certificates of ``chain``, by default this holder's.
+        The claim ``user:expiry`` is signed with RSA's private_encrypt, without a hash, so its PKCS
+        #1 padding is built by hand. The token carries the certificates of ``chain``, by default
+        this holder's.
         """
         claim = f"{user}:{days_from_now(days).timestamp():.0f}".encode()
         key = self.key.private_numbers()

@@ -46,6 +46,7 @@ def start_container() -> None:
 
 
 def main() -> None:
+    """Run this module again inside a test session, then print the type of the root cgroup."""
     write_rootfs()
     session = Session("cgroup-v2")
     session.start()

@@ -58,7 +58,11 @@ class Run:
         self.session.stop()
 
     def stages(self, names: list[str]) -> int:
-        """Run and record each stage with pytest; return the exit code of the first failure."""
+        """Run the named stages in order; stop at the first failure and return its exit code.
+
+        Each stage is the pytest function ``test_NAME``. The file ``passed`` records each success,
+        so that the next run resumes after it.
+        """
         stage_file = Path(__file__).with_name(_STAGE_FILES.get(self.name, "stages.py"))
         for name in names:
             # An ssh killed in the previous stage leaves stderr non-blocking, which Ansible rejects.
@@ -75,6 +79,11 @@ class Run:
 
 
 def main() -> int:
+    """Run the requested or remaining stages of a lab cloud; return the exit code.
+
+    The hidden ``--inside`` is for ``Run``, which calls this module again in the session's
+    namespaces to start or stop the nodes.
+    """
     options = _parse_options()
     variant = VARIANTS[options.variant]
     run = Run(options.variant)

@@ -97,7 +97,11 @@ class LabCloud(StorageLab):
         return ElementTree.fromstring(self.call(method, *arguments))
 
     def id_of(self, pool: str, name: str, *filters: int) -> int:
-        """Return the ID of the object with this name in an OpenNebula pool."""
+        """Return the ID of the object with this name in an OpenNebula pool.
+
+        ``filters`` are the arguments of the pool's ``info`` call: ``-2, -1, -1`` means all owners
+        and all IDs.
+        """
         return int(self.read(f"{pool}.info", *filters).findtext(f"*[NAME='{name}']/ID", ""))
 
     def await_hosts(self) -> None:
@@ -121,6 +125,8 @@ class LabCloud(StorageLab):
         return image_id
 
     def await_image(self, image_id: int) -> None:
+        """Wait until an image is READY; fail at once if it enters the ERROR state."""
+
         def is_ready() -> bool:
             info = self.read("image.info", image_id)
             assert info.findtext("STATE") != _IMAGE_ERROR, info.findtext("TEMPLATE/ERROR")
@@ -129,6 +135,7 @@ class LabCloud(StorageLab):
         until(f"image {image_id} is ready", is_ready)
 
     def delete_image(self, image_id: int) -> None:
+        """Delete an image, and wait until it has left the image pool."""
         self.call("image.delete", image_id)
         pool = partial(self.read, "imagepool.info", -2, -1, -1)
         until(f"image {image_id} is gone", lambda: pool().find(f"*[ID='{image_id}']") is None)

@@ -44,7 +44,11 @@ def _apply_identity(root: Path, file: Path) -> None:
 def start(
     planned: Guest, guest: RunningGuest, image: GuestImage, admin: str, *options: str
 ) -> None:
-    """Start the container of a single-NIC node; ``options`` are passed to podman."""
+    """Start the container of a single-NIC node; ``options`` are passed to podman.
+
+    ``planned`` gives the node's NIC and address, and ``guest`` its folder and SSH port. On the
+    first start, the node's identity is written into its root file system.
+    """
     (nic,) = planned.nics
     is_new = not (guest.folder / "changes").exists()
     root = _mount_root(guest.folder, image)

@@ -46,7 +46,10 @@ test_no_leftovers = stages.test_no_leftovers
 
 @pytest.fixture
 def cloud() -> Iterator[LabCloud]:
-    """Return the cloud, with its storage servers running."""
+    """Return the running cloud in the folder B2CT_TEST_CLOUD, with its storage servers up.
+
+    Once the stage ``copy_to_nfs`` has passed, the site is rewritten to use NFS datastores.
+    """
     folder = Path(os.environ["B2CT_TEST_CLOUD"])
     is_moved = "copy_to_nfs" in lab_nodes.passed(folder)
     variant = VARIANTS[VARIANT_AFTER_MOVE[folder.name] if is_moved else folder.name]
@@ -98,7 +101,10 @@ def test_verify(cloud: LabCloud) -> None:
 
 
 def test_local(cloud: LabCloud) -> None:
-    """A VM on a local datastore goes through its lifecycle without losing data."""
+    """A VM on a local datastore goes through its lifecycle without losing data.
+
+    If the site has Ceph, a live migration with a Ceph disk attached must be refused.
+    """
     lifecycle.reset_cloud(cloud)
     lifecycle.check_lifecycle(cloud, TEMPLATE, "local", unsafe=["ceph"] if cloud.model.ceph else [])
 
@@ -156,12 +162,12 @@ def test_copy_to_nfs(cloud: LabCloud) -> None:
 
 
 def test_deploy_nfs(cloud: LabCloud) -> None:
-    """The site deploys after its datastores were changed from local to NFS."""
+    """The site deploys after the previous stage has moved its local datastores to NFS."""
     cloud.b2ct("deploy")
 
 
 def test_recreate_vm(cloud: LabCloud) -> None:
-    """The saved VM starts on NFS, live-migrates and still has the data from before the move."""
+    """The VM of ``test_save_vm`` starts on NFS, live-migrates and still has its earlier data."""
     cloud.await_hosts()
     for node in cloud.model.nodes:
         cloud.output_of(node, f"rm -rf {DATASTORES}.local")

@@ -74,8 +74,9 @@ def check_lifecycle(
 ) -> None:
     """Attach disks to a VM, then migrate, save, stop, undeploy and terminate it.
 
-    :param driver: that of the system datastore which the scheduler must choose.
-    :param unsafe: the drivers of the disks with which a live migration must be refused.
+    Assert that no write is lost, and that nothing is left on the datastores. ``driver`` is the
+    TM_MAD of the system datastore that the scheduler must choose. While a disk with one of the
+    ``unsafe`` drivers is attached, a live migration must be refused.
     """
     contents_before = _datastore_contents(cloud)
     image_ids = _import_everywhere(cloud)

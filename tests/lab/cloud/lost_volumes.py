@@ -30,7 +30,11 @@ def restore_volumes(cloud: LabCloud, vm: Vm) -> None:
 
 
 def _lose_and_restore(cloud: LabCloud, vm: Vm, image_id: int) -> None:
-    """Remove the logical volumes of a VM and an image, and restore them with b2ct."""
+    """Remove the logical volumes of a VM and an image, and restore them with b2ct.
+
+    Afterwards, no host may have one of their thin pools active, which its ``_tmeta`` device would
+    show.
+    """
     assert cloud.model.san is not None
     volume_group = cloud.model.san.volume_group
     volumes_before = cloud.disks_on_san()

@@ -25,7 +25,11 @@ def ip(command: str) -> None:
 
 
 def with_taps(running: LabDescription) -> LabDescription:
-    """Return a lab whose guests have a tap device for each NIC, named NODE-NIC."""
+    """Return a lab whose guests have a tap device for each NIC, named NODE-NIC.
+
+    The taps replace the multicast sockets in QEMU's arguments. Those echo each frame to its sender,
+    which confuses a host's bridge.
+    """
 
     def use_taps(guest: RunningGuest) -> RunningGuest:
         tap = rf"tap,id=net-\1,ifname={guest.name}-\1,script=no,downscript=no"

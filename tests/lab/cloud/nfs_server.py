@@ -43,7 +43,11 @@ def set_up(cloud: LabCloud) -> None:
 
 
 def mount_on_front_end(cloud: LabCloud, source: str, path: str) -> None:
-    """Mount an export with sshfs until the session ends, unless it is already mounted."""
+    """Mount an export with sshfs until the session ends, unless it is already mounted.
+
+    The front-end is a container whose kernel may lack NFS. sshfs talks to an SFTP server on the NFS
+    node through a socket pair, and the mount has the NFS export's name.
+    """
 
     def is_mounted() -> bool:
         return bool(cloud.answer(FRONT_END, f"findmnt --types fuse.sshfs --mountpoint {path}"))

@@ -76,7 +76,11 @@ def _deep_merge(old: object, new: object) -> object:
 
 
 def write_lab_site(lab: Lab, packages: str, authorities: list[str]) -> Path:
-    """Write the lab's inventory, with package and backup repositories; return its path."""
+    """Write the lab's inventory, with package and backup repositories; return its path.
+
+    ``packages`` is the URL of the OpenNebula packages, and ``authorities`` are the CA certificates
+    for it.
+    """
     inventory = write_inventory(lab.folder, lab.running)
     real.add_repositories(inventory, lab.folder.parent / "backups", packages, authorities)
     return inventory

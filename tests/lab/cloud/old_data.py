@@ -17,7 +17,11 @@ _RESIZED_MIB = 8
 
 
 def no_old_data(cloud: LabCloud) -> None:
-    """New disks contain neither old data of the LUN nor data of a deleted VM."""
+    """New disks contain neither old data of the LUN nor data of a deleted VM.
+
+    The free space is first filled with ``MARKER``. The first VM also fills a persistent disk with
+    it, and the second VM's disks reuse that space.
+    """
     cloud.await_hosts()
     _assert_used_lun(cloud)
     _mark_free_extents(cloud)
@@ -77,7 +81,11 @@ def _mark_free_extents(cloud: LabCloud) -> None:
 
 
 def _start_with_clean_disks(cloud: LabCloud, disks: dict[str, str]) -> Vm:
-    """Start a VM, grow its datablock, and assert that the disks hold only their image's text."""
+    """Start a VM with these disks, grow its datablock, and assert that none shows old data.
+
+    ``disks`` maps a name to the disk's attributes. Each disk must hold only zeros, apart from the
+    text of the image behind "sparse" and "grown".
+    """
     devices = {name: f"vd{letter}" for name, letter in zip(disks, "bcdef", strict=False)}
     lines = [f"DISK=[{disks[name]},TARGET={device}]" for name, device in devices.items()]
     vm = Vm.start(cloud, "new-disks", "\n".join([f"DISK=[IMAGE={TEMPLATE}]", *lines]))

@@ -66,7 +66,7 @@ def vm(cloud: LabCloud) -> Vm:
 
 
 def test_deploy(cloud: LabCloud) -> None:
-    """The site deploys; the SAN's disks are then saved as the baseline for later stages."""
+    """The site deploys. The list of its disks on the SAN is saved for ``test_no_leftovers``."""
     if cloud.model.rocci.enabled:
         add_rocci()
     cloud.b2ct("deploy")
@@ -99,7 +99,10 @@ def test_boot(cloud: LabCloud, vm: Vm) -> None:
 
 
 def test_occi(cloud: LabCloud) -> None:
-    """A user creates a VM through OCCI, logs in to it, and fetches a file through squid."""
+    """A user creates a VM through OCCI, logs in to it, and fetches a file through squid.
+
+    The web server must not see the VM's own address, which shows that the proxy was used.
+    """
     content = secrets.token_hex(16)
     clients = []
 
@@ -123,7 +126,10 @@ def test_occi(cloud: LabCloud) -> None:
 
 
 def migrate_while_writing(cloud: LabCloud, vm: Vm, *options: str) -> None:
-    """Request a migration while the guest writes; assert no reboot and no lost write."""
+    """Request a migration while the guest writes; assert no reboot and no lost write.
+
+    The caller checks whether the VM has moved, as the migration may be refused.
+    """
     with BeaconListener(vm) as beacons, vm.writing():
         cloud.cli(f"onevm migrate {' '.join(options)} {vm.id} {vm.other_host_id()}")
         vm.await_state(RUNNING)
@@ -151,7 +157,8 @@ def test_live_migration_is_refused(cloud: LabCloud, vm: Vm) -> None:
 def test_thin_volumes_need_the_guard(cloud: LabCloud) -> None:
     """Without the storage guard, a live migration on thin volumes loses writes.
 
-    This also proves that the records can detect a loss.
+    The guard is b2ct's wrapper around the storage drivers, which refuses such a migration. It is
+    replaced by ``env`` here. The test also proves that ``lost_records`` can detect a loss.
     """
     vm = Vm.start(cloud, "unguarded")
     source = vm.host()
@@ -201,7 +208,10 @@ def test_front_end_power_cut(cloud: LabCloud, vm: Vm) -> None:
 
 
 def test_host_power_cut(cloud: LabCloud, vm: Vm) -> None:
-    """When its host loses power, the VM restarts exactly once and loses no synced write."""
+    """When its host loses power, the VM restarts exactly once and loses no synced write.
+
+    The guest sends beacons with its boot ID. A count of 2 means the original boot and one restart.
+    """
     host = vm.host()
     history_seq_path = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
     seq_before = vm.info_text(history_seq_path)
@@ -278,15 +288,18 @@ def test_terminate_undeployed(cloud: LabCloud, vm: Vm) -> None:
 
 
 def test_no_leftovers(cloud: LabCloud, vm: Vm) -> None:
-    """After all VMs and images are deleted, the SAN holds the same disks as after deploy."""
+    """After all VMs and images are deleted, the SAN holds the same disks as after deploy.
+
+    Before that, a backup with an undeployed VM must omit nothing.
+    """
     vm.act("undeploy-hard", UNDEPLOYED)
     omitted = [line for line in cloud.backup().splitlines() if "not saved" in line]
     assert omitted == []
     # Failed stages may have left other VMs and images behind.
     for remaining in Vm.all(cloud):
         remaining.act("terminate-hard", DONE)
-    for image_id in cloud.read("imagepool.info", -2, -1, -1):
-        if image_id.findtext("NAME") != TEMPLATE:
-            cloud.delete_image(int(image_id.findtext("ID", "")))
+    for image in cloud.read("imagepool.info", -2, -1, -1):
+        if image.findtext("NAME") != TEMPLATE:
+            cloud.delete_image(int(image.findtext("ID", "")))
     assert cloud.disks_on_san() == (cloud.folder / "disks-without-vms").read_text().split()
     cloud.b2ct("verify")

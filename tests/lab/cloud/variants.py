@@ -135,6 +135,7 @@ def _use_volume_group(site: SiteData, datastores: dict[str, Any]) -> None:
 
 
 def _use_lvm(site: SiteData) -> None:
+    """Put the site's datastores on the SAN with OpenNebula's ``lvm`` driver."""
     datastores = {
         "san_images": {"ds_mad": "lvm"},
         "san_system": {"type": "system", "tm_mad": "lvm"},

@@ -155,7 +155,11 @@ class Vm:
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        """Have the guest write numbered records to its system disk during the block."""
+        """Have the guest write numbered records to its system disk during the block.
+
+        The guest reports each record once it is synced, so that ``lost_records`` can later find the
+        missing ones.
+        """
         # The previous writer may have synced one more record than it reported.
         first_record = max(self.acknowledged(), default=-2) + 2
         with _WRITER_SCRIPT.open() as script, self._acknowledged_file.open("a") as acknowledged_log:
@@ -211,7 +215,11 @@ class BeaconListener:
         until("the VM sends beacons", lambda: len(self._received) >= expected)
 
     def boot_count(self) -> int:
-        """Return the number of boots seen; two simultaneous copies of the VM give a high count."""
+        """Return the number of boots seen; two simultaneous copies of the VM give a high count.
+
+        A beacon is (boot ID, sequence number). Each change of the boot ID counts, and so does each
+        duplicate beacon, which a copy left by a migration would send.
+        """
         self.await_more()
         boots = [boot for boot, _ in groupby(self._received, key=lambda beacon: beacon[0])]
         repeated = len(self._received) - len(set(self._received))

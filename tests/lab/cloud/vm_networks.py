@@ -89,7 +89,11 @@ def _await_pings(sender: Vm, receiver: Vm) -> None:
 
 
 def _expected_frames(sender: Vm, receiver: Vm) -> dict[str, set[tuple[str, str]]]:
-    """Return, for each frame label, the (NIC, tags) on which the receiver must see it."""
+    """Return, for each frame label, the (NIC, tags) on which the receiver must see it.
+
+    A label names the frame's origin: "switch" or "VMID-NETWORK". The receiver must not see its own
+    frames. Only the trunk network passes a tag, that of the guest VLAN.
+    """
     expected = {"switch": {(_DEVICES["service"], frames.UNTAGGED)}}
     for network, device in _DEVICES.items():
         expected[f"{receiver.id}-{network}"] = set()
@@ -110,7 +114,11 @@ def _send_frames(program: Path, vms: list[Vm]) -> None:
 
 
 def _check_traffic(cloud: LabCloud, vms: list[Vm]) -> None:
-    """Assert that each NIC reaches only its peer on the same network, with any VLAN tags."""
+    """Assert that each NIC reaches only its peer on the same network, with any VLAN tags.
+
+    Each VM and the lab's switch send labelled frames, and log what they receive. Sending is
+    repeated until all allowed frames have arrived. Any other frame is a leak.
+    """
     _await_pings(*vms)
     program = cloud.folder / "frames"
     switch_log = cloud.folder / "frames-switch.log"
@@ -180,7 +188,10 @@ def nic_migration(cloud: LabCloud) -> None:
 
 
 def redeploy(cloud: LabCloud) -> None:
-    """Rerunning the base, network and opennebula stages does not disturb VM traffic."""
+    """Rerunning the base, network and opennebula stages does not disturb VM traffic.
+
+    The roles of a stage selected with ``--stage`` run even if nothing has changed.
+    """
     vms = _two_vms(cloud)
     cloud.b2ct("deploy", HOSTS[0], "--stage=base", "--stage=network")
     cloud.b2ct("deploy", cloud.front_end(), "--stage=opennebula")

@@ -65,7 +65,10 @@ def _worker_vms() -> list[ElementTree.Element]:
 
 
 def _boot_worker(name: str) -> None:
-    """Wait until Slurm has requested this VM, then start it as a container."""
+    """Wait until Slurm has requested this VM, then start it as a container.
+
+    The mock OpenNebula boots no VMs, so the container gets the VM's context instead.
+    """
 
     def contexts() -> list[ElementTree.Element]:
         path = f"TEMPLATE/CONTEXT[SET_HOSTNAME='{name}']"

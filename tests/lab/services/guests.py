@@ -42,7 +42,7 @@ class GuestVm:
 
     @property
     def verdict(self) -> str:
-        """The VM's quarantine state, from its ``B2CT_JAIL`` attribute."""
+        """The VM's quarantine state: it starts with "shut" if quarantined, "free" if released."""
         return self.info_text("USER_TEMPLATE/B2CT_JAIL")
 
     def boot(self) -> None:
@@ -73,7 +73,10 @@ class GuestVm:
         return json.loads(run_on(HYPERVISOR, self._agent_command(name, arguments)))["return"]
 
     def sh(self, script: str) -> str:
-        """Run a script through the guest agent; return its output, whatever its exit code."""
+        """Run a script through the guest agent; return its output, whatever its exit code.
+
+        This needs no network, so it also works in quarantine.
+        """
         command = {"path": "/bin/sh", "arg": ["-c", script], "capture-output": True}
         process = self._ask_agent("guest-exec", command)
         status: dict[str, Any] = {}

@@ -87,14 +87,17 @@ def create_template() -> None:
 
 
 def create_vms() -> None:
-    """Create two VMs with the host disabled, so they stay pending and unchecked for now."""
+    """Create two VMs. The host is disabled, so they stay pending and unchecked until they boot."""
     call("host.status", 0, _HOST_DISABLED, user="oneadmin")
     assert call("template.instantiate", 0, "se01", False, "", False) == RELEASED.id
     clients.run_instance(uses.EC2_CLIENT_TOKEN)
 
 
 def boot_guests() -> None:
-    """Boot both VMs; one has a forbidden port open and so stays in quarantine."""
+    """Boot both VMs; one has a forbidden port open and so stays in quarantine.
+
+    The other opens the same port only after its release, so any second check would fail it.
+    """
     RELEASED.boot()
     QUARANTINED.boot()
     QUARANTINED.open_forbidden_port()

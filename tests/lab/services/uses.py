@@ -89,7 +89,10 @@ def check_marketplace() -> None:
 
 
 def check_costs(active: str) -> None:
-    """Wait until this node has counted usage, and the cost has grown since the last call."""
+    """Wait until the active node has counted usage since it took over, and the cost has grown.
+
+    The file ``cost`` keeps the total of the previous call, which a failover must never reduce.
+    """
     started_at = run_on(active, "stat --format=%Y /run/b2ct-jail/started")
     cost_file = FOLDER / "cost"
     previous_cost = Decimal(cost_file.read_text() if cost_file.exists() else 0)
@@ -116,7 +119,9 @@ def check_api_filter() -> None:
 def check_local_ports(node: str) -> None:
     """Check that an unprivileged local user cannot reach OpenNebula's internal ports.
 
-    Only the real oned listens on its event port, so socat stands in for it, also on the standby.
+    Only the real oned listens on its event port, so socat replaces it, also on the standby.
+    ``knock`` prints the reachable sockets, and ``route`` prints why a call would bypass the API
+    guard.
     """
     run_on(node, "systemd-run --collect -u events socat TCP-LISTEN:2101,fork,reuseaddr /dev/null")
     run_on(node, "socat -u /dev/null TCP:127.0.0.1:2101,retry=60")

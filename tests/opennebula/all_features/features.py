@@ -70,7 +70,10 @@ def apel_record() -> dict[str, str]:
 
 
 def secrets_reach_the_same_guest() -> None:
-    """The VM se01 has not been recreated, and gets its secret again after it is deleted."""
+    """Assert that the VM se01 has not restarted, and gets a deleted secret again.
+
+    The scenario has created /run/first-boot in the guest, which a restart would remove.
+    """
     guest = vm_named("se01")
     result = guest.ssh("test -e /run/first-boot && rm -f /run/secrets/.ready /run/secrets/*")
     assert result.returncode == 0, result.stderr
@@ -79,7 +82,10 @@ def secrets_reach_the_same_guest() -> None:
 
 
 def quarantine_remembers() -> None:
-    """Each VM keeps its quarantine state; scans now fail, so this relies on stored results."""
+    """Assert that se01 is still released from quarantine, and the EC2 instance is not.
+
+    No scan passes any more at this point, so only the stored result keeps se01 released.
+    """
     guest = vm_named("se01")
     suspect = ec2_instance()
     assert guest.is_released()
@@ -89,6 +95,7 @@ def quarantine_remembers() -> None:
 
 
 def ec2_has_the_key_pair() -> None:
+    """Assert that the EC2 gateway still lists the key pair that the scenario gave anna."""
     assert [key["KeyName"] for key in ec2("anna").describe_key_pairs()["KeyPairs"]] == ["laptop"]
 
 
@@ -120,6 +127,7 @@ def endorsed_image_is_the_signed_one() -> None:
 
 
 def ldap_and_x509_users_log_in() -> None:
+    """Assert that grace logs in with her LDAP password, and emmy with her certificate."""
     login = "echo grace:word-of-grace >/tmp/grace; ONE_AUTH=/tmp/grace"
     assert "physics" in run_on("control1", f"{login} {THROUGH_FILTER} oneuser show")
     for file in ("emmy.pem", "emmy.key"):
@@ -132,7 +140,10 @@ def ldap_and_x509_users_log_in() -> None:
 
 
 def bans_hold() -> None:
-    """The banned OpenNebula user is still disabled, and banned grid users are rejected."""
+    """Assert that the banned OpenNebula user eve is disabled, and grid bans still apply.
+
+    Of the grid users, mallory and trudy are banned, and pilot is not.
+    """
     assert list_pool("user").findtext("USER[NAME='eve']/ENABLED") == "0"
     statuses = {name: Submitter(sub=name).status() for name in ("pilot", "mallory", "trudy")}
     assert statuses == {"pilot": "200", "mallory": "403", "trudy": "403"}
@@ -155,6 +166,10 @@ def home_is_closed_to_grid_jobs() -> None:
 
 
 def costs_and_remote_hours_are_kept() -> None:
+    """Assert that `b2ct usage` reports at least what it reported before the backup.
+
+    This covers the total cost, and the hours of remote workers (``abroad`` in the report).
+    """
     saved = json.loads(SAVED_USAGE.read_text())
     current = usage_report()
     assert Decimal(current["total"]["cost"]) >= Decimal(saved["total"]["cost"]) > 0
@@ -170,6 +185,7 @@ def apel_gets_the_same_vm() -> None:
 
 
 def occi_lists_a_template() -> None:
+    """Assert that rOCCI-server offers the user ``tenant`` the VM template of that name."""
     template_id = list_pool("template").findtext("*[NAME='tenant']/ID")
     request = ("--user", "tenant:password-of-tenant", "--header", "Accept: text/plain")
     assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONTEND_IP}:11443/-/")

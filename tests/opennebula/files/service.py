@@ -61,7 +61,11 @@ def serveradmin_hash():
 
 
 def serveradmin_token(name, password_hash=None):
-    """Return the credentials with which serveradmin acts on behalf of the named user."""
+    """Return the credentials with which serveradmin acts on behalf of the named user.
+
+    The token holds both names and an expiry time 30 minutes ahead. It is encrypted with a key taken
+    from serveradmin's password hash.
+    """
     password_hash = password_hash or serveradmin_hash()
     claim = "serveradmin:%s:" % name
     argv = ["openssl", "enc", "-aes-256-cbc", "-a", "-A", "-K", password_hash[:32].encode().hex()]
@@ -144,6 +148,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     do_GET = do_HEAD = do_POST = do_PUT = answer  # noqa: N815
 
     def basic_credentials(self):
+        """Return ``user:password`` from the HTTP Basic header, or None if there is none."""
         scheme, _, encoded = self.headers.get("Authorization", "").partition(" ")
         return base64.b64decode(encoded).decode() if scheme == "Basic" else None
 

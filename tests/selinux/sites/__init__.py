@@ -61,7 +61,10 @@ def _settle_pair(lab: Lab) -> None:
 
 
 def _use_pair(lab: Lab) -> None:
-    """Break the replication, so that the kernel starts DRBD's handlers; then switch over."""
+    """Break DRBD's replication so that the kernel runs its handlers, then switch over.
+
+    The fence handler adds a Pacemaker constraint, which must disappear after reconnecting.
+    """
     is_control1_primary = "ro:Primary/" in run_on_node(lab, "control1", "cat /proc/drbd")
     standby = "control2" if is_control1_primary else "control1"
     query_constraints = "rules=$(cibadmin --query --scope constraints) &&"

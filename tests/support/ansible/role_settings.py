@@ -41,7 +41,11 @@ WRITERS |= {
 
 @cache
 def source(name: str) -> tuple[str, dict[str, Any]]:
-    """Return the template of /etc/b2ct/NAME.json, and the variables of its role and task."""
+    """Return (template of /etc/b2ct/NAME.json, variables of the role and task that write it).
+
+    The task either sets up the helper service NAME through the role companion, or has the file as
+    its ``dest``. The role's variables come from its defaults and vars.
+    """
     role, task_file = WRITERS[name]
     variables = {}
     for file in sorted((ROLES / role).glob("[dv]*s/main.yml")):

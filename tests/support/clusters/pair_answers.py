@@ -14,7 +14,11 @@ def unit_properties(active: str, boot: str = "disabled", load: str = "loaded") -
 
 
 def answer(active: bool, engine: dict[str, str] = HEARTBEAT, **parts: str) -> CommandResult:
-    """Return the status output of a healthy node; ``parts`` replaces sections of it."""
+    """Return the status output of a healthy node of an HA pair, active or standby.
+
+    The output consists of sections that start with "@@NAME". ``engine`` has those of the cluster
+    manager, and ``parts`` replaces any section, with "_" for a space in its name.
+    """
     services = [unit_properties("active" if active else "inactive")] * len(UNITS)
     role = "Primary/Secondary" if active else "Secondary/Primary"
     sections = {

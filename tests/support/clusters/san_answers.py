@@ -63,7 +63,11 @@ def member(
     group: str = "",
     mount: str = "gfs2",
 ) -> CommandResult:
-    """Return the SAN status output of a member of the example site; healthy by default."""
+    """Return the SAN status output of a member of the example site; healthy by default.
+
+    ``group`` is the line of the volume group. ``mount`` and ``options`` are the file system's type
+    and mount options, and ``used`` is its use out of 1,000,000.
+    """
     group = group or SHARED.format(cluster=CLUSTER.name)
     return CommandResult(
         0,

@@ -26,7 +26,11 @@ def member(
     slots: str = SLOTS,
     disk: str = f"@@disk {DISK}\n",
 ) -> CommandResult:
-    """Return a member's SBD status output; the defaults describe a healthy member."""
+    """Return a member's SBD status output; the defaults describe a healthy member.
+
+    ``state`` is that of the sbd service, ``held`` the watchdog that it has open, and ``dogs`` the
+    list of watchdogs. An empty ``disk`` leaves out the SBD disk with its header and slots.
+    """
     body = f"{header}{slots}" if disk else ""
     text = f"@@state\n{state}\n@@held\n{held}\n@@watchdogs\n{dogs}{disk}{body}"
     # Strip trailing whitespace as Members.run does, including the tab after the last slot.

@@ -101,7 +101,11 @@ def clear_role_caches() -> None:
 
 @pytest.fixture
 def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Replace the real playbooks and roles with harmless ones, because they run on localhost."""
+    """Replace the real playbooks and roles with harmless ones, and yield the playbooks' folder.
+
+    The tests deploy to localhost, so all state, locks and receipts are redirected to ``tmp_path``
+    too. Receipts are the records on a node of which roles have run there.
+    """
     folder = tmp_path / "playbooks"
     folder.mkdir()
     for stage in STAGES:

@@ -102,7 +102,7 @@ class Node:
         self.start("squid.service")
 
     def shadow(self, name: str) -> tuple[str, str]:
-        """Return the password of an account, and the day on which it expires."""
+        """Return an account's password hash and expiry day, from the node's /etc/shadow."""
         rows = (line.split(":") for line in self.read("etc/shadow").splitlines())
         return next((row[1], row[7]) for row in rows if row[0] == name)
 

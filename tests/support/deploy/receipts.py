@@ -23,15 +23,18 @@ EXTRA_SETTINGS = "cvmfs:\n  clients: [hypervisor]\ntls: {days: 90}\n"
 
 
 def request_in(command: str) -> Any:
-    """Return the JSON request at the end of a command. shlex is too slow for all of it."""
+    """Return the JSON request that is the last argument of a shell command.
+
+    Only that argument is split, because shlex is too slow for the long program before it.
+    """
     (request,) = shlex.split(command[command.rindex(""" '{"file": """) :])
     return json.loads(request)
 
 
 class ReceiptHosts(RemoteHosts):
-    """Fake hosts that only store receipts.
+    """Fake hosts that only store receipts, the records of which roles have run on them.
 
-    ``changed`` overrides parts of a host's response; the value None makes the host unreachable.
+    ``changed`` overrides parts of a host's response. The value None makes the host unreachable.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -46,6 +49,7 @@ class ReceiptHosts(RemoteHosts):
     def run_each(
         self, commands: Mapping[str, str], timeout_s: float = ANSWER_S
     ) -> dict[str, CommandResult]:
+        """Handle each host's receipts request in this process, with one local file per host."""
         results = {}
         for name, command in commands.items():
             request = request_in(command)
@@ -77,7 +81,10 @@ def nothing_fails(roles: object) -> Mapping[tuple[str, str], str]:
 
 
 def deploy(hosts: ReceiptHosts, site: Fleet, *files: str) -> None:
-    """Record receipts for a successful run of all roles; the role squid manages ``files``."""
+    """Record receipts for a successful run of all roles, without running any.
+
+    ``files`` are recorded as the files that the role squid manages on cache1.
+    """
     receipts = Receipts(hosts, site, b"key")
     all_roles = receipts.all_roles(STAGES)
     assert receipts.begin(all_roles)[1] == {}

@@ -81,7 +81,11 @@ class Node:
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """Yield a real sshd on loopback, with the users ada (sudo password) and bob (none)."""
+    """Yield a real sshd on loopback, with two admins: ada needs a sudo password, and bob does not.
+
+    It runs in its own mount namespace. The keys other0 to other6 are spare ones for ssh
+    configurations.
+    """
     folder = tmp_path_factory.mktemp("node")
     for name in ("host", "site key", *(f"other{index}" for index in range(7))):
         keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / name]

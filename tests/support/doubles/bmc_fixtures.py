@@ -93,10 +93,11 @@ class BmcSite:
         (self.site / "vault.yml").write_bytes(VaultLib().encrypt(json.dumps(variables), secret))
 
     def system(self, host: str, node: str = "", kickstart: str = "old", *programs: str) -> Path:
-        """Make a fake running system reachable at the address of ``host``; return its root.
+        """Make a fake running system reachable at the address of ``host``, and return its root.
 
-        ``node`` is the name under which b2ct installed that system; it is empty for a foreign
-        system.
+        ``node`` is the name under which b2ct installed it, or empty for a foreign system.
+        ``kickstart`` is the recorded checksum: any but "old" means a new installation, with an
+        unknown ssh host key. ``programs`` are further running processes.
         """
         root = self.folder / "nodes" / host
         shutil.rmtree(root, ignore_errors=True)

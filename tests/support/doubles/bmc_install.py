@@ -17,9 +17,10 @@ def resets(bmc_site: BmcSite) -> list[str]:
 
 
 def watch_insertions(bmc_site: BmcSite, then=lambda _, respond: respond()) -> list[str]:
-    """Return a list that fills with the URL of each ISO that is inserted.
+    """Return a list that fills with the URL of each ISO that is inserted into a BMC's drive.
 
-    ``then`` produces the response to every request, like the BMCs' ``change`` hook.
+    ``then`` produces every response. It gets the request, and a function that returns the normal
+    response.
     """
     iso_urls: list[str] = []
 

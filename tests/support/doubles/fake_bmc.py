@@ -99,6 +99,7 @@ def emulated_bmcs(folder: Path, macs: Mapping[str, str]) -> Iterator[EmulatedBmc
     power_states = dict.fromkeys(macs, "Off")
 
     def on_notification(_: object, system: dict) -> None:
+        """Call ``on_power`` when a server's power state has changed, with its boot CD if any."""
         name = system["name"]
         state = system["power_state"]
         if power_states[name] != state:

@@ -25,7 +25,10 @@ def failures(check: Callable[..., None], cases: Iterable[str], *check_args: obje
 def run_with_fake_programs(
     command: str, folder: Path, programs: Mapping[str, str]
 ) -> CommandResult:
-    """Run a shell command with ``programs``, by name, installed as fake scripts in PATH."""
+    """Run a shell command that must succeed, with fake programs first in PATH.
+
+    ``programs`` maps each name to a shell script, which is written into ``folder``.
+    """
     for name, script in programs.items():
         (folder / name).write_text(f"#!/bin/sh\n{script}\n")
         (folder / name).chmod(0o755)

@@ -118,7 +118,11 @@ def render_role_file(role: str, name: str, values: dict) -> str:
 
 
 def worker_files(values: dict, **placeholders: str) -> dict[str, str]:
-    """Return the cloud-init files, by path, of a worker in the first remote cloud."""
+    """Return the cloud-init files, by path, of a worker in the first remote cloud.
+
+    ``values`` are the control node's variables. Each ``@name@`` in the files is replaced by the
+    keyword argument of that name.
+    """
     text = render_role_file(
         "batch", "worker.cloud-config", values | {"item": values["batch_clouds"][0]}
     )

@@ -98,6 +98,7 @@ class VmSshServers:
             self._stop(vm["id"])
 
     def _start(self, vm: dict[str, Any]) -> None:
+        """Start an sshd on the VM's IP address that accepts the SSH keys of its CONTEXT."""
         vm_id = vm["id"]
         keys = attrs.get(vm["machine"], "CONTEXT")["SSH_PUBLIC_KEY"]
         (self._folder / f"{vm_id}.keys").write_text(f"{keys}\n" if self.take_keys else "")

@@ -29,6 +29,7 @@ def isolated_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
 
 @pytest.fixture(scope="session")
 def key_maker() -> Iterator[KeyMaker]:
+    """A generator of OpenPGP test keys, shared by the session."""
     instance = KeyMaker()
     yield instance
     instance.close()
@@ -36,11 +37,13 @@ def key_maker() -> Iterator[KeyMaker]:
 
 @pytest.fixture(scope="session")
 def vendor_key(key_maker: KeyMaker) -> Key:
+    """The key with which the fake download site signs its checksum files."""
     return key_maker.make("Vendor <vendor@example.org>", clock="20240101T000000")
 
 
 @pytest.fixture(scope="session")
 def stranger_key(key_maker: KeyMaker) -> Key:
+    """A valid signing key that is not the download site's."""
     return key_maker.make("Stranger <stranger@example.org>")
 
 

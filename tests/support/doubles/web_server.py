@@ -19,6 +19,9 @@ class Resource:
     Each response consumes the next item of these lists: ``statuses`` (a status to send instead of
     the file), ``truncate`` (the bytes to send before hanging up) and ``bodies`` (content to send
     instead of ``body``).
+
+    ``shift_range`` falsifies the start in Content-Range by that many bytes, and ``announce`` is a
+    false Content-Length to send.
     """
 
     body: bytes = b""
@@ -51,7 +54,7 @@ class LoggedRequest:
 
 
 class WebServer:
-    """``files`` maps paths to resources; ``asked`` logs the requests."""
+    """The test's handle on the server: ``files`` has what it serves, ``asked`` the requests."""
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -59,12 +62,16 @@ class WebServer:
         self.asked: list[LoggedRequest] = []
 
     def put(self, path: str, body: bytes, **habits: object) -> Resource:
+        """Serve ``body`` at ``path``; ``habits`` are ``Resource`` fields, such as its faults."""
         self.files[path] = Resource(body, **habits)  # type: ignore[arg-type]
         return self.files[path]
 
 
 def _handler_class(server_slot: list[WebServer]) -> type[BaseHTTPRequestHandler]:
-    """Return a request handler class that serves the files of ``server_slot[0]``."""
+    """Return a request handler class that serves the files of ``server_slot[0]``.
+
+    The list is filled later, because the server's URL is known only once its port is bound.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"

@@ -28,7 +28,9 @@ _MOVED_METADATA_OFFSET = 6 * CHUNK_SECTORS * 512 - 512
 def physical_volume(group: str, *tags: str, site: str = "example") -> bytes:
     """Return the first bytes of a physical volume in the volume group ``group``.
 
-    The metadata lies far into its ring buffer, as it does after many changes.
+    A volume that lvm2 created is patched with the group name, the site name and further ``tags``.
+    Its metadata is moved far into the ring buffer, where it lies after many changes, and the offset
+    in the metadata area header (at byte 4096) is updated.
     """
     data = bytearray(real_pv()[: 8 * CHUNK_SECTORS * 512])
     metadata = bytes(data[_METADATA_OFFSET : _METADATA_OFFSET + 1024]).replace(
@@ -46,7 +48,12 @@ def physical_volume(group: str, *tags: str, site: str = "example") -> bytes:
 def raid_members(
     name: str, level: int, content: bytes, *, events: Sequence[int] = (9,) * 4
 ) -> list[bytes]:
-    """Return the first bytes of each member: two for RAID 1, else four. Parity stays empty."""
+    """Return the first bytes of each member disk of an md array that holds ``content``.
+
+    RAID 1 has two members, and the other levels four. Parity stays empty. Each member has a version
+    1.2 superblock at 4 KiB, with its event count from ``events``; a lower count makes a member
+    stale.
+    """
     member_count = 2 if level == 1 else 4
     chunk_bytes = CHUNK_SECTORS * 512
     images = []

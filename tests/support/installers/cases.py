@@ -40,7 +40,11 @@ def example_values() -> dict:
 
 @cache
 def example_site_on(release: str) -> Site:
-    """Return the example site with every node on ``release``, adjusted to what it supports."""
+    """Return the example site with every node on ``release``, adjusted to what it supports.
+
+    It also gets an extra package and repository. EL 8 gets the older OpenNebula 6.10, and CentOS 6
+    an HTTP mirror.
+    """
     site_data = copy.deepcopy(example_values())
     site_data["install"]["release"] = release
     site_data["install"]["allow_legacy"] = True

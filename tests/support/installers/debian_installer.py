@@ -42,6 +42,11 @@ class FakeDebianInstaller:
     """The Debian installer's files and programs on a fake server."""
 
     def __init__(self, server, rendered, shell):
+        """Put the rendered preseed, the installer's folders and stub programs on the server.
+
+        The stubs save the debconf answers in the file ``given``, and the script sent to chroot in
+        ``inside``. wget always fails with a network error.
+        """
         self.server = server
         self.shell = shell
         self.rendered = rendered
@@ -71,7 +76,10 @@ class FakeDebianInstaller:
         assert self.server.finish() == 0, self.server.log()
 
     def debconf_selections(self):
-        """Return the answers that the script passed to debconf-set-selections, or None."""
+        """Return the answers that the script passed to debconf-set-selections, or None.
+
+        The stub of that program saves them in the file ``given``; None means that it was never run.
+        """
         path = self.server.root / "given"
         return path.read_text() if path.exists() else None
 

@@ -31,9 +31,11 @@ class InstallerDialog:
             self.console.expect_exact(text)
 
     def role(self, answer=""):
+        """Answer the menu of node roles, whose default is entry 2."""
         self("Number [2]: ", answer)
 
     def name(self, answer=""):
+        """Answer the prompt for the host name."""
         self("Host name (without .cloud.example.org) [", answer)
 
     def network(self, nic="", method=""):
@@ -42,6 +44,7 @@ class InstallerDialog:
         self("Number [1]: ", method)
 
     def disk(self, answer=""):
+        """Answer the menu of disks to install on."""
         self.expect_output("Disk to install on:")
         self("Number [", answer)
 

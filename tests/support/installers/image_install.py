@@ -47,7 +47,11 @@ SECOND_SERVER_YAML = """\
 
 @dataclass(frozen=True)
 class QemuServer:
-    """A QEMU server with the site's USB key, and a decoy disk ahead of its target disk."""
+    """A QEMU server with the site's USB key, and a decoy disk ahead of its target disk.
+
+    The decoy is ``wrong.img`` and the target ``right.img``. ``blank=False`` keeps the disks that
+    are already in ``folder``.
+    """
 
     folder: Path
     firmware: Firmware

@@ -81,7 +81,11 @@ ln -sf {device} {root}/dev/nvme0n1p3
 
 
 def preseed_keeping_images(erase="b2ct", volumes=None, **changes):
-    """Render the preseed of a site whose hypervisors keep their ``images`` volume."""
+    """Render the preseed of a site whose hypervisors keep their ``images`` volume.
+
+    ``erase`` is the disk's erase policy, ``volumes`` adds or replaces volumes, and ``changes``
+    override other settings, as in ``install__ask_timeout=60``.
+    """
     disk = {"rule": {"type": "nvme", "min_size": "900GB"}, "erase": erase}
     return render_preseed(
         hardware__hypervisor__volumes=VOLUMES | (volumes or {}),
@@ -91,7 +95,11 @@ def preseed_keeping_images(erase="b2ct", volumes=None, **changes):
 
 
 class LvmServer:
-    """node1 with an NVMe disk, whose third partition is a loop device."""
+    """A fake node1 on which real LVM runs: its NVMe disk's third partition is a loop device.
+
+    ``other`` is a second loop device. LVM is configured to see only these two, and to activate
+    nothing; plain files stand in for the logical volumes.
+    """
 
     def __init__(self, fake_server, device, other_device):
         self.fake_server = fake_server
@@ -110,7 +118,12 @@ class LvmServer:
         fake_server.write("first-type", "21686148-6449-6E6F-744E-656564454649\n")
 
     def insert(self, rendered):
-        """Set up the USB key and the disk tools for this preseed; return the installer."""
+        """Prepare an installation from a USB key with this preseed; return the fake installer.
+
+        LVM and the file system tools are real, and most other programs are stubs. Each real tool
+        that writes to a disk first counts down the file ``left``, if a test created it, and
+        simulates a power cut at 0.
+        """
         fake_server = self.fake_server
         root = self.root
         installer = FakeDebianInstaller(fake_server, rendered, "bash")
@@ -158,7 +171,11 @@ class LvmServer:
         subprocess.run([self.root / "bin" / argv[0], *argv[1:]], check=True)
 
     def create_volume_group(self, *tags, **volumes):
-        """Create the volume group of an earlier installation; ``volumes`` are sizes in MiB."""
+        """Create the volume group of an earlier installation; ``volumes`` are sizes in MiB.
+
+        The group has the example site's tag plus ``tags``. A volume named ``images`` gets a file
+        system with a marker file, which shows later whether its data was kept.
+        """
         subprocess.run([self.root / "bin/sfdisk"], input="name=b2ct\n", text=True, check=True)
         options = [
             argument for tag in ("b2ct-site-example", *tags) for argument in ("--addtag", tag)
@@ -211,7 +228,11 @@ def server(fake_server, tmp_path):
 
 
 def assert_install_refused(server, rendered, *messages):
-    """Assert that the installation stops with these messages and leaves the disk unchanged."""
+    """Assert that the installation stops with these messages and leaves the disk unchanged.
+
+    Writing 0 to the file ``left`` makes any disk-changing tool kill the installer, so an attempt to
+    write fails the test.
+    """
     installer = server.insert(rendered)
     before = server.lvm_state()
     server.fake_server.write("left", "0\n")

@@ -7,7 +7,10 @@ from b2ct.data import data_folder
 
 
 def abbreviate_kickstart(text: str) -> str:
-    """Return the text with static partials replaced by their names, and the version masked."""
+    """Shorten a kickstart for comparison, and mask the b2ct version in it.
+
+    Each static partial (a file that the templates include verbatim) is replaced by ``[file name]``.
+    """
     for path in sorted((data_folder("kickstart_templates") / "partials").rglob("*")):
         if path.is_file() and path.suffix != ".j2":
             partial = path.read_text()

@@ -13,7 +13,10 @@ def set_up_control1(server, *, serial=True):
 
 
 def assert_script_stops(server, console, *messages):
-    """Assert that the script prints these messages, waits for Enter, and then fails."""
+    """Assert that the script prints these messages, waits for Enter, and then fails.
+
+    The ``%pre`` script must not have written storage.ks, which tells Anaconda how to partition.
+    """
     for text in messages:
         console.expect.expect_exact(text)
     console.expect.expect_exact("Press Enter to leave the installer.")

@@ -40,7 +40,11 @@ def keyfile_errors(text):
 
 
 def keyfile_keys(keyfile):
-    """Return every ``group.key`` except the gateway, which libnm appends to the first address."""
+    """Return the ``group.key`` name of every setting in a keyfile, except the gateway.
+
+    libnm writes the gateway as part of the first address, so it would look as if it had been
+    dropped.
+    """
     return {
         f"{group}.{key}"
         for group in keyfile.get_groups()[0]

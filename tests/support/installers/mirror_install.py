@@ -45,7 +45,11 @@ READY_MESSAGE = "server1 is ready"
 def prepare_usb_key(
     folder: Path, public_key: str, hardware: str = HARDWARE, **install_settings: object
 ) -> Path:
-    """Write a site with this hardware for server1; build its USB key and return the path."""
+    """Write a site with this hardware for server1; build its USB key and return the path.
+
+    ``hardware`` is YAML with server1's disks and volumes. server2 stays in the site only if server1
+    has no RAID.
+    """
     site_data = yaml.safe_load(site_text("https://mirror.example", public_key, other="control"))
     site_data["nodes"]["server1"] |= yaml.safe_load(hardware)
     second_server = site_data["nodes"].pop("server2")
@@ -108,7 +112,8 @@ class MultiDiskServer:
     def install(self, usb_key: Path, name: str, until: str = READY_MESSAGE) -> str:
         """Boot the USB key until the installer prints ``until``; return the console output.
 
-        Unless that is the final message, the power is cut at that point.
+        Unless that is the final message, the power is cut at that point. The disk OTHER, which
+        site.yml does not select, must be unchanged afterwards.
         """
         other_disk_digest = sparse_file_digest(self.folder / "OTHER")
         with QemuVm(self.spec(name, tuple(DISKS), usb_key), self.folder) as vm:

@@ -76,6 +76,7 @@ def _connections(line: Any) -> Iterator[tuple[str, dict[str, dict[str, Any]]]]:
 
 
 def _ipv4_settings(line: Any) -> dict[str, Any]:
+    """Return the keyfile's ``[ipv4]`` section for a kickstart ``network`` line."""
     settings: dict[str, Any] = {"method": "auto"}
     if line.noipv4:
         settings["method"] = "disabled"
@@ -90,6 +91,7 @@ def _ipv4_settings(line: Any) -> dict[str, Any]:
 
 
 def _ipv6_settings(line: Any) -> dict[str, Any]:
+    """Return the keyfile's ``[ipv6]`` section for a kickstart ``network`` line."""
     if line.noipv6:
         return {"method": "ignore"}
     if line.ipv6 in ("", "auto", "dhcp"):

@@ -29,18 +29,18 @@ def make_programs(root: Path, installer: str, without: Collection[str] = ()) -> 
     folder = root / "programs"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
-    facts = _INSTALLER_PROGRAMS["installers"][installer]
-    assert {*facts["lacks"]} <= {*_INSTALLER_PROGRAMS["programs"]}, (
+    installer_entry = _INSTALLER_PROGRAMS["installers"][installer]
+    assert {*installer_entry["lacks"]} <= {*_INSTALLER_PROGRAMS["programs"]}, (
         "lacks a program that is not listed"
     )
-    for name in {*_INSTALLER_PROGRAMS["programs"]} - {*facts["lacks"], *without}:
+    for name in {*_INSTALLER_PROGRAMS["programs"]} - {*installer_entry["lacks"], *without}:
         (folder / name).symlink_to(_local_program(name))
     (folder / "sh").symlink_to(_local_program("bash"))
-    if facts["python"]:
+    if installer_entry["python"]:
         python = (
-            root / facts["python"].lstrip("/")
-            if "/" in facts["python"]
-            else folder / facts["python"]
+            root / installer_entry["python"].lstrip("/")
+            if "/" in installer_entry["python"]
+            else folder / installer_entry["python"]
         )
         python.parent.mkdir(parents=True, exist_ok=True)
         python.unlink(missing_ok=True)

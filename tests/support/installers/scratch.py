@@ -48,7 +48,11 @@ class ScratchRoot:
     root: Path
 
     def fill(self, programs: Path) -> None:
-        """Populate the root with the programs, folders, accounts and stubs that log their calls."""
+        """Populate the root with the programs, folders, accounts and stubs that log their calls.
+
+        ``programs`` is a folder from ``copy_programs``, whose files are hard-linked. The stubs
+        append their command lines to /calls.
+        """
         shutil.copytree(programs, self.root, copy_function=os.link, dirs_exist_ok=True)
         (self.root / "bin").symlink_to("usr/bin")
         (self.root / "sbin").symlink_to("usr/bin")

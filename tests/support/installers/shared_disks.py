@@ -22,7 +22,12 @@ NVME_WWID = "eui.0025385b21404321"
 
 
 def site_with_shared_disks(site_data, release, disk=None):
-    """Return the example site on a release, with more shared disks and ``erase: anything``."""
+    """Return the example site on a release, with more shared disks and ``erase: anything``.
+
+    The added disks are an NVMe LUN and an SBD fencing disk. Every node's disk rule accepts any disk
+    of at least 400 GB, so it would also match a shared disk. ``disk`` replaces the rule of
+    control1.
+    """
     site_data = copy.deepcopy(site_data)
     site_data["install"]["release"] = release.value
     for node in site_data["nodes"].values():
@@ -56,7 +61,11 @@ class DiskSelection:
         installer.start("disk")
 
     def chosen_disk(self, release):
-        """Wait for the script to succeed, and return the name of the disk that it selected."""
+        """Wait for the script to succeed, and return the name of the disk that it selected.
+
+        On EL it is read from the generated storage.ks, and on Debian from the debconf answers,
+        which the fake installer saves in the file ``given``.
+        """
         assert self.server.finish() == 0, self.server.log()
         if release is EL:
             return self.server.written("storage.ks").split()[1].removeprefix("--only-use=")

@@ -102,7 +102,11 @@ def check_first_boot(
     firmware: Firmware = "bios",
     release: str = RELEASE,
 ) -> None:
-    """Boot the installed system, check it over SSH, and power it off."""
+    """Boot the installed system, check it over SSH, and power it off.
+
+    The system is on ``right.img`` in ``folder``, and must have recorded ``preseed_sha256``. The
+    second NIC's link is set down, because only the first leads to the host.
+    """
     port = free_port()
     ssh = Ssh(ssh_key, port)
     drives = (Drive(folder / "right.img", "virtio", serial=TARGET_SERIAL, keep_writes=True),)
@@ -117,7 +121,11 @@ def check_first_boot(
 
 
 def check_installed(ssh: Ssh, public_keys: str, release: str, root_hash: str = ROOT_HASH) -> str:
-    """Check the installed system over SSH; return the SHA256 of the preseed that it recorded."""
+    """Check the installed system over SSH; return the SHA256 of the preseed that it recorded.
+
+    The expected values are those of server1 in ``SITE``. The checks cover the installation record,
+    the removal of the preseed, accounts, volumes, sshd, services, network, time and apt sources.
+    """
     installed = json.loads(ssh.run("cat /etc/b2ct/installed.json"))
     sha256 = installed.pop("kickstart_sha256")
     tags = ssh.run("sudo vgs --noheadings -o vg_tags b2ct").split(",")

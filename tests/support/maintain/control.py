@@ -51,7 +51,11 @@ FAKE_IP_COMMAND = '#!/bin/sh\n[ ! $NODE -ef $NODES/holder ] || echo "2: eno1 ine
 
 
 def install_units(bench, node, line="7.4", active=True):
-    """Install the fake systemd tools and the units of an OpenNebula release line on a node."""
+    """Install fake systemctl, crm_resource and pgrep, and OpenNebula's units, on a fake node.
+
+    ``line`` is the OpenNebula release series. A file in the node's folder ``units`` means that a
+    unit is installed, and one in ``active`` that it runs.
+    """
     bench.program(bench.nodes / node / "bin/systemctl", SYSTEMCTL)
     bench.program(bench.nodes / node / "bin/crm_resource", CRM_RESOURCE)
     bench.program(bench.nodes / node / "bin/pgrep", "#!/bin/sh\ntest -e $NODE/stray-oned\n")
@@ -64,7 +68,11 @@ def install_units(bench, node, line="7.4", active=True):
 
 
 def make_ha_pair(bench, engine, line="7.4"):
-    """Add control2 as the active node of an HA pair, with the VIP; control1 is the standby."""
+    """Turn the test site into an HA pair: control2 is active and control1 the standby.
+
+    The symlink ``holder`` names the node that has the VIP. If ``engine`` is pacemaker, the file
+    ``group`` lists the units of its resource group. ``line`` is the OpenNebula release series.
+    """
     control1 = bench.data["nodes"]["control1"]
     macs = {nic: f"52:54:00:00:09:0{index}" for index, nic in enumerate(control1["macs"])}
     overrides = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.19"}}
@@ -86,8 +94,10 @@ def make_ha_pair(bench, engine, line="7.4"):
 
 
 def active_units(bench, node):
+    """Return the names of the units that the fake systemctl has running on a node."""
     return {file.stem for file in (bench.nodes / node / "active").iterdir()}
 
 
 def masked_units(bench, node):
+    """Return the names of the units that the fake systemctl has masked on a node."""
     return {file.stem for file in (bench.nodes / node / "etc/systemd/system").iterdir()}

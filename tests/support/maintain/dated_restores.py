@@ -21,6 +21,7 @@ def take_backup(restore_site, monkeypatch):
         return backup
 
     def save(name="1"):
+        """Dump the fake oned's database anew, back up the site, and use that backup."""
         restore_site.file.unlink(missing_ok=True)
         restore_site.save()
         with restore_site.bench.running() as running:
@@ -33,7 +34,11 @@ def take_backup(restore_site, monkeypatch):
 
 
 def run_restore(restore_site, *arguments, code=0):
-    """Run ``b2ct restore``; return its obstacles, problems and notes as a single text."""
+    """Run ``b2ct restore``; return its obstacles, problems and notes as a single text.
+
+    ``code`` is the expected exit status. Obstacles are the reasons why the restore does not start,
+    and problems are failures while it runs.
+    """
     restore_site.events.clear()
     report = json.loads(restore_site.bench.b2ct("restore", "--json", *arguments, code=code).stdout)
     return "\n".join([*report["obstacles"], *report["problems"], *report["notes"]])

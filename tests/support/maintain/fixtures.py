@@ -122,7 +122,12 @@ class Bench:
         self.put("control1", "var/lib/one/.one/one_auth", (folder / "one_auth").read_text())
 
     def _add_node(self, name: str, address: str) -> None:
-        """Create the folder of a fake Debian 12 node, reachable by name and by address."""
+        """Create the folder of a fake Debian 12 node, reachable by name and by address.
+
+        The fake programs answer from its files: ``opennebula`` is the installed version,
+        ``pending`` the available updates, ``guests`` the libvirt domains, and ``disks`` and
+        ``inodes`` the output of df.
+        """
         for folder in ("boot", "run", "srv", "var/cache", "var/lib/dpkg", "var/lib/apt/lists"):
             (self.nodes / name / folder).mkdir(parents=True)
         (self.nodes / address).symlink_to(name)
@@ -208,7 +213,10 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
 
 
 def perform_successfully(work: Work) -> Work:
-    """Perform an operation, and assert that it has neither obstacles nor problems."""
+    """Perform a planned maintenance operation, assert that it succeeds, and return it.
+
+    ``obstacles`` are the reasons why it may not start, and ``problems`` the failures while it ran.
+    """
     assert not work.obstacles
     work.perform()
     assert not work.problems
@@ -217,13 +225,28 @@ def perform_successfully(work: Work) -> Work:
 
 @contextlib.contextmanager
 def killed_after(change_limit: int) -> Iterator[list[str]]:
-    """Kill the block after this many changes in oned or on nodes; yield the list of changes."""
+    """Simulate killing b2ct right after its Nth change; yield the list of changes made.
+
+    A change is an oned call other than ``info``, or a node command that starts with one of
+    ``changing_commands``. At ``change_limit``, ``Killed`` is raised, which silently ends the
+    ``with`` block.
+    """
     changes_made: list[str] = []
 
     def count_changes(
         original: Callable[..., Any], is_change: Callable[[str], bool], argument_index: int
     ) -> Any:
+        """Wrap a method so that it counts its changing calls and raises ``Killed`` at the limit.
+
+        ``argument_index`` is the position of the oned method name or shell command that
+        ``is_change`` tests.
+        """
+
         def call(*words: Any, **options: Any) -> Any:
+            """Make the real call, then count it if it is a change.
+
+            The record of unfinished operations is copied to several nodes; one copy stands for all.
+            """
             result = original(*words, **options)
             # Count a write of unfinished.json only on control1, and only the first time.
             is_record = "unfinished.json" in words[argument_index]

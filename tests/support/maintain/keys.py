@@ -31,7 +31,12 @@ echo '</nodes></crm_mon>'
 
 
 def make_etc_writable(bench: Bench) -> Path:
-    """Let the nodes write to their folders in /etc; return the workstation's known_hosts."""
+    """Let the nodes write to their folders in /etc; return the workstation's known_hosts.
+
+    The fake ssh is replaced by one that bind-mounts each of a node's /etc subfolders. It passes
+    ``ssh -G``, which only prints the configuration, to the real ssh with a private known_hosts
+    file.
+    """
     known_hosts = bench.write(bench.folder / "known_hosts", "")
     ssh_options = (
         f"-F /dev/null -o UserKnownHostsFile={known_hosts} -o GlobalKnownHostsFile=/dev/null"
@@ -92,6 +97,7 @@ def kill_and_resume(
         assert not work.obstacles
 
         def run(hosts, name, command, *, limit=limit, command_counter=command_counter, **options):
+            """Run and record a node command, or raise ``Killed`` once the limit is used up."""
             with lock:
                 if next(command_counter) > limit:
                     raise Killed

@@ -48,7 +48,11 @@ class BackupSite:
         return backup.complete_backups(self.restic, self.bench.data["site"]["name"])
 
     def saved_files(self, part, chosen_backup=None):
-        """Return the files in a part of a backup (default: the latest) as {path: text}."""
+        """Return the files in one archive (``part``) of a backup, as ``{path: text}``.
+
+        The default is the latest complete backup. Paths in a datastore are relative to the
+        datastores folder. GNU tar must accept the archive, and no file may be in it twice.
+        """
         snapshot = (chosen_backup or self.complete_backups()[-1]).snapshots[part]
         data = b"".join(self.restic.read(snapshot, f"/{part}.tar"))
         subprocess.run(["/usr/bin/tar", "-t"], input=data, check=True, capture_output=True)
@@ -60,7 +64,11 @@ class BackupSite:
         return {name.removeprefix(f"{DATASTORES}/"): content.decode() for name, content in files}
 
     def save_legacy_backup(self, name, parts, day="2020-01-01"):
-        """Save a backup in the format of older b2ct releases, which has no metadata."""
+        """Save a backup in the format of older b2ct releases, which has no metadata.
+
+        ``parts`` maps each archive's name to its paths on control1, and ``name`` is the backup's
+        run ID.
+        """
         for part, paths in parts.items():
             data = subprocess.check_output(["/usr/bin/tar", "-cS", *paths], cwd=self.control)
             tags = f"--tag=b2ct,whole,run-{name}", f"--time={day} 01:30:00"
@@ -72,7 +80,11 @@ class BackupSite:
             self.restic.run("backup", "--stdin", *tags, *source_options, given=[data])
 
     def before_tar(self, script):
-        """Run a script on the node, right before tar reads the images for the first time."""
+        """Run a script on the node, right before tar reads the images for the first time.
+
+        A wrapper around tar runs it once, when tar's list of files first names a datastore. This
+        simulates a change while a backup is in progress.
+        """
         run_once = f"[ -e /run/once ] || {{ : >/run/once; {script}; }}"
         wrapper = f"cat >/run/names; ! grep -q datastores /run/names || {run_once}"
         self.bench.program(

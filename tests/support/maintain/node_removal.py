@@ -13,7 +13,11 @@ SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name)
 
 @pytest.fixture
 def removal_bench(bench, failing_checks, monkeypatch):
-    """A bench whose deployments only append the site's node names to ``deployed``."""
+    """A site of fake nodes with a writable /etc, on which deployments are only recorded.
+
+    Each deployment appends the node names in its site.yml to ``deployment_files``.
+    ``ordered_nodes`` is the path of the workstation's known_hosts file.
+    """
     bench.ordered_nodes = make_etc_writable(bench)
     bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
     bench.deployment_files = []

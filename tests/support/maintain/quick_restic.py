@@ -13,9 +13,10 @@ from cryptography.hazmat.primitives.poly1305 import Poly1305
 
 
 def create(restic):
-    """Initialise the repository, and replace its key file with a cheap scrypt key.
+    """Initialise a restic repository, and make it fast to open.
 
-    The format is described in restic's doc/design.rst.
+    restic's own key derivation takes almost a second per call. So its key file is replaced by one
+    with minimal scrypt parameters, in the format of restic's doc/design.rst.
     """
     restic.run("init")
     salt = os.urandom(64)

@@ -125,7 +125,12 @@ def give_nodes_own_etc(bench):
 
 
 def install(bench, version, *, sqlite=False):
-    """Install an OpenNebula release on all nodes. The front-end is control2 if it exists."""
+    """Fake an installed OpenNebula release on all nodes of the test site, ready to upgrade.
+
+    This sets up the fake apt, onecfg, onedb and oned, an apt repository for each release series
+    (``line``), and a small database. Control nodes get the front-end packages, and the others the
+    node packages. The active front-end is control2 if it exists.
+    """
     give_nodes_own_etc(bench)
     bench.program(bench.nodes / "bin/onedb", _ONEDB)
     for name, text in _PROGRAMS.items():

@@ -42,6 +42,7 @@ class InMemoryBackup:
     """A fake restic repository with a single backup; each real restic call takes almost 1 s."""
 
     def __init__(self, running):
+        """Back up the connected site ``running`` now, keeping each part's tar archive in memory."""
         backup_run = backup.BackupRun(running, self, silent)
         self.parts = {
             part.name: b"".join(backup_run._stream_archive(part))
@@ -52,6 +53,7 @@ class InMemoryBackup:
         self.name = "1"
 
     def snapshots(self, *_):
+        """Return a restic snapshot for each part, tagged as belonging to one complete backup."""
         common_fields = {"tags": ["whole", f"run-{self.name}"], "time": "2026-12-01T01:30:00Z"}
         return [common_fields | {"id": name, "paths": [f"/{name}.tar"]} for name in self.parts]
 
@@ -76,6 +78,7 @@ class RestoreSite:
     """
 
     def __init__(self, bench, monkeypatch):
+        """Set up a network, a persistent image and control1's files, and install the fakes."""
         self.bench = bench
         self.oned = bench.oned
         self.stage = bench.stage
@@ -125,7 +128,10 @@ class RestoreSite:
         self.events.append("start")
 
     def add_vm(self, host, state="running", extra_template=""):
-        """Create a VM in oned, put its files on its host, and return its ID."""
+        """Create a VM in oned, put its files on its host, and return its ID.
+
+        The files of an undeployed VM are on the front-end, control1, instead.
+        """
         vm_id = self.stage.add_vm(host, 0.1, f"NIC=[NETWORK_ID=0]\n{extra_template}", state)
         self.place_vm(vm_id, "control1" if state == "undeployed" else host, state == "running")
         return vm_id
@@ -134,7 +140,10 @@ class RestoreSite:
         return attrs.get(self.oned.world.get("vm", vm_id)["machine"], "NIC")["MAC"]
 
     def place_vm(self, vm_id, host, is_running=True, disk="disk.0"):
-        """Move a VM's files, and its libvirt domain if it runs, to a host; no host removes them."""
+        """Put a VM's files, and its libvirt domain if it runs, on ``host`` and on no other node.
+
+        With an empty ``host``, they are only removed.
+        """
         for old_path in self.bench.nodes.glob(f"*[a-z]?/{DATASTORES}/0/{vm_id}"):
             shutil.rmtree(old_path)
         for old_path in self.bench.nodes.glob(f"*[a-z]?/domains/one-{vm_id}"):
@@ -168,7 +177,12 @@ class RestoreSite:
         )
 
     def reconcile(self, unreachable_node=""):
-        """Run the survey and reconcile programs, load the result into oned; return the output."""
+        """Reconcile the database file with the VMs on the nodes, as a restore does.
+
+        The program ``survey`` reports what each node has, with None for ``unreachable_node``. The
+        program ``reconcile`` then edits the database, which the fake oned loads. Returns the output
+        of ``reconcile``.
+        """
         survey = shlex.quote(script("survey"))
         surveys = {
             name: json.loads(subprocess.check_output(["ssh", name, f"python3 -ISc {survey}"]))
@@ -190,7 +204,10 @@ def restore_site(bench, failing_checks, monkeypatch):
 
 
 def assert_files_restored(site):
-    """Assert that control1 has its files back, the new VERSION, and no restore work folder."""
+    """Assert that control1 has its backed-up files again, and no restore work folder.
+
+    Only remotes/VERSION differs from the backup: it must be that of the newly installed release.
+    """
     files = {file: (site.control / file).read_text() for file in FILES}
     assert files == FILES | {"var/lib/one/remotes/VERSION": "7.4.1\n"}
     assert not (site.control / "var/lib/b2ct/restore").exists()

@@ -8,7 +8,11 @@ MEMBERS = ("node1", "node2", "node3")
 
 
 def add_san(bench, tm_mad, **settings):
-    """Declare a SAN in site.yml, and set TM_MAD and BRIDGE_LIST of oned's datastores."""
+    """Declare a SAN in site.yml, and set TM_MAD and BRIDGE_LIST of oned's datastores.
+
+    ``settings`` go into the ``san`` section. The system datastore (0) always gets a BRIDGE_LIST,
+    and the image datastore (1) only with the qcow2 driver.
+    """
     bench.data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
     del bench.data["hardware"]["box"]["volumes"]["images"]
     bench.data["cluster"] = {"name": "test"}

@@ -30,7 +30,11 @@ class VolumeGroup:
         return subprocess.run(argv, check=True, capture_output=True, text=True).stdout
 
     def create(self, name, *pieces):
-        """Create a volume from (LUN index, extent, fill byte) pieces, and return its content."""
+        """Create a logical volume from chosen 1 MiB extents, and return its content.
+
+        Each piece is ``(LUN index, extent number, fill byte)``. The volume is never activated, so
+        the data is written straight to the LUN, whose extents start after 1 MiB of LVM metadata.
+        """
         for index, (lun, extent, byte) in enumerate(pieces):
             physical_extent = f"{self.luns[lun]}:{extent}"
             if index:

@@ -195,6 +195,7 @@ def _cached_iso(recipe: Recipe) -> Path:
 
 
 def _build_iso(recipe: Recipe, out: Path) -> None:
+    """Build the recipe's ISO at ``out``; EL 8 uses the layout of EL 7."""
     out.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".base-", dir=out.parent) as scratch:
         tree = Path(scratch) / "tree"
@@ -233,6 +234,7 @@ def _write_common_tree(recipe: Recipe, tree: Path) -> None:
 
 
 def _write_isolinux(recipe: Recipe, tree: Path, config: str) -> None:
+    """Write the BIOS boot folder ``isolinux`` into the tree, with ``config`` as its menu."""
     folder = tree / "isolinux"
     folder.mkdir()
     shutil.copyfile(ISOLINUX / "isolinux.bin", folder / "isolinux.bin")
@@ -318,7 +320,12 @@ def _finish_el10(recipe: Recipe, tree: Path, out: Path) -> None:
 def _write_modern_efi(
     recipe: Recipe, tree: Path, image: Path, *, command: str, rescue: str
 ) -> None:
-    """Write EFI/BOOT of EL 7 to 10 into the tree, and its FAT image to ``image``."""
+    """Write EFI/BOOT of EL 7 to 10 into the tree, and its FAT image to ``image``.
+
+    ``command`` is GRUB's command to load a kernel, and ``rescue`` the release's rescue argument.
+    Debian's signed GRUB reads /boot/grub/grub.cfg, so a signed ISO gets a file there that loads the
+    real menu.
+    """
     efi = tree / "EFI/BOOT"
     efi_boot.write_modern_loaders(efi, signed=recipe.signed)
     if recipe.signed:
@@ -336,6 +343,7 @@ def _write_modern_efi(
 
 
 def _genisoimage(recipe: Recipe, tree: Path, out: Path) -> None:
+    """Build an ISO from the tree that boots with isolinux on BIOS and efiboot.img on UEFI."""
     argv = ["genisoimage", "-quiet", "-o", str(out), "-b", "isolinux/isolinux.bin"]
     argv += ["-c", "isolinux/boot.cat", "-boot-load-size", "4", "-boot-info-table"]
     argv += ["-no-emul-boot", "-eltorito-alt-boot", "-e", "images/efiboot.img", "-no-emul-boot"]

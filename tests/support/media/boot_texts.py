@@ -64,6 +64,11 @@ menu tabmsg Press Tab for full configuration options on menu items.
 
 
 def _isolinux_entry(name: str, menu_label: str, append: str, *directives: str) -> str:
+    """Return an isolinux menu entry that boots the kernel with the arguments ``append``.
+
+    Of the further ``directives``, ``menu indent`` goes before the menu label and the others after
+    it.
+    """
     lines = [f"label {name}"]
     lines += [f"  {directive}" for directive in directives if directive.startswith("menu indent")]
     lines += [f"  menu label {menu_label}"]

@@ -9,7 +9,10 @@ from tests.support.media.desktops import raw_content_of
 
 
 def read_vm_and_disks(*paths, progress=silent):
-    """Read a desktop VM from its files; return the VM and the raw content of each disk."""
+    """Read a desktop VM from its files; return the VM and the raw content of each disk.
+
+    The converted disks are open qcow2 scratch files, which qemu-img reads through /proc.
+    """
     with scratch_files() as scratch:
         vm = read_desktop_vm(paths, scratch, progress)
         files = [f"/proc/{os.getpid()}/fd/{disk.file.fileno()}" for disk in vm.disks]

@@ -55,6 +55,7 @@ def make_disk(path: Path, content: bytes, options: str = "") -> Path:
 
 
 def raw_content_of(path, disk_format: str, folder: Path) -> bytes:
+    """Return the bytes that a guest would see in a disk image; ``folder`` is for scratch."""
     qemu_img("convert", "-f", disk_format, "-O", "raw", path, folder / "back.raw")
     return (folder / "back.raw").read_bytes()
 

@@ -13,7 +13,8 @@ def endless_iso(folder: Path) -> Path:
     """Write an ISO whose directory tree has a loop, and return its path.
 
     The first record of ``/EFI`` gets a length that also covers the next directory, ``/EFI/BOOT``,
-    which then contains itself.
+    which then contains itself. ISO 9660 stores that length at byte 10 of the record, in both byte
+    orders.
     """
     with Image(cached_base("el7")) as image:
         folders = read_volume(image).folders

@@ -26,12 +26,16 @@ class FakeUsbKey:
     fake_host: FakeHost
 
     def content(self) -> bytes:
+        """Return the key's bytes, after flushing the loop device to its backing file."""
         subprocess.run(["blockdev", "--flushbufs", self.node], check=True)
         return self.backing.read_bytes()
 
 
 def attach_usb_key(fake_host: FakeHost, backing: Path, size: int) -> FakeUsbKey:
-    """Attach a file as a loop device, and show it as a USB key in the fake host."""
+    """Attach a file as a loop device, and show it as a USB key in the fake host.
+
+    The fake host's placeholder in /dev is replaced by a real block device node, which needs root.
+    """
     loop_device = subprocess.run(
         ["losetup", "-f", "--show", backing], check=True, capture_output=True, text=True
     ).stdout.strip()

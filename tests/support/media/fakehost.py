@@ -31,6 +31,7 @@ class FakeHost:
 
     @property
     def host(self) -> Host:
+        """The ``Host`` for the code under test; each access writes mounts and swaps to /proc."""
         swaps_header = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
         (self.root / "proc/swaps").write_text(
             swaps_header + "".join(f"{swap}\n" for swap in self.swaps)
@@ -55,7 +56,11 @@ class FakeHost:
         partitions: int = 0,
         lun: int = 0,
     ) -> Path:
-        """Add a USB disk, or a SATA disk if ``usb`` is empty; return its by-id link."""
+        """Add a USB disk, or a SATA disk if ``usb`` is empty; return its by-id link.
+
+        ``usb`` is the disk's USB port, as in sysfs. The disk and its partitions get their entries
+        in /sys and /dev, and the links that udev would create.
+        """
         parent = f"{_PCI}/usb1/{usb}" if usb else f"{_PCI}/ata1"
         scsi = (
             f"{parent}/{usb}:1.0/host6/target6:0:0/6:0:0:{lun}"
@@ -107,6 +112,7 @@ class FakeHost:
         self.swaps.append(f"{source}\tpartition\t1048572\t0\t-2")
 
     def _write_files(self, folder: str, **files: str) -> str:
+        """Write a one-line file for each keyword into ``folder`` under the root; return it."""
         path = self.root / folder
         path.mkdir(parents=True, exist_ok=True)
         for name, text in files.items():
@@ -118,6 +124,7 @@ class FakeHost:
         path.symlink_to(os.path.relpath(self.root / target, path.parent))
 
     def _add_device_node(self, name: str, by_id_name: str) -> None:
+        """Create an empty file as ``/dev/NAME``, and its link in /dev/disk/by-id."""
         node = self.root / "dev" / name
         if not node.exists():
             node.touch()

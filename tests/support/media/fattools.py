@@ -49,6 +49,7 @@ def extract(volume: Path, folder: Path, offset: int = 0) -> dict[str, bytes]:
 
 
 def read_file(image: Path, name: str, offset: int = PARTITION_OFFSET) -> bytes:
+    """Return a file's content from the FAT volume at ``offset`` bytes in a disk image."""
     return subprocess.run(
         ["mtype", "-i", f"{image}@@{offset}", f"::{name}"],
         env=_ENV,

@@ -42,7 +42,7 @@ def kernel_image() -> Path:
 
 
 def probe_initrd() -> Path:
-    """Return the cached initrd for :func:`kernel_image`."""
+    """Return a cached initrd for :func:`kernel_image` that reports what the guest finds."""
     release = _kernel_release(kernel_image())
     digest = hashlib.sha256(release.encode())
     for source in (INIT, Path(__file__), *map(Path, _PROGRAMS)):
@@ -58,6 +58,9 @@ def cpio_newc(files: dict[str, bytes | str | None]) -> bytes:
 
     In ``files``, ``bytes`` are the content of an executable file, a ``str`` is the target of a
     symbolic link, and None is a folder. A folder must come before its contents.
+
+    The header fields are inode, mode, UID, GID, link count, mtime, size, four device numbers, name
+    length and checksum.
     """
     archive = bytearray()
     for inode, (name, content) in enumerate([*files.items(), ("TRAILER!!!", b"")], start=1):

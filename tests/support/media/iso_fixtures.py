@@ -36,6 +36,7 @@ def built_iso(tmp_path_factory):
 
     @functools.cache
     def build(style: Style, media_check: bool = True) -> BuildResult:
+        """Build ``PLAN`` onto the style's base ISO; the temporary file only picks a unique name."""
         with tempfile.NamedTemporaryFile(dir=folder, suffix=f"-{style}.iso") as temp_file:
             iso_path = Path(temp_file.name)
         return build_iso(cached_base(style), iso_path, PLAN, media_check=media_check)

@@ -25,7 +25,12 @@ halt
 
 
 def write_local_disk(path: Path) -> Path:
-    """Write a 17 MiB disk image that boots with both BIOS and UEFI; return its path."""
+    """Write a 17 MiB disk image that boots with both BIOS and UEFI; return its path.
+
+    Either way, it only prints ``MESSAGE`` and the firmware type on the serial port. The MBR has the
+    BIOS code and a single EFI system partition (type 0xEF), with GRUB at the default path and at
+    AlmaLinux's.
+    """
     boot_code = _PRINT_CODE + f"\r\n{MESSAGE} bios\r\n".encode() + b"\0"
     partition_entry = struct.pack("<B3xB3xII", 0x80, 0xEF, _ESP_START, _ESP_SECTORS)
     mbr = boot_code.ljust(446, b"\0") + partition_entry.ljust(64, b"\0") + b"\x55\xaa"

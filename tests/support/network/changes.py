@@ -18,9 +18,10 @@ NIC_BY_MAC = {"52:54:00:20:01:11": "ens3"}
 def network_file_texts(
     shape: str, family: Family, *without: str, **replacements: str
 ) -> dict[str, str]:
-    """Return the network files of a named layout as {path: text}.
+    """Return node1's network files as ``{path: text}``, optionally altered.
 
-    Paths that contain a string in ``without`` are left out; ``old=new`` pairs replace text.
+    ``shape`` names a layout in ``NETWORK_LAYOUTS``. Paths that contain a string in ``without`` are
+    left out, and each keyword argument ``old=new`` replaces text in all files.
     """
     files = {path: text for path, (_mode, text) in files_of_layout(shape, family).items()}
     for path in list(files):

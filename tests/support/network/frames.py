@@ -27,7 +27,10 @@ def build(folder: Path) -> Path:
 
 @contextmanager
 def listening(log: Path, *program: str | Path) -> Iterator[None]:
-    """Run the frame listener during a block; it logs the received frames to ``log``."""
+    """Run the frame listener during a block; it logs the received frames to ``log``.
+
+    ``program`` is the command line that starts the compiled frames.c.
+    """
     with log.open("w") as file:
         listener = subprocess.Popen([*program, "listen"], stdin=subprocess.DEVNULL, stdout=file)
     try:
@@ -40,6 +43,10 @@ def listening(log: Path, *program: str | Path) -> Iterator[None]:
 
 
 def received_frames(log: str, label: str) -> set[tuple[str, str]]:
-    """Return ``(device, tags)`` for each frame with this label in the listener's log."""
+    """Return ``(device, tags)`` for each frame with this label in the listener's log.
+
+    The label is the text by which a sender marks its test frames, and ``tags`` are the frame's VLAN
+    tags. Each log line is ``DEVICE LABEL TAGS``.
+    """
     lines = (line.split() for line in log.splitlines())
     return {(fields[0], fields[2]) for fields in lines if len(fields) == 3 and fields[1] == label}

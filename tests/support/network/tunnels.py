@@ -49,6 +49,7 @@ class VpnHosts(Namespaces):
         self.close()
 
     def add(self, name: str) -> None:
+        """Create a host: new network, mount and PID namespaces with a private /etc and /run."""
         argv = ["unshare", "-nmp", "--mount-proc", "--kill-child", "sh", "-ec", _HOST_INIT]
         self._holders[name] = subprocess.Popen(argv, stdout=subprocess.PIPE)
         assert self._holders[name].stdout.readline()
@@ -65,7 +66,11 @@ class VpnHosts(Namespaces):
         self.sh(name, f"install -D -m 600 /dev/stdin {path}", text)
 
     def join(self, name: str, address: str, bridge_host: str = "router", bridge: str = "") -> None:
-        """Add a host on a /24 behind ``bridge_host``; its gateway is the subnet's address .1."""
+        """Add a host on a /24 behind ``bridge_host``; its gateway is the subnet's address .1.
+
+        Without ``bridge``, the bridge is named after the address's second octet, and is created
+        with the gateway address if it is missing.
+        """
         gateway = address.rpartition(".")[0] + ".1"
         if not bridge:
             bridge = "lan" + address.split(".")[1]
@@ -90,7 +95,10 @@ class VpnHosts(Namespaces):
         return self.sh(name, f"timeout {limit_s} bash -c '{read_line}' || :")
 
     def verify_tunnel(self, name: str, address: str, limit_s: int = 60) -> str:
-        """Run the tunnel check of `b2ct verify` on a host, and return the faults it prints."""
+        """Run the tunnel check of `b2ct verify` on a host, and return the faults it prints.
+
+        The check connects to the VPN's echo service, on port 4483 of ``address``.
+        """
         return self.sh(name, f"{sys.executable} - {address} 4483 {limit_s}", PROBE_SCRIPT)
 
     def start(self, name: str, role: str, values: dict, unit: str, *files: str) -> None:
@@ -129,7 +137,12 @@ class VpnHosts(Namespaces):
     def join_as_worker(
         self, name: str, controller: str, values: dict, peers: dict
     ) -> dict[str, str]:
-        """Connect a host to the workers' VPN, add it to ``peers``, and return its files."""
+        """Connect a host to the workers' VPN as a remote worker; return its cloud-init files.
+
+        The host ``controller`` generates the worker's keys and address, and admits it. ``peers``
+        maps the admitted public keys to their addresses, and is updated in place. ``values`` are
+        the role variables.
+        """
         code = f"print(*tunnel.new_peer({[*peers.values()]}), tunnel.public_key())"
         private_key, public_key, address, controller_key = self.run_scaler_code(
             controller, code

@@ -73,7 +73,11 @@ class Namespaces:
     def plug(
         self, name: str, nic: str, bridge_namespace: str, bridge: str, *addresses: str
     ) -> None:
-        """Connect a namespace to a bridge in another namespace, with a veth pair."""
+        """Connect a namespace to a bridge in another namespace, with a veth pair.
+
+        ``nic`` is the namespace's end, and gets ``addresses``. The name of the bridge's end is cut
+        to Linux's limit of 15 characters.
+        """
         port = f"{name}-{nic}"[:15]
         netns_path = f"/proc/{self.pid(name)}/ns/net"
         self.run(
@@ -112,7 +116,10 @@ class Namespaces:
 
 
 def unit_commands(unit_text: str, key: str) -> str:
-    """Return a systemd unit's commands for a key such as ExecStart, as a shell script."""
+    """Return a systemd unit's commands for a key such as ExecStart, as a shell script.
+
+    As in systemd, a command that starts with ``-`` may fail.
+    """
     lines = [
         line.partition("=")[2] for line in unit_text.splitlines() if line.startswith(f"{key}=")
     ]

@@ -31,11 +31,15 @@ class BanListSite(Client):
         )
 
     def apply_ban_list(self, text: str | BanList, date: int = NOW) -> list[str]:
-        """Apply a ban list, given as text with its date or parsed; return the problems."""
+        """Apply a ban list to the cloud's users, and return the problems reported.
+
+        ``text`` is either a parsed ``BanList``, or the list's text, which is then dated ``date``.
+        """
         ban_list = parse(text.encode(), date) if isinstance(text, str) else text
         return list(apply_list(self.node_client, self.settings, ban_list, NOW))
 
     @property
     def disabled(self) -> list[str]:
+        """The sorted names of the users that are disabled in oned."""
         users = self.node_client.info("one.userpool.info").findall("USER[ENABLED='0']")
         return sorted(user.findtext("NAME") for user in users)

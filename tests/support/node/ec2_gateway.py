@@ -36,6 +36,10 @@ class Ec2Site(Client):
     """A cloud with two users, two images, a template and a host."""
 
     def __init__(self, oned) -> None:
+        """Create the cloud's objects in oned, and the settings of the EC2 gateway.
+
+        ``asked`` is a temporary folder for the gateway's launch markers.
+        """
         super().__init__(oned)
         self.users = {
             name: self("one.user.allocate", name, PASSWORD, "core", [1]) for name in USERS
@@ -58,7 +62,7 @@ class Ec2Site(Client):
         self.settings["asked"] = self.asked.name
 
     def share(self, kind: str, object_id: int) -> None:
-        """Give all users the USE permission on an object."""
+        """Give all users the USE permission on an object; -1 keeps the owner and group bits."""
         self(f"one.{kind}.chmod", object_id, *[-1] * 6, 1, 0, 0)
 
     @contextlib.contextmanager

@@ -39,7 +39,7 @@ _INJECTIONS = ("]]><MARK/><![CDATA[", "@^_^@MARK=1")
 
 @contextlib.contextmanager
 def running_filter(oned_endpoint: str, tls: ssl.SSLContext | None = None) -> Iterator[int]:
-    """Run the guard's filter for users in front of an oned, and yield its port."""
+    """Run the guard's XML-RPC filter for users' calls in front of an oned; yield its port."""
     listener = socket.create_server(("127.0.0.1", 0))
     if tls:
         listener = tls.wrap_socket(listener, server_side=True)
@@ -52,14 +52,16 @@ def running_filter(oned_endpoint: str, tls: ssl.SSLContext | None = None) -> Ite
 
 
 def random_markup(rng: random.Random) -> str:
+    """Return a text of one to four random fragments of oned's XML markup and separators."""
     return "".join(rng.choices(_MARKUP_FRAGMENTS, k=rng.randint(1, 4)))
 
 
 def random_split_injection(rng: random.Random) -> tuple[dict[str, str], str]:
-    """Return the attributes A, B and C, and a context value that may refer to them.
+    """Return random attributes A, B and C, and a context value that may refer to them.
 
-    Half of the time, an injection is split over the attributes, and the context value joins it
-    again.
+    Half of the time, both are random markup. Otherwise, a markup injection is cut into three
+    pieces, which the context value joins when oned expands its variables. That tests whether the
+    filter catches an injection that no single value contains.
     """
     if rng.random() < 0.5:
         return {name: random_markup(rng) for name in "ABC"}, random_markup(rng) + random_markup(rng)
@@ -79,7 +81,11 @@ def random_split_injection(rng: random.Random) -> tuple[dict[str, str], str]:
 
 
 def random_non_cdata_value(rng: random.Random) -> str:
-    """Return a value for a field that oned writes without CDATA."""
+    """Return ``1``, often followed by markup, for a field that oned writes without CDATA.
+
+    If ``<MARK/>`` later appears as an element in oned's XML, the filter has let an injection
+    through.
+    """
     return "1" + rng.choice(("", "<MARK/>", "&lt;MARK/&gt;", random_markup(rng)))
 
 

@@ -10,7 +10,7 @@ MONTH_AGO = NOW - 30 * 86400
 
 
 def apply_ban_list(copy, ban_list):
-    """Run the grid_bans program's ``apply`` with default settings; return the problems."""
+    """Update the grid CE's local file ``copy`` from a parsed ban list; return the problems."""
     settings = role_settings.settings(
         "grid-bans", grid_ban_list={"url": "https://example.org/bans"}
     )

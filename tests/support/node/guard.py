@@ -33,9 +33,15 @@ SOCKET_ACTIVATION = (
 
 
 class GuardedFrontend:
-    """A fake oned with two users, and a running guard that oned only uses after ``deploy``."""
+    """A fake oned with two users, and a running guard that oned only uses after ``deploy``.
+
+    The guard is b2ct's proxy in front of oned. It filters calls, and limits a serveradmin token to
+    the rights of its user. ``guard`` is its URL for such tokens, and ``filter`` its URL for users'
+    calls.
+    """
 
     def __init__(self, oned: Oned, folder: Path, guard_socket: socket.socket) -> None:
+        """Create the users, install the guard and its auth driver in ``folder``, and start it."""
         self.oned = oned
         self.folder = folder
         self.admin = Client(oned)
@@ -85,7 +91,10 @@ class GuardedFrontend:
         )
 
     def authenticated_user(self, session: str, endpoint: str = "") -> str | None:
-        """Return the name of the user that a session string authenticates as, or None."""
+        """Return the name of the user that a session string authenticates as, or None.
+
+        The call goes through the guard unless ``endpoint`` is given. User ID -1 means the caller.
+        """
         with xmlrpc.client.ServerProxy(endpoint or self.guard) as proxy:
             succeeded, answer, *_ = proxy.one.user.info(session, -1)
         return ElementTree.fromstring(answer).findtext("NAME") if succeeded else None
@@ -118,13 +127,13 @@ def running_frontend(folder: Path) -> Iterator[GuardedFrontend]:
 
 @pytest.fixture
 def unguarded(tmp_path: Path) -> Iterator[GuardedFrontend]:
-    """A front-end whose guard runs, but whose oned is not yet configured to use it."""
+    """A front-end whose guard (the proxy in front of oned) runs, but is not yet used by oned."""
     with running_frontend(tmp_path) as frontend:
         yield frontend
 
 
 @pytest.fixture
 def front(unguarded: GuardedFrontend) -> GuardedFrontend:
-    """A front-end whose oned is configured to use the guard."""
+    """A front-end whose oned is configured to use the guard, b2ct's proxy in front of it."""
     unguarded.deploy()
     return unguarded

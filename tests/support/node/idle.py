@@ -32,6 +32,11 @@ class FakeSmtpHandler(socketserver.BaseRequestHandler):
     """A minimal SMTP server (RFC 5321, 3207 and 4954) that records commands and mails."""
 
     def handle(self):
+        """Hold one SMTP session, recording its commands and mails on the server.
+
+        ``server.answers`` overrides the reply to a verb. ``tls_at_once`` means implicit TLS,
+        without STARTTLS.
+        """
         server = self.server
         peer = self.request
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
@@ -74,6 +79,7 @@ class IdleSite:
         self.phys = self.user("phys")
 
     def user(self, name):
+        """Create a user with the address ``NAME@example.org``, and return its ID."""
         user_id = int(self.call("one.user.allocate", name, "a-password", "core"))
         self.call("one.user.update", user_id, f'EMAIL="{name}@example.org"', 1)
         return user_id
@@ -105,7 +111,8 @@ class IdleSite:
         """Advance the clock, and record the activity of the running VMs in the usage store.
 
         ``cpu`` (seconds) and ``network`` (bytes) are rates per second; the VMs in ``busy`` use a
-        whole CPU.
+        whole CPU. ``measured`` is the fraction of the time that has monitoring data. The store has
+        a row for each VM and hour.
         """
         end = self.now + int(hours * 3600)
         running_ids = [vm["id"] for vm in self.oned.world.live_vms() if vm["lcm"] == 3]
@@ -129,7 +136,11 @@ class IdleSite:
         return self.program.run(list(arguments), self.now)
 
     def run(self, hours=0.1, code=0, **activity):
-        """Advance the clock, run the program as its timer does, and return the VMs' states."""
+        """Let ``hours`` pass, run the idle program as its timer does, and return the VM states.
+
+        ``activity`` describes the VMs' load meanwhile (see ``wait``), and ``code`` is the expected
+        exit code.
+        """
         self.wait(hours, **activity)
         assert self.main("--act") == code
         self.settle()
@@ -149,7 +160,11 @@ def idle_defaults():
 
 @pytest.fixture
 def site(tmp_path, monkeypatch, idle_defaults):
-    """A cloud with the idle program set to undeploy idle VMs and to mail their owners."""
+    """A cloud with the idle program set to undeploy idle VMs and to mail their owners.
+
+    A VM counts as idle after a day, and then has a day's grace. The clock, the disk usage and the
+    mail server are simulated.
+    """
     auth_file = tmp_path / "one_auth"
     store_path = tmp_path / "usage.db"
     auth_file.write_text("oneadmin:correct-horse\n")

@@ -34,6 +34,7 @@ def corrupt_info_xml(monkeypatch: pytest.MonkeyPatch, kind: str, object_id: int)
     signature, original_info = METHODS[f"one.{kind}.info"]
 
     def garbled(oned: object, user: object, oid: int, *flags: bool) -> str:
+        """Return an object's XML; the chosen object gets an attribute that ends its CDATA early."""
         xml = original_info(oned, user, oid, *flags)
         attribute = cdata("ODD", "a]]>b") if oid == object_id else ""
         return xml.replace("<TEMPLATE>", f"<TEMPLATE>{attribute}", 1)

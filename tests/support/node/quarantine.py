@@ -22,6 +22,11 @@ class QuarantineSite(Client):
     """A cloud with two hosts, a quarantine network (0), an open network (1) and the controller."""
 
     def __init__(self, oned, monkeypatch) -> None:
+        """Create the user ada, the hosts and networks, and a controller with fake host commands.
+
+        The default security check is the command ``false``, so no VM passes it. ``own`` is the
+        controller's oned client.
+        """
         super().__init__(oned)
         self("one.user.allocate", "ada", "a-long-password", "core", [1])
         self.ada = Client(oned, "ada:a-long-password")
@@ -68,18 +73,22 @@ class QuarantineSite(Client):
         return vm_id
 
     def run_rounds(self, count: int = 2) -> list[str]:
-        """Run controller rounds, waiting for their checks; return the last round's problems."""
+        """Run controller rounds, waiting for their checks; return the last round's problems.
+
+        A round starts the VMs' checks in the background, and only a later round sees their results.
+        That is why the default is two rounds.
+        """
         for _ in range(count):
             problems = list(self.controller.round(self.own, self.now))
             wait([future for _, future in self.controller._checks._running.values()])
         return problems
 
     def note(self, vm_id: int) -> str:
-        """Return the quarantine note in a VM's user template."""
+        """Return the attribute in which the controller keeps a VM's quarantine state."""
         return self.vm(vm_id).findtext(f"USER_TEMPLATE/{NOTE}")
 
     @property
     def free(self) -> list[str]:
-        """The list of released VMs that was last sent, which must be the same on both hosts."""
+        """The VM NICs released from quarantine, as last sent to the hosts; both must agree."""
         assert self.sent_to_host["node0"] == self.sent_to_host["node1"]
         return self.sent_to_host["node0"]["free"]

@@ -38,7 +38,10 @@ read -r end
 
 
 def render_batch_file(path, shares):
-    """Render a template of the ``batch`` role for a single-node pool with these shares."""
+    """Render a template of the ``batch`` role for a single-node pool with these shares.
+
+    ``shares`` are the fair-share weights, the role's ``batch_shares``.
+    """
     variables = load(ROLE / "defaults/main.yml") | load(ROLE / "vars/main.yml")
     variables |= {
         "ansible_managed": "test",
@@ -80,7 +83,11 @@ class Slurm:
         until(command, lambda: re.search(pattern, self.run(command, check=False)), pause_s=0.3)
 
     def start_controller(self, shares):
-        """Start or restart slurmctld with these shares, and wait until it answers."""
+        """Start or restart slurmctld with these fair shares, and wait until it answers.
+
+        A restart first waits until slurmctld's port, 6817, is free. The worker becomes a static
+        local node.
+        """
         self.run("test ! -s /run/slurmctld.pid || scontrol shutdown slurmctld")
         self.wait("ss -Hltn sport 6817", "^$")
         slurm_conf = render_batch_file("etc/slurm/slurm.conf", shares).replace(
@@ -92,7 +99,7 @@ class Slurm:
         self.wait("scontrol ping", "UP")
 
     def start_accounting(self):
-        """Start the accounting database as its systemd unit does, and then slurmdbd."""
+        """Start the accounting database as its systemd unit does, then slurmdbd (port 6819)."""
         names = ("b2ct-batch-database.service", "slurmdbd.service.d/b2ct.conf")
         text = "\n".join(render_batch_file(f"etc/systemd/system/{name}", {}) for name in names)
         unit = dict(re.findall(r"(?m)^(\w+)=(.*)", text.replace("\\\n", " ")))
@@ -124,7 +131,11 @@ class Slurm:
         return self.run(f"setpriv --reuid {user} --regid {user} --init-groups {sbatch}")
 
     def job_order(self, *users):
-        """Queue a job for each user, then release them; return the users in the order run."""
+        """Queue a job for each user, then release them; return the users in the order run.
+
+        The partition is down while the jobs are submitted, so they all wait and priority decides
+        their order.
+        """
         # slurmctld computes the fair shares at startup, and then only every five minutes.
         self.start_controller({"any": 1})
         self.run("scontrol update partition=jobs state=down; install -m 666 /dev/null /run/order")

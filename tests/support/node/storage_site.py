@@ -17,7 +17,11 @@ FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
 
 
 class StorageSite:
-    """A front-end, and the hosts node1 and node2, each with its own folder of datastores."""
+    """A front-end, and the hosts node1 and node2, each with its own folder of datastores.
+
+    It tests ``storage_step``, the guard through which OpenNebula's storage driver scripts are run.
+    ssh, LVM and the driver scripts are test doubles.
+    """
 
     def __init__(self, cloud, folder):
         self.cloud = cloud
@@ -54,7 +58,11 @@ class StorageSite:
         self.cloud.oned.world.get("vm", 0)["lcm"] = state
 
     def add_volume(self, content, name="vg-one-0/lv-one-0-0", pool=""):
-        """Add a logical volume with this content to the fake LVM."""
+        """Add a logical volume with this content to the fake LVM.
+
+        Its content is kept in a numbered file, the slot. ``pool`` names its thin pool, and ``skip``
+        is LVM's activation skip flag.
+        """
         volumes = lvm_double.read_volumes(self.lvm)
         slot = len(volumes)
         (self.lvm / str(slot)).write_bytes(content)
@@ -62,7 +70,11 @@ class StorageSite:
         lvm_double.write_volumes(volumes, self.lvm)
 
     def volumes(self):
-        """Return each volume's content, and assert that none was changed without the lock."""
+        """Return the content of each logical volume in the fake LVM, by name.
+
+        Also assert that no LVM command ran without the volume group's lock; the fake records such a
+        command in the file ``unlocked``.
+        """
         assert not (self.lvm / "unlocked").exists()
         volumes = lvm_double.read_volumes(self.lvm)
         return {name: (self.lvm / str(volumes[name]["slot"])).read_bytes() for name in volumes}
@@ -73,7 +85,12 @@ class StorageSite:
         (self.hosts / "node2").symlink_to("node1")
 
     def create_vm(self, system, state="running", bridges="node1 node2", **disk):
-        """Create VM 0 on node1, and return its folder."""
+        """Create VM 0 on node1, and return the path of its folder in the system datastore.
+
+        ``system`` is that datastore's TM_MAD and ``bridges`` its BRIDGE_LIST. ``disk`` adds
+        attributes to the VM's disk. The file ``node1.qemu`` stands for the QEMU process of a
+        running VM.
+        """
         self.cloud.run_ok(
             "datastore", name="system", tm_mad=system, template={"BRIDGE_LIST": bridges}
         )
@@ -95,7 +112,11 @@ class StorageSite:
         return path
 
     def run(self, script, *arguments, stdin="", double="record"):
-        """Run a driver script through the storage guard, with base64 input as oned sends it."""
+        """Run a storage driver script through ``storage_step``, the program that guards it.
+
+        The test double ``double`` takes the script's place; by default it only logs its call.
+        ``stdin`` is sent in base64, as oned does.
+        """
         path = self.install_driver_script(script, double)
         environment = {
             "PATH": f"{self.folder}/bin:{os.environ['PATH']}",

@@ -27,7 +27,10 @@ class UsageStore:
         self.db.execute("PRAGMA synchronous = OFF")
 
     def count(self, oned, *times):
-        """Run the usage program against a scripted oned at each of these times."""
+        """Run the usage program against a scripted oned at each of these times.
+
+        The loop sets the scripted oned's clock, ``oned.now``, directly.
+        """
         for oned.now in times:
             self.program.UsageCollector(self.db, oned, oned.now).run()
 
@@ -76,6 +79,7 @@ def run_usage(store, tmp_path, monkeypatch):
     )
 
     def open_cloud(loaded, *_):
+        """Fake the connection to the front-end: every command returns the monthly totals."""
         result = CommandResult(0, json.dumps(store.program.monthly_totals(store.db)))
         hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: result)
         return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))

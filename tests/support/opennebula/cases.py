@@ -26,6 +26,7 @@ class ObjectCase:
 
     @property
     def removal_task(self) -> dict[str, Any]:
+        """The module options that remove the object."""
         return {**(self.identity or {"name": self.first["name"]}), "state": "absent"}
 
 

@@ -50,7 +50,12 @@ def role_variables_of(site_file: Path) -> dict[str, Any]:
 
 
 def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[tuple[str, Any]]:
-    """Return ``(kind, options)`` for each module that the role runs, in order."""
+    """Return ``(kind, options)`` for each module that the role runs, in order.
+
+    Group admins are set after all objects, since their users must exist first. With ``recorded``,
+    the module ``record``, which keeps the list of the site's objects in oned, runs first and last.
+    ``skip_existing`` is not a module option: it tells ``deploy`` to skip an image that exists.
+    """
     lists = {kind: variables[f"opennebula_objects_{kind}"] for kind in OBJECT_LISTS}
     passwords = variables["opennebula_objects_user_passwords"]
     object_tasks = []
@@ -100,7 +105,12 @@ def deploy(cloud: Any, site: Path | Mapping[str, Any], *, recorded: bool = True)
 def verify_failures(
     cloud: Any, site_file: Path, variables: Mapping[str, Any] | None = None
 ) -> dict[str, str]:
-    """Run the role's checks on an oned; return the messages of failures, skips and warnings."""
+    """Run the `b2ct verify` checks of the OpenNebula objects against the fake oned.
+
+    Return the message of each check that fails or skips, by its name, and the last warning under
+    ``warning``. The checks are pytest functions, which are called directly with fakes of their
+    fixtures.
+    """
     argv = [sys.executable, "-c", pools_script(), cloud.oned.endpoint, str(cloud.auth_file), ""]
     probe_output = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
     assert "PASSWORD" not in probe_output

@@ -28,7 +28,11 @@ class ModuleCloud:
         self.auth_file = auth_file
 
     def run(self, kind: str, /, check: bool = False, **arguments: Any) -> dict[str, Any]:
-        """Run the module ``opennebula_KIND`` and return its result, even if it fails."""
+        """Run the module ``opennebula_KIND`` and return its result, even if it fails.
+
+        The module runs in this process, in diff mode; ``check`` turns on check mode. Its arguments
+        are passed through Ansible's private globals, which are restored afterwards.
+        """
         module_args = {
             "endpoint": self.oned.endpoint,
             "auth_file": str(self.auth_file),
@@ -89,6 +93,7 @@ def make_oned(tmp_path: Path) -> Callable[..., Oned]:
 
 
 def _oned_factory(folder: Path) -> Callable[..., Oned]:
+    """Write oneadmin's auth file into ``folder``; return a factory of fake oneds that use it."""
     auth_file = folder / "one_auth"
     auth_file.touch(mode=0o600)
     auth_file.write_text(f"oneadmin:{PASSWORD}\n")

@@ -78,6 +78,7 @@ def serving(argv: list[str], port: int) -> Iterator[None]:
 
 
 def _render_nginx_servers(home: Path, version: str) -> str:
+    """Render the role's nginx configuration for a version, with the certificate in ``home``."""
     environment = Environment(trim_blocks=True)
     environment.filters["comment"] = "# {}".format
     environment.tests["search"] = lambda text, pattern: bool(re.search(pattern, text))
@@ -98,10 +99,11 @@ def running_nginx_frontend(
     edit_config: Callable[[str], str] = str,
     console_url: str = f"https://{FRONTEND_NAME}",
 ) -> Iterator[NginxFrontend]:
-    """Run nginx, the filter, the fake oned and the fake services during a block.
+    """Run nginx, the guard's XML-RPC filter, the fake oned and fake services during a block.
 
-    ``edit_config`` alters nginx's configuration; ``console_url`` is Sunstone's public FireEdge
-    endpoint.
+    Each real port, such as oned's 2633 and the filter's 262, is replaced by a free port on
+    loopback. ``edit_config`` alters nginx's configuration; ``console_url`` is Sunstone's public
+    FireEdge endpoint.
     """
     (home / ".one").mkdir()
     (home / ".one/one_auth").write_text(f"oneadmin:{PASSWORD}\n")

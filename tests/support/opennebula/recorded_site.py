@@ -51,7 +51,10 @@ class RecordedSite:
         return deploy(self.cloud, self.variables, recorded=recorded)
 
     def refusal(self) -> str:
-        """Return the error with which the ``record`` module refuses to start a deployment."""
+        """Return the error with which the ``record`` module refuses to start a deployment.
+
+        That module, the role's first task, keeps the list of the site's objects in oned.
+        """
         return self.cloud.run_failing("record", **role_tasks(self.variables)[0][1])
 
     def failures(self) -> str:
@@ -96,7 +99,11 @@ class RecordedSite:
         )
 
     def hosts_and_fleet(self, *names: str, **overrides: Any) -> tuple[RemoteHosts, Fleet]:
-        """Return the hosts and fleet for these control nodes, which all run on this host."""
+        """Return the ``RemoteHosts`` and ``Fleet`` through which b2ct reaches the control nodes.
+
+        The nodes, by default only control1, all run on this host and use the fake oned.
+        ``overrides`` replace role variables, named without the prefix ``opennebula_objects_``.
+        """
         role_settings = {
             "endpoint": self.cloud.oned.endpoint,
             "auth_file": str(self.cloud.auth_file),
@@ -111,7 +118,11 @@ class RecordedSite:
         return hosts, Fleet(targets, {}, lambda name: LOCAL)
 
     def leftovers(self) -> dict[str, Leftover]:
-        """Return the leftover objects in oned, keyed by ``KIND NAME``; none may be unknown."""
+        """Return the objects that are still in oned but no longer in site.yml, by ``KIND NAME``.
+
+        Assert that the search was complete: an ``Unknown`` result means that something could not be
+        checked.
+        """
         results = list(cloud_leftovers.find(*self.hosts_and_fleet()))
         assert not [leftover for leftover in results if isinstance(leftover, Unknown)]
         return {f"{leftover.kind} {leftover.name}": leftover for leftover in results}

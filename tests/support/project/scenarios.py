@@ -44,7 +44,11 @@ def plays(playbook: Path) -> Iterator[dict]:
 
 
 def active_roles(playbook: Path, site: Path) -> set[str]:
-    """Return the playbook's roles that run, and are enabled, on some host of the site."""
+    """Return the playbook's roles that run, and are enabled, on some host of the site.
+
+    An Ansible inventory is built to resolve each play's host pattern. A role in
+    ``ENABLING_VARIABLES`` counts only if its variable is set.
+    """
     site_inventory = inventory_of(site)
     manager = InventoryManager(DataLoader(), parse=False)
     for name in ("outside", *(group.name for group in site_inventory.groups)):

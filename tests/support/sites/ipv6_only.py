@@ -9,7 +9,11 @@ from tests.support.sites.network_sites import EXAMPLE
 
 
 def without_ipv4(**changes: Any) -> dict[str, Any]:
-    """Return the example site as IPv6-only data, without HA and LVS, which move IPv4 VIPs."""
+    """Return the data of the example site, converted to IPv6 only.
+
+    The HA pair, its volumes and LVS are removed, because they move IPv4 virtual IPs. ``changes``
+    replace top-level sections.
+    """
     site_data = copy.deepcopy(EXAMPLE)
     for index, (name, network) in enumerate(site_data["networks"].items(), 1):
         prefix = f"2001:db8:{index}"

@@ -15,7 +15,11 @@ EXAMPLE = yaml.safe_load((Path(__file__).parents[3] / "inventories/example/site.
 
 
 def with_node1_network(**changes: Any) -> dict[str, Any]:
-    """Return the example site's data with node1's settings, and any ``networks``, replaced."""
+    """Return a copy of the example site's data in which node1 has other network settings.
+
+    node1 loses its hardware profile, and gets two NICs and a plain disk instead. ``changes``
+    replace its settings, except ``networks``, which adds or replaces networks of the site.
+    """
     site_data = copy.deepcopy(EXAMPLE)
     node = site_data["nodes"]["node1"]
     node.pop("hardware")

@@ -59,7 +59,11 @@ ROWS = [line.split(",") for line in SERVERS_CSV.splitlines()]
 def workbook(
     *merged_ranges: str, number_formats: dict[str, str] | None = None, **sheets: list[Any]
 ) -> bytes:
-    """Return an .xlsx file with the rows of each sheet; a sheet named ``hidden`` is hidden."""
+    """Return an .xlsx file with the rows of each sheet; a sheet named ``hidden`` is hidden.
+
+    Each keyword names a sheet. ``merged_ranges``, such as ``A1:B1``, and ``number_formats``, by
+    cell, apply to every sheet.
+    """
     book = openpyxl.Workbook()
     book.remove(book.active)
     for title, rows in sheets.items():

@@ -90,7 +90,11 @@ class InvalidCase:
 
 
 def alter_site_text(old: str, new: str, text: str = BASE) -> tuple[str, int]:
-    """Replace ``old`` in a site's text; return the text and the ``#!`` line's number, or 0."""
+    """Replace the only occurrence of ``old`` in a site's text; return ``(text, line number)``.
+
+    The line is the one that ``new`` marks with ``#!``, at which b2ct must report the problem. It is
+    0 if there is no mark.
+    """
     assert text.count(old) == 1, f"{old!r} occurs {text.count(old)} times"
     altered_text = text.replace(old, new)
     lines = altered_text.splitlines(keepends=True)

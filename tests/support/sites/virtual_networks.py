@@ -71,7 +71,10 @@ BRIDGED = ("{device: eno2}", "{device: eno2, bridge: br-ext}")
 
 
 def site_text_with(networks: str, edit: Edit = NO_EDIT) -> str:
-    """Return site.yml with a virtual network per line, and an optional (old, new) edit."""
+    """Return site.yml with each line of ``networks`` as an entry of ``virtual_networks``.
+
+    ``edit`` is an ``(old, new)`` replacement in the rest of the site.
+    """
     assert edit[0] in SITE
     return SITE.replace(*edit) + "".join(f"    {line}\n" for line in networks.splitlines())
 

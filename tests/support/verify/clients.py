@@ -36,7 +36,11 @@ def fake_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
 def http_server(
     respond: Callable[[Any], Answer], tls: trustme.LeafCert | None = None, socket_path: str = ""
 ) -> Iterator[int]:
-    """Serve HTTP(S) on loopback or a Unix socket during a block; yield the port, or 0."""
+    """Serve HTTP(S) on loopback or a Unix socket during a block; yield the port, or 0.
+
+    ``respond`` gets the request handler and returns ``(status, headers, body)``. With
+    ``socket_path``, the port is 0.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:

@@ -17,7 +17,11 @@ VARIABLES = {"opennebula_frontend_failover_address": "", "opennebula_objects_ca_
 def verify_with_template(
     cloud: SmallCloud, template: str | None, area: str = "vm", **variables: Any
 ) -> tuple[verify.Report, Site]:
-    """Verify an area with this ``test_template``; return the report and the site used."""
+    """Run an area of `b2ct verify` against the fake cloud; return the report and the site.
+
+    ``template`` becomes ``opennebula.test_template``, from which the test VM is started.
+    ``variables`` override those of the control node, which is this host.
+    """
     site = cloud.hosts.site
     opennebula = site.opennebula.model_copy(update={"test_template": template})
     site = site.model_copy(update={"opennebula": opennebula})

@@ -16,7 +16,10 @@ URL = "https://bmc-node1.example.org"
 
 
 def site_with(hardware: str, node: str = "") -> tuple[str, int]:
-    """Return site.yml with a line added to the hardware and to node1, and the marked line."""
+    """Return site.yml with one line added to the hardware profile and one to node1.
+
+    The second result is the number of the line that is marked with ``#!``.
+    """
     text = BASE.replace("    serial: SN0002\n", f"    serial: SN0002\n    {node}\n")
     return alter_site_text("  box:\n", f"  box:\n    {hardware}\n", text)
 
@@ -51,6 +54,11 @@ def site_with(hardware: str, node: str = "") -> tuple[str, int]:
 def test_bmc_settings_are_merged_from_fence_hardware_and_node(
     hardware: str, node: str, expected: ResolvedBmc | None
 ) -> None:
+    """A node's ``board`` (BMC) setting overrides its hardware's, and then the fence device's.
+
+    Two fence devices give no default. ``fences`` is true only if a fence device has the BMC's
+    address and user.
+    """
     assert (
         check_text(site_with(hardware, node)[0], Path("site.yml")).resolved["node1"].board
         == expected
@@ -73,6 +81,7 @@ def test_bmc_settings_are_merged_from_fence_hardware_and_node(
 def test_invalid_bmc_setting_is_reported_with_its_line(
     tmp_path: Path, bmc_settings: str, message: str
 ) -> None:
+    """``board`` is the BMC setting, and ``#!`` marks its line. No password may be echoed."""
     text, line = site_with("", f"board: {{{bmc_settings}}}  #!")
     (problem,) = problems_of(tmp_path, text)
     assert problem.startswith(f"{line}: nodes.node1.board") and message in problem

@@ -36,6 +36,7 @@ ALL_CONSENTS = ("--consent", "--consent-to-power-cut")
 def test_running_vm_on_one_node_stops_install_despite_all_consents(
     bmc_site: BmcSite, program: str
 ) -> None:
+    """node2 has a QEMU process, under any of its names, so even node1 is not installed."""
     bmc_site.running("node2", program)
     assert "node2: it runs 1 virtual machine" in bmc_site.refusal("node1", "node2", *ALL_CONSENTS)
 
@@ -65,7 +66,10 @@ def test_powered_on_unreachable_node_needs_consent_to_power_cut(bmc_site: BmcSit
 
 
 def test_node_with_unknown_host_key_is_refused_whether_idle_or_busy(bmc_site: BmcSite) -> None:
-    """An unverified host is not believed when it reports no VMs, but is when it reports one."""
+    """An unverified host is not believed when it reports no VMs, but is when it reports one.
+
+    The file ``new-key`` makes the mock ssh treat the node's host key as unknown.
+    """
     (bmc_site.running("node1") / "new-key").touch()
     assert "Host key verification failed" in bmc_site.refusal("node1", "--consent")
     bmc_site.system("node1", "node1", "other", "qemu-kvm")
@@ -82,6 +86,10 @@ def test_erasing_needs_both_erase_setting_and_consent_option(bmc_site: BmcSite) 
 
 
 def test_unfinished_operation_is_reported_but_does_not_block_install(bmc_site: BmcSite) -> None:
+    """The node's record of unfinished operations lists an upgrade, and is then corrupted.
+
+    Both only produce a note. The first run is refused because it lacks ``--consent``.
+    """
     record_file = bmc_site.running("node1") / record.FILE.lstrip("/")
     record_file.parent.mkdir(parents=True)
     record_file.write_text(json.dumps({"serial": 1, "work": [{"command": "upgrade"}]}))
@@ -95,7 +103,10 @@ def test_unfinished_operation_is_reported_but_does_not_block_install(bmc_site: B
 
 
 def test_unfinished_work_of_powered_off_frontend_is_read_from_others(bmc_site: BmcSite) -> None:
-    """node2's record names the site's upgrade; its own drain does not concern node1."""
+    """node1 is off, so the unfinished operations are read from node2's record.
+
+    The site-wide upgrade is reported. The drain of node2 does not concern node1, so it is not.
+    """
     record_file = bmc_site.running("node2") / record.FILE.lstrip("/")
     record_file.parent.mkdir(parents=True)
     work = [{"command": "upgrade"}, {"command": "node drain", "subject": "node2"}]
@@ -106,6 +117,7 @@ def test_unfinished_work_of_powered_off_frontend_is_read_from_others(bmc_site: B
 
 
 def test_other_host_answering_at_node_address_is_refused(bmc_site: BmcSite) -> None:
+    """First ssh answers although the BMC reports power off, and then it answers as node2."""
     bmc_site.system("node1", "node1")
     assert "its server is off, but another host answers" in bmc_site.refusal("node1", *ALL_CONSENTS)
     bmc_site.running("node1")
@@ -114,12 +126,14 @@ def test_other_host_answering_at_node_address_is_refused(bmc_site: BmcSite) -> N
 
 
 def test_bmc_of_another_server_is_refused(bmc_site: BmcSite) -> None:
+    """site.yml gives node1 a MAC address that its BMC does not list."""
     bmc_site.edit(MACS["node1"], "52:54:00:20:09:99")
     output = bmc_site.refusal("node1", *ALL_CONSENTS)
     assert "is not that of node1" in output and f"{MACS['node2']} (node2 in site.yml)" in output
 
 
 def test_bmc_with_mac_of_one_node_and_serial_of_another_is_refused(bmc_site: BmcSite) -> None:
+    """node1's BMC reports node2's serial number in its SKU field."""
     bmc_site.edit("  node2:\n", "  node2:\n    serial: 7XK2Q93\n")
     edit_answers(bmc_site, "Systems", SKU="7XK2Q93")
     assert "is not clearly that of node1" in bmc_site.refusal("node1", *ALL_CONSENTS)
@@ -129,6 +143,10 @@ def test_bmc_with_mac_of_one_node_and_serial_of_another_is_refused(bmc_site: Bmc
 def test_no_request_is_sent_to_bmc_with_untrusted_certificate(
     bmc_site: BmcSite, trust: str
 ) -> None:
+    """site.yml has a wrong fingerprint, a wrong CA (``authority``), or neither.
+
+    The refusal shows the certificate's real fingerprint.
+    """
     trustme.CA().cert_pem.write_to_path(bmc_site.site / "ca.pem")
     wrong_trust = {
         "fingerprint": f', fingerprint: "{"ab" * 32}"',
@@ -175,6 +193,7 @@ def test_bmc_password_must_be_valid_and_may_come_from_its_fence_device(bmc_site:
 
 @pytest.mark.slow
 def test_unsupported_or_unreachable_bmc_is_refused_with_the_reason(bmc_site: BmcSite) -> None:
+    """The BMC is in turn an old iDRAC, without a virtual CD, not Redfish, and unreachable."""
     edit_answers(bmc_site, "Systems", Manufacturer="Dell Inc.")
     assert "an iDRAC with firmware 1.00" in bmc_site.refusal("node1")
     edit_answers(bmc_site, "VirtualMedia", MediaTypes=["Floppy"])
@@ -189,6 +208,7 @@ def test_unsupported_or_unreachable_bmc_is_refused_with_the_reason(bmc_site: Bmc
 
 @pytest.mark.slow
 def test_foreign_iso_is_refused_but_leftover_b2ct_iso_is_ejected(bmc_site: BmcSite) -> None:
+    """b2ct knows its own ISO by the file name, and never shows the password in another's URL."""
     bmc_site.bmcs.put_cd("node1", "http://ada:secret@127.0.0.1/firmware.iso")
     output = bmc_site.refusal("node1")
     assert "holds firmware.iso" in output and "secret" not in output
@@ -225,7 +245,11 @@ def test_failed_iso_insertion_leaves_the_node_running(bmc_site: BmcSite) -> None
 
 @pytest.mark.slow
 def test_old_system_booting_again_is_not_mistaken_for_the_new_one(bmc_site: BmcSite) -> None:
-    """This holds even if the same command installed the old system from the same site.yml."""
+    """On the second install, the server boots its old system instead of the installer.
+
+    b2ct notices this even though the same command installed that system from the same site.yml.
+    ``up_flag`` makes the mock node answer ssh.
+    """
     bmc_site.edit("erase: blank", "erase: b2ct")
     bmc_site.install("node1", "--consent")
     up_flag = bmc_site.folder / "nodes/node1/up"
@@ -238,6 +262,7 @@ def test_old_system_booting_again_is_not_mistaken_for_the_new_one(bmc_site: BmcS
 
 @pytest.mark.slow
 def test_install_times_out_if_the_node_never_accepts_ssh(bmc_site: BmcSite) -> None:
+    """The ``on_power`` hook is disabled, so powering on installs and boots nothing."""
     bmc_site.bmcs.on_power = lambda *_: None
     iso_urls = watch_insertions(bmc_site)
     output = bmc_site.install("node1", "--timeout", "0.001", code=1).stdout
@@ -279,7 +304,11 @@ def test_failed_eject_is_reported_after_successful_install(bmc_site: BmcSite) ->
 def test_cleanup_after_signal_completes_despite_a_second_signal(
     bmc_site: BmcSite, monkeypatch: pytest.MonkeyPatch, signal_number: int, during: str
 ) -> None:
-    """The first signal arrives during the request ``during``, the second during the eject."""
+    """The first signal arrives during the request ``during``, the second during the eject.
+
+    Each time, the BMC holds its response until b2ct has begun to stop, which shows in its closing
+    of the ISO server.
+    """
     bmc_site.bmcs.on_power = lambda *_: None
     stopping = threading.Event()
     real_close = run.IsoServer.close
@@ -304,7 +333,11 @@ def test_cleanup_after_signal_completes_despite_a_second_signal(
 
 @pytest.mark.main_path
 def test_all_nodes_are_installed_in_parallel(bmc_site: BmcSite) -> None:
-    """A barrier holds each ISO insertion until the other node's insertion has also started."""
+    """A barrier holds each ISO insertion until the other node's insertion has also started.
+
+    node1 is running, so it is shut down first, and node2 is off. ``started`` holds the installer
+    configuration that each node has booted: it asks no questions and lacks the BMC password.
+    """
     bmc_site.running("node1")
     barrier = threading.Barrier(2, timeout=LONG_TIMEOUT_S)
     boot_requests = []
@@ -350,6 +383,7 @@ def test_older_bmc_without_nic_list_is_identified_by_serial_number(bmc_site: Bmc
 
 @pytest.mark.slow
 def test_each_node_boots_the_iso_of_its_own_release(bmc_site: BmcSite) -> None:
+    """node2 gets a kickstart (``%pre``) once its base ISO is added, node1 a preseed (``d-i``)."""
     bmc_site.edit("  node2:\n", "  node2:\n    release: almalinux-9\n")
     assert "b2ct base fetch almalinux-9" in bmc_site.refusal("node1", "node2", "--dry-run")
     base = make_base("el9", bmc_site.folder / "base.iso")

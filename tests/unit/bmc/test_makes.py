@@ -58,7 +58,10 @@ def add_drive(bmc_site: BmcSite, name: str, status: int, *, first: bool = True) 
 
 @pytest.mark.slow
 def test_virtual_drives_that_reject_the_iso_url_are_skipped(bmc_site: BmcSite) -> None:
-    """Modelled on ``_insert_vmedia_in_resource`` in Ironic's redfish/boot.py."""
+    """The first two drives answer 405 and 400, so the ISO goes into the third.
+
+    Modelled on ``_insert_vmedia_in_resource`` in Ironic's redfish/boot.py.
+    """
     iso_urls = watch_insertions(bmc_site)
     add_drive(bmc_site, "RDOC2", 400)
     add_drive(bmc_site, "RDOC1", 405)
@@ -72,6 +75,7 @@ def test_virtual_drives_that_reject_the_iso_url_are_skipped(bmc_site: BmcSite) -
 def test_firewall_hint_appears_only_if_bmc_may_have_tried_the_download(
     bmc_site, status, expects_hint
 ) -> None:
+    """Status 405 means that a drive takes no URL, while 400 may mean a failed download."""
     refusal = Response(status=status)
     watch_insertions(
         bmc_site, lambda request, emulate: refusal if "Insert" in request.path else emulate()
@@ -87,7 +91,10 @@ def test_firewall_hint_appears_only_if_bmc_may_have_tried_the_download(
 
 @pytest.mark.slow
 def test_bmc_that_requires_boot_mode_is_sent_its_current_mode(bmc_site: BmcSite) -> None:
-    """Modelled on ``VENDORS_REQUIRING_FULL_BOOT_REQUEST`` in Ironic's redfish/management.py."""
+    """An AMI BMC rejects a boot override without the mode. Sending it must not change it.
+
+    Modelled on ``VENDORS_REQUIRING_FULL_BOOT_REQUEST`` in Ironic's redfish/management.py.
+    """
     main.app.systems.set_boot_mode(bmc_site.bmcs.system("node1")["uuid"], "Legacy")
 
     def act_as_ami_bmc(request, emulate):
@@ -167,6 +174,11 @@ class FakeIdrac10:
 def test_idrac_10_gets_same_boot_configuration_as_sushy_sends(
     bmc_site: BmcSite, quirks: dict
 ) -> None:
+    """b2ct's one-time boot from CD equals the request of sushy's Dell extension.
+
+    In one case, the iDRAC twice refuses both the import and the power-on. In the other, the import
+    job itself powers the server on.
+    """
     bmc = FakeIdrac10(bmc_site, **quirks)
     bmc_site.install("node1", "--dry-run")
     assert bmc_site.bmcs.changes == []
@@ -188,6 +200,7 @@ def test_idrac_10_gets_same_boot_configuration_as_sushy_sends(
 def test_failed_idrac_job_ejects_iso_and_does_not_power_on(
     bmc_site, monkeypatch, result, message
 ) -> None:
+    """The job that sets the boot device to the virtual CD (VCD-DVD) fails or never ends."""
     if result.get("TaskState") == "Running":
         monkeypatch.setattr(idrac, "JOB_TIMEOUT_S", 0.05)
     FakeIdrac10(bmc_site, result={"TaskState": "Completed"} | result)
@@ -198,6 +211,7 @@ def test_failed_idrac_job_ejects_iso_and_does_not_power_on(
 
 @pytest.mark.slow
 def test_idrac_10_boot_override_is_undone_if_power_on_fails(bmc_site: BmcSite, monkeypatch) -> None:
+    """The iDRAC refuses every power-on. The import that undoes the override leaves it off."""
     monkeypatch.setattr(run, "BMC_TIMEOUT_S", 0.0)
     bmc = FakeIdrac10(bmc_site, unsettled=1000)
     assert "has not switched it on" in bmc_site.install("node1", code=1).stdout
@@ -216,6 +230,7 @@ def test_idrac_10_boot_override_is_undone_if_power_on_fails(bmc_site: BmcSite, m
     ],
 )
 def test_unsupported_idrac_gets_hint_for_its_model_and_firmware(model, firmware, hint) -> None:
+    """The case without a hint is a current iDRAC 9, which needs no special handling."""
     manager = SimpleNamespace(
         manager_type=ManagerType.BMC, model=model, firmware_version=firmware, json={}
     )

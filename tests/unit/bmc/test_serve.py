@@ -44,6 +44,10 @@ def fetch(connection, offer, byte_range="", method="GET", path=""):
 
 
 def test_range_requests_are_served_over_one_kept_alive_connection(server_and_offer) -> None:
+    """Each Range header maps to the expected (status, Content-Range, body).
+
+    A reversed range and a list of ranges are ignored, so the whole ISO is sent.
+    """
     _, offer = server_and_offer
     with connect(offer) as connection:
         assert fetch(connection, offer, method="HEAD") == (200, None, b"")
@@ -64,6 +68,7 @@ def test_range_requests_are_served_over_one_kept_alive_connection(server_and_off
 
 
 def test_other_client_address_or_other_path_gets_404(server_and_offer) -> None:
+    """The ISO is offered only to the BMC's address, 127.0.0.1, and only under its own URL."""
     _, offer = server_and_offer
     with connect(offer, source="127.0.0.2") as connection:
         assert fetch(connection, offer)[0] == 404
@@ -75,6 +80,7 @@ def test_other_client_address_or_other_path_gets_404(server_and_offer) -> None:
 
 
 def test_withdrawing_an_offer_closes_only_its_own_connections(server_and_offer) -> None:
+    """An offer is one ISO URL for one BMC. After it is withdrawn, that URL answers 404."""
     server, offer = server_and_offer
     other_offer = server.offer(offer.iso, BMC_URL)
     with connect(offer) as connection, connect(other_offer) as other_connection:
@@ -97,6 +103,7 @@ def test_port_in_use_is_reported_as_b2ct_error(server_and_offer) -> None:
 
 
 def test_connection_flood_from_other_host_does_not_block_the_bmc(server_and_offer) -> None:
+    """Surplus idle connections from a host that is not the BMC are closed, and use no thread."""
     _, offer = server_and_offer
     with contextlib.ExitStack() as stack:
         threads_before = threading.active_count()

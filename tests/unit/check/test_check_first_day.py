@@ -30,7 +30,10 @@ def kernel_panic_notes(folder, text: str) -> list[str]:
 
 
 def test_enlarged_debian_12_disk_gets_note_whose_fix_clears_it(tmp_path):
-    """The guest panics without a serial port; the note's RAW attribute adds one."""
+    """Debian 12's cloud image panics if its disk is enlarged and it has no serial port.
+
+    The note suggests a RAW attribute that adds one.
+    """
     (note,) = kernel_panic_notes(tmp_path, DEBIAN_12_TEMPLATE)
     assert "templates.small.attributes.DISK[0].SIZE" in note
     remedy = note[note.index("RAW:") :]
@@ -40,6 +43,7 @@ def test_enlarged_debian_12_disk_gets_note_whose_fix_clears_it(tmp_path):
 
 @pytest.mark.parametrize(("old", "new"), [("debian-12", "debian-13"), (", SIZE: 10240", "")])
 def test_debian_13_or_unenlarged_disk_gets_no_panic_note(tmp_path, old, new):
+    """Only Debian 12's cloud image with an enlarged disk panics without a serial port."""
     assert kernel_panic_notes(tmp_path, DEBIAN_12_TEMPLATE.replace(old, new)) == []
 
 
@@ -57,6 +61,7 @@ def test_debian_12_workers_get_panic_note_as_their_disk_is_enlarged(tmp_path):
 def test_node_with_gateway_address_is_offered_nat_on_private_network(
     tmp_path, addresses, offers_nat
 ):
+    """A node may not have a gateway's address. On a private network, the hint suggests NAT."""
     text, _ = alter_site_text("10.30.0.0/16\n", "10.30.0.0/16\n      gateway: 10.30.0.1\n")
     (problem,) = problems_of(tmp_path, alter_site_text("service: 10.20.0.21", addresses, text)[0])
     assert "is the gateway" in problem

@@ -133,6 +133,10 @@ EXTRA_EDITS = {
 def test_risky_setting_gets_exactly_one_note_with_its_line(
     case: InvalidCase, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Each case edits a valid site, and must cause one note, on the line marked ``#!`` if any.
+
+    ansible-core's version is fixed at 2.16, so that the installed one causes no further note.
+    """
     text, line = alter_site_text(case.old, case.new)
     for old, new in EXTRA_EDITS.get(case.name, []):
         text, _ = alter_site_text(old, new, text)
@@ -175,6 +179,7 @@ def test_valid_base_site_gets_no_notes(tmp_path: Path) -> None:
 
 
 def test_node_without_mac_or_serial_is_refused_if_installer_cannot_ask(tmp_path: Path) -> None:
+    """With ``ask: []``, the installer may not ask which node it is running on."""
     text = BASE.replace("release: almalinux-9", "release: almalinux-9\n  ask: []")
     text = text.replace("    serial: SN0002\n", "").replace(
         '    macs: {eno1: "52:54:00:20:01:11", ens1f0: "52:54:00:20:01:12",'
@@ -253,6 +258,7 @@ def test_one_malformed_value_causes_exactly_one_problem(old: str, new: str, tmp_
 
 
 def test_reserved_disk_space_covers_boot_and_efi_partitions() -> None:
+    """The sums are in MiB: /boot, the EFI partition, and partition table and LVM metadata."""
     for release in RELEASES.values():
         if release.family is Family.EL:
             facts = FACTS[release.major]

@@ -818,6 +818,11 @@ PROBLEM_COUNTS = {
 
 @pytest.mark.parametrize("case", ALL_CASES, ids=lambda case: case.name)
 def test_invalid_site_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits a valid site, and must cause its error, on the line marked ``#!`` if any.
+
+    ``EXTRA_EDITS`` has the further edits that some cases need. The error must be the only one,
+    unless ``PROBLEM_COUNTS`` says otherwise.
+    """
     text, line = alter_site_text(case.old, case.new)
     for old, new in EXTRA_EDITS.get(case.name, []):
         text, marked_line = alter_site_text(old, new, text)
@@ -838,6 +843,7 @@ def test_invalid_site_setting_is_reported_with_its_line(case: InvalidCase, tmp_p
 def test_hint_for_unknown_bond_member_offers_only_nics(
     tmp_path: Path, nics_setting: str, hint: str
 ) -> None:
+    """The hint lists the known NICs, if there are any, but never the bond itself."""
     text = "".join(line for line in BASE.splitlines(keepends=True) if "macs:" not in line)
     text = text.replace("[ens1f0, ens1f1]", "[p1, p2]").replace(
         "  box:\n", f"  box:\n    {nics_setting}\n"

@@ -113,11 +113,13 @@ def test_error_for_wrong_name_or_form_suggests_the_intended_setting(tmp_path, ed
     ],
 )
 def test_unworkable_vpn_or_cloud_setting_is_a_fault_or_note(tmp_path, edit, is_fault, message):
+    """The site still loads. A ``Fault`` makes `b2ct check` refuse it, while a note does not."""
     (note,) = [note for note in read_site(site_with(tmp_path, *edit)).notes if message in str(note)]
     assert isinstance(note, Fault) == is_fault
 
 
 def test_valid_ec2_parameters_and_clients_of_non_vpn_node_get_no_note(tmp_path):
+    """The squid clients overlap the VPN's subnets, but the VPN node does not run squid."""
     parameters = "parameters: {SubnetId: a, SecurityGroupIds: [b], Monitoring: {Enabled: true}}"
     (tmp_path / "site.yml").write_text(SITE)
     original_count = len(read_site(tmp_path).notes)

@@ -23,7 +23,7 @@ def datastore_with(attributes: str) -> str:
 
 
 def iscsi_section(extra_settings: str = "") -> dict[str, str]:
-    """Return the ``san`` section for an iSCSI target on the service network, by its name."""
+    """Return ``{"san": YAML}`` for a SAN whose iSCSI target is on the service network."""
     target = f"portals: [10.20.0.9], targets: [iqn.2001-04.org.example:a], {extra_settings}"
     return {
         "san": SAN.replace("fc", f"iscsi, iscsi: {{{target}}}").replace("01'}", "01', paths: 1}")
@@ -126,6 +126,7 @@ def test_dns_and_ntp_servers_are_in_the_subnets_blocked_by_nat(tmp_path: Path) -
 
 
 def test_hosts_outside_the_site_domain_are_not_site_equipment(tmp_path: Path) -> None:
+    """The site's domain is example.org, so only its mail server counts as infrastructure."""
     monitoring = (
         "{webhook: 'https://chat.example.com/a', mail: {server: 'mx.example.org:25', to: [a@b.c]}}"
     )

@@ -45,7 +45,11 @@ PACEMAKER_OUTPUTS = {
 
 
 def unit_states(position: int, state: str, *, active: bool = True) -> str:
-    """Return ``systemctl show`` output for engine and services, with one unit's block replaced."""
+    """Return a node's ``systemctl show`` output, with one unit's block replaced by ``state``.
+
+    Position 0 is the cluster engine, and the services in ``UNITS`` follow. ``active`` says whether
+    the other services run.
+    """
     blocks = [
         unit_properties("active", "enabled"),
         *[unit_properties("active" if active else "inactive")] * len(UNITS),
@@ -123,6 +127,7 @@ def test_healthy_pacemaker_pair_has_no_problems(make_pair: MakePair) -> None:
 
 
 def test_unit_that_is_not_installed_is_not_a_problem(make_pair: MakePair) -> None:
+    """The unit at position 4, opennebula-gate, is missing on the active node."""
     not_installed = unit_properties("inactive", "", "not-found")
     status = pair.query_pair_status(make_pair(answer(True, units=unit_states(4, not_installed))))
     assert status.problems == ()
@@ -164,6 +169,7 @@ UNHEALTHY_CASES = [
 def test_status_verify_and_switch_all_detect_an_unhealthy_pair(
     make_pair: MakePair, control1: CommandResult, control2: CommandResult, problem: str
 ) -> None:
+    """Each case has the canned status output of both nodes, and a part of the problem found."""
     status = pair.query_pair_status(make_pair(control1, control2), fencing=True)
     assert any(problem in line for line in status.problems), status.problems
     assert failures(checks.test_pair, pair.CHECKS, status) == "\n".join(status.problems)
@@ -255,12 +261,16 @@ def test_heartbeat_and_pacemaker_each_have_a_switchover_command(make_pair: MakeP
 
 
 def test_drill_outage_is_longest_gap_between_records_after_failure() -> None:
-    """The pairs are (record number, time); the failure is injected at record 3."""
+    """A failover drill measures the outage as the longest pause in a client's writes.
+
+    The pairs are (record number, time), and the failure is injected at record 3.
+    """
     times = [(1, 10.0), (2, 15.0), (3, 15.1), (4, 15.2), (5, 45.2), (6, 45.3)]
     assert drill._longest_gap(times, 3) == (15.2, 45.2)
 
 
 def test_drill_report_lists_lost_and_unanswered_records() -> None:
+    """In the first failover drill, records 3 and 4 were lost, and record 6 got no answer."""
     report = drill.DrillReport("power", "a", "b", 5, (3, 4), (6,), 31.5, {"fenced": 22.0}, 80.0)
     assert not report.good
     text = report.as_text()
@@ -285,6 +295,7 @@ HEARTBEAT_JOURNAL = """\
 
 
 def test_heartbeat_failover_phases_are_read_from_the_journal() -> None:
+    """Phase times are seconds since the given start, and earlier journal lines are ignored."""
     phases = drill.parse_phases(HEARTBEAT_JOURNAL, HaEngine.HEARTBEAT, 980.0)
     assert list(phases) == FAILOVER_PHASES
     assert phases["detected"] == pytest.approx(20.1)
@@ -305,6 +316,7 @@ PACEMAKER_JOURNAL = """\
 
 
 def test_pacemaker_failover_phases_are_read_from_the_journal() -> None:
+    """Phase times are seconds since 980. The failover is complete when the last unit starts."""
     phases = drill.parse_phases(PACEMAKER_JOURNAL, HaEngine.PACEMAKER, 980.0)
     assert list(phases) == [*FAILOVER_PHASES, "complete"]
     assert phases["starting"] == pytest.approx(26.0)
@@ -314,7 +326,11 @@ def test_pacemaker_failover_phases_are_read_from_the_journal() -> None:
 def test_recorder_reaches_the_vip_via_proxy_with_pinned_host_key(
     healthy_pair: PairNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The workstation cannot reach the VIP directly, so ssh needs a ProxyCommand."""
+    """The drill's writing client uses a ProxyCommand if the workstation cannot reach the VIP.
+
+    The proxy's arguments are the VIP, the port and an idle timeout in seconds. The nodes' host keys
+    are pinned under the alias b2ct-pair.
+    """
     monkeypatch.setattr(recorder, "_ssh_answers", lambda *_: False)
     monkeypatch.setattr(
         PairNodes,
@@ -350,7 +366,11 @@ def test_address_is_reachable_only_if_it_sends_an_ssh_banner(
 
 
 def test_relay_retries_until_ssh_answers_and_loses_no_input() -> None:
-    """The port first refuses, then closes at once, then answers; earlier input still arrives."""
+    """The relay, the drill's ssh ProxyCommand, reconnects until it gets an ssh banner.
+
+    The port first refuses, then closes at once, and then answers. Input sent in the meantime still
+    arrives. The argument 16 is the relay's idle timeout.
+    """
     with socket.create_server(("127.0.0.1", 0)) as port_finder:
         port = port_finder.getsockname()[1]
     argv = [
@@ -386,6 +406,7 @@ def test_relay_retries_until_ssh_answers_and_loses_no_input() -> None:
 
 
 def test_waiting_relay_exits_when_its_stdin_is_closed() -> None:
+    """The drill's ssh ProxyCommand stops retrying a closed port once ssh has gone."""
     with socket.create_server(("127.0.0.1", 0)) as port_finder:
         port = port_finder.getsockname()[1]
     argv = [
@@ -429,6 +450,7 @@ CONSTRAINTS = """\
 def test_node_barred_by_drbd_fence_constraint_is_reported(
     make_pair: MakePair, constraints: str, barred: bool
 ) -> None:
+    """DRBD's fence handler has left a constraint that lets only control1 become primary."""
     outputs = [
         answer(active, {**PACEMAKER_OUTPUTS, "constraints": constraints})
         for active in (True, False)

@@ -85,6 +85,7 @@ def test_healthy_members_report_disks_and_watchdog_without_problems(
 def test_status_and_verify_report_the_same_sbd_problem(
     node2_output: CommandResult, problem: str, make_members: MakeMembers
 ) -> None:
+    """node1 is healthy, and node2's canned output has one defect. Only node2 is reported."""
     members = make_members(lambda name, _line: node2_output if name == "node2" else member())
     healthy, unhealthy = sbd.query_sbd_status(members)
     assert sbd.find_problems(members.site, healthy) == []
@@ -99,6 +100,7 @@ def test_fence_status_reports_both_fence_devices_and_sbd_problems(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The fence devices work, but sbd holds no watchdog device open on either member."""
     crm_mon_xml = HEALTHY_CRM_MON.replace("fence-node1-1", "fence-node1-2")
 
     def reply(_name: str, line: str) -> CommandResult:
@@ -136,6 +138,7 @@ def test_site_without_sbd_has_empty_sbd_status() -> None:
 
 
 def test_fence_test_timeout_grows_with_the_sbd_watchdog_timeout(make_members: MakeMembers) -> None:
+    """With a watchdog timeout of 90 s, `b2ct fence test` lets the reboot take up to 540 s."""
     text = VALID_SBD_SITE.replace("    disks:\n", "    watchdog_timeout: 90\n    disks:\n", 1)
     members_of_slow_disks = make_members(
         lambda _name, _line: CommandResult(0, HEALTHY_CRM_MON), text

@@ -89,6 +89,7 @@ def test_unreachable_fence_device_is_reported_with_pacemakers_reason() -> None:
     ],
 )  # fmt: skip
 def test_status_and_verify_report_the_same_fencing_problem(reply: Reply, problem: str) -> None:
+    """`b2ct fence status` and `b2ct verify` use the same words; "" means no problem."""
     members = ScriptedMembers(reply)
     assert "\n".join(fencing.query_fence_status(members, no_progress).problems) == problem
     node2_status = fencing.query_fence_status(members, names=["node2"])
@@ -109,6 +110,7 @@ def test_failed_stonith_enabled_query_means_unknown_not_disabled() -> None:
 
 
 def test_fence_device_that_no_member_runs_is_reported_as_such() -> None:
+    """The query of node2's device fails without output, and Pacemaker lists no failure."""
     status = fencing.query_fence_status(
         ScriptedMembers(cluster_replies(device=CommandResult(1, ""))), no_progress
     )
@@ -149,6 +151,7 @@ def test_fence_test_is_refused_for_non_member_or_unhealthy_cluster(
 def test_fence_test_waits_until_the_fenced_node_has_rejoined(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """node1 is online before it is fenced, offline for two polls, and then online again."""
     monkeypatch.setattr(fencing, "_POLL_INTERVAL_S", 0.0)
     node1_offline = CRM_MON_TEMPLATE.format(one="false", failures="")
     crm_mon_outputs = [HEALTHY_CRM_MON, node1_offline, node1_offline, HEALTHY_CRM_MON]
@@ -210,6 +213,10 @@ def test_healthy_san_reports_paths_and_usage_without_problems() -> None:
 def test_status_and_verify_report_the_same_san_problem(
     node2_output: CommandResult, problem: str
 ) -> None:
+    """`b2ct san status` and `b2ct verify` use the same words for a fault on node2.
+
+    ``member()`` returns the status output of a healthy member; its arguments add a fault.
+    """
     members = ScriptedMembers(lambda name, _line: node2_output if name == "node2" else member())
     status = san.query_san_status(members)
     assert status.problems == (problem,)
@@ -240,6 +247,7 @@ def test_san_status_script_run_in_real_shell_yields_parsable_output(tmp_path: Pa
 
 
 def test_lvm_san_reports_the_usage_of_its_volume_group() -> None:
+    """The ``vgs`` columns are: size, free bytes, missing disks, lock type, lock arguments."""
     section = SAN_SECTION.model_copy(update={"driver": SanDriver.LVM, "volume_group": "vg-one-100"})
     site = SITE.model_copy(update={"san": section})
 

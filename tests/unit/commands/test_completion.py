@@ -65,6 +65,7 @@ def test_completion_copes_with_incomplete_broken_or_missing_site(site_file: Path
 def test_completes_base_media_from_catalogue_and_local_store(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """`base fetch` offers the catalogue; the other commands offer only downloaded media."""
     assert completions("b2ct base fetch debian-13") == [
         "debian-13",
         "debian-13-netboot",

@@ -15,6 +15,7 @@ TEXT_WITH_ESCAPES = "a\x1b[2J\x9bb"
 def test_control_characters_are_replaced_in_error_and_hint(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
+    """Terminal escape characters become ``?``, but newlines and tabs stay."""
     with pytest.raises(SystemExit):
         exit_with_error(B2ctError(f"{TEXT_WITH_ESCAPES}\n\tnext", TEXT_WITH_ESCAPES))
     assert capsys.readouterr().err == "error: a?[2J?b\n\tnext\n  hint: a?[2J?b\n"

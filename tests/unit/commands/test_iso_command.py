@@ -79,6 +79,7 @@ def test_built_iso_matches_its_manifest_and_passes_inspect_and_verify(site_iso, 
 
 
 def test_boot_menu_names_the_nodes_and_defaults_to_serial_console(site_iso):
+    """The ISO has five boot menus, each with one default entry."""
     report = json.loads(run_b2ct("iso", "inspect", site_iso, "--json").stdout)
     titles = [line["title"] for line in report["command_lines"]]
     assert any("control1" in title for title in titles)
@@ -101,6 +102,7 @@ def test_no_media_check_option_omits_checksum_and_boot_argument(base_iso, tmp_pa
 
 
 def test_corrupt_gpt_header_makes_inspect_and_verify_exit_with_2(site_iso, base_iso):
+    """Flip a bit of the GPT header's checksum, which is at byte 16 of the second sector."""
     raw = bytearray(site_iso.read_bytes())
     raw[512 + 16] ^= 1
     site_iso.write_bytes(raw)
@@ -136,6 +138,7 @@ def test_bad_input_exits_with_message_and_no_traceback(tmp_path, monkeypatch, ar
 
 
 def test_a_base_of_another_release_is_refused(base_iso, tmp_path):
+    """node3 runs Debian 13, but the base ISO is EL 9."""
     out = tmp_path / "x.iso"
     result = run_b2ct("iso", "build", SITE, "node3", "--base", base_iso, "-o", out, code=2)
     assert "error:" in result.stderr

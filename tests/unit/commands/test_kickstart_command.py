@@ -67,6 +67,7 @@ def test_json_lists_name_kind_release_and_path_of_each_node(site_dir: Path) -> N
 
 
 def test_cache_node_is_listed_as_cache_but_json_kind_stays_control(site_dir: Path) -> None:
+    """The table shows a node's roles. In JSON, a cache node has the ``kind`` "control"."""
     assert run_kickstart(site_dir, "cache1", "node3").stdout.splitlines()[1].split()[:2] == [
         "cache1.preseed",
         "cache",
@@ -78,6 +79,7 @@ def test_cache_node_is_listed_as_cache_but_json_kind_stays_control(site_dir: Pat
 def test_diff_shows_changes_against_earlier_output_without_writing(
     site_dir: Path, tmp_path: Path
 ) -> None:
+    """Exit codes are those of diff(1). A single file can be compared with only one node."""
     out = tmp_path / "out"
     run_kickstart(site_dir, "-o", out)
     unchanged = run_kickstart(site_dir, "--diff", out)
@@ -118,6 +120,7 @@ def test_bad_node_output_path_diff_path_or_job_count_exits_with_2(
 
 
 def test_nothing_is_written_for_a_site_with_problems(site_dir: Path, tmp_path: Path) -> None:
+    """The edit gives two nodes the same address."""
     text = (site_dir / "site.yml").read_text()
     (site_dir / "site.yml").write_text(text.replace("10.20.0.12", "10.20.0.11"))
     result = run_kickstart(site_dir, "-o", tmp_path / "out")

@@ -113,6 +113,11 @@ def run_b2ct(line: str, *options: str) -> Result:
 
 
 def test_compatibility_page_lists_every_command_that_logs_in() -> None:
+    """docs/reference/compatibility.md has a table of exit codes for an unreachable site.
+
+    A command logs in to nodes if it has ``--ask-become-pass``. The table omits `startup` and
+    `install`, which wait for the nodes, and `rehearse`, which uses lab VMs.
+    """
     logging_in = {
         name for name, command in VISIBLE_PARAMETERS if "--ask-become-pass" in command.opts
     }
@@ -138,6 +143,11 @@ def test_compatibility_page_lists_every_command_that_logs_in() -> None:
 def test_json_mode_gives_documented_exit_code_and_report(
     line: str, code: int, has_short_report: bool
 ) -> None:
+    """With no node reachable, each command behaves as compatibility.md says.
+
+    A short report replaces the command's normal one, and has each node's SSH error under
+    ``silent``.
+    """
     result = run_b2ct(line, "--json")
     assert result.exit_code == code, result.output
     assert result.stderr.endswith(EXPECTED_ERROR)
@@ -162,6 +172,7 @@ def test_site_with_single_control_node_prints_the_same_error(site_dir: Path, lin
 def test_site_is_not_reported_unreachable_if_one_node_answers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The mock ssh reaches only the address in ``ANSWERING``, here that of cache1."""
     monkeypatch.setenv("ANSWERING", "10.20.0.31")
     result = run_b2ct("database list")
     assert result.exit_code == 2
@@ -186,7 +197,12 @@ def test_refusal_that_needs_no_node_is_printed_before_any_login(
 def test_deploy_still_starts_ansible_if_it_might_connect_differently(
     setting: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Exit code 130 shows that the deploy reached the stages, which are mocked to interrupt."""
+    """Ansible may succeed where b2ct's own ssh fails, so the deploy must go on.
+
+    That is so if ssh reaches the node but refuses the login (``REFUSAL`` is the mock's error), or
+    if Ansible uses another ssh program. Exit code 130 shows that the deploy reached the stages,
+    which are mocked to interrupt.
+    """
 
     def stages(*_: object, **__: object) -> None:
         raise KeyboardInterrupt

@@ -54,6 +54,7 @@ def process_calls(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
 
 
 def run_b2ct(*arguments: object) -> bytes:
+    """Run a b2ct command that must succeed, and return its output."""
     result = CliRunner().invoke(main, [str(argument) for argument in arguments])
     assert result.exit_code == 0, result.output
     return result.output.encode()

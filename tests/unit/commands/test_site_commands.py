@@ -153,6 +153,7 @@ class TestSchema:
 
 class TestShow:
     def test_text_diagram_marks_the_networks_of_each_node(self) -> None:
+        """Each network is a vertical line (│), with a ● in the row of each attached node."""
         lines = run_b2ct("show", EXAMPLE).stdout.splitlines()
         assert lines[0] == "Site example"
         assert any(line.split()[:2] == ["control1", "control"] for line in lines)

@@ -28,7 +28,7 @@ def test_json_option_equals_format_json_and_excludes_other_formats() -> None:
 def test_rehearse_json_keeps_stage_output_off_stdout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The lab and its VMs are mocks."""
+    """The lab and its VMs are mocks. The mocked deploy step prints a line, and then fails."""
     lab = MagicMock(folder=tmp_path)
     for name in ("rehearse.lock_rehearsal", "rehearse.equip_servers", "inventory.write_inventory"):
         monkeypatch.setattr(f"b2ct.lab.{name}", MagicMock())

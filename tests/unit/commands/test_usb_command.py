@@ -21,6 +21,7 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need roo
 
 
 def run_usb(host, *arguments):
+    """Run ``b2ct usb`` with these arguments, on the devices of the fake ``host``."""
     return CliRunner().invoke(main, ["usb", *map(str, arguments)], obj=host)
 
 
@@ -82,6 +83,7 @@ def usb_key(tmp_path):
 
 @pytest.fixture
 def image(tmp_path):
+    """Return a 5 MiB image file of random bytes."""
     path = tmp_path / "key.img"
     path.write_bytes(os.urandom(5 << 20))
     return path
@@ -89,6 +91,7 @@ def image(tmp_path):
 
 @needs_root
 def test_confirmed_write_copies_image_and_reports_verification(usb_key, image):
+    """Extra spaces in the consent are ignored. Beyond the image, the old ``#`` bytes stay."""
     result = run_usb(
         usb_key.host, "write", image, usb_key.link, "--consent", " Ultra Fit  4C530001 "
     )
@@ -147,6 +150,7 @@ def test_write_to_fixed_disk_exits_2_with_error_and_hint(workstation, image):
 
 
 def test_device_over_256_gb_needs_max_size_option(workstation, image):
+    """With ``--max-size``, the write passes the size check and stops at the confirmation."""
     link = workstation.disk("sdb", "8:16", size=500 * 10**9)
     result = run_usb(workstation.host, "write", image, link)
     assert "more than 256 GB" in result.stderr
@@ -187,6 +191,7 @@ def test_terminal_prompt_accepts_only_model_and_serial(usb_key, image, answer, e
 
 @needs_root
 def test_prompt_warns_about_servers_recorded_on_usb_key(usb_key, image, tmp_path):
+    """Installers record servers on the USB key for `b2ct discover`; a write would erase them."""
     files = {"/ks.cfg": b"#", "/b2ct/servers/1.json": b"{}", "/b2ct/servers/2.json": b"{}"}
     build_oemdrv(tmp_path / "key.img", files, kind="stick")
     with Path(usb_key.node).open("r+b") as device:

@@ -35,6 +35,7 @@ def run_vault(*args: str):
 def test_vault_can_be_created_edited_rekeyed_and_viewed(
     site: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
+    """The fake editor appends "line" on create and on edit. Rekeying voids the old password."""
     assert run_vault("create", "torino").exit_code == 0
     assert run_vault("edit", str(site / "vault.yml")).exit_code == 0
     assert (

@@ -49,6 +49,7 @@ def apply_patch(name, monkeypatch):
 
 @pytest.mark.parametrize("name", PATCH_TARGETS)
 def test_a_patch_applies_to_the_installed_release(name, apply_patch):
+    """``keep_warnings`` is the exception: ansible-core 2.19 and later do not need it."""
     is_needed = name != "keep_warnings" or Version(release.__version__) < Version("2.19")
     before = target_values(name)
     assert apply_patch() == is_needed
@@ -57,6 +58,7 @@ def test_a_patch_applies_to_the_installed_release(name, apply_patch):
 
 @pytest.mark.parametrize("name", PATCH_TARGETS)
 def test_a_patch_changes_nothing_if_a_private_name_is_gone(name, apply_patch, monkeypatch):
+    """Simulate an Ansible release that has dropped an attribute that the patch replaces."""
     owner, attribute = PATCH_TARGETS[name][-1]
     monkeypatch.delattr(pkgutil.resolve_name(owner), attribute, raising=False)
     before = target_values(name)
@@ -87,6 +89,7 @@ def monkeypatch_lines(source):
 
 
 def test_only_one_module_patches_ansible():
+    """The first assertion proves that the search finds a monkeypatch."""
     assert monkeypatch_lines("from ansible.x import Executor\nExecutor._execute = print") == [2]
     patching_files = []
     for file in [*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("plugins/[!m]*/*.py")]:

@@ -46,7 +46,10 @@ FAILING_LOOPS_PLAYBOOK = """\
 
 
 def run_playbook(folder, playbook_text, unfinished=None, **options):
-    """Run a playbook on two local hosts; return its events and its log."""
+    """Run a playbook on two local hosts; return its events and its log.
+
+    ``unfinished`` has, by host, the work that an earlier failed run left unfinished.
+    """
     inventory = folder / "site/hosts"
     inventory.parent.mkdir()
     inventory.write_text(
@@ -64,7 +67,11 @@ def run_playbook(folder, playbook_text, unfinished=None, **options):
 
 @pytest.mark.parametrize("is_patched", [True, False])
 def test_pending_reloads_run_and_outside_inputs_are_reported(tmp_path, monkeypatch, is_patched):
-    """Only node1 has an unfinished earlier run, so only node1 must restart and reload."""
+    """Only node1 has an unfinished earlier run, so only node1 must restart and reload.
+
+    Outside inputs are the lookups and files beyond the site's folder that a playbook reads. On an
+    untested Ansible release b2ct applies no patches, and cannot name these inputs.
+    """
     if not is_patched:
         program = (sys.executable, "-P", str(SUPPORT_DIR / "unknown_ansible.py"))
         monkeypatch.setattr(playbook, "_ANSIBLE_ARGV", program)
@@ -87,6 +94,10 @@ def test_pending_reloads_run_and_outside_inputs_are_reported(tmp_path, monkeypat
 
 @pytest.mark.parametrize("mitogen", [True, False])
 def test_results_have_paths_and_warnings_but_no_secret(tmp_path, monkeypatch, capsys, mitogen):
+    """The test module ``hider`` warns, and hides the secret "sesame" in its ``name`` option.
+
+    The playbook calls it twice, the second time with ``no_log``.
+    """
     monkeypatch.setenv("ANSIBLE_LIBRARY", str(SUPPORT_DIR / "library"))
     with debug.enabled():
         events, log = run_playbook(tmp_path, SECRETS_PLAYBOOK, mitogen=mitogen, verbosity=3)

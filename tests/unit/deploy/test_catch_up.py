@@ -85,6 +85,11 @@ def change_that_will_fail(b2ct: Run, site: Path, stages: Path, scratch: Path) ->
 @pytest.mark.slow
 @pytest.mark.usefixtures("change_that_will_fail")
 def test_deploy_after_failed_runs_performs_only_missed_reloads(b2ct: Run, scratch: Path) -> None:
+    """The second role fails after it has changed files, until the file ``fail`` is removed.
+
+    The first role's reload ("early") ran before the failure, and the file of "database" never
+    changes. So neither reload is repeated.
+    """
     assert b2ct("deploy", "--stage", "base").exit_code == 1
     assert pop_reloads(scratch) == ["early"]
     assert b2ct("deploy", "--stage", "base").exit_code == 1
@@ -101,6 +106,10 @@ def test_deploy_after_failed_runs_performs_only_missed_reloads(b2ct: Run, scratc
 def test_after_kill_plan_shows_and_deploy_performs_missed_reloads(
     b2ct: Run, scratch: Path, stages: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A killed run cannot record which roles finished, so even "early" is reloaded again.
+
+    The file of "database" never changes, so it needs no reload.
+    """
     with monkeypatch.context() as killed:
         # Simulate a killed run: the node keeps its mark of an unfinished run.
         killed.setattr(receipts.Receipts, "unmark", lambda *_: None)
@@ -122,6 +131,12 @@ def test_after_kill_plan_shows_and_deploy_performs_missed_reloads(
 def test_fallback_callback_marks_only_unfinished_files_and_hosts(
     path, is_marked, tmp_path, monkeypatch
 ) -> None:
+    """Where Ansible cannot be patched, a callback plugin triggers the missed reloads.
+
+    It marks a task as changed if the unfinished run on that host may have written the task's file.
+    It sees paths before templating, so only their literal start counts. On other hosts, the task
+    keeps its own ``changed_when``.
+    """
     unfinished = {"node1": {"watched": ["/etc"], "written": ["/etc/a/x"], "finished": []}}
     (tmp_path / "record").write_text(json.dumps(unfinished))
     monkeypatch.setenv("B2CT_CATCH_UP", str(tmp_path / "record"))
@@ -142,7 +157,11 @@ def walk_tasks(tasks):
 
 
 def test_files_whose_changed_status_a_task_reads_are_watched() -> None:
-    """For unwatched files, a later run repeats only handlers, not ``is changed`` tasks."""
+    """If a role tests a file task with ``is changed``, the file must be in ``WATCHED_DIRS``.
+
+    Only there does b2ct notice the files that a failed run wrote. For other files, the next run
+    repeats the handlers, but not the ``is changed`` tasks.
+    """
     registered_paths = []
     for role in (ROOT / "roles").iterdir():
         role_text = "".join(file.read_text() for file in role.rglob("*.yml"))
@@ -161,6 +180,11 @@ def test_files_whose_changed_status_a_task_reads_are_watched() -> None:
 
 
 def test_active_node_roles_get_receipts_only_on_both_nodes_together() -> None:
+    """Roles that work on the active HA node must declare ``hosts: together``.
+
+    A receipt records a role's successful run, so that later deployments skip it. These roles must
+    run, or be skipped, on both HA nodes together.
+    """
     roles = {role.name for stage in ("database", "opennebula") for role in stage_roles(stage)}
     for name in ("mariadb", "opennebula_frontend", "opennebula_objects"):
         assert name in roles

@@ -82,6 +82,7 @@ def cloud(deployed_small, tmp_path):
 def test_first_deploy_unchanged_site_and_reinstalled_nodes_are_allowed(
     site, deploy_refusal, engine
 ):
+    """``engine`` is the HA engine, or empty for a site without HA."""
     deployed = DeployedSite(site, pair_site(engine) if engine else small_site())
     assert not deploy_refusal(deployed)
     assert not deploy_refusal(deployed.deploy())
@@ -132,6 +133,7 @@ def test_the_arbitrator_changes_only_in_a_stopped_cluster(site, deploy_refusal, 
 
 
 def test_removing_ha_and_cluster_is_refused_even_in_run_on_one_node(site, deploy_refusal):
+    """The small site has neither an ``ha`` nor a ``cluster`` section."""
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.data = small_site()
     output = deploy_refusal(deployed, "node2")
@@ -140,6 +142,7 @@ def test_removing_ha_and_cluster_is_refused_even_in_run_on_one_node(site, deploy
 
 
 def test_clusters_that_b2ct_does_not_manage_are_left_alone(deployed_small, deploy_refusal):
+    """node1 runs Corosync with the distribution's default configuration."""
     deployed_small.node("node1").write(
         "etc/corosync/corosync.conf", "totem { cluster_name: debian }"
     )
@@ -148,6 +151,7 @@ def test_clusters_that_b2ct_does_not_manage_are_left_alone(deployed_small, deplo
 
 
 def test_heartbeat_links_change_only_if_one_link_is_kept(site, deploy_refusal):
+    """The HA pair starts with two links: replica (eno2) and service (eno1)."""
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.edit("ha.links", ["replica"])
     assert not deploy_refusal(deployed)
@@ -166,6 +170,7 @@ def test_heartbeat_links_change_only_if_one_link_is_kept(site, deploy_refusal):
 def test_sole_heartbeat_link_may_change_only_after_peer_stops(
     site, deploy_refusal, setting, value, expected
 ):
+    """In the end, Heartbeat (process 7) is gone on control2, and control1 reports it dead."""
     deployed = DeployedSite(site, pair_site())
     deployed.edit("ha.links", ["replica"])
     deployed.deploy().edit(setting, value)
@@ -188,6 +193,7 @@ def test_replacing_node_of_running_ha_pair_is_refused(site, deploy_refusal, engi
 
 
 def test_removing_member_is_refused_until_it_has_left_the_cluster(site, deploy_refusal):
+    """node3 replaces node2. A failing ``crm_node`` does not prove that node2 has left."""
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.rename("node2", "node3")
     deployed.edit("nodes.node3.addresses.service", "10.20.0.23")
@@ -205,6 +211,7 @@ def test_removing_member_is_refused_until_it_has_left_the_cluster(site, deploy_r
 
 @pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
 def test_removing_ha_volume_is_refused_while_it_holds_images(site, deploy_refusal, engine):
+    """Two volumes are removed. Only the images in datastore 1 block that, not the admin's files."""
     deployed = DeployedSite(site, pair_site(engine))
     for volume, mount in (("stores", DATASTORES), ("own", "/srv/own")):
         deployed.edit(f"ha.volumes.{volume}.mount", mount)
@@ -232,6 +239,7 @@ def test_domain_change_is_refused_only_if_drbd_host_names_include_it(site, deplo
 
 
 def test_mount_point_of_empty_gfs2_may_change(site, deploy_refusal):
+    """VM 7's directory is deleted. OpenNebula's ``.monitor`` file does not count as data."""
     deployed = DeployedSite(site, pair_site()).deploy()
     for name in ("node1", "node2"):
         shutil.rmtree(deployed.node(name).root / f".{DATASTORES}/0/7")
@@ -258,6 +266,7 @@ def test_plan_reports_refused_change_with_line_values_guide_and_risk(site, b2ct)
 
 
 def test_changing_first_control_node_is_refused_even_with_consent(deployed_small, deploy_refusal):
+    """Without HA, the first control node in site.yml is the front-end and has the database."""
     deployed_small.list_first("control2")
     output = deploy_refusal(deployed_small, "node2", "--consent")
     assert "from control1 to control2 as the first control node" in output
@@ -282,6 +291,10 @@ def test_deploy_is_allowed_after_ca_was_deleted(deployed_small, deploy_refusal):
 def test_new_empty_frontend_is_refused_while_unselected_node_has_vms(
     deployed_small, deploy_refusal
 ):
+    """Removing control1 makes control2 the front-end, and its new database would lack VM 7.
+
+    The VM's disk is on node1, which the run on control2 does not include.
+    """
     deployed_small.edit("nodes.control1", None)
     assert "in use by VM 7 on node1" in deploy_refusal(deployed_small, "control2")
     shutil.rmtree(deployed_small.node("node1").root / f".{DATASTORES}/0")
@@ -289,6 +302,7 @@ def test_new_empty_frontend_is_refused_while_unselected_node_has_vms(
 
 
 def test_unreachable_frontend_is_not_treated_as_empty(deployed_small, deploy_refusal, monkeypatch):
+    """An empty front-end would be refused, because node1 has a VM."""
     real_run = RemoteHosts.run
 
     def without_control1(hosts, name, *words, **options):
@@ -303,6 +317,7 @@ def test_unreachable_frontend_is_not_treated_as_empty(deployed_small, deploy_ref
 def test_galera_allows_any_node_order_but_no_second_database_or_rename(
     deployed_small, deploy_refusal
 ):
+    """In the second half, node1 has its own database, from a Galera cluster named "old"."""
     deployed_small.edit("mariadb", {"mode": "galera", "nodes": ["node1", "control2", "control1"]})
     assert not deploy_refusal(deployed_small)
     node = deployed_small.node("node1")
@@ -328,6 +343,11 @@ def test_several_refused_changes_are_reported_together(deployed_small, deploy_re
 def test_unset_datastore_location_is_refused_only_if_b2ct_wrote_old_one(
     deployed_small, deploy_refusal
 ):
+    """site.yml does not set DATASTORE_LOCATION, but oned.conf does.
+
+    A value that the admin wrote by hand stays. A value that b2ct wrote would revert to the default,
+    away from the images.
+    """
     from plugins.module_utils.oned_conf import replace_settings
 
     frontend = deployed_small.node("control1")
@@ -355,6 +375,7 @@ def test_hypervisor_rename_is_refused_until_oned_and_node_have_new_name(
 
 
 def test_host_module_refuses_address_of_registered_host(deployed_small, cloud, monkeypatch):
+    """node1 has 10.20.0.21, so the Ansible module must not register it again as node9."""
     monkeypatch.setenv("B2CT_NODE_ROOT", str(deployed_small.node("control1").root))
     hosts = [{"name": "node9"}]
     failure = cloud.run_failing("host", hosts=hosts, addresses={"node9": "10.20.0.21"})
@@ -366,6 +387,10 @@ def test_host_module_refuses_address_of_registered_host(deployed_small, cloud, m
 def test_dropping_a_hypervisor_needs_consent_only_if_vms_are_cut_off(
     deployed_small, cloud, deploy_refusal, monkeypatch
 ):
+    """VMs are cut off if DNS does not know their host's name, or if the site uses NAT.
+
+    The fake ``getent`` plays the DNS lookup: it first fails, and later resolves node2.
+    """
     getent = deployed_small.node("control1").write("dns/getent", "#!/bin/sh\nexit 2\n")
     getent.chmod(0o755)
     monkeypatch.setenv("PATH", str(getent.parent), prepend=":")
@@ -384,6 +409,7 @@ def test_dropping_a_hypervisor_needs_consent_only_if_vms_are_cut_off(
 def test_moving_slurm_controller_is_refused_until_user_files_are_copied(
     deployed_small, deploy_refusal
 ):
+    """The home directories in /srv/batch move with it. Dot files do not count as user data."""
     size = {"cpu": 1, "memory": "4GiB", "disk": "80GiB"}
     workers = {"organisation": "belle", "image": "worker", "network": "service", "size": size}
     deployed_small.edit("workers.jobs", {"started_by": "slurm", "number": 1, **workers})
@@ -429,6 +455,10 @@ def test_datastore_image_and_network_edits_are_refused_only_while_in_use(
 def test_network_driver_change_and_reused_vlan_id_are_refused(
     deployed_small, cloud, deploy_refusal
 ):
+    """A VM uses network c, whose driver changes. The new network b asks for VLAN 74.
+
+    Network a now has VLAN 75, but still holds the bridge of VLAN 74.
+    """
     ranges = [{"type": "IP4", "ip": "10.74.0.1", "size": 5}]
 
     def network(vlan_id):
@@ -469,6 +499,7 @@ def test_ceph_pool_and_fsid_changes_are_refused_while_images_exist(
 
 
 def test_settings_are_not_compared_if_no_role_needs_to_run(deployed_small, b2ct, monkeypatch):
+    """The comparison function is replaced with None, so calling it would fail."""
     monkeypatch.setattr("b2ct.deploy.receipts.Receipts._reason_to_run", lambda *_: "")
     monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.find_unsafe_changes", None)
@@ -483,6 +514,7 @@ def test_manually_changed_host_name_does_not_block_deploy(deployed_small, deploy
 def test_reordering_datastores_is_refused_if_it_swaps_their_mounts(
     deployed_small, cloud, deploy_refusal
 ):
+    """The SAN is mounted on the directory of ID 100, which the first listed datastore gets."""
     cloud.run_ok("datastore", name="a", type="system", tm_mad="qcow2")
     cloud.run_ok("datastore", name="b", type="system", tm_mad="local")
     deployed_small.data |= {section: pair_site()[section] for section in ("cluster", "san")}
@@ -506,6 +538,11 @@ def test_image_format_is_compared_case_insensitively(deployed_small, cloud, depl
 def test_fsid_change_without_oned_is_refused_if_old_ceph_may_hold_disks(
     deployed_small, deploy_refusal
 ):
+    """With oned down, b2ct lists the old Ceph pool with ``rbd``.
+
+    The fake ``rbd`` first lists a VM's disk, then fails, and then lists only an image that is not
+    OpenNebula's.
+    """
     deployed_small.edit("ceph", CEPH)
     add_old_ceph(deployed_small.node("node1"), "echo one-sys-7-0")
     assert "ceph.fsid changes from old-id to 1111" in deploy_refusal(deployed_small)
@@ -517,6 +554,10 @@ def test_fsid_change_without_oned_is_refused_if_old_ceph_may_hold_disks(
 
 @pytest.mark.parametrize("has_multipath", [True, False])
 def test_removing_lun_of_volume_group_needs_consent(site, deploy_refusal, has_multipath):
+    """Renaming or adding a LUN needs no consent, nor does removing one that is already lost.
+
+    The fake ``pvs`` lists the volume group's disks. A disk that was added by hand is ignored.
+    """
     deployed = DeployedSite(site, pair_site()).deploy()
     node = deployed.node("node1")
     old, new = ({"wwid": wwid, "paths": 2} for wwid in (WWID, OTHER_WWID))
@@ -556,6 +597,10 @@ def sbd_site(site):
 
 
 def test_new_sbd_timeouts_need_stopped_cluster_and_erase_setting(sbd_site, deploy_refusal):
+    """The timeouts are in the SBD disk's header, so ``erase`` must name that header's UUID.
+
+    Process 9 is the running SBD daemon.
+    """
     assert not deploy_refusal(sbd_site)
     sbd_site.edit("cluster.sbd.msgwait", 130)
     sbd_site.edit("cluster.sbd.erase", {"sbd1": "SBD 12-ab"})
@@ -567,6 +612,7 @@ def test_new_sbd_timeouts_need_stopped_cluster_and_erase_setting(sbd_site, deplo
 
 
 def test_only_a_lost_sbd_disk_is_replaced_without_consent(sbd_site, deploy_refusal):
+    """The disk counts as lost once ``sbd`` fails to read its header."""
     sbd_site.edit("cluster.sbd.disks.sbd1.wwid", OTHER_WWID)
     assert "cluster.sbd.disks changes from a list with /dev/mapper/sbd1" in deploy_refusal(sbd_site)
     assert not deploy_refusal(sbd_site, "--consent")
@@ -575,6 +621,7 @@ def test_only_a_lost_sbd_disk_is_replaced_without_consent(sbd_site, deploy_refus
 
 
 def test_removing_sbd_section_needs_consent_while_sbd_is_enabled(sbd_site, deploy_refusal):
+    """The symlink is what enables sbd.service. ``pair_site()`` has no SBD section."""
     units = sbd_site.node("node1").write("etc/systemd/system/sbd.service.d/b2ct.conf").parents[1]
     link = units / "corosync.service.requires/sbd.service"
     link.parent.mkdir()
@@ -589,6 +636,7 @@ def test_removing_sbd_section_needs_consent_while_sbd_is_enabled(sbd_site, deplo
 def test_replacing_address_range_is_refused_while_it_has_leases(
     deployed_small, cloud, deploy_refusal
 ):
+    """The ``record`` module notes the old range as b2ct's, as a deployment would."""
     ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
     cloud.run_ok("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
     networks = [{"name": "service", "ranges": ranges}]
@@ -606,6 +654,10 @@ def test_replacing_address_range_is_refused_while_it_has_leases(
 def test_enabling_lvm_thin_is_refused_once_datastore_has_images(
     deployed_small, cloud, deploy_refusal
 ):
+    """Only an image in ``default`` blocks the edit: the datastore ``thin`` was always thin.
+
+    The Ansible module refuses the same change.
+    """
     thin = {"LVM_THIN_ENABLE": True}
     deployed_small.edit("opennebula.datastores.default.attributes", thin)
     deployed_small.edit("opennebula.datastores.thin", {"ds_mad": "fs", "attributes": dict(thin)})
@@ -628,6 +680,11 @@ def test_enabling_lvm_thin_is_refused_once_datastore_has_images(
 def test_clash_with_automatic_vlan_id_is_refused_only_for_new_vlan(
     deployed_small, cloud, deploy_refusal, file, text
 ):
+    """OpenNebula gave network a the VLAN ID 2, which site.yml also uses on node1.
+
+    That is allowed if node1's network files already have VLAN 2, and refused if they have only VLAN
+    20.
+    """
     cloud.run_ok("network", name="a", vn_mad="802.1Q", phydev="eno1", vlan_id="automatic")
     attributes = {"PHYDEV": "eno1", "AUTOMATIC_VLAN_ID": "YES"}
     deployed_small.edit(
@@ -646,6 +703,7 @@ def test_clash_with_automatic_vlan_id_is_refused_only_for_new_vlan(
 
 @pytest.mark.parametrize("backend", ["networkd", "NetworkManager"])
 def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deploy_refusal, backend):
+    """Only ``br-removed`` is not in site.yml. A bridge port ``one-8-0`` is a NIC of VM 8."""
     node = deployed_small.node("node1")
     bridges = [{"name": name, "type": "bridge"} for name in ("br-service", "br-removed")]
     for file in network_files(bridges, backend, "node1", [], []):
@@ -660,6 +718,7 @@ def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deplo
 
 
 def test_disabling_nat_is_refused_while_vms_have_leases(deployed_small, cloud, deploy_refusal):
+    """The enabled unit shows that NAT is deployed. Removing the network also disables NAT."""
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     cloud.run_ok("network", name="vms", vn_mad="fw", bridge="br-vms", address_ranges=ranges)
@@ -678,6 +737,7 @@ def test_disabling_nat_is_refused_while_vms_have_leases(deployed_small, cloud, d
 
 
 def test_removing_hypervisor_role_is_refused_while_vms_use_nat(deployed_small, deploy_refusal):
+    """The port ``one-7-0`` on the NAT bridge is a NIC of VM 7."""
     node = deployed_small.node("node1")
     node.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
     tap = node.write(f"sys/class/net/{NAT_BRIDGE}/brif/one-7-0")
@@ -712,6 +772,7 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(
 def test_replacing_the_nat_network_needs_consent_while_vms_use_its_gateway(
     deployed_small, cloud, deploy_refusal
 ):
+    """The gateway unit records the deployed address. Once it has the new one, nothing changes."""
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
     cloud.run_ok("network", name="vms", address_ranges=ranges, **network)
@@ -732,6 +793,7 @@ def test_replacing_the_nat_network_needs_consent_while_vms_use_its_gateway(
 def test_gateway_change_counts_vms_on_reservations_of_the_network(
     deployed_small, cloud, deploy_refusal
 ):
+    """The only VM is on network 1, a reservation whose parent is the NAT network (ID 0)."""
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.2", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
@@ -746,6 +808,7 @@ def test_gateway_change_counts_vms_on_reservations_of_the_network(
 
 
 def test_gateway_check_ignores_user_network_with_same_name(deployed_small, cloud, deploy_refusal):
+    """The only VM is on alice's network, which is also named "vms" but has another gateway."""
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
     for name, gateway in (("vms", "10.9.0.1"), ("reserved", "10.9.0.10")):
@@ -761,6 +824,7 @@ def test_gateway_check_ignores_user_network_with_same_name(deployed_small, cloud
 
 
 def test_new_nfs_mount_is_refused_if_it_would_hide_local_files(deployed_small, deploy_refusal):
+    """OpenNebula's ``.monitor`` file does not count, nor do files on the mounted export."""
     node = deployed_small.node("node1")
     deployed_small.edit("nfs.data", {"source": "nas:/data", "mount": "/srv/data"})
     node.write("srv/data/0/.monitor")
@@ -774,6 +838,7 @@ def test_new_nfs_mount_is_refused_if_it_would_hide_local_files(deployed_small, d
 
 
 def test_opennebula_version_change_is_refused_with_line_number(deployed_small, b2ct, monkeypatch):
+    """site.yml asks for 7.4, but the mocked version query reports 7.0 on the nodes."""
     monkeypatch.setattr(
         "b2ct.deploy.installed.version_command", lambda _: "echo it has 7.0; exit 3"
     )
@@ -787,6 +852,7 @@ def test_opennebula_version_change_is_refused_with_line_number(deployed_small, b
 
 
 def test_leaving_lvm_san_driver_is_refused_while_volumes_exist(site, deploy_refusal):
+    """node1 looks deployed with the LVM driver, and has a logical volume of VM 7."""
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.stop_clusters()
     node = deployed.node("node1")
@@ -803,6 +869,11 @@ def test_leaving_lvm_san_driver_is_refused_while_volumes_exist(site, deploy_refu
 def test_adding_bridge_list_is_refused_once_datastore_has_images(
     deployed_small, cloud, deploy_refusal
 ):
+    """BRIDGE_LIST would make the drivers look for the existing images on another host.
+
+    The Ansible module refuses it too, except for a list that b2ct derives from a SAN
+    (``only_registered_bridges``).
+    """
     bridge_list = {"BRIDGE_LIST": "node1"}
     deployed_small.edit("opennebula.datastores.default.attributes", bridge_list)
     assert not deploy_refusal(deployed_small)
@@ -825,6 +896,10 @@ def test_san_grow_also_refuses_changed_settings(site, stages, monkeypatch):
 
 
 def test_a_database_restore_needs_no_consent_for_pending_edits(sbd_site, site, monkeypatch):
+    """Removing the enabled SBD would need consent in a deploy, but must not block a restore.
+
+    The ``--consent`` here is for the restore itself.
+    """
     monkeypatch.setattr(StageRunner, "stage", lambda *_: sys.exit("Ansible has begun"))
     monkeypatch.setattr("b2ct.maintain.backups.restore_dump.recorded", lambda *_: nullcontext())
     units = sbd_site.node("node1").write("etc/systemd/system/sbd.service.d/b2ct.conf").parents[1]

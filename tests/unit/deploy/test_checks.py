@@ -41,6 +41,12 @@ def test_neighbour():
 def test_failed_check_is_retried_after_deploy_until_timeout(
     b2ct: Run, scratch: Path, site: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A failing check reruns its role, and is then repeated until it passes or time is up.
+
+    The site's bridge check fails a given number of times, and its other two checks fail while the
+    file ``old`` exists. ``[::2]`` selects the exit code and the number of bridge check runs.
+    """
+
     def deploy(failures: int, *args: str) -> tuple[int, str, int]:
         """Deploy with a check that fails ``failures`` times; return code, output, check runs."""
         (scratch / "fails").write_text(str(failures))
@@ -101,6 +107,11 @@ def test_fan():
 def test_no_role_runs_for_an_outside_party_or_an_ignored_check(
     b2ct: Run, scratch: Path, site: Path
 ) -> None:
+    """Both custom checks always fail, yet the second deploy must not rerun the role.
+
+    One is listed in ``OUTSIDE``, because it tests a service beyond the site. The other is named
+    with ``--ignore-check``.
+    """
     (site / "checks").mkdir()
     (site / "checks/test_own.py").write_text(PARTNER_CHECKS)
     (scratch / "flag").touch()
@@ -136,6 +147,12 @@ PEERS_TASKS = """\
 def test_deploy_runs_only_steps_and_roles_that_can_fix_failed_check(
     b2ct: Run, scratch: Path, site: Path, stages: Path
 ):
+    """A step is a task file that can run without the rest of its role.
+
+    ``writer_peers`` affects only the step peers.yml, and ``writer_more`` the whole writer role. The
+    site's checks test the peers file and the file ``running``, which only the whole role creates. A
+    failing peers check may also trigger the maker role.
+    """
     role = stages.parent / "roles/writer"
     (role / "tasks/peers.yml").write_text(PEERS_TASKS)
     with (role / "tasks/main.yml").open("a") as tasks:
@@ -179,6 +196,7 @@ def test_deploy_runs_only_steps_and_roles_that_can_fix_failed_check(
 
 
 def test_check_areas_refer_only_to_checks_that_they_define() -> None:
+    """An area is a file of checks. Its constants, such as ``LATER``, list checks by name."""
     listed_checks = [
         (area, name)
         for area in areas([BUILTIN_CHECKS])

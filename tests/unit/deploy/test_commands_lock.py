@@ -97,6 +97,8 @@ def test_every_command_is_listed_as_locking_or_lock_free() -> None:
 def test_command_is_refused_while_run_from_other_folder_holds_lock(
     command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The test holds the lock on the nodes, as an admin with another copy of the site would."""
+
     def fail_on_node_access(*_: object, **__: object) -> None:
         raise AssertionError("it works on the nodes without the lock")
 
@@ -127,6 +129,10 @@ def test_command_is_refused_while_run_from_other_folder_holds_lock(
 
 
 def test_unfinished_operations_table_lists_every_locking_command() -> None:
+    """``unfinished.COMMANDS`` has the commands that are checked against unfinished operations.
+
+    All `san` commands share one entry.
+    """
     expected = {"san" if name.startswith("san ") else name for name in LOCKING_COMMANDS}
     assert expected == unfinished.COMMANDS
 

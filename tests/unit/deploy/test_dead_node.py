@@ -91,6 +91,7 @@ def run_ansible_playbook(
 def test_deploy_skips_unreachable_node_and_completes_when_it_returns(
     b2ct: Run, site: Path, scratch: Path
 ) -> None:
+    """node2 is down at first. The file ``peers`` lists the hypervisors that a role reached."""
     first = b2ct("deploy")
     assert first.exit_code == 1, first.output
     assert deployed_nodes(scratch) == {"control1", "node1"}
@@ -112,6 +113,11 @@ def test_deploy_skips_unreachable_node_and_completes_when_it_returns(
 def test_losing_node_of_unchanged_site_neither_aborts_nor_reruns_roles(
     b2ct: Run, site: Path, stages: Path, tmp_path: Path
 ) -> None:
+    """After a complete deploy, node2 goes down. No task may then run on the other nodes.
+
+    That holds even for a role that runs on all its hosts together. The stages network and
+    opennebula are replaced with the empty cache playbook.
+    """
     # so that the precheck gets receipts
     shutil.copytree(tmp_path / "roles/idler", tmp_path / "roles/precheck")
     (tmp_path / "roles/writer/meta/b2ct.yml").write_text("hosts: together\n")
@@ -140,6 +146,7 @@ def test_plan_covers_other_nodes_and_reports_unreachable_node(b2ct: Run) -> None
 def test_plain_ansible_playbook_continues_without_unreachable_node(
     site: Path, stages: Path, scratch: Path
 ) -> None:
+    """node2 is down, and 4 is ansible-playbook's exit code for unreachable hosts."""
     result = run_ansible_playbook(site, stages, "precheck", "base", "opennebula")
     assert result.returncode == 4, result.stdout
     assert deployed_nodes(scratch) == {"control1", "node1"}
@@ -155,6 +162,7 @@ def test_deploy_limited_to_unreachable_node_fails(b2ct: Run) -> None:
 def test_playbook_aborted_by_unreachable_node_is_rerun_for_other_nodes(
     b2ct: Run, stages: Path, scratch: Path
 ) -> None:
+    """Ansible ends a playbook when a play loses all its hosts, as the first play does here."""
     (stages / "base.yml").write_text(
         "- {hosts: node2, gather_facts: false, tasks: [ansible.builtin.ping: {}]}\n"
         "- {hosts: all, gather_facts: false, roles: [writer]}\n"
@@ -188,6 +196,7 @@ def test_custom_site_playbooks_continue_without_unreachable_node(
 
 
 def test_unreachable_delegate_fails_stage_instead_of_skipping_node(b2ct: Run, stages: Path) -> None:
+    """node1 is up, but its task is delegated to node2, which is down."""
     task = "{ansible.builtin.ping: {}, delegate_to: node2}"
     (stages / "base.yml").write_text(f"- {{hosts: node1, gather_facts: false, tasks: [{task}]}}\n")
     assert "The stage base failed" in b2ct("deploy", "--stage", "base").stderr
@@ -226,6 +235,7 @@ STAGE_OPTIONS = ("--stage", "storage", "--stage", "monitoring")
 def test_storage_roles_are_skipped_until_all_cluster_members_answer(
     b2ct: Run, site: Path, scratch: Path, gfs2_findmnt: Path
 ) -> None:
+    """node2 is down at first. The file ``storage`` shows that the storage roles have run."""
     for limit, code in (("all", 1), ("all:!node2", 0)):
         result = b2ct("deploy", *STAGE_OPTIONS, "--limit", limit)
         assert result.exit_code == code, result.output
@@ -240,6 +250,10 @@ def test_storage_roles_are_skipped_until_all_cluster_members_answer(
 def test_members_without_mounted_gfs2_skip_later_stages(
     b2ct: Run, site: Path, stages: Path, scratch: Path, gfs2_findmnt: Path
 ) -> None:
+    """With node2 down, the storage stage cannot mount GFS2 on node1.
+
+    So only control1 gets the monitoring stage, with `b2ct deploy` and with ansible-playbook.
+    """
     gfs2_findmnt.unlink()
     gfs2_findmnt.symlink_to("/bin/false")
     result = b2ct("deploy", *STAGE_OPTIONS)

@@ -63,6 +63,10 @@ def test_failed_stage_stops_deploy_and_next_deploy_resumes_there(
 def test_second_deploy_runs_only_roles_whose_files_changed(
     b2ct: Run, scratch: Path, site: Path
 ) -> None:
+    """An edit by hand on node1 reruns only the role that wrote the file; ``--full`` runs all.
+
+    Without the file ``flag``, the network stage would fail.
+    """
     (scratch / "flag").touch()
     assert b2ct("deploy").exit_code == 0
     second_run = b2ct("deploy")
@@ -113,6 +117,7 @@ def test_a_role_whose_check_fails_runs_again(b2ct: Run, scratch: Path, site: Pat
 
 
 def test_named_stages_always_run_and_hint_resumes_at_failed_stage(b2ct: Run, scratch: Path) -> None:
+    """The network stage fails both times, so the suggested command omits only ``base``."""
     for _ in range(2):
         result = b2ct("deploy", *TWO_STAGES, "--stage", "cache", "--limit", "all")
         assert "base: done in " in result.output
@@ -122,6 +127,7 @@ def test_named_stages_always_run_and_hint_resumes_at_failed_stage(b2ct: Run, scr
 
 
 def test_facts_are_gathered_once_in_each_run(b2ct: Run, tmp_path: Path) -> None:
+    """Two stages need facts. They share them, but the next deploy gathers them again."""
     task = "{ansible.builtin.assert: {that: ansible_facts.os_family is defined}}"
     for stage in ("base", "network"):
         play = f"- {{hosts: node1, gather_subset: [min], tasks: [{task}]}}\n"
@@ -259,7 +265,10 @@ def test_idle_ansible_exits_without_signal_and_removes_temp_folder(
 def test_ansible_obeys_sigint_when_b2ct_runs_in_background(
     b2ct: Run, scratch: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A shell makes background commands ignore SIGINT, and their children inherit that."""
+    """A shell makes background commands ignore SIGINT, and their children inherit that.
+
+    b2ct must still be able to stop its idle Ansible without resorting to SIGTERM.
+    """
     (scratch / "flag").touch()
     assert b2ct("deploy").exit_code == 0
     signals = []
@@ -325,6 +334,12 @@ def test_each_stage_is_a_playbook_and_the_precheck_is_first() -> None:
 def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
     b2ct: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
+    """The mocked downloads fail, which stops the deploy before Ansible starts.
+
+    The worker image cannot be downloaded, so it only gets a note. A run without the front-end's
+    opennebula stage downloads nothing.
+    """
+
     def fetch(_site: object, ident: str, _: object) -> None:
         raise B2ctError(f"here it would download {ident}")
 

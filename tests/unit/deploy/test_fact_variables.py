@@ -36,6 +36,7 @@ def set_variable(site, value):
     ],
 )
 def test_host_variable_that_may_read_a_fact_is_detected(site, value, reads_facts):
+    """Only node1 gets the variable. A template or ``vars`` lookup could read any fact."""
     set_variable(site, value)
     targets = fleet(site / "site.yml", (), VaultOptions(password_files=(PASSWORD,))).targets
     assert [target.name for target in targets if target.reads_facts] == ["node1"] * reads_facts
@@ -50,6 +51,7 @@ def test_host_variable_that_may_read_a_fact_is_detected(site, value, reads_facts
 def test_a_deployment_injects_facts_if_the_site_reads_them(
     b2ct, site, stages, scratch, tmp_path, value, expected
 ):
+    """The task writes the setting, a fact, and whether ``ansible_system`` is a variable."""
     set_variable(site, value)
     (stages / "base.yml").write_text(PLAY)
     (tmp_path / "roles/writer/tasks/main.yml").write_text(TASKS)

@@ -118,7 +118,11 @@ def store_node_receipts(folder: Path) -> FileAndReader:
 def test_stored_file_is_read_in_format_1_and_refused_in_format_2(
     store: Callable[[Path], FileAndReader], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A file without a format number counts as format 1. A refused file stays unchanged."""
+    """A file without a format number counts as format 1. A refused file stays unchanged.
+
+    The revocation list has its number under the publisher's name, "key". Only the lab's state file
+    may be written without a number.
+    """
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     monkeypatch.setattr(receipts, "RECEIPTS_FILE", str(tmp_path / "receipts.json"))
     file, read = store(tmp_path)
@@ -138,6 +142,7 @@ def test_stored_file_is_read_in_format_1_and_refused_in_format_2(
 
 @pytest.mark.parametrize("action", ["look", "write"])
 def test_newer_receipts_are_not_overwritten(action: str, tmp_path: Path) -> None:
+    """Receipts are a node's record of the roles that ran. The reply is only their format."""
     file = tmp_path / "receipts.json"
     file.write_text('{"format": 2}')
     request = {"do": action, "run": "1", "roles": ["r"], "receipts": {}, "watched": []}

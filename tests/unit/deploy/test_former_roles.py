@@ -57,7 +57,11 @@ class PrunableNode(Node):
         return by_id
 
     def prune(self, *, access_only: bool = False) -> list[str]:
-        """Remove unblocked leftovers that hold no data; return the IDs of the remaining ones."""
+        """Remove unblocked leftovers that hold no data; return the IDs of the remaining ones.
+
+        These need no consent. With ``access_only``, remove only those that still grant access, as a
+        deployment does.
+        """
         for leftover in self.leftovers().values():
             if not leftover.blocked and not leftover.data and (leftover.access or not access_only):
                 self.leftovers([leftover.kind, leftover.name])
@@ -85,6 +89,10 @@ def render_template(template: str, **variables: object) -> str:
 
 
 def test_former_cvmfs_client_is_pruned_only_when_nothing_is_mounted(node: PrunableNode) -> None:
+    """Only a default.local from b2ct's template counts. The cache is data, so it stays.
+
+    ``prune()`` returns the leftovers that remain.
+    """
     node.write("/etc/auto.master.d/cvmfs.autofs")
     node.write("/var/lib/cvmfs/shared/00/object")
     node.write("/etc/cvmfs/default.local", "# Ansible managed\nCVMFS_QUOTA_LIMIT=1\n")
@@ -104,6 +112,11 @@ def test_former_cvmfs_client_is_pruned_only_when_nothing_is_mounted(node: Prunab
 
 
 def test_former_certificates_are_no_longer_renewed(node: PrunableNode) -> None:
+    """The site no longer has the certificate ``galera``, nor the node ``gone``.
+
+    The folder ``own`` is the admin's, because it has no service.json. The search command must not
+    contain private keys.
+    """
     node.variables["tls_certificates"] = [{"name": "nrpe", "key": "a secret key"}]
     for name in ("nrpe/service.json", "galera/service.json", "galera/key.pem", "own/key.pem"):
         node.write(f"/etc/b2ct/tls/{name}")
@@ -137,6 +150,7 @@ def test_only_former_repositories_written_by_b2ct_are_pruned(node: PrunableNode)
 
 
 def test_former_drbd_volume_is_reported_but_not_removed(node: PrunableNode) -> None:
+    """``prune()`` returns the leftovers that remain; site.yml lists only the volume "kept"."""
     node.variables["drbd_resources"] = [{"name": "kept"}]
     for name in ("kept", "gone"):
         item = {"name": name, "minor": 1, "disk": "/dev/vg/x"}
@@ -150,6 +164,11 @@ def test_former_drbd_volume_is_reported_but_not_removed(node: PrunableNode) -> N
 
 
 def test_former_hypervisor_keeps_frontend_ssh_key_while_a_vm_runs(node: PrunableNode) -> None:
+    """The key also stays while /var/lib/one is on NFS, where other nodes share the file.
+
+    The guest agent ``qemu-ga`` is no VM. ``leftovers([kind, name])`` tries to remove that leftover,
+    and ``prune()`` returns those that remain.
+    """
     unrelated_key = "ssh-rsa BBBB somebody\n"
     node.write(
         AUTHORIZED_KEYS,
@@ -185,6 +204,10 @@ def test_a_running_oned_is_not_pruned(node: PrunableNode) -> None:
 
 
 def test_a_former_front_end_stops_and_keeps_its_data(node: PrunableNode) -> None:
+    """Prune in three rounds: services and access, other files, and the data on request.
+
+    Even the last round deletes only the CA key, and keeps the database.
+    """
     node.write("/etc/nginx/conf.d/b2ct-opennebula.conf")
     node.write(AUTHORIZED_KEYS, KEY_BLOCK.format("this front-end"))
     for file in ("/var/lib/one/one.db", "/etc/b2ct/ca/key.pem", "/etc/b2ct/fence/node1.json"):
@@ -215,6 +238,11 @@ def test_a_former_front_end_stops_and_keeps_its_data(node: PrunableNode) -> None
 def test_former_database_is_not_pruned_while_in_use(
     node: PrunableNode, file: str, text: str, reason: str
 ) -> None:
+    """Each ``file`` shows a use: Galera membership, a TCP or socket client, or DRBD.
+
+    In /proc/net/tcp, 0CEA is port 3306. State 01 is a connection, and 0A is only a listener, which
+    does not block pruning.
+    """
     node.variables["tls_certificates"] = []
     for path in ("/usr/local/sbin/b2ct-database-backup", "/etc/b2ct/tls/galera/service.json"):
         node.write(path)
@@ -259,6 +287,10 @@ def test_former_database_is_not_pruned_while_in_use(
 def test_a_former_member_is_left_alone_until_it_has_left_its_cluster(
     node: PrunableNode, name: str, role_file: str, state_file: str, state_text: str
 ) -> None:
+    """``role_file`` is what the role left behind; ``state_file`` shows that it is still in use.
+
+    ``prune()`` returns the leftovers that remain.
+    """
     node.write(
         role_file, render_template("cluster:etc/corosync/corosync.conf.j2", cluster_members={})
     )
@@ -290,6 +322,11 @@ def set_up_former_nat(node: PrunableNode, engine: str, *units: str) -> None:
 
 
 def test_prune_stops_former_heartbeat_resources_and_keeps_the_others(node: PrunableNode) -> None:
+    """haresources has four units, but site.yml keeps only mariadb and own.service.
+
+    own.service2 tests that names match exactly. The file ``refuse-stop`` makes the mock systemctl
+    fail to stop a unit.
+    """
     set_up_former_nat(node, "heartbeat", "mariadb.service", "own.service")
     node.write("active/own.service2")
     units = ("mariadb.service", GATEWAY_UNIT, "own.service", "own.service2")
@@ -309,6 +346,7 @@ def test_prune_stops_former_heartbeat_resources_and_keeps_the_others(node: Pruna
 
 @pytest.mark.parametrize("variable", ["pair_heartbeat_units", "heartbeat_units"])
 def test_unit_still_listed_for_ha_pair_is_not_pruned(node: PrunableNode, variable: str) -> None:
+    """``heartbeat_units`` is the old name of the variable."""
     set_up_former_nat(node, "heartbeat")
     node.variables[variable] = [GATEWAY_UNIT]
     node.write("/etc/ha.d/haresources", haresources(GATEWAY_UNIT))
@@ -325,7 +363,11 @@ def test_pacemaker_stops_only_the_removed_resource(
     simulate: tuple[str, dict[str, str]],  # noqa: F811 - the fixture
     removed_by: str,
 ) -> None:
-    """Remove the gateway from a resource group, and simulate Pacemaker's reaction."""
+    """Remove the gateway from a resource group, and simulate Pacemaker's reaction.
+
+    Either b2ct withdraws it as a leftover, with cibadmin, or the HA role writes the group without
+    it. The units before and after it must not restart.
+    """
     program, environment = simulate
     units = ["mariadb", "b2ct-vm-gateway", "own"]
 
@@ -389,6 +431,10 @@ def test_vm_disks_on_former_hypervisor_must_be_deleted_by_hand(node: PrunableNod
 
 
 def test_a_former_nfs_mount_is_removed_unless_it_is_busy(node: PrunableNode) -> None:
+    """site.yml no longer has /a, but still has /b. The units named c are the admin's.
+
+    The file ``refuse-stop`` makes the mock systemctl fail, as for a busy mount.
+    """
     for name, text in (("a", "b2ct: NFS folder /a"), ("b", "b2ct: NFS folder /b"), ("c", "Mine")):
         for kind in ("mount", "automount"):
             node.write(f"{UNIT_DIR}/{name}.{kind}", f"[Unit]\nDescription={text}\n")

@@ -15,6 +15,7 @@ def test_locking_accounts_kills_their_sessions_except_that_of_the_run(
     b2ct: Run,
     node: Node,  # noqa: F811 - the fixture
 ) -> None:
+    """Only ada is still in site.yml. Each ``cat`` process plays one user's login shell."""
     node.admin("bob")
     node.admin("cy")
     node.batch_user("phys")

@@ -36,7 +36,11 @@ opennebula_frontend_failover_address=''
 def test_plays_install_once_and_check_release_only_after_new_install(
     tmp_path, account, release_checks
 ):
-    """``account`` replaces oneadmin: if it exists, OpenNebula counts as already installed."""
+    """``account`` replaces oneadmin: if it exists, OpenNebula counts as already installed.
+
+    The stub tasks log the host's name for each package installation, and "line" for each check of
+    the OpenNebula release line.
+    """
     for role in ("opennebula_frontend", "opennebula_node"):
         folder = tmp_path / "ansible_collections/b2ct/cloud/roles" / role
         shutil.copytree(ROOT / "roles" / role / "tasks", folder / "tasks")

@@ -50,6 +50,11 @@ def probe_plugins(extra_env: dict[str, str]) -> tuple[dict[str, str], list[str]]
 def test_every_jinja_builtin_has_a_plugin_and_user_plugins_still_win(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """b2ct offers Jinja's built-ins as plugins, so that Ansible finds them without a search.
+
+    With b2ct's plugin paths, each name must resolve to the same function as without them. That
+    includes ``title``, which a user's plugin overrides here.
+    """
     (tmp_path / "own.py").write_text(USER_FILTER_PLUGIN)
     monkeypatch.setenv("ANSIBLE_FILTER_PLUGINS", str(tmp_path))
     functions, without_plugin = probe_plugins({})

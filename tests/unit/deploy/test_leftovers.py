@@ -42,6 +42,10 @@ def leftover_ids(rows: list[dict[str, Any]]) -> list[str]:
 
 
 def test_prune_dry_run_lists_only_b2ct_leftovers_and_changes_nothing(b2ct: Run, node: Node) -> None:
+    """b2ct once set up bob, Squid and the fence device "gone", which site.yml no longer has.
+
+    The other accounts and keepalived are not b2ct's, and control1 is still in the site.
+    """
     node.admin("bob")
     node.squid()
     node.write("/etc/b2ct/fence/gone.json")
@@ -116,6 +120,7 @@ def test_prune_is_refused_while_site_is_locked(
 
 @pytest.mark.slow
 def test_pruning_former_batch_queue_removes_export_and_locks_users(b2ct: Run, node: Node) -> None:
+    """A locked account expires on day 1, which is the second value of ``shadow()``."""
     node.batch_user("phys")
     node.write("/usr/local/sbin/b2ct-batch")
     node.write("/etc/b2ct/batch/pools.json")
@@ -139,6 +144,7 @@ def test_pruning_former_batch_queue_removes_export_and_locks_users(b2ct: Run, no
 
 
 def test_neither_the_last_admin_nor_the_own_account_is_locked(b2ct: Run, node: Node) -> None:
+    """bob has left site.yml. First the run logs in as bob; then ada, who stays, has no SSH key."""
     node.admin("bob")
     node.write("login", "bob")
     (bob,) = prune(b2ct, "--yes")["leftovers"]
@@ -151,6 +157,7 @@ def test_neither_the_last_admin_nor_the_own_account_is_locked(b2ct: Run, node: N
 
 
 def test_a_new_account_with_the_name_of_a_former_admin_is_left_alone(b2ct: Run, node: Node) -> None:
+    """b2ct's record of the admin bob has another UID than today's account bob."""
     node.account("bob")
     node.write("/var/lib/b2ct/admins/bob", '{"uid": 4711}')
     assert prune(b2ct, "--yes")["leftovers"] == []
@@ -181,6 +188,7 @@ def test_prune_does_not_follow_symlinks_into_other_home(b2ct: Run, node: Node) -
 def test_units_that_former_ha_pair_still_starts_are_only_reported(
     b2ct: Run, node: Node, engine: str, file: str, text: str
 ) -> None:
+    """site.yml has no HA pair, but the running HA engine still manages the NAT gateway."""
     node.write(file, text)
     node.write("/etc/systemd/system/b2ct-vm-gateway.service")
     node.write("/etc/systemd/system/b2ct-vm-network.service")
@@ -202,6 +210,7 @@ def test_prune_fails_if_a_node_cannot_be_searched(b2ct: Run, node: Node) -> None
 
 @pytest.mark.slow
 def test_verify_fails_only_for_leftovers_that_grant_access(b2ct: Run, node: Node) -> None:
+    """The former admin's account fails the check; the home directory that prune keeps does not."""
     node.admin("bob")
     result = b2ct("verify", "node1", "--only", "leftovers")
     assert result.exit_code == 1
@@ -217,6 +226,7 @@ def test_verify_fails_only_for_leftovers_that_grant_access(b2ct: Run, node: Node
 def test_deploy_locks_removed_admin_and_unlocks_readded_admin(
     b2ct: Run, node: Node, site: Path, stages: Path
 ) -> None:
+    """bob and cy are not in site.yml. cy is locked only once the run no longer logs in as cy."""
     (stages / "base.yml").write_text(WITHDRAW_PLAY)
     selection = ("--stage", "base", "--limit", "node1")
     node.admin("bob")
@@ -253,6 +263,10 @@ def test_deploy_locks_removed_admin_and_unlocks_readded_admin(
 
 
 def test_only_former_users_of_a_queue_are_locked(node: Node) -> None:
+    """The batch queue keeps phys and bob, but not "gone". bob only loses sudo.
+
+    ``shadow()`` returns the password and the expiry day, which is 1 for a locked account.
+    """
     for name in ("phys", "gone"):
         node.batch_user(name)
     # A former admin who is now a user of the queue, and whose only group is sudo.
@@ -289,6 +303,10 @@ def test_former_admin_with_dot_in_name_loses_sudo(b2ct: Run, node: Node) -> None
 def test_single_deploy_removes_nat_units_from_ha_pair(
     b2ct: Run, node: Node, site: Path, stages: Path
 ) -> None:
+    """The base role stops both NAT units, and takes the gateway out of haresources.
+
+    The second deploy runs the pair_heartbeat role's own withdrawal task instead.
+    """
     gateway = "b2ct-vm-gateway.service"
     network = "b2ct-vm-network.service"
     (stages / "base.yml").write_text(WITHDRAW_PLAY)
@@ -320,6 +338,7 @@ def test_single_deploy_removes_nat_units_from_ha_pair(
 def test_deploy_withdraws_only_features_that_are_disabled(
     b2ct: Run, node: Node, site: Path, stages: Path
 ) -> None:
+    """The node has files of two optional features. Only volume holding is still enabled."""
     (stages / "base.yml").write_text(WITHDRAW_PLAY)
     with (site / "host_vars/node1.yml").open("a") as stream:
         stream.write("opennebula_node_hold_volumes: true\n")
@@ -333,6 +352,10 @@ def test_deploy_withdraws_only_features_that_are_disabled(
 
 
 def test_former_frontend_keeps_only_quarantine_files_of_a_hypervisor(b2ct, node, site):
+    """The site uses quarantine (``jail``), and node1 has the files of both node types.
+
+    As a hypervisor it keeps the ``needed`` files, and loses the front-end's service and settings.
+    """
     file = site / "site.yml"
     file.write_text(f"{remote_clouds.SITE}jail: {{networks: [service], check: 'true'}}\n")
     needed = ("/usr/local/sbin/b2ct-jail", "/etc/sudoers.d/b2ct_jail", "/etc/b2ct/jail-gate.json")
@@ -345,6 +368,7 @@ def test_former_frontend_keeps_only_quarantine_files_of_a_hypervisor(b2ct, node,
 def test_marketplace_data_is_kept_while_oned_cannot_unregister_it(
     b2ct: Run, node: Node, tmp_path
 ) -> None:
+    """control1 is the front-end, but its oned is down. node1 is a former front-end."""
     front_end = Node(tmp_path / "control1")
     data = "/var/lib/one/marketplace/disk"
     for host in (front_end, node):

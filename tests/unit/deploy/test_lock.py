@@ -46,6 +46,7 @@ def test_only_one_of_three_processes_holds_lock_at_a_time(tmp_path: Path) -> Non
 
 
 def test_any_user_can_take_over_lock_file_of_killed_run(tmp_path: Path) -> None:
+    """Writing the file back after the release simulates what a killed run leaves behind."""
     with lock.hold(tmp_path, tmp_path):
         lock_file = tmp_path / ".b2ct-lock"
         assert lock_file.stat().st_mode & 0o666 == 0o666

@@ -68,6 +68,10 @@ def test_plan_is_identical_with_mitogen_and_plain_ssh(b2ct, scratch):
 
 
 def test_mitogen_is_probed_once_and_only_on_nodes_with_work(b2ct, scratch, stages, site, tmp_path):
+    """The probe is a playbook that tests Mitogen on the nodes before a run relies on it.
+
+    Deploy three times: at first, without a change, and after deleting a file on node1.
+    """
     play = {"name": "Any", "hosts": "all", "gather_facts": False, "roles": ["maker"]}
     (stages / "precheck.yml").write_text(yaml.safe_dump([play | {"strategy": "linear"}]))
     (stages / "network.yml").write_text((stages / "cache.yml").read_text())
@@ -101,6 +105,7 @@ def test_mitogen_debug_log_contains_no_secret(b2ct, scratch, tmp_path, monkeypat
 def test_deploy_falls_back_to_plain_ssh_if_mitogen_fails(
     b2ct, scratch, apt_library, fault, monkeypatch
 ):
+    """Either the nodes' Python lacks the apt library, or the Mitogen strategy cannot load."""
     if fault == "no library":
         apt_library.unlink()
     else:
@@ -119,6 +124,11 @@ def test_deploy_falls_back_to_plain_ssh_if_mitogen_fails(
 def test_stages_share_their_connections_until_the_network_changes(
     b2ct, stages, tmp_path, network_changes, stages_per_process
 ):
+    """A change to the network makes b2ct start a new Ansible process, with new connections.
+
+    The role counts the stages that its process has run. With ``moves``, it reports a change that is
+    tagged as a network risk.
+    """
     play = {"name": "Any", "hosts": "node1", "gather_facts": False, "roles": ["maker"]}
     (stages / "network.yml").write_text(
         yaml.safe_dump([play | {"vars": {"moves": network_changes}}])
@@ -141,6 +151,7 @@ def test_invalid_playbook_in_second_stage_is_reported(b2ct, stages):
 
 @pytest.mark.ansible_release
 def test_plan_lists_commands_that_may_run_but_no_waits_or_warnings(b2ct, tmp_path):
+    """Check mode skips commands, so the plan lists them, unless ``when`` rules out all items."""
     (tmp_path / "roles/writer/tasks/main.yml").write_text(
         "- {name: Wait, ansible.builtin.wait_for_connection: {}}\n"
         "- {name: Look, b2ct.cloud.pair_active: {address: 127.0.0.1}}\n"
@@ -155,6 +166,7 @@ def test_plan_lists_commands_that_may_run_but_no_waits_or_warnings(b2ct, tmp_pat
 
 @pytest.mark.ansible_release
 def test_filters_are_preloaded_without_a_warning(b2ct, tmp_path):
+    """Ansible names a callback method in the log only if that method has failed."""
     result = b2ct("deploy", "--stage", "base", "-vvvv")
     assert result.exit_code == 0, result.output
     assert "Loading callback plugin b2ct.cloud.preload" in last_log(tmp_path)

@@ -70,6 +70,7 @@ def notes_in(text: str) -> list[str]:
 
 @pytest.mark.ansible_release
 def test_failed_deploy_shows_warnings_and_cause_of_apt_failure(b2ct: Run, stages: Path) -> None:
+    """The cause is in the middle of apt's long output. The lines about "another" are noise."""
     task = {"warner": {"text": "the image is old", "result": APT_FAILURE}, "run_once": True}
     play = [{"hosts": "all", "gather_facts": False, "tasks": [task]}]
     (stages / "network.yml").write_text(json.dumps(play))
@@ -130,6 +131,7 @@ def test_maintenance_command_reports_notes_of_its_playbooks(site: Path, stages: 
 
 @pytest.mark.parametrize("loop", [{}, {"loop": [1, 2]}], ids=["task", "loop"])
 def test_a_failure_under_no_log_shows_its_cause_without_secrets(b2ct, stages, loop):
+    """The message is shown, redacted. stdout and stderr may hold keys, so they stay hidden."""
     message = "line 289: an = is expected after {{ vault_root_password }}"
     module_result = {
         "failed": True,

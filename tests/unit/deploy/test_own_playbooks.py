@@ -58,6 +58,10 @@ def custom_site(site: Path, stages: Path, monkeypatch: pytest.MonkeyPatch) -> Pa
 def test_custom_playbooks_surround_stages_and_rerun_only_after_changes(
     b2ct: Run, custom_site: Path, scratch: Path
 ) -> None:
+    """Both rerun after an edit in the site's folder; ``after`` also reruns after any other role.
+
+    The test first replaces the fixture's ``env`` lookup, which would make ``after`` run each time.
+    """
     write_files(custom_site, {"group_vars/hypervisor.yml": "word: hello\n"})
     first = b2ct("deploy")
     assert first.exit_code == 0, first.output
@@ -96,6 +100,10 @@ def test_custom_playbooks_surround_stages_and_rerun_only_after_changes(
 def test_playbook_with_input_from_outside_site_gets_no_receipt(
     b2ct: Run, custom_site: Path, task: str, outside_input: str
 ) -> None:
+    """A receipt lets later deploys skip a playbook, but b2ct cannot track outside inputs.
+
+    The variable ``word`` comes from an ``env`` lookup.
+    """
     write_files(custom_site, {"../shared.yml": "- ansible.builtin.debug: {msg: hi}\n"})
     write_files(
         custom_site,

@@ -52,6 +52,7 @@ def test_exit_code_is_3_for_pending_changes_and_json_has_their_risks(
 
 
 def test_plan_reports_task_that_fails_in_check_mode(b2ct: Run) -> None:
+    """The task fails because this test does not create the file ``flag``."""
     result = b2ct("plan", *TWO_STAGES)
     assert result.exit_code == 1
     expected = (

@@ -50,6 +50,10 @@ def example_fleet(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
 
 @pytest.fixture
 def fake_nodes(tmp_path: Path) -> ReceiptHosts:
+    """Return fake nodes that only store receipts, their records of the roles that ran.
+
+    ``changed[node]`` overrides parts of a node's reply; None makes the node unreachable.
+    """
     return ReceiptHosts(tmp_path)
 
 
@@ -140,6 +144,7 @@ def test_site_edit_reruns_exactly_the_affected_roles(
 
 
 def test_every_role_of_example_site_has_an_edit_case(example_fleet: Fleet) -> None:
+    """Each role needs an entry in ``EDITS_BY_ROLE``, unless the example site does not use it."""
     stage_role_names = {role.name for stage in STAGES for role in stage_roles(stage)}
     # The example site's HA pair uses Pacemaker. The site has no rOCCI-server, Slurm, NFS or Ceph,
     # has addresses for its VMs, and configures nothing about users and usage.
@@ -157,6 +162,7 @@ def test_every_role_of_example_site_has_an_edit_case(example_fleet: Fleet) -> No
 
 @pytest.mark.main_path
 def test_nothing_runs_where_nothing_changed(due_roles: Again) -> None:
+    """The second argument of ``explain_due_roles`` stands for all roles that could have run."""
     due = due_roles()
     assert not any(due.values())
     (line,) = explain_due_roles(due, due | {role: {"node1": ""} for role in due})
@@ -179,12 +185,14 @@ def test_host_vars_change_reruns_role_on_that_host(due_roles: Again, tmp_path: P
 
 
 def test_role_of_never_enabled_feature_does_not_run(fake_nodes, example_fleet) -> None:
+    """The example site does not enable rOCCI, the only feature of the occi stage."""
     receipts = Receipts(fake_nodes, example_fleet, b"key")
     assert hosts_by_role(receipts.due(["occi"], nothing_fails)) == {}
     assert hosts_by_role(receipts.all_roles(["occi"])) == {}
 
 
 def test_role_of_disabled_feature_runs_where_it_left_traces(fake_nodes, example_fleet) -> None:
+    """rOCCI is off, but control2 reports its files (``used``), so the role must remove them."""
     fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
     due = Receipts(fake_nodes, example_fleet, b"key").due(["occi"], nothing_fails)
     assert hosts_by_role(due) == {"occi/rocci": "control2"}
@@ -193,6 +201,7 @@ def test_role_of_disabled_feature_runs_where_it_left_traces(fake_nodes, example_
 def test_an_interrupted_removal_is_finished_although_no_trace_is_left(
     fake_nodes, example_fleet
 ) -> None:
+    """A run that removes rOCCI from control2 is killed after the role's files are gone."""
     fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
     killed_run = Receipts(fake_nodes, example_fleet, b"key")
     killed_run.begin(killed_run.all_roles(["occi"]))
@@ -212,6 +221,8 @@ def test_a_switch_that_depends_on_facts_is_left_to_ansible(fake_nodes, tmp_path:
 
 @pytest.mark.parametrize("switch", ["kernel_arguments", "passthrough", "offered_devices"])
 def test_any_of_several_switches_turns_a_feature_on(fake_nodes, example_fleet, switch: str) -> None:
+    """The hardware role skips a node unless one of these variables is set; cache1 has none."""
+
     def hardware_hosts(fleet: Fleet) -> set[str]:
         all_roles = Receipts(fake_nodes, fleet, b"key").all_roles(["base"])
         return {
@@ -227,6 +238,8 @@ def test_any_of_several_switches_turns_a_feature_on(fake_nodes, example_fleet, s
 
 
 def test_failing_check_runs_role_of_disabled_feature(fake_nodes, example_fleet) -> None:
+    """rOCCI is off in the example site, but a check finds it running on control1."""
+
     def failing_checks(roles):
         return {("control1", "rocci"): "it runs"} if "rocci" in roles["control1"] else {}
 
@@ -236,6 +249,7 @@ def test_failing_check_runs_role_of_disabled_feature(fake_nodes, example_fleet) 
 
 
 def test_a_node_reports_the_roles_whose_traces_it_has(tmp_path: Path) -> None:
+    """Traces are glob patterns for the files that a role leaves on a node."""
     (tmp_path / "b2ct-rocci-firewall.service").touch()
     traces = {"occi/rocci": [f"{tmp_path}/*rocci*"], "cache/wpad": [f"{tmp_path}/wpad.dat"]}
     assert on_host.used_roles({}, traces) == ["occi/rocci"]
@@ -278,6 +292,10 @@ def test_reverting_an_edit_reruns_the_role(
 def test_unfinished_role_runs_again(
     fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
+    """A run begins the cache stage, but does not finish it.
+
+    If it finishes only after another run, its roles still count as not done.
+    """
     first_run = Receipts(fake_nodes, example_fleet, b"key")
     all_roles = first_run.all_roles(["cache"])
     first_run.begin(all_roles)
@@ -292,6 +310,11 @@ def test_unfinished_role_runs_again(
 def test_replaced_server_reruns_roles_on_peers_that_depend_on_it(
     fake_nodes: ReceiptHosts, due_roles: Again
 ) -> None:
+    """A replaced server has no receipts of earlier runs, and a new identity (its host keys).
+
+    For node3, the front-ends rerun only the task file peers.yml. node1 is on the SAN, so replacing
+    it also reruns the san role on both members.
+    """
     (fake_nodes.sockets / "node3").unlink()
     fake_nodes.changed["node3"] = {"identity": ["another", "keys"]}
     due = hosts_by_role(due_roles())
@@ -320,6 +343,10 @@ def test_os_upgrade_reruns_all_roles_of_that_node(
 
 
 def test_roles_of_unreachable_node_count_as_due(fake_nodes: ReceiptHosts, due_roles: Again) -> None:
+    """None makes a node unreachable; "due" roles are those that must run.
+
+    The tls role depends on the control nodes, so losing control2 reruns it everywhere.
+    """
     fake_nodes.changed["cache1"] = None
     due = hosts_by_role(due_roles())
     assert due["cache/squid"] == "cache1"
@@ -344,6 +371,11 @@ NODE4 = """  node4:
 def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path
 ) -> None:
+    """A step is a task file that can run without the rest of its role.
+
+    After the steps, b2ct runs the checks of their roles. Here one fails on node3, which makes the
+    whole base role run there.
+    """
     conf = tmp_path / "chrony.conf"
     receipts = Receipts(fake_nodes, example_fleet, b"key")
     receipts.begin(all_roles := receipts.all_roles(STAGES))
@@ -382,6 +414,7 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
 def test_limited_run_reruns_roles_that_depend_on_unselected_nodes(
     fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
+    """The tls role depends on the control nodes, whose state a run on cache1 cannot know."""
     cache_only = tuple(target for target in example_fleet.targets if target.name == "cache1")
     assert hosts_by_role(due_roles(replace(example_fleet, targets=cache_only))) == {
         "base/tls": "cache1"
@@ -391,6 +424,7 @@ def test_limited_run_reruns_roles_that_depend_on_unselected_nodes(
 def test_role_always_runs_if_one_of_its_variables_needs_facts(
     due_roles: Again, example_fleet: Fleet
 ) -> None:
+    """``unknown`` names the variables that b2ct cannot evaluate without Ansible facts."""
     targets = tuple(
         replace(target, unknown=frozenset({"squid_memory"})) for target in example_fleet.targets
     )
@@ -406,6 +440,7 @@ def test_role_always_runs_if_one_of_its_variables_needs_facts(
 def test_a_file_changed_by_hand_runs_its_role(
     script: str, fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path
 ) -> None:
+    """The squid role manages a folder, two files and a missing path; ``script`` alters one file."""
     for name in ("squid.conf", "other"):
         (tmp_path / name).write_text("one\n")
     file = tmp_path / "squid.conf"
@@ -458,6 +493,7 @@ def test_new_b2ct_release_reruns_base_role_on_all_hosts(
 def test_receipts_are_private_and_reveal_no_secret(
     fake_nodes: ReceiptHosts, example_fleet: Fleet, due_roles: Again
 ) -> None:
+    """Receipts are a node's record of the roles that ran, with hashes of their variables."""
     file = fake_nodes.sockets / "control1"
     assert file.stat().st_mode & 0o777 == 0o600
     text = file.read_text()
@@ -487,6 +523,13 @@ LOCAL_FILE_EDITS = (
 def test_workstation_cache_differences_do_not_rerun_roles(
     fake_nodes: ReceiptHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Admins' workstations cache different files, under different paths.
+
+    Another build of the same cloud image, or an empty cache, reruns nothing. Another rOCCI archive
+    does, and so does another image in site.yml. The arguments "a" and "1" stand for the checksums
+    of the archive and the image.
+    """
+
     def site_on_workstation(
         home: str, rocci_hash: str = "", image_hash: str = "", *edits: tuple[str, str]
     ) -> Fleet:
@@ -562,6 +605,7 @@ def test_change_of_plugin_playbook_or_included_role_reruns_role(
 def test_role_without_meta_b2ct_yml_always_runs(
     role: str, collection: Path, fake_nodes: ReceiptHosts, example_fleet: Fleet
 ) -> None:
+    """opennebula_node includes known_hosts, so it runs if either role lacks the file."""
     (collection / "roles" / role / "meta" / "b2ct.yml").unlink()
     deploy(fake_nodes, example_fleet)
     due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
@@ -575,6 +619,7 @@ def test_all_roles_run_if_ansible_uses_other_copy_of_collection(
     example_fleet: Fleet,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """With the real ``import_module``, Ansible finds the original, while b2ct reads the copy."""
     monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
     deploy(fake_nodes, example_fleet)
     receipts = Receipts(fake_nodes, example_fleet, b"key")
@@ -586,7 +631,11 @@ def test_all_roles_run_if_ansible_uses_other_copy_of_collection(
 def test_a_role_that_reads_the_groups_runs_when_they_change(
     due_roles: Again, example_fleet: Fleet
 ) -> None:
-    """The role base withdraws the accounts of services whose group a node has left."""
+    """First node1 joins the group ``batch``; then control2 leaves the group ``ha``.
+
+    The base role, for example, reads the groups to withdraw the accounts of services whose group a
+    node has left.
+    """
     targets = tuple(
         replace(target, groups=(*target.groups, "batch")) if target.name == "node1" else target
         for target in example_fleet.targets
@@ -607,6 +656,12 @@ def test_a_role_that_reads_the_groups_runs_when_they_change(
 def test_shared_list_affects_receipts_but_is_hashed_only_once(
     fake_nodes: ReceiptHosts, example_fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A change in a long list that all hosts share reruns the role that reads it.
+
+    Hashing the list for each host would take quadratic time on a large site. "peer7" is an
+    arbitrary entry, by which the test counts the list's hashes.
+    """
+
     def with_peers(last: str, without: str = "peer0") -> Fleet:
         """Return the example site with a long peer list that all hosts share."""
         all_peers = [*(f"peer{index}" for index in range(MAX_INLINE_ENTRIES)), last]
@@ -636,6 +691,7 @@ def test_shared_list_affects_receipts_but_is_hashed_only_once(
 def test_the_receipts_of_an_earlier_release_are_read(
     fake_nodes: ReceiptHosts, due_roles: Again
 ) -> None:
+    """In the old format, squid's receipt has an outdated hash, and tls was only started."""
     old = {"hash": "0" * 64, "files": {"/etc/squid/squid.conf": None}, "time": 1.5}
     (fake_nodes.sockets / "cache1").write_text(
         json.dumps({"cache/squid": old, "base/tls": {"run": "a"}})
@@ -647,6 +703,10 @@ def test_the_receipts_of_an_earlier_release_are_read(
 def test_one_call_per_host_finishes_a_stage_and_begins_the_next(
     fake_nodes: ReceiptHosts, due_roles: Again, example_fleet: Fleet
 ) -> None:
+    """``finish`` also marks the next stage as started, so ``begin`` needs no second call.
+
+    An earlier run was killed in the network stage. node3 is unreachable during ``finish``.
+    """
     killed_run = Receipts(fake_nodes, example_fleet, b"key")
     killed_run.begin(killed_run.all_roles(["network"]))
     receipts = Receipts(fake_nodes, example_fleet, b"key")

@@ -118,6 +118,10 @@ def test_reordering_is_refused_only_if_first_control_node_changes(site, tmp_path
 
 
 def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypatch):
+    """Each round has a random subset of the DRBD volumes deployed, and a shuffled site.yml.
+
+    The mount points of a, b and d are nested, so they must stay in that order.
+    """
     mounts = {"a": "/a", "b": "/a/b", "c": "/c", "d": "/a/b/d", "e": "/ab"}
     deployed = {}
     monkeypatch.setattr(numbers.state, "drbd_minors", lambda: deployed)
@@ -140,6 +144,11 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
 
 
 def test_lvs_marks_relay_ports_and_update_turns_match_earlier_releases():
+    """In a first deployment, these numbers follow the order in site.yml, not sorted names.
+
+    They are the LVS firewall marks, the order of the relays to the caches, and the index of a
+    node's update window (its turn).
+    """
     file = ROOT / "tests/lab/sites/lvs4/site.yml"
     data = yaml.safe_load(file.read_text())
     data["nodes"] = dict(sorted(data["nodes"].items(), reverse=True))
@@ -160,6 +169,11 @@ def reordered_inventories(data):
 
 
 def test_reordering_keeps_lvs_firewall_marks_and_sync_network():
+    """Each shuffled site is rendered on top of the previous keepalived.conf.
+
+    Both VRRP instances come first at some time. Yet all runs together give only one sync line, and
+    for each service one ``fwmark`` entry and one firewall rule.
+    """
     data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
     del data["networks"]["service"]["service_addresses"]["pair"]
     data["networks"]["private"]["service_addresses"] = {"pair": "10.78.0.7"}
@@ -184,6 +198,11 @@ def test_reordering_keeps_lvs_firewall_marks_and_sync_network():
 
 
 def test_reordering_keeps_cache_relay_ports_on_controller_and_workers(tmp_path, monkeypatch):
+    """Remote workers reach each of the two caches through its own port on the control node.
+
+    Each shuffled site is rendered on top of the previous socket units. Both caches come first at
+    some time, but each keeps a single port.
+    """
     node = Node(tmp_path / "node")
     monkeypatch.setenv("B2CT_NODE_ROOT", str(node.root))
     data = yaml.safe_load(remote_clouds.SITE)
@@ -211,7 +230,11 @@ def test_reordering_keeps_cache_relay_ports_on_controller_and_workers(tmp_path, 
 
 
 def test_keep_order_keeps_deployed_numbers_and_leaves_no_gaps():
-    """The firewall allows only as many ports as there are entries, so gaps must close."""
+    """The firewall allows only as many ports as there are entries, so gaps must close.
+
+    An entry keeps its deployed port if that is still in range. The default 9 puts new entries out
+    of range.
+    """
     deployed = {}
     for seed in range(200):
         names = random.Random(seed).sample("abcdef", seed * 5 % 7)
@@ -226,6 +249,10 @@ def test_keep_order_keeps_deployed_numbers_and_leaves_no_gaps():
 
 
 def test_nodes_keep_update_windows_whichever_subset_is_deployed():
+    """A turn is the index of a node's update window; the nodes of a group get different turns.
+
+    Shuffling site.yml changes the turns that the groups propose, but deployed nodes keep theirs.
+    """
     data = pair_site()
     del data["ha"], data["rocci"]
     data["mariadb"] = {"mode": "galera", "nodes": ["control1", "control2", "node1"]}
@@ -242,6 +269,7 @@ def test_nodes_keep_update_windows_whichever_subset_is_deployed():
 
 
 def test_new_peers_spread_over_update_windows_when_deployed_one_by_one():
+    """Groups of 2 to 8 nodes start with random or no windows, and share the four evenly."""
     for seed in range(200):
         rng = random.Random(seed)
         group = {f"node{index}": index % 4 for index in range(2 + seed % 7)}

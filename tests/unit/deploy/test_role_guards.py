@@ -81,6 +81,7 @@ def run_plays(deployed, *plays, limit="all"):
     ],
 )
 def test_guard_that_refuses_an_edit_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
+    """A guard is a role's protect.yml. A last play on all nodes would print "WENT ON"."""
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.edit(setting, value)
     output = run_plays(deployed, guard_play(role, hosts))
@@ -96,6 +97,7 @@ def test_guard_that_refuses_an_edit_ends_the_run_on_all_nodes(site, role, hosts,
     ],
 )
 def test_disk_missing_on_one_member_stops_all_members(site, role, file, variable):
+    """Only node2 is told to expect a disk, which does not exist. "WENT ON" is from a later play."""
     deployed = DeployedSite(site, pair_site()).deploy()
     # Run only the first task: the others would act on the host that runs the tests.
     first_task = yaml.safe_load((ROOT / "roles" / role / "tasks" / file).read_text())[0]
@@ -111,6 +113,10 @@ def test_disk_missing_on_one_member_stops_all_members(site, role, file, variable
 
 
 def test_heartbeat_role_defaults_do_not_trip_guard_of_pacemaker_pair(site):
+    """Even a skipped import of pair_heartbeat exposes its defaults to the base role's guard.
+
+    A last play prints "WENT ON" if no guard has ended the run.
+    """
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     unused_role = guard_play("pair_heartbeat", "control1")["tasks"][0] | {"when": False}
     assert "WENT ON" in run_plays(
@@ -131,6 +137,7 @@ def test_base_keeps_ha_units_that_are_passed_only_to_the_ha_role(site):
 
 
 def test_base_refuses_replaced_ha_node_before_writing_firewall(site):
+    """The base role's guard must end the run, so the last play never prints "WENT ON"."""
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     deployed.rename("control2", "control3")
     output = run_plays(deployed, guard_play("base", "control1"))
@@ -140,6 +147,12 @@ def test_base_refuses_replaced_ha_node_before_writing_firewall(site):
 
 @pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
 def test_reordered_volumes_and_nodes_keep_drbd_minors_and_node_ids(site, scratch, engine):
+    """Reverse the volumes and the HA nodes in site.yml, and reinstall control2.
+
+    After each role's guard has read the deployed numbers, its templates are rendered to the scratch
+    folder. The DRBD resources, the fence handler and the resource group must keep the old numbers
+    and order. "WENT ON" shows that no guard ended the run.
+    """
     deployed = DeployedSite(site, pair_site(engine)).deploy()
     deployed.edit("ha.volumes", dict(reversed(deployed.data["ha"]["volumes"].items())))
     deployed.edit("ha.nodes", ["control2", "control1"])
@@ -201,6 +214,7 @@ def test_members_keep_their_corosync_ids(site, scratch):
     ],
 )
 def test_guards_refuse_second_ca_and_cloud_on_new_first_control_node(site, role, hosts, message):
+    """The first deployment passes ("WENT ON"). Listing control2 first afterwards is refused."""
     deployed = DeployedSite(site, small_site())
     # The tasks that preselect nodes check paths on the test host, not in the fake nodes' folders.
     preselected = {"__tls_key_file": "/", "__opennebula_frontend_peer_file": "/"}
@@ -215,12 +229,14 @@ def test_guards_refuse_second_ca_and_cloud_on_new_first_control_node(site, role,
 
 
 def test_guard_accepts_deployed_frontend_and_its_standby(site):
+    """A last play prints "WENT ON" if the guard has not ended the run."""
     deployed = DeployedSite(site, small_site()).deploy()
     output = run_plays(deployed, guard_play("opennebula_frontend", "control"))
     assert "WENT ON" in output and "fatal" not in output, output
 
 
 def test_heartbeat_finds_its_group_after_reordering_also_with_mitogen(site, monkeypatch):
+    """Heartbeat names a resource group after its first resource, which must stay "database"."""
     for name, value in mitogen.mitogen_environment().items():
         monkeypatch.setenv(name, value)
     deployed = DeployedSite(site, pair_site()).deploy()
@@ -231,6 +247,7 @@ def test_heartbeat_finds_its_group_after_reordering_also_with_mitogen(site, monk
 
 
 def test_guards_accept_first_deployment_of_ha_pair(site):
+    """The two DRBD volumes get the minors 0 and 1, and the last play prints "WENT ON"."""
     deployed = DeployedSite(site, pair_site("pacemaker"))
     print_minors = {
         "debug": {"msg": "MINORS {{ __drbd_resources | map(attribute='minor') | join }}"}
@@ -249,6 +266,10 @@ def test_guards_accept_first_deployment_of_ha_pair(site):
     ("stage", "limit"), [("base", "node1"), ("database", "control2"), ("opennebula", "control1")]
 )
 def test_first_play_of_stage_refuses_changed_first_control_node(site, stage, limit):
+    """The play refuses whichever node the run is limited to, so "WENT ON" is never printed.
+
+    ``__tls_key_file`` is looked up on the test host, so it is set to a path that exists.
+    """
     deployed = DeployedSite(site, small_site()).deploy()
     deployed.list_first("control2")
     first_play = stages.read_plays(stages.playbook(stage))[0] | {"become": False}
@@ -259,6 +280,10 @@ def test_first_play_of_stage_refuses_changed_first_control_node(site, stage, lim
 
 
 def test_reinstalled_director_takes_lvs_marks_from_unselected_peer(site, scratch):
+    """Only lvs2 has the deployed keepalived.conf, and the services are then reversed.
+
+    A run on lvs1 alone must still render the old firewall marks, which follow "notify" in the file.
+    """
     data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
     deployed = DeployedSite(site, data)
     file = "etc/keepalived/keepalived.conf"
@@ -273,6 +298,10 @@ def test_reinstalled_director_takes_lvs_marks_from_unselected_peer(site, scratch
 
 @pytest.mark.parametrize("limit", ["all", "node2"])
 def test_reordered_and_reinstalled_nodes_keep_their_update_windows(site, limit, monkeypatch):
+    """node1 already updates at 03:00, so node2 gets 05:00, although it is now listed first.
+
+    The run that is limited to node2 uses Mitogen, and must still read node1's timer.
+    """
     for name, value in mitogen.mitogen_environment().items() if limit != "all" else ():
         monkeypatch.setenv(name, value)
     deployed = DeployedSite(site, pair_site())
@@ -289,6 +318,7 @@ def test_reordered_and_reinstalled_nodes_keep_their_update_windows(site, limit, 
 
 
 def test_guard_refuses_new_ceph_fsid_while_old_cluster_has_images(site):
+    """Only node1 knows the old cluster, where ``rbd`` lists image 3. The whole run must end."""
     deployed = DeployedSite(site, small_site())
     deployed.edit("ceph", CEPH)
     deployed.variables["vault_ceph_key"] = "key"
@@ -300,6 +330,7 @@ def test_guard_refuses_new_ceph_fsid_while_old_cluster_has_images(site):
 
 
 def test_guard_refuses_new_database_server_until_it_has_the_tables(site, scratch):
+    """vm_pool.frm stands for OpenNebula's tables; "WENT ON" shows that the guard passed."""
     deployed = DeployedSite(site, small_site()).deploy()
     deployed.variables["opennebula_frontend_db_server"] = "10.20.0.12"
     table = scratch / "vm_pool.frm"
@@ -329,6 +360,7 @@ def test_node_without_drbd_module_fails_with_advice_to_reboot(site):
 
 
 def test_unselected_peer_without_python_does_not_stop_lvs_director(site):
+    """lvs1 asks lvs2 for its update window and firewall marks, and goes on without an answer."""
     data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
     deployed = DeployedSite(site, data)
     Path(deployed.node("lvs2").python).unlink()
@@ -341,6 +373,10 @@ def test_unselected_peer_without_python_does_not_stop_lvs_director(site):
 
 
 def test_guard_refuses_disabling_nat_while_vms_use_it(site):
+    """node1 runs NAT for VM 7, but site.yml has no NAT network until the second run.
+
+    A last play prints "WENT ON" if the guard has not ended the run.
+    """
     deployed = DeployedSite(site, small_site()).deploy()
     node = deployed.node("node1")
     node.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
@@ -354,6 +390,7 @@ def test_guard_refuses_disabling_nat_while_vms_use_it(site):
 
 
 def test_installed_packages_of_opennebula_need_no_repository(site):
+    """No repository is reachable. ``rpm`` finds the packages on node1, but not on node2."""
     deployed = DeployedSite(site, pair_site())
     for name, rpm in (("node1", "true"), ("node2", "false")):
         add_program(deployed.node(name), "rpm", rpm)

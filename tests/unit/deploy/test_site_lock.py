@@ -128,6 +128,7 @@ class SshNodes:
             self.power_on(name)
 
     def power_on(self, name: str) -> None:
+        """Start the node's SSH server in an empty folder, and wait until it listens."""
         (self.folder / name).mkdir()
         file = self.folder / f"{name}.conf"
         log = self.folder / f"{name}.log"
@@ -175,6 +176,7 @@ class SshNodes:
         return folder
 
     def admin(self, name: str, lease_s: int = 600) -> AdminProcess:
+        """Start an admin's process with its own copy of the site; it has no lock yet."""
         argv = [sys.executable, "-c", ADMIN_SCRIPT, str(self.site_copy(name)), str(lease_s)]
         process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self._stack.enter_context(process)
@@ -223,6 +225,7 @@ def nodes(sshd: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterat
 def test_other_admin_cannot_deploy_but_plan_and_verify_note_the_run(
     stages: Path, nodes: SshNodes
 ) -> None:
+    """ada holds the lock. The messages to bob name her process and its command line."""
     ada = nodes.start_lock_holder("ada")
     args = [str(nodes.site_copy("bob")), "--vault-password-file", PASSWORD]
     holder_text = (
@@ -245,6 +248,7 @@ def test_other_admin_cannot_deploy_but_plan_and_verify_note_the_run(
     "dead", [(), ("control1",), LOCK_NODES], ids=["none", "control", "keepers"]
 )
 def test_two_simultaneous_admins_never_both_get_the_lock(nodes: SshNodes, dead: tuple[str]) -> None:
+    """The ``dead`` nodes are off: none, the control node, or all three that usually store it."""
     for name in dead:
         nodes.power_off(name)
     admins = [nodes.admin("ada"), nodes.admin("bob")]
@@ -271,6 +275,7 @@ def test_a_run_that_was_killed_releases_the_lock(nodes: SshNodes) -> None:
 
 
 def test_after_laptop_crash_only_same_admin_can_retake_lock_at_once(nodes: SshNodes) -> None:
+    """ada's processes are frozen before they are killed, so that none can release the lock."""
     ada = nodes.start_lock_holder("ada")
     ada.signal_all(signal.SIGSTOP)
     ada.signal_all(signal.SIGKILL)
@@ -279,6 +284,7 @@ def test_after_laptop_crash_only_same_admin_can_retake_lock_at_once(nodes: SshNo
 
 
 def test_a_suspended_laptop_loses_the_lock_and_its_run_stops(nodes: SshNodes) -> None:
+    """SIGSTOP plays the suspend, during which ada's lease of 4 s expires."""
     ada = nodes.start_lock_holder("ada", lease_s=4)
     ada.signal_all(signal.SIGSTOP)
     try:
@@ -289,7 +295,11 @@ def test_a_suspended_laptop_loses_the_lock_and_its_run_stops(nodes: SshNodes) ->
 
 
 def test_disconnected_run_stops_if_another_run_took_lock_meanwhile(nodes: SshNodes) -> None:
-    """The other run has already ended, and the first workstation's clock shows no gap."""
+    """While ada's lock agent is frozen, the nodes reboot, and bob takes and releases the lock.
+
+    So ada must notice the loss although bob's run has already ended, and her workstation's clock
+    shows no gap.
+    """
     ada = nodes.start_lock_holder("ada")
     (lock_agent,) = _children(ada.process.pid)
     lock_agent.send_signal(signal.SIGSTOP)
@@ -306,12 +316,14 @@ def test_disconnected_run_stops_if_another_run_took_lock_meanwhile(nodes: SshNod
 
 
 def test_run_stops_if_its_lock_agent_is_killed(nodes: SshNodes) -> None:
+    """The lock agent is the child process that renews the lock on the nodes."""
     ada = nodes.start_lock_holder("ada")
     _children(ada.process.pid)[0].kill()
     assert ada.answer() == f"{LOST}the program that keeps it was ended"
 
 
 def test_the_lock_is_renewed_after_ctrl_z_because_ansible_goes_on(nodes: SshNodes) -> None:
+    """Only the main process is stopped. The lock file's fourth field, its expiry, must change."""
     ada = nodes.start_lock_holder("ada", lease_s=24)
     file = nodes.folder / "control1/lock"
     ada.process.send_signal(signal.SIGSTOP)
@@ -339,6 +351,7 @@ def test_the_lock_outlasts_restarts_and_broken_connections(nodes: SshNodes) -> N
 
 
 def test_a_node_that_hangs_is_not_waited_for(nodes: SshNodes) -> None:
+    """control1's port accepts connections, but never answers."""
     nodes.power_off("control1")
     started_at = time.monotonic()
     with socket.create_server(("127.0.0.1", nodes.ports["control1"])), nodes.hold("ada"):
@@ -355,6 +368,7 @@ def test_hypervisors_hold_lock_if_site_has_no_control_node(nodes: SshNodes) -> N
 
 
 def test_lock_start_time_ignores_wrong_clock_of_holder(nodes: SshNodes) -> None:
+    """The start time that the holder wrote into the lock files is set back by a century."""
     nodes.start_lock_holder("ada")
     until("all keep it", lambda: nodes.have_lock(*LOCK_NODES))
     for name in LOCK_NODES:
@@ -372,6 +386,8 @@ def test_damaged_lock_files_are_overwritten(nodes: SshNodes) -> None:
 
 
 def test_lock_skips_nodes_that_are_not_reached_over_ssh(nodes: SshNodes) -> None:
+    """With no SSH node, ``hold`` yields why there is no lock. A single SSH node is enough."""
+
     def ssh_only_to(*reachable: str) -> Callable[[str], Connection]:
         def connection(name: str) -> Connection:
             if name not in reachable:
@@ -396,6 +412,7 @@ def test_lock_reports_ssh_error_if_all_nodes_are_unreachable(nodes: SshNodes) ->
 
 @pytest.mark.parametrize("password", ["right", "wrong", "not needed"])
 def test_sudo_gets_its_password_once(nodes: SshNodes, password: str) -> None:
+    """The fake sudo logs each password that it reads. No node may see a second attempt."""
     sudo = nodes.folder / "bin/sudo"
     sudo.parent.mkdir()
     prompt_loop = 'while read -r word; echo "$word" >>tries; [ "$word" != right ]; do'
@@ -420,6 +437,12 @@ def test_sudo_gets_its_password_once(nodes: SshNodes, password: str) -> None:
 def test_both_locks_share_one_ssh_login_and_survive_its_loss(
     nodes: SshNodes, tmp_path: Path
 ) -> None:
+    """Hold the site lock inside a second lock (suffix ``-work``), and reboot control1.
+
+    A lock file's third field is its state. The fourth is its expiry time, which is 0 after the
+    release.
+    """
+
     def lock_fields() -> list[list[str]]:
         return [file.read_text().split() for file in (nodes.folder / "control1").glob("lock*")]
 

@@ -15,6 +15,7 @@ from tests.support.waiting import until
 @pytest.mark.slow
 @pytest.mark.parametrize("hosts", ["one,", "one,two,"], ids=["for a result", "for a fork"])
 def test_waiting_ansible_wakes_fewer_than_300_times_per_second(tmp_path, hosts):
+    """With one host, Ansible waits for a result. With two, it waits for its only fork."""
     (tmp_path / "unfinished.json").write_text("{}")
     (tmp_path / "wait.yml").write_text(
         "- hosts: all\n  gather_facts: false\n  tasks:\n"

@@ -135,6 +135,7 @@ def test_a_task_that_all_hosts_skip_is_not_announced() -> None:
 
 
 def test_a_long_task_is_announced_while_a_faster_host_skips_later_ones() -> None:
+    """node1 still runs "Write the file". ``StillRunning`` reports some seconds without events."""
     later = Task("Install the front-end")
     skipped = [TaskStarted(later), HostStarted("node2", later.name)]
     skipped.append(Result("node2", later, Status.SKIPPED, 0))
@@ -149,6 +150,7 @@ def test_a_task_that_any_host_runs_is_announced_once() -> None:
 
 
 def test_a_long_task_is_announced_before_its_first_result() -> None:
+    """``StillRunning`` reports some seconds without events. Only the first prints a line."""
     assert printed_lines(StillRunning(), StillRunning()) == ["base: Write the file"]
 
 

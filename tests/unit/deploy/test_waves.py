@@ -31,6 +31,10 @@ def host_patterns(plays):
 
 
 def test_each_host_is_in_one_wave_and_control_nodes_come_first(example_fleet):
+    """A wave is a batch of hosts that runs a play, and then closes its connections.
+
+    With a limit of 4, the six hosts form two equal waves. With 6, the playbook stays unchanged.
+    """
     reversed_fleet = example_fleet.__class__(
         example_fleet.targets[::-1], example_fleet.groups, None, example_fleet.matching
     )
@@ -44,16 +48,20 @@ def test_each_host_is_in_one_wave_and_control_nodes_come_first(example_fleet):
 
 
 def test_larger_sites_get_fewer_forks():
+    """``forks_for`` takes the number of hosts. Above 60, the site is deployed in waves."""
     assert [*map(forks_for, (1, 17, 25, 42, 60, 61))] == [17, 17, 11, 6, 6, 4]
 
 
 def test_hosts_that_are_left_out_are_in_no_wave(example_fleet):
+    """The playbook excludes node1 and cache1; the other hosts run in waves (batches) of two."""
     plays = Waves(example_fleet, 2)(real_stages.restricted_playbook("network", ["node1", "cache1"]))
     assert host_patterns(plays) == ["control1,control2", "node2,node3"]
 
 
 @pytest.mark.parametrize("role", ["precheck", "cluster", "san", "drbd", "mariadb", "nfs_client"])
 def test_roles_that_need_all_their_hosts_are_not_split_into_waves(example_fleet, role):
+    """Even with waves (batches) of one host, the plays of these roles keep their host patterns."""
+
     def role_host_patterns(transform):
         plays = [
             play
@@ -68,7 +76,10 @@ def test_roles_that_need_all_their_hosts_are_not_split_into_waves(example_fleet,
 
 
 def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
-    """Wave 2 fails, so "third" never runs. "clean" had no pending reloads to begin with."""
+    """Wave 2 fails, so "third" never runs. "clean" had no pending reloads to begin with.
+
+    ``settled_roles`` returns the hosts on which a role has no service reload left to make up.
+    """
     role = real_stages.StageRole("base", "base", 0, "all")
     task = Task("Write", "base")
     played = _PlaybookRun("base", roles=frozenset({"base"}))
@@ -84,6 +95,7 @@ def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
 
 
 def test_file_of_included_role_is_credited_to_calling_role_of_same_host():
+    """The included role "shared" writes /key on host a, just after a task of "node" on b."""
     played = _PlaybookRun("opennebula", roles=frozenset({"front", "node"}))
     for host, role, paths in (("a", "front", ()), ("b", "node", ()), ("a", "shared", ("/key",))):
         played.add(Result(host, Task("Any", role, "copy"), Status.OK, 0, paths=paths))
@@ -91,6 +103,11 @@ def test_file_of_included_role_is_credited_to_calling_role_of_same_host():
 
 
 def test_parallel_opennebula_install_covers_only_hosts_whose_roles_run():
+    """The install play is the one with the free strategy. It covers front-ends and hypervisors.
+
+    A host also counts if only one task file of its role runs, such as peers.yml.
+    """
+
     def free_strategy_hosts(hosts, steps=None):
         plays = real_stages.read_plays(
             real_stages.with_mitogen(
@@ -106,6 +123,7 @@ def test_parallel_opennebula_install_covers_only_hosts_whose_roles_run():
 
 @pytest.mark.slow
 def test_unreachable_node_does_not_block_the_next_wave(b2ct, scratch, site, stages, monkeypatch):
+    """Each host is its own wave (batch). node1 is down, and node2, a copy of it, comes next."""
     monkeypatch.setattr("b2ct.deploy.session.Waves", partial(Waves, size=1))
     text = (site / "site.yml").read_text()
     node2_text = (
@@ -125,7 +143,10 @@ def test_unreachable_node_does_not_block_the_next_wave(b2ct, scratch, site, stag
 @pytest.mark.slow
 @pytest.mark.parametrize("failing_host", ["", "front", "kvm"])
 def test_failed_parallel_install_stops_same_hosts_as_failed_role_would(tmp_path, failing_host):
-    """Run the real plays with stub roles, which only log their install and remaining tasks."""
+    """A failure on the front-end stops both hosts; one on the hypervisor stops only that host.
+
+    The plays are real. The stub roles only log "install", and "rest" for their remaining tasks.
+    """
     roles = tmp_path / "ansible_collections/b2ct/cloud/roles"
     log_task = "- shell: me={{{{ inventory_hostname }}}}; echo {0} $me >>{1}; test $me != '{2}'\n"
     for role in ("opennebula_frontend", "opennebula_node"):
@@ -158,7 +179,10 @@ def test_failed_parallel_install_stops_same_hosts_as_failed_role_would(tmp_path,
 
 
 def test_tasks_under_free_strategy_notify_no_handler():
-    """All hosts would get the handler that was included last, with the conditions of its block."""
+    """The OpenNebula install tasks, and all that they include, run under the free strategy.
+
+    There, all hosts would get the handler that was included last, with the conditions of its block.
+    """
     roles = ROOT / "roles"
     files = [roles / f"opennebula_{suffix}/tasks/install.yml" for suffix in ("frontend", "node")]
     for file in files:  # the loop appends included files
@@ -180,6 +204,7 @@ def test_tasks_under_free_strategy_notify_no_handler():
 def test_precheck_closes_connection_only_if_nodes_exceed_one_wave(
     node_count, expected_resets, monkeypatch
 ):
+    """A wave is the batch of hosts that are connected at once: ``MAX_CONNECTIONS`` at most."""
     connection = Mock()
     action = precheck.ActionModule(Mock(args={}), connection, *[Mock()] * 4)
     monkeypatch.setattr(precheck.ActionBase, "run", lambda *_: {})

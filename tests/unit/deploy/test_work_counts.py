@@ -66,7 +66,10 @@ def task_result(host: str, role: str, status: Status = Status.OK, **fields: Any)
 def simulate_deploy(
     fake_nodes: ReceiptHosts, site: Fleet, dead_host: str = "", reports: Sequence[Result] = ()
 ) -> RecordingRunner:
-    """Deploy with a recording runner and return it; ``dead_host`` fails the precheck."""
+    """Deploy with a recording runner and return it; ``dead_host`` fails the precheck.
+
+    With a dead host, the opennebula stage reports that it missed a peer, followed by ``reports``.
+    """
     receipts = Receipts(fake_nodes, site, b"key")
     runner = RecordingRunner(
         playbook.PlaybookOptions(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View()
@@ -124,6 +127,7 @@ def test_adding_a_user_runs_no_task_on_a_hypervisor(
 
 
 def test_ansible_does_not_expand_the_quotas_for_each_host(tmp_path: Path) -> None:
+    """The quota 4711.5 must never reach Ansible's templating, and numbers keep their types."""
     from ansible.template import Templar
 
     users = "\nopennebula:\n  users: {grace: {quota: {vm: {CPU: 4711.5}}}}\n"
@@ -158,6 +162,7 @@ def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
 def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
     fake_nodes: ReceiptHosts, example_fleet: Fleet, dead_host: str
 ) -> None:
+    """None makes the host unreachable. On its return, single task files run, but no whole role."""
     fake_nodes.changed[dead_host] = None
     for _ in range(2):
         assert (
@@ -174,6 +179,7 @@ def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
 def test_a_change_that_a_dead_member_has_missed_stays_due(
     fake_nodes: ReceiptHosts, tmp_path: Path
 ) -> None:
+    """A SAN setting changes while node2 is down, so each deploy reruns ``san`` on its peer."""
     edited_fleet = read(tmp_path / "site", ("journals: 4", "journals: 5"))
     fake_nodes.changed["node2"] = None
     for _ in range(2):
@@ -187,7 +193,11 @@ def test_a_change_that_a_dead_member_has_missed_stays_due(
 def test_unfinished_work_for_a_dead_hypervisor_keeps_only_its_role_due(
     fake_nodes: ReceiptHosts, example_fleet: Fleet, tmp_path: Path, reported_host: str
 ) -> None:
-    """node3 is dead. Unfinished work about another host keeps later roles due as well."""
+    """node3 is down, and opennebula_objects reports unfinished work for ``reported_host``.
+
+    That role always runs again in the next deploy. The later role opennebula_node runs again only
+    if the report is about a host that is up.
+    """
     edited_fleet = read(tmp_path / "site", ("number: 50", "number: 51"))
     fake_nodes.changed["node3"] = None
     report = task_result(
@@ -225,6 +235,11 @@ def test_member_that_returns_before_precheck_reruns_cluster_roles_on_peers(
 def test_check_that_fails_only_because_of_dead_hypervisor_runs_no_role(
     example_fleet: Fleet, dead_host: str, area: str, name: str, detail: str, triggers_role: bool
 ) -> None:
+    """The check ``name`` fails with the message ``detail`` while ``dead_host`` is down.
+
+    If the dead host explains the whole failure, it only becomes a note. node2 is a cluster member,
+    but node3 is not.
+    """
     notes = []
     checks = DeployChecks(
         read_site(EXAMPLE), example_fleet, {dead_host}, lambda _, text: notes.append(text)

@@ -35,6 +35,7 @@ def test_lvm_defaults_to_thick_volumes_with_images_on_frontend(tmp_path):
 
 
 def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path):
+    """Bridges are the hosts in BRIDGE_LIST. Each datastore maps to (tm_mad, attributes)."""
     block = MEMBERS_AS_BRIDGES | {"DISK_TYPE": "BLOCK"}
     assert deployed_datastores(san_site(tmp_path, THIN_LVM, LVM_STORES)) == {
         "a": ("lvm", block | {"STAGING_DIR": DATASTORES_DIR}),
@@ -44,6 +45,7 @@ def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path)
 
 
 def test_explicit_settings_win_and_new_datastores_follow_them(tmp_path):
+    """The image datastores get the system datastore's explicit driver, but not its BRIDGE_LIST."""
     stores = "{system: {tm_mad: shared, attributes: {BRIDGE_LIST: node2}}, more: {ds_mad: fs}}"
     file = san_site(tmp_path, GFS2, f"datastores: {stores}")
     assert check_site(file) == ([], [])
@@ -57,6 +59,10 @@ def test_explicit_settings_win_and_new_datastores_follow_them(tmp_path):
 
 
 def test_derived_driver_changes_only_while_all_its_datastores_are_unused(tmp_path):
+    """b2ct derives the driver of ``system`` and ``default``, and changes them only together.
+
+    The datastore ``mine`` sets its own driver, so it gets no such condition.
+    """
     file = san_site(tmp_path, GFS2, "datastores: {mine: {ds_mad: fs, tm_mad: qcow2}}")
     variables = site_variables(load_site(file))
     assert {
@@ -73,6 +79,7 @@ def test_derived_driver_changes_only_while_all_its_datastores_are_unused(tmp_pat
     ("san", "on_front_end"), [(GFS2, ["files"]), (THICK_LVM, ["system", "default", "files"])]
 )
 def test_placements_list_datastores_stored_on_frontend(tmp_path, san, on_front_end):
+    """``sharing`` has the hosts that share a datastore's file system, which needs GFS2."""
     by_datastore = placements(load_site(san_site(tmp_path, san)))
     assert [
         name for name, placement in by_datastore.items() if placement.on_front_end
@@ -124,6 +131,7 @@ def with_bridge_list(names):
     ],
 )
 def test_unworkable_datastores_fail_check_but_site_still_loads(tmp_path, san, cloud, message):
+    """``san`` and ``cloud`` are YAML for the sections ``san`` and ``opennebula``."""
     file = san_site(tmp_path, san, cloud)
     problems, _ = check_site(file)
     assert problems and all(message in problem for problem in problems)

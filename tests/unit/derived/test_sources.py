@@ -56,6 +56,10 @@ def upstream_folder(release: Release) -> str:
 def test_roles_and_precheck_use_only_published_opennebula_repositories(
     release: Release, version: str, tmp_path: Path
 ) -> None:
+    """If upstream has no packages for this OS, `b2ct check` suggests a version that has them.
+
+    Otherwise the roles and the precheck get the upstream URL, and the installers do not.
+    """
     content = site_text_with(release.id, f"version: '{version}'")
     if upstream_folder(release) not in UPSTREAM_FOLDERS[version]:
         (tmp_path / "site.yml").write_text(content)
@@ -78,6 +82,7 @@ def test_roles_and_precheck_use_only_published_opennebula_repositories(
 
 @pytest.mark.parametrize("version", LINES)
 def test_release_line_table_matches_opennebula_packages(version: str) -> None:
+    """b2ct's table of ports, settings and units must match each version's upstream packages."""
     line = LINES[version]
     files = CONFIGURATIONS[version]
     for service in line.services:
@@ -130,6 +135,7 @@ def test_preview_or_unpublished_version_fails_check(
 
 
 def test_single_hypervisor_without_opennebula_packages_gets_a_note(tmp_path: Path) -> None:
+    """One added hypervisor runs Debian 13, for which 7.0 and 6.10 have no public packages."""
     node = CACHE_NODE.replace("[cache]", "[hypervisor]")
     assert notes_about(
         notes_of(tmp_path, site_text_with("debian-12", "version: '7.0'", nodes=node))
@@ -140,6 +146,7 @@ def test_single_hypervisor_without_opennebula_packages_gets_a_note(tmp_path: Pat
 
 
 def test_a_cache_needs_no_packages_of_opennebula(tmp_path: Path) -> None:
+    """cache1 runs Debian 13, for which OpenNebula 7.0 has no packages; it still gets no note."""
     for version in ("7.0", "7.4"):
         assert (
             notes_about(
@@ -163,6 +170,10 @@ def test_a_cache_needs_no_packages_of_opennebula(tmp_path: Path) -> None:
 def test_repository_credentials_are_kept_off_install_media(
     release: str, in_vault: bool, tmp_path: Path
 ) -> None:
+    """Two repositories need credentials, which are either in their URLs or in the vault.
+
+    Credentials in a URL get a note. Either way, they reach only the roles' login variables.
+    """
     url_credentials = "" if in_vault else f"ada%40lab:{TOKEN}@"
     opennebula_yaml = f"version: '7.4', repository: 'https://{url_credentials}ee.example.org/repo'"
     custom_repository = f"name: own, url: 'https://{url_credentials}own.example.org', gpg_key: 'https://own.example.org/k'"
@@ -248,6 +259,7 @@ def test_worker_image_build_refuses_url_with_password(
 def test_no_medium_configures_a_repository_whose_key_is_pinned(
     tmp_path: Path, release: str, name: str
 ) -> None:
+    """Only the roles verify these repositories' key fingerprints, so installers must skip them."""
     repository = (
         f"name: {name}, url: 'https://own.example.org', gpg_key: 'https://own.example.org/k'"
     )
@@ -258,6 +270,10 @@ def test_no_medium_configures_a_repository_whose_key_is_pinned(
 
 
 def test_ha_pair_on_el_without_elrepo_gets_note_with_lines_to_add(tmp_path: Path) -> None:
+    """DRBD on EL needs ELRepo. The note suggests exactly the example site's entry.
+
+    The entry's ``family: el`` keeps it off Debian nodes; omitting that gets another note.
+    """
     raw = yaml.safe_load(EXAMPLE.read_text())
     repositories = raw["install"].pop("repositories")
     (note,) = notes_about(notes_of(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
@@ -273,6 +289,7 @@ def test_ha_pair_on_el_without_elrepo_gets_note_with_lines_to_add(tmp_path: Path
 
 
 def test_site_without_version_setting_on_debian_13_loads_with_a_note(tmp_path: Path) -> None:
+    """The default 7.0 lacks packages. That is no ``Fault``, which would fail `b2ct check`."""
     content = site_text_with("debian-13", "database: sqlite")
     (tmp_path / "site.yml").write_text(content)
     site_notes = read_site(tmp_path).notes
@@ -293,6 +310,7 @@ def test_hypervisor_without_packages_fails_check_but_site_still_loads(tmp_path: 
 
 @pytest.mark.parametrize(("repository", "faults"), [("elrepo", 1), ("drbd", 0)])
 def test_a_pair_on_centos_stream_needs_its_own_drbd(tmp_path, repository, faults):
+    """ELRepo has no DRBD module for CentOS Stream, so only another repository avoids the note."""
     raw = yaml.safe_load(EXAMPLE.read_text())
     raw["install"]["release"] = "centos-stream-9"
     raw["install"]["repositories"][0]["name"] = repository

@@ -47,6 +47,7 @@ def test_nfs_entry_with_only_source_mounts_datastores_on_all_nodes(tmp_path: Pat
 
 
 def test_mount_elsewhere_is_no_datastore_and_only_on_listed_nodes(tmp_path: Path) -> None:
+    """The note says that the shared datastore drivers still have no shared file system."""
     file = write_site(tmp_path, SHARED, nfs=nfs("mount: /srv/soft, options: [ro], nodes: [node2]"))
     problems, site_notes = check_site(file)
     assert problems == [] and "the site gives node1 and node2 none" in site_notes[0]
@@ -102,6 +103,7 @@ def test_nfs_mount_inside_ha_volume_is_refused(tmp_path: Path) -> None:
 def test_a_driver_that_would_delete_shared_disks_is_refused(
     tmp_path: Path, settings: str, refused: bool
 ) -> None:
+    """The default driver ``local`` is refused only if several hosts share system datastore 0."""
     problems = check_site(write_site(tmp_path, nfs=nfs(settings)))[0]
     assert ["'local' would delete the disks" in problem for problem in problems] == [True] * refused
 
@@ -142,6 +144,7 @@ def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -
 
 
 def test_datastore_with_own_ceph_user_keeps_its_attributes(tmp_path: Path) -> None:
+    """With its own CEPH_USER, a datastore gets nothing from the ``ceph`` section, only notes."""
     attributes = {"DISK_TYPE": "RBD", "BRIDGE_LIST": "node1", "CEPH_USER": "old"}
     file = write_site(
         tmp_path, f"datastores: {{a: {{ds_mad: ceph, attributes: {attributes}}}}}", ceph=CEPH
@@ -170,6 +173,10 @@ def test_ceph_keyring_line_is_rejected_as_ceph_key() -> None:
 
 
 def test_storage_servers_are_unreachable_from_nat_vms_and_lab(tmp_path: Path) -> None:
+    """VMs behind NAT are blocked from them, and a rehearsal's site file omits their addresses.
+
+    ``cut_off`` lists the settings that the lab has removed for that reason.
+    """
     loaded = read_site(write_site(tmp_path, IN_CEPH, ceph=CEPH, nfs=nfs("mount: /srv/soft")))
     assert {"198.51.100.7/32", "198.51.100.9/32"} <= set(map(str, blocked_subnets(loaded.site)))
     lab = lab_site(loaded, loaded.site.nodes, rehearsal=True)

@@ -47,6 +47,7 @@ def notes_about(folder: Path, text: str, setting: str) -> list[str]:
 
 
 def test_all_servers_of_the_default_repositories_are_allowed(tmp_path: Path) -> None:
+    """Squid allows their CVMFS Stratum 1 servers, but not those of EESSI, which is no default."""
     hosts = allowed_hosts(tmp_path, "")
     assert {"grid-cvmfs-one.desy.de", "cvmfs01.nikhef.nl", "sampacs01.if.usp.br"} <= hosts
     assert {"cvmfs-s1.hpc.swin.edu.au", "cernvmfs.gridpp.rl.ac.uk", ".openhtc.io"} <= hosts
@@ -54,6 +55,7 @@ def test_all_servers_of_the_default_repositories_are_allowed(tmp_path: Path) -> 
 
 
 def test_allowed_servers_are_derived_from_configured_repositories(tmp_path: Path) -> None:
+    """Squid allows the CVMFS servers of the repositories in ``cvmfs`` or in a worker pool."""
     eessi = "cvmfs: {repositories: [software.eessi.io]}"
     hosts = allowed_hosts(tmp_path, f"{eessi}\nsquid: {{destinations: [own.example.org]}}")
     assert {*EESSI_SERVERS, "cvmfs-stratum-one.cern.ch", "own.example.org"} <= hosts
@@ -83,6 +85,11 @@ def test_squid_allows_the_ports_of_all_known_stratum_ones() -> None:
 
 
 def test_custom_stratum_one_list_without_needed_servers_gets_a_note(tmp_path: Path) -> None:
+    """The list first lacks the configuration repository's servers, and later EESSI's.
+
+    Adding them to ``squid.destinations`` removes the note. ``#!`` marks the line that the note must
+    name.
+    """
     cvmfs_section = (
         "cvmfs:\n  repositories: [software.eessi.io]\n  stratum_ones: [.eessi.science] #!"
     )
@@ -110,6 +117,7 @@ def test_custom_stratum_one_list_without_needed_servers_gets_a_note(tmp_path: Pa
 
 
 def test_repository_without_known_server_gets_a_note(tmp_path: Path) -> None:
+    """``#!`` marks the line that the note must name. Allowing a server removes the note."""
     text, line = alter_site_text(
         INSERTION_POINT, with_insertion_point("cvmfs:\n  repositories: [sw.example.net] #!"), SITE
     )
@@ -146,6 +154,7 @@ def test_custom_server_gets_note_if_cache_refuses_its_port(
 
 
 def test_unknown_squid_workers_gets_no_hint_to_workers_section(tmp_path: Path) -> None:
+    """``workers`` is also a top-level section, but the hint must not suggest moving it there."""
     text, line = alter_site_text(
         INSERTION_POINT, with_insertion_point("squid: {workers: 4} #!"), SITE
     )
@@ -165,6 +174,10 @@ def test_virtual_networks_have_the_search_domains(tmp_path: Path) -> None:
 
 
 def test_workers_without_route_fail_check_but_not_show(tmp_path: Path) -> None:
+    """Workers on a network without a gateway cannot reach CVMFS; `b2ct show` still works.
+
+    A gateway solves that, and workers without repositories need none.
+    """
     text, line = alter_site_text(INSERTION_POINT, workers("network: private #!"), SITE)
     (tmp_path / "site.yml").write_text(text)
     result = CliRunner().invoke(main, ["check", str(tmp_path)])
@@ -203,6 +216,10 @@ def test_workers_without_route_fail_check_but_not_show(tmp_path: Path) -> None:
 def test_route_check_skips_workers_that_may_get_routes_otherwise(
     tmp_path: Path, network_attributes: str, worker_attributes: str, is_refused: bool
 ) -> None:
+    """The network has no gateway, but ROUTES, DHCP, a NIC default or a script may add a route.
+
+    The word "router" in an SSH key must not count. A refusal has exit code 2.
+    """
     data = yaml.safe_load(alter_site_text(INSERTION_POINT, workers(), SITE)[0])
     data["opennebula"]["version"] = "7.4"
     data["opennebula"]["virtual_networks"] = {
@@ -216,6 +233,7 @@ def test_route_check_skips_workers_that_may_get_routes_otherwise(
 
 
 def test_workers_without_gateway_get_only_a_note_for_site_own_servers(tmp_path: Path) -> None:
+    """The site's own CVMFS server may be reachable without a gateway, unlike the public ones."""
     text = alter_site_text(
         INSERTION_POINT, workers("organisation: juno\nrepositories: [sw.example.net]"), SITE
     )[0]
@@ -250,6 +268,7 @@ def test_workers_without_gateway_get_only_a_note_for_site_own_servers(tmp_path: 
 def test_security_group_that_blocks_cache_or_servers_gets_a_note(
     tmp_path: Path, ports: str, expected: str | None
 ) -> None:
+    """``ports`` are the allowed outbound ports: 3128 is Squid, 80 and 8000 are CVMFS servers."""
     data = yaml.safe_load(alter_site_text(INSERTION_POINT, workers(), SITE_WITH_GATEWAY)[0])
     rules = [{"protocol": "tcp", "direction": "outbound", "ports": ports}]
     data["opennebula"]["security_groups"] = {"narrow": {"rules": rules}}

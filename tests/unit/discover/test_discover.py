@@ -79,6 +79,7 @@ def site_with_vacant_node() -> str:
 
 @pytest.mark.main_path
 def test_new_servers_get_next_node_names_and_addresses(site: Path, usb_key_with) -> None:
+    """Servers are added in the order of their numbers. A second run changes nothing."""
     usb_key = usb_key_with(*(server_record(number) for number in (9, 1, 7)))
     before = (site / "site.yml").read_text()
     result = discover(usb_key, site, "--yes")
@@ -111,6 +112,7 @@ def test_new_servers_get_next_node_names_and_addresses(site: Path, usb_key_with)
 def test_node_without_mac_addresses_gets_first_unassigned_server(
     tmp_path: Path, usb_key_with
 ) -> None:
+    """Server 1 is explicitly named node9, so server 2 fills the vacant node1."""
     (tmp_path / "site.yml").write_text(site_with_vacant_node())
     usb_key = usb_key_with(server_record(1), server_record(2))
     result = discover(usb_key, tmp_path, "--yes", "--node", "1=node9")
@@ -139,6 +141,7 @@ def test_replaced_nic_updates_mac_address_of_its_node(site: Path, usb_key_with) 
 
 
 def test_replacement_server_updates_macs_and_serial_of_named_node(site: Path, usb_key_with) -> None:
+    """Server 2 has only a placeholder serial, so it cannot replace a node that has a serial."""
     usb_key = usb_key_with(server_record(1), server_record(2, serial="Default string"))
     refused = discover(usb_key, site, "--yes", "--node", "1=node1", "--node", "2=control2")
     assert "server 2: it has nothing that replaces serial of control2" in refused.stderr
@@ -163,6 +166,7 @@ def test_numeric_looking_serial_is_written_as_string(site: Path, usb_key_with, s
 def test_new_hardware_entry_has_nics_of_model_node_and_its_hardware(
     tmp_path: Path, usb_key_with
 ) -> None:
+    """The model node is the one named with ``--like``. Another disk forces a new entry."""
     text = site_with_vacant_node().replace("  node1:\n", "  node1:\n    nics: [ens9]\n")
     (tmp_path / "site.yml").write_text(text)
     args = ("--yes", "--like", "node1", "--node", "1=node2", "--disk", "ssd 480GB")
@@ -173,6 +177,7 @@ def test_new_hardware_entry_has_nics_of_model_node_and_its_hardware(
 
 
 def test_new_node_gets_address_in_subnet_of_its_model_node(tmp_path: Path, usb_key_with) -> None:
+    """The site has two subnets. node2, the model named with ``--like``, is in 10.21.0.x."""
     (tmp_path / "site.yml").write_text(site_text_with(TWO_HALLS))
     result = discover(usb_key_with(server_record(1)), tmp_path, "--yes", "--like", "node2")
     assert result.exit_code == 0, result.output
@@ -198,7 +203,11 @@ def test_identical_servers_share_one_new_hardware_entry(site: Path, usb_key_with
 
 
 def test_record_without_disks_needs_disk_option(site: Path, usb_key_with) -> None:
-    """Debian's installer records a server before it has loaded the disk drivers."""
+    """Debian's installer records a server before it has loaded the disk drivers.
+
+    The new node takes its release from cache1, and its disk rule allows some tolerance above 480
+    GB.
+    """
     usb_key = usb_key_with(server_record(1, disks=[]))
     assert discover(usb_key, site, "--yes", "--node", "1=cache2").exit_code == 2
     result = discover(usb_key, site, "--yes", "--node", "1=cache2", "--disk", "ssd 480GB")
@@ -263,6 +272,7 @@ def test_invalid_resulting_site_is_reported_with_line_number(site: Path, usb_key
 
 
 def test_all_invalid_records_are_reported_in_one_run(site: Path, usb_key_with) -> None:
+    """``b2ct_server`` is a record's format number. Hidden and half-written files are ignored."""
     usb_key = usb_key_with(
         server_record(1),
         server_record(2, cards=server_record(1)["cards"]),
@@ -459,6 +469,10 @@ def allow_erasing(site: Path) -> None:
 
 @pytest.mark.parametrize("disk", [NVME_DISK, SSD], ids=["same hardware", "other hardware"])
 def test_a_new_server_inherits_no_consent_to_erase(site: Path, usb_key_with, disk: dict) -> None:
+    """node1 has ``erase: anything``, but new nodes like it may only install on blank disks.
+
+    A new hardware entry is added only for the server with another disk.
+    """
     allow_erasing(site)
     usb_key = usb_key_with(server_record(1, disks=[disk]))
     result = discover(usb_key, site, "--yes")

@@ -47,6 +47,11 @@ def run_discover(site_text: str, servers_csv: str, *options: str) -> Result:
 def test_new_node_gets_fence_device_with_its_own_address_or_plug(
     fence: str, servers: str, options: tuple[str, ...], expected: list[tuple[str, str | None]]
 ) -> None:
+    """``fence`` is the fencing of node1 and node2, in which N stands for the node's number.
+
+    ``expected`` has the address and plug of each device of the new node3. A numbered PDU plug
+    cannot be derived, so that device is left out.
+    """
     result = run_discover(san_site(fence), servers, *options)
     assert result.exit_code == 0, result.output
     devices = load_site(SITE_FILE).resolved["node3"].fence
@@ -85,6 +90,7 @@ def test_unknown_or_conflicting_fence_device_is_refused_not_guessed(
 
 
 def test_a_node_outside_of_the_cluster_needs_no_fencing_and_gets_a_note() -> None:
+    """The edit limits the cluster to node1 and node2, so the new node3 is no member."""
     result = run_discover(
         san_site().replace("name: case}", "name: c, nodes: [node1, node2]}"), CSV_WITHOUT_BMC
     )
@@ -99,6 +105,7 @@ def test_new_node_does_not_get_address_of_iscsi_portal() -> None:
 
 
 def test_the_bmc_for_the_installation_is_copied_without_its_fingerprint() -> None:
+    """The new node copies the ``board`` setting, but another BMC has another certificate."""
     bmc_line = (
         rf'\g<0>    board: {{url: "https://10.30.0.2\1", user: ada, fingerprint: {"ab" * 32}}}\n'
     )
@@ -108,12 +115,14 @@ def test_the_bmc_for_the_installation_is_copied_without_its_fingerprint() -> Non
 
 
 def test_a_server_becomes_the_vacant_node_that_has_its_bmc() -> None:
+    """A vacant node has no MAC address yet. Both are vacant, and the list has node2 first."""
     vacant = re.sub(r'    macs: .*:2\d"}\n', "", san_site())
     run_discover(vacant, "eno1,BMC\n52:54:00:20:00:22,10.30.0.22\n52:54:00:20:00:21,10.30.0.21\n")
     assert load_site(SITE_FILE).nodes["node1"].macs == {"eno1": "52:54:00:20:00:21"}
 
 
 def test_a_server_does_not_become_a_vacant_node_that_has_another_bmc() -> None:
+    """node2 has no MAC address yet (it is vacant), but its fence device names another BMC."""
     vacant = re.sub(r'    macs: .*:22"}\n', "", san_site())
     run_discover(vacant, "eno1,BMC\n52:54:00:20:00:99,10.30.0.99\n")
     nodes = load_site(SITE_FILE).nodes
@@ -121,12 +130,14 @@ def test_a_server_does_not_become_a_vacant_node_that_has_another_bmc() -> None:
 
 
 def test_a_vacant_node_for_a_server_of_unknown_bmc_gets_a_note() -> None:
+    """The server becomes node2, which has no MAC address yet; its fence address may be wrong."""
     vacant = re.sub(r'    macs: .*:22"}\n', "", san_site())
     result = run_discover(vacant, "eno1\n52:54:00:20:00:99\n")
     assert "node2 is fenced at 10.30.0.22, but its server's BMC is not known" in result.stderr
 
 
 def test_a_fencing_level_that_is_not_copied_gets_a_note() -> None:
+    """The existing nodes have IPMI and a PDU, but the new node's PDU plug is unknown."""
     assert (
         "node3 has no fence_apc_snmp"
         in run_discover(san_site(f"{IPMI}, {PDU}"), CSV_WITH_BMC).stderr

@@ -64,6 +64,7 @@ def disk_record(serial: str, gigabytes: int = 480, shared: str = "") -> dict[str
 
 
 def server_record(number: int, *disks: dict[str, Any], serial: str = "") -> dict[str, Any]:
+    """Return a server's record, as an installer writes it to the USB key; default: one SSD."""
     return {
         "b2ct_server": 1,
         "number": number,
@@ -138,6 +139,10 @@ def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Admin:
 def test_the_installer_finds_a_disk_behind_an_expander(
     admin: Admin, tmp_path: Path, options
 ) -> None:
+    """Such a disk may be shared, so discover selects it by its serial number.
+
+    The kickstart's %pre script then runs on a fake server, and must accept the disk.
+    """
     output = admin.add_servers(
         [server_record(1, disk_record("S1", shared=BEHIND_EXPANDER))], *options
     )
@@ -182,6 +187,7 @@ def test_disk_selected_by_serial_does_not_inherit_consent_to_erase(admin: Admin)
     ids=["on the SAN", "one of several"],
 )
 def test_possibly_shared_disk_must_be_chosen_interactively(admin: Admin, disks) -> None:
+    """``--yes`` is refused. In a terminal, the admin picks the last disk in the menu, S1."""
     error = admin.expect_refusal([server_record(1, *disks)])
     assert "ssd 480GB, serial: S1 (it is seen over" in error and "without --yes" in error
     assert "serial: S1" in admin.run_interactively([server_record(1, *disks)], len(disks))
@@ -232,6 +238,7 @@ def test_replacement_without_configured_disk_serial_is_refused(admin: Admin) -> 
     ids=["same", "larger", "three", "expander"],
 )
 def test_copy_of_raid1_node_gets_raid1_on_its_own_disks(admin: Admin, disks, expected) -> None:
+    """``expected`` is what selects each drive: its serial, its path, or a rule's maximum size."""
     admin.edit(DISK_RULE, MIRROR_RULE)
     admin.add_servers([server_record(1, *disks)])
     mirror = admin.nodes["node2"].disk
@@ -248,6 +255,7 @@ def test_firmware_raid_is_refused_with_hint_to_software_raid(admin: Admin) -> No
 
 
 def test_a_mirror_needs_two_disks(admin: Admin) -> None:
+    """The existing node has a RAID 1, but the new server has only one disk."""
     admin.edit(DISK_RULE, MIRROR_RULE)
     assert "no 2 equal disks" in admin.expect_refusal([server_record(1)])
 
@@ -277,6 +285,7 @@ NODES_WITHOUT_SERIAL = {
 
 
 def test_shared_chassis_serial_is_omitted_also_in_later_runs(admin: Admin) -> None:
+    """site.yml keeps the serial only in a comment, which tells later runs that it is shared."""
     assert "Several servers have the serial number CHASSIS1" in admin.add_servers(
         chassis_servers(1, 2)
     )
@@ -290,6 +299,10 @@ def test_shared_chassis_serial_is_omitted_also_in_later_runs(admin: Admin) -> No
 def test_the_second_server_of_a_chassis_does_not_replace_the_first(
     admin: Admin, resolution: str
 ) -> None:
+    """The same serial with another NIC is ambiguous, until ``resolution`` shows a second server.
+
+    The admin names it with ``--node``, picks it in the menu, or has both servers on one USB key.
+    """
     admin.add_servers(chassis_servers(1))
     error = admin.expect_refusal(chassis_servers(2))
     assert "serial number of node2, CHASSIS1, but none of its NICs" in error
@@ -306,6 +319,7 @@ def test_the_second_server_of_a_chassis_does_not_replace_the_first(
 def test_server_whose_only_nic_was_replaced_can_keep_its_node(
     admin: Admin, is_interactive: bool
 ) -> None:
+    """The second record has node2's serial but a new MAC; the admin confirms that it is node2."""
     admin.add_servers(chassis_servers(1))
     if is_interactive:
         admin.run_interactively(chassis_servers(2), 2)
@@ -322,6 +336,7 @@ def test_node_known_only_by_shared_serial_needs_node_option(admin: Admin) -> Non
 
 
 def test_usb_nics_of_bmcs_in_csv_are_skipped(admin: Admin) -> None:
+    """Each server also lists its BMC's virtual USB NIC, which has the same MAC on both."""
     rows = [
         f"node{n},{nic}"
         for n in (2, 3)
@@ -345,6 +360,7 @@ def test_usb_nics_of_bmcs_in_csv_are_skipped(admin: Admin) -> None:
     ],
 )
 def test_remove_entry_handles_block_and_flow_yaml_and_keeps_comments(text: str) -> None:
+    """Remove the key ``s`` from the mapping ``n``, whatever its position and line endings."""
     after = remove_entry(text, ("n", "s"))
     assert yaml.safe_load(after) == {"n": {"a": 1}, "z": 2}
     assert ("# why" in after) == ("# why" in text)
@@ -370,6 +386,7 @@ def test_copy_shares_hardware_entry_and_repeats_node_overrides(admin: Admin, ove
 
 
 def test_copied_disk_setting_gets_consent_to_erase_only_if_confirmed(admin: Admin) -> None:
+    """node2 is added with ``--yes``. For node3, the admin picks menu item 2, erase: anything."""
     override = "    disk: {rule: {min_size: 470GB}, erase: anything}\n"
     admin.edit("    hardware: server\n", f"    hardware: server\n{override}")
     admin.add_servers([server_record(1)])

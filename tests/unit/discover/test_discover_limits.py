@@ -98,6 +98,7 @@ TOO_LARGE: dict[str, tuple[Callable[[], bytes], str]] = {
 @pytest.mark.slow
 @pytest.mark.parametrize("case", TOO_LARGE)
 def test_oversized_workbook_is_refused_within_300_mb(tmp_path: Path, case: str) -> None:
+    """Each workbook exceeds one limit; b2ct must name it while using at most 300 MB of memory."""
     make_workbook, cause = TOO_LARGE[case]
     (tmp_path / "a.xlsx").write_bytes(make_workbook())
     (tmp_path / "site.yml").write_text(SITE)
@@ -112,6 +113,7 @@ def test_csv_with_too_many_columns_is_refused_within_300_mb(tmp_path: Path) -> N
 
 
 def test_large_but_empty_ranges_are_not_expanded(tmp_path: Path) -> None:
+    """A huge hyperlink range, a merged title and a styled last cell must add no rows or cells."""
     link = '<hyperlinks><hyperlink ref="A1:Z9000" location="A1"/></hyperlinks>'
     empty_last_row = '<row r="1048576"><c r="XFD1048576" s="0"/></row>'
     merged_title = '<mergeCells><mergeCell ref="A8:XFD8"/></mergeCells>'

@@ -168,6 +168,7 @@ def test_mac_of_first_nic_is_chosen_among_other_columns(admin: Admin, case: str)
 
 
 def test_hostname_column_decides_which_node_gets_each_mac(admin: Admin) -> None:
+    """Both nodes lack MAC addresses, and the list has them in the reverse order of site.yml."""
     admin.site.write_text(WITHOUT_MACS)
     nodes = admin.changed_nodes(f"hostname,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n")
     assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
@@ -179,6 +180,7 @@ def test_hostname_column_decides_which_node_gets_each_mac(admin: Admin) -> None:
 def test_unnamed_server_does_not_take_node_claimed_by_other_row(
     admin: Admin, header: str, cell: str
 ) -> None:
+    """Both nodes lack MAC addresses. The first row claims node1 by role, address or name."""
     admin.site.write_text(WITHOUT_MACS)
     nodes = admin.changed_nodes(f"{header},eno1\n{cell},{MAC_A}\n,{MAC_C}\n")
     assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": MAC_A}, {"eno1": MAC_C})
@@ -234,6 +236,7 @@ def test_both_addresses_of_a_dual_stack_are_shown(admin: Admin) -> None:
 
 
 def test_output_reports_column_meanings_and_skipped_lines(admin: Admin) -> None:
+    """In the JSON report, ``cards`` has the NICs of site.yml whose MAC a column supplies."""
     content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BMC_MAC},{MAC_A},{MAC_B}\n"
     report = json.loads(admin.run(content, "--dry-run", "--json").stdout)["list"]
     assert [
@@ -287,6 +290,7 @@ def test_list_with_one_row_per_nic_gives_one_node(admin: Admin, case: str) -> No
     }
 )
 def test_column_option_resolves_unknown_headers(admin: Admin, case: tuple[str, ...]) -> None:
+    """Each case is a list that is refused on its own, and then its ``--column`` values."""
     content, *meanings = case
     admin.expect_refusal(content)
     options = [word for meaning in meanings for word in ("--column", meaning)]
@@ -402,6 +406,7 @@ def test_ambiguous_or_damaged_list_is_refused_with_line_number(
 
 
 def test_server_sheet_is_found_despite_title_and_other_sheets(admin: Admin) -> None:
+    """The title cells A1:E1 are merged. The sheet ``hidden`` is hidden, so it is ignored."""
     content = workbook("A1:E1", notes=[["Hello"]], hidden=ROWS, servers=[["Delivery"], [], *ROWS])
     assert admin.added_nodes(content, name="list.xlsx") == EXPECTED_NODES
 
@@ -416,6 +421,7 @@ def test_workbook_with_several_server_sheets_needs_sheet_option(admin: Admin) ->
 
 
 def test_workbook_number_formats_and_merged_cells_are_honoured(admin: Admin) -> None:
+    """Number formats restore the leading zeros, and the merged role cell covers both rows."""
     rows = [
         ["node", "serial", "role", "eno1"],
         ["node4", 123456789012, "cache", 525400200141],
@@ -484,6 +490,7 @@ def test_unreadable_file_is_refused_with_hint_to_save_as_csv(
     }
 )
 def test_no_node_gets_address_of_listed_bmc(admin: Admin, case: str) -> None:
+    """The BMCs have 10.20.0.22 and .23, which the new nodes would otherwise get."""
     assert [address for *_, address in admin.added_nodes(case).values()] == [
         "10.20.0.24",
         "10.20.0.25",

@@ -57,6 +57,7 @@ def set_ssh_reply(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SetSshRepl
 def capture_control1(
     tmp_path: Path, progress: Callable[[str, int, int], None] = silent
 ) -> CapturedImage:
+    """Capture the system image of the example site's control1, through the fake ssh."""
     site = load_site(EXAMPLE)
     node = golden_node(site, "control1")
     return capture(site, node, Connection("control1"), tmp_path, progress)
@@ -70,6 +71,7 @@ def store_entries(tmp_path: Path) -> list[str]:
 def test_capture_stores_image_and_manifest_and_replaces_older_image(
     set_ssh_reply: SetSshReply, tmp_path: Path
 ) -> None:
+    """The fake ssh prints the node's report, followed by the 7 bytes of the archive."""
     set_ssh_reply(CAPTURE_OUTPUT + "archive")
     progress_calls = []
     captured = capture_control1(tmp_path, lambda *step: progress_calls.append(step))

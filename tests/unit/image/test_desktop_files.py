@@ -67,6 +67,7 @@ def test_truncated_disk_is_refused(tmp_path, disk_format, options):
 
 
 def test_vmdk_with_grain_directory_past_end_of_file_is_refused(tmp_path):
+    """Byte 56 of the VMDK header holds the sector of the grain directory."""
     path = patch_file(make_disk(tmp_path / "a.vmdk", disk_content(1)), 56, struct.pack("<Q", 9000))
     with pytest.raises(B2ctError, match="is damaged or incomplete"):
         read_vm_and_disks(path)
@@ -150,6 +151,7 @@ def test_ova_referring_to_disk_outside_archive_is_refused(
 
 
 def test_disk_modified_while_being_read_is_refused(tmp_path, forbid_qemu_img):
+    """The progress callback changes the file's modification time."""
     path = make_disk(tmp_path / "a.vdi", disk_content(1))
     with pytest.raises(B2ctError, match="was changed while it was read"):
         read_vm_and_disks(path, progress=lambda *_: os.utime(path, (1, 1)))
@@ -157,6 +159,7 @@ def test_disk_modified_while_being_read_is_refused(tmp_path, forbid_qemu_img):
 
 @pytest.mark.parametrize(("folder", "mode"), [("", "w"), ("./", "w"), ("my pc/", "w:gz")])
 def test_ova_yields_hardware_and_disk_contents(tmp_path, ova_members, folder, mode):
+    """The archive may be compressed, use a folder, or contain macOS's ``._`` metadata files."""
     members = {
         folder + name: content
         for name, content in (ova_members | {"._pc.ovf": b"of macOS"}).items()
@@ -167,6 +170,7 @@ def test_ova_yields_hardware_and_disk_contents(tmp_path, ova_members, folder, mo
 
 
 def test_ova_with_gzipped_chunks_and_empty_disk_is_read(tmp_path, ova_members):
+    """The first disk is gzipped and split in two. The second loses its file, so it is blank."""
     ovf = OVF.replace('"a.vmdk"', '"a%20b" ovf:compression="gzip" ovf:chunkSize="9000"')
     packed = gzip.compress(ova_members["a.vmdk"])
     parts = {"a b.000000000": packed[:9000], "a b.000000001": packed[9000:]}
@@ -236,6 +240,7 @@ def test_invalid_ovf_is_refused(old, new, message):
 
 
 def test_ovf_hardware_comes_from_default_configuration():
+    """Resource type 3 is the CPU count: 6 by default, 1 in another configuration, 9 at most."""
     options = '<Configuration ovf:id="s"/><Configuration ovf:id="m" ovf:default="true"/>'
     items = "".join(
         f"<Item ovf:{attribute}><ResourceType>3</ResourceType>"
@@ -261,6 +266,7 @@ def test_vm_name_with_xml_characters_gives_valid_ovf():
     ("type_codes", "uefi"), [(["2700", "ef00"], True), (["ef02", "ef00"], False), (["8300"], False)]
 )
 def test_uefi_is_detected_from_partition_types(tmp_path, type_codes, uefi):
+    """UEFI needs an EFI system partition (ef00) and no BIOS boot partition (ef02)."""
     raw = tmp_path / "raw"
     raw.write_bytes(bytes(4 * MIB))
     sgdisk_args = [arg for type_code in type_codes for arg in ("-n0:0:+64K", f"-t0:{type_code}")]

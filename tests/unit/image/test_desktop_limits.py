@@ -53,6 +53,7 @@ def tar_header(size=0, kind=tarfile.REGTYPE, name="a"):
 
 
 def sparse_tar_header(size):
+    """Return the pax header of a sparse file that has no data but claims this size."""
     entry = tarfile.TarInfo("a")
     entry.pax_headers = {"GNU.sparse.map": "0,0", "GNU.sparse.size": str(size)}
     return entry.tobuf()
@@ -111,6 +112,7 @@ def edited_ovf(old, new):
 
 
 def ovf_with_disks(count):
+    """Return the archive member pc.ovf, with ``count`` more disk items (resource type 17)."""
     item = "<Item><ResourceType>17</ResourceType><HostResource>/disk/d1</HostResource></Item>"
     return edited_ovf("<Ethernet", item * count + "<Ethernet")
 
@@ -151,6 +153,7 @@ def test_disk_with_virtual_size_over_16_tib_is_refused(tmp_path):
 
 
 def test_vmdk_whose_grain_tables_repeat_one_block_is_refused(tmp_path):
+    """All 65,536 table entries point to one 64 KiB block, so a tiny file unpacks to 4 GiB."""
     path = tmp_path / "a.vmdk"
     qemu_img("create", "-f", "vmdk", path, "4G")
     content = path.read_bytes()
@@ -162,6 +165,7 @@ def test_vmdk_whose_grain_tables_repeat_one_block_is_refused(tmp_path):
 
 
 def test_qemu_img_runs_with_memory_and_cpu_limits(tmp_path, monkeypatch):
+    """A wrapper around qemu-img logs the ulimits for data size and CPU time of each call."""
     disk = make_disk(tmp_path / "a.vdi", disk_content(1))
     program = tmp_path / "qemu-img"
     log = f'echo "$1 $(ulimit -d) $(ulimit -t)" >>{tmp_path}/log'

@@ -117,6 +117,10 @@ def verify_revocations(cloud: ModuleCloud) -> Callable[[Site], str]:
 def test_verify_reports_revoked_image_and_the_vms_that_use_it(
     publisher: Publisher, cloud: ModuleCloud, verify_revocations: Callable[[Site], str]
 ) -> None:
+    """Fetch a published image, start two VMs from it, and then let its publisher revoke it.
+
+    The callback of ``missing_images`` returns the names of the images that OpenNebula has.
+    """
     name = publisher.publish(make_qcow2(publisher.tmp_path / "alma-belle.qcow2"))
     unused_name = publisher.publish(
         make_qcow2(publisher.tmp_path / "other.qcow2", "-o", "cluster_size=4096")
@@ -230,6 +234,7 @@ def test_fetching_newer_image_keeps_older_one(publisher: Publisher) -> None:
 def test_publish_refuses_bad_name_other_format_or_dependent_disk(
     publisher: Publisher, name: str, options: tuple[str, ...] | None, message: str
 ) -> None:
+    """``options`` are for qemu-img; with None, the file is not a qcow2 disk at all."""
     make_qcow2(publisher.tmp_path / "base.qcow2")
     file = publisher.tmp_path / name
     if options is None:

@@ -83,7 +83,10 @@ def test_worker_medium_has_kickstart_with_only_expected_gpg_key(
 def test_older_cvmfs_signing_key_is_also_trusted_below_el_10(
     release: str, has_old_key: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The keys are those of packaging/rpm in CVMFS's source."""
+    """The keys are those of packaging/rpm in CVMFS's source.
+
+    The mocks make each key file contain its URL and expected fingerprint.
+    """
     folder = "https://cvmrepo.s3.cern.ch/cvmrepo/yum"
     keys = [f"{folder}/RPM-GPG-KEY-CernVM-2048 FD80468D49B3B24C341741FC8CE0A76C497EA957"]
     keys += [f"{folder}/RPM-GPG-KEY-CernVM 70B9890488208E315ED45208230D389D8AE45CE7"] * has_old_key

@@ -78,6 +78,7 @@ def test_recipe_for_enterprise_linux_is_refused() -> None:
 
 
 def test_build_is_reproducible_and_newer_archive_replaces_image() -> None:
+    """``TODAY`` and ``TOMORROW`` are two states of Debian's package archive."""
     first = build_image(RECIPE, TODAY, silent)
     assert find_stored_image(RECIPE, TODAY) == first
     assert first.manifest.packages == {"lvm2": "2.03", "sudo": "1.9"}
@@ -129,7 +130,11 @@ def test_known_vulnerabilities_are_reported(
 
 
 def test_existing_image_is_still_usable_after_adding_a_service() -> None:
-    """`b2ct deploy` then downloads the service's packages; the next build includes them."""
+    """`b2ct deploy` then downloads the service's packages; the next build includes them.
+
+    Without an archive state, ``find_stored_image`` returns any usable image. With one (``TODAY``),
+    it returns only an up-to-date image.
+    """
     image = build_image(RECIPE, TODAY, silent)
     with_squid = dataclasses.replace(RECIPE, services=((Role.CACHE, ("squid",)),))
     assert find_stored_image(with_squid) == image
@@ -153,7 +158,10 @@ def test_image_built_by_concurrent_run_is_reused(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.main_path
 def test_intact_image_is_not_rebuilt(fake_bin_dir: Path) -> None:
-    """This also applies to a run that waited while another run built the image."""
+    """mmdebstrap is deleted, so a second build would fail.
+
+    This also applies to a run that waited while another run built the image.
+    """
     image = build_image(RECIPE, TODAY, silent)
     (fake_bin_dir / "mmdebstrap").unlink()
     assert build_image(RECIPE, TODAY, silent) == image
@@ -212,7 +220,7 @@ def test_low_free_space_is_reported_before_build_starts(monkeypatch: pytest.Monk
 
 
 def test_build_stopped_by_sigterm_removes_its_temp_folder(tmp_path: Path) -> None:
-    """The unpacked system has several hundred megabytes."""
+    """The folder must not stay, because an unpacked system has several hundred megabytes."""
     program = """if True:
         import os, pathlib, signal, sys, time
         from b2ct.image.bootstrap import build_directory

@@ -170,6 +170,7 @@ def test_published_folder_verifies_with_minisign_and_sha256sum(publisher: Publis
 def test_import_refuses_any_tampered_file(
     publisher: Publisher, switch_workstation, suffix: str
 ) -> None:
+    """``suffix`` selects the file. "Z" ends the timestamp in the name of the checksum list."""
     publisher.publish()
     (path,) = (path for path in publisher.folder.iterdir() if path.name.endswith(suffix))
     content = path.read_text()
@@ -216,6 +217,10 @@ def test_import_is_refused_if_site_has_no_image_keys(publisher: Publisher) -> No
 def test_a_broken_download_is_resumed(
     publisher: Publisher, tls_web: WebServer, switch_workstation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The server hangs up after 5000 bytes, and at once on each retry. A second import resumes.
+
+    The system file is the fifth request from the end, before the four boot files.
+    """
     monkeypatch.setattr(download.time, "sleep", lambda _: None)
     name = publisher.publish()
     publisher.upload(tls_web)
@@ -234,6 +239,7 @@ def test_a_broken_download_is_resumed(
 def test_replayed_older_list_is_refused_without_accept_older(
     publisher: Publisher, tmp_path: Path, switch_workstation
 ) -> None:
+    """An old copy of the folder is validly signed, but this workstation has seen a newer list."""
     publisher.publish("old", 1)
     shutil.copytree(publisher.folder, tmp_path / "replayed")
     publisher.publish("new", 2)
@@ -262,6 +268,7 @@ def test_older_images_stay_until_they_are_removed(publisher: Publisher) -> None:
 def test_a_revoked_image_is_refused_and_check_warns_of_it(
     publisher: Publisher, switch_workstation
 ) -> None:
+    """Revoking keeps only the image's manifest. A wrong name gets a hint to the real one."""
     name = publisher.publish()
     switch_workstation()
     import_from(publisher.folder, publisher)
@@ -310,6 +317,7 @@ def test_an_image_with_other_settings_is_refused_with_the_differences(
 def test_image_built_by_other_b2ct_version_is_refused(
     publisher: Publisher, switch_workstation, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
+    """Other build hooks stand for another version of b2ct."""
     publisher.publish()
     switch_workstation()
     (tmp_path / "other.sh").write_text("# another hook")
@@ -350,6 +358,7 @@ def test_signing_times_increase_even_within_one_second(publisher: Publisher) -> 
 def test_minisign_password_is_read_from_terminal_or_environment(
     publisher: Publisher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A wrong password in a terminal publishes nothing; the right one in the variable works."""
     make_signing_key(publisher.key.parent, "torino", "open sesame")
     make_image(publisher.recipe)
     arguments = ["image", "publish", str(publisher.folder), "--key", str(publisher.key)]
@@ -406,6 +415,10 @@ def kill_at_rename(step: int, *arguments: object) -> bool:
 def test_a_killed_publication_changes_nothing_for_readers(
     publisher: Publisher, tmp_path: Path
 ) -> None:
+    """Kill `image publish` before its first rename, then its second, and so on until it ends.
+
+    After each kill, the signed list must be valid and name only the earlier image.
+    """
     earlier_name = publisher.publish("former", 1)
     image = make_image(publisher.recipe, "next", 2)
     trusted = {"torino": read_public_key(publisher.key)}
@@ -435,6 +448,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
 def test_killed_import_leaves_no_usable_image_and_can_be_repeated(
     publisher: Publisher, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Kill `image import` before its first rename, then its second, and so on until it ends."""
     publisher.publish()
     for step in range(1, 20):
         monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / f"store-{step}"))
@@ -455,7 +469,7 @@ def test_killed_import_leaves_no_usable_image_and_can_be_repeated(
 
 
 def test_revocation_also_applies_on_publisher_workstation(publisher: Publisher) -> None:
-    """If the local record of revocations is damaged, `b2ct check` must fail."""
+    """`b2ct check` reports it there too, and fails if the record of revocations is damaged."""
     name = publisher.publish()
     b2ct_image(
         "revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole"

@@ -34,6 +34,7 @@ def packages_by_role(folder: Path, roles: str, extra_yaml: str = "") -> dict[Rol
 
 
 def test_a_server_gets_the_packages_of_its_own_services(tmp_path: Path) -> None:
+    """node2 is both control node and cache, so the cache's list has the packages of both."""
     by_role = packages_by_role(tmp_path, "control, cache")
     assert set(by_role) == {Role.CONTROL, Role.CACHE, Role.HYPERVISOR}
     assert {"squid", "mariadb-server", "nginx", "unattended-upgrades"} <= set(by_role[Role.CACHE])
@@ -100,6 +101,10 @@ def installed_by_tasks(role: str) -> set[str]:
     "role", sorted({stage_role.name for stage in STAGES for stage_role in stage_roles(stage)})
 )
 def test_a_role_declares_the_packages_that_it_installs(role: str) -> None:
+    """System images carry the packages in each role's meta/b2ct.yml, so these must be complete.
+
+    The declared names must also be valid package names on Debian 12 and 13.
+    """
     declaration = declared.role_declaration(role)
     assert declaration is not None
     assert {*declaration.packages} == installed_by_tasks(role) - NOT_CARRIED.get(role, set())

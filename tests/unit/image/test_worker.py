@@ -77,6 +77,7 @@ def shell_variable(text: str, variable: str) -> str:
 
 
 def test_workers_use_the_caches_of_the_site() -> None:
+    """CVMFS uses the site's Squid, and a local cache of half the disk, at most 20 GiB."""
     lines = worker_recipe(load_site(EXAMPLE)).settings()["/etc/cvmfs/default.local"]
     text = "\n".join(lines)
     assert shell_variable(text, "CVMFS_HTTP_PROXY") == "http://10.20.0.31:3128;DIRECT"
@@ -87,7 +88,11 @@ def test_workers_use_the_caches_of_the_site() -> None:
 
 @pytest.mark.parametrize("domain", ["cern.ch", "kek.jp", "egi.eu", "opensciencegrid.org"])
 def test_cvmfs_domain_settings_override_dirac_user_data(domain: str) -> None:
-    """Read the files in the client's order; the config repository may add backup proxies."""
+    """DIRAC's user data sets its own CVMFS options, but the image's domain files must win.
+
+    The files are read in the client's order. A backup proxy from the config repository moves into
+    the proxy list, before DIRECT.
+    """
     files = worker_recipe(load_site(EXAMPLE)).settings()
     general_settings = "\n".join((*files["/etc/cvmfs/default.d/90-b2ct.conf"], DIRAC_SETTINGS))
     domain_settings = "\n".join(files[f"/etc/cvmfs/domain.d/{domain}.local"])
@@ -126,6 +131,10 @@ cvmfs:
 
 @pytest.mark.main_path
 def test_the_disk_has_a_boot_loader_and_the_system(tmp_path: Path, monkeypatch) -> None:
+    """The fake system has GRUB's boot.img filled with B, and its core.img with C.
+
+    The partition types are 0x0E for the EFI partition (FAT16), and 0x83 for Linux.
+    """
     monkeypatch.setattr(cvmfs, "read_apt_repository", fake_cvmfs_repo)
     result = build_worker_image(EXAMPLE)
     assert (result.exit_code, result.stderr) == (0, ""), result.output

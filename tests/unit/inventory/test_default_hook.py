@@ -43,6 +43,7 @@ def derived_hooks(site):
 
 
 def test_site_with_san_gets_host_failure_hook_by_default(parse_site):
+    """The ``consent_hint`` tells the admin of an existing cloud how to enable the hook."""
     site = parse_site(VALID_SAN_SITE)
     (hook,) = derived_hooks(site)
     assert (hook["command"], hook["state"]) == ("b2ct/host_failure", "ERROR")
@@ -54,6 +55,7 @@ def test_site_with_san_gets_host_failure_hook_by_default(parse_site):
 
 @pytest.mark.parametrize("text", [VALID_SAN_SITE, VALID_SAN_SITE.replace(SAN, "")])
 def test_fence_failed_hosts_adds_hook_with_or_without_san(parse_site, text):
+    """The explicit setting counts as consent, so the hook needs no ``consent_hint``."""
     (hook,) = derived_hooks(parse_site(with_opennebula_lines("  fence_failed_hosts: true\n", text)))
     assert "consent_hint" not in hook
 
@@ -80,6 +82,7 @@ def test_fencing_that_leaves_the_power_on_gets_no_hook(parse_site, tmp_path):
 
 
 def test_a_new_cloud_gets_the_hook_and_keeps_it(cloud):
+    """A cloud without hosts counts as new, so the hook is added despite its ``consent_hint``."""
     assert cloud.run_ok("hook", **HOOK, consent_hint="write it")["changed"]
     cloud.run_ok("host", name="node1", wait=False)
     second_run = cloud.run_ok("hook", **HOOK, consent_hint="write it")
@@ -88,6 +91,7 @@ def test_a_new_cloud_gets_the_hook_and_keeps_it(cloud):
 
 @pytest.mark.parametrize("check_mode", [False, True])
 def test_existing_cloud_gets_warning_instead_of_hook_without_consent(cloud, check_mode):
+    """A cloud with a host counts as existing. ``consent_hint`` means that consent is missing."""
     cloud.run_ok("host", name="node1", wait=False)
     result = cloud.run_ok("hook", check=check_mode, **HOOK, consent_hint="write it")
     assert result["warnings"] == ["hook 'host_error' is left out of this existing cloud: write it"]

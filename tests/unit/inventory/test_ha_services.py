@@ -28,7 +28,11 @@ def control2_variables() -> dict[str, Any]:
 
 @pytest.mark.parametrize("is_active", [True, False])
 def test_a_deployment_starts_the_gateway_on_the_active_node(control2_variables, is_active):
-    """Heartbeat started its resource group before the gateway was installed."""
+    """Heartbeat started its resource group before the NAT gateway was installed.
+
+    So the role must start the gateway itself, only on the node with the VIP, and must not enable it
+    at boot.
+    """
     tasks = load(remote_clouds.ROLES / "vm_network/tasks/gateway.yml")
     (query,) = (task for task in tasks if "b2ct.cloud.pair_active" in task)
     (start,) = (task for task in tasks if "ansible.builtin.systemd_service" in task)
@@ -46,7 +50,11 @@ def test_a_deployment_starts_the_gateway_on_the_active_node(control2_variables, 
 
 @pytest.mark.parametrize("had_vip", [True, False])
 def test_restore_is_not_mistaken_for_a_failover(had_vip):
-    """A restore installs OpenNebula on both nodes as if each were the standby."""
+    """A restore installs OpenNebula on both nodes as if each were the standby.
+
+    So the failover check must expect the VIP where it was found earlier, whatever
+    ``opennebula_frontend_active`` says.
+    """
     query, _ = load(remote_clouds.ROLES / "opennebula_frontend/tasks/failover.yml")
     (check,) = load(remote_clouds.ROLES / "opennebula_frontend/tasks/not_moved.yml")
     task_vars = {query["register"]: {"active": had_vip}, "opennebula_frontend_active": False}
@@ -95,7 +103,11 @@ def site_with_grid(folder: Path, mount: str) -> LoadedSite:
 
 
 def test_batch_and_grid_roles_use_active_node_only_as_oned_endpoint(tmp_path):
-    """Slurm and the CE need the active node only to start and remove worker VMs."""
+    """Slurm and the CE need the active node only to start and remove worker VMs.
+
+    So only one variable may contain the VIP, and no file of the roles may name a unit or volume of
+    the HA pair.
+    """
     site = site_with_grid(tmp_path, "/var/lib/mysql").site
     controller = inventory(site).host_variables["control1"]
     role_var_names = [name for name in controller if name.startswith(("batch_", "grid_"))]
@@ -114,5 +126,6 @@ def test_batch_and_grid_roles_use_active_node_only_as_oned_endpoint(tmp_path):
 
 @pytest.mark.parametrize(("mount", "warns"), [("/srv/batch", True), ("/srv/other", False)])
 def test_check_warns_if_the_files_of_jobs_would_fail_over(tmp_path, mount, warns):
+    """Jobs keep their files in /srv/batch, which must not be a DRBD volume of the HA pair."""
     notes = site_with_grid(tmp_path, mount).notes
     assert any("jobs would lose their files" in note.message for note in notes) is warns

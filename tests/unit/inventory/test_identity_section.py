@@ -69,6 +69,7 @@ def test_invalid_ldap_settings_are_refused(tmp_path, change, expected):
     ],
 )
 def test_ldap_scheme_and_port_mismatch_fails_check_but_site_loads(tmp_path, server, remedy):
+    """A ``Fault`` is a note that fails only `b2ct check`. An empty ``remedy`` means no fault."""
     file = write_site(tmp_path, identity=identity_section(servers=[*LDAP["servers"], server]))
     faults = [str(note) for note in read_site(file).notes if isinstance(note, Fault)]
     faults = [fault for fault in faults if "identity.ldap.servers" in fault]
@@ -76,6 +77,7 @@ def test_ldap_scheme_and_port_mismatch_fails_check_but_site_loads(tmp_path, serv
 
 
 def test_wrong_certificates_are_refused(tmp_path):
+    """``authority`` is the CA of the LDAP server, and ``certificate`` the CA for X.509 logins."""
     root = root_ca().pem
     leaf = CertificateHolder("Ada King", root_ca()).pem
     assert "has no root certificate" in only_problem(tmp_path, authority=leaf)
@@ -113,6 +115,7 @@ def test_auth_drivers_merge_into_oned_conf_and_can_be_removed(tmp_path):
 
 
 def test_subject_dn_disables_password_login_until_it_is_removed(tmp_path):
+    """ada's old password stays configured while she has a subject DN, but must not work."""
     (tmp_path / "one_auth").touch(0o600)
     (tmp_path / "one_auth").write_text("oneadmin:correct-horse\n")
     with Oned(tmp_path / "one_auth") as oned:

@@ -68,6 +68,7 @@ def test_node_named_like_a_group_is_refused(tmp_path: Path) -> None:
 
 
 def test_facts_are_json_data_with_b2ct_or_ansible_prefix() -> None:
+    """Facts here are the inventory variables that describe the site and its nodes."""
     site = load_site(EXAMPLE)
     for variables in (site_facts(site), *map(host_facts, site.resolved.values())):
         assert json.loads(json.dumps(variables)) == variables
@@ -135,6 +136,7 @@ def test_dhcp_host_is_reached_by_fqdn(tmp_path: Path) -> None:
 
 
 def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
+    """ansible-inventory shows b2ct's variables, with each secret as a reference to the vault."""
     result = ansible(
         "ansible-inventory",
         *("-i", str(EXAMPLE / "site.yml"), "--list"),
@@ -180,7 +182,11 @@ def site_folder(tmp_path: Path) -> Path:
 
 
 def test_a_playbook_sees_the_site_as_its_inventory(site_folder: Path) -> None:
-    """Variable files override the site, its strings are not templated, the vault is optional."""
+    """The playbook runs without a vault password.
+
+    group_vars and host_vars override the site's values, and braces in site.yml are not treated as
+    templates.
+    """
     (site_folder / "play.yml").write_text(
         "- hosts: hypervisor:&el9\n"
         "  gather_facts: false\n"

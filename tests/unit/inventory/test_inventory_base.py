@@ -30,6 +30,7 @@ def test_base_hostname_is_fqdn_or_short_name_as_the_installer_sets_it(site: Site
 
 
 def test_redundant_nodes_get_different_update_turns(site: Site) -> None:
+    """A turn selects a node's window for automatic updates. HA and cluster peers must differ."""
     turns = {
         name: base.host_variables(site, node).get("base_updates_turn", 0)
         for name, node in site.resolved.items()
@@ -49,6 +50,7 @@ def test_redundant_nodes_get_different_update_turns(site: Site) -> None:
 def test_update_turn_determines_start_of_update_window(
     overrides: dict[str, object], expected_start: str
 ) -> None:
+    """Turn 0 starts at ``base_updates_start``; each later turn waits for the one before it."""
     role = Path(__file__).parents[3] / "roles" / "base"
     variables = load(role / "vars/main.yml") | load(role / "defaults/main.yml") | overrides
     assert evaluate("{{ __base_updates_begin }}", variables) == expected_start
@@ -73,6 +75,7 @@ def test_vip_named_like_a_node_does_not_get_that_name_in_etc_hosts(site: Site) -
 def test_ports_of_all_roles_become_firewall_rules(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Two fake roles declare ports: one only on cache1, the other on every node."""
     squid = Ports("squid", (3128,), site.service_subnets)
     migration = Ports("migration", ("49152-49215",), (), "udp")
     squid_part = roles.RoleSource(

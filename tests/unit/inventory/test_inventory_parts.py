@@ -14,7 +14,11 @@ from b2ct.inventory import roles
 @pytest.mark.parametrize(
     "module_name", [module.name for module in pkgutil.iter_modules(roles.__path__)]
 )
-def test_role_module_functions_are_registered_under_same_name_in_parts(module_name: str) -> None:
+def test_role_module_functions_are_registered_in_role_sources(module_name: str) -> None:
+    """Each module has one entry in ``ROLE_SOURCES``, whose fields are named like its functions.
+
+    A function that is missing from the entry would silently add nothing to the inventory.
+    """
     module = importlib.import_module(f"{roles.__name__}.{module_name}")
     (part,) = (
         candidate

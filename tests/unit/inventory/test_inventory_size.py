@@ -45,6 +45,7 @@ def variables_of_host(site_inventory: Inventory, name: str) -> dict[str, Any]:
 
 
 def test_size_of_hypervisor_variables_is_independent_of_site_size(tmp_path: Path) -> None:
+    """``with_references`` stores long lists once, and gives each host only a reference."""
     sizes = []
     for count in (NODE_COUNT, 2 * NODE_COUNT):
         site_inventory, _ = inventory(load_site(large_site(tmp_path, count))).with_references()
@@ -64,6 +65,7 @@ def test_small_site_uses_no_references_to_shared_values() -> None:
 
 
 def test_a_host_is_not_its_own_peer(tmp_path: Path) -> None:
+    """node1 has 10.20.0.21. Its peer lists have node2 and the generated nodes, but not itself."""
     variables = inventory(load_site(large_site(tmp_path, NODE_COUNT))).host_variables["node1"]
     rules = {rule["name"]: rule["sources"] for rule in variables["base_firewall_rules"]}
     for peers in (variables["vm_network_peers"], rules["Corosync"], rules["VXLAN of OpenNebula"]):
@@ -85,7 +87,11 @@ def shared_variables(file: Path, host: str) -> dict[str, Any]:
 
 
 def test_deploy_and_verify_get_expanded_shared_values(tmp_path: Path) -> None:
-    """Receipts hash these values; hashing only the reference would hide a new node."""
+    """In a large site, hosts have only references to long lists; b2ct must expand them.
+
+    Receipts, the records by which a deploy skips unchanged roles, hash these values. Hashing only
+    the reference would hide a new node.
+    """
     file = large_site(tmp_path, NODE_COUNT)
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars/all.yml").write_text("mine: '{{ vm_network_peers }}'\n")
@@ -98,6 +104,10 @@ def test_deploy_and_verify_get_expanded_shared_values(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("source", ["site.yml", "saved.yml"])
 def test_playbook_gets_expanded_shared_values(tmp_path: Path, source: str) -> None:
+    """In a large site, hosts have only references to long lists; Ansible must expand them.
+
+    That also holds through ``hostvars``, and in an inventory exported as saved.yml.
+    """
     file = large_site(tmp_path, NODE_COUNT)
     if source == "saved.yml":
         export_options = ("--list", "--yaml", "--limit=node1", f"--output={source}")

@@ -71,6 +71,7 @@ def test_images_on_nfs_get_the_driver_of_their_system_datastore(tmp_path, fake_c
 
 @pytest.mark.parametrize(("settings", "mounts"), [("tm_mad: local", nfs()), ("", SEPARATE_MOUNTS)])
 def test_local_images_are_refused_beside_a_shared_system_datastore(tmp_path, settings, mounts):
+    """The image datastore has the driver ``local``: explicitly, or because no mount covers it."""
     data = f"datastores: {{data: {{ds_mad: fs, {settings}}}}}"
     (problem,), _ = check_site(write_site(tmp_path, SHARED, data, nfs=mounts))
     assert problem.startswith("opennebula.datastores.data: its driver 'local' does not fit")
@@ -89,6 +90,7 @@ def test_vm_with_local_driver_disk_on_nfs_is_listed_as_at_risk(tmp_path, fake_cl
 
 
 def test_ceph_needs_one_mount_for_each_nfs_datastore(tmp_path, fake_cloud):
+    """One mount for all datastores would put the Ceph system datastore (ID 101) on NFS too."""
     file = write_site(tmp_path, SHARED, CEPH_DATASTORES, nfs=nfs(), ceph=CEPH)
     (problem,), _ = check_site(file)
     assert "use one mount for each datastore" in problem
@@ -127,6 +129,7 @@ def test_explicit_bridge_list_may_name_hosts_that_are_no_hypervisors(tmp_path, f
 
 
 def test_imports_are_staged_on_the_datastore_volume(tmp_path):
+    """Image datastores with a BRIDGE_LIST get a STAGING_DIR; system datastores need none."""
     bridged = "datastores: {default: {attributes: {BRIDGE_LIST: node1}}}"
     stores = deployed_datastores(
         write_site(tmp_path, SHARED, CEPH_DATASTORES, bridged, nfs=SEPARATE_MOUNTS, ceph=CEPH)
@@ -145,6 +148,7 @@ def compatible_sys_ds(fake_cloud, name="default"):
 
 
 def test_file_datastore_is_marked_incompatible_with_ceph_system_datastore(tmp_path, fake_cloud):
+    """COMPATIBLE_SYS_DS lists all system datastores but Ceph's. An admin's own value stays."""
     file = write_site(tmp_path, CEPH_DATASTORES, ceph=CEPH)
     deploy_datastores(fake_cloud, file)
     assert (compatible_sys_ds(fake_cloud), compatible_sys_ds(fake_cloud, "rbd")) == ("0", None)
@@ -156,6 +160,10 @@ def test_file_datastore_is_marked_incompatible_with_ceph_system_datastore(tmp_pa
 
 
 def test_redeploy_allows_ceph_system_datastore_for_vm_with_file_disk(tmp_path, fake_cloud):
+    """A VM with a file image already runs on the Ceph system datastore (ID 101).
+
+    The next deploy adapts COMPATIBLE_SYS_DS to it, which leaves only the migration risk.
+    """
     file = write_site(tmp_path, CEPH_DATASTORES, ceph=CEPH)
     deploy_datastores(fake_cloud, file)
     add_vm(fake_cloud, 101, "ceph")
@@ -199,6 +207,7 @@ def test_a_compressed_image_is_refused_for_ceph(tmp_path, name, store, is_refuse
 
 
 def test_nfs_datastore_mount_without_frontend_is_refused(tmp_path):
+    """The mount leaves out control1. Each of the two datastores on it gets a problem."""
     problems, _ = check_site(write_site(tmp_path, SHARED, nfs=nfs("nodes: [node1, node2]")))
     assert len(problems) == 2
     assert all("nfs.one.nodes: without this mount, control1" in problem for problem in problems)
@@ -210,6 +219,8 @@ def test_the_mount_of_one_datastore_does_not_count_for_another(tmp_path):
 
 
 def test_template_requires_ceph_datastore_while_its_image_is_on_ceph(tmp_path, fake_cloud):
+    """b2ct sets and relaxes SCHED_DS_REQUIREMENTS, but keeps a value that the admin has set."""
+
     def requirement(store):
         """Deploy the template with its image in ``store``; return SCHED_DS_REQUIREMENTS."""
         image = f"images: {{a: {{path: /var/tmp/a, datastore: {store}}}}}"
@@ -230,6 +241,7 @@ def test_template_requires_ceph_datastore_while_its_image_is_on_ceph(tmp_path, f
 
 @pytest.mark.parametrize("relaunch", ["YES", "NO"])
 def test_vm_marked_for_impossible_relaunch_is_listed_as_at_risk(tmp_path, fake_cloud, relaunch):
+    """B2CT_RELAUNCH asks for a restart after a host failure, which this site cannot provide."""
     add_vm(fake_cloud, 0, "fs_lvm_ssh", extra_template=f"B2CT_RELAUNCH={relaunch}")
     at_risk = vms_by_risk(fake_cloud, write_site(tmp_path, SHARED))
     assert any("B2CT_RELAUNCH" in risk for risk in at_risk) == (relaunch == "YES")

@@ -26,6 +26,7 @@ def test_shared_template_names_owners_of_image_and_network(tmp_path: Path) -> No
 
 
 def test_private_template_and_other_disks_get_no_owner_added(tmp_path: Path) -> None:
+    """The other disks already name an owner, use an image that is not the site's, or use none."""
     assert template_attributes(tmp_path)["DISK"] == {"IMAGE": "os"}
     disks = [{"IMAGE": "os", "IMAGE_UID": 7}, {"IMAGE": "of-each-user"}, {"SIZE": 64}]
     shared = f"templates: {{small: {{mode: '644', attributes: {{DISK: {disks}}}}}}}"

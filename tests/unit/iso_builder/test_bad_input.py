@@ -324,7 +324,10 @@ def test_symlink_loops_are_kept_and_never_followed(tmp_path):
 
 
 def directory_record(style, name):
-    """Return the offset of the root folder's record for ``name``, and the root folder."""
+    """Return the offset of the root folder's record for ``name``, and the root folder.
+
+    In an ISO 9660 directory record, the name starts at byte 33.
+    """
     with Image(cached_base(style)) as image:
         root = read_volume(image).folders["/"]
     return base_iso_bytes(style).index(name, root.offset) - 33, root
@@ -332,6 +335,7 @@ def directory_record(style, name):
 
 @pytest.mark.parametrize("style", ["el9", "el10"])
 def test_directory_loop_fails_build_without_hanging(tmp_path, style):
+    """Point the folder /images back at the root; bytes 2 to 9 of its record hold its block."""
     raw = bytearray(base_iso_bytes(style))
     record, root = directory_record(style, b"IMAGES")
     block = root.offset // BLOCK
@@ -350,6 +354,7 @@ def test_directory_that_overlaps_the_next_one_is_refused(tmp_path):
 
 
 def test_file_name_with_nul_byte_is_refused(tmp_path):
+    """Overwrite a letter of "images" in its Rock Ridge name (NM) entry."""
     raw = bytearray(base_iso_bytes("el9"))
     raw[raw.index(b"NM\x0b\x01\0images") + 7] = 0
     iso = tmp_path / "name.iso"
@@ -358,6 +363,7 @@ def test_file_name_with_nul_byte_is_refused(tmp_path):
 
 
 def test_directory_claiming_4_gib_is_inspected_in_little_memory(tmp_path):
+    """Bytes 10 to 17 of the record hold the size. Peak memory must grow by less than 200 MiB."""
     raw = bytearray(base_iso_bytes("el9"))
     record, _ = directory_record("el9", b"IMAGES")
     size = 0xFFFFF800
@@ -402,7 +408,10 @@ def test_low_free_space_is_reported_before_build_starts(tmp_path, monkeypatch):
 def test_full_disk_during_build_keeps_old_output_and_leaves_no_files(
     tmp_path, monkeypatch, good_writes, media_check
 ):
-    """Writes fail with ENOSPC after the first ``good_writes`` calls."""
+    """Writes fail with ENOSPC after the first ``good_writes`` calls.
+
+    Whichever write fails, the error must give the cause, and no temporary file may stay.
+    """
     out = tmp_path / "out.iso"
     out.write_bytes(b"the one before")
     real_pwrite = os.pwrite
@@ -483,6 +492,7 @@ def build_and_kill(tmp_path, style, delay):
 
 
 def assert_next_run_is_clean(tmp_path, base, out):
+    """Build again; assert a valid ISO, and that no temporary file of an earlier build is left."""
     build_iso(base, out, PLAN)
     subprocess.run(["checkisomd5", out], check=True, capture_output=True)
     assert [path.name for path in tmp_path.iterdir()] == ["out.iso"]

@@ -129,6 +129,7 @@ def test_no_reference_to_the_old_label_is_left(name):
 
 @pytest.mark.parametrize("name", CASES)
 def test_original_entries_stay_except_media_test_without_checksum(name):
+    """Without a checksum on the ISO, "Test this media" cannot work, so only it is dropped."""
     case = CASES[name]
 
     def original_titles(text):
@@ -148,6 +149,7 @@ def test_original_entries_stay_except_media_test_without_checksum(name):
 
 @pytest.mark.parametrize("name", CASES)
 def test_a_second_edit_replaces_the_first(name):
+    """Editing an already edited menu must not duplicate b2ct's own entries."""
     case = CASES[name]
     change = BootChange(case.plan, case.plan.label, case.argument, case.media_check)
     twice = bootconfig.edit(edited_menu(name), case.dialect, change)
@@ -225,12 +227,14 @@ def test_removing_kernel_arguments_leaves_the_others_unchanged(arguments):
 
 @given(st.text(alphabet="ab c\\x20", min_size=1, max_size=12), KERNEL_ARGUMENT)
 def test_moving_an_absent_label_changes_nothing(label, argument):
+    """The command line's label is "Z" plus ``label``, so a partial match must not be renamed."""
     text = f"inst.stage2=hd:LABEL=Z{label.replace(' ', chr(92) + 'x20')} {argument}"
     assert commandline.move_label(text, label, "NEW") == text
 
 
 @given(st.from_regex(r"[A-Za-z0-9 _.-]{1,32}", fullmatch=True))
 def test_escaped_labels_are_read_and_moved(label):
+    """Spaces in a volume label are escaped on the command line. To move a label is to rename it."""
     escaped = label.replace(" ", "\\x20")
     text = f"initrd=initrd.img inst.stage2=hd:LABEL={escaped}:/x root=live:CDLABEL={escaped} quiet"
     assert [parsed for _, parsed in commandline.labels(text)] == [label, label]

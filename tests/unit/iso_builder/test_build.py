@@ -49,6 +49,7 @@ def read_fat_file(iso, offset, path):
 
 @pytest.mark.parametrize("style", STYLES)
 def test_checkisomd5_passes(built_iso, style):
+    """The checksum is in the 512 bytes at offset 883 of the volume descriptor, in block 16."""
     result = built_iso(style)
     assert "PASS" in run_tool("checkisomd5", result.out)
     assert re.fullmatch("[0-9a-f]{32}", result.media_check)
@@ -81,6 +82,7 @@ def xorriso_report(iso):
 
 @pytest.mark.parametrize("style", LAYOUTS)
 def test_boot_structures_are_those_of_the_base(built_iso, style):
+    """Compare xorriso's reports on El Torito and the partitions, without the block addresses."""
     before = xorriso_report(cached_base(style))
     after = xorriso_report(built_iso(style).out)
 
@@ -123,6 +125,10 @@ def test_sgdisk_finds_no_more_gpt_problems_than_in_base(built_iso, style):
 
 @pytest.mark.parametrize("style", STYLES)
 def test_every_copy_of_the_boot_menu_is_edited(built_iso, style):
+    """Menus exist both in the ISO's file tree and in its EFI boot image (``in_fat``).
+
+    Each menu that is in use gets b2ct's entries, and no menu keeps the old label.
+    """
     result = built_iso(style)
     assert result.layout is LAYOUT_BY_STYLE[style]
     with Image(result.out) as image:
@@ -186,7 +192,10 @@ def test_plan_files_are_added_and_base_files_are_kept(built_iso, style, tmp_path
 
 
 def test_second_tree_of_el10_has_the_new_files(built_iso):
-    """On a USB key, the first partition is mounted as a separate volume."""
+    """On a USB key, the first partition is mounted as a separate volume.
+
+    So the EL 10 ISO has a second directory tree for it, which must match the main tree.
+    """
     with Image(built_iso("el10").out) as image:
         medium = read_medium(image)
         first = medium.gpt.partition(1)
@@ -243,6 +252,7 @@ def test_a_built_iso_can_be_the_base_of_the_next(built_iso, tmp_path):
 
 
 def test_progress_reports_end_at_the_total(tmp_path):
+    """Each report is (description, done, total); those without a total are ignored."""
     reports = []
     build_iso(
         cached_base("el9"),
@@ -273,6 +283,7 @@ def test_output_that_is_the_base_iso_is_refused(tmp_path):
 
 
 def test_files_of_the_base_are_not_replaced(tmp_path):
+    """Refused are a file that the base has, a path below one of its files, and an empty file."""
     plan = replace(PLAN, files={**PLAN.files, "/images/install.img": b"x", "/.discinfo/x": b"x"})
     message = build_error(cached_base("el9"), tmp_path / "x.iso", plan).message
     assert "/images/install.img is already on the base ISO" in message

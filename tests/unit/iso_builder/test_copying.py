@@ -59,6 +59,10 @@ def btrfs(tmp_path):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 def test_aligned_blocks_are_reflinked_on_btrfs(btrfs, monkeypatch):
+    """The first range starts and ends inside blocks, so only its 127 whole blocks are cloned.
+
+    ``clone_calls`` records the success and the size of each reflink.
+    """
     real_clone = copying._reflink
     clone_calls = []
 

@@ -84,6 +84,7 @@ def assert_refused(workstation, link, reason, image_size=GIB, **options):
     ],
 )
 def test_disk_with_unsuitable_properties_is_refused(workstation, properties, reason):
+    """For the disk without a model, the vendor and the USB product name are removed too."""
     if properties.get("model") == "":
         properties = properties | {"vendor": ""}
     link = workstation.disk("sdb", "8:16", **properties)

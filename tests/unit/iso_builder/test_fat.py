@@ -95,6 +95,7 @@ def test_blkid_sees_type_label_and_serial_as_the_installer_will(tmp_path, bits, 
 
 @pytest.mark.parametrize("megabytes", [1, 40, 200, 300, 9_000, 20_000, 40_000])
 def test_volume_of_any_size_has_valid_geometry_and_passes_fsck(tmp_path, megabytes):
+    """The cluster count defines the type: 4085 to 65524 is FAT16, and more is FAT32."""
     tree = {"/a": Data(b"x" * 5000), "/folder/b": Data(b"y")}
     bits = 16 if megabytes < 40 else 32
     size = max(megabytes, 4) << 20
@@ -114,6 +115,10 @@ def test_volume_of_any_size_has_valid_geometry_and_passes_fsck(tmp_path, megabyt
     content=st.lists(st.integers(0, 3 << 20), max_size=6),
 )
 def test_any_volume_size_has_enough_clusters_and_large_enough_fats(extra, bits, content):
+    """``content`` are file sizes, and ``extra`` the sectors beyond the smallest volume.
+
+    A FAT needs one entry for each cluster, plus two reserved ones.
+    """
     sources: dict[str, Source] = {
         f"/{i}": FileRange(Path("/dev/zero"), 0, size) for i, size in enumerate(content)
     }
@@ -127,6 +132,10 @@ def test_any_volume_size_has_enough_clusters_and_large_enough_fats(extra, bits, 
 
 @pytest.mark.parametrize("extra", [1, 7, 8, 9, 15, 16, 17, 40])
 def test_extra_sectors_stay_unused_if_larger_fat_would_cost_more(extra):
+    """Growing a full volume by a few sectors must not cost clusters that the files need.
+
+    The volume has 32 reserved sectors, two FATs with 4-byte entries, and one sector per cluster.
+    """
     # This count fills the FAT to its last entry, so one more cluster needs a larger FAT.
     clusters = 66 * 1024 - 2
     tree = FatTree({"/a": FileRange(Path("/dev/zero"), 0, (clusters - 1) * 512)})
@@ -145,6 +154,7 @@ def test_too_small_size_is_refused_with_the_required_size():
 
 
 def test_66000_tiny_files_force_fat32():
+    """Each file needs a cluster, and FAT16 has fewer than 65,525."""
     tree = FatTree({f"/{i % 50}/{i}": Data(b"x") for i in range(66_000)})
     assert choose_geometry(tree, slack=0).bits == 32
 
@@ -248,6 +258,11 @@ def test_invalid_fat_labels_are_refused_with_the_reason(label, reason):
 
 
 def test_times_are_clamped_to_the_years_that_fat_has():
+    """FAT covers 1980 to 2107, and ``dos_time`` returns its date and time as bit fields.
+
+    The date has the years since 1980, the month and the day. The time has the hour, the minute and
+    half the seconds.
+    """
     assert dos_time(0) == (1 << 5 | 1, 0)
     assert dos_time(1 << 40) == (127 << 9 | 12 << 5 | 31, 23 << 11 | 59 << 5 | 29)
     assert dos_time(1_700_000_001) == (43 << 9 | 11 << 5 | 14, 22 << 11 | 13 << 5 | 10)

@@ -122,6 +122,7 @@ def test_directory_loop_is_refused(tmp_path):
     ("size", "reason"), [(0xFFFFFFF0, "larger than the whole"), (900_000, "ends before its file")]
 )
 def test_file_size_beyond_volume_or_cluster_chain_is_refused(tmp_path, size, reason):
+    """Overwrite the size of grub.cfg, which is at byte 28 of its directory entry."""
     path, _ = make_fat_image(tmp_path, 12, 2048)
     raw = bytearray(path.read_bytes())
     entry = raw.index(b"GRUB    CFG", VOLUME_OFFSET)
@@ -132,6 +133,11 @@ def test_file_size_beyond_volume_or_cluster_chain_is_refused(tmp_path, size, rea
 
 
 def test_circular_cluster_chain_is_refused(tmp_path):
+    """Make a file's first cluster point to itself, and enlarge the file to 20 MiB.
+
+    A directory entry has the first cluster at byte 26 and the size at byte 28. The FAT follows the
+    reserved sectors, whose count is at byte 14 of the volume.
+    """
     path, _ = make_fat_image(tmp_path, 16, 20 << 10)
     raw = bytearray(path.read_bytes())
     entry = raw.index(b"GRUBX64 EFI", VOLUME_OFFSET)

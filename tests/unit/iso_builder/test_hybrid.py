@@ -37,6 +37,7 @@ def build_hybrid_iso(folder: Path) -> dict[str, Path]:
 
 
 def test_hybrid_iso_is_readable_by_xorriso_and_mtools_and_reproducible(tmp_path: Path) -> None:
+    """Each MBR partition in xorriso's report is (status, type, first sector, sectors)."""
     files = build_hybrid_iso(tmp_path)
     iso = tmp_path / "x.iso"
     tree = tmp_path / "tree"

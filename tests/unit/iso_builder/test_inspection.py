@@ -69,6 +69,7 @@ def test_signed_and_unsigned_uefi_programs_are_recognized():
 
 
 def test_debian_iso_gets_boot_methods_but_no_layout(tmp_path):
+    """b2ct knows only EL layouts. Of the four boot methods, this ISO has only BIOS from CD."""
     tree = tmp_path / "tree"
     (tree / "install.amd").mkdir(parents=True)
     (tree / "isolinux").mkdir()
@@ -162,6 +163,7 @@ def test_injected_gpt_label_and_checksum_faults_are_reported(tmp_path, style, ch
 
 
 def test_damaged_gpt_rules_out_uefi_boot_from_usb_key(tmp_path):
+    """Flip a bit of the GPT header's checksum, which is at byte 16 of the second sector."""
     report = inspect_iso(edited_base(tmp_path, "el9", flip_bit(512 + 16)))
     assert [method.name for method in report.boot_methods if not method.possible] == [
         "UEFI, as USB stick"
@@ -169,6 +171,8 @@ def test_damaged_gpt_rules_out_uefi_boot_from_usb_key(tmp_path):
 
 
 def test_wrong_boot_info_table_is_reported(tmp_path):
+    """Change a byte of the BIOS boot image, so that its info table has the wrong checksum."""
+
     def change(raw, medium):
         raw[medium.bios.offset + 100] ^= 1
 
@@ -215,6 +219,7 @@ def test_remastered_el7_and_el9_keep_their_detected_layouts(built_iso):
 
 
 def test_reported_mbr_partition_matches_raw_table_entry(built_iso):
+    """The MBR's table starts at byte 446. The first partition is active if its status is 0x80."""
     iso = built_iso("el7").out
     report = inspect_iso(iso)
     raw = iso.read_bytes()[446:510]

@@ -69,6 +69,7 @@ def test_valid_usb_key_reports_boot_loaders_menus_and_kickstart(usb_key_image: P
 
 
 def test_oemdrv_usb_key_is_recognized_without_problems(tmp_path: Path) -> None:
+    """This USB key has no manifest, so its kickstart's ``in_manifest`` is None."""
     build_oemdrv(tmp_path / "o.img", {"/ks.cfg": KICKSTART}, kind="stick")
     report = inspect_key(tmp_path / "o.img")
     assert report.oemdrv
@@ -102,6 +103,7 @@ def test_missing_kickstart_is_reported(usb_key_image: Path, tmp_path: Path) -> N
 
 
 def test_labels_of_boot_sector_and_backup_are_compared(usb_key_image: Path, tmp_path: Path) -> None:
+    """Overwrite only the label in the FAT32 boot sector, at byte 71."""
     report = inspect_patched(usb_key_image, tmp_path, PARTITION_OFFSET + 71, b"OTHER      ")
     assert "the boot sector says label 'OTHER', the root folder 'B2CT-KEY'" in report.problems
     assert "the backup boot sector differs from the boot sector" in report.problems

@@ -32,6 +32,7 @@ def test_run_program_passes_input_and_reports_each_kind_of_failure() -> None:
 def test_looping_program_is_killed_at_cpu_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The damaged ISO sends xorriso into an endless loop."""
     monkeypatch.setattr(programs, "_CPU_LIMIT_S", 1)
     iso = endless_iso(tmp_path)
     with pytest.raises(
@@ -65,6 +66,7 @@ def test_child_program_ends_when_b2ct_is_killed(tmp_path: Path) -> None:
 
 
 def test_program_is_stopped_at_wall_clock_limit() -> None:
+    """The limit also applies to a program that has closed its stdout."""
     assert run_program(["echo", "in time"], limit_s=600) == "in time\n"
     for script in ("exec sleep 600", "exec sleep 600 >&-"):
         with pytest.raises(MediaError, match=r"sh did not end within 0\.05 seconds"):

@@ -56,6 +56,7 @@ def built_usb_key(request, tmp_path_factory):
 
 
 def test_base_files_are_copied_to_usb_key_byte_for_byte(built_usb_key):
+    """Exceptions: CD-only files are dropped, menus are edited, syslinux and plan files added."""
     _, base, result, _, extracted = built_usb_key
     expected = {
         path: data for path, data in iso_files(base).items() if not CD_ONLY_FILES.fullmatch(path)
@@ -77,6 +78,7 @@ def test_base_files_are_copied_to_usb_key_byte_for_byte(built_usb_key):
 
 
 def test_volume_passes_fsck_and_has_label_in_both_places(built_usb_key):
+    """FAT stores its label in the root folder (LABEL) and in the boot sector (LABEL_FATBOOT)."""
     _, _, result, volume, _ = built_usb_key
     fattools.fsck(volume)
     probed = fattools.probe(result.out, fattools.PARTITION_OFFSET)
@@ -85,6 +87,10 @@ def test_volume_passes_fsck_and_has_label_in_both_places(built_usb_key):
 
 
 def test_bios_finds_an_active_partition_and_syslinux_on_it(built_usb_key):
+    """The MBR has a single partition: active (0x80), FAT32 (0x0C), from 1 MiB to the end.
+
+    FAT32 keeps a backup of its boot sector in sector 6.
+    """
     _, _, result, _, extracted = built_usb_key
     head = result.out.read_bytes()[: (1 << 20) + 16 * 512]
     mbr_code = Path("/usr/lib/syslinux/mbr/mbr.bin").read_bytes()
@@ -113,6 +119,7 @@ def boot_menus(built_usb_key):
 
 
 def test_no_menu_names_the_label_of_the_iso_or_checks_the_medium(built_usb_key):
+    """The USB key has its own label, and no ISO checksum for ``rd.live.check`` to verify."""
     style = built_usb_key[0]
     texts = boot_menus(built_usb_key)
     assert len(texts) == (3 if style in {"el8", "el9"} else 2)

@@ -41,6 +41,7 @@ def always_confirm(device):
 
 
 def test_image_is_written_and_rest_of_usb_key_is_untouched(usb_key, image):
+    """The USB key is prefilled with ``#``. Progress omits the first MiB, which is written last."""
     confirmations = []
     reports = []
 
@@ -81,6 +82,11 @@ def corrupting_progress(usb_key, sectors, trigger):
 def test_device_without_o_direct_is_still_written_and_verified(
     usb_key, image, monkeypatch, is_intact
 ):
+    """Opening with O_DIRECT fails. Unless ``is_intact``, a sector is corrupted after the write.
+
+    The read-back must still find that, and leave the first MiB zeroed, so that the USB key does not
+    boot.
+    """
     real_open = os.open
     direct_opens = []
     total = image.stat().st_size - MIB
@@ -178,6 +184,7 @@ def test_device_whose_size_differs_from_sysfs_is_refused(usb_key, image):
 
 
 def test_read_back_mismatch_fails_and_leaves_usb_key_unbootable(usb_key, image):
+    """Three sectors are corrupted once the write is done. The first MiB then stays zeroed."""
     total = image.stat().st_size - MIB
     corrupt = corrupting_progress(usb_key, [3000, 3001, 20_000], ("writing", total, total))
     with pytest.raises(
@@ -191,6 +198,7 @@ def test_read_back_mismatch_fails_and_leaves_usb_key_unbootable(usb_key, image):
 
 
 def test_first_mib_is_zeroed_again_if_it_fails_verification(usb_key, image, monkeypatch):
+    """The first MiB makes the USB key bootable, so it is written last; here it gets corrupted."""
     real_copy = writer._UsbKeyWriter.copy
 
     def copy_and_corrupt(self, start, end, progress=None):

@@ -52,6 +52,7 @@ def test_kickstart_parser_reads_admin_name_and_ssh_key_intact():
 
 
 def test_post_script_writes_authorized_keys_and_valid_sudoers_file(tmp_path):
+    """sudo ignores file names with a dot, so the file for ada.example has a plus instead."""
     target_root = ScratchRoot(tmp_path / "root")
     target_root.fill(copy_programs(tmp_path / "programs"))
     target_root.write(
@@ -67,6 +68,7 @@ def test_post_script_writes_authorized_keys_and_valid_sudoers_file(tmp_path):
 
 
 def test_debian_installer_gets_admin_name_and_ssh_key_intact(fake_server):
+    """Run the installer's ``useradd`` and ``ssh_keys`` lines with stubs that print their input."""
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, render_preseed(site__admins=[ADMIN]), "busybox")
     installer.run_step("early")

@@ -27,7 +27,11 @@ MIB = 1 << 20
 
 
 def test_kept_volume_survives_power_cut_before_each_disk_change(server):
-    """The file ``left`` counts down to a power cut. Each restart continues without asking."""
+    """Each restart continues without asking, and the marker file on the kept volume stays.
+
+    The file ``left`` counts the disk changes until the next power cut; each round allows one more.
+    ``lvm_state`` returns the volume group's tags, and each volume's size in MiB first.
+    """
     server.insert(preseed_keeping_images())
     server.create_volume_group("b2ct-kickstart-old", root=600, swap=64, images=128)
     installer = server.insert(preseed_keeping_images())
@@ -55,7 +59,11 @@ def test_kept_volume_survives_power_cut_before_each_disk_change(server):
 
 
 def test_volume_created_on_blank_disk_is_kept_on_reinstall(server):
-    """The first installation is interrupted once; later the same USB key reinstalls the node."""
+    """On a blank disk, the volume to keep is created like any other; from then on it stays.
+
+    The first installation loses power after 12 disk changes (the file ``left``), and is repeated.
+    Later the same USB key reinstalls the node.
+    """
     installer = server.insert(preseed_keeping_images())
     server.fake_server.write("left", "12\n")
     installer.start("image")
@@ -120,6 +128,11 @@ OLD_VOLUMES_MIB = {"root": 512, "swap": 64, "images": 256}
 def test_layout_that_endangers_kept_data_is_refused_before_any_change(
     server, old_volumes, tags, site_changes, expected
 ):
+    """``old_volumes`` (sizes in MiB) and ``tags`` describe the volume group on the disk.
+
+    The installer for the site with ``site_changes`` must show the ``expected`` messages. The marker
+    file is on the kept volume.
+    """
     server.insert(preseed_keeping_images())
     server.create_volume_group(*tags, **old_volumes)
     assert_install_refused(server, preseed_keeping_images(**site_changes), *expected)
@@ -197,6 +210,10 @@ def test_confirmed_erase_on_unknown_server_still_keeps_volume(server):
 @pytest.mark.parametrize("erase", ["blank", "anything"])
 @pytest.mark.parametrize("content", ["another group", "a file system"])
 def test_install_stops_if_kept_data_could_be_outside_b2ct_volume_group(server, content, erase):
+    """site.yml keeps a volume, but the disk has other content, which might be that data.
+
+    With 0 in the file ``left``, any change to a disk would kill the installer.
+    """
     installer = server.insert(preseed_keeping_images(erase))
     subprocess.run([server.root / "bin/sfdisk"], input="name=linux\n", text=True, check=True)
     if content == "another group":

@@ -24,6 +24,7 @@ pytestmark = pytest.mark.integration
 
 
 def test_known_server_is_installed_offline_without_touching_other_disk(fake_server, installer):
+    """The server is node1. The tag ``b2ct-unfinished`` marks its disk until the very end."""
     fake_server.disk("nvme0n1", 894, model="KIOXIA", serial="K1")
     fake_server.disk("sda", 447, content=b"data of others")
     before = disk_ends_digest(fake_server.root / "dev/sda")
@@ -56,6 +57,7 @@ def test_known_server_is_installed_offline_without_touching_other_disk(fake_serv
 
 
 def test_kernel_arguments_are_configured_before_update_grub_runs(fake_server, installer):
+    """The fake ``chroot`` copies GRUB's settings to the file ``seen`` when update-grub runs."""
     custom_installer = FakeDebianInstaller(
         fake_server, render_preseed(hardware__hypervisor__kernel_arguments=["a=1"]), "bash"
     )
@@ -81,7 +83,10 @@ def add_marked_partition(fake_server, signature, content):
     "signature", ["", 'TYPE="LVM2_member"', 'LABEL="b2ct:b2ct" TYPE="linux_raid_member"']
 )
 def test_interrupted_installation_restarts_without_consent(fake_server, installer, signature):
-    """The disk is not blank and ``erase`` allows nothing, but it cannot hold valuable data."""
+    """The disk is not blank and ``erase`` allows nothing, but it cannot hold valuable data.
+
+    Its partition is still named b2ct-unfinished, and has at most b2ct's own LVM or RAID signature.
+    """
     add_marked_partition(fake_server, signature, b"old bytes")
     installer.run_step("image")
     assert "--deltag b2ct-unfinished" in fake_server.calls()
@@ -100,6 +105,11 @@ def test_interrupted_installation_restarts_without_consent(fake_server, installe
 def test_a_retry_erases_nothing_that_was_added_since(
     fake_server, installer, disk_count, partition_number, mib, content, message
 ):
+    """Partition 2 has the volume group of an interrupted installation, which may be erased.
+
+    But each case adds what the installer did not create: another partition, or a second disk in
+    that volume group.
+    """
     fake_server.program(
         "pvs",
         'case "$*" in *vg_name*p2) echo b2ct ;; *vg_name*) echo thesis ;;'
@@ -124,6 +134,7 @@ def test_a_retry_erases_nothing_that_was_added_since(
 def test_a_marked_partition_that_was_used_since_is_not_erased(
     fake_server, installer, signature, content
 ):
+    """The partition is still named b2ct-unfinished, but now holds somebody's data."""
     fake_server.program("pvs", 'case "$*" in *vg_name*) echo thesis ;; esac')
     add_marked_partition(fake_server, signature, content)
     assert_refused(fake_server, installer, "is not blank")
@@ -207,6 +218,7 @@ def mixed_preseeds():
 def test_the_initrd_chooses_the_release_of_the_node(
     fake_server, mixed_preseeds, macs, arguments, expected
 ):
+    """The USB key has two releases. A MAC address or ``b2ct.node`` selects node1 or node3."""
     for rendered in mixed_preseeds:
         fake_server.write(f"b2ct/{rendered.release.id}/preseed.cfg", rendered.text)
     for index, mac in enumerate(macs):
@@ -358,7 +370,11 @@ def test_data_on_last_disk_stops_install_before_any_disk_changes(fake_server, mu
 def test_raid_with_kept_volume_is_never_recreated(
     fake_server, multi_disk_installer, level, last_disk_state, refusal
 ):
-    """This holds for any ``erase`` value. LVM and mdadm are faked; tests/boot uses real ones."""
+    """The kept volume is on a RAID 5 of four disks, which no ``erase`` value may recreate.
+
+    ``level`` is the RAID level in site.yml. The last disk is a member, blank, or stale (it has old
+    RAID data, but is not in the running array). LVM and mdadm are faked; tests/boot uses real ones.
+    """
     fake_server.disk("sdf", 2000, rotational=True)
     old_members = raid_members("b2ct_data", 5, physical_volume("b2ct_data", "b2ct-keep-images"))
     for name, content in zip(("sda", "sdb", "sdc", "sdf"), old_members, strict=True):

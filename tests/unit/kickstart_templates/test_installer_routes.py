@@ -50,7 +50,10 @@ def run_pre_script(fake_server, rendered):
 
 
 def routes_set_by_hook(fake_server, device):
-    """Return the routes that the hook sets when NetworkManager has connected a device."""
+    """Return the ``ip`` commands that b2ct's dispatcher hook runs for a device.
+
+    The hook is called as NetworkManager calls it when it has connected the device.
+    """
     before = fake_server.calls()
     hook = fake_server.root / DISPATCHER_HOOK
     assert hook.stat().st_mode & 0o7777 == 0o700, "NetworkManager skips what others can write"
@@ -71,6 +74,7 @@ def site_with_vlan(site_data):
 def test_anaconda_sets_routes_on_vlan_device_with_short_enough_name(
     fake_server, site_data, nic, device
 ):
+    """The VLAN device is named vlan103 if NIC.103 would exceed Linux's 15 characters."""
     site = site_with_vlan(site_data)
     set_up_as_node1(fake_server, site, nic)
     run_pre_script(fake_server, render_node(site, site.resolved["node1"], NoHashes()))
@@ -82,6 +86,7 @@ def test_anaconda_sets_routes_on_vlan_device_with_short_enough_name(
 
 
 def test_unknown_server_with_long_nic_name_gets_vlan_and_routes(fake_server, site_data):
+    """The server is not in site.yml, and its NIC's name is too long for a ``.103`` suffix."""
     site_with_vlan(site_data)
     fake_server.nic(LONG_NIC_NAME, "52:54:00:20:09:99")
     fake_server.key()
@@ -102,6 +107,7 @@ def test_unknown_server_with_long_nic_name_gets_vlan_and_routes(fake_server, sit
 
 
 def test_infiniband_is_configured_even_if_installer_cannot_see_nic(fake_server):
+    """The fake server lacks the InfiniBand NIC; the new system still gets its keyfile."""
     site = site_with_layout("infiniband", "almalinux-9")
     set_up_as_node1(fake_server, site, "eno1")
     keyfiles = run_pre_script(fake_server, render_node(site, site.resolved["node1"], NoHashes()))
@@ -111,6 +117,7 @@ def test_infiniband_is_configured_even_if_installer_cannot_see_nic(fake_server):
 
 
 def test_centos_7_gets_network_scripts_route_files():
+    """``@{nic:...}`` and ``@<...>`` are placeholders for device names that %pre fills in."""
     site = site_with_layout("vlan-on-long-card", "centos-7")
     text = render_node(site, site.resolved["node1"], NoHashes()).text
     assert f"network-scripts/route-@<@{{nic:{LONG_NIC_NAME}}}.103>" in text
@@ -118,6 +125,7 @@ def test_centos_7_gets_network_scripts_route_files():
 
 
 def test_debian_sets_routes_on_vlan_device_with_short_enough_name(fake_server, site_data):
+    """The VLAN device is named vlan103, because NIC.103 would exceed Linux's 15 characters."""
     set_up_as_node1(fake_server, Site.model_validate(site_data), LONG_NIC_NAME)
     rendered = render_preseed(networks__service={**NETWORK_WITH_ROUTES, "vlan": 103})
     FakeDebianInstaller(fake_server, rendered, "busybox").run_step("early")
@@ -130,6 +138,7 @@ def test_debian_sets_routes_on_vlan_device_with_short_enough_name(fake_server, s
 
 
 def test_debian_sets_the_options_of_a_bond(fake_server, site_data):
+    """The fake sysfs has plain files, so a list such as ``slaves`` keeps only its last entry."""
     set_up_as_node1(fake_server, Site.model_validate(site_data), "eno1")
     first = "eno1"
     second = "ens1f1"

@@ -82,6 +82,7 @@ def usb_inspect_output(tmp_path, files, *options):
 
 
 def test_onerror_names_the_unreachable_repository(server_after_pre, consoles, mirror):
+    """The report omits the repository that works (BaseOS) and Anaconda's traceback."""
     del mirror.files["/AppStream/x86_64/os/repodata/repomd.xml"]
     server_after_pre.write("tmp/anaconda.log", NO_SOURCE_LOG)
     server_after_pre.start(script(KICKSTART, "%onerror"))
@@ -94,6 +95,7 @@ def test_onerror_names_the_unreachable_repository(server_after_pre, consoles, mi
 
 
 def test_an_exception_that_several_threads_log_is_shown_once(server_after_pre, consoles):
+    """The file ``cause`` holds the errors that are shown, followed by a line of advice."""
     chained = ANACONDA_EXCEPTION_LOG.format(
         "DBusError: no mpathconf\n\n"
         "During handling of the above exception, another exception occurred:\n\n"
@@ -111,6 +113,10 @@ def test_an_exception_that_several_threads_log_is_shown_once(server_after_pre, c
 def test_logs_of_failed_download_are_saved_on_usb_key_without_secrets(
     server_after_pre, consoles, tmp_path
 ):
+    """Long logs keep only their end, and ``b2ct usb inspect`` reports the failure.
+
+    "saltsalt" and "F00D" are parts of the root and boot loader password hashes.
+    """
     run_section(server_after_pre, "%pre-install")
     secrets = (
         RootAndAdminHashes().hashed("root"),
@@ -143,6 +149,7 @@ def test_logs_of_failed_download_are_saved_on_usb_key_without_secrets(
 
 
 def test_partitioning_error_is_shown_even_if_logs_cannot_be_saved(server_after_pre, consoles):
+    """``mount`` fails, so the logs cannot be written to the USB key."""
     server_after_pre.program("mount", "exit 32")
     server_after_pre.write(
         "tmp/anaconda.log", f"{STORAGE_TASK_LOG}10:00:03,000 ERR storage: no room\n"
@@ -166,6 +173,7 @@ def test_failed_post_script_is_shown_and_recorded_on_usb_key(server_after_pre, c
 
 
 def test_output_of_site_script_is_shown_but_not_saved(server_after_pre, consoles):
+    """The output of ``install.script`` may contain secrets, so the USB key must not get it."""
     server_after_pre.write("tmp/b2ct/script-errors", "TOKEN=hunter2 was refused\n")
     server_after_pre.write("tmp/anaconda.log", STORAGE_TASK_LOG)
     server_after_pre.start(script(KICKSTART, "%onerror"))
@@ -176,6 +184,7 @@ def test_output_of_site_script_is_shown_but_not_saved(server_after_pre, consoles
 
 
 def test_the_reason_of_an_incomplete_spoke_is_shown(server_after_pre, consoles):
+    """A spoke is a section of Anaconda's settings. Later empty reports must not hide its error."""
     report = "10:00:01,000 DBG storage: ValidationReport(error_messages={}, warning_messages=[])\n"
     reports = report.format(["Unable to allocate"]) + report.format([]) * 2
     server_after_pre.write("tmp/anaconda.log", reports + NO_SOURCE_LOG)
@@ -184,6 +193,10 @@ def test_the_reason_of_an_incomplete_spoke_is_shown(server_after_pre, consoles):
 
 
 def test_first_boot_unit_removes_unfinished_tag_from_new_volume_groups(server_after_pre):
+    """b2ct_kept is left out: a group with a kept volume never gets the unfinished tag.
+
+    Each line of ``created`` is a new volume group, followed by its ``keep: true`` volumes.
+    """
     server_after_pre.write("tmp/b2ct/created", "b2ct\nb2ct_data\nb2ct_kept images\n")
     run_section(server_after_pre, "%pre-install")
     unit = server_after_pre.root / "mnt/sysimage/etc/systemd/system/b2ct-finish.service"
@@ -191,6 +204,7 @@ def test_first_boot_unit_removes_unfinished_tag_from_new_volume_groups(server_af
 
 
 def test_chrooted_post_script_reports_failure_through_installer(tmp_path):
+    """On failure, the script chroots back into the installer (/proc/1/root) to show the error."""
     target_root = ScratchRoot(tmp_path / "new")
     target_root.fill(copy_programs(tmp_path / "programs"))
     target_root.write("proc/1/root/tmp/b2ct/script", "")
@@ -208,6 +222,11 @@ def test_chrooted_post_script_reports_failure_through_installer(tmp_path):
 
 
 def test_unfinished_tag_lasts_from_pre_install_to_last_post_script(server_after_pre, tmp_path):
+    """The LVM tag b2ct-unfinished lets the next attempt erase an interrupted installation.
+
+    The last %post removes both the tag and the unit that would otherwise remove it at first boot.
+    The record on the USB key then changes to ``installed``.
+    """
     units = server_after_pre.root / "mnt/sysimage/etc/systemd/system"
     run_section(server_after_pre, "%pre-install")
     assert (
@@ -293,6 +312,7 @@ class TestRetry:
         assert_script_stops(fake_server, consoles[0], "is not blank")
 
     def test_unfinished_volume_group_with_missing_disk_is_refused(self, fake_server, consoles):
+        """The LVM metadata is edited to list a second physical volume, which no disk has."""
         head, member, tail = physical_volume("b2ct", "b2ct-unfinished").rpartition(b"pv0 {")
         self.run_pre(fake_server, head + b'pv1 {\nid = "x"\n}\n' + member + tail)
         assert_script_stops(fake_server, consoles[0], "lies on 2 disks")
@@ -301,13 +321,17 @@ class TestRetry:
     def test_unfinished_disk_with_added_partition_is_refused(
         self, fake_server, consoles, partition_number, mib
     ):
+        """A partition that was added after the interruption counts as data, however small."""
         fake_server.partition("sda", partition_number, mib, content=b"added later")
         self.run_pre(fake_server, physical_volume("b2ct", "b2ct-unfinished"))
         assert consoles[0].expect.expect_exact(["is not blank", "installing on"]) == 0
 
 
 def test_wait_on_error_script_reports_failure_and_keeps_waiting(tmp_path):
-    """Workers and static kickstarts use this script, because they have no %pre."""
+    """Workers and static kickstarts use this script, because they have no %pre.
+
+    The fake ``sleep`` prints its argument, which must be more than a year.
+    """
     (tmp_path / "dev").mkdir()
     (tmp_path / "sleep").write_text('#!/bin/sh\necho "$1"\n')
     (tmp_path / "sleep").chmod(0o755)

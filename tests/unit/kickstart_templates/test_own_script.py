@@ -48,6 +48,7 @@ def site_with_script(folder: Path, content: bytes | None, release: str = "almali
 
 @pytest.fixture(scope="module")
 def chroot_programs(tmp_path_factory):
+    """Copy the programs for the chroot, with those that running ``install.script`` needs."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(scratch, "PROGRAMS", (*scratch.PROGRAMS, "base64", "tail", "timeout"))
         return scratch.copy_programs(tmp_path_factory.mktemp("programs"))
@@ -86,6 +87,7 @@ def test_script_runs_the_same_in_any_encoding_and_line_ending(tmp_path, new_syst
 
 
 def test_failed_script_aborts_installation_and_leaves_marker(tmp_path, new_system):
+    """The marker file records in the new system that ``install.script`` has not finished."""
     result = run_script_post(
         site_with_script(tmp_path, b"#!/bin/sh\necho no licence >&2\nexit 7\n"), new_system
     )
@@ -98,7 +100,10 @@ def test_failed_script_aborts_installation_and_leaves_marker(tmp_path, new_syste
 def test_debian_runs_script_in_chroot_and_returns_its_status(
     tmp_path, fake_server, new_system, status
 ):
-    """A fake ``chroot`` saves the script and exits with ``status``; the test then runs it."""
+    """A fake ``chroot`` saves the script and exits with ``status``; the test then runs it.
+
+    b2ct's own set-up (``/bin/sh -eu``) passes through the same ``chroot``, and always succeeds.
+    """
     folder = site_with_script(tmp_path, SCRIPT.encode(), "debian-12")
     (preseed,) = render_all(load_site(folder), NoHashes(), ["node1"])
     set_up_node1(fake_server)

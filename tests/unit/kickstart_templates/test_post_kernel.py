@@ -46,7 +46,11 @@ SITE_CONSOLES = "console=tty0 console=ttyS0,115200n8"
 def test_post_restores_exact_kernel_arguments_of_site_file(
     site_data, tmp_path, settings, anaconda_args, expected, replaced
 ):
-    """Anaconda has reordered, merged or added arguments; %post records those it replaces."""
+    """%post corrects the arguments that Anaconda has reordered, merged or added.
+
+    ``entry`` is the boot entry that the fake grubby edits. ``replaced`` holds the overridden
+    arguments, which %post must record in /etc/b2ct/kernel-arguments.
+    """
     site_data["nodes"]["control1"] |= settings
     site = Site.model_validate(site_data)
     node = site.resolved["control1"]

@@ -52,7 +52,7 @@ def chroot_programs(tmp_path_factory):
 
 @dataclass
 class Installation:
-    """A fake server during its installation, and the new system that is being installed."""
+    """A fake server during its installation; ``new`` is the system that is being installed."""
 
     server: FakeServer
     new: ScratchRoot
@@ -60,6 +60,7 @@ class Installation:
 
     @property
     def facts(self):
+        """The features of this EL release's installer and system, such as systemd."""
         return FACTS[self.kickstart.release.major]
 
     def run_post_nochroot(self, index: int) -> int:
@@ -91,6 +92,7 @@ def start_install(fake_server, chroot_programs):
     def start(
         kickstart: Rendered, kind: Kind | None = Kind.CONTROL, *, pre: bool = True
     ) -> Installation:
+        """Set up the hardware for a node of this kind, and a minimal new system on it."""
         if kind is Kind.HYPERVISOR:
             for name, mac in (("eno1", "52:54:00:20:01:11"), ("ens1f0", "aa:00:00:00:00:01"),
                               ("ens1f1", "aa:00:00:00:00:02")):  # fmt: skip
@@ -133,6 +135,12 @@ class TestPostNochroot:
 
     @pytest.mark.parametrize(("release", "kind"), CASES)
     def test_copies_files_creates_volumes_and_tags_volume_group(self, start_install, release, kind):
+        """%post puts what %pre has prepared into the new system, with the listed modes.
+
+        ``files`` is %pre's list of modes and paths. /etc/b2ct/volumes lists the DRBD volumes of a
+        control node, and is removed once they exist. ``kind=None`` is the whole-site kickstart,
+        which runs on control1.
+        """
         kickstart = rendered_kickstart(release, kind)
         install = start_install(kickstart, kind)
         started_at = datetime.now(UTC).replace(microsecond=0)
@@ -268,6 +276,11 @@ class TestPostInChroot:
 
     @EVERY_RELEASE
     def test_configures_repositories_sudo_ssh_and_scrub_service(self, finished_install, release):
+        """``facts`` describes the release; the scrub service deletes kickstart copies.
+
+        Where kickstarts have no ``sshkey`` command, %post must write the admin's authorized_keys
+        itself.
+        """
         new_system = finished_install.new
         facts = finished_install.facts
         self.assert_repositories(new_system, facts)
@@ -298,6 +311,7 @@ class TestPostInChroot:
         assert "restorecon -R /usr/libexec/b2ct" in new_system.read("calls")
 
     def assert_repositories(self, new_system, facts):
+        """Assert that EPEL is the only added repository, with HTTPS and signature checks."""
         names = {path.name for path in new_system.path("etc/yum.repos.d").iterdir()}
         assert names == {"epel.repo"}
         for name in names:
@@ -323,6 +337,11 @@ class TestPostInChroot:
         assert path.read_text() == "ada ALL=(ALL) NOPASSWD: ALL\n"
 
     def assert_sshd_config(self, new_system, facts):
+        """Assert that sshd accepts no passwords.
+
+        The settings are a drop-in file if the release's sshd reads those. Otherwise they precede
+        the original content of sshd_config, because the first value wins.
+        """
         if facts.sshd_include:
             config_path = "etc/ssh/sshd_config.d/01-b2ct.conf"
             assert new_system.read("etc/ssh/sshd_config") == SSHD_CONFIG
@@ -342,6 +361,7 @@ class TestPostInChroot:
         }
 
     def assert_systemd_setup(self, new_system):
+        """Assert that the scrub unit is enabled and NetworkManager adds no default profiles."""
         unit_path = "etc/systemd/system/b2ct-scrub.service"
         unit = parse_ini(new_system.read(unit_path))
         assert unit["Service"]["ExecStart"] == SCRUB and unit["Service"]["Type"] == "oneshot"
@@ -356,6 +376,7 @@ class TestPostInChroot:
         )
 
     def assert_upstart_setup(self, new_system):
+        """Assert EL 6's set-up: an Upstart job for the scrub, ntpd and the network service."""
         job = new_system.read("etc/init/b2ct-scrub.conf").splitlines()
         assert "start on runlevel [2345]" in job and f"exec {SCRUB}" in job
         assert not new_system.path("etc/systemd").exists()
@@ -416,6 +437,7 @@ class TestSystemImage:
         return install
 
     def test_server_gets_new_iscsi_and_nvme_ids_and_is_relabelled(self, image_install):
+        """Servers installed from one image must not share IDs; SELinux labels are restored."""
         result = image_install.inside()
         assert result.returncode == 0, result.stderr
         initiator = "InitiatorName=iqn.1994-05.com.redhat:1f2e\n"
@@ -452,7 +474,11 @@ class TestScrub:
     """The first-boot scrub removes all kickstart copies and records this in installed.json."""
 
     def install_with_copies(self, begin, release: str) -> tuple[Installation, list[str]]:
-        """Install a system and plant every copy an installer may leave; also return their paths."""
+        """Install a system, and plant every kickstart or hash copy an installer may leave.
+
+        ``begin`` is the ``start_install`` fixture. Return the installation and the sorted paths of
+        the copies.
+        """
         install = begin(rendered_kickstart(release, Kind.CONTROL))
         assert install.run_post_nochroot(0) == 0, install.server.log()
         result = install.inside()
@@ -500,6 +526,7 @@ class TestScrub:
 
     @pytest.mark.parametrize("release", ["centos-6", "almalinux-9"])
     def test_copies_made_by_admin_are_reported_but_kept(self, start_install, release):
+        """The scrub fails until the admin has deleted the last copy of a kickstart or hash."""
         install, _ = self.install_with_copies(start_install, release)
         hash_copies = ["/root/backup/shadow", "/root/install.log", "/tmp/shadow", "/var/log/mine"]
         for path in hash_copies:
@@ -528,6 +555,7 @@ class TestScrub:
         assert self.reported_copies(install.new) == ["/home/ada/note"]
 
     def test_check_reports_only_kickstarts_if_shadow_has_no_hashes(self, start_install):
+        """check-scrub takes the hashes that it searches for from /etc/shadow."""
         install, copies = self.install_with_copies(start_install, "almalinux-9")
         install.new.write("etc/shadow", "root:!!:19000::::::\nada:*:19000::::::\n", 0o600)
         logs_with_hash_only = {"/var/log/anaconda/program log", "/var/log/anaconda.log"}
@@ -544,6 +572,7 @@ class TestScrub:
 
     @EVERY_RELEASE
     def test_last_post_removes_installers_own_kickstart(self, start_install, release):
+        """The empty file NOSAVE_INPUT_KS tells Anaconda not to save another copy afterwards."""
         install = start_install(rendered_kickstart(release, Kind.CONTROL), pre=False)
         for name in ("run/install/ks.cfg", "tmp/ks.cfg"):
             install.server.write(name, install.kickstart.text)

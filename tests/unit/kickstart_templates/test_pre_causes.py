@@ -32,7 +32,10 @@ RAID_SIGNATURES = {
 
 @cache
 def render_installer(release, *disk):
-    """Render the site's installer file with these (key, value) pairs as hypervisor ``disk:``."""
+    """Render the site's installer file with these (key, value) pairs as hypervisor ``disk:``.
+
+    They are pairs, as is the value of ``rule``, because ``cache`` needs hashable arguments.
+    """
     disk_settings = {key: dict(value) if key == "rule" else value for key, value in disk}
     site = debian_site(release, hardware__hypervisor__disk=disk_settings, install__ask_timeout=60)
     return render_site(site, RELEASES[release], NoHashes())
@@ -49,7 +52,10 @@ class InstallDriver:
         server.program("blkid", 'exec /usr/sbin/blkid -c /dev/null "$@"')
 
     def insert(self, **disk):
-        """Load an installer with this ``disk:``; return the hash for its volume group tag."""
+        """Boot the server from a USB key whose site.yml has these ``disk:`` settings.
+
+        Return the installer's short hash, with which it tags the volume group that it installs.
+        """
         release = ReleaseId.DEBIAN_13 if self.image else ReleaseId.ALMALINUX_9
         self.rendered = render_installer(release, *disk.items())
         self.server.write("preseed.cfg" if self.image else "run/install/ks.cfg", self.rendered.text)
@@ -134,7 +140,10 @@ def add_firmware_raid(fake_server, kind="isw"):
 
 
 def add_installed_disk(fake_server, kickstart_hash):
-    """Add a disk that the installer with this kickstart hash has already installed."""
+    """Add a disk that the installer with this kickstart hash has already installed.
+
+    ``0123456789abcdef`` is the kickstart hash in the sample physical volume.
+    """
     fake_server.disk("nvme0n1", 894, by_path=FIRST_DISK_PATH)
     fake_server.partition("nvme0n1", 1, 1024)
     fake_server.partition(
@@ -147,7 +156,10 @@ def add_installed_disk(fake_server, kickstart_hash):
 
 
 def md_superblock(array_id):
-    """Return the first bytes of an mdraid member of this array, with a version 1.2 superblock."""
+    """Return the first bytes of an mdraid member of this array, with a version 1.2 superblock.
+
+    Only the magic number, version, array UUID, superblock offset and checksum are filled in.
+    """
     block = bytearray(256)
     struct.pack_into("<II8x16s", block, 0, 0xA92B4EFC, 1, uuid.UUID(int=array_id).bytes)
     struct.pack_into("<Q", block, 144, 8)
@@ -157,6 +169,7 @@ def md_superblock(array_id):
 
 
 def test_forgotten_usb_key_does_not_reinstall_node(install):
+    """The server boots again from the USB key that has just installed it."""
     add_installed_disk(install.server, install.insert(by_path=FIRST_DISK_PATH))
     message = install.expect_refusal()
     assert "This installer has already installed node1 on disk nvme0n1" in message
@@ -164,6 +177,7 @@ def test_forgotten_usb_key_does_not_reinstall_node(install):
 
 
 def test_forgotten_usb_key_asks_even_if_partition_was_added(install):
+    """Despite ``erase: anything``, the installer asks before it repeats its own installation."""
     add_installed_disk(install.server, install.insert(by_path=FIRST_DISK_PATH, erase="anything"))
     install.server.partition("nvme0n1", 3, 400000, content=b"data")
     install.start()
@@ -190,6 +204,7 @@ def test_firmware_raid_member_is_never_erased(install, kind, disk):
 
 
 def test_rule_matching_firmware_raid_does_not_pick_another_disk(install):
+    """Skipping the RAID members would make the rule select, and erase, the third disk."""
     add_firmware_raid(install.server)
     install.server.disk("nvme2n1", 894, content=b"results")
     install.insert(rule=(("type", "nvme"),), erase="anything")
@@ -205,6 +220,7 @@ def test_installs_after_wipefs_removed_stale_raid_signature(install, kind):
 
 
 def test_dialog_does_not_offer_firmware_raid_members(install):
+    """The hardware record on the USB key, named after the MAC address, omits them too."""
     add_firmware_raid(install.server)
     install.make_server_unknown()
     install.start()
@@ -255,6 +271,7 @@ def test_missing_disks_report_storage_controller_without_driver(install):
 
 @pytest.mark.parametrize("same_array", [True, False])
 def test_warns_if_another_disk_has_half_of_the_old_mirror(install, same_array):
+    """Only nvme0n1 is erased, so the firmware might boot the old system from nvme1n1."""
     add_two_disks(install.server)
     install.server.partition("nvme0n1", 1, 1024, content=md_superblock(1))
     install.server.partition("nvme1n1", 1, 1024, content=md_superblock(1 if same_array else 2))
@@ -267,7 +284,10 @@ def test_warns_if_another_disk_has_half_of_the_old_mirror(install, same_array):
 
 @pytest.mark.parametrize("link", ["at once", "late", "never"])
 def test_usb_nic_of_bmc_is_not_the_default_nic(install, link):
-    """eno0 is a USB NIC with link; ens1f0 gets its link at once, after a wait, or never."""
+    """eno0 is a USB NIC with link; ens1f0 gets its link at once, after a wait, or never.
+
+    If no fixed NIC has a link, the dialog suggests eno1, the first of them.
+    """
     server = install.server
     server.disk("nvme0n1", 894)
     server.nic("eno0", "02:00:00:00:00:01")
@@ -311,6 +331,7 @@ def test_no_warning_if_both_halves_of_an_old_mirror_are_erased(install):
 @pytest.mark.parametrize("is_known_node", [True, False])
 @pytest.mark.parametrize("install", ["kickstart"], indirect=True)
 def test_only_old_md_arrays_on_target_disk_are_stopped(install, is_known_node):
+    """md126 and md127 use the target disk nvme0n1; md125 uses the other disk."""
     server = install.server
     add_two_disks(server)
     for partition, array in ((3, "md126"), (4, "md127")):

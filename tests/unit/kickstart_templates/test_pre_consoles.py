@@ -62,6 +62,7 @@ def test_dialog_stays_on_tty1_without_chvt(unknown_server, site_ks):
 @pytest.mark.parametrize("shell", SHELLS)
 @pytest.mark.parametrize("chosen_console", ["tty1", "ttyS0"])
 def test_dialog_appears_only_where_enter_is_pressed(unknown_server, site_ks, shell, chosen_console):
+    """With two consoles, both first ask for Enter. ``chvt`` fails, so the screen is tty1."""
     unknown_server.cmdline("console=tty0 console=ttyS0,115200n8 quiet")
     unknown_server.program("chvt", "exit 1")
     consoles = {name: unknown_server.console(name).expect for name in ("tty1", "ttyS0")}
@@ -89,6 +90,7 @@ def test_dialog_uses_last_console_if_nobody_presses_enter(unknown_server, site_k
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_refusal_is_shown_on_every_console(unknown_server, site_ks, shell):
+    """``b2ct.node=nobody`` names no node of the site, so the installer refuses."""
     unknown_server.cmdline("b2ct.node=nobody console=tty0 console=ttyS0,115200n8")
     unknown_server.program("chvt", "exit 1")
     consoles = [unknown_server.console(name).expect for name in ("tty1", "ttyS0")]

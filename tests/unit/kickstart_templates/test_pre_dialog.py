@@ -54,6 +54,7 @@ def refused_by_network_manager(server):
 def test_typed_answers_determine_name_network_disk_and_packages(
     fake_server, dialog, site_ks, shell
 ):
+    """Walk through the whole dialog: role control, NIC eno2, a static address and disk sda."""
     add_blank_disk(fake_server)
     fake_server.disk("sda", 1000, rotational=True, model="ST1000", serial="Z1")
     fake_server.start(script(site_ks, "%pre"), shell)
@@ -105,6 +106,7 @@ def test_typed_answers_determine_name_network_disk_and_packages(
 
 @EVERY_SHELL_SLOW_TIMEOUTS
 def test_unattended_blank_server_is_installed_with_defaults(fake_server, dialog, site_ks, shell):
+    """Every question times out; the default host name ends in the first NIC's MAC address."""
     add_blank_disk(fake_server)
     fake_server.start(pre_script_with_timeout(site_ks), shell)
     dialog.expect_output(
@@ -149,6 +151,7 @@ def test_only_exact_yes_erases_disk_with_data(fake_server, dialog, site_ks, answ
 
 @pytest.mark.slow
 def test_yes_typed_ahead_does_not_confirm_erasing(fake_server, dialog, site_ks):
+    """Five Enters accept the defaults; the "yes" after them is typed before it is asked for."""
     add_blank_disk(fake_server)
     fake_server.partition("nvme0n1", 1, 900000)
     fake_server.start(pre_script_with_timeout(site_ks, 3))
@@ -158,6 +161,7 @@ def test_yes_typed_ahead_does_not_confirm_erasing(fake_server, dialog, site_ks):
 
 
 def test_invalid_answer_is_explained_and_question_repeated(fake_server, dialog, site_ks):
+    """Try bad answers for role, host name, address, gateway and name servers, in one dialog."""
     add_blank_disk(fake_server)
     fake_server.start(script(site_ks, "%pre"))
     for bad_answer in ("0", "3", "two", "99999999999999999999", "-1", "$(reboot)"):
@@ -223,6 +227,7 @@ class TestAddressProbe:
         assert server.finish() == 0, server.log()
 
     def test_address_that_answers_arping_is_rejected(self, fake_server, dialog, site_ks):
+        """``arping -D`` exits with 1 if the address is taken; the next one is then suggested."""
         add_blank_disk(fake_server)
         fake_server.program("arping", 'case "$*" in *10.20.0.77) exit 1 ;; esac; exit 0')
         fake_server.start(script(site_ks, "%pre"))
@@ -292,6 +297,7 @@ def test_server_without_nic_is_refused(fake_server, site_ks):
 
 
 def test_scripted_answers_of_make_el_test_match_the_prompts(fake_server, site_ks):
+    """The VM tests in tests/el type ``INSTALLER_ANSWERS``; check them here, without a VM."""
     fake_server.nic("eno1", "52:54:00:99:00:00")
     fake_server.key()
     fake_server.disk("nvme0n1", 894)
@@ -309,6 +315,7 @@ def test_scripted_answers_of_make_el_test_match_the_prompts(fake_server, site_ks
 
 
 def test_unknown_server_is_refused_if_install_ask_is_empty(fake_server, dialog, site_data):
+    """``install.ask`` lists the questions allowed for a server that is not in site.yml."""
     add_blank_disk(fake_server)
     fake_server.start(pre_script_with_timeout(render_with_questions(site_data)))
     dialog.expect_output(
@@ -319,6 +326,7 @@ def test_unknown_server_is_refused_if_install_ask_is_empty(fake_server, dialog, 
 
 
 def test_install_ask_disk_skips_all_other_questions(fake_server, dialog, site_data):
+    """With ``install.ask: [disk]``, role, host name and network take their defaults."""
     add_blank_disk(fake_server)
     fake_server.start(script(render_with_questions(site_data, "disk"), "%pre"))
     dialog.disk("1")
@@ -330,6 +338,7 @@ def test_install_ask_disk_skips_all_other_questions(fake_server, dialog, site_da
 
 
 def test_disk_is_not_guessed_if_install_ask_omits_it(fake_server, dialog, site_data):
+    """Two disks are suitable, and ``install.ask`` allows only the question for the role."""
     add_blank_disk(fake_server)
     fake_server.disk("nvme1n1", 894)
     fake_server.start(pre_script_with_timeout(render_with_questions(site_data, "role")))
@@ -340,6 +349,7 @@ def test_disk_is_not_guessed_if_install_ask_omits_it(fake_server, dialog, site_d
 
 @pytest.mark.slow
 def test_kernel_argument_forces_dialog_on_known_server(fake_server, dialog, site_ks):
+    """The serial number is control1's, but ``b2ct.ask=1`` asks the questions anyway."""
     fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
     fake_server.cmdline("b2ct.ask=1 console=ttyS0")
     add_blank_disk(fake_server)
@@ -369,7 +379,10 @@ def test_tagged_service_network_gets_vlan_and_no_address_probe(fake_server, dial
 
 
 def test_static_address_requires_an_ipv4_name_server(fake_server, dialog, site_data):
-    """The site has only an IPv6 name server, and the question for another one times out."""
+    """The site has only an IPv6 name server, and the question for another one times out.
+
+    The server gets only an IPv4 address, so without DHCP the user must name an IPv4 name server.
+    """
     site_data["site"]["dns"]["servers"] = ["2001:db8::53"]
     add_blank_disk(fake_server)
     text = script(render_with_questions(site_data, "network"), "%pre")

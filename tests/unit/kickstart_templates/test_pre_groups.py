@@ -35,7 +35,11 @@ def console(fake_server):
 
 @pytest.fixture
 def start_pre(fake_server, site_data, console):
-    """Return a function that starts control1's %pre with these disks and returns the kickstart."""
+    """Return a function that starts control1's %pre with these disks and returns the kickstart.
+
+    ``disk`` selects the system disks and ``data`` the data disks. ``keep`` is the ``keep:`` setting
+    of the volume ``images`` on the data disks.
+    """
 
     def start(disk=MIRROR, data=DATA_RAID5, *, keep=False, shell="dash"):
         site_data["nodes"]["control1"].pop("disk", None)
@@ -54,7 +58,10 @@ def start_pre(fake_server, site_data, console):
 
 
 def add_disks(server, names, contents=(), gib=400):
-    """Add disks; each gets one partition with its entry of ``contents``, or else stays blank."""
+    """Add disks; each gets one partition with its entry of ``contents``, or else stays blank.
+
+    System disks are SSDs, all others HDDs. The serial number is the name in capitals.
+    """
     for index, name in enumerate(names):
         server.disk(name, gib, serial=name.upper(), rotational=name not in SYSTEM_DISKS,
                      by_path=f"path-{name}")  # fmt: skip
@@ -82,7 +89,10 @@ def test_blank_disks_become_system_mirror_and_data_array(fake_server, start_pre,
 
 
 def test_data_on_last_member_aborts_before_any_array_is_stopped(fake_server, console, start_pre):
-    """``erase: anything`` on the system disks does not extend to the data disks."""
+    """``erase: anything`` on the system disks does not extend to the data disks.
+
+    The system's old array md127 must keep running, because all disks are checked first.
+    """
     add_disks(fake_server, SYSTEM_DISKS, [b"old", b"old"])
     add_disks(fake_server, DATA_DISKS, [b"", b"", b"", b"a thesis"])
     fake_server.write("sys/block/sda/sda1/holders/md127", "")
@@ -94,6 +104,7 @@ def test_data_on_last_member_aborts_before_any_array_is_stopped(fake_server, con
 
 @pytest.mark.parametrize("disk_count", [3, 5])
 def test_rule_must_match_exactly_count_disks(fake_server, console, start_pre, disk_count):
+    """The default data array asks for four HDDs, but the server has three or five."""
     add_disks(fake_server, (*SYSTEM_DISKS, *(*DATA_DISKS, "sdg")[:disk_count]))
     start_pre()
     assert_script_stops(
@@ -118,6 +129,7 @@ def test_disk_selected_twice_is_refused(fake_server, console, start_pre, disk, d
 
 
 def test_rule_skips_disk_that_another_selector_names(fake_server, start_pre):
+    """Both disks are SSDs; sda is named as the data disk, so the system's rule takes sdb."""
     add_disks(fake_server, SYSTEM_DISKS)
     start_pre({"rule": SSD}, {"serial": "SDA"})
     assert disks_to_erase(fake_server) == "sdb,sda"
@@ -133,6 +145,10 @@ def test_too_small_mirror_member_is_refused(fake_server, console, start_pre):
 
 @pytest.mark.parametrize("level", [0, 5, 6, 10])
 def test_reinstall_recognizes_and_stops_own_arrays(fake_server, start_pre, level):
+    """``erase: b2ct`` accepts this site's arrays at any RAID level and in any member order.
+
+    The logical volume on the running array md127 must be removed before the array is stopped.
+    """
     add_disks(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
     add_disks(
         fake_server,
@@ -163,6 +179,7 @@ def test_erase_b2ct_refuses_array_of_another_site(fake_server, console, start_pr
 
 
 def test_unselected_half_of_old_mirror_blocks_installation(fake_server, console, start_pre):
+    """Only sda is selected, so sdb would keep a second volume group named b2ct."""
     add_disks(fake_server, SYSTEM_DISKS, raid_members("b2ct", 1, physical_volume("b2ct")))
     add_disks(fake_server, DATA_DISKS)
     start_pre({"serial": "SDA"} | ERASE_B2CT)
@@ -172,12 +189,14 @@ def test_unselected_half_of_old_mirror_blocks_installation(fake_server, console,
 
 
 def test_kept_data_is_not_erased_if_disks_were_swapped(fake_server, console, start_pre):
+    """The disk that site.yml names for the system holds the volume with ``keep: true``."""
     add_disks(fake_server, SYSTEM_DISKS, [KEPT_VOLUME, physical_volume("b2ct")])
     start_pre({"serial": "SDA"} | ERASE_ANYTHING, {"serial": "SDB"} | ERASE_ANYTHING, keep=True)
     assert_script_stops(fake_server, console, "it holds b2ct_data, with data to keep on: images")
 
 
 def test_data_tagged_keep_is_not_erased_if_site_yml_lacks_keep(fake_server, console, start_pre):
+    """The LVM tag b2ct-keep-images on the disks wins even over ``erase: anything``."""
     add_disks(fake_server, SYSTEM_DISKS)
     add_disks(fake_server, DATA_DISKS, raid_members("b2ct_data", 6, KEPT_VOLUME))
     start_pre(data=DATA_RAID5 | ERASE_ANYTHING)
@@ -186,6 +205,10 @@ def test_data_tagged_keep_is_not_erased_if_site_yml_lacks_keep(fake_server, cons
 
 @pytest.mark.parametrize("single_disk", [False, True])
 def test_kept_volume_group_is_mounted_instead_of_erased(fake_server, start_pre, single_disk):
+    """The data disks already hold a ``keep: true`` volume, so %post adds it to fstab.
+
+    If they form a RAID array, %post first assembles it by its UUID.
+    """
     add_disks(fake_server, SYSTEM_DISKS)
     add_disks(
         fake_server,
@@ -208,6 +231,7 @@ def test_kept_volume_group_is_mounted_instead_of_erased(fake_server, start_pre, 
 
 
 def test_kept_volume_group_is_created_and_tagged_on_blank_disks(fake_server, start_pre):
+    """With nothing to keep yet, Anaconda creates the ``keep: true`` volume and its fstab line."""
     add_disks(fake_server, SYSTEM_DISKS + DATA_DISKS)
     rendered = start_pre(keep=True)
     assert disks_to_erase(fake_server) == "sda,sdb,sdc,sdd,sde,sdf"
@@ -219,6 +243,7 @@ def test_kept_volume_group_is_created_and_tagged_on_blank_disks(fake_server, sta
 
 
 def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, start_pre):
+    """The tag b2ct-unfinished lets a retry erase a group, so kept data must never have it."""
     add_disks(fake_server, SYSTEM_DISKS + DATA_DISKS)
     rendered = start_pre(keep=True)
     assert fake_server.finish() == 0, fake_server.log()
@@ -234,6 +259,7 @@ def test_only_groups_without_kept_volumes_are_marked_as_unfinished(fake_server, 
 
 
 def test_arrays_of_interrupted_installation_may_be_erased(fake_server, start_pre):
+    """The LVM tag b2ct-unfinished allows this without any ``erase:`` setting."""
     add_disks(
         fake_server,
         SYSTEM_DISKS,
@@ -258,7 +284,10 @@ def test_small_partition_on_data_disk_counts_as_foreign_data(fake_server, consol
 
 
 def run_first_post(server, rendered):
-    """Run the first %post, and return the log of the commands that were called."""
+    """Run the first %post, and return the log of the commands that were called.
+
+    ``lvm vgs`` fails in the new system, as it does for a group that has not been imported yet.
+    """
     (server.root / "mnt/sysroot/etc").mkdir(parents=True)
     server.program("lvm", "")
     server.program("mdadm", "")
@@ -286,6 +315,7 @@ _KEPT_ARRAY = raid_members("b2ct_data", 5, KEPT_VOLUME)
     ],
 )
 def test_disks_that_may_hold_kept_data_are_never_erased(fake_server, console, start_pre, contents):
+    """With ``keep: true``, data disks must be blank or hold the intact, tagged array."""
     add_disks(fake_server, SYSTEM_DISKS)
     add_disks(fake_server, DATA_DISKS, contents)
     start_pre(data=DATA_RAID5 | ERASE_ANYTHING, keep=True)
@@ -296,6 +326,7 @@ def test_disks_that_may_hold_kept_data_are_never_erased(fake_server, console, st
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_print_bytes_reads_all_byte_values_without_od(tmp_path, shell):
+    """Overriding ``command`` hides ``od``, which forces the shell function's fallback."""
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
     shell_code = (
         f". {data_folder('kickstart_templates')}/partials/pre/arrays.sh\n"

@@ -83,6 +83,7 @@ def test_a_control_node_needs_no_virtualization(fake_server, node_ks):
 
 
 def test_install_only_release_has_no_hardware_requirements(fake_server):
+    """b2ct installs CentOS 7 but deploys no cloud on it, so even 800 MiB is enough."""
     set_up_control1(fake_server)
     fake_server.disk("sda", 447)
     set_memory_and_cpu(fake_server, 800)
@@ -93,6 +94,7 @@ def test_install_only_release_has_no_hardware_requirements(fake_server):
 
 @pytest.mark.parametrize("relaxed_by", ["variables", "kernel arguments"])
 def test_variables_or_kernel_arguments_relax_requirements(fake_server, tmp_path, relaxed_by):
+    """node1 has 1000 MiB and no virtualization, which the default precheck would refuse."""
     files = {
         "group_vars/hypervisor.yml": "precheck_virtualization: false",
         "host_vars/node1.yml": "precheck_memory_mb: 1000",
@@ -117,6 +119,7 @@ def test_non_numeric_memory_kernel_argument_is_refused(fake_server, console, sit
 
 
 def test_unknown_server_must_meet_requirements_of_chosen_role(fake_server, console, tmp_path):
+    """Answer 1 chooses the role control, which needs the memory but no virtualization."""
     site = example_site_with(tmp_path, {"group_vars/el.yml": "precheck_memory_mb: 5000"})
     fake_server.nic("eno1", "aa:00:00:00:00:09")
     fake_server.key()
@@ -164,6 +167,7 @@ def test_uefi_can_boot_from_sectors_of_4096_bytes(fake_server, node_ks):
 def test_bios_refuses_4k_sectors_on_mirror_but_not_on_data_disk(
     fake_server, console, site_data, disk_with_4k
 ):
+    """The BIOS must be able to boot from sdb, a system mirror member, but not from sdc."""
     site_data["nodes"]["control1"] |= {
         "disk": {"raid": 1, "members": [{"serial": "sda"}, {"serial": "sdb"}]},
         "disks": {"data": {"serial": "sdc"}},

@@ -75,6 +75,7 @@ def test_yes_typed_ahead_does_not_confirm_erasing(fake_server, console, release)
 
 
 def test_refuses_to_erase_if_typed_ahead_input_cannot_be_flushed(fake_server, site_ks):
+    """%pre discards early keystrokes with Python, which fails here."""
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.disk("sda", 894, content=b"precious")

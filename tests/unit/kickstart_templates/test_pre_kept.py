@@ -13,6 +13,10 @@ pytestmark = pytest.mark.integration
 
 
 def add_disk_with_kept_volume(server):
+    """Add sda, whose volume group is tagged as having data to keep on ``images``.
+
+    The new tag is padded with a space, so that the LVM metadata keeps its length.
+    """
     kept_pv = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-keep-images" ')
     server.disk("sda", 447)
     server.partition("sda", 1, 1024)
@@ -22,6 +26,7 @@ def add_disk_with_kept_volume(server):
 @EVERY_FAMILY
 @pytest.mark.parametrize("erase", ["b2ct", "anything"])
 def test_known_server_with_kept_volume_is_not_erased(fake_server, site_data, release, erase):
+    """The LVM tag of a ``keep: true`` volume wins over every ``erase:`` setting."""
     set_up_control1(fake_server)
     fake_server.cmdline("console=ttyS0,115200n8")
     console = fake_server.console("ttyS0")
@@ -34,6 +39,7 @@ def test_known_server_with_kept_volume_is_not_erased(fake_server, site_data, rel
 
 
 def test_unknown_server_with_kept_volume_is_not_erased(fake_server, site_ks):
+    """Choosing the disk in the dialog does not override the tag of a ``keep: true`` volume."""
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.cmdline("console=ttyS0")
@@ -47,6 +53,7 @@ def test_unknown_server_with_kept_volume_is_not_erased(fake_server, site_ks):
 
 @EVERY_FAMILY
 def test_unfinished_tag_without_site_tag_does_not_allow_erasing(fake_server, site_data, release):
+    """An interrupted installation may be erased only if its LVM tags also name this site."""
     set_up_control1(fake_server)
     fake_server.cmdline("console=ttyS0,115200n8")
     console = fake_server.console("ttyS0")

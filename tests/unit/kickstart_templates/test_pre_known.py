@@ -21,6 +21,7 @@ EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
 @pytest.mark.main_path
 @EVERY_SHELL
 def test_known_node_needs_no_typing(fake_server, site_ks, shell):
+    """The whole-site kickstart recognizes control1, and sets up its SSD, bond and packages."""
     set_up_control1(fake_server)
     fake_server.disk("sda", 447, model="SAMSUNG MZ7L3", serial="S4EVNX0M1")
     fake_server.disk("sdb", 14000, rotational=True)
@@ -42,6 +43,7 @@ def test_known_node_needs_no_typing(fake_server, site_ks, shell):
 
 
 def test_nic_is_found_by_mac_whatever_its_name(fake_server, site_ks):
+    """The installer calls the NIC ens3 that is node1's eno1 in site.yml."""
     fake_server.nic("ens3", "52:54:00:20:01:11")
     for name, mac in (("ens1f0", "aa:00:00:00:00:01"), ("ens1f1", "aa:00:00:00:00:02")):
         fake_server.nic(name, mac)
@@ -71,6 +73,7 @@ def test_el6_gets_explicit_efi_partition_only_under_uefi(fake_server, efi):
 
 
 def test_missing_nic_aborts_installation(fake_server, site_ks):
+    """The MAC address identifies node1, whose NICs ens1f0 and ens1f1 are missing."""
     fake_server.nic("ens3", "52:54:00:20:01:11")
     fake_server.key()
     fake_server.disk("nvme0n1", 894)
@@ -282,6 +285,7 @@ class TestErase:
     def test_erase_b2ct_refuses_lvm_metadata_not_of_this_site(
         self, fake_server, console, site_data, replacement
     ):
+        """Each case alters one thing: site name, group name, LVM label or the tag's prefix."""
         self.add_installed_disk(fake_server, real_pv().replace(*replacement))
         fake_server.start(
             script(kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "b2ct"}), "%pre")
@@ -291,6 +295,7 @@ class TestErase:
     def test_erase_b2ct_refuses_disk_with_large_foreign_partition(
         self, fake_server, console, site_data
     ):
+        """A 5000 MiB partition was added to this site's installation, and may hold data."""
         self.add_installed_disk(fake_server)
         fake_server.partition("sda", 4, 5000)
         fake_server.start(
@@ -335,7 +340,10 @@ class TestErase:
 
     @pytest.fixture
     def applied_kickstart(self, fake_server, console, site_data):
-        """Add a disk that a kickstart has already installed, and return that kickstart."""
+        """Add a disk that a kickstart has already installed, and return that kickstart.
+
+        The volume group's tag gets this kickstart's hash in place of the sample's.
+        """
         kickstart = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": "anything"})
         fake_server.write("run/install/ks.cfg", kickstart.text)
         self.add_installed_disk(
@@ -344,6 +352,7 @@ class TestErase:
         return kickstart
 
     def test_forgotten_usb_key_does_not_reinstall(self, fake_server, console, applied_kickstart):
+        """The server boots again from the USB key that installed it, and the user says no."""
         fake_server.start(script(applied_kickstart, "%pre"))
         console.expect.expect_exact("has already installed control1 on disk sda")
         console.expect.expect_exact("Your answer: ")
@@ -392,6 +401,7 @@ class TestNodeSelection:
     def test_node_argument_overrides_hardware_after_confirmation(
         self, fake_server, console, site_ks, shell
     ):
+        """The hardware is control1's, but ``b2ct.node=control2`` and a "yes" install control2."""
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.cmdline("b2ct.node=control2 console=ttyS0")
@@ -414,6 +424,7 @@ class TestNodeSelection:
     def test_mismatching_node_argument_is_refused_without_yes(
         self, fake_server, console, site_ks, answer
     ):
+        """``answer=None`` lets the question time out."""
         set_up_control1(fake_server)
         fake_server.disk("sda", 447)
         fake_server.cmdline("b2ct.node=control2 console=ttyS0")
@@ -443,6 +454,7 @@ class TestNodeSelection:
         )
 
     def test_server_that_matches_two_nodes_is_refused(self, fake_server, console, site_ks):
+        """The serial number is control1's, and the MAC address is control2's."""
         fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
         fake_server.nic("eno1", "52:54:00:20:00:21")
         fake_server.cmdline("console=ttyS0")

@@ -68,6 +68,7 @@ def test_dual_controller_nvme_uses_native_or_dm_multipath_name(
 
 
 def test_rule_selects_only_the_nvme_disk_with_one_controller(fake_server, console, site_data):
+    """The other two disks are seen on several paths, so other servers may use them."""
     fake_server.dual_controller_nvme()
     fake_server.multipath_disk("nvme1n1", "nvme2n1", number=1)
     fake_server.disk("nvme3n1", 447)
@@ -99,6 +100,10 @@ def test_own_installation_is_recognized_on_multipath_disk(fake_server, console, 
 def test_small_partition_counts_as_boot_only_before_lvm(
     fake_server, console, site_data, small_partition, outcome
 ):
+    """Before the LVM partition, a 1 MiB partition is for booting; after it, it may be data.
+
+    dm-11 and dm-12 are partitions 1 and 2 of the multipath disk.
+    """
     volumes = [b"" if partition == small_partition else real_pv() for partition in (1, 2)]
     fake_server.multipath_disk("sda", "sdb", volumes=volumes, content=b"a partition table")
     fake_server.write(f"sys/block/dm-1{small_partition}/size", "2048\n")
@@ -168,6 +173,7 @@ def test_paths_without_multipath_device_are_accepted_only_on_el6(
 
 
 def test_dialog_lists_multipath_disk_once(fake_server, site_data, site_ks):
+    """The local disk sdc is the default; choosing the multipath disk needs an explicit yes."""
     fake_server.nic("eno1", "52:54:00:aa:bb:cc")
     fake_server.key()
     fake_server.multipath_disk("sda", "sdb", serial="Z1")

@@ -38,7 +38,10 @@ def server_and_dialog(fake_server):
 
 
 def run_to_first_question(unknown, pre_script, shell="bash"):
-    """Run %pre until its first question, kill it, and return the console output."""
+    """Run %pre until its first question, kill it, and return the console output.
+
+    ``unknown`` is the value of the ``server_and_dialog`` fixture.
+    """
     server, dialog = unknown
     process = server.start(pre_script, shell)
     dialog.expect_output("Which role should this server have?")
@@ -49,6 +52,10 @@ def run_to_first_question(unknown, pre_script, shell="bash"):
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_hardware_record_is_saved_before_first_question(server_and_dialog, site_ks, shell):
+    """A server that is not in site.yml is recorded on the USB key, for ``b2ct discover``.
+
+    ``cards`` lists the NICs, without the USB one. ``board`` is the BMC's address.
+    """
     server, dialog = server_and_dialog
     server.start(script(site_ks, "%pre"), shell)
     dialog.expect_output(
@@ -94,6 +101,7 @@ def test_record_is_saved_with_programs_of_every_el_installer(server_and_dialog, 
 
 
 def test_server_gets_next_record_number_and_keeps_it(server_and_dialog, site_ks):
+    """The USB key already has hardware record 11, and a half-written file that is ignored."""
     server, _ = server_and_dialog
     pre_script = script(site_ks, "%pre")
     folder = server.root / "volumes/sdz1/b2ct/servers"
@@ -116,6 +124,7 @@ def test_server_gets_next_record_number_and_keeps_it(server_and_dialog, site_ks)
 
 
 def test_mounted_usb_key_is_remounted_writable_for_the_record(server_and_dialog, site_ks):
+    """After saving the hardware record, %pre makes the USB key read-only."""
     server, _ = server_and_dialog
     server.write("proc/mounts", "/dev/sdz1 /run/install/repo vfat rw,relatime 0 0\n")
     run_to_first_question(server_and_dialog, script(site_ks, "%pre"))
@@ -152,6 +161,7 @@ def test_truncated_write_to_full_usb_key_keeps_old_record(server_and_dialog, sit
 
 
 def test_record_has_bmc_address_from_ipmitool(server_and_dialog, site_ks):
+    """The hardware record calls the BMC's address ``board``."""
     server, _ = server_and_dialog
     server.program("modprobe", "exit 0")
     ipmitool_output = (
@@ -179,6 +189,7 @@ def test_known_server_with_replaced_nic_is_recorded(fake_server, site_ks):
 
 
 def test_a_known_server_is_not_recorded(fake_server, site_ks):
+    """The server matches node1, so no hardware record is saved on the USB key (sdz1)."""
     fake_server.nic("eno1", "52:54:00:20:01:11")
     fake_server.nic("ens1f0", "aa:00:00:00:00:01")
     fake_server.nic("ens1f1", "aa:00:00:00:00:02")
@@ -230,6 +241,11 @@ _CHASSIS_ID_TLV = 'value(1, b"\\4RT\\0\\0\\0\\xff")'
     ],
 )
 def test_record_has_switch_and_port_from_lldp(server_and_dialog, site_ks, tlvs, switch, port):
+    """A fake switch sends an LLDP frame with these TLVs to eno1.
+
+    The system name (type 5) is preferred to the chassis ID (1), and the port description (4) to a
+    port ID (2) that is a MAC address. The last frame has no usable value.
+    """
     server, _ = server_and_dialog
     server.write("sys/class/net/eno1/ifindex", "7\n")
     server.write("switch.py", _FAKE_LLDP_SWITCH.format(values=tlvs))

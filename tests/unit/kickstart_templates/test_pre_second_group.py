@@ -29,11 +29,13 @@ LVM_READERS = {EL: "pre/anaconda.sh", DEBIAN: "debian/installer.sh"}
 
 @pytest.fixture
 def start_install(fake_server, site_data):
+    """Return a callable that starts control1's disk selection in a release's installer."""
     return DiskSelection(fake_server, site_data)
 
 
 @pytest.fixture
 def console(fake_server):
+    """Give the fake server control1's hardware, and return its serial console."""
     fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
     fake_server.nic("eno1", "52:54:00:20:00:11")
     fake_server.nic("eno2", "52:54:00:20:00:12")
@@ -47,6 +49,7 @@ def console(fake_server):
 def test_b2ct_volume_group_on_another_disk_blocks_installation(
     fake_server, console, start_install, release, shell
 ):
+    """The file ``given`` would hold the partitioning answers for Debian's installer."""
     fake_server.disk("sda", 447, content=b"to be erased")
     fake_server.disk_of_other_server()
     start_install(release, shell=shell)
@@ -88,6 +91,10 @@ def add_old_system(server, sdb_content):
 def test_volume_group_spanning_another_disk_is_not_erased(
     fake_server, console, start_install, release
 ):
+    """Erasing sda would destroy a volume group that also has data on sdb.
+
+    The file ``given`` would hold the partitioning answers for Debian's installer.
+    """
     add_old_system(fake_server, RHEL_PV)
     start_install(release)
     assert_script_stops(fake_server, console, "No disk has been changed.",
@@ -104,6 +111,7 @@ def test_volume_group_on_raid_spanning_another_disk_is_refused(fake_server, cons
 
 
 def test_other_half_of_mirror_does_not_count_as_spanning(fake_server, console, start_install):
+    """sdb has a full copy of the old volume group, so erasing sda does not destroy it."""
     first, second = raid_members("old", 1, physical_volume("rhel"))
     fake_server.disk("sda", 447, content=first)
     fake_server.disk("sdb", 200, content=second)
@@ -112,6 +120,7 @@ def test_other_half_of_mirror_does_not_count_as_spanning(fake_server, console, s
 
 
 def test_group_with_same_name_but_other_uuid_is_not_spanning(fake_server, console, start_install):
+    """``xDbebr-`` starts the UUID of the sample volume group; sdb's group gets another."""
     add_old_system(fake_server, RHEL_PV.replace(b"xDbebr-", b"other0-"))
     start_install(EL)
     assert start_install.chosen_disk(EL) == "sda"
@@ -131,6 +140,7 @@ def test_dialog_refuses_disk_whose_group_spans_another_disk(fake_server, site_ks
 
 
 def test_second_path_to_install_disk_is_not_a_conflict(fake_server, console, start_install):
+    """sdb has the same WWID as sda, so its volume group b2ct is not a second one."""
     same_wwid = {"attributes": {"device/wwid": "naa.5000c500a1b2c3d4"}}
     fake_server.disk_of_other_server("sda", by_id="wwn-0x5000c500a1b2c3d4", **same_wwid)
     fake_server.disk_of_other_server("sdb", **same_wwid)
@@ -165,6 +175,7 @@ def two_b2ct_disks(tmp_path, monkeypatch):
     devices = []
 
     def restrict_lvm_to(*visible_devices):
+        """Write an lvm.conf that hides all other devices, including this host's own disks."""
         accepted = "".join(f'"a|^{device}$|", ' for device in visible_devices)
         (lvm_dir / "lvm.conf").write_text(
             f'devices {{ global_filter = [ {accepted}"r|.*|" ] use_devicesfile = 0 }}\n'

@@ -34,6 +34,7 @@ EXPANDER_BUS = "pci0/host3/port-3:0/expander-3:0/port-3:0:1/end_device-3:0:1/tar
 
 @pytest.fixture
 def start_install(fake_server, site_data):
+    """Return a callable that starts control1's disk selection in a release's installer."""
     return DiskSelection(fake_server, site_data)
 
 
@@ -92,7 +93,11 @@ def add_shared_disks(server):
 def test_without_internal_disk_no_shared_disk_is_selected(
     fake_server, console, start_install, release, shell
 ):
-    """Even a rule with ``erase: anything`` must not select a disk that others may use."""
+    """Even a rule with ``erase: anything`` must not select a disk that others may use.
+
+    The refusal lists each disk as ``name: description - reason``. The file ``given`` would hold the
+    partitioning answers for Debian's installer.
+    """
     reasons = add_shared_disks(fake_server)
     start_install(release, shell=shell)
     assert_script_stops(
@@ -139,6 +144,7 @@ def test_disk_behind_sas_expander_is_used_if_named_by_id_or_serial(
 def test_by_path_does_not_select_disk_behind_sas_expander(
     fake_server, console, start_install, release
 ):
+    """Other servers may use such a disk, so only ``by_id`` or ``serial`` selects it."""
     fake_server.disk(
         "sda", 900, bus=EXPANDER_BUS, serial="Z1", by_path="pci-0000:03:00.0-sas-phy0-lun-0"
     )
@@ -170,6 +176,7 @@ class TestUnknownServer:
         return InstallerDialog(fake_server.console("ttyS0"))
 
     def site_installer(self, raw, release):
+        """Render the whole-site installer from the site data ``raw``, with shared disks added."""
         return render_site(site_with_shared_disks(raw, release), RELEASES[release], NoHashes())
 
     @EVERY_SHELL_SLOW_TIMEOUTS
@@ -219,6 +226,7 @@ class TestUnknownServer:
         assert fake_server.written("storage.ks").startswith("ignoredisk --only-use=sdb\n")
 
     def test_shared_disk_is_used_only_after_explicit_yes(self, fake_server, dialog, site_data):
+        """Although the disk is blank, a bare Enter restarts the dialog."""
         site_data["install"]["ask"] = ["disk"]
         fake_server.disk("sda", 900, bus=EXPANDER_BUS)
         fake_server.start(script(self.site_installer(site_data, EL), "%pre"))

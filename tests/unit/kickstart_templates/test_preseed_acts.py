@@ -73,7 +73,10 @@ def test_known_server_gets_network_early_and_disk_in_later_step(fake_server, pre
 
 @BUSYBOX
 def test_disk_step_talks_to_debconf_on_its_original_descriptors(fake_server, preseed, shell):
-    """Despite the dialog's redirections, debconf answers on fd 0 and is asked on fd 3."""
+    """debconf is asked on fd 3 and answers on fd 0, whatever the dialog redirects.
+
+    The files ``questions`` and ``answers`` stand for debconf's two pipes.
+    """
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
@@ -102,6 +105,7 @@ def test_uefi_server_gets_an_efi_partition(fake_server, preseed):
 
 @BUSYBOX
 def test_early_step_sets_up_bond_through_sysfs(fake_server, preseed, shell):
+    """The server is control1. The fake ``slaves`` is a plain file that keeps the last write."""
     fake_server.dmi("HPE", "DL380", "CZ3001AAAA")
     fake_server.nic("eno1", "52:54:00:20:00:11")
     fake_server.nic("eno2", "52:54:00:20:00:12")
@@ -132,6 +136,7 @@ def test_early_step_creates_vlan_for_tagged_service_network(fake_server):
 
 
 def test_dhcp_client_does_not_inherit_installers_pipes(fake_server):
+    """The fake udhcpc lists its open file descriptors in the file ``held``."""
     set_up_node1(fake_server)
     rendered = render_preseed(nodes__node1__addresses={"service": "dhcp"})
     installer = FakeDebianInstaller(fake_server, rendered, "dash")
@@ -187,6 +192,7 @@ def test_disk_with_data_is_refused_and_left_unchanged(fake_server, preseed, shel
 
 @EVERY_SHELL
 def test_erase_anything_wipes_both_ends_of_disk_and_partitions(fake_server, erasing_preseed, shell):
+    """The first and last 4 MiB are zeroed; the other disk, sda, must stay unchanged."""
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, erasing_preseed, shell)
     installer.run_step("early")
@@ -212,6 +218,10 @@ def test_erase_anything_wipes_both_ends_of_disk_and_partitions(fake_server, eras
 
 
 def test_unknown_server_is_asked_for_network_early_and_disk_later(fake_server, preseed):
+    """The early step asks for role, name, NIC and address; the disk step asks for the disk.
+
+    The chosen disk has data, so "no" repeats the question, and only "yes" erases it.
+    """
     fake_server.nic("ens9", "aa:bb:cc:dd:ee:ff")
     fake_server.key()
     console = fake_server.console("ttyS0")
@@ -265,6 +275,10 @@ def test_unknown_server_is_asked_for_network_early_and_disk_later(fake_server, p
 
 @BUSYBOX
 def test_late_step_installs_files_tags_and_accounts(fake_server, preseed, shell):
+    """The tags are the volume group's, and ``inside`` is the script that ran in the chroot.
+
+    The repository ``own`` stays disabled, because its signing key could not be downloaded.
+    """
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, shell)
     installer.run_step("early")
@@ -325,6 +339,7 @@ def test_base_step_copies_only_site_ca_certificates_to_target(fake_server, prese
 
 @pytest.mark.parametrize("armoured", [True, False])
 def test_repository_key_is_saved_as_asc_or_gpg_by_its_format(fake_server, preseed, armoured):
+    """The fake wget writes an ASCII-armoured or a binary signing key to its ``-O`` file."""
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     installer.run_step("early")
@@ -343,6 +358,7 @@ def test_repository_key_is_saved_as_asc_or_gpg_by_its_format(fake_server, presee
 
 @pytest.mark.parametrize("clean", [True, False])
 def test_last_step_records_whether_scrub_check_passed(fake_server, preseed, clean):
+    """The fake ``chroot`` stands for check-scrub, which looks for leftover preseed copies."""
     set_up_node1(fake_server)
     installer = FakeDebianInstaller(fake_server, preseed, "busybox")
     installer.run_step("early")

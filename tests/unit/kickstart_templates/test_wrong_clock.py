@@ -35,7 +35,10 @@ WGET_ERRORS = ("  Issued certificate not yet valid.", "The certificate has not y
 
 @pytest.fixture(params=[400, -400], ids=["clock behind", "clock ahead"])
 def mirror_url(request, tmp_path) -> Iterator[str]:
-    """Yield the URL of a mirror whose certificate (ca.pem) is expired or not yet valid."""
+    """Yield the URL of a mirror whose certificate (ca.pem) is expired or not yet valid.
+
+    It is valid for 90 days, starting 400 days from now or 400 days ago.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name.from_rfc4514_string("CN=localhost")
     valid_from = datetime.now(UTC) + timedelta(days=request.param)
@@ -53,6 +56,7 @@ def mirror_url(request, tmp_path) -> Iterator[str]:
 
 
 def test_anaconda_error_report_blames_the_clock(fake_server, consoles, mirror_url, tmp_path):  # noqa: F811 - a fixture
+    """curl trusts the mirror's certificate, so only its dates can make it invalid."""
     fake_server.start(script(KICKSTART, "%pre").replace(MIRROR, mirror_url))
     assert fake_server.finish() == 0, fake_server.log()
     (fake_server.root / "bin/curl").symlink_to(shutil.which("curl"))
@@ -64,6 +68,7 @@ def test_anaconda_error_report_blames_the_clock(fake_server, consoles, mirror_ur
 
 @pytest.mark.parametrize("error", WGET_ERRORS)
 def test_debian_warns_of_clock_early_and_stops_before_erasing(fake_server, error):
+    """The fake wget reports that the mirror's certificate is not valid yet."""
     set_up_node1(fake_server)
     fake_server.disk("nvme0n1", 894)
     fake_server.cmdline("console=ttyS0")

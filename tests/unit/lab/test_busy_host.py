@@ -48,6 +48,7 @@ def test_ssh_timeout_is_extended_only_while_host_is_busy(
     known_hosts = lab.folder / "known_hosts"
 
     def boot(vm: SlowBootingVm) -> None:
+        """Wait for the guest's sshd, with ``vm`` as its process, its ssh and the clock."""
         known_hosts.write_text(f"{guest.name} ssh-ed25519 AAAA\n" if key_is_known else "")
         clock = SimpleNamespace(monotonic=lambda: vm.now, sleep=lambda _: None)
         with monkeypatch.context() as patch:
@@ -67,7 +68,10 @@ def test_ssh_timeout_is_extended_only_while_host_is_busy(
 
 
 def test_waited_s_reports_cpu_wait_of_process_in_seconds() -> None:
-    """Two busy loops are pinned to the same CPU, so each has to wait for the other."""
+    """Two busy loops are pinned to the same CPU, so each has to wait for the other.
+
+    A process that has ended reports 0.
+    """
     cpu = min(os.sched_getaffinity(0))
     busy_loop = f"import os; os.sched_setaffinity(0, [{cpu}])\nwhile True: pass"
     children = [subprocess.Popen([sys.executable, "-c", busy_loop]) for _ in range(2)]

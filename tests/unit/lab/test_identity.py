@@ -14,6 +14,10 @@ SITES = Path(__file__).resolve().parents[2] / "lab/sites"
 
 
 def test_identity_has_network_files_secrets_volumes_and_ssh_keys() -> None:
+    """The identity is what the lab sends to a new guest to make it a particular node.
+
+    ``@{`` would be a placeholder that was not filled in.
+    """
     site = load_site(SITES / "ha2")
     guest = plan_lab(site, Settings.model_validate({})).guests[0]
     host_key = new_key("control1")

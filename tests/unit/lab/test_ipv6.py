@@ -81,7 +81,10 @@ def translated_network(gateway: str) -> Iterator[None]:
 
 
 def exchange_tcp_and_udp(gateway: str) -> None:
-    """Check that TCP from the host and UDP from the server pass the translator both ways."""
+    """Check that TCP from the host and UDP from the server pass the translator both ways.
+
+    On the host's IPv4 side, the IPv6-only server is 10.0.2.4 and the gateway is 10.0.2.2.
+    """
     data = os.urandom(30001)
     with translated_network(gateway), ExitStack() as stack:
         # As with ssh, the host connects before the server has sent anything to the gateway.
@@ -111,15 +114,21 @@ def exchange_tcp_and_udp(gateway: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("gateway", ["2001:db8:20::1", "fe80::1"])
 def test_real_tcp_and_udp_pass_through_ipv6_translator(gateway: str) -> None:
+    """The exchange runs in a thread of its own, because it enters a new network namespace."""
     with ThreadPoolExecutor(1) as pool:
         pool.submit(exchange_tcp_and_udp, gateway).result()
 
 
 def test_only_traffic_for_the_gateway_leaves_the_lab() -> None:
-    """Frames to a peer are dropped; DNS is translated to IPv4; other targets stay IPv6."""
+    """Frames to a peer are dropped; DNS is translated to IPv4; other targets stay IPv6.
+
+    52:56:00:00:00:64 is the gateway's MAC address. Bytes 12:14 of a frame are its EtherType, and
+    30:34 its IPv4 destination, here QEMU's name server.
+    """
     translator = Translator(["2001:db8:20::1", NAME_SERVER, SERVER])
 
     def sent(target_mac: str, target: str) -> list[bytes]:
+        """Return the frames forwarded for an empty UDP packet from the server to ``target``."""
         addresses = b"".join(
             socket.inet_pton(socket.AF_INET6, address) for address in (SERVER, target)
         )
@@ -137,6 +146,10 @@ def test_only_traffic_for_the_gateway_leaves_the_lab() -> None:
 
 
 def test_ipv6_only_gateway_forwards_ssh_to_translated_addresses(tmp_path: Path) -> None:
+    """QEMU's port forwards use the IPv4 addresses that stand for the nodes' IPv6 ones.
+
+    ``gateway_addresses`` are the subnet, the gateway and the name server.
+    """
     site = Site.model_validate(without_ipv4())
     addresses = servers._ssh_addresses(site, [site.resolved["control1"], site.resolved["control2"]])
     gateway_addresses = servers._gateway_addresses(site, addresses)
@@ -167,6 +180,7 @@ def test_rehearsal_refuses_nodes_on_different_service_networks(tmp_path: Path) -
 
 
 def test_lab_site_drops_infiniband_and_routes_via_main_gateway(tmp_path: Path) -> None:
+    """In a lab, InfiniBand becomes Ethernet, and static routes use the default gateway."""
     site = load_with(tmp_path, INFINIBAND | {ROUTES_PATH: [route("10.0.0.0/8")]})
     site_file = tmp_path / "site.yml"
     in_lab = check_text(lab_site(read_site(site_file), site.nodes, rehearsal=True).text, site_file)

@@ -85,6 +85,7 @@ def test_up_is_refused_without_enough_free_memory(monkeypatch: pytest.MonkeyPatc
 
 
 def test_image_recipe_hash_is_stable() -> None:
+    """The hash identifies what the lab's VM image is built from, such as its package list."""
     assert image.recipe_hash() == image.recipe_hash()
     assert "pacemaker" in image.packages()
 
@@ -103,6 +104,7 @@ def test_added_package_changes_image_recipe_hash(
 
 
 def test_packed_root_file_system_keeps_owners_from_tar_archive(tmp_path: Path) -> None:
+    """The arbitrary UID 7 and GID 8 must reach root.raw, where debugfs reads them."""
     tree = tmp_path / "tree"
     image_dir = tmp_path / "image"
     (tree / "boot").mkdir(parents=True)

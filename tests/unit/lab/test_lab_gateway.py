@@ -44,7 +44,10 @@ def tcp_syn_frame(mac: bytes, port: int) -> bytes:
 
 @pytest.fixture
 def server_nics() -> Iterator[list[socket.socket]]:
-    """Start a gateway, and yield the sockets that stand for the NICs of two servers on it."""
+    """Start a gateway, and yield the sockets that stand for the NICs of two servers on it.
+
+    A ``Cable`` is a pair of Unix sockets. "inner" and "outer" are for the gateway's own use.
+    """
     with tempfile.TemporaryDirectory(prefix="b2ct-") as temporary:
         names = ("one", "two", "inner", "outer")
         cables = [Cable(Path(temporary, name), Path(temporary, f"{name}-end")) for name in names]
@@ -66,7 +69,11 @@ def server_nics() -> Iterator[list[socket.socket]]:
 
 
 def test_only_connections_to_gateway_mac_reach_the_host(server_nics: list[socket.socket]) -> None:
-    """A SYN to the other server's MAC is only forwarded; one to the gateway's is answered."""
+    """A SYN to the other server's MAC is only forwarded; one to the gateway's is answered.
+
+    Bytes 12:14 of a frame are its EtherType: 0806 is ARP, 0800 is IPv4. The repeated ARP requests
+    give the gateway time to send a wrong answer to the first SYN.
+    """
     first_nic, second_nic = server_nics
     arp_request = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1) + MACS[0] + SERVER + bytes(6) + GATEWAY
     replies: list[bytes] = []

@@ -37,6 +37,7 @@ def guest_resources(**overrides: object) -> GuestResources:
 
 
 def test_each_network_becomes_a_segment_and_a_nic_per_guest() -> None:
+    """A segment is a virtual LAN between the lab's VMs; a NIC refers to it by index."""
     lab_plan = plan_lab(load_site(SITES / "san3"), read_settings(SITES / "san3/site.yml"))
     assert [guest.name for guest in lab_plan.guests] == ["node1", "node2", "node3"]
     assert lab_plan.segments == (("service",), ("private",))
@@ -50,6 +51,7 @@ def test_each_network_becomes_a_segment_and_a_nic_per_guest() -> None:
 
 
 def test_sbd_site_gets_shared_disk_and_watchdog_on_listed_node() -> None:
+    """lab.yml lists only node1 under ``watchdogs``; i6300esb is QEMU's watchdog device."""
     lab_plan = plan_lab(load_site(SITES / "sbd2"), read_settings(SITES / "sbd2/site.yml"))
     assert [(disk.wwn, disk.paths) for disk in lab_plan.disks] == [("0x50000b2c70000001", 1)]
     command_lines = {
@@ -65,6 +67,7 @@ def test_sbd_site_gets_shared_disk_and_watchdog_on_listed_node() -> None:
 
 
 def test_networks_that_share_a_bond_share_a_segment() -> None:
+    """A segment is a virtual LAN of the lab. The guests keep the NICs and volumes of site.yml."""
     site = load_site(EXAMPLE)
     (guest,) = plan_lab(site, lab_settings(nodes=["cache1"])).guests
     assert [(nic.name, nic.mac) for nic in guest.nics] == [("eno1", "52:54:00:20:02:11")]
@@ -116,6 +119,7 @@ def test_missing_lab_yml_gives_default_settings(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("accel", ["tcg", "kvm"])
 def test_only_an_emulated_cpu_lacks_cmpxchg16b(accel: str) -> None:
+    """QEMU 7.2 can corrupt the flags in this instruction, which crashes Debian 13's kernel."""
     guest = plan_lab(load_site(SITES / "ha2"), lab_settings()).guests[0]
     command_line = guest_argv(guest, guest_resources(accel=accel))
     features = command_line[command_line.index("-cpu") + 1].split(",")

@@ -77,6 +77,11 @@ def site(tmp_path: Path) -> Site:
 
 
 def test_rehearsed_site_uses_macs_and_disks_of_the_vms(site: Site) -> None:
+    """A rehearsal installs the site on VMs, so its copy of the site must match them.
+
+    cache1 gets its VM's MAC address and disk serial. cache2 keeps the MAC address and disk rule of
+    site.yml. The original site is not changed.
+    """
     guests = plan_lab(site, Settings.model_validate({}), DEBIAN_RELEASE_IDS).guests
     rehearsed = as_rehearsed(site, guests, "ssh-ed25519 AAAA lab")
     cache1, cache2 = rehearsed.resolved.values()
@@ -123,6 +128,7 @@ def rehearsal(tmp_path: Path) -> Iterator[Lab]:
     lab = create_fake_lab(tmp_path / "lab")
 
     def print_to_console(name: str, text: str) -> tuple[str, ...]:
+        """Return a fake QEMU command that logs ``text``, then runs the appended arguments."""
         console = lab.running.guest(name).folder / "console.log"
         return ("sh", "-c", f"printf '%b' '{text}' >>{console}; exec \"$@\"", "sh")
 
@@ -162,6 +168,7 @@ def test_installer_refusal_leaves_only_that_server_uninstalled(rehearsal: Lab) -
 
 
 def test_ctrl_c_powers_off_unfinished_servers(rehearsal: Lab) -> None:
+    """node1 is installed and node2's installer hangs; the progress callback plays Ctrl-C."""
     node1, node2 = rehearsal.running.guests
     (node1.folder / INSTALLED_MARKER).touch()
     hanging_server = dataclasses.replace(node2, argv=("sh", "-c", "exec sleep 1000", "sh"))
@@ -204,6 +211,11 @@ def test_a_site_without_debian_is_refused(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 def test_vm_gets_every_disk_that_its_installer_expects(tmp_path: Path) -> None:
+    """The VM gets two system disks, three for RAID 5, and one more.
+
+    ``rows`` is the installer's table of disks: column 1 is the RAID level, column 3 the size needed
+    in MiB, and the last one the serial number.
+    """
     several_disks = """\
     disk: {raid: 1, rule: {type: ssd}, count: 2}
     disks: {data: {raid: 5, rule: {type: hdd}, count: 3}, work: {by_path: a, size: 9GiB}}

@@ -43,7 +43,10 @@ def edited_lab_site(name: str, folder: Path, old: str, new: str) -> Path:
 def inventory_hosts(
     site_dir: Path, names: tuple[str, ...], *, rehearsal: bool
 ) -> dict[str, Target]:
-    """Return the hosts of a lab's inventory, as Ansible reads them."""
+    """Return the hosts of a lab's inventory, as Ansible reads them.
+
+    The lab is only described, not started. A description with a gateway command is a rehearsal.
+    """
     lab_dir = site_dir.parent
     guests = tuple(RunningGuest(name, (), lab_dir, lab_dir, 4022, 1) for name in names)
     running = LabDescription(
@@ -95,6 +98,7 @@ def test_lab_fence_agent_replaces_ipmi_but_keeps_sbd(tmp_path: Path) -> None:
 
 
 def test_rehearsed_site_has_macs_of_all_virtual_nics(example_dir: Path) -> None:
+    """This includes NICs such as ens1f0, for which site.yml gives no MAC address."""
     loaded = read_site(example_dir)
     (guest,) = plan_lab(
         loaded.site, Settings.model_validate({"nodes": ["node3"]}), DEBIAN_RELEASE_IDS
@@ -133,6 +137,7 @@ def test_partial_rehearsal_drops_sections_that_need_other_nodes(
     "portal", ["192.0.2.9", "192.0.2.9:3260", "san.example.org", "[2001:db8::1]"]
 )
 def test_an_iscsi_portal_behind_the_gateway_is_refused(tmp_path: Path, portal: str) -> None:
+    """A portal outside the lab's networks could be the site's real storage array."""
     loaded = read_site(edited_lab_site("iscsi2", tmp_path, "[10.77.0.11, ", f'["{portal}", '))
     with pytest.raises(B2ctError, match="could write to the real disks"):
         lab_site(loaded, loaded.site.nodes, rehearsal=True)
@@ -179,6 +184,7 @@ def add_datastore(example: Path, datastore_yaml: str) -> Path:
 def test_real_datastore_servers_are_removed_from_lab_site(
     example_dir, datastore_yaml: str, rehearsal: bool
 ) -> None:
+    """The datastore stays, and is reported as ``cut_off`` from its servers, not ``left_out``."""
     loaded = read_site(add_datastore(example_dir, datastore_yaml))
     lab_copy = lab_site(loaded, loaded.site.nodes, rehearsal=rehearsal)
     assert "real.org" not in lab_copy.text
@@ -192,6 +198,7 @@ def test_real_datastore_servers_are_removed_from_lab_site(
 def test_real_backup_repository_is_removed_from_lab_site(
     example_dir: Path, rehearsal: bool
 ) -> None:
+    """``cut_off`` lists the settings that were changed because they named outside servers."""
     file = read_site(example_dir).path
     file.write_text(file.read_text() + "backup: {repository: 'sftp:filer.real.org:/restic'}\n")
     loaded = read_site(file)
@@ -201,6 +208,7 @@ def test_real_backup_repository_is_removed_from_lab_site(
 
 
 def test_default_s3_endpoint_is_replaced_by_invalid_name(example_dir: Path) -> None:
+    """Without an endpoint, the lab's datastore would reach the real default S3 service."""
     datastore_yaml = "ds_mad: restic, attributes: {RESTIC_BACKEND: S3, RESTIC_S3_BUCKET: b}"
     loaded = read_site(add_datastore(example_dir, datastore_yaml))
     site = check_text(lab_site(loaded, loaded.site.nodes, rehearsal=True).text, example_dir)
@@ -208,6 +216,7 @@ def test_default_s3_endpoint_is_replaced_by_invalid_name(example_dir: Path) -> N
 
 
 def test_datastore_keeps_only_servers_that_are_in_the_lab(example_dir: Path) -> None:
+    """node2 is not in the lab; 10.20.0.9 is on one of the lab's own networks, so it stays."""
     loaded = read_site(
         add_datastore(
             example_dir,

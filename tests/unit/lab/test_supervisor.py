@@ -41,6 +41,7 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
 def run_fence_agent(
     lab: Lab, action: str, **extra_options: str
 ) -> subprocess.CompletedProcess[str]:
+    """Run the lab's fence agent as Pacemaker does, with its options on stdin."""
     options = {
         "ip": "127.0.0.1", "ipport": str(lab.running.power_port), "password": "the-token",
         "action": action, **extra_options,
@@ -126,6 +127,7 @@ def lab_with_fake_qemu(folder: Path, qmp_log: Path, **overrides: int) -> Iterato
 
 @pytest.mark.slow
 def test_vm_stays_paused_for_simulated_firmware_self_test(tmp_path: Path) -> None:
+    """QEMU starts paused (``-S``), and gets the QMP command ``cont`` after ``self_test_s``."""
     qmp_log = tmp_path / "heard"
     with lab_with_fake_qemu(tmp_path / "lab", qmp_log, self_test_s=1) as lab:
         assert lab.power("node1", "on") == "on"
@@ -142,6 +144,7 @@ def test_vm_stays_paused_for_simulated_firmware_self_test(tmp_path: Path) -> Non
 
 
 def test_pulled_cable_stays_unplugged_after_reboot(tmp_path: Path) -> None:
+    """The new QEMU must be told to take down lan1, but not lan0, which was plugged in again."""
     qmp_log = tmp_path / "heard"
     with lab_with_fake_qemu(tmp_path / "lab", qmp_log) as lab:
         lab.power("node1", "on")
@@ -155,6 +158,7 @@ def test_pulled_cable_stays_unplugged_after_reboot(tmp_path: Path) -> None:
 
 
 def test_fence_agent_supports_power_status_monitor_and_list(lab: Lab) -> None:
+    """Status 2 means "off". The node may be named by ``plug``, ``port`` or ``nodename``."""
     assert run_fence_agent(lab, "status", plug="node1").returncode == 2
     assert run_fence_agent(lab, "on", plug="node1").returncode == 0
     status = run_fence_agent(lab, "status", port="node1")
@@ -207,6 +211,7 @@ def test_fence_agent_prints_its_metadata() -> None:
 
 
 def test_power_port_rejects_request_to_end_the_lab(lab: Lab) -> None:
+    """The guests' fence agents use this port, so its token must not be able to end the lab."""
     import socket
 
     with socket.create_connection(("127.0.0.1", lab.running.power_port), timeout=10) as connection:
@@ -264,6 +269,7 @@ def test_power_port_in_use_is_reported_with_hint(tmp_path: Path) -> None:
 
 
 def test_process_lookup_finds_live_pid_but_not_missing_pid() -> None:
+    """No PID on Linux is larger than 2**22."""
     this_process = process(os.getpid())
     assert this_process is not None
     assert this_process.alive

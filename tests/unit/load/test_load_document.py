@@ -53,6 +53,7 @@ def test_line_of_path_falls_back_to_its_nearest_parent() -> None:
 
 
 def test_merged_key_has_line_and_raw_text_of_its_anchor() -> None:
+    """YAML 1.1 reads 010 as octal 8; ``raw`` keeps the text as it was typed."""
     document = parse("base: &b\n  x: 010\nnode:\n  <<: *b\n  y: 2\n", "f")
     assert document.data["node"] == {"x": 8, "y": 2}
     assert document.line(("node", "x")) == 2

@@ -109,6 +109,7 @@ def test_added_string_is_quoted_so_that_it_round_trips(value: str) -> None:
 
 
 def test_replace_value_changes_only_an_existing_scalar() -> None:
+    """For a missing key or a mapping, ``replace_value`` returns None."""
     text = 's:\n  macs: {eno1: "52:54:00:00:00:01", eno2: x}  # two\n  at: &at {y: 1}\nt: *at\n'
     after = replace_value(text, ("s", "macs", "eno1"), "52:54:00:00:00:02")
     assert after == text.replace("00:01", "00:02")

@@ -367,6 +367,7 @@ def test_tabs_in_ssh_key_are_normalized_to_spaces(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_each_error_is_reported_once_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits the base site; ``#!`` in its new text marks the line to be reported."""
     text, line = alter_site_text(case.old, case.new)
     expected = f"{line}: {case.message}"
     messages = problems_of(tmp_path, text)

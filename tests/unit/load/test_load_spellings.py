@@ -33,7 +33,10 @@ from tests.support.sites.typed_values import (
 def walk_fields(
     annotation: Any, visited_models: set[type[BaseModel]]
 ) -> Iterator[tuple[str, FieldInfo]]:
-    """Yield the name and field of every setting below a type, visiting each model once."""
+    """Yield the name and field of every setting below a type, visiting each model once.
+
+    A tuple's entry type is its first type argument, and a dict's is its second.
+    """
     for alternative in shape.alternatives(annotation):
         if get_origin(alternative) in (dict, tuple):
             yield from walk_fields(
@@ -70,7 +73,11 @@ IMPLIES_UNIT_RE = re.compile(
 
 
 def spellings(name: str, field: FieldInfo) -> Iterator[tuple[str, Any]]:
-    """Yield pairs of a spelling that users may type for a setting and its canonical value."""
+    """Yield pairs of a spelling that users may type for a setting and its canonical value.
+
+    They cover the case of choices, lists without brackets, quoted numbers, numbers with units, and
+    short forms of paths, times and months. The field's type decides which apply.
+    """
     annotation = field.rebuild_annotation()
     entry_type = shape.list_entry_type(annotation)
     for choice in shape.choices(entry_type or annotation):
@@ -103,6 +110,7 @@ def spellings(name: str, field: FieldInfo) -> Iterator[tuple[str, Any]]:
 
 
 def test_every_setting_accepts_alternative_spellings_of_its_type() -> None:
+    """Each setting's spellings are parsed with a small model that has only that setting's type."""
     checked_count = 0
     for name, field in ALL_FIELDS:
         cases = list(spellings(name, field))
@@ -278,6 +286,7 @@ def test_error_in_list_entry_written_without_dash_has_its_line(tmp_path: Path) -
 
 
 def test_nfs_url_loads_as_server_nfs_and_fails_the_check(tmp_path: Path) -> None:
+    """An ``nfs://`` URL parses as host:path with the host "nfs"; ``b2ct check`` gives the fix."""
     text = BASE + "nfs: {sw: {source: 'nfs://filer.example.org/export/sw', mount: /srv/sw}}"
     (problem,) = check_report(tmp_path, text)["problems"]
     assert "; write filer.example.org:/export/sw, or" in problem
@@ -331,6 +340,7 @@ def test_suspicious_value_gets_exactly_one_note(tmp_path: Path, text: str, fragm
 
 
 def test_size_suffix_g_means_gib(tmp_path: Path) -> None:
+    """For a volume's size, the suffix G does not even get a note from ``b2ct check``."""
     assert (
         parsed_value(base_with("min_size: 900GB", "min_size: 800G"), f"{RULE}.min_size")
         == 800 << 30
@@ -339,4 +349,5 @@ def test_size_suffix_g_means_gib(tmp_path: Path) -> None:
 
 
 def test_a_proxy_alone_gets_no_note(tmp_path: Path) -> None:
+    """``site.proxy`` gets a note only together with CVMFS clients, which do not use it."""
     assert notes_beyond_base(tmp_path, PROXY_SITE) == []

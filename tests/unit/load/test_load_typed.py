@@ -121,6 +121,7 @@ def test_value_is_read_by_type_of_its_setting(text: str, path: str, expected: An
 
 
 def test_json_schema_for_editors_accepts_the_same_spellings() -> None:
+    """Two cases are left out, which YAML reads as a date or a number instead of a string."""
     from ruamel.yaml import YAML
 
     validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
@@ -152,7 +153,10 @@ def test_json_schema_for_editors_accepts_the_same_spellings() -> None:
 def test_attributes_stay_text_unless_clearly_number_or_boolean(
     key: str, spelling: str, expected: Any
 ) -> None:
-    """The value is read the same way at the top level, in a vector, and in a list of vectors."""
+    """An OpenNebula attribute is read the same at top level, in a vector and in a list.
+
+    The values are compared by ``repr``, because ``True == 1``.
+    """
     text = site_with_attributes(
         f"{key}: {spelling}, V: {{{key}: {spelling}}}, L: [{{{key}: {spelling}}}]"
     )
@@ -161,6 +165,7 @@ def test_attributes_stay_text_unless_clearly_number_or_boolean(
 
 
 def test_oned_settings_keep_their_text_and_true_is_flagged(tmp_path: Path) -> None:
+    """``true`` would reach oned.conf as 1, which oned reads as NO, so ``b2ct check`` objects."""
     text = base_with_opennebula(
         "settings: {DEFAULT_UMASK: 077, MAC_PREFIX: 12:00, VM_SUBMIT_ON_HOLD: yes, MAX_CONN: 1_000,"
         " LOG: {USE_VMS_LOCATION: true}}"
@@ -269,6 +274,7 @@ def test_mistyped_value_gets_one_message_with_its_cause(text: str, message: str)
 def test_unknown_setting_is_never_matched_to_unrelated_one(
     next_line: str, unknown_setting: str, hint: str
 ) -> None:
+    """The setting is inserted above ``next_line``; only a real near miss gets "did you mean"."""
     indent = next_line.removesuffix(next_line.lstrip())
     (problem,) = problems_in(
         base_with(f"\n{next_line}", f"\n{indent}{unknown_setting}: x\n{next_line}")
@@ -310,6 +316,7 @@ def test_check_command_also_validates_lab_yml(
 
 
 def test_bad_lab_yml_is_ignored_when_checking_a_draft_file(tmp_path: Path) -> None:
+    """A site file that is not named site.yml may be a draft, which lab.yml need not match."""
     assert check_report(tmp_path, lab_text="memroy: 1")["problems"]
     draft = (tmp_path / "site.yml").rename(tmp_path / "draft.yml")
     assert CliRunner().invoke(main, ["check", str(draft)]).exit_code == 0
@@ -350,6 +357,8 @@ def test_new_command_reads_ssh_key_files_saved_on_windows(
 
 
 def test_ssh_keygen_agrees_on_key_with_options_and_putty_key(tmp_path: Path) -> None:
+    """ssh-keygen finds the same key in both samples: ``-l`` fingerprints, ``-i`` converts."""
+
     def keygen(option: str, text: str) -> str:
         (tmp_path / "key").write_text(text)
         argv = ["ssh-keygen", option, "-f", str(tmp_path / "key")]

@@ -296,6 +296,7 @@ DB_PASSWORD_LINE = "vault_opennebula_db_password: correct-horse\n"
     ],
 )  # fmt: skip
 def test_password_required_by_a_role_is_validated(text: str, message: str, site_dir: Path) -> None:
+    """An empty ``message`` means that the password is accepted."""
     problems = _vault_problems(site_dir, text)
     assert message in problems
     assert bool(message) == bool(problems)
@@ -316,11 +317,13 @@ def test_needed_secrets_lists_users_and_fenced_nodes_by_name() -> None:
 
 
 def test_placeholder_check_does_not_hang_on_long_password() -> None:
+    """The text is almost a repeated placeholder word, which could make a regex backtrack."""
     text = "password" * 5000 + "1"
     assert list(check_secret(("vault_root_password",), text, "vault.yml")) == []
 
 
 def test_generic_secret_is_described_by_name_and_may_be_short() -> None:
+    """For a secret that has no rules of its own, the description is derived from its name."""
     (fault,) = check_required_secret("vault_log_server_password", None, "vault.yml")
     assert fault.message == "vault_log_server_password is missing: the password of log server"
     assert list(check_required_secret("vault_log_server_password", "short", "vault.yml")) == []
@@ -347,6 +350,10 @@ def test_number_like_password_is_read_verbatim(site_dir: Path, password: str) ->
 
 @pytest.mark.slow
 def test_ansible_inventory_also_reads_passwords_verbatim(site_dir: Path) -> None:
+    """Ansible gets number-like passwords and names as typed, but ``false`` stays a boolean.
+
+    The inventory also refuses a vault with a newer format.
+    """
     passwords = {f"n{index}": text for index, text in enumerate((*NUMBER_LIKE_TEXTS, "yes", "="))}
     passwords |= {"no": "0123", "007": "0x1F"}
     pairs = ", ".join(f"{name}: {text}" for name, text in {"é": "é", **passwords}.items())
@@ -389,6 +396,7 @@ def test_valid_hashes_are_used_as_is_and_others_rejected(site_dir: Path) -> None
 def test_hash_that_its_consumer_cannot_use_is_reported(
     site_dir: Path, name: str, message: str
 ) -> None:
+    """The value is a yescrypt hash: oneadmin needs a plain password, and EL 8 lacks yescrypt."""
     text = BASE.replace("almalinux-9", "almalinux-8") + "opennebula: {version: 6.10}"
     (site_dir / "site.yml").write_text(text)
     loaded = load_site(site_dir)
@@ -403,6 +411,7 @@ def test_hash_that_its_consumer_cannot_use_is_reported(
     "line", ["vault_root_password: !hush-hush", "vault_admin_passwords: {ada: long-enough,hush}"]
 )
 def test_unquoted_special_password_is_refused_without_echoing_it(site_dir: Path, line: str) -> None:
+    """YAML reads ``!`` as a tag and ``,`` as a separator; "hush" is part of the password."""
     message = load_error(site_dir, encrypted(line))
     assert "put a password with special characters in single quotes" in message
     assert "hush" not in message

@@ -80,6 +80,11 @@ def test_variable_files_override_with_ansible_precedence(tmp_path: Path) -> None
 def test_renamed_variables_and_groups_work_under_old_names(
     tmp_path: Path, files: dict[str, str], expected: tuple[int, int]
 ) -> None:
+    """``control_ha_fence_delay`` and the group ``ha_pacemaker`` are the old names.
+
+    The new ones start with ``pair_pacemaker``. ``expected`` has the delays of control1 and
+    control2.
+    """
     delay_by_node = variable_by_node(
         example_site_with(tmp_path, files), "pair_pacemaker_fence_delay"
     )
@@ -87,12 +92,14 @@ def test_renamed_variables_and_groups_work_under_old_names(
 
 
 def test_old_group_name_still_selects_its_hosts(tmp_path: Path) -> None:
+    """``ha_pacemaker`` is the former name of the inventory group ``pair_pacemaker``."""
     selected = select_hosts(example_site_with(tmp_path, {}), "ha_pacemaker", WITH_VAULT_PASSWORD)
     assert selected.hosts == ("control1", "control2")
 
 
 @pytest.mark.slow
 def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) -> None:
+    """The real ansible-playbook also honours the old group and variable names of the HA pair."""
     assertions = [
         "opennebula_objects_user_passwords == {'belle': 'own'}",
         "pair_pacemaker_fence_delay == 45",
@@ -190,6 +197,7 @@ def test_encrypted_file_without_password_is_noted_as_unchecked(tmp_path: Path) -
 
 
 def test_ordinary_files_get_no_note(tmp_path: Path) -> None:
+    """The admin's own variables, harmless overrides, a README and an editor's backup are fine."""
     files = {
         "group_vars/all.yml": "base_updates: false\ncolour: blue\nansible_user: ada\n"
         "base_url: http://x\nmine: '{{ base_url }}'\nnetwork_switch: a\nmonitoring_disk_percent: 5",

@@ -107,6 +107,7 @@ def test_check_of_non_site_file_suggests_the_right_command(
 
 
 def test_check_of_plain_inventory_suggests_ansible_playbook() -> None:
+    """The folder has an ordinary Ansible inventory, and no site.yml."""
     assert "ansible-playbook -i" in CliRunner().invoke(main, ["check", str(PLAIN_INVENTORY)]).stderr
 
 
@@ -137,6 +138,7 @@ def test_unknown_command_suggests_its_b2ct_equivalent(
 
 
 def test_each_suggested_command_exists() -> None:
+    """The two tables hold the commands that b2ct suggests for an unknown command name."""
     for command in {*_mistyped._SYNONYMS, *_mistyped._OUTSIDE_GROUP.values()}:
         assert CliRunner().invoke(main, [*command.split(), "--help"]).exit_code == 0, command
 

@@ -26,7 +26,11 @@ __all__ = ["restic"]  # for pytest
 
 
 def read_part_with_restic(restic, part):
-    """Return a part's files from the last complete backup, using restic as the manual says."""
+    """Return a part's files from the last complete backup, using restic as the manual says.
+
+    A part is one tar archive of a backup, such as the database. The tag ``whole`` marks the
+    snapshots of complete backups.
+    """
     argv = ["restic", "-r", restic.repository, "dump", "--tag", "whole", "--path", f"/{part}.tar"]
     environment = os.environ | {"RESTIC_PASSWORD": PASSWORD}
     data = subprocess.check_output([*argv, "latest", f"/{part}.tar"], env=environment)
@@ -40,6 +44,7 @@ def read_part_with_restic(restic, part):
 
 @pytest.mark.slow
 def test_first_backup_needs_init_and_is_readable_with_restic(bench, restic, tmp_path, monkeypatch):
+    """The vault's password is used, although RESTIC_PASSWORD is set for another repository."""
     images.image_allocate(bench.oned, bench.stage.admin, "NAME=os\nTYPE=DATABLOCK\nSIZE=1", 1)
     vm_id = bench.stage.add_vm("node1", state="undeployed")
     disks = {f"var/lib/one/datastores/{path}": path for path in ("1/x", f"0/{vm_id}/disk.0")}
@@ -64,10 +69,14 @@ def test_first_backup_needs_init_and_is_readable_with_restic(bench, restic, tmp_
 
 @pytest.mark.slow
 def test_interrupted_backup_never_replaces_a_complete_one(bench, restic, monkeypatch):
-    """The second of three backups is killed after restic has saved both of its parts."""
+    """The second of three backups is killed after restic has saved both of its parts.
+
+    In the end only snapshots tagged ``whole`` remain: two parts and a marker for each of the two
+    complete backups.
+    """
     real_run = Restic.run
     quick_restic.create(restic)
-    with bench.running() as running:
+    with bench.running() as running_site:
         monkeypatch.setattr(backup, "parts", lambda *_: [make_part("a"), make_part("database")])
 
         def make_part(name):
@@ -85,7 +94,7 @@ def test_interrupted_backup_never_replaces_a_complete_one(bench, restic, monkeyp
                 return result
 
             bench.put("control1", "srv/a", content)
-            backup_run = backup.backup(running, restic, silent, create=True)
+            backup_run = backup.backup(running_site, restic, silent, create=True)
             with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
                 patch.setattr(Restic, "run", counting_run)
                 backup_run.perform()
@@ -97,7 +106,7 @@ def test_interrupted_backup_never_replaces_a_complete_one(bench, restic, monkeyp
         status_file.unlink()
         run_backup("killed", kill_after=2)
         assert read_part_with_restic(restic, "a") == {"srv/a": "first"} and not status_file.exists()
-        assert len(backup.complete_backups(restic, running.site.site.name)) == 1
+        assert len(backup.complete_backups(restic, running_site.site.site.name)) == 1
         assert run_backup("second").good
     assert read_part_with_restic(restic, "a") == {"srv/a": "second"}
     assert ["whole" in snapshot["tags"] for snapshot in restic.snapshots()] == [True] * 6
@@ -108,16 +117,17 @@ def test_a_damaged_repository_fails_the_backup(bench, restic, tmp_path, monkeypa
     """restic does not rewrite data that it already has, so only reading reveals the damage."""
     part = backup.BackupPart("a", "control1", "a", "echo /etc/one")
     monkeypatch.setattr(backup, "parts", lambda *_: [part])
-    with bench.running() as running:
-        perform_successfully(backup.backup(running, restic, silent, create=True))
+    with bench.running() as running_site:
+        perform_successfully(backup.backup(running_site, restic, silent, create=True))
         for pack in (tmp_path / "repository/data").glob("*/*"):
             pack.write_bytes(b"x" * 40 + pack.read_bytes()[40:])
-        backup_run = backup.backup(running, restic, silent, create=False)
+        backup_run = backup.backup(running_site, restic, silent, create=False)
         backup_run.perform()
     assert backup_run.problems[0].startswith("restic ") and backup_run.done == 0
 
 
 def test_sqlite_is_dumped_while_oned_writes(bench):
+    """An open transaction plays oned; the dump on the fake node has only the committed row."""
     bench.program(bench.nodes / "bin/runuser", '#!/bin/sh\nshift 3; exec "$@"\n')
     db_file = bench.nodes / "control1/var/lib/one/one.db"
     with contextlib.closing(sqlite3.connect(db_file)) as database:
@@ -148,12 +158,13 @@ def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address,
 
 @pytest.mark.slow
 def test_usage_database_is_backed_up(bench, restic):
+    """With ``usage:`` in site.yml, the backup has a copy of control1's accounting database."""
     bench.data["usage"] = {}
     bench.save()
     db_file = bench.put("control1", "var/lib/one/b2ct/usage.db")
     with contextlib.closing(sqlite3.connect(db_file)) as db:
         db.execute("CREATE TABLE span(vm)")
-    with bench.running() as running:
-        perform_successfully(backup.backup(running, restic, silent, create=True))
+    with bench.running() as running_site:
+        perform_successfully(backup.backup(running_site, restic, silent, create=True))
     saved = read_part_with_restic(restic, "usage")["var/backups/b2ct/usage/usage.db"]
     assert saved.encode("latin-1") == db_file.read_bytes()

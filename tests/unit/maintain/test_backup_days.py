@@ -30,6 +30,11 @@ pytestmark = pytest.mark.slow
 
 
 def test_backup_of_new_cloud_needs_consent_and_keeps_old_backup(backup_site, bench):
+    """Another ``one_key``, or a database without its VMs, looks like a redeployed cloud.
+
+    The old cloud's last backup then outlives ``keep.last``. ``about`` is a backup's metadata, in
+    which ``machines`` counts the VMs.
+    """
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0}, images=False)
     backup_site.add_image("os")
     bench.stage.add_vm("node1")
@@ -53,6 +58,7 @@ def test_backup_of_new_cloud_needs_consent_and_keeps_old_backup(backup_site, ben
 
 
 def test_rotated_ca_and_terminated_vms_are_still_the_same_cloud(backup_site, bench):
+    """No ``--consent`` is needed. State 6 is DONE, and ``about.machines`` is the saved VM count."""
     vm_id = bench.stage.add_vm("node1")
     backup_site.backup()
     bench.put("control1", "etc/b2ct/ca/key.pem", "rotated")
@@ -65,6 +71,11 @@ def test_rotated_ca_and_terminated_vms_are_still_the_same_cloud(backup_site, ben
 
 
 def test_backup_by_older_b2ct_is_listed_reused_and_retained(backup_site, bench):
+    """A backup without metadata, named "0ld", is treated like any other.
+
+    It identifies the cloud by its ``one_key``, supplies an image that has since been lost, and
+    outlives ``keep.last`` as the last backup before an upgrade.
+    """
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     backup_site.add_image("os")
     bench.put("control1", VERSION_FILE, "7.0.2\n")
@@ -87,7 +98,10 @@ def test_backup_by_older_b2ct_is_listed_reused_and_retained(backup_site, bench):
 
 
 def test_missing_image_is_reported_and_taken_from_last_backup(backup_site, bench):
-    """The lost image is sparse and has a long name; the image ``never`` is in no backup."""
+    """The lost image is sparse and has a long name; the image ``never`` is in no backup.
+
+    ``about.missing`` holds a message for each item that the backup could not read from a node.
+    """
     long_name = "l" * 120
     lost_id, _, never_saved_id = map(backup_site.add_image, (long_name, "stays", "never"))
     bench.put("control1", f"{DATASTORES}/1/{long_name}.snap/0", "a snapshot")
@@ -111,6 +125,7 @@ def test_missing_image_is_reported_and_taken_from_last_backup(backup_site, bench
 
 
 def test_image_deleted_and_vm_resumed_during_backup_are_skipped(backup_site, bench, monkeypatch):
+    """Their files vanish just before tar runs; each gets a note, but is not listed as missing."""
     deleted_image = backup_site.add_image("deleted")
     _ = backup_site.add_image("stays")
     resumed_vm = bench.stage.add_vm("node1", state="undeployed")
@@ -122,8 +137,8 @@ def test_image_deleted_and_vm_resumed_during_backup_are_skipped(backup_site, ben
             bench.oned.world.pool("image").pop(str(deleted_image), None)
             bench.oned.world.get("vm", resumed_vm).update(state=3, lcm=3)
 
-    with bench.running() as running:
-        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+    with bench.running() as running_site:
+        backup_run = backup.backup(running_site, backup_site.restic, progress, create=False)
         backup_run.perform()
     assert backup_run.good and len(backup_run.notes) == 2
     assert backup_site.saved_files("images") == {"1/stays": "data of stays"}
@@ -131,6 +146,7 @@ def test_image_deleted_and_vm_resumed_during_backup_are_skipped(backup_site, ben
 
 
 def test_image_that_changes_while_read_keeps_its_previous_copy(backup_site, bench):
+    """A tar checkpoint action appends to the image "torn" while tar reads it."""
     backup_site.add_image("torn")
     backup_site.add_image("stays")
     backup_site.backup()
@@ -147,6 +163,11 @@ def test_image_that_changes_while_read_keeps_its_previous_copy(backup_site, benc
 
 
 def test_ha_pair_with_first_node_down_reuses_ca_of_older_backup(backup_site, bench):
+    """Only control1 has the CA, which is the backup part ``authority``.
+
+    While it is down, each backup refers to the older copy and lists the part as missing. Retention
+    must keep the backup that holds that copy.
+    """
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     make_ha_pair(bench, "pacemaker")
     bench.data["mariadb"] = {"mode": "galera", "arbitrator": "node1"}
@@ -178,6 +199,8 @@ def test_failed_dump_is_taken_from_another_galera_member(backup_site, bench):
 
 @pytest.mark.parametrize("upgrade_finished", [False, True])
 def test_backup_is_not_marked_complete_if_upgrade_overlaps_it(backup_site, bench, upgrade_finished):
+    """While the database is read, an OpenNebula upgrade either finishes or is in progress."""
+
     def progress(phase, *_):
         if phase == "reading database" and upgrade_finished:
             bench.put("control1", VERSION_FILE, "7.6.0\n")
@@ -185,13 +208,14 @@ def test_backup_is_not_marked_complete_if_upgrade_overlaps_it(backup_site, bench
             with bench.running() as other_session:
                 other_session.job("upgrade").at("Migrate the database")
 
-    with bench.running() as running:
-        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+    with bench.running() as running_site:
+        backup_run = backup.backup(running_site, backup_site.restic, progress, create=False)
         backup_run.perform()
     assert not backup_run.good and not backup_site.complete_backups()
 
 
 def test_database_and_keys_are_saved_without_oned(backup_site, bench):
+    """A wrong password locks b2ct out of oned, so it can neither count VMs nor list images."""
     bench.put("control1", "var/lib/one/.one/one_auth", "oneadmin:wrong\n")
     backup_site.backup(code=1)
     (saved,) = backup_site.complete_backups()
@@ -200,6 +224,10 @@ def test_database_and_keys_are_saved_without_oned(backup_site, bench):
 
 
 def test_failed_dump_reuses_older_database_and_records_its_age(backup_site, bench):
+    """With no earlier dump, the backup is incomplete; with one, that dump is reused.
+
+    The VM count (``about.machines``) then stays that of the old dump, and ``older`` holds its time.
+    """
     status_file = backup_site.control / "var/lib/b2ct/backup"
     dump_program = bench.nodes / "bin/b2ct-database-backup"
     working_script = dump_program.read_text()
@@ -248,6 +276,8 @@ def test_stale_lock_of_killed_restic_does_not_block_backup(backup_site, tmp_path
 
 
 def test_append_only_repository_loses_no_file_until_prune(backup_site, bench, tmp_path):
+    """With ``prune: false``, backups only add files; ``--prune`` then applies the retention."""
+
     def repository_files():
         return {path for path in (tmp_path / "repository").rglob("*") if path.is_file()}
 
@@ -271,6 +301,7 @@ def test_reading_a_backup_needs_no_repository_lock(backup_site, tmp_path):
 
 
 def test_restore_includes_data_reused_from_earlier_backups(bench, failing_checks, monkeypatch):
+    """An image and the CA are lost before the last backup, but the restore brings both back."""
     restore_site = RestoreSite(bench, monkeypatch)
     repository = Restic(bench.data["backup"]["repository"], PASSWORD)
     backup_site = BackupSite(bench, repository, monkeypatch)
@@ -289,6 +320,7 @@ def test_restore_includes_data_reused_from_earlier_backups(bench, failing_checks
 
 
 def test_images_are_saved_from_file_server_with_root_squash(backup_site, bench):
+    """tar loses root's right to read any file, as on NFS, so oneadmin (UID 9869) must read it."""
     backup_site.add_image("os")
     file = backup_site.control / DATASTORES / "1/os"
     os.chown(file, 9869, 9869)
@@ -305,7 +337,11 @@ def test_images_are_saved_from_file_server_with_root_squash(backup_site, bench):
 
 
 def test_retention_keeps_good_backup_over_those_without_oned(backup_site, bench):
-    """oned does not start with its old keys and a new database (src/um/UserPool.cc)."""
+    """The backup with one VM outlives two later ones during which oned did not answer.
+
+    Those may be of an empty database: with its old keys and a new database, oned does not start
+    (src/um/UserPool.cc). A wrong password simulates that here.
+    """
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0}, images=False)
     bench.stage.add_vm("node1")
     backup_site.backup()

@@ -64,6 +64,7 @@ def backup_days_ago(backup_site, days):
 
 
 def test_sparse_file_shrinking_during_backup_loses_no_other_file(backup_site, bench):
+    """The file shrinks while tar reads it, so the home directories are saved a second time."""
     add_shrinking_file(bench)
     backup_site.backup()
     assert backup_site.saved_files("batch")[f"{HOME_ROOT}/anna/output"] == "x" * 100_001
@@ -76,6 +77,7 @@ def test_sparse_file_shrinking_during_backup_loses_no_other_file(backup_site, be
 
 
 def test_grid_job_files_are_not_saved_and_do_not_block_restore(backup_site, bench):
+    """Files under .grid, such as a job's credentials, do not count as home directory content."""
     job_file = f"{HOME_ROOT}/.grid/job/proxy"
     bench.put("control1", job_file, "a credential")
     backup_site.backup()
@@ -87,6 +89,7 @@ def test_grid_job_files_are_not_saved_and_do_not_block_restore(backup_site, benc
 
 
 def test_damaged_tar_archive_fails_the_backup(backup_site, bench):
+    """The fake tar appends a block of junk to its archive."""
     script = '#!/bin/sh\n/usr/bin/tar "$@"; printf "%512s" surplus\n'
     bench.program(bench.nodes / "bin/tar", script)
     assert "the archive is damaged after" in backup_site.backup(code=1)
@@ -94,6 +97,11 @@ def test_damaged_tar_archive_fails_the_backup(backup_site, bench):
 
 
 def test_a_part_that_cannot_be_read_makes_the_backup_overdue(backup_site, bench):
+    """The home directories (part ``batch``) are moved away, so backups cannot read them.
+
+    The backup check reports the part as lacking or, if an earlier backup has it, gives that copy's
+    age.
+    """
     moved_homes = backup_site.control / "srv/away"
     (backup_site.control / HOME_ROOT).rename(moved_homes)
     backup_site.backup(code=1)
@@ -112,6 +120,7 @@ def test_a_part_that_cannot_be_read_makes_the_backup_overdue(backup_site, bench)
 
 
 def test_images_that_are_all_missing_make_the_backup_overdue(backup_site, bench):
+    """The new backup can only reuse the two-day-old copy, so the backup check reports its age."""
     backup_site.add_image("os")
     backup_days_ago(backup_site, 2)
     (backup_site.control / DATASTORES / "1/os").unlink()
@@ -123,7 +132,11 @@ def test_images_that_are_all_missing_make_the_backup_overdue(backup_site, bench)
 def test_emptied_homes_fail_backup_and_restore_names_full_backup(
     backup_site, bench, skeleton_files
 ):
-    """Home directories also count as empty if they hold only a file from the deployment."""
+    """Home directories also count as empty if they hold only a file from the deployment.
+
+    The last backup with their data outlives ``keep.last``. The restore refuses the empty backups,
+    and says which one to use.
+    """
     backup_site.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0})
     for index in range(20):
         bench.put("control1", f"{HOME_ROOT}/anna/{index}", "data" * 2000)
@@ -152,6 +165,7 @@ def test_consent_to_empty_homes_is_needed_only_once(backup_site):
 
 
 def test_empty_homes_in_backup_by_older_b2ct_are_detected(backup_site, bench):
+    """Old backups record no file counts; "fu11" and "empty" are the names of two of them."""
     backup_site.save_legacy_backup("fu11", {"batch": [HOME_ROOT]})
     lose_homes(backup_site)
     backup_site.save_legacy_backup("empty", {"batch": [HOME_ROOT]}, day="2020-01-02")
@@ -161,6 +175,10 @@ def test_empty_homes_in_backup_by_older_b2ct_are_detected(backup_site, bench):
 
 
 def test_batch_restore_loads_bursting_hours_and_names_lost_ca(backup_site, bench):
+    """The hours used in a remote cloud are saved and restored with the home directories.
+
+    The fake b2ct-overflow reports them for the backup, and logs what the restore loads.
+    """
     bench.data["vpn"] = {"endpoint": "10.20.0.11"}
     cloud = {"kind": "opennebula", "endpoint": "https://cloud.example.org/RPC2", "user": "ada"}
     cloud |= {"type": "small", "overflow_of": "jobs", "number": 3, "hours_per_month": 100}
@@ -181,6 +199,11 @@ def test_batch_restore_loads_bursting_hours_and_names_lost_ca(backup_site, bench
 def test_repeated_restore_check_fails_if_homes_are_lost_again(
     backup_site, bench, failing_checks, monkeypatch
 ):
+    """After a failed final check, running the restore again repeats only that check.
+
+    If the home directories are lost meanwhile, the admin must give up that restore and start a new
+    one.
+    """
     monkeypatch.setattr("b2ct.maintain.backups.restore._CHECKS_S", 0)
     restore_args = "restore", "--only", "batch"
     backup_site.backup()

@@ -80,6 +80,7 @@ def restore_gfs2(restore_site):
 
 
 def test_undeployed_vm_is_saved_with_backing_and_persistent_images(backup_site, gfs2):
+    """A running VM's persistent image is listed as missing; ``images: false`` skips the SAN."""
     vm_id = gfs2.add_vm(gfs2.add_image("base"), gfs2.add_image("data", "PERSISTENT=YES"))
     busy_image = gfs2.add_image("busy", "PERSISTENT=YES")
     gfs2.add_vm(busy_image, state="running")
@@ -104,6 +105,7 @@ def test_datastore_without_bridge_list_is_read_from_a_member(backup_site, gfs2, 
 
 
 def test_unreachable_or_unmounted_member_is_not_saved_as_empty(backup_site, gfs2, bench):
+    """The backup tries the next cluster member, and reuses the last copy if none has the mount."""
     gfs2.add_image("base")
     bench.put("node1", "down")
     gfs2.unmount("node2")
@@ -116,6 +118,7 @@ def test_unreachable_or_unmounted_member_is_not_saved_as_empty(backup_site, gfs2
 
 
 def test_backup_switches_member_if_mount_is_lost_midway(backup_site, gfs2, bench):
+    """A wrapper around xargs unmounts the SAN on node1 when the backup is under way."""
     gfs2.add_image("base")
     script = f'[ "$(cat $NODE/name)" != node1 ] || {{ rm $NODE/mounts-san; umount /{DATASTORES}; }}'
     bench.program(bench.nodes / "bin/xargs", f'#!/bin/sh\n{script}\nexec /usr/bin/xargs "$@"\n')
@@ -124,6 +127,7 @@ def test_backup_switches_member_if_mount_is_lost_midway(backup_site, gfs2, bench
 
 
 def test_a_vm_that_runs_while_it_is_read_keeps_its_earlier_copy(backup_site, gfs2, bench):
+    """So does a lost image; the backup's metadata (``about.missing``) reports both."""
     vm_id = gfs2.add_vm()
     gfs2.add_image("lost")
     backup_site.backup()
@@ -135,8 +139,8 @@ def test_a_vm_that_runs_while_it_is_read_keeps_its_earlier_copy(backup_site, gfs
         if phase == "saving san":
             start_and_undeploy(bench, vm_id)
 
-    with bench.running() as running:
-        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+    with bench.running() as running_site:
+        backup_run = backup.backup(running_site, backup_site.restic, progress, create=False)
         backup_run.perform()
     assert backup_run.good and backup_site.saved_files("san") == files_before
     missing = backup_site.complete_backups()[-1].about.missing
@@ -146,6 +150,7 @@ def test_a_vm_that_runs_while_it_is_read_keeps_its_earlier_copy(backup_site, gfs
 def test_front_end_restore_with_dead_member_leaves_san_untouched(
     restore_site, restore_gfs2, take_backup
 ):
+    """node1 is dead and node2 lacks the mount; the newer disk is reported, not overwritten."""
     vm_id = restore_gfs2.add_vm(restore_gfs2.add_image("base"))
     take_backup()
     restore_site.lose_control_node()
@@ -160,6 +165,7 @@ def test_front_end_restore_with_dead_member_leaves_san_untouched(
 
 
 def test_restore_only_san_requires_a_member_with_the_mount(restore_site, restore_gfs2, take_backup):
+    """Without one, ``--only san`` fails before it stops any service; with one, it restores all."""
     vm_id = restore_gfs2.add_vm(restore_gfs2.add_image("base"))
     link = restore_gfs2.folder / f"0/{vm_id}/disk.1"
     link.symlink_to("disk.0")
@@ -176,6 +182,7 @@ def test_restore_only_san_requires_a_member_with_the_mount(restore_site, restore
 
 
 def test_old_checkpoint_is_not_restored_beside_newer_disks(restore_site, restore_gfs2, take_backup):
+    """A checkpoint is a stopped VM's saved memory, which fits only the disks of that time."""
     resumed_vm = restore_gfs2.add_vm()
     unchanged_vm = restore_gfs2.add_vm()
     checkpoints = [
@@ -192,6 +199,7 @@ def test_old_checkpoint_is_not_restored_beside_newer_disks(restore_site, restore
 def test_old_checkpoint_is_skipped_if_persistent_image_is_newer(
     restore_site, restore_gfs2, take_backup
 ):
+    """The VM's saved memory no longer fits its disk 1, a link to the changed image."""
     restore_gfs2.add_image("persistent")
     stopped_vm = restore_gfs2.add_vm()
     (restore_gfs2.folder / f"0/{stopped_vm}/disk.1").symlink_to(f"/{DATASTORES}/1/persistent")
@@ -204,6 +212,11 @@ def test_old_checkpoint_is_skipped_if_persistent_image_is_newer(
 
 
 def test_reconcile_does_not_mistake_unmounted_san_for_empty(restore_site, restore_gfs2):
+    """Reconciling compares the restored database with the files on the SAN.
+
+    If some member has the mount, only the lost image is reported. If none has it, nothing is called
+    missing, and the VMs are locked instead.
+    """
     vms = {restore_gfs2.add_vm(), restore_gfs2.add_vm(state="off")}
     lost_image = restore_gfs2.add_image("b" * 32)
     (restore_gfs2.folder / "1" / ("b" * 32)).unlink()
@@ -224,6 +237,7 @@ def test_reconcile_does_not_mistake_unmounted_san_for_empty(restore_site, restor
 
 
 def test_backup_and_drain_work_despite_invalid_bridge_list(backup_site, gfs2, bench):
+    """A typo in BRIDGE_LIST fails ``b2ct check``, but must not block maintenance commands."""
     datastores = {"default": {"attributes": {"BRIDGE_LIST": "node1 nod2"}}}
     bench.data.setdefault("opennebula", {})["datastores"] = datastores
     bench.save()
@@ -237,6 +251,7 @@ def test_backup_and_drain_work_despite_invalid_bridge_list(backup_site, gfs2, be
 
 
 def test_san_restore_works_despite_invalid_bridge_list(restore_site, restore_gfs2, take_backup):
+    """A typo in BRIDGE_LIST fails ``b2ct check``, but must not block a restore."""
     datastores = {"default": {"attributes": {"BRIDGE_LIST": "node1 nod2"}}}
     restore_site.bench.data.setdefault("opennebula", {})["datastores"] = datastores
     restore_site.bench.save()

@@ -73,7 +73,10 @@ class ThinGroup(VolumeGroup):
         self.declare_volume(name, size, type="thin", thin_pool=POOL, device_id=device_id, **fields)
 
     def add_pool(self, *block_maps):
-        """Create a 2 MiB pool across both LUNs, one device per block map; return its data."""
+        """Create a 2 MiB pool across both LUNs, one device per block map; return its data.
+
+        The thin devices get IDs from 1. Each map is {volume block: pool block}.
+        """
         self.lvm("lvcreate", "-an", "-Zn", "-l2", "-n", "META", GROUP, f"{self.luns[0]}:20-21")
         self.create("DATA", (1, 9, b"-"), (0, 7, b"-"))
         data = random.Random(1).randbytes(MIB).hex().encode()
@@ -104,6 +107,7 @@ class ThinGroup(VolumeGroup):
         return binary.read_bytes()
 
     def write(self, lun, extent, data):
+        """Write ``data`` at a 1 MiB extent of a LUN, after the MiB that LVM's metadata takes."""
         with Path(self.luns[lun]).open("r+b") as file:
             file.seek((1 + extent) * MIB)
             file.write(data)
@@ -141,7 +145,11 @@ def overlay_blocks(base, pool_data, block_map):
 
 
 def test_thin_volume_is_saved_merged_with_its_external_origin(thin_group):
-    """Saving does not write to the LUNs; a later restore reports the volume that changed."""
+    """A saved thin volume is its origin image (or zeros), overlaid with its pool blocks.
+
+    The maps are {volume block: pool block}. Saving does not write to the LUNs. After pool block 0
+    is changed, a restore reports the one volume that uses it.
+    """
     image = thin_group.create("img-one-1", (1, 2, b"i"), (0, 1, b"j")) + bytes(MIB)
     thin_group.lvm("lvchange", "-pr", f"{GROUP}/img-one-1")
     clone_map = {0: 31, 3: 15, 4: 16, 5: 17, 40: 2}
@@ -169,6 +177,7 @@ def test_thin_volume_is_saved_merged_with_its_external_origin(thin_group):
 
 @pytest.mark.parametrize("is_damaged", [True, False])
 def test_volume_without_block_map_is_reported_and_others_saved(thin_group, is_damaged):
+    """The pool's metadata is either zeroed, or has no thin device with the volume's ID (2)."""
     image = thin_group.create("img-one-1", (1, 2, b"i"))
     thin_group.add_pool({0: 0})
     thin_group.add_thin("disk", 1, 1 if is_damaged else 2)
@@ -182,13 +191,18 @@ def test_volume_without_block_map_is_reported_and_others_saved(thin_group, is_da
 
 @pytest.fixture
 def restorer(thin_group, monkeypatch):
-    """Return a helper that restores one thin volume; device mapper commands are mocked."""
+    """Return a helper that restores one thin volume; device mapper commands are mocked.
+
+    ``device`` is the file that stands for the new volume. ``active`` holds the names of the active
+    volumes, and ``extensions`` the size arguments of lvextend.
+    """
     device = thin_group.folder / GROUP / extents.UNFINISHED_LV
     device.parent.mkdir()
     active_volumes = set()
     lvextend_sizes = []
 
     def fake_lvm(verb, *args):
+        """Imitate the LVM commands that need the device mapper, and run the others for real."""
         if verb == "lvcreate" and "-Zy" in args:
             thin_group.add_pool({})
         elif verb == "lvcreate":
@@ -207,6 +221,7 @@ def restorer(thin_group, monkeypatch):
             extents.lvm(verb, *args)
 
     def restore(content, *busy_pools):
+        """Restore a 9 MiB volume "disk"; ``busy_pools`` are active on other hosts."""
         member = tarfile.TarInfo(f"dev/{GROUP}/disk")
         member.size = 9 * MIB
         member.gname = POOL
@@ -224,6 +239,7 @@ def restorer(thin_group, monkeypatch):
 
 @pytest.mark.parametrize("has_pool", [False, True])
 def test_truncated_restore_leaves_no_volume_and_retry_succeeds(thin_group, restorer, has_pool):
+    """An existing 2 MiB pool is extended by the volume's 9 MiB; a missing one is created."""
     if has_pool:
         thin_group.add_pool({})
         thin_group.add_thin("survivor", 2, 1)
@@ -259,6 +275,7 @@ def test_full_pool_is_deactivated_after_failed_restore(thin_group, restorer, mon
 
 
 def test_restore_changes_nothing_if_new_pool_does_not_fit(thin_group):
+    """The volume group is full, and the archive's volume needs a pool (``gname``) that is gone."""
     thin_group.add_pool({})
     thin_group.add_thin("survivor", 2, 1)
     thin_group.lvm("lvcreate", "-an", "-Zn", "-l100%FREE", "-n", "newer", GROUP)
@@ -273,6 +290,7 @@ def test_restore_changes_nothing_if_new_pool_does_not_fit(thin_group):
 
 
 def test_unfinished_volume_is_kept_if_pool_is_active_elsewhere(thin_group, restorer):
+    """The leftover of a killed restore must not be removed while another host uses its pool."""
     thin_group.add_pool({})
     thin_group.add_thin(extents.UNFINISHED_LV, 1, 1)
     with pytest.raises(extents.VolumeError, match="another host"):
@@ -316,8 +334,8 @@ def test_thin_disks_and_images_are_saved_unless_a_vm_uses_them(
             add_stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={used_later}]", "running")
 
     monkeypatch.setattr(backup, "from_script", read_and_attach)
-    with bench.running() as running:
-        backup.backup(running, backup_site.restic, lambda *_: None, create=False).perform()
+    with bench.running() as running_site:
+        backup.backup(running_site, backup_site.restic, lambda *_: None, create=False).perform()
     assert set(backup_site.saved_files("volumes")) == {f"dev/{GROUP}/{name}" for name in names[:-1]}
     missing = "\n".join(backup_site.complete_backups()[-1].about.missing)
     assert f"the image {used_later} is not saved: a VM used it" in missing
@@ -342,8 +360,8 @@ def test_attaching_other_images_mid_backup_keeps_those_read(
                 add_stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={image}]", "running")
 
     monkeypatch.setattr(backup, "from_script", read_and_attach)
-    with bench.running() as running:
-        backup.backup(running, backup_site.restic, lambda *_: None, create=False).perform()
+    with bench.running() as running_site:
+        backup.backup(running_site, backup_site.restic, lambda *_: None, create=False).perform()
     # oned's order decides which of the other two images was read before it was attached.
     saved = set(backup_site.saved_files("volumes"))
     assert len(saved) == 2 and f"dev/{GROUP}/img-one-{current}" in saved
@@ -352,6 +370,7 @@ def test_attaching_other_images_mid_backup_keeps_those_read(
 def test_restore_skips_pool_that_is_active_on_another_host(
     restore_site, take_backup, thin_group, monkeypatch
 ):
+    """The volume is renamed to look lost, and node3 lists the pool among its active devices."""
     use_lvm_datastore(restore_site.bench)
     name = f"img-one-{add_image(restore_site.bench, 'thin')}"
     thin_group.add_pool({})

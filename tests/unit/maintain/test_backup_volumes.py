@@ -46,6 +46,7 @@ def volume_group(san):
 
 
 def test_failed_restore_leaves_all_volumes_unchanged(volume_group):
+    """The archives are truncated, too large for the group, or of another volume group."""
     before = {"lv-one-1-0": volume_group.create("lv-one-1-0", (0, 1, b"a"))}
     full_archive = tar_of_volumes({"lv-one-2-0": b"b" * 6 * MIB})
     for bad_archive, reason in (
@@ -59,7 +60,10 @@ def test_failed_restore_leaves_all_volumes_unchanged(volume_group):
 
 
 def test_restore_keeps_existing_volumes_and_zero_pads_new_ones(volume_group):
-    """The restore also removes ``b2ct-restoring``, the leftover of a killed restore."""
+    """The restore also removes ``b2ct-restoring``, the leftover of a killed restore.
+
+    Each tuple for ``create`` is one 1 MiB extent: its LUN, its position and its fill byte.
+    """
     newer = volume_group.create("lv-one-1-0", (0, 1, b"n"), (1, 3, b"w"))
     unchanged = volume_group.create("lv-one-1-1", (0, 4, b"s"))
     volume_group.create("b2ct-restoring", (0, 2, b"k"))
@@ -76,6 +80,7 @@ def test_restore_keeps_existing_volumes_and_zero_pads_new_ones(volume_group):
 
 
 def test_a_volume_that_is_removed_while_it_is_read_is_reported(volume_group):
+    """Reading one byte shows that saving has begun; the full pipe then holds it up."""
     volume_group.create("img-one-1", (0, 0, b"a"))
     argv = [sys.executable, "-ISc", script("volumes"), "save", GROUP]
     pipe = subprocess.PIPE
@@ -90,6 +95,11 @@ def test_a_volume_that_is_removed_while_it_is_read_is_reported(volume_group):
 
 
 def test_thick_disks_are_saved_and_unsaved_disks_are_reported(backup_site, bench, volume_group):
+    """Of four VMs, two have no volume and one is started during the backup.
+
+    The backup's metadata (``about.missing``) lists those three. LVM fails on node1, so another
+    cluster member reads the volumes.
+    """
     add_san(bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
     disk = f"DISK=[IMAGE_ID={backup_site.add_image('os')}]"
     thick_vm, started_vm, diskless_vm = (add_stored_vm(bench, "fs_lvm_ssh", disk) for _ in range(3))
@@ -102,8 +112,8 @@ def test_thick_disks_are_saved_and_unsaved_disks_are_reported(backup_site, bench
         if phase == "saving volumes":
             start_and_undeploy(bench, started_vm)
 
-    with bench.running() as running:
-        backup_run = backup.backup(running, backup_site.restic, progress, create=False)
+    with bench.running() as running_site:
+        backup_run = backup.backup(running_site, backup_site.restic, progress, create=False)
         backup_run.perform()
     assert backup_run.good and "node1 cannot reach the SAN: no such group" in "".join(
         backup_run.notes
@@ -120,6 +130,10 @@ def test_thick_disks_are_saved_and_unsaved_disks_are_reported(backup_site, bench
 def test_restore_of_lvm_driver_image_needs_the_drivers_lock(
     restore_site, take_backup, san, monkeypatch
 ):
+    """The restore fails while the lock of OpenNebula's LVM driver is held, and then works.
+
+    The restored volume has LVM's flag to skip activation.
+    """
     bench = restore_site.bench
     group = VolumeGroup(san, "vg-one-1")
     add_san(bench, "lvm", driver="lvm", volume_group=group.name)
@@ -147,6 +161,7 @@ def test_restore_of_lvm_driver_image_needs_the_drivers_lock(
 def test_full_group_gets_volumes_that_fit_and_allows_give_up(
     restore_site, take_backup, volume_group
 ):
+    """Only the small volume fits again; ``b2ct give-up`` then ends the unfinished restore."""
     add_san(restore_site.bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
     vm = add_stored_vm(
         restore_site.bench, "fs_lvm_ssh", "DISK=[TYPE=FS,SIZE=2]\nDISK=[TYPE=FS,SIZE=1]"

@@ -68,6 +68,11 @@ def add_vm(bench, owner="ada", **options):
 
 @pytest.mark.main_path
 def test_ban_works_on_locked_site_and_survives_deployments(bench, deployment):
+    """A ban does not wait for the site's lock, and lasts until ``b2ct user unban``.
+
+    It also changes serveradmin's password and restarts the services that use it, to end ada's
+    sessions.
+    """
     reason = 'sent "spam" <&> \\'
     _running_vm = add_vm(bench)
     old_password = deployment.cloud.find_object("user", "serveradmin")["password"]
@@ -90,6 +95,7 @@ def test_ban_works_on_locked_site_and_survives_deployments(bench, deployment):
 
 
 def test_a_ban_names_the_secrets_to_revoke(bench, deployment):
+    """``machine_secrets`` hands files to a user's VMs; only the banned user's are listed."""
     grants = {
         name: {"owner": name, "files": {"key.pem": "vault_oneadmin_password"}} for name in USERS
     }
@@ -100,6 +106,7 @@ def test_a_ban_names_the_secrets_to_revoke(bench, deployment):
 
 
 def test_unversioned_ban_is_read_and_newer_format_is_refused(bench, running_site):
+    """A ban is stored as an OpenNebula document; one without FORMAT is still valid."""
     with running_site.oned() as oned:
         document_id = oned.call(
             "one.document.allocate", "NAME=b2ct-ban\nUSER=ada\nNOTE=old", BAN_TYPE
@@ -121,6 +128,7 @@ def test_banned_user_stays_banned_when_readded_to_site_yml(deployment, running_s
 
 @pytest.mark.slow
 def test_ban_killed_at_any_step_keeps_ban_and_onegate_key(deployment, running_site):
+    """Once the ban is rerun, ada is locked out; unbanning brings back her original OneGate key."""
     original_key = ada_onegate_key(deployment)
 
     def undo():
@@ -135,6 +143,7 @@ def test_ban_killed_at_any_step_keeps_ban_and_onegate_key(deployment, running_si
 
 
 def test_reenabled_banned_user_fails_check_and_is_banned_again(deployment, running_site):
+    """After the ban's first step, ada is enabled again and her B2CT_BANNED attribute removed."""
     first_step, *later_steps = ban.ban(running_site, ["ada"]).steps
     first_step.do()
     ada = deployment.cloud.find_object("user", "ada")
@@ -153,7 +162,10 @@ def test_reenabled_banned_user_fails_check_and_is_banned_again(deployment, runni
 
 @pytest.mark.slow
 def test_ban_stops_only_the_users_vms_and_prevents_restarts(bench, running_site):
-    """bob's VM keeps running; ada's VMs are locked, scheduled to resume, pending and busy."""
+    """bob's VM keeps running; ada's VMs are locked, scheduled to resume, pending and busy.
+
+    The VM that is busy with a backup cannot be stopped until it is running again (``lcm`` 3).
+    """
     add_vm(bench, "bob")
     add_vm(bench)["lock"] = 1
     actions = (
@@ -182,22 +194,23 @@ def test_ban_refuses_system_accounts_and_unknown_names(running_site):
 def test_unban_refuses_users_that_site_yml_disables_or_lacks(bench, deployment):
     bench.data["opennebula"]["users"] = {"ada": {"enabled": False}}
     bench.save()
-    with bench.running() as running:
-        perform_successfully(ban.ban(running, USERS))
-        obstacles = ban.unban(running, USERS).obstacles
+    with bench.running() as opened_site:
+        perform_successfully(ban.ban(opened_site, USERS))
+        obstacles = ban.unban(opened_site, USERS).obstacles
     assert obstacles == ["site.yml disables ada", "site.yml no longer has bob"]
 
 
 def test_ldap_user_can_be_banned_before_first_login(bench, deployment):
+    """``in_advance`` creates a disabled account, if an LDAP login could create one of that name."""
     ldap = {"servers": ["ldaps://ldap.example.org"], "base": "o=a", "groups": {"cn=b,o=a": "users"}}
     bench.data["identity"] = {"ldap": ldap}
     bench.save()
-    with bench.running() as running:
+    with bench.running() as opened_site:
         with pytest.raises(B2ctError, match="has no user"):
-            ban.ban(running, ["eve"])
+            ban.ban(opened_site, ["eve"])
         with pytest.raises(B2ctError, match="makes no account"):
-            ban.ban(running, ["Eve"], in_advance=True)
-        perform_successfully(ban.ban(running, ["eve"], in_advance=True))
+            ban.ban(opened_site, ["Eve"], in_advance=True)
+        perform_successfully(ban.ban(opened_site, ["eve"], in_advance=True))
     eve = deployment.cloud.find_object("user", "eve")
     assert (eve["driver"], eve["enabled"]) == ("ldap", False)
 
@@ -206,6 +219,7 @@ def test_ldap_user_can_be_banned_before_first_login(bench, deployment):
 
 
 def test_non_numeric_disk_size_of_a_vm_does_not_block_ban(bench, deployment, running_site):
+    """A user could put such a value into a VM's template, to make the ban crash."""
     attrs.put(add_vm(bench)["machine"], "DISK", {"DISK_ID": "0", "SIZE": "10G"})
     perform_successfully(ban.ban(running_site, ["ada"], stop_within_s=600))
     assert not deployment.can_log_in("ada")
@@ -213,6 +227,7 @@ def test_non_numeric_disk_size_of_a_vm_does_not_block_ban(bench, deployment, run
 
 
 def test_ban_continues_if_oned_refuses_to_mark_the_account(bench, deployment, running_site):
+    """The mark is the user attribute B2CT_BANNED; its failure is reported, but the ban holds."""
     old_password = deployment.cloud.find_object("user", "serveradmin")["password"]
     add_vm(bench)
     bench.oned.faults.append(Fault("one.user.update", "refuse", times=99))
@@ -229,7 +244,10 @@ def test_ban_continues_if_oned_refuses_to_mark_the_account(bench, deployment, ru
 def test_ban_repairs_or_reports_account_that_oned_cannot_store(
     deployment, running_site, monkeypatch, is_repairable
 ):
-    """oned's UserAPI::enable reports success even if the database rejects the account."""
+    """oned's UserAPI::enable reports success even if the database rejects the account.
+
+    The attribute HUGE stands for one that is too large to store. The ban must remove only that.
+    """
     ada = deployment.cloud.find_object("user", "ada")
     real_call = Relay.call
     attrs.merge(ada["template"], [["HUGE", "x"], ["EMAIL", "ada@example.org"]])
@@ -250,6 +268,10 @@ def test_ban_repairs_or_reports_account_that_oned_cannot_store(
 
 
 def test_user_set_mark_is_no_ban_but_older_b2ct_ban_still_holds(bench, deployment):
+    """Users can set the attribute B2CT_BANNED themselves, so alone it means nothing.
+
+    With a disabled account and a "-banned-" TOKEN_PASSWORD, it is how an older b2ct recorded a ban.
+    """
     ada = deployment.cloud.find_object("user", "ada")
     attrs.put(ada["template"], "B2CT_BANNED", "2026-01-01 00:00 UTC spam")
     assert not deployment.failures()
@@ -285,6 +307,7 @@ def test_deployment_recreates_deleted_banned_account_disabled(
 
 
 def test_interrupted_recreation_of_banned_account_allows_no_login(bench, deployment, running_site):
+    """The connection drops after the account is created, but before it is disabled."""
     perform_successfully(ban.ban(running_site, ["ada"]))
     deployment.cloud.run_ok("user", name="ada", state="absent")
     bench.oned.faults.append(Fault("one.user.enable", "drop-before"))
@@ -296,6 +319,10 @@ def test_interrupted_recreation_of_banned_account_allows_no_login(bench, deploym
 
 @pytest.mark.parametrize("task_index", [0, -1], ids=["before", "after"])
 def test_renewed_ban_invalidates_onegate_key_again(deployment, running_site, task_index):
+    """Someone enables ada and resets her OneGate key (TOKEN_PASSWORD) during a ban.
+
+    The role's first task and its last task must each renew the ban.
+    """
     perform_successfully(ban.ban(running_site, ["ada"]))
     deployment.client.call("one.user.enable", deployment.object_id("user", "ada"), True)
     attrs.put(deployment.cloud.find_object("user", "ada")["template"], "TOKEN_PASSWORD", "restored")
@@ -307,6 +334,7 @@ def test_renewed_ban_invalidates_onegate_key_again(deployment, running_site, tas
 def test_a_ban_that_cannot_be_renewed_fails_the_deployment_at_its_end(
     bench, deployment, running_site
 ):
+    """oned refuses to disable ada again; the role's first task passes, and its last one fails."""
     perform_successfully(ban.ban(running_site, ["ada"]))
     deployment.client.call("one.user.enable", deployment.object_id("user", "ada"), True)
     bench.oned.faults.append(Fault("one.user.enable", "refuse", times=9))

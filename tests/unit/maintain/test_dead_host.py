@@ -11,7 +11,10 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def dead_host_site(removal_bench):  # noqa: F811 - the fixture
-    """Return a site with a shared system datastore, whose node1 is dead."""
+    """Return a site with a shared system datastore, whose node1 is dead.
+
+    node1 is the only node in building "a".
+    """
     for name, node in removal_bench.data["nodes"].items():
         node["building"] = "a" if name == "node1" else "b"
     removal_bench.save()
@@ -29,6 +32,7 @@ def add_vm(bench, state, system_driver, *disk_drivers):
 
 
 def test_vm_is_relaunched_only_if_no_disk_is_on_the_dead_host(dead_host_site):
+    """One VM has only a Ceph disk; the other also has a local disk, and must stay on node1."""
     ceph_vm = add_vm(dead_host_site, "unknown", "ceph", "ceph")
     partly_local_vm = add_vm(dead_host_site, "unknown", "ceph", "ceph", "local")
     reason = "its disk 1 is on its host, which is off"
@@ -57,6 +61,7 @@ def test_dead_host_with_powered_off_ceph_vm_is_not_removed(dead_host_site):
 def test_a_drain_neither_starts_nor_advises_a_copy_from_a_dead_host(
     dead_host_site, monkeypatch, is_fenced
 ):
+    """The VM has a local disk. With ``is_fenced``, the fence agent confirms that node1 is off."""
     if is_fenced:
         dead_host_site.data["nodes"]["node1"]["fence"] = [
             {"agent": "fence_ipmilan", "options": {"ip": "b"}}

@@ -30,16 +30,16 @@ WORKER = "B2CT_EPHEMERAL=YES"
 @pytest.fixture
 def plan_drain(bench, failing_checks):
     """Yield a function that plans a drain of node1 or others; its ``resume`` plans the undo."""
-    with bench.running() as running:
+    with bench.running() as running_site:
 
         def plan(*names, partly=False, limit_s=60, **consents):
             migration_options = replace(
                 MIGRATION_OPTIONS, consents=Consents(**consents), limit_s=limit_s
             )
-            return drain.drain(running, names or ["node1"], migration_options, partly=partly)
+            return drain.drain(running_site, names or ["node1"], migration_options, partly=partly)
 
         plan.resume = lambda bring_back=True: drain.resume(
-            running, ["node1"], MIGRATION_OPTIONS, bring_back=bring_back, checked=True
+            running_site, ["node1"], MIGRATION_OPTIONS, bring_back=bring_back, checked=True
         )
         yield plan
 
@@ -52,6 +52,7 @@ def planned_moves(operation):
 
 @pytest.mark.slow
 def test_drain_and_resume_killed_at_any_step_lose_no_vm(bench, plan_drain):
+    """Each command is killed at every change in turn, and rerun. Host status 1 is disabled."""
     stage = bench.stage
     for state in ("running", "off", "suspended"):
         stage.add_vm("node1", 5, state=state, moved=0.03)
@@ -73,6 +74,10 @@ def test_drain_and_resume_killed_at_any_step_lose_no_vm(bench, plan_drain):
 
 @pytest.mark.slow
 def test_dry_run_drain_verify_and_resume_through_the_cli(bench):
+    """Walk through a drain: plan it, run it, see it in ``b2ct verify``, and resume.
+
+    The fake node fails its checks, so resuming needs ``--force``. Host status 1 is disabled.
+    """
     vm_id = bench.stage.add_vm("node1")
     plan_output = bench.b2ct("node drain", "node1", "--dry-run").stdout
     assert f"VM {vm_id} (one-0, of oneadmin): node1 -> node2, live" in plan_output
@@ -122,6 +127,7 @@ def test_bad_input_and_obstacles_change_nothing(bench):
 def test_immovable_vm_is_reported_with_the_reason(
     bench, plan_drain, memory_gib, attributes, state, reason
 ):
+    """node2 and node3 have 8 of their 16 GiB in use, and no GPU."""
     for host in ("node2", "node3"):
         bench.stage.add_vm(host, 8)
     bench.stage.add_vm("node1", memory_gib, attributes, state)
@@ -143,6 +149,7 @@ def test_disabled_or_other_cluster_hosts_are_not_migration_targets(bench, plan_d
 
 
 def test_target_host_honours_requirements_affinity_and_pci(bench, plan_drain):
+    """Each of five VMs has another reason to go to node3: a requirement, a GPU or a VM group."""
     stage = bench.stage
     stage.add_vm("node3", 4)  # so that node2, the emptier host, is the default target
     stage.host("node3")["pci"] = [GPU]
@@ -171,6 +178,10 @@ def test_target_host_honours_requirements_affinity_and_pci(bench, plan_drain):
 
 
 def test_vm_that_may_hold_secrets_is_not_cold_migrated(bench, plan_drain, monkeypatch):
+    """A cold migration would write the VM's memory to disk.
+
+    The VM counts as holding secrets because VM_ADMIN_OPERATIONS stops its owner from suspending it.
+    """
     monkeypatch.setattr(placement, "_move_kind", lambda _: placement.MoveKind.PAUSED)
     attrs.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
     vm_id = bench.stage.add_vm("node1")
@@ -181,6 +192,7 @@ def test_vm_that_may_hold_secrets_is_not_cold_migrated(bench, plan_drain, monkey
 
 
 def test_vms_are_packed_if_spreading_would_not_fit_them_all(bench, plan_drain):
+    """6 and 7 GiB are free, so the four VMs fit only as 5 + 1 and 4 + 3."""
     bench.stage.add_vm("node2", 10)
     bench.stage.add_vm("node3", 9)
     for gib in (5, 4, 3, 1):
@@ -190,6 +202,10 @@ def test_vms_are_packed_if_spreading_would_not_fit_them_all(bench, plan_drain):
 
 
 def test_workers_are_removed_only_with_consent_youngest_first(bench, plan_drain):
+    """Workers are disposable batch VMs, and both other hosts are full.
+
+    With consent, node1's worker is removed, and so is node2's younger one, to fit the service VM.
+    """
     stage = bench.stage
     stage.add_vm("node3", 16)
     old_worker, young_worker = (stage.add_vm("node2", 8, WORKER) for _ in range(2))
@@ -206,6 +222,7 @@ def test_workers_are_removed_only_with_consent_youngest_first(bench, plan_drain)
 
 
 def test_backfill_workers_started_after_planning_are_preempted(bench, plan_drain, monkeypatch):
+    """Workers of the backfill account "fill" are removed in preference to the regular one."""
     stage = bench.stage
     monkeypatch.setattr(drain, "opportunistic_workers", lambda _: ["fill"])
     bench.oned.call("one.user.allocate", [ADMIN_AUTH, "fill", "a-long-password", "core", [1]])
@@ -222,6 +239,7 @@ def test_backfill_workers_started_after_planning_are_preempted(bench, plan_drain
 
 
 def test_keep_workers_also_keeps_opportunistic_ones(bench, failing_checks, monkeypatch):
+    """Backfill workers fill both other hosts, so node1's VM has nowhere to go."""
     for name, node in bench.data["nodes"].items():
         node["building"] = "a" if name == "node1" else "b"
     bench.save()
@@ -233,6 +251,7 @@ def test_keep_workers_also_keeps_opportunistic_ones(bench, failing_checks, monke
 
 
 def test_regular_worker_started_after_planning_is_reported(bench, plan_drain):
+    """The consent covers only the workers in the plan, so later ones are not removed."""
     bench.stage.add_vm("node1", 8)
     operation = plan_drain(remove_workers=True)
     workers = {bench.stage.add_vm(host, 16, WORKER) for host in ("node2", "node3")}
@@ -271,6 +290,7 @@ def test_waiting_for_a_busy_vm_times_out(bench, plan_drain):
 
 @pytest.mark.main_path
 def test_lost_oned_response_does_not_migrate_vm_twice(bench, plan_drain):
+    """The connection drops after oned has accepted the migration; the drain is then rerun."""
     bench.stage.add_vm("node1", moved=0.1)
     bench.oned.faults.append(Fault("one.vm.migrate", "drop-after"))
     operation = plan_drain()
@@ -308,12 +328,13 @@ def test_a_deployment_does_not_enable_a_drained_host(bench, plan_drain, tmp_path
 
 @pytest.mark.slow
 def test_resume_returns_vms_to_host_set_offline_meanwhile(bench, failing_checks):
+    """Host status 2 is offline; ``host_statuses`` lists only hosts that are not enabled."""
     vm_id = bench.stage.add_vm("node1")
-    with bench.running() as running:
-        perform_successfully(drain.drain(running, ["node1"], MIGRATION_OPTIONS, partly=False))
+    with bench.running() as running_site:
+        perform_successfully(drain.drain(running_site, ["node1"], MIGRATION_OPTIONS, partly=False))
         bench.stage.host("node1")["status"] = 2
         operation = perform_successfully(
-            drain.resume(running, ["node1"], MIGRATION_OPTIONS, bring_back=True, checked=True)
+            drain.resume(running_site, ["node1"], MIGRATION_OPTIONS, bring_back=True, checked=True)
         )
     assert (bench.stage.vm_placements()[vm_id], operation.notes) == (("node1", "RUNNING"), [])
     assert not bench.stage.host_statuses()
@@ -341,6 +362,7 @@ def test_vm_unsafe_for_live_migration_needs_interrupt_option(
 
 @pytest.mark.parametrize("interrupt", [False, True])
 def test_refused_live_migration_turns_cold_only_with_interrupt(bench, plan_drain, interrupt):
+    """The first migration fails with ``refusal`` as its error message."""
     refusal = "b2ct: live migration is refused: node1 and node2 share its folder"
     vm_id = bench.stage.add_vm("node1", failing_moves=1, words=refusal)
     operation = plan_drain(interrupt=interrupt)

@@ -39,6 +39,10 @@ def two_halls(bench, failing_checks):
 
 @pytest.mark.main_path
 def test_high_priority_vm_is_evacuated_first_and_moved_back(two_halls):
+    """node3's 16 GiB fit only one of the two VMs, and only after its worker is removed.
+
+    The other VM stays and is reported. Host status 1 is disabled.
+    """
     stage = two_halls.stage
     worker = stage.add_vm("node3", 8, "B2CT_EPHEMERAL=YES")
     ordinary_vm = stage.add_vm("node1", 12)
@@ -61,23 +65,28 @@ def test_high_priority_vm_is_evacuated_first_and_moved_back(two_halls):
 
 @pytest.mark.slow
 def test_evacuation_killed_at_any_step_can_be_completed(two_halls):
+    """The two VMs fill node3 exactly, so a rerun must also remove any worker there."""
     stage = two_halls.stage
     for host in ("node1", "node2"):
         stage.add_vm(host, 8, moved=0.02)
     migration_options = replace(MIGRATION_OPTIONS, consents=Consents(remove_workers=True))
-    with two_halls.running() as running:
+    with two_halls.running() as running_site:
 
         def undo_evacuation():
             perform_successfully(
                 drain.resume(
-                    running, ["node1", "node2"], migration_options, bring_back=True, checked=True
+                    running_site,
+                    ["node1", "node2"],
+                    migration_options,
+                    bring_back=True,
+                    checked=True,
                 )
             )
             assert [host for host, _ in stage.vm_placements().values()] == ["node1", "node2"]
             stage.add_vm("node3", 1, "B2CT_EPHEMERAL=YES")
 
         for _ in kill_at_each_change(
-            lambda: evacuate.evacuate(running, "hall-a", migration_options), undo_evacuation
+            lambda: evacuate.evacuate(running_site, "hall-a", migration_options), undo_evacuation
         ):
             assert stage.vm_placements() == dict.fromkeys((0, 1), ("node3", "RUNNING"))
 
@@ -108,10 +117,12 @@ def plan_after_loss(two_halls, monkeypatch):
         return CommandResult(fenced.code, "no answer")
 
     monkeypatch.setattr(RemoteHosts, "run", run_with_fake_fence)
-    with two_halls.running() as running:
+    with two_halls.running() as running_site:
 
         def plan(is_off=False):
-            return evacuate.recover_building(running, "hall-a", MIGRATION_OPTIONS, is_off=is_off)
+            return evacuate.recover_building(
+                running_site, "hall-a", MIGRATION_OPTIONS, is_off=is_off
+            )
 
         plan.fenced = fenced
         yield plan
@@ -125,6 +136,7 @@ def lose_hall_a(bench):
 
 
 def test_a_building_that_is_not_lost_is_not_fenced(two_halls, plan_after_loss):
+    """A node counts as alive if ssh works, OpenNebula still reaches it, or it refuses a login."""
     assert "node1 answers" in plan_after_loss().obstacles
     lose_hall_a(two_halls)
     two_halls.stage.host("node2")["lost"] = False
@@ -134,6 +146,7 @@ def test_a_building_that_is_not_lost_is_not_fenced(two_halls, plan_after_loss):
 
 
 def test_lost_vms_restart_only_after_fencing_with_shared_disks(two_halls, plan_after_loss):
+    """Only the VM with B2CT_RELAUNCH restarts; ``--is-off`` overrides a failed fencing."""
     stage = two_halls.stage
     relaunch_vm = stage.add_vm("node1", 1, RELAUNCH, "unknown")
     ordinary_vm = stage.add_vm("node2", 1, state="unknown")
@@ -156,19 +169,24 @@ def test_lost_vms_restart_only_after_fencing_with_shared_disks(two_halls, plan_a
 
 
 def test_ha_switches_only_if_active_node_is_in_the_building(monkeypatch):
+    """``events`` gets the node whose transfers are awaited, and then True for the switchover."""
     events = []
-    running = SimpleNamespace(seen_as=lambda _: None)
-    running.wait_for_transfers = lambda nodes, _: events.extend(nodes)
+    running_site = SimpleNamespace(seen_as=lambda _: None)
+    running_site.wait_for_transfers = lambda nodes, _: events.extend(nodes)
     ha_status = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: ha_status)
     monkeypatch.setattr(evacuate.switch, "switch_over", lambda *_: events.append(True))
-    evacuate.fail_over_from(running, ["control2"])
+    evacuate.fail_over_from(running_site, ["control2"])
     assert not events
-    evacuate.fail_over_from(running, ["control1"])
+    evacuate.fail_over_from(running_site, ["control1"])
     assert events == ["control1", True]
 
 
 def test_busy_oned_postpones_ha_switch_but_vms_still_move(two_halls, monkeypatch):
+    """A running VM backup keeps oned busy, so the HA switchover gives up waiting.
+
+    The VMs that fit node3 are moved anyway. control1 is patched to look like the active HA node.
+    """
     install_units(two_halls, "control1")
     two_halls.data["nodes"]["control1"]["building"] = "hall-a"
     two_halls.save()
@@ -179,12 +197,12 @@ def test_busy_oned_postpones_ha_switch_but_vms_still_move(two_halls, monkeypatch
     monkeypatch.setattr(evacuate.pair, "query_pair_status", lambda _: ha_status)
     movable = two_halls.stage.add_vm("node1", 1)
     too_big = two_halls.stage.add_vm("node2", 12)
-    with two_halls.running() as running:
-        monkeypatch.setattr(type(running.site), "ha_nodes", property(lambda _: ("control1",)))
+    with two_halls.running() as running_site:
+        monkeypatch.setattr(type(running_site.site), "ha_nodes", property(lambda _: ("control1",)))
         monkeypatch.setattr(evacuate, "services_lost_with", lambda *_: [])
-        assert "pair" in evacuate.evacuate(running, "hall-a", MIGRATION_OPTIONS).steps[0].title
+        assert "pair" in evacuate.evacuate(running_site, "hall-a", MIGRATION_OPTIONS).steps[0].title
         two_halls.stage.add_vm("node3", 8, state="backup")
-        operation = evacuate.evacuate(running, "hall-a", replace(MIGRATION_OPTIONS, limit_s=2))
+        operation = evacuate.evacuate(running_site, "hall-a", replace(MIGRATION_OPTIONS, limit_s=2))
         operation.perform()
     assert two_halls.stage.vm_placements()[movable][0] == "node3"
     assert any(f"VM {too_big} " in problem for problem in operation.problems)
@@ -192,6 +210,7 @@ def test_busy_oned_postpones_ha_switch_but_vms_still_move(two_halls, monkeypatch
 
 
 def test_check_notes_ha_pair_in_a_single_building(tmp_path):
+    """``b2ct check`` also gives a note for a node without ``building:``, if others have one."""
     text = PAIR.replace("roles: [control]", "roles: [control]\n    building: a")
     assert any("the building of node1 is not named" in note for note in notes_of(tmp_path, text))
     text = text.replace("roles: [hypervisor]", "roles: [hypervisor]\n    building: b")
@@ -231,20 +250,26 @@ def test_lost_with_reports_galera_and_cluster_quorum_loss(
     [("gfs2", "1", False), ("gfs2", "0", True), ("lvm", "0", False)],
 )
 def test_confirm_reports_dead_members_to_pacemaker(monkeypatch, driver, quorum, is_frozen):
-    """A node that answers is not reported; GFS2 without quorum also gets a remedy."""
+    """A node that answers is not reported; GFS2 without quorum also gets a remedy.
+
+    Pacemaker is down on node3 (status 102), so node4 is told. node4 prints 1 if it has quorum.
+    """
     commands_run = []
     quorum_results = {"node3": CommandResult(102, ""), "node4": CommandResult(0, f"{quorum}\n")}
-    running = SimpleNamespace(
+    running_site = SimpleNamespace(
         site=SimpleNamespace(san=SimpleNamespace(driver=SanDriver(driver))),
         hosts=SimpleNamespace(run=lambda member, _command: quorum_results[member]),
         run=lambda member, _what, script: commands_run.append((member, script)),
     )
     monkeypatch.setattr(evacuate.liveness, "evidence_not_off", lambda *_, **__: ["node1 answers"])
-    assert evacuate.confirm_fencing(running, ["node1"], [*quorum_results]) == ["node1 answers"]
+    assert evacuate.confirm_fencing(running_site, ["node1"], [*quorum_results]) == ["node1 answers"]
     monkeypatch.setattr(evacuate.liveness, "evidence_not_off", lambda *_, **__: [])
-    assert "answers on none of node3" in evacuate.confirm_fencing(running, ["node1"], ["node3"])[0]
+    assert (
+        "answers on none of node3"
+        in evacuate.confirm_fencing(running_site, ["node1"], ["node3"])[0]
+    )
     assert not commands_run
-    problems = evacuate.confirm_fencing(running, ["node1", "node2"], [*quorum_results])
+    problems = evacuate.confirm_fencing(running_site, ["node1", "node2"], [*quorum_results])
     scripts = [
         role_script_command("cluster", "member.sh", "is-off", name) for name in ("node1", "node2")
     ]
@@ -259,6 +284,8 @@ def test_pacemaker_confirmation_comes_between_fencing_and_moves(two_halls):
         two_halls.data["nodes"][name]["fence"] = [{"agent": "fence_ipmilan", "options": options}]
     two_halls.save()
     lose_hall_a(two_halls)
-    with two_halls.running() as running:
-        steps = evacuate.recover_building(running, "hall-a", MIGRATION_OPTIONS, is_off=True).steps
+    with two_halls.running() as running_site:
+        steps = evacuate.recover_building(
+            running_site, "hall-a", MIGRATION_OPTIONS, is_off=True
+        ).steps
     assert [step.title.split()[0] for step in steps] == ["Fence", "Confirm", "Disable", "Move"]

@@ -40,6 +40,11 @@ def test_fan(host):
 
 @pytest.mark.slow
 def test_site_faults_stop_an_update_but_limits_and_partners_do_not(bench, monkeypatch, tmp_path):
+    """Three custom checks fail: by an outside party, a limit, and a fault of the site.
+
+    Every report names the cause. Only the site's fault (the fan) stops ``b2ct update``, unless
+    ``--ignore-check`` names it.
+    """
     monkeypatch.setattr(engine, "BUILTIN_CHECKS", tmp_path / "none")
     bench.write(bench.folder / "checks/test_own.py", CUSTOM_CHECKS)
     vpn_state = {"problems": ["the tunnel to milano is down"], "due": 2**40}
@@ -80,6 +85,7 @@ def test_site_faults_stop_an_update_but_limits_and_partners_do_not(bench, monkey
 
 
 def test_check_areas_required_by_rotations_exist():
+    """An area is a module of built-in checks, which ``b2ct rotate`` runs for a kind of key."""
     needed = {area for names in rotate._CHECK_AREAS_BY_KEY.values() for area in names}
     assert [area for area in needed if not (BUILTIN_CHECKS / f"test_{area}.py").exists()] == []
 
@@ -101,6 +107,7 @@ def corosync_keys(bench):
 def test_after_a_failed_final_check_only_the_check_is_repeated(
     bench, corosync_keys, failing_checks
 ):
+    """Rerunning ``b2ct rotate`` must not replace the Corosync key a second time."""
     failing_checks.add("node2")
     assert "the rotation is complete" in bench.b2ct("rotate", "cluster", code=1).stdout
     new_keys = corosync_keys()
@@ -114,7 +121,10 @@ def test_after_a_failed_final_check_only_the_check_is_repeated(
 
 
 def test_reinstalled_node_cancels_pending_final_check(bench, corosync_keys, failing_checks):
-    """Otherwise the advice would be to repeat only the check of work that must be redone."""
+    """Otherwise the advice would be to repeat only the check of work that must be redone.
+
+    The reinstallation is simulated by deleting node2's record of unfinished operations.
+    """
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     assert bench.unfinished() == ["rotate cluster check"]
@@ -130,13 +140,14 @@ def hours_ago(hours):
 def test_month_old_pending_check_blocks_rotation_until_give_up(
     bench, corosync_keys, failing_checks
 ):
+    """After so long, the command may mean a new rotation, so it must not just repeat the check."""
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     failing_checks.clear()
     rotated_keys = corosync_keys()
-    with bench.running() as running:
-        running.job("rotate", "cluster check").entry.since = hours_ago(30 * 24)
-        running.record.write()
+    with bench.running() as running_site:
+        running_site.job("rotate", "cluster check").entry.since = hours_ago(30 * 24)
+        running_site.record.write()
     for _ in range(2):
         assert "b2ct give-up" in bench.b2ct("rotate", "cluster", code=2).stderr
     assert corosync_keys() == rotated_keys
@@ -148,20 +159,25 @@ def test_month_old_pending_check_blocks_rotation_until_give_up(
 @pytest.mark.parametrize(("age_hours", "is_rerun"), [(11, True), (13, False), (-13, False)])
 @pytest.mark.parametrize("job_name", ["rotate:batch", "restore:", "node remove:node2"])
 def test_rerun_repeats_only_the_check_within_12_hours(job_name, age_hours, is_rerun):
-    running = Mock()
+    """An operation has finished its work, but its final check is still pending.
+
+    If that is more than 12 hours ago, or in the future, the admin must use ``b2ct give-up``.
+    ``job_name`` is "command:argument".
+    """
+    running_site = Mock()
     record = Record(Mock())
-    running.site.nodes = ["node1"]
-    running.record = record
+    running_site.site.nodes = ["node1"]
+    running_site.record = record
     record.write = Mock()
     record.write_step = Mock()
-    running.check = lambda *_: []
+    running_site.check = lambda *_: []
     job = Job(record, *job_name.split(":"))
     job.at("the work")
-    job.end(final_check(running, job, "Check", ["node1"]).job, "Check")
+    job.end(final_check(running_site, job, "Check", ["node1"]).job, "Check")
     (entry,) = record.entries.values()
     entry.since = hours_ago(age_hours)
 
-    operation = pending_final_check(running, job)
+    operation = pending_final_check(running_site, job)
     assert operation.good == is_rerun
     if is_rerun:
         assert entry.finishing_command("site").startswith(f"b2ct {job.command} site")
@@ -179,6 +195,7 @@ def test_rerun_repeats_only_the_check_within_12_hours(job_name, age_hours, is_re
 def test_rotation_can_restart_after_give_up_or_reinstall(
     bench, corosync_keys, failing_checks, reset_by
 ):
+    """A reinstalled node is simulated by deleting its record of unfinished operations."""
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     if reset_by == "give-up":
@@ -190,12 +207,13 @@ def test_rotation_can_restart_after_give_up_or_reinstall(
 
 @pytest.mark.slow
 def test_give_up_is_suggested_only_if_it_would_succeed(bench, corosync_keys):
-    with bench.running() as running:
+    """Each unfinished rotation blocks ``b2ct update``; only oneadmin's may be abandoned."""
+    with bench.running() as running_site:
         for secret, is_offered in (("cluster", False), ("oneadmin", True), ("serveradmin", False)):
-            running.job("rotate", secret).at("a step")
+            running_site.job("rotate", secret).at("a step")
             assert ("give-up" in bench.b2ct("update", code=2).output) == is_offered
             bench.b2ct("give-up", "--dry-run", code=0 if is_offered else 1)
-            running.job("rotate", secret).end()
+            running_site.job("rotate", secret).end()
 
 
 FAN_CHECK = '''\

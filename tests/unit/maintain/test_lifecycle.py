@@ -34,11 +34,12 @@ JUMP_HOST_ERROR = "\nstdio forwarding failed\nConnection closed by UNKNOWN port 
     ],
 )
 def test_ssh_error_proves_node_alive_only_if_node_itself_replied(bench, ssh_error, alive):
+    """A reply from a jump host or a forwarded local port says nothing about the node."""
     bench.program(bench.folder.parent / "bin/ssh", f"#!/bin/sh\necho '{ssh_error}' >&2; exit 255")
-    with bench.running() as running:
-        assert bool(liveness.evidence_not_off(running.hosts, ["node2"])) == alive
+    with bench.running() as running_site:
+        assert bool(liveness.evidence_not_off(running_site.hosts, ["node2"])) == alive
         hint = liveness.query_failure_message(
-            "node2", running.hosts.run("node2", "true"), "--is-off node2"
+            "node2", running_site.hosts.run("node2", "true"), "--is-off node2"
         )
     assert ("--is-off" in hint) != alive
 
@@ -60,6 +61,7 @@ def test_failed_command_on_live_node_does_not_suggest_is_off():
 def test_fence_device_decides_liveness_of_unreachable_node(
     bench, monkeypatch, exit_code, fence_output, expected
 ):
+    """``power=False`` is for a node that is about to be fenced, and may still have power."""
     bench.data["nodes"]["node2"]["fence"] = [{"agent": "fence_ipmilan", "options": {"ip": "b"}}]
     bench.save()
     bench.put("node2", "down")
@@ -71,9 +73,9 @@ def test_fence_device_decides_liveness_of_unreachable_node(
         return real_run(hosts, node, command, **options)
 
     monkeypatch.setattr(RemoteHosts, "run", run_with_fake_fence)
-    with bench.running() as running:
-        assert liveness.check_liveness(running.hosts, ["node2"])["node2"][0] is expected
-        assert bool(liveness.evidence_not_off(running.hosts, ["node2"])) == (
+    with bench.running() as running_site:
+        assert liveness.check_liveness(running_site.hosts, ["node2"])["node2"][0] is expected
+        assert bool(liveness.evidence_not_off(running_site.hosts, ["node2"])) == (
             expected is Liveness.ALIVE
         )
-        assert not liveness.evidence_not_off(running.hosts, ["node2"], power=False)
+        assert not liveness.evidence_not_off(running_site.hosts, ["node2"], power=False)

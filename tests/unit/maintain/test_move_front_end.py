@@ -26,6 +26,10 @@ HOW_TO = section("guides/replace-and-remove-nodes.md", "Move the front-end to an
 
 @pytest.mark.slow
 def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_checks, monkeypatch):
+    """Follow the guide: back up control1, replace it by control2 in site.yml, restore.
+
+    Before the restore, ``b2ct deploy`` must refuse, because node1 still has a VM.
+    """
     assert re.findall(r"(?m)^ +b2ct (.*)", HOW_TO) == ["backup torino", "restore torino"]
     real_deploy = RunningSite.deploy
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
@@ -48,8 +52,8 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     for file in ("passwd", "group", "ld.so.cache"):
         shutil.copy(restore_site.control / "etc" / file, new_front_end / "etc")
 
-    with bench.running() as running:
-        fake_repository = InMemoryBackup(running)
+    with bench.running() as running_site:
+        fake_repository = InMemoryBackup(running_site)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: fake_repository)
 
     bench.put("control1", "down")

@@ -71,6 +71,7 @@ class FakeElNode:
         self.install_modules(version, *modules)
 
     def install_modules(self, version, *modules):
+        """Add empty object files as modules of this kernel, and index them with depmod."""
         self.write_file(f"lib/modules/{version}/extra/.keep")
         for name in modules:
             file = self.folder / f"lib/modules/{version}/extra/{name}.ko"
@@ -131,6 +132,7 @@ def test_a_new_kernel_is_skipped_until_its_module_arrives(node):
 def test_loaded_gfs2_or_out_of_tree_module_holds_kernel_back(
     node, proc_modules_line, expected_kernel
 ):
+    """The new kernel lacks the loaded module; "(OE)" in /proc/modules marks it as out-of-tree."""
     node.write_file("proc/modules", f"{proc_modules_line}\n")
     node.install_kernel(NEW_KERNEL, "drbd")
     node.run_updates_script("install")
@@ -149,6 +151,7 @@ def test_loaded_module_counts_without_a_modules_load_file(node):
     "proc_modules_line", ["sensor 1 0 - Live 0x0 (POE)", "kpatch_1 1 0 - Live 0x0 (OEK)"]
 )
 def test_module_from_outside_lib_modules_does_not_block_kernel(node, proc_modules_line):
+    """The running kernel has no file for these modules either, as with a live patch."""
     node.write_file("proc/modules", f"{proc_modules_line}\n")
     assert node.check_next_kernel() == []
     node.install_kernel(NEW_KERNEL, "drbd")
@@ -157,6 +160,7 @@ def test_module_from_outside_lib_modules_does_not_block_kernel(node, proc_module
 
 
 def test_update_fails_if_it_removed_a_loaded_module_everywhere(node):
+    """After the fake dnf has run, no installed kernel has the loaded RAID driver any more."""
     node.write_file("proc/modules", "megaraid_sas 1 0 - Live 0x0 (OE)\n")
     (node.folder / f"lib/modules/{OLD_KERNEL}/extra/megaraid_sas.ko").unlink()
     node.write_file("bin/dnf", f"#!/bin/sh\ndepmod {OLD_KERNEL}\n")
@@ -173,6 +177,7 @@ def test_older_default_kernel_chosen_by_admin_is_kept(node):
 
 
 def test_without_grubby_the_update_fails_before_the_reboot(node):
+    """The new kernel lacks DRBD, and without grubby the old one cannot be made the default."""
     (node.folder / "bin/grubby").unlink()
     node.install_kernel(NEW_KERNEL)
     with pytest.raises(subprocess.CalledProcessError) as caught:
@@ -183,14 +188,15 @@ def test_without_grubby_the_update_fails_before_the_reboot(node):
 
 
 def test_failing_next_kernel_check_does_not_block_the_update(bench, monkeypatch):
+    """That check advises ``b2ct update``, so it must not stop that very command."""
     name = test_base.test_next_kernel.__name__
     failed_check = Check("control1", "base", name, "Kernel", Outcome.FAILED, begun=0, seconds=0)
     report = SimpleNamespace(checks=[failed_check], failed=[failed_check])
     monkeypatch.setattr(verify, "verify", lambda *_, **__: report)
     bench.put("control1", "pending", "kernel\n")
     bench.put("control1", "var/lib/b2ct/skipped-kernel", f"{NEW_KERNEL} lacks the module drbd\n")
-    with bench.running() as running:
-        operation = update(running, ["control1"], MIGRATION_OPTIONS)
+    with bench.running() as running_site:
+        operation = update(running_site, ["control1"], MIGRATION_OPTIONS)
         perform_successfully(operation)
     assert bench.log() == ["control1 updates", "control1 restarts"]
     assert (

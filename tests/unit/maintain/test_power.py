@@ -107,7 +107,10 @@ def vm_states(bench):
 
 
 def restart_notes(oned):
-    """Return, by host name, the shutdown's notes of what to enable and start again."""
+    """Return, by host name, the shutdown's notes of what to enable and start again.
+
+    Each note is a pair: whether to "enable" the host, and the IDs of the VMs to start.
+    """
     notes_by_host = {
         host.name: power_vms.shutdown_note(host)
         for host in power_vms.read_hosts_and_vms(oned)[0].values()
@@ -116,11 +119,12 @@ def restart_notes(oned):
 
 
 def as_single_step(function):
-    """Return a planner whose only step is ``function``, for ``with_kills``."""
+    """Return a planner whose only step is ``function``, for ``kill_at_each_change``."""
     return lambda: Work([Step("all", function)])
 
 
 def test_vm_states_are_restored_despite_a_kill_at_any_change(bench, oned_client):
+    """Shutdown and startup are each killed and rerun; node2 was disabled (1), and stays so."""
     for host, state in (("node1", "running"), ("node1", "off"), ("node2", "running")):
         bench.stage.add_vm(host, state=state)
     bench.stage.add_vm("node3", state="suspended")
@@ -155,6 +159,7 @@ def test_vm_states_are_restored_despite_a_kill_at_any_change(bench, oned_client)
 
 
 def test_vm_started_just_before_zone_closes_is_shut_down_too(bench, oned_client, monkeypatch):
+    """A user resumes the VM just before b2ct disables the zone; it is noted for the startup."""
     late_vm = bench.stage.add_vm("node1", state="off")
     resume_results = []
 
@@ -172,6 +177,7 @@ def test_vm_started_just_before_zone_closes_is_shut_down_too(bench, oned_client,
 
 
 def test_workers_are_terminated_unless_they_are_locked(bench, oned_client):
+    """Workers are disposable VMs. The locked one, VM 1, is shut down and started again."""
     for _ in range(2):
         bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
     oned_client.call("one.vm.lock", 1, 3)
@@ -180,6 +186,7 @@ def test_workers_are_terminated_unless_they_are_locked(bench, oned_client):
 
 
 def test_vm_with_tpm_is_shut_down_by_opennebula_not_by_button(bench, oned_client):
+    """Only OpenNebula's own poweroff saves the state of a TPM."""
     bench.stage.add_vm("node1", 1, 'TPM=[MODEL="tpm-crb"]')
     pressed_guests = []
     assert not VmShutdown(
@@ -189,6 +196,10 @@ def test_vm_with_tpm_is_shut_down_by_opennebula_not_by_button(bench, oned_client
 
 
 def test_guest_ignoring_power_button_is_forced_only_with_consent(bench, oned_client):
+    """VMs 1 and 2 ignore the button (``shutdown=None``), and VM 2 cannot be suspended.
+
+    The policy's tuple lists the forced actions that the admin allows, in order.
+    """
     bench.stage.add_vm("node1")
     bench.stage.add_vm("node1", shutdown=None)
     bench.stage.add_vm("node2", shutdown=None, fails="save")
@@ -202,6 +213,10 @@ def test_guest_ignoring_power_button_is_forced_only_with_consent(bench, oned_cli
 
 
 def test_vm_that_may_hold_secrets_is_never_suspended(bench, oned_client):
+    """Suspending would write the VM's memory to disk, so only a hard power-off is offered.
+
+    VM_ADMIN_OPERATIONS with "suspend" marks the owner's VMs as possibly holding secrets.
+    """
     oned_client.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
     bench.stage.add_vm("node1", shutdown=None)
     with pytest.raises(B2ctError, match="still running") as caught:
@@ -212,6 +227,7 @@ def test_vm_that_may_hold_secrets_is_never_suspended(bench, oned_client):
 
 
 def test_next_startup_retries_failed_vm_and_skipped_host(bench, oned_client):
+    """VM 0, which the first startup started and its owner then stopped, must stay off."""
     bench.stage.add_vm("node1")
     broken_vm = bench.stage.add_vm("node1", fails="boot")
     bench.stage.add_vm("node2")
@@ -226,6 +242,7 @@ def test_next_startup_retries_failed_vm_and_skipped_host(bench, oned_client):
 
 
 def test_startup_lifts_owners_lock_briefly_but_not_restore_lock(bench, oned_client):
+    """The owner's lock is put back, even after a kill; a VM locked by a restore stays off."""
     owner_locked, restore_locked = (
         bench.oned.world.get("vm", bench.stage.add_vm("node1")) for _ in range(2)
     )
@@ -246,6 +263,10 @@ def test_startup_lifts_owners_lock_briefly_but_not_restore_lock(bench, oned_clie
 
 
 def test_failed_hosts_do_not_stop_vms_of_other_hosts_starting(bench, oned_client):
+    """node2 is unreachable and node3 offline (status 2); a later startup starts their VMs.
+
+    The host "broken-trial" is not a node of the site, and is not reported.
+    """
     things.host_allocate(bench.oned, bench.stage.admin, "broken-trial", "kvm", "kvm", -1)
     for host in HYPERVISORS:
         bench.stage.add_vm(host)
@@ -301,6 +322,7 @@ def ha_site(bench, failing_checks, monkeypatch):
     pressed_file = bench.put(".", "pressed")
 
     def run_and_press_buttons(hosts, node, command, **options):
+        """Run the command, then shut down the guests whose power button the fake virsh pressed."""
         result = real_run(hosts, node, command, **options)
         if node == "node1":
             press_power_button(bench, pressed_file.read_text().split())
@@ -312,6 +334,7 @@ def ha_site(bench, failing_checks, monkeypatch):
 
 
 def running_units(bench):
+    """Return "NODE on.UNIT" for each fake service that is running."""
     return {f"{file.parent.name} {file.name}" for file in bench.nodes.glob("[cn]*/on.*")}
 
 
@@ -341,11 +364,17 @@ def run_replanning_each_step(plan):
 
 @pytest.mark.slow
 def test_site_shutdown_and_startup_survive_kill_after_each_step(ha_site):
+    """The whole HA site goes down and comes back as it was, in a safe order.
+
+    Control nodes power off last, and Pacemaker stops before Corosync and starts after it. Hold
+    files keep services from starting at boot. Log lines with ``!`` would be harmful events, such as
+    a failover or fencing.
+    """
     ha_site.stage.add_vm("node1")
     before = running_units(ha_site), ha_site.stage.vm_placements()
 
-    with ha_site.running() as running:
-        run_replanning_each_step(lambda: shutdown(running, (), DEFAULT_POLICY, 60))
+    with ha_site.running() as running_site:
+        run_replanning_each_step(lambda: shutdown(running_site, (), DEFAULT_POLICY, 60))
         assert not running_units(ha_site) and vm_states(ha_site) == {0: "POWEROFF"}
         assert sorted(log_lines_with(ha_site, "poweroff")[3:]) == [
             "control1 poweroff",
@@ -362,13 +391,13 @@ def test_site_shutdown_and_startup_survive_kill_after_each_step(ha_site):
                 hold_file = ha_site.nodes / name / f"units/{unit}.service.d/b2ct-hold.conf"
                 assert hold_file.exists() == (unit in {"heartbeat", "mariadb", "opennebula"})
         down_marker = ha_site.put("node2", "down")
-        operation = startup(running, (), 0.01)
+        operation = startup(running_site, (), 0.01)
         operation.perform()
         assert operation.problems[0] == "no answer from node2" and not running_units(ha_site)
         down_marker.unlink()
-        run_replanning_each_step(lambda: startup(running, (), 60))
-        perform_successfully(startup(running, (), 60))
-        assert not running.record.read().entries
+        run_replanning_each_step(lambda: startup(running_site, (), 60))
+        perform_successfully(startup(running_site, (), 60))
+        assert not running_site.record.read().entries
     assert {
         unit_file for unit_file in running_units(ha_site) if "opennebula-" not in unit_file
     } == before[0]
@@ -393,14 +422,14 @@ def interrupt_rotation(bench, secret, files):
             bench.put(name, f"etc/{folder}/.keep")
     for file, text in files.items():
         bench.put(".", file, text)
-    with bench.running() as running:
-        running.job("rotate", secret).at("Write the key")
+    with bench.running() as running_site:
+        running_site.job("rotate", secret).at("Write the key")
 
 
 def run_first_startup_step(bench, skipped_nodes=()):
     """Run only the first startup step, assert that no service started, and return the work."""
-    with bench.running() as running:
-        operation = startup(running, skipped_nodes, 60)
+    with bench.running() as running_site:
+        operation = startup(running_site, skipped_nodes, 60)
         del operation.steps[1:]
         operation.perform()
     assert not log_lines_with(bench, "starts")
@@ -412,6 +441,7 @@ def run_first_startup_step(bench, skipped_nodes=()):
 def test_corosync_starts_with_one_key_after_an_interrupted_rotation(
     ha_site, updated_nodes, expected
 ):
+    """If any member has the new key, the startup gives it to all; otherwise all keep the old."""
     key_files = {
         f"{node}/etc/corosync/authkey": "new" if node in updated_nodes else "old"
         for node in HYPERVISORS
@@ -431,6 +461,7 @@ def test_corosync_starts_with_one_key_after_an_interrupted_rotation(
 
 @pytest.mark.slow
 def test_ha_pair_starts_with_same_keys_after_interrupted_rotation(ha_site):
+    """Only control1 has the new Heartbeat and DRBD keys; aligning them needs both nodes up."""
     files = {"control1/etc/ha.d/authkeys": "auth 1\n1 sha1 new\n"}
     files["control2/etc/ha.d/authkeys.held"] = "auth 1\n1 sha1 old\n"
     for name, secret in (("control1", "new"), ("control2", "old")):
@@ -449,6 +480,7 @@ def test_ha_pair_starts_with_same_keys_after_interrupted_rotation(ha_site):
 
 
 def test_shutdown_lists_all_obstacles_before_stopping_anything(ha_site):
+    """node2 is down but has a VM, the zone is disabled, and node1 runs a guest unknown to oned."""
     ha_site.stage.add_vm("node2")
     ha_site.put("node1", "guests", "by-hand\n")
     ha_site.put("node2", "down")
@@ -463,6 +495,7 @@ def test_shutdown_lists_all_obstacles_before_stopping_anything(ha_site):
 
 
 def test_node_running_b2ct_powers_off_last_and_rerun_continues(ha_site):
+    """control2 gets this host's boot ID, so b2ct takes it for the node that it runs on."""
     ha_site.put("control2", "boot_id", Path(BOOT_ID).read_text())
     ha_site.b2ct("shutdown", "--consent")
     assert ha_site.log()[-2:] == ["control1 poweroff", "control2 shutdown --poweroff +1"]
@@ -489,11 +522,14 @@ def test_node_running_b2ct_powers_off_last_and_rerun_continues(ha_site):
 def test_two_node_cluster_does_not_wait_for_member_that_is_off(
     ha_site, members, off_nodes, cancels_wait
 ):
+    """Corosync's wait_for_all is cancelled only with two members, one of which stays off."""
     ha_site.data["cluster"]["nodes"] = list(members)
     ha_site.save()
     ha_site.program(ha_site.nodes / "bin/corosync-cmapctl", '#!/bin/sh\necho "$*" >>$NODES/log\n')
-    with ha_site.running() as running:
-        power = PowerControl(running, [name for name in HYPERVISORS if name not in off_nodes], 60)
+    with ha_site.running() as running_site:
+        power = PowerControl(
+            running_site, [name for name in HYPERVISORS if name not in off_nodes], 60
+        )
         for step in power.start_steps([part for part in BEFORE_VMS if part.group == "cluster"]):
             assert not step.do()
     assert (
@@ -510,8 +546,9 @@ def test_ha_node_starts_without_its_peer_only_with_consent(ha_site):
 
 
 def test_node_unreachable_before_its_poweroff_may_still_be_on(ha_site):
-    with ha_site.running() as running:
-        operation = shutdown(running, (), DEFAULT_POLICY, 60)
+    """node2 drops out after planning; only the steps that record and power off are run."""
+    with ha_site.running() as running_site:
+        operation = shutdown(running_site, (), DEFAULT_POLICY, 60)
         operation.steps = [
             step for step in operation.steps if step.title.startswith(("Switch", "Note here"))
         ]
@@ -523,16 +560,17 @@ def test_node_unreachable_before_its_poweroff_may_still_be_on(ha_site):
 def test_node_refusing_ssh_after_poweroff_is_reported_as_on(ha_site):
     systemctl = ha_site.nodes / "bin/systemctl"
     systemctl.write_text(systemctl.read_text().replace(": >$NODE/down;", ": >$NODE/refuses;"))
-    with ha_site.running() as running:
-        operation = shutdown(running, (), DEFAULT_POLICY, 0)
+    with ha_site.running() as running_site:
+        operation = shutdown(running_site, (), DEFAULT_POLICY, 0)
         operation.steps = [step for step in operation.steps if step.title.startswith("Switch")]
         operation.perform()
     assert "node1 still answers" in operation.problems
 
 
 def test_rerun_assumes_off_only_nodes_that_first_run_powered_off(ha_site):
-    with ha_site.running() as running:
-        operation = shutdown(running, (), DEFAULT_POLICY, 60)
+    """The first run powers off the hypervisors but cannot reach node2, which needs ``--is-off``."""
+    with ha_site.running() as running_site:
+        operation = shutdown(running_site, (), DEFAULT_POLICY, 60)
         operation.steps = [
             step for step in operation.steps if step.title.startswith(("Note on", "Switch off n"))
         ]
@@ -545,8 +583,11 @@ def test_rerun_assumes_off_only_nodes_that_first_run_powered_off(ha_site):
 
 
 def test_galera_is_not_bootstrapped_if_running_or_unsafe(ha_site):
-    with ha_site.running() as running:
-        bootstrap = next(PowerControl(running, ["control1", "control2"], 9).start_steps(BEFORE_VMS))
+    """First control2 still runs MariaDB; then no node's grastate.dat is safe to bootstrap."""
+    with ha_site.running() as running_site:
+        bootstrap = next(
+            PowerControl(running_site, ["control1", "control2"], 9).start_steps(BEFORE_VMS)
+        )
         ha_site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 1\n")
         (ha_site.nodes / "control1/on.mariadb").unlink()
         assert not bootstrap.do() and not ha_site.log()
@@ -559,14 +600,15 @@ def test_galera_is_not_bootstrapped_if_running_or_unsafe(ha_site):
 @pytest.mark.slow
 def test_a_member_leaves_its_cluster_before_its_packages_are_updated(ha_site):
     ha_site.put("node1", "pending", "corosync\n")
-    with ha_site.running() as running:
-        perform_successfully(update(running, ["node1"], MIGRATION_OPTIONS))
+    with ha_site.running() as running_site:
+        perform_successfully(update(running_site, ["node1"], MIGRATION_OPTIONS))
     expected_events = ["stops pacemaker", "stops corosync", "updates", "reboot"]
     expected_events += ["starts corosync", "starts pacemaker"]
     assert ha_site.log() == [f"node1 {event}" for event in expected_events]
 
 
 def test_update_stops_if_another_member_dies_during_the_drain(ha_site):
+    """node3 goes down while node1's VM migrates, so the cluster cannot spare node1 any more."""
     ha_site.put("node1", "pending", "corosync\n")
     ha_site.stage.add_vm("node1")
     ha_site.oned.entered = lambda _: ha_site.put("node3", "down")
@@ -578,10 +620,11 @@ def test_update_stops_if_another_member_dies_during_the_drain(ha_site):
 
 
 def test_offline_member_absent_from_site_yml_still_counts(ha_site):
+    """Pacemaker still lists an offline node4, so the cluster cannot spare node1."""
     program = ha_site.nodes / "bin/crm_mon"
     program.write_text(program.read_text().replace("node3;", "node3 node4;"))
-    with ha_site.running() as running:
-        assert reasons_node_is_needed(running, "node1") == [
+    with ha_site.running() as running_site:
+        assert reasons_node_is_needed(running_site, "node1") == [
             "node1 is needed: node4 is not in the cluster"
         ]
 
@@ -595,9 +638,10 @@ def test_arbitrator_is_not_updated_while_galera_is_not_synced(ha_site):
 
 @pytest.mark.slow
 def test_unfinished_shutdown_blocks_other_commands_until_startup(ha_site):
+    """The shutdown stops at a VM that ignores its power button (``shutdown=None``)."""
     ha_site.stage.add_vm("node1", shutdown=None)
-    with ha_site.running() as running:
-        operation = shutdown(running, (), ShutdownPolicy(0.01, ()), 60)
+    with ha_site.running() as running_site:
+        operation = shutdown(running_site, (), ShutdownPolicy(0.01, ()), 60)
         operation.perform()
     assert "still running" in operation.problems[0]
     assert "shutdown is not finished" in ha_site.b2ct("status", code=1).stdout
@@ -621,6 +665,7 @@ def test_is_off_is_refused_for_a_node_that_answers(ha_site, command_line):
 
 
 def test_worker_missing_from_plan_is_shut_down_not_terminated(bench, oned_client):
+    """The admin has agreed only to terminating the workers that the plan announced."""
     bench.stage.add_vm("node1", extra_template='B2CT_EPHEMERAL="YES"')
     vm_shutdown = VmShutdown(
         oned_client,
@@ -670,10 +715,11 @@ def test_serveradmin_password_reaches_standby_that_was_down(ha_site):
 
 
 def test_slurm_workers_are_reset_only_on_first_start(ha_site):
+    """Slurm still has w-1 allocated, so starting slurmctld powers it down; a rerun does not."""
     ha_site.put("node1", "on.slurmctld")
-    with ha_site.running() as running:
+    with ha_site.running() as running_site:
         for verb in ("stop", "start", "start"):
-            assert not PowerControl(running, (), 60).run("batch", {"node1": [verb]})
+            assert not PowerControl(running_site, (), 60).run("batch", {"node1": [verb]})
     assert log_lines_with(ha_site, "slurmctld", "nodename") == [
         "node1 stops slurmctld",
         "node1 starts slurmctld",
@@ -705,8 +751,8 @@ def test_startup_powers_on_nodes_via_bmc_and_lists_the_rest(
         for name in ("node1", "node2", "node3"):
             bench.put(name, "down")
         vault = VaultOptions(password_files=(str(bench.write(tmp_path / "password", "test")),))
-        with bench.running(vault) as running:
-            operation = startup(running, (), 1)
+        with bench.running(vault) as running_site:
+            operation = startup(running_site, (), 1)
             assert operation.steps[0].details[1].endswith("network and storage: node3")
             operation.perform()
         assert bmcs.system("node1")["power_state"] == "On" and len(bmcs.changes) == 1

@@ -125,7 +125,11 @@ class DnfNode:
 
 @pytest.fixture(scope="module")
 def template_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DnfNode]:
-    """Build and serve the packages; yield a node with OpenNebula 6.10.5 and no dnf plugins."""
+    """Build and serve the packages; yield a node with OpenNebula 6.10.5 and no dnf plugins.
+
+    Each folder of /srv is a signed repository: OpenNebula by version, "appstream" and "errata" with
+    the distribution's Node.js, and "1" and "2" with two versions of system packages.
+    """
     if os.geteuid():
         pytest.skip("mount namespaces need root")
     debs = unpack_with_dependencies(tmp_path_factory.mktemp("debs"), "dnf", "dnf-plugins-core")
@@ -215,6 +219,10 @@ def node(template_node: DnfNode, tmp_path: Path) -> DnfNode:
 
 
 def test_upgrade_drops_old_packages_keeps_edits_and_rolls_back(node):
+    """Upgrade from 6.10.5 to 7.4 and back; the admin's edits ("mine") survive both.
+
+    ``keep`` saves the old RPMs, and ``fetch`` only downloads. Installing twice changes nothing.
+    """
     node.run("cd /etc/one; echo mine | tee oned.conf sunstone.conf; echo stale >tmrc.rpmsave")
     assert not node.run(packages_sh("newer"))
     node.run(packages_sh("keep", "files"))
@@ -264,6 +272,7 @@ def test_upgrade_replaces_distro_nodejs_and_rollback_restores_it(node):
 
 
 def test_nodejs_is_replaced_after_errata_and_interrupted_removal(node):
+    """Node.js is updated after its RPMs were saved, and the first install fails midway."""
     node.use("appstream", "appstream")
     node.run(f"dnf install -y opennebula-fireedge && {packages_sh('keep', 'files')}")
     node.use("errata", "errata")
@@ -278,6 +287,7 @@ def test_nodejs_is_replaced_after_errata_and_interrupted_removal(node):
 
 
 def test_rollback_uses_rebuilt_rpms_if_repository_dropped_them(node):
+    """``keep`` then needs rpmrebuild and dnf's plugins, which every EL release must offer."""
     node.use("empty")
     # A standby node lacks /var/lib/one if that is a volume of the HA pair.
     node.run("rm -r /var/lib/one")
@@ -299,7 +309,10 @@ def test_rollback_uses_rebuilt_rpms_if_repository_dropped_them(node):
 def test_install_and_rollback_repair_interrupted_transaction(
     node, script, expected_packages, version
 ):
-    """After a power cut, one package is installed twice and another is half unpacked."""
+    """After a power cut, one package is installed twice and another is half unpacked.
+
+    rpm removes the old packages last, which is why both versions can be left.
+    """
     node.run(packages_sh("keep", "files"))
     node.use("7.4.0")
     node.run("""touch /var/backups/b2ct/upgrade/changed && echo half >/opt/oned &&
@@ -310,6 +323,10 @@ def test_install_and_rollback_repair_interrupted_transaction(
 
 
 def test_updates_leave_opennebula_out_and_take_a_new_kernel(node):
+    """Repository "2" has a newer kernel and openssl; OpenNebula 7.4 must not be installed.
+
+    A new kernel or glibc needs a reboot. A missing repository fails the refresh.
+    """
     node.write_file("opt/bin/uname", "#!/bin/sh\necho 1-1.el9.x86_64\n")
     (node.root / "opt/bin/uname").chmod(0o755)
     assert not node.run(updates_sh("list")) and not node.run(updates_sh("restart-needed"))

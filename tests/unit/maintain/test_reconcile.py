@@ -82,6 +82,11 @@ def create_database(file, vm_bodies, network_body, odd=""):
 
 
 def test_odd_values_never_stop_vm_locking_or_lease_holding(tmp_path, run_reconcile):
+    """Users can put these values into their objects, which reconciling edits as raw XML.
+
+    It must still lock the VM, hold the MAC address that an unknown guest uses, change nothing else,
+    and print only short, printable lines.
+    """
     rng = random.Random(48)
     for index in range(40):
         odd = ODD_VALUES[index] if index < len(ODD_VALUES) else "".join(rng.sample(ODD_VALUES, 3))
@@ -109,6 +114,7 @@ def test_malformed_xml_is_reported_and_the_vm_is_still_locked(tmp_path, run_reco
 
 
 def test_owners_lock_is_replaced_by_oneadmins(tmp_path, run_reconcile):
+    """The owner (user 7) could lift their own lock; only an admin can lift that of user 0."""
     locked_vm = vm_xml(0).replace(
         "<STATE>", "<LOCK><LOCKED>3</LOCKED><OWNER>7</OWNER></LOCK><STATE>"
     )
@@ -167,6 +173,11 @@ def test_huge_vm_body_is_locked_unless_it_would_overflow_column(
 
 
 def test_survey_tolerates_odd_vm_xml_and_a_guest_that_exits(tmp_path, monkeypatch, capsys):
+    """The survey lists a node's guests and VM folders for a restore.
+
+    The fake virsh lists one-7, which is gone when it is inspected. Only the last vm.xml is
+    malformed.
+    """
     (tmp_path / "virsh").write_text(
         f'#!/bin/sh\ncd {tmp_path}\n[ "$3" = list ] || {{ : >ended; exit 1; }}\n'
         "[ -e ended ] || echo one-7\n"

@@ -30,6 +30,11 @@ pytestmark = pytest.mark.slow
 def test_old_release_restore_is_finished_and_its_repository_reused(
     stored, bench, restic, failing_checks, monkeypatch
 ):
+    """``stored`` has a repository and a half-done restore that an earlier release wrote.
+
+    In that backup, anna's sparse file shrank while tar read it. For backups of 0.3.0 and 0.4.0, the
+    restore must warn about that file.
+    """
     repository = Restic(str(stored / "repository"), PASSWORD)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
@@ -58,6 +63,7 @@ def test_old_release_restore_is_finished_and_its_repository_reused(
 def test_old_release_update_is_finished_and_backup_age_is_known(
     stored, bench, restic, failing_checks
 ):
+    """``stored`` has an earlier release's files of a half-done update and of its last backup."""
     for state in ("backed-up", "updating"):
         shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
     assert bench.unfinished() == ["update node2"]

@@ -44,6 +44,11 @@ def refusal_text(running, name, *, dead=False):
 
 @pytest.mark.slow
 def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
+    """Each run is killed one step later, until all nine steps are done.
+
+    node3's host, known_hosts entries (also hashed ones), fence file and secrets are gone. Its VM
+    has moved, and its disk files and other nodes' entries remain.
+    """
     key = generate_ssh_key(removal_bench.nodes / "key")
     vm_id = removal_bench.stage.add_vm("node3")
     for file, text in SECRET_FILES.items():
@@ -69,11 +74,13 @@ def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
         site_with_node = stack.enter_context(removal_bench.running())
         while True:
             is_removed = "node3" not in (removal_bench.folder / "site.yml").read_text()
-            running = stack.enter_context(removal_bench.running()) if is_removed else site_with_node
-            operation = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
+            running_site = (
+                stack.enter_context(removal_bench.running()) if is_removed else site_with_node
+            )
+            operation = remove(running_site, "node3", MIGRATION_OPTIONS, dead=False)
             if [step.title for step in operation.steps] == ["Check the site"]:
                 operation.perform()
-                operation = remove(running, "node3", MIGRATION_OPTIONS, dead=False)
+                operation = remove(running_site, "node3", MIGRATION_OPTIONS, dead=False)
                 break
             next_step = next(
                 step for step in operation.steps if step.title.split()[0] not in killed_after
@@ -108,6 +115,7 @@ def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
 
 
 def test_immovable_vm_blocks_removal_before_anything_changes(removal_bench):
+    """The second VM needs 20 GiB, and no host has more than 16."""
     removal_bench.stage.add_vm("node3")
     removal_bench.stage.add_vm("node3", 20)
     before = (removal_bench.folder / "site.yml").read_text(), removal_bench.stage.vm_placements()
@@ -125,6 +133,7 @@ def test_immovable_vm_blocks_removal_before_anything_changes(removal_bench):
 
 @pytest.mark.lab
 def test_removal_is_refused_if_it_endangers_front_end_or_quorum(removal_bench):
+    """Galera is out of sync, and node2 is offline in the cluster and later unreachable."""
     add_cluster(removal_bench)
     removal_bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node1", "node2"]}
     removal_bench.save()
@@ -132,20 +141,21 @@ def test_removal_is_refused_if_it_endangers_front_end_or_quorum(removal_bench):
         removal_bench.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'"
     )
     removal_bench.write(removal_bench.nodes / "offline", "node2")
-    with removal_bench.running() as running:
-        assert "control1 is the first control node" in refusal_text(running, "control1")
-        assert "2 votes give no majority" in refusal_text(running, "node2")
-        output = refusal_text(running, "node3")
+    with removal_bench.running() as running_site:
+        assert "control1 is the first control node" in refusal_text(running_site, "control1")
+        assert "2 votes give no majority" in refusal_text(running_site, "node2")
+        output = refusal_text(running_site, "node3")
         assert "the database on node1 is not in step with Galera" in output
         assert "node2 is not in the cluster" in output
         removal_bench.put("node2", "down")
-        assert "node2 does not answer" in refusal_text(running, "node3")
+        assert "node2 does not answer" in refusal_text(running_site, "node3")
         with pytest.raises(B2ctError, match="unknown node"):
-            refusal_text(running, "../node3")
+            refusal_text(running_site, "../node3")
 
 
 @pytest.mark.main_path
 def test_missing_virsh_blocks_removal_only_if_host_is_in_oned(removal_bench):
+    """Renaming the host in oned makes node3 a node that OpenNebula does not know."""
     removal_bench.program(removal_bench.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
     assert "node3 cannot be asked" in removal_bench.b2ct("node remove", "node3", code=1).stdout
     removal_bench.stage.host("node3")["name"] = "node9"
@@ -155,22 +165,23 @@ def test_missing_virsh_blocks_removal_only_if_host_is_in_oned(removal_bench):
 def test_node_of_ha_pair_cannot_be_removed(removal_bench):
     removal_bench.write(removal_bench.folder / "site.yml", PAIR)
     name = read_site(removal_bench.folder).site.ha_nodes[1]
-    with removal_bench.running() as running:
+    with removal_bench.running() as running_site:
         assert (
             "in the failover pair"
-            in remove(running, name, MIGRATION_OPTIONS, dead=True).obstacles[0]
+            in remove(running_site, name, MIGRATION_OPTIONS, dead=True).obstacles[0]
         )
 
 
 @pytest.mark.slow
 def test_dead_node_is_removed_only_with_is_off_and_if_really_off(removal_bench):
+    """``dead=True`` is ``--is-off``. Renamed to node9, the host stands for one not in site.yml."""
     removal_bench.stage.share_disks()
     vm_id = removal_bench.stage.add_vm("node3", state="unknown")
-    with removal_bench.running() as running:
-        assert "node3 answers, so it is not dead" in refusal_text(running, "node3", dead=True)
+    with removal_bench.running() as running_site:
+        assert "node3 answers, so it is not dead" in refusal_text(running_site, "node3", dead=True)
         removal_bench.put("node3", "down")
-        assert "add --is-off" in refusal_text(running, "node3")
-        assert "OpenNebula still uses node3" in refusal_text(running, "node3", dead=True)
+        assert "add --is-off" in refusal_text(running_site, "node3")
+        assert "OpenNebula still uses node3" in refusal_text(running_site, "node3", dead=True)
     removal_bench.stage.host("node3").update(name="node9", status=1)
     assert "add --is-off" in removal_bench.b2ct("node remove", "node9", code=2).stderr
     removal_bench.stage.host("node9")["name"] = "node3"
@@ -182,6 +193,7 @@ def test_dead_node_is_removed_only_with_is_off_and_if_really_off(removal_bench):
 
 @pytest.mark.lab
 def test_node_with_yaml_anchor_needs_manual_edit_then_rerun(removal_bench):
+    """node3 uses an anchor in node2's entry, so b2ct cannot delete that entry by itself."""
     file = removal_bench.folder / "site.yml"
     original = file.read_text()
     head, _, tail = original.rpartition("  node2:\n    roles:\n    - hypervisor\n")

@@ -29,6 +29,7 @@ FALSE_EXPRESSIONS = [
 
 @pytest.mark.parametrize("expression", TRUE_EXPRESSIONS + FALSE_EXPRESSIONS)
 def test_expression_evaluates_as_in_opennebula_scheduler(expression):
+    """``{7}`` is the set of VMs on the host, which CURRENT_VMS refers to."""
     assert compile_requirement(expression)(HOST, {7}) == (expression in TRUE_EXPRESSIONS)
 
 

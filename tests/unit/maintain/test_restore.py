@@ -41,7 +41,11 @@ def test_unreconciled_old_dump_reuses_ids_and_macs(restore_site):
 
 
 def test_reconcile_locks_changed_vms_and_skips_used_ids_and_macs(restore_site):
-    """VMs move, end and are created after the backup, and node3 cannot be surveyed."""
+    """Reconciling adapts the restored database to what the nodes have now.
+
+    After the backup, VMs move, end (state 6) and are created, and node3 cannot be surveyed. VMs
+    whose records may be wrong are locked. New IDs start above those seen in volume names.
+    """
     unchanged = restore_site.add_vm("node1")
     on_lost_host = restore_site.add_vm("node3")
     terminated = restore_site.add_vm("node1")
@@ -105,6 +109,10 @@ def test_reconcile_locks_changed_vms_and_skips_used_ids_and_macs(restore_site):
 
 
 def test_on_shared_storage_only_the_moved_vm_is_locked(restore_site):
+    """Every host sees both VMs' folders, which must not be mistaken for a move.
+
+    The lost image is reported, and new VM IDs start above the leftover folder of VM 3000.
+    """
     restore_site.stage.share_disks()
     vm_ids = off_vm, moved_vm = restore_site.add_vm("node1", "off"), restore_site.add_vm("node1")
     restore_site.save()
@@ -137,6 +145,7 @@ def test_vm_with_ceph_and_local_disk_is_not_treated_as_shared(restore_site):
 
 
 def test_advice_for_vm_without_files_deletes_only_its_record(restore_site):
+    """No host has the VM any more; ``--delete-db`` removes its record and touches no files."""
     vm_id = restore_site.add_vm("node1", "off")
     restore_site.save()
     restore_site.place_vm(vm_id, "")
@@ -147,8 +156,8 @@ def test_advice_for_vm_without_files_deletes_only_its_record(restore_site):
 def test_restore_locks_moved_vm_and_reports_newer_vm(restore_site, monkeypatch):
     moved_vm = restore_site.add_vm("node1", "off")
     restore_site.save()
-    with restore_site.bench.running() as running:
-        repository = InMemoryBackup(running)
+    with restore_site.bench.running() as running_site:
+        repository = InMemoryBackup(running_site)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
     newer_vm = restore_site.add_vm("node2")
     restore_site.place_vm(moved_vm, "node2")
@@ -161,13 +170,16 @@ def test_restore_locks_moved_vm_and_reports_newer_vm(restore_site, monkeypatch):
 
 @pytest.mark.slow
 def test_live_database_unreachable_node_or_version_blocks_restore(restore_site):
+    """``replace`` allows overwriting the database, and ``lost`` is the option ``--is-off``."""
     restore_site.save()
-    with restore_site.bench.running() as running:
-        repository = InMemoryBackup(running)
+    with restore_site.bench.running() as running_site:
+        repository = InMemoryBackup(running_site)
 
         def obstacles(**choice):
             return "\n".join(
-                restore.restore(running, repository, silent, RestoreOptions(**choice)).obstacles
+                restore.restore(
+                    running_site, repository, silent, RestoreOptions(**choice)
+                ).obstacles
             )
 
         assert "control1 still has OpenNebula's database (part database)" in obstacles()
@@ -192,10 +204,15 @@ def test_live_database_unreachable_node_or_version_blocks_restore(restore_site):
 def test_restore_killed_after_each_step_keeps_surviving_files(
     restore_site, failing_checks, monkeypatch
 ):
+    """The restore first loses its connection, is then killed, and then fails its check.
+
+    No rerun may overwrite the newer file, or reload the database once oned has started: a VM that
+    is created after that start must survive.
+    """
     undeployed_vm = restore_site.add_vm("node1", "undeployed")
     restore_site.save()
-    with restore_site.bench.running() as running:
-        repository = InMemoryBackup(running)
+    with restore_site.bench.running() as running_site:
+        repository = InMemoryBackup(running_site)
         restore_site.lose_control_node()
         # As on shared storage, where the VM has been started since the backup.
         survivor = restore_site.bench.put(
@@ -203,7 +220,7 @@ def test_restore_killed_after_each_step_keeps_surviving_files(
         )
 
         def plan():
-            operation = restore.restore(running, repository, silent, RestoreOptions())
+            operation = restore.restore(running_site, repository, silent, RestoreOptions())
             assert not operation.obstacles
             return operation
 
@@ -237,10 +254,10 @@ def test_restore_killed_after_each_step_keeps_surviving_files(
         assert "their IDs begin at 1001" in operation.as_text()
         assert "the restore is complete" in operation.problems[-1]
         failing_checks.clear()
-        rerun = restore.restore(running, repository, silent, RestoreOptions(replace=True))
+        rerun = restore.restore(running_site, repository, silent, RestoreOptions(replace=True))
         assert [step.title for step in rerun.steps] == ["Check the site"]
         rerun.perform()
-        assert rerun.good and not running.record.entries
+        assert rerun.good and not running_site.record.entries
     assert_files_restored(restore_site)
     assert survivor.read_text() == "newer"
     assert restore_site.oned.world.get("vm", vm_after_start), (
@@ -250,6 +267,7 @@ def test_restore_killed_after_each_step_keeps_surviving_files(
 
 @pytest.mark.parametrize("volume", ["one-3-{}-0", "one-sys-{}-1", "lv-one-{}-0", "vm-one-{}-0"])
 def test_vm_with_a_volume_is_not_considered_terminated(restore_site, volume):
+    """The VMs' folders are gone, but their volumes remain, named as by each storage driver."""
     undeployed_vm = restore_site.add_vm("node1", "undeployed")
     off_vm = restore_site.add_vm("node1", "off")
     restore_site.save()
@@ -265,6 +283,7 @@ def test_vm_with_a_volume_is_not_considered_terminated(restore_site, volume):
 
 
 def test_no_deletion_is_advised_while_a_node_was_not_surveyed(restore_site):
+    """The VM may be on the unreachable node3; only a full survey can call it terminated."""
     moved_vm = restore_site.add_vm("node1")
     restore_site.save()
     restore_site.place_vm(moved_vm, "node3")

@@ -42,6 +42,10 @@ def control_file_texts(restore_site, pattern):
 
 
 def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take_backup):
+    """January's backup is restored by mistake, a user works, and December's is restored.
+
+    The user's disk stays. January's files and both replaced databases are set aside, not deleted.
+    """
     folder = f"{DATASTORES}/0/{restore_site.add_vm('node1', 'undeployed')}"
     repositories = {}
     for month in ("december", "january."):
@@ -71,6 +75,7 @@ def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take
 def test_replace_is_not_remembered_and_give_up_works_only_early(
     restore_site, take_backup, monkeypatch
 ):
+    """A rerun needs ``--replace`` again; ``give-up`` fails once the database has been touched."""
     repository = take_backup()
     live_database = restore_site.file.read_bytes()
     with monkeypatch.context() as patch:
@@ -89,6 +94,7 @@ def test_replace_is_not_remembered_and_give_up_works_only_early(
 
 
 def test_a_restore_that_an_earlier_release_began_is_finished(restore_site, take_backup):
+    """The older b2ct left its state files and a truncated image, which must be replaced."""
     take_backup()
     restore_site.lose_control_node()
     state_dir = "var/lib/b2ct/restore"
@@ -103,6 +109,7 @@ def test_a_restore_that_an_earlier_release_began_is_finished(restore_site, take_
 
 
 def test_restore_takes_over_unfinished_database_dump_restore(restore_site, take_backup):
+    """The marker shows a half-loaded dump; only a restore that includes the database clears it."""
     take_backup()
     restore_site.bench.put("control1", "var/lib/b2ct/opennebula-stopped")
     marker = "var/lib/b2ct-database-restore.stopped"
@@ -119,7 +126,11 @@ def test_restore_takes_over_unfinished_database_dump_restore(restore_site, take_
 
 @pytest.mark.parametrize("control_state", ["living", "lost", "deployed by mistake"])
 def test_restore_does_not_bring_back_a_rotated_key(restore_site, take_backup, control_state):
-    """The old ssh key returns only to another cloud; the CA key unless the node survived."""
+    """oneadmin's ssh key and the CA key were both replaced after the backup.
+
+    The old ssh key is restored only if the control node now holds another cloud (another
+    ``one_key``). The old CA key is restored unless the control node survived with the same cloud.
+    """
     for file, text in {"id_rsa.pub": "ssh-rsa AAAAold", "../.one/one_key": "this"}.items():
         restore_site.bench.put("control1", f"{SSH_DIR}/{file}", text)
     take_backup()
@@ -138,12 +149,13 @@ def test_restore_does_not_bring_back_a_rotated_key(restore_site, take_backup, co
 
 
 def test_start_opennebula_stores_the_password_that_oned_accepts(bench):
+    """The restored one_auth is outdated, so each candidate login is tried in turn."""
     install_units(bench, "control1")
     one_auth = bench.nodes / "control1/var/lib/one/.one/one_auth"
     correct_auth = one_auth.read_text()
     one_auth.write_text("oneadmin:of-the-backup\n")
-    with bench.running() as running:
-        services.start_opennebula(running, logins=["oneadmin:wrong", correct_auth.strip()])
+    with bench.running() as running_site:
+        services.start_opennebula(running_site, logins=["oneadmin:wrong", correct_auth.strip()])
     assert [auth_file.read_text().strip() for auth_file in one_auth.parent.iterdir()] == [
         correct_auth.strip()
     ]
@@ -152,6 +164,7 @@ def test_start_opennebula_stores_the_password_that_oned_accepts(bench):
 def test_restore_beside_surviving_database_uses_vault_password(
     restore_site, take_backup, monkeypatch, tmp_path
 ):
+    """The backup's oneadmin password is outdated, because the database is not restored with it."""
     parts = take_backup().parts
     assert b"correct-horse" in parts["opennebula"]
     parts["opennebula"] = parts["opennebula"].replace(b"correct-horse", b"of-the-backup")
@@ -179,6 +192,7 @@ def test_restore_beside_surviving_database_uses_vault_password(
 
 
 def test_a_backup_from_before_an_upgrade_is_migrated(restore_site, take_backup):
+    """A 7.0.2 backup goes onto 7.4: onecfg and onedb migrate it, and old drivers are dropped."""
     restore_site.bench.put("control1", "var/lib/one/remotes/VERSION", "7.0.2\n")
     restore_site.bench.put("control1", "var/lib/one/remotes/im/probe", "7.4 has dropped it")
     take_backup()
@@ -202,6 +216,11 @@ def test_a_backup_from_before_an_upgrade_is_migrated(restore_site, take_backup):
 def test_hypervisors_with_newer_opennebula_are_not_redeployed(
     restore_site, take_backup, monkeypatch
 ):
+    """site.yml is set back to 7.0 for an old backup, but the hypervisors have 7.4.
+
+    Only the reinstalled control node is deployed; the hypervisors just get its ssh key. An empty
+    file ``opennebula`` means that a fake node has no OpenNebula package.
+    """
     restore_site.bench.put("control1", "var/lib/one/remotes/VERSION", "7.0.2\n")
     restore_site.bench.put("control1", f"{SSH_DIR}/id_rsa.pub", "ssh-rsa AAAAold")
     take_backup()
@@ -236,14 +255,16 @@ def test_backup_newer_than_site_yml_names_the_version_to_set(restore_site, take_
 
 
 def test_ha_pair_with_mixed_versions_is_advised_the_newer_one(restore_site):
+    """The backup and control1 have 7.0.2, and control2 has 7.4.0."""
     make_ha_pair(restore_site.bench, "pacemaker")
     surveys = {"control1": {"release": "7.0.2"}, "control2": {"release": "7.4.0"}}
-    with restore_site.bench.running() as running:
-        restore_choice.check_release_lines(running, surveys, "7.0.2", operation := Work())
+    with restore_site.bench.running() as running_site:
+        restore_choice.check_release_lines(running_site, surveys, "7.0.2", operation := Work())
     assert operation.remedy.startswith("with the line of 7.4.0 in site.yml, install control1 again")
 
 
 def test_front_end_older_than_backup_is_advised_to_upgrade(restore_site, take_backup):
+    """The backup is of 7.4.0; the file ``opennebula`` holds the fake node's package version."""
     take_backup()
     restore_site.bench.put("control1", "opennebula", "7.0.2-1\n")
     output = restore_site.bench.b2ct("restore", "--replace", code=2).output
@@ -275,12 +296,13 @@ def test_missing_part_is_reported_and_missing_database_refused(restore_site, tak
     ],
 )
 def test_backup_of_other_or_empty_cloud_must_be_named_explicitly(bench, last_metadata, is_accepted):
+    """The latest backup is the default only if it has the same cloud ID ("a") and some VMs."""
     good_backup = StoredBackup("1", "", {}, BackupMetadata("a", machines=5))
     backups = [good_backup, replace(good_backup, name="2", about=last_metadata)]
-    with bench.running() as running:
+    with bench.running() as running_site:
         for name, expected in (("", is_accepted), ("2", True)):
             assert (
-                restore_choice.choose_backup(running, backups, name, operation := Work()).name
+                restore_choice.choose_backup(running_site, backups, name, operation := Work()).name
                 == "2"
             )
             assert operation.good == expected
@@ -297,20 +319,28 @@ def test_restore_fails_at_end_if_a_host_is_not_monitored_again(
 
 
 def test_dump_restore_is_unfinished_while_its_marker_exists(bench):
+    """``recorded`` registers the restore of a database dump as an unfinished operation.
+
+    It blocks other commands while it runs, and afterwards if the marker file is left. ``b2ct
+    give-up`` then starts OpenNebula again.
+    """
     install_units(bench, "control1")
-    with bench.running() as running:
-        with pytest.raises(B2ctError, match="node2 answers"), recorded(running, "a", ["node2"]):
+    with bench.running() as running_site:
+        with (
+            pytest.raises(B2ctError, match="node2 answers"),
+            recorded(running_site, "a", ["node2"]),
+        ):
             pass
-        with recorded(running, "a", ()):
+        with recorded(running_site, "a", ()):
             assert (
                 "database restore is not finished"
                 in bench.b2ct("node drain", "node1", code=2).output
             )
-        assert not running.record.entries
-        with recorded(running, "a", ()):
+        assert not running_site.record.entries
+        with recorded(running_site, "a", ()):
             marker_text = "A restore of the database has stopped OpenNebula."
             bench.put("control1", "var/lib/b2ct-database-restore.stopped", marker_text)
-            services.stop_opennebula(running)
+            services.stop_opennebula(running_site)
     bench.b2ct("node drain", "node1", code=2)
     bench.b2ct("give-up")
     assert "opennebula" in active_units(bench, "control1")
@@ -318,6 +348,7 @@ def test_dump_restore_is_unfinished_while_its_marker_exists(bench):
 
 
 def test_restoring_backup_made_during_shutdown_enables_zone(restore_site, take_backup):
+    """The backup has the zone disabled (``closed``) and node1 marked by ``b2ct shutdown``."""
     restore_site.oned.world.data["closed"] = True
     restore_site.stage.host("node1")["template"].append(["B2CT_SHUTDOWN", "enable"])
     restore_site.stage.host("node1")["status"] = 1
@@ -329,6 +360,8 @@ def test_restoring_backup_made_during_shutdown_enables_zone(restore_site, take_b
 
 
 def test_restore_starts_over_if_control_node_is_lost_again(restore_site, take_backup, monkeypatch):
+    """The first restore fails late; the second must not skip the steps that it had finished."""
+
     def fail(*_, **__):
         raise B2ctError("oned does not start")
 
@@ -360,6 +393,10 @@ def test_symlinks_in_datastore_do_not_hide_a_newer_qcow2_disk(restore_site, take
 
 
 def test_surviving_images_need_no_free_space_under_root_squash(restore_site, take_backup):
+    """The datastore is full, and only oneadmin (UID 9869) can look into it, as on NFS.
+
+    The restore fits if the images are still there, but not if the backup is much larger.
+    """
     repository = take_backup()
     datastores = restore_site.control / DATASTORES
     for path in (datastores, *datastores.rglob("*")):
@@ -381,6 +418,7 @@ def test_surviving_images_need_no_free_space_under_root_squash(restore_site, tak
 
 
 def test_database_is_loaded_although_a_galera_member_is_lost(restore_site, take_backup):
+    """The fake loader says where it ran and then fails, which ends the restore early."""
     del restore_site.bench.data["opennebula"]["database"]
     restore_site.bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node2", "node3"]}
     restore_site.bench.save()
@@ -398,15 +436,17 @@ def test_database_is_loaded_although_a_galera_member_is_lost(restore_site, take_
 
 
 def test_dump_restore_is_refused_while_a_control_node_is_down(bench):
+    """``recorded`` begins the restore of a database dump; a refusal leaves nothing unfinished."""
     make_ha_pair(bench, "pacemaker")
     bench.put("control2", "down")
     expect_refusal = pytest.raises(B2ctError, match="control2")
-    with bench.running() as running, expect_refusal, recorded(running, "a", ()):
+    with bench.running() as running_site, expect_refusal, recorded(running_site, "a", ()):
         pass
     assert not bench.unfinished()
 
 
 def test_damaged_part_does_not_block_restoring_other_parts(restore_site, take_backup):
+    """The backup's part ``opennebula`` is unreadable, but the CA (``authority``) is restored."""
     take_backup().failing_part = "opennebula"
     restore_site.lose_control_node()
     run_restore(restore_site, "--only", "authority")
@@ -417,6 +457,7 @@ def test_damaged_part_does_not_block_restoring_other_parts(restore_site, take_ba
 def test_hypervisor_with_unfinished_update_is_not_redeployed(
     restore_site, take_backup, monkeypatch
 ):
+    """node2's file var/lib/b2ct/update shows that ``b2ct update`` was interrupted there."""
     restore_site.bench.put("control1", f"{SSH_DIR}/id_rsa.pub", "ssh-rsa AAAAold")
     take_backup()
     restore_site.lose_control_node()
@@ -433,6 +474,7 @@ def test_hypervisor_with_unfinished_update_is_not_redeployed(
 def test_surviving_homes_are_kept_if_last_step_is_interrupted(
     restore_site, take_backup, monkeypatch
 ):
+    """The rerun must not replace a home directory that is newer than the backup."""
     add_batch_queue(restore_site.bench)
     thesis = restore_site.bench.put("control1", f"{HOME_ROOT}/anna/thesis", "a draft")
     take_backup()
@@ -454,6 +496,11 @@ def test_surviving_homes_are_kept_if_last_step_is_interrupted(
 def test_oned_down_in_pacemaker_is_held_before_first_deployment(
     restore_site, take_backup, monkeypatch
 ):
+    """The restore's deployment must not start an oned that Pacemaker has stopped.
+
+    So the flag file that keeps it stopped exists although that deployment fails, and ``b2ct
+    give-up`` plans to start it.
+    """
     take_backup()
     crm_resource_script = "#!/bin/sh\necho resource b2ct-unit-opennebula is NOT running >&2\n"
     restore_site.bench.program(restore_site.control / "bin/crm_resource", crm_resource_script)

@@ -29,12 +29,14 @@ def test_last_five_backups_are_kept_by_default_even_on_one_day():
 
 
 def test_last_backup_of_each_day_week_and_month_is_kept():
+    """The digits index ``days``: 1 ends October, 3 ends a week, and 5 to 8 are the last days."""
     days = ("10-30", "10-31", "11-20", "11-21", "11-23", "11-24", "11-25", "11-26", "11-26")
     backups = [{"time": f"2026-{day}T01:30:00.123456789+01:00"} for day in days]
     assert kept_indexes(*backups, keep=Retention(last=2, daily=3, weekly=2, monthly=2)) == "135678"
 
 
 def test_last_backup_before_each_upgrade_is_kept():
+    """Backups 1 and 4 end their releases (None is unknown); 7 and 8 are the last two."""
     assert (
         kept_indexes("7.0.1", "7.0.1", "7.0.2", None, "7.0.2", None, "7.4.0", "7.4.0", "7.4.0")
         == "1478"
@@ -42,20 +44,31 @@ def test_last_backup_before_each_upgrade_is_kept():
 
 
 def test_last_backup_of_a_replaced_cloud_is_kept():
+    """Backup 1 is the last of the first cloud; 3 and 4 are the last two."""
     other_cloud = {"about": BackupMetadata("b", "7.4.0")}
     assert kept_indexes("7.4.0", "7.4.0", other_cloud, other_cloud, other_cloud) == "134"
 
 
 def test_backup_whose_parts_a_kept_backup_reuses_is_kept():
+    """Backups 4 and 5 are the last two; 4 needs backup 2, which needs backup 1.
+
+    ``lenders`` pairs each reused part with the name of the backup that has its data.
+    """
     later_backups = [{"lenders": (("images", "1"),)}, {}, {"lenders": (("batch", "2"),)}, {}]
     assert kept_indexes({}, {}, *later_backups) == "1245"
 
 
 def test_backups_reusing_old_database_do_not_displace_others():
+    """Backups 3 to 5 only reuse the database of backup 2, as ``lenders`` records.
+
+    They do not count towards the last two, so 1 and 2 are kept, as well as the newest.
+    """
     assert kept_indexes({}, {}, {}, *[{"lenders": (("database", "2"),)}] * 3) == "125"
 
 
 def test_unreadable_backup_and_its_predecessor_are_kept():
+    """Without backup 2's metadata, either could be the last one before an upgrade."""
+
     def read_metadata(backup):
         if backup.name == "2":
             raise B2ctError("a pack is damaged")

@@ -78,6 +78,7 @@ def status_json(site, code):
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_status_names_the_cause_first(site, fault):
+    """The fault is listed first, and the VM in state unknown, a mere symptom, last."""
     node, *_, cause = FAULTS[fault]
     break_node(site, fault)
     site.stage.add_vm("node3", state="unknown")
@@ -88,6 +89,7 @@ def test_status_names_the_cause_first(site, fault):
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_verify_names_the_cause_first_and_each_symptom_in_one_line(site, fault):
+    """The symptoms' own remedy, "change the password", would mislead, so it is left out."""
     node, *_, cause = FAULTS[fault]
     break_node(site, fault)
     report = site.b2ct("verify", node, "--quiet", code=1).stdout
@@ -101,6 +103,7 @@ def test_verify_names_the_cause_first_and_each_symptom_in_one_line(site, fault):
 
 
 def test_failure_on_other_node_keeps_remedy_and_one_journal(site):
+    """node2's fault does not explain node3's two failures, so those are reported in full."""
     break_node(site, "libvirt")
     site.put("node3", "run/symptom")
     report = site.b2ct("verify", "node2", "node3", "--quiet", code=1).stdout
@@ -111,6 +114,7 @@ def test_failure_on_other_node_keeps_remedy_and_one_journal(site):
 
 
 def test_wrong_workstation_clock_is_only_a_note(site):
+    """All nodes agree on the time, so the three-hour difference is blamed on the workstation."""
     site.program(site.nodes / "bin/date", LATE_CLOCK)
     (note,) = [note for note in status_json(site, code=0)["notes"] if "clock" in note]
     assert note.startswith("this workstation: its clock is") and "ahead of the nodes'" in note
@@ -202,6 +206,7 @@ def test_accepting_one_stopped_unit_does_not_accept_others(site, unit):
 
 
 def test_variables_that_need_facts_or_the_vault_do_not_fail_a_healthy_site(site):
+    """``b2ct status`` has no Ansible facts or vault, but must still notice a stopped service."""
     site.data["monitoring"] = {"enabled": True, "webhook": "vault_alert_webhook"}
     site.save()
     variable = "base_firewall: '{{ ansible_facts.os_family is defined }}'\n"

@@ -43,6 +43,10 @@ def running_cluster(bench, failing_checks):
 
 @pytest.mark.slow
 def test_corosync_reloads_only_when_all_members_have_same_key(bench, running_cluster):
+    """The rotation is killed and resumed repeatedly; each reload logs the members' keys.
+
+    So the log must have one key only. That key must never appear in b2ct's output.
+    """
     outputs = []
     key_files = [bench.nodes / name / "etc/corosync/authkey" for name in HYPERVISORS]
     next_key_files = [bench.nodes / name / "var/lib/b2ct/next-key/cluster" for name in HYPERVISORS]
@@ -61,6 +65,7 @@ def test_corosync_reloads_only_when_all_members_have_same_key(bench, running_clu
 
 
 def test_rotation_is_refused_if_it_could_get_a_member_fenced(bench, running_cluster):
+    """Each row is a file that simulates a fault, its text, and the expected first obstacle."""
     for file, text, message in (
         ("node2/down", "", "node2 does not answer"),
         ("offline", "node3", "node3 is not in the cluster"),
@@ -84,6 +89,7 @@ def test_rotate_refuses_missing_ha_pair_and_inapplicable_option(bench, arguments
     ("role", "task_file"), [("cluster", "configure"), ("pair_heartbeat", "key"), ("drbd", "secret")]
 )
 def test_roles_first_check_for_key_file_of_unfinished_rotation(role, task_file):
+    """Each role's first task must look for the same next-key file that ``b2ct rotate`` writes."""
     first_task = yaml.safe_load(
         (collection_folder("roles") / role / f"tasks/{task_file}.yml").read_text()
     )[0]
@@ -99,13 +105,14 @@ def test_rotation_that_cannot_finish_can_be_given_up(bench, key_kind):
     if key_kind == "cluster":
         bench.put("node1", "var/lib/b2ct/next-key/cluster", "key")
         bench.b2ct("rotate", key_kind, code=2)
-    with bench.running() as running:
-        running.job("rotate", key_kind).at("a step")
+    with bench.running() as running_site:
+        running_site.job("rotate", key_kind).at("a step")
     bench.b2ct("give-up")
     assert not bench.unfinished()
 
 
 def test_give_up_is_refused_while_members_may_have_different_keys(bench):
+    """The next-key file on node1 shows that a rotation of the Corosync key has begun."""
     add_cluster(bench)
     bench.put("node1", "var/lib/b2ct/next-key/cluster", "key")
     assert "may use the new key already" in bench.b2ct("give-up", code=2).stdout
@@ -122,6 +129,7 @@ def plan_key_change(running, role: str, digits: int = 40) -> Work:
 
 @pytest.mark.main_path
 def test_drbd_secret_is_replaced_and_never_shown_in_errors(bench, running_cluster):
+    """The first drbdadm fails and prints the secret. The foreign resource stays unchanged."""
     secret_file = bench.put("node1", "etc/b2ct/ha/drbd.secret", f"{OLD_KEY}\n")
     b2ct_resource = bench.put("node1", "etc/drbd.d/one.res", DRBD_RESOURCE.format("one", OLD_KEY))
     other_resource = bench.put(
@@ -144,6 +152,7 @@ def test_drbd_secret_is_replaced_and_never_shown_in_errors(bench, running_cluste
 
 
 def test_munge_gets_its_key_only_while_no_worker_runs(bench, running_cluster, tmp_path):
+    """The allocated Slurm worker w-2 blocks the change; the key also goes into cloud-config."""
     ssh = tmp_path / "bin/ssh"
     bench.put("node1", "sbin/b2ct-batch")
     ssh.write_text(
@@ -183,6 +192,7 @@ def test_munge_gets_its_key_only_while_no_worker_runs(bench, running_cluster, tm
 def test_ha_pair_must_be_healthy_unless_rotation_is_resumed(
     bench, monkeypatch, engine, output_by_node, step_title
 ):
+    """The pair always has a problem; "begun" in a node's probe output marks a resumed rotation."""
     data = yaml.safe_load(PAIR)
     data["ha"]["engine"] = engine
     bench.write(bench.folder / "site.yml", yaml.safe_dump(data))
@@ -196,8 +206,8 @@ def test_ha_pair_must_be_healthy_unless_rotation_is_resumed(
         "run",
         lambda _, name, *__, **___: CommandResult(0, output_by_node.get(name, "")),
     )
-    with bench.running() as running:
-        operation = rotate.plan_pair_keys(running)
+    with bench.running() as running_site:
+        operation = rotate.plan_pair_keys(running_site)
     assert operation.obstacles == ([] if output_by_node else ["it is outdated"])
     assert operation.steps[1].title == step_title
     assert "Give it to the volumes" in operation.as_text()

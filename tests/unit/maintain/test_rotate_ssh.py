@@ -150,6 +150,7 @@ class SshSite:
         subprocess.run(["chown", "-R", f"{ONEADMIN_UID}:{ONEADMIN_UID}", *folders], check=True)
 
     def start_sshd(self, name) -> None:
+        """Start a node's sshd in its own namespaces, and wait until it listens."""
         unshare = ["unshare", "--mount", "--pid", "--kill-child", "--mount-proc"]
         server = subprocess.Popen([*unshare, "sh", "-ec", START_SSHD, self.node_path(name, "")])
         self.servers[name] = self.stack.enter_context(server)
@@ -159,6 +160,7 @@ class SshSite:
             time.sleep(0.01)
 
     def ssh(self, name, command):
+        """Run a command on a node as the admin, assert success, and return its output."""
         argv = ["ssh", "-F", self.ssh_config, "-o", "BatchMode=yes", ADDRESSES[name], command]
         for _ in range(100):  # sshd does not listen while it reloads
             result = subprocess.run(argv, capture_output=True, text=True, check=False)
@@ -191,6 +193,7 @@ class SshSite:
 
 @pytest.fixture
 def site(bench, sshd_binary, failing_checks):
+    """Yield an ``SshSite`` whose ``running`` is b2ct's open connection to it."""
     with contextlib.ExitStack() as stack:
         ssh_site = SshSite(bench, sshd_binary, stack)
         ssh_site.running = stack.enter_context(bench.running())
@@ -199,6 +202,7 @@ def site(bench, sshd_binary, failing_checks):
 
 @pytest.mark.slow
 def test_oneadmin_can_log_in_after_kill_in_each_rotation_step(site):
+    """At the end the old key is gone everywhere, and the admin's own authorized key remains."""
     outputs = []
     for _ in kill_and_resume(lambda: rotate_ssh.oneadmin_key(site.running), outputs, 4, 2):
         assert not site.failed_transfers()
@@ -232,6 +236,7 @@ def test_oneadmin_can_log_in_after_kill_in_each_rotation_step(site):
 
 @pytest.mark.lab
 def test_a_backup_server_outside_of_the_site_is_not_locked_out(site):
+    """The rotation keeps the old key until the admin has authorized the new one on node2."""
     site.start_sshd("node2")
     attrs.put(site.bench.stage.world.get("datastore", 1)["template"], "RSYNC_HOST", "node2")
     operation = rotate_ssh.oneadmin_key(site.running)
@@ -247,6 +252,7 @@ def test_a_backup_server_outside_of_the_site_is_not_locked_out(site):
 
 @pytest.mark.parametrize("spelling", ["name", "fqdn", "address"])
 def test_node_as_backup_server_is_external_only_for_another_user(site, spelling):
+    """b2ct manages only oneadmin's authorized_keys, however the datastore names the node."""
     host = getattr(site.running.site.resolved["node1"], spelling)
     datastore = site.bench.stage.world.get("datastore", 1)["template"]
     attrs.put(datastore, "RSYNC_HOST", host)
@@ -265,7 +271,11 @@ def test_rotation_does_not_start_while_a_node_is_down(site):
 
 @pytest.mark.slow
 def test_host_keys_stay_trusted_after_kill_in_each_rotation_step(site):
-    """Each login also lets ssh (UpdateHostKeys) drop keys that the host does not offer yet."""
+    """Each login also lets ssh (UpdateHostKeys) drop keys that the host does not offer yet.
+
+    The workstation's known_hosts must stay hashed (``|1|``), and keep node2, which is not in the
+    site.
+    """
     for operation in kill_and_resume(lambda: rotate_ssh.host_keys(site.running, NODES), [], 1, 2):
         assert not site.failed_transfers()
         if operation.done == 1:
@@ -310,6 +320,7 @@ def test_old_host_key_stays_trusted_until_sshd_uses_new_one(site, monkeypatch):
 
 @pytest.mark.lab
 def test_rotation_is_refused_if_an_unlisted_node_shares_the_key(site):
+    """control1 has the same ECDSA host key as node1, but only node1 is named for the rotation."""
     for suffix in ("", ".pub"):
         shared_key = site.node_path("control1", f"etc/ssh/ssh_host_ecdsa_key{suffix}")
         if not suffix:

@@ -24,6 +24,7 @@ FAKE_LVM = {
 
 
 def wait_for_locks(folder):
+    """Wait until both driver locks are free; fail after a minute."""
     for name in LOCKS:
         subprocess.run(["flock", "--wait=60", folder / name, "true"], check=True)
 
@@ -73,6 +74,7 @@ def test_san_role_resizes_volume_group_under_driver_locks(bench, tmp_path, fault
 
 
 def test_a_lease_that_nobody_releases_expires(tmp_path):
+    """A lease holds the LVM drivers' locks for a limited time, which is patched to 0 s here."""
     program = packing.script("volumes").replace("/var/lock/one", str(tmp_path))
     program = program.replace("_LEASE_S = 300", "_LEASE_S = 0").replace("oneadmin", "no-account")
 

@@ -48,6 +48,7 @@ def test_healthy_site_shows_node_table_and_exits_with_0(bench):
 
 
 def test_a_security_update_of_a_held_package_is_named(bench):
+    """Automatic updates skip held packages, so the status must point to ``b2ct update``."""
     script = '#!/bin/sh\n[ "$1" != security ] || cat $NODE/security\n'
     bench.program(bench.nodes / "bin/b2ct-held-packages", script)
     bench.put("node2", "security", "corosync\n")
@@ -102,6 +103,8 @@ def test_the_nodes_are_shown_while_opennebula_is_down(bench):
 
 
 def test_leftovers_of_shutdown_are_reported_with_their_remedy(bench):
+    """The zone is disabled (``closed``); then a host mark, a held unit and a stray host appear."""
+
     def problems():
         output = bench.b2ct("status", "--json", code=1).stdout
         return json.loads(output.replace(str(bench.folder), "SITE"))["problems"]
@@ -120,12 +123,14 @@ def test_leftovers_of_shutdown_are_reported_with_their_remedy(bench):
 
 
 def test_wrong_version_on_control_node_is_problem_during_restore(bench):
+    """The file restore/choice marks an unfinished restore; site.yml has 7.4."""
     bench.put("control1", "opennebula", "7.6.0-1\n")
     bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
     assert "problem: control1 has OpenNebula 7.6.0" in bench.b2ct("status", code=1).stdout
 
 
 def test_wrong_version_on_hypervisor_is_only_note_during_restore(bench):
+    """The file restore/choice marks an unfinished restore, which is then the only problem."""
     bench.put("node1", "opennebula", "7.6.0-1\n")
     bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
     report = json.loads(bench.b2ct("status", "--json", code=1).stdout)
@@ -137,6 +142,10 @@ def test_wrong_version_on_hypervisor_is_only_note_during_restore(bench):
 
 
 def test_bursting_hours_and_vpn_problems_are_shown(bench):
+    """The status shows this month's hours in a remote cloud, without escape characters.
+
+    Only the failing helper service is named. Without the mocked report, the hours are unknown.
+    """
     bursting_site = yaml.safe_load(remote_clouds.SITE)
     bench.data["networks"]["machines"] = bursting_site["networks"]["machines"]
     bench.data["opennebula"] = bursting_site["opennebula"]

@@ -141,7 +141,10 @@ FAKE_PROGRAMS = {
 
 @pytest.fixture
 def site(bench, tmp_path, monkeypatch):
-    """Return the test site with a vault. Only custom checks run; others need real services."""
+    """Return the test site with a vault. Only custom checks run; others need real services.
+
+    The second custom check is renamed to ``vm``, the check area that starts a VM.
+    """
     password = bench.write(tmp_path / "password", VAULT_PASSWORD)
     monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", str(password))
     file = bench.folder / "vault.yml"
@@ -214,7 +217,11 @@ def plant_secrets(site) -> None:
 
 
 def find_leaks(files: dict[str, str]) -> list[tuple[str, str]]:
-    """Return (file name, secret) for each planted secret that appears in these files."""
+    """Return (file name, secret) for each planted secret that appears in these files.
+
+    "Zq7" is part of many planted secrets. Encoded secrets are also searched for without their ends,
+    which depend on the surrounding text.
+    """
     secrets = (
         *VAULT_SECRETS,
         *NODE_SECRETS,
@@ -250,6 +257,7 @@ def test_no_secret_is_in_the_archive(site):
 
 
 def test_without_the_vault_no_free_text_is_collected(site, monkeypatch):
+    """Without the vault's values, logs cannot be filtered; package lists are still collected."""
     plant_secrets(site)
     monkeypatch.delenv("B2CT_VAULT_PASSWORD_FILE")
     files = create_bundle(site, "control1", code=1)
@@ -267,6 +275,7 @@ def test_a_wrong_vault_password_is_refused(site):
 
 
 def test_a_log_is_never_cut_inside_a_line(site):
+    """Cutting the 3 MB line would drop "password:", by which the filter knows the secret."""
     line = f"password: {f'{WEAK_PASSWORD} ' * 300_000}\n"
     site.put("control1", "var/log/b2ct/install.log", f"{line}the end\n")
     site.put("control1", "var/log/one/oned.log", f"{line}{TIMESTAMP} the end\n")
@@ -304,6 +313,7 @@ def test_nodes_that_are_down_are_named(site):
 
 
 def test_crash_of_status_is_recorded_without_leaking_secrets(site, monkeypatch):
+    """The ValueError's message contains "Zq7", which ``find_leaks`` treats as a secret."""
     monkeypatch.setattr("b2ct.maintain.status.status", lambda _: int("Zq7"))
     files = create_bundle(site, "node1", code=1)
     assert "ValueError" in files["status.txt"]
@@ -311,6 +321,7 @@ def test_crash_of_status_is_recorded_without_leaking_secrets(site, monkeypatch):
 
 
 def test_size_limit_is_met_by_keeping_only_the_ends_of_logs(site):
+    """The logs hold random numbers, so that compression cannot meet the limit by itself."""
     rng = random.Random(1)
     lines = [f"{'.'.join(map(str, rng.sample(range(99999), 16)))}\n" for _ in range(2000)]
     for index in range(14):

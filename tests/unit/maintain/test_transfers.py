@@ -47,7 +47,7 @@ IGNORE_VM_0 = {"opennebula_frontend_ignored_transfers": ["vm 0"]}
     ],
 )
 def test_only_objects_in_transfer_states_count_as_busy(kind, busy_site, idle_states):
-    """Each state is a pair of STATE and LCM_STATE."""
+    """``busy_site`` lists the busy states here; each state is a pair of STATE and LCM_STATE."""
     pool = "".join(
         f"<X><ID>{object_id}</ID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></X>"
         for object_id, (state, lcm) in enumerate(busy_site + idle_states)
@@ -70,6 +70,7 @@ def test_wait_ends_with_last_transfer_and_reports_each_change(monkeypatch):
 
 
 def test_an_oned_that_refuses_logins_is_busy_only_while_a_driver_runs(bench, tmp_path, monkeypatch):
+    """Without the API, /proc decides: only a transfer script in oned's own unit counts."""
     monkeypatch.setattr(transfers, "_is_oned_active", lambda: True)
     monkeypatch.setattr(transfers, "_PROC", tmp_path)
     wrong_auth_file = str(bench.write(tmp_path / "wrong", "oneadmin:wrong"))
@@ -110,6 +111,10 @@ def busy_site(bench):
 def test_a_busy_state_counts_unless_the_drivers_are_seen_idle(
     busy_site, tmp_path, monkeypatch, driver, script, is_busy
 ):
+    """A VM's busy state is ignored only if oned's known drivers have no child process.
+
+    The parentheses in ``script`` give the fake driver a child.
+    """
     # The test process plays oned, so the driver is its child.
     busy_site.program(tmp_path / "systemd/systemctl", f"#!/bin/sh\necho {os.getpid()}\n")
     monkeypatch.setenv("PATH", f"{tmp_path}/systemd:{os.defpath}")
@@ -121,28 +126,31 @@ def test_a_busy_state_counts_unless_the_drivers_are_seen_idle(
 
 
 def test_busy_oned_is_stopped_only_if_its_vm_is_listed_as_ignored(busy_site):
-    with busy_site.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
-        stop_opennebula(running)
+    with busy_site.running() as running_site, pytest.raises(B2ctError, match="busy with VM 0"):
+        stop_opennebula(running_site)
     assert "opennebula" in active_units(busy_site, "control1")
     set_control_vars(busy_site, NO_WAIT | IGNORE_VM_0)
-    with busy_site.running() as running:
-        stop_opennebula(running)
+    with busy_site.running() as running_site:
+        stop_opennebula(running_site)
     assert not active_units(busy_site, "control1")
 
 
 def test_a_stopped_oned_is_idle_but_an_unreachable_node_is_not(busy_site):
     (busy_site.nodes / "control1/active/opennebula.service").unlink()
-    with busy_site.running() as running:
-        running.wait_for_transfers(["control1"])
+    with busy_site.running() as running_site:
+        running_site.wait_for_transfers(["control1"])
         busy_site.put("control1", "down")
         with pytest.raises(B2ctError, match="cannot list oned's transfers"):
-            running.wait_for_transfers(["control1"])
+            running_site.wait_for_transfers(["control1"])
 
 
 def test_non_numeric_transfer_timeout_is_refused(busy_site):
     set_control_vars(busy_site, dict.fromkeys(NO_WAIT, "2h"))
-    with busy_site.running() as running, pytest.raises(B2ctError, match="transfer_timeout is '2h'"):
-        stop_opennebula(running)
+    with (
+        busy_site.running() as running_site,
+        pytest.raises(B2ctError, match="transfer_timeout is '2h'"),
+    ):
+        stop_opennebula(running_site)
 
 
 def test_update_leaves_a_busy_front_end_alone(busy_site, failing_checks):
@@ -163,6 +171,7 @@ def test_shutdown_waits_before_it_stops_the_services(busy_site, monkeypatch):
 @pytest.mark.main_path
 @pytest.mark.parametrize("command", ["ha switch", "ha drill", "fence test"])
 def test_planned_failover_is_refused_while_oned_is_busy(busy_site, monkeypatch, command):
+    """If the HA pair also has a problem, a switch or drill reports that problem instead."""
     make_ha_pair(busy_site, "heartbeat")
 
     @contextlib.contextmanager
@@ -258,6 +267,7 @@ def run_role_tasks(busy_site, tmp_path):
 def test_restart_blocked_by_transfer_happens_in_next_run(
     run_role_tasks, tasks, handlers, variables, units
 ):
+    """Four runs: blocked, check mode, the postponed restart with VM 0 ignored, and no restart."""
     output, log = run_role_tasks(
         *tasks, notify=[f"Restart {name}" for name in handlers], **variables
     )
@@ -275,6 +285,7 @@ def test_restart_blocked_by_transfer_happens_in_next_run(
     ("tasks", "service"), [(FRONT_END_TASKS, "oned"), (DATABASE_TASKS, "MariaDB")]
 )
 def test_forced_handlers_leave_the_restart_pending(run_role_tasks, tmp_path, tasks, service):
+    """Even with ``--force-handlers`` a busy oned is not restarted; a file records what is due."""
     handlers = [f"Restart {service}"]
     output, log = run_role_tasks(*tasks, "--force-handlers", notify=handlers, mariadb_failover=True)
     assert BUSY_MESSAGE in output and not log
@@ -283,6 +294,7 @@ def test_forced_handlers_leave_the_restart_pending(run_role_tasks, tmp_path, tas
 
 @pytest.mark.slow
 def test_role_waits_before_stopping_oned_and_shows_the_busy_vm(run_role_tasks):
+    """Ansible's output is replayed into the progress view of ``b2ct deploy``, which names VM 0."""
     variables = {"opennebula_frontend_active": False, "opennebula_frontend_transfer_timeout": 15}
     output, log = run_role_tasks(*FRONT_END_TASKS, **variables)
     assert BUSY_MESSAGE in output and not log

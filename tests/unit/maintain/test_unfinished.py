@@ -23,7 +23,10 @@ pytestmark = pytest.mark.integration
 
 
 def leave_unfinished(bench, command, *arguments):
-    """Make a command fail at its final check of node1, which leaves it unfinished."""
+    """Make a command fail at its final check of node1, which leaves it unfinished.
+
+    That check finds a guest that OpenNebula does not know. The guest is removed afterwards.
+    """
     unmanaged_guest = bench.put("node1", "guests", "by-hand\n")
     bench.b2ct(command, *arguments, code=1)
     unmanaged_guest.write_text("")
@@ -78,11 +81,12 @@ def test_resume_clears_drain_killed_right_after_being_recorded(bench, failing_ch
 
 @pytest.mark.slow
 def test_removal_can_be_given_up_only_while_site_yml_has_node(bench, failing_checks):
+    """The unfinished removal also blocks an HA drill, but not an upgrade."""
     make_etc_writable(bench)
     leave_unfinished(bench, "node remove", "node1")
-    with bench.running() as running:
-        assert blocking_entries(running.record, "ha drill") and not blocking_entries(
-            running.record, "upgrade"
+    with bench.running() as running_site:
+        assert blocking_entries(running_site.record, "ha drill") and not blocking_entries(
+            running_site.record, "upgrade"
         )
     assert "b2ct node resume" in bench.b2ct("give-up", "node", "remove").stdout
     leave_unfinished(bench, "node remove", "node1")
@@ -93,14 +97,19 @@ def test_removal_can_be_given_up_only_while_site_yml_has_node(bench, failing_che
 
 @pytest.mark.parametrize("command", ["node drain", "node remove"])
 def test_unfinished_restore_blocks_even_unfinished_host_commands(bench, command):
-    with bench.running() as running:
-        running.job(command, "node1").at("a step")
-        running.job("restore").at("a step")
+    """Both operations are recorded as unfinished; the refusal must point to the restore."""
+    with bench.running() as running_site:
+        running_site.job(command, "node1").at("a step")
+        running_site.job("restore").at("a step")
     assert "run: b2ct restore" in bench.b2ct(command, "node2", code=2).output
 
 
 @pytest.mark.slow
 def test_record_survives_lost_copy_and_ignores_stale_copy(bench, failing_checks):
+    """Every node has a copy of the record of unfinished operations.
+
+    control1 loses its copy. node3 is down during ``b2ct give-up``, so its copy is outdated.
+    """
     leave_unfinished(bench, "node drain", "node1")
     (bench.nodes / f"control1{FILE}").unlink()
     assert bench.unfinished() == ["node drain node1"]
@@ -126,12 +135,13 @@ def test_record_survives_lost_copy_and_ignores_stale_copy(bench, failing_checks)
     ],
 )
 def test_marker_files_of_old_release_count_as_unfinished(bench, node, marker, text, name):
+    """b2ct 0.3.0 left one marker file per operation; rewriting the record keeps those entries."""
     bench.put(node, f"var/lib/{marker}", text)
     assert [entry["name"] for entry in unfinished_in_status(bench)] == [name]
-    with bench.running() as running:
-        entries_before = dict(running.record.entries)
-        running.record.write()
-        assert running.record.read().entries == entries_before
+    with bench.running() as running_site:
+        entries_before = dict(running_site.record.entries)
+        running_site.record.write()
+        assert running_site.record.read().entries == entries_before
 
 
 @pytest.mark.parametrize("command", ["deploy", "backup"])
@@ -149,24 +159,28 @@ def test_unfinished_database_restore_blocks_deploy_and_backup(bench, monkeypatch
 
 
 def test_leftover_marker_file_does_not_revive_a_removed_fact(bench):
+    """Facts are the values that an unfinished operation saves; b2ct 0.3.0 used files.
+
+    Once the record has dropped ``ready``, its old file must not bring it back.
+    """
     for name in ("plan", "ready"):
         bench.put("control1", f"var/lib/b2ct/upgrade/{name}", "yes\n")
-    with bench.running() as running:
-        running.job("upgrade").note(ready=None)
+    with bench.running() as running_site:
+        running_site.job("upgrade").note(ready=None)
         for name in ("plan", "ready"):
             bench.put("control1", f"var/lib/b2ct/upgrade/{name}", "yes\n")
-        running.record.read()
-        assert running.job("upgrade").facts == {"plan": "yes"}
+        running_site.record.read()
+        assert running_site.job("upgrade").facts == {"plan": "yes"}
 
 
 def test_stale_record_on_a_node_does_not_block_deploying_it(bench, monkeypatch):
     """node3 missed the end of a restore; ``Killed`` shows that the deployment went ahead."""
     bench.data["nodes"]["node3"]["roles"] = ["cache"]
     bench.save()
-    with bench.running() as running:
-        running.job("restore").at("a step")
+    with bench.running() as running_site:
+        running_site.job("restore").at("a step")
         down_marker = bench.put("node3", "down")
-        running.job("restore").end()
+        running_site.job("restore").end()
     down_marker.unlink()
     monkeypatch.setattr(Receipts, "all_roles", lambda *_: (_ for _ in ()).throw(Killed))
     with pytest.raises(Killed):
@@ -175,6 +189,7 @@ def test_stale_record_on_a_node_does_not_block_deploying_it(bench, monkeypatch):
 
 @pytest.mark.slow
 def test_update_started_by_old_release_is_finished(bench, failing_checks):
+    """The marker has an earlier boot ID, so node1 has rebooted and only needs its VM back."""
     bench.stage.add_vm("node1")
     bench.b2ct("node drain", "node1")
     marker = bench.put("node1", "var/lib/b2ct/update", "resume an-earlier-start\n")
@@ -213,6 +228,7 @@ def test_lost_site_lock_fails_the_command_but_keeps_its_report(bench, monkeypatc
 def test_drain_may_run_during_backup_but_not_during_deploy(
     bench, monkeypatch, lock_holder, drain_exit_code
 ):
+    """Another b2ct command holds the site's lock; ``node resume`` is refused in every case."""
     with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
         holder = replace(lock.this_process(), command=f"b2ct {lock_holder} torino")
         patch.setattr(lock, "this_process", lambda: holder)
@@ -225,17 +241,18 @@ def test_drain_may_run_during_backup_but_not_during_deploy(
 @pytest.mark.slow
 @pytest.mark.parametrize("backup_has_ended", [False, True])
 def test_evacuation_during_backup_locks_out_other_commands(bench, monkeypatch, backup_has_ended):
+    """An evacuation may share the site's lock with a backup, but with no third command."""
     with monkeypatch.context() as patch, contextlib.ExitStack() as backup:
         holder = replace(lock.this_process(), command="b2ct backup torino")
         patch.setattr(lock, "this_process", lambda: holder)
         backup.enter_context(lock.hold(bench.folder, bench.folder))
         patch.undo()
-        with bench.running() as running:
+        with bench.running() as running_site:
             lock_args = (
-                running.loaded,
-                running.vault,
-                running.login,
-                running.hosts.connections.__getitem__,
+                running_site.loaded,
+                running_site.vault,
+                running_site.login,
+                running_site.hosts.connections.__getitem__,
             )
             with locked(*lock_args, command="evacuate"):
                 if backup_has_ended:
@@ -262,6 +279,7 @@ def test_evacuate_lost_and_shutdown_may_run_during_backup(bench, monkeypatch, co
 
 @pytest.mark.slow
 def test_damaged_record_is_tolerated_while_one_copy_is_intact(bench):
+    """Every node has a copy of the record of unfinished operations; control1's is cut first."""
     leave_unfinished(bench, "node drain", "node1")
     bench.put("control1", FILE[1:], '{"format": 1, "ser')
     assert bench.unfinished() == ["node drain node1"]
@@ -274,15 +292,16 @@ def test_damaged_record_is_tolerated_while_one_copy_is_intact(bench):
 def test_missing_site_lock_is_reported_only_if_a_node_answers(
     bench, capsys, monkeypatch, reachable_nodes
 ):
+    """No node can create the lock file; if all nodes are down, that needs no warning."""
     monkeypatch.setenv("B2CT_LOCK_FILE", "/no/such/folder/lock")
     for name in bench.data["nodes"].keys() - reachable_nodes:
         bench.put(name, "down")
-    with bench.running() as running:
+    with bench.running() as running_site:
         lock_args = (
-            running.loaded,
-            running.vault,
-            running.login,
-            running.hosts.connections.__getitem__,
+            running_site.loaded,
+            running_site.vault,
+            running_site.login,
+            running_site.hosts.connections.__getitem__,
         )
         with locked(*lock_args, command="shutdown"):
             assert ("no node keeps the lock" in capsys.readouterr().err) == bool(reachable_nodes)

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.integration
 
 
 def break_libvirt(bench, node):
+    """Make the node's fake virsh fail, by deleting the guest list that it prints."""
     (bench.nodes / node / "guests").unlink()
 
 
@@ -76,6 +77,7 @@ def test_host_with_unreachable_libvirt_does_not_count_as_empty(two_buildings, co
 
 @pytest.mark.slow
 def test_a_host_that_oned_cannot_reach_is_not_resumed(two_buildings, monkeypatch):
+    """The host stays disabled (status 1), because oned gets no monitoring data from it."""
     monkeypatch.setattr("b2ct.maintain.evacuation.drain.MONITORING_TIMEOUT_S", 0.1)
     two_buildings.b2ct("node drain", "node1")
     two_buildings.stage.host("node1")["lost"] = True
@@ -86,6 +88,7 @@ def test_a_host_that_oned_cannot_reach_is_not_resumed(two_buildings, monkeypatch
 @pytest.mark.slow
 @pytest.mark.parametrize("state", ["off", "suspended", "running"])
 def test_vm_that_another_host_already_runs_is_not_moved(two_buildings, state):
+    """oned has VM 0 on node1, but libvirt on node2 lists it; moving it could start it twice."""
     two_buildings.stage.add_vm("node1", state=state)
     other_vm = two_buildings.stage.add_vm("node1", state="off")
     two_buildings.put("node2", "guests", "one-0\n")
@@ -96,6 +99,7 @@ def test_vm_that_another_host_already_runs_is_not_moved(two_buildings, state):
 
 
 def test_failed_migration_is_not_retried_if_target_runs_the_vm(two_buildings):
+    """oned reports a failure, but node2's fake virsh lists the VM once the migration has begun."""
     two_buildings.stage.add_vm("node1", failing_moves=1)
     two_buildings.program(
         two_buildings.nodes / "node2/bin/virsh", "#!/bin/sh\ncat $NODE/arrived 2>/dev/null || :"
@@ -122,6 +126,11 @@ def test_lost_vm_that_runs_elsewhere_is_not_started_again(two_buildings):
 
 
 def test_unreachable_host_blocks_only_vms_that_it_may_be_running(two_buildings):
+    """node3 cannot list its guests, so it might run a VM that oned believes to be off.
+
+    While node3 is up, that blocks every powered-off VM. Once it is down, it blocks only the VM that
+    has been on node3 before.
+    """
     stage = two_buildings.stage
     running_vm, off_vm, once_on_node3 = (
         stage.add_vm("node1", state=state) for state in ("running", "off", "off")
@@ -146,6 +155,7 @@ def test_unreachable_host_blocks_only_vms_that_it_may_be_running(two_buildings):
 
 @pytest.mark.slow
 def test_worker_is_not_removed_just_because_its_migration_fails(two_buildings):
+    """A worker is a disposable VM; ``fate`` scripts how many of its migrations fail."""
     worker = two_buildings.stage.add_vm("node1", 1, "B2CT_EPHEMERAL=YES")
     fate = two_buildings.oned.world.get("vm", worker)["fate"]
     two_buildings.b2ct("evacuate", "a")
@@ -159,6 +169,7 @@ def test_worker_is_not_removed_just_because_its_migration_fails(two_buildings):
 
 @pytest.mark.slow
 def test_evacuate_back_keeps_worker_that_no_longer_fits(two_buildings):
+    """node1 has only 4 of its 16 GiB free now, so the 8 GiB worker stays where it is."""
     two_buildings.stage.add_vm("node1", 8, "B2CT_EPHEMERAL=YES")
     two_buildings.b2ct("evacuate", "a")
     two_buildings.stage.add_vm("node1", 12)
@@ -168,6 +179,10 @@ def test_evacuate_back_keeps_worker_that_no_longer_fits(two_buildings):
 
 @pytest.mark.slow
 def test_status_and_verify_report_zombie_and_unmanaged_guests(bench):
+    """A zombie (one-7) has no VM in oned and is a problem; a hand-made guest is a note.
+
+    node3's libvirt fails, so its zombie is taken from oned's ZOMBIES attribute.
+    """
     bench.stage.add_vm("node1")
     bench.put("node1", "guests", "one-0\nby-hand\n")
     bench.put("node2", "guests", "one-7\n")
@@ -189,6 +204,7 @@ def test_status_reports_failed_systemctl_query_as_a_problem(bench):
 
 @pytest.mark.slow
 def test_update_announces_workers_that_it_will_remove(bench, failing_checks):
+    """The 12 GiB worker fits no other host, and is named before the first step ("[1/")."""
     bench.stage.add_vm("node1", 12, "B2CT_EPHEMERAL=YES")
     for host in ("node2", "node3"):
         bench.stage.add_vm(host, 8)

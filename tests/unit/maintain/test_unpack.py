@@ -40,6 +40,7 @@ def run_unpack(folder, archive, *survivors, user="root"):
 
 
 def test_sparse_holes_links_owners_and_modes_are_restored(homes):
+    """Unpacking a second time replaces nothing, so the file keeps its inode."""
     disk = homes / "anna/disk"
     with disk.open("wb") as file:
         for offset in (1 << 20, 1 << 24):
@@ -61,6 +62,7 @@ def test_sparse_holes_links_owners_and_modes_are_restored(homes):
 
 
 def test_home_of_deleted_user_is_not_given_to_its_old_uid(homes):
+    """Another user may have that UID now, so the files get the placeholder owner 65533."""
     (homes / "anna/thesis").write_text("private")
     owner_options = f"--owner=former-user:{USER_ID}", f"--group=former-group:{USER_ID}"
     archive = subprocess.check_output(["tar", *owner_options, "-cC/", str(homes / "anna")[1:]])
@@ -73,6 +75,7 @@ def test_home_of_deleted_user_is_not_given_to_its_old_uid(homes):
 
 
 def test_surviving_home_is_chowned_to_new_uid_of_its_owner(homes):
+    """The owner "daemon" had UID 4242 in the backup; symlink targets and root's files are kept."""
     home = homes / "anna"
     outside = homes / "outside"
     (home / "thesis").touch()
@@ -94,6 +97,10 @@ def test_surviving_home_is_chowned_to_new_uid_of_its_owner(homes):
 
 
 def test_symlink_or_newline_in_name_cannot_affect_other_files(homes):
+    """anna must not be able to redirect or block the restore of other files.
+
+    She replaces a folder by a symlink, and has a surviving file whose name contains bert's path.
+    """
     (homes / "anna/work/file").write_text("saved")
     berts_file = homes / "bert"
     berts_file.write_text("saved")
@@ -110,6 +117,7 @@ def test_symlink_or_newline_in_name_cannot_affect_other_files(homes):
 
 @pytest.mark.parametrize("surplus", [bytes(512), bytes(2048), b"data" * 128 + bytes(512)])
 def test_files_after_surplus_blocks_are_restored_and_damage_named(homes, surplus):
+    """tar can write such blocks after a sparse file that shrinks while it is read."""
     archive = b""
     for name in ("torn", "later"):
         (homes / name).write_text(name)
@@ -144,6 +152,7 @@ def test_file_archived_without_sparse_option_is_restored_sparse(homes):
 
 
 def test_list_of_restored_files_in_newer_format_is_refused(homes):
+    """The file ``written`` is where ``unpack`` records the files that it has restored."""
     (record := homes.parent / "written").write_bytes(b"format 2\0")
     with pytest.raises(subprocess.CalledProcessError):
         run_unpack(homes, tar_of(homes))
@@ -166,6 +175,7 @@ def test_non_root_unpack_keeps_replaced_file_next_to_new_one():
 
 
 def test_blocked_files_of_one_user_do_not_stop_other_files(homes):
+    """anna has a folder with the name of the temporary file, which blocks a file and its link."""
     (homes / "anna/work/.b2ct-restore.part").mkdir()
     (homes / "anna/work/first").write_text("saved")
     os.link(homes / "anna/work/first", homes / "anna/zlink")

@@ -33,19 +33,24 @@ def add_pending_updates(bench, *nodes):
 @pytest.fixture
 def plan_update(bench, failing_checks):
     """Yield a function that plans an update of some or all nodes; ``.running`` is the site."""
-    with bench.running() as running:
+    with bench.running() as running_site:
 
         def plan(*names, limit_s=60):
             return update(
-                running, names or running.site.nodes, replace(MIGRATION_OPTIONS, limit_s=limit_s)
+                running_site,
+                names or running_site.site.nodes,
+                replace(MIGRATION_OPTIONS, limit_s=limit_s),
             )
 
-        plan.running = running
+        plan.running = running_site
         yield plan
 
 
 def assert_drained_first(bench, monkeypatch):
-    """Fail the test if a node is updated or rebooted with VMs on it or another host disabled."""
+    """Fail the test if a node is updated or rebooted with VMs on it or another host disabled.
+
+    The command that installs the updates starts with ``begun=``.
+    """
     real_run = RemoteHosts.run
 
     def checking_run(hosts, node, command, **options):
@@ -96,6 +101,7 @@ def test_update_killed_at_any_change_finishes_with_one_reboot(bench, plan_update
 
 @pytest.mark.slow
 def test_update_stops_at_broken_node_and_resumes_there(bench, plan_update, failing_checks):
+    """node2 fails first in dpkg and then in its checks; no other node is updated meanwhile."""
     bench.stage.add_vm("node2")
     add_pending_updates(bench, "node2", "node3")
     broken_marker = bench.put("node2", "broken", "E: dpkg has failed\n")
@@ -119,6 +125,7 @@ def test_update_stops_at_broken_node_and_resumes_there(bench, plan_update, faili
 
 
 def test_update_does_not_start_if_site_cannot_spare_a_node(bench, plan_update, failing_checks):
+    """Three reasons: another node fails its checks, another is down, or a VM cannot move."""
     add_pending_updates(bench, "node1")
     failing_checks.add("node3")
     operation = plan_update()
@@ -132,6 +139,7 @@ def test_update_does_not_start_if_site_cannot_spare_a_node(bench, plan_update, f
 
 
 def test_node_with_unmanaged_guest_is_not_rebooted(bench, plan_update):
+    """libvirt on node1 runs a guest, "by-hand", that OpenNebula does not know."""
     add_pending_updates(bench, "node1")
     bench.put("node1", "guests", "by-hand\n")
     operation = plan_update()
@@ -161,6 +169,7 @@ def fail_update_after_drain(bench):
 
 @pytest.mark.slow
 def test_abandoned_update_does_not_skip_the_initial_site_check(bench, failing_checks):
+    """``node resume`` undoes the update's drain, so the next update checks the site anew."""
     fail_update_after_drain(bench)
     bench.b2ct("node resume", "node1")
     failing_checks.add("node3")
@@ -169,7 +178,10 @@ def test_abandoned_update_does_not_skip_the_initial_site_check(bench, failing_ch
 
 @pytest.mark.slow
 def test_half_installed_update_resumes_if_its_node_fails_checks(bench, failing_checks):
-    """The other Galera servers fail their checks until this node's package is configured."""
+    """Another node's failing checks block the rerun, unless the updated node fails too.
+
+    For example, the other Galera servers fail their checks until this node's package is configured.
+    """
     add_pending_updates(bench, "control1")
     broken_marker = bench.put("control1", "broken", "E: no room\n")
     bench.b2ct("update", code=1)
@@ -183,6 +195,7 @@ def test_half_installed_update_resumes_if_its_node_fails_checks(bench, failing_c
 
 @pytest.mark.slow
 def test_abandoned_update_does_not_resume_host_drained_since(bench, failing_checks):
+    """The admin has drained node1 after its update failed, so a later update leaves it drained."""
     bench.stage.add_vm("node1")
     fail_update_after_drain(bench)
     bench.b2ct("node drain", "node1")
@@ -265,6 +278,7 @@ def test_update_can_be_given_up_if_a_vm_fails_to_restart(single_hypervisor):
 
 
 def test_interrupt_option_covers_neither_workers_nor_later_vms(single_hypervisor, plan_update):
+    """VM 1 is a disposable worker, and VM 2 starts after the planning; both keep running."""
     operation = update(
         plan_update.running,
         ["node1"],

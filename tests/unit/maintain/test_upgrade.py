@@ -43,7 +43,11 @@ LAB_ONLY = pytest.mark.lab
 
 @pytest.fixture
 def site(bench, failing_checks, monkeypatch):
-    """Return a site with one hypervisor and a VM; two more hosts are not in site.yml."""
+    """Return a site with one hypervisor and a VM; two more hosts are not in site.yml.
+
+    Of those, node2 is disabled (status 1) and node3 offline (2). Ansible is mocked, and the test
+    fails if any VM changes its state.
+    """
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
     bench.stage.add_vm("node1")
     bench.stage.host("node2")["status"] = 1
@@ -51,6 +55,7 @@ def site(bench, failing_checks, monkeypatch):
     bench.oned.entered = lambda _: pytest.fail("a machine has changed its state")
 
     def fake_play(current_upgrade, tag, names):
+        """Imitate the upgrade's plays: switch the apt source, or apply the oned settings."""
         for name in names:
             if tag == "upgrade_repository":
                 bench.put(name, APT_SOURCE_FILE, f"{current_upgrade.plan.line}\n")
@@ -66,7 +71,11 @@ def site(bench, failing_checks, monkeypatch):
 
 
 def site_snapshot(bench):
-    """Return everything that an upgrade changes: database, packages, files, units and hosts."""
+    """Return everything that an upgrade changes: database, packages, files, units and hosts.
+
+    The key ``name`` holds a node's active and masked units, and ``(name, "marks")`` whether its
+    record has an unfinished upgrade.
+    """
     with contextlib.closing(sqlite3.connect(bench.nodes / "database")) as database:
         snapshot = {"database": list(database.iterdump())}
     for name in bench.data["nodes"]:
@@ -83,7 +92,11 @@ def site_snapshot(bench):
 
 
 def assert_upgraded(bench, version="7.4.0", active_front_end="control1", migrations=1):
-    """Assert that packages and database are upgraded, and all services and hosts are back."""
+    """Assert that packages and database are upgraded, and all services and hosts are back.
+
+    Tables named ``old_*`` would be leftovers of a migration. The fake oned logs "too early" if it
+    is started before the upgrade is ready for it.
+    """
     snapshot = site_snapshot(bench)
     assert snapshot["cloud"] == ({"node2": 1, "node3": 2}, {0: ("node1", "RUNNING")}, False)
     dump = "".join(snapshot["database"])
@@ -130,7 +143,10 @@ def set_version(bench, version):
 
 
 def upgrade_with_kills(running, monkeypatch):
-    """Run the upgrade, killing it after each new change; yield before each restart."""
+    """Run the upgrade, killing it after each new change; yield before each restart.
+
+    Each yield gives the number of kills so far.
+    """
     killed_after = set()
 
     def wrap_with_kill(real_function, first_argument, is_change):
@@ -171,6 +187,7 @@ def upgrade_with_kills(running, monkeypatch):
 
 @LAB_ONLY
 def test_upgrade_from_7_0_then_patch_release_but_no_downgrade(site):
+    """Upgrade to 7.4.0 despite an fsck error, then to 7.4.1; going back to 7.2 is refused."""
     install(site, "7.0.2")
     before = site_snapshot(site)
     assert "Migrate the database" in site.b2ct("upgrade", "--dry-run").stdout
@@ -179,14 +196,14 @@ def test_upgrade_from_7_0_then_patch_release_but_no_downgrade(site):
     output = site.b2ct("upgrade").stdout
     assert "onedb fsck finds 1 error" in output and "onehost sync node3 --force" in output
     assert_upgraded(site)
-    with site.running() as running:
-        assert not upgrade(running, 1).steps
+    with site.running() as running_site:
+        assert not upgrade(running_site, 1).steps
         with (site.nodes / "repo/7.4").open("r+") as repo:
             old = repo.read()
             repo.seek(0)
             repo.write(old.replace("7.4.0", "7.4.1") + old)
         site.put("control1", "etc/one/oned.conf", "an admin's setting\n")
-        perform_successfully(upgrade(running, 1))
+        perform_successfully(upgrade(running_site, 1))
     assert_upgraded(site, "7.4.1")
     set_version(site, "7.2")
     output = site.b2ct("upgrade", code=2).output
@@ -198,40 +215,42 @@ def test_upgrade_from_7_0_then_patch_release_but_no_downgrade(site):
 @pytest.mark.slow
 def test_upgrade_killed_after_each_change_still_completes(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
-    with site.running() as running:
-        assert len(list(upgrade_with_kills(running, monkeypatch))) > 15
+    with site.running() as running_site:
+        assert len(list(upgrade_with_kills(running_site, monkeypatch))) > 15
     assert_upgraded(site)
 
 
 @LAB_ONLY
 def test_rollback_of_failed_migration_survives_repeated_kills(site, monkeypatch):
+    """b2ct is killed before its rollback; the old version in site.yml then asks for it again."""
     install(site, "7.2.0", sqlite=True)
     before = site_snapshot(site)
     (site.nodes / "fail-onedb").touch()
-    with site.running() as running:
+    with site.running() as running_site:
         with monkeypatch.context() as patch:
             patch.setattr(upgrade_steps.Upgrade, "go_back", lambda _: (_ for _ in ()).throw(Killed))
             with pytest.raises(Killed):
-                upgrade(running, 1).perform()
+                upgrade(running_site, 1).perform()
         with pytest.raises(B2ctError, match="upgrade of OpenNebula is not finished"):
-            start_opennebula(running)
+            start_opennebula(running_site)
     assert "upgrade is not finished" in site.b2ct("update", code=2).stdout
     set_version(site, "7.2")
-    with site.running() as running:
-        for _ in upgrade_with_kills(running, monkeypatch):
+    with site.running() as running_site:
+        for _ in upgrade_with_kills(running_site, monkeypatch):
             pass
     assert site_snapshot(site) == before and "too early" not in str(site.log())
 
 
 def kill_upgrade_before(site, monkeypatch, step):
     """Run an upgrade, and kill it just before the method ``step``."""
-    with site.running() as running, monkeypatch.context() as patch, pytest.raises(Killed):
+    with site.running() as running_site, monkeypatch.context() as patch, pytest.raises(Killed):
         patch.setattr(upgrade_steps.Upgrade, step, lambda _: (_ for _ in ()).throw(Killed))
-        upgrade(running, 1).perform()
+        upgrade(running_site, 1).perform()
 
 
 @pytest.mark.slow
 def test_killed_upgrade_blocks_backup_and_can_be_given_up(site, monkeypatch, tmp_path):
+    """Killed before it reopens the cloud, the upgrade is undone; the 7.4 database is set aside."""
     install(site, "7.0.2", sqlite=True)
     site.data["backup"] = {"repository": str(site.nodes / "backups"), "images": False}
     site.save()
@@ -254,11 +273,12 @@ def test_killed_upgrade_blocks_backup_and_can_be_given_up(site, monkeypatch, tmp
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["upgrade", "give-up"])
 def test_upgrade_started_by_old_b2ct_can_be_finished_or_undone(site, monkeypatch, command):
+    """The upgrade's saved values (``facts``) are rewritten as the older b2ct's marker files."""
     install(site, "7.0.2", sqlite=True)
     before = site_snapshot(site)
     kill_upgrade_before(site, monkeypatch, "apply_settings")
-    with site.running() as running:
-        facts = running.job("upgrade").facts
+    with site.running() as running_site:
+        facts = running_site.job("upgrade").facts
     assert facts.keys() == {"plan", "hosts", "stopped", "dump"}
     for name, text in facts.items():
         site.put("control1", f"var/lib/b2ct/upgrade/{name}", f"{text}\n")
@@ -275,8 +295,8 @@ def test_upgrade_started_by_old_b2ct_can_be_finished_or_undone(site, monkeypatch
 
 def blocks_plain_playbook(site):
     """Return whether control1's guard would refuse a playbook that is run without b2ct."""
-    with site.running() as running:
-        return running.hosts.run("control1", version_command("", "alone")).code == 3
+    with site.running() as running_site:
+        return running_site.hosts.run("control1", version_command("", "alone")).code == 3
 
 
 @pytest.mark.slow
@@ -284,6 +304,7 @@ def blocks_plain_playbook(site):
 def test_plain_playbook_is_refused_until_hosts_are_enabled_again(
     site, monkeypatch, step, is_refused
 ):
+    """A plain playbook is one that is run without b2ct; ``deploy`` is a late upgrade step."""
     install(site, "7.0.2", sqlite=True)
     kill_upgrade_before(site, monkeypatch, step)
     assert blocks_plain_playbook(site) == is_refused
@@ -300,17 +321,25 @@ def test_upgrade_can_be_given_up_if_control_node_lost_its_state(site, monkeypatc
 
 @pytest.mark.slow
 def test_an_upgrade_stops_if_its_control_node_cannot_keep_the_record(site, monkeypatch):
-    """Its stale record could later be the only copy, and allow undoing a finished upgrade."""
+    """A folder in place of its temporary file makes control1's record unwritable.
+
+    That stale record of the unfinished upgrade could later be the only copy, and allow undoing a
+    finished upgrade. The zone stays disabled (``closed``).
+    """
     install(site, "7.0.2", sqlite=True)
     kill_upgrade_before(site, monkeypatch, "apply_settings")
     (site.nodes / f"control1{FILE}.part").mkdir()
-    with site.running() as running:
-        (operation := upgrade(running, 1)).perform()
+    with site.running() as running_site:
+        (operation := upgrade(running_site, 1)).perform()
     assert "cannot write the record" in operation.problems[0] and site.oned.world.data["closed"]
 
 
 @pytest.mark.slow
 def test_second_upgrade_does_not_inherit_harmless_flag_of_first(site, monkeypatch):
+    """An upgrade with only its deployment left is "harmless": it blocks no command.
+
+    A further upgrade that begins then, and is killed, must block commands again.
+    """
     install(site, "7.0.2", sqlite=True)
     set_version(site, "7.2")
     kill_upgrade_before(site, monkeypatch, "deploy")
@@ -322,6 +351,7 @@ def test_second_upgrade_does_not_inherit_harmless_flag_of_first(site, monkeypatc
 
 @pytest.mark.slow
 def test_rollback_is_refused_once_the_zone_was_enabled(site, monkeypatch):
+    """The admin enables the zone by hand, so a rollback could lose users' changes."""
     install(site, "7.0.2", sqlite=True)
     kill_upgrade_before(site, monkeypatch, "open")
     site.oned.world.data["closed"] = False
@@ -344,6 +374,7 @@ def test_upgrade_is_refused_without_free_space_for_rollback(site, sqlite):
 
 
 def test_free_space_check_does_not_query_database_on_standby(site):
+    """MariaDB fails on control1, which matters only if control1 is given as the active node."""
     make_ha_pair(site, "pacemaker", "7.0")
     box = site.data["hardware"]["box"]
     del box["volumes"]["images"]
@@ -354,10 +385,12 @@ def test_free_space_check_does_not_query_database_on_standby(site):
     site.data["ha"]["services"] = ["mariadb", "opennebula"]
     install(site, "7.0.2")
     site.program(site.nodes / "control1/bin/mariadb", "#!/bin/sh\necho ERROR 2002 >&2; exit 1\n")
-    with site.running() as running:
-        assert not [*upgrade_space_problems(running, list(running.site.nodes), "control2")]
+    with site.running() as running_site:
+        assert not [
+            *upgrade_space_problems(running_site, list(running_site.site.nodes), "control2")
+        ]
         assert "ERROR 2002" in str(
-            [*upgrade_space_problems(running, list(running.site.nodes), "control1")]
+            [*upgrade_space_problems(running_site, list(running_site.site.nodes), "control1")]
         )
 
 
@@ -370,6 +403,7 @@ def test_free_space_check_does_not_query_database_on_standby(site):
     ],
 )
 def test_failure_in_any_component_rolls_the_upgrade_back(site, failing):
+    """The upgrade's logs must also be private, and never show the database password."""
     install(site, "7.0.2")
     before = site_snapshot(site)
     site.write(site.nodes / f"fail-{failing}", "7.4")
@@ -386,6 +420,10 @@ def test_failure_in_any_component_rolls_the_upgrade_back(site, failing):
 @pytest.mark.slow
 @pytest.mark.parametrize("is_killed", [True, pytest.param(False, marks=LAB_ONLY)])
 def test_migration_survives_lost_ssh_and_restarts_if_killed(site, monkeypatch, is_killed):
+    """ssh drops while onedb migrates; the rerun waits for it, or repeats it if it died.
+
+    The file ``migration`` holds the process group of the running migration.
+    """
     install(site, "7.0.2")
     slow_marker = site.write(site.nodes / "fail-slowly", "")
     real_run = RemoteHosts.run
@@ -402,8 +440,8 @@ def test_migration_survives_lost_ssh_and_restarts_if_killed(site, monkeypatch, i
         return CommandResult(-1, "", "Connection reset")
 
     monkeypatch.setattr(RemoteHosts, "run", run_and_disconnect)
-    with site.running() as running:
-        operation = upgrade(running, 1)
+    with site.running() as running_site:
+        operation = upgrade(running_site, 1)
         operation.perform()
         assert "may still run there" in operation.problems[0] and "old_history" in str(
             site_snapshot(site)
@@ -412,7 +450,7 @@ def test_migration_survives_lost_ssh_and_restarts_if_killed(site, monkeypatch, i
             pass
         if is_killed:
             os.killpg(int(process_group), signal.SIGKILL)
-        operation = upgrade(running, 1)
+        operation = upgrade(running_site, 1)
         slow_marker.unlink()
         perform_successfully(operation)
         threads[0].join()
@@ -422,6 +460,11 @@ def test_migration_survives_lost_ssh_and_restarts_if_killed(site, monkeypatch, i
 @pytest.mark.slow
 @pytest.mark.parametrize("engine", ["pacemaker", pytest.param("heartbeat", marks=LAB_ONLY)])
 def test_ha_pair_from_6_10_migrates_once_despite_failover(site, monkeypatch, engine):
+    """The pair fails over just before the migration, and the rerun switches it back.
+
+    The link ``holder`` names the active node. 6.10's Sunstone and scheduler must be gone
+    afterwards.
+    """
     make_ha_pair(site, engine, "6.10")
     install(site, "6.10.5")
     active_link = site.nodes / "holder"
@@ -431,14 +474,14 @@ def test_ha_pair_from_6_10_migrates_once_despite_failover(site, monkeypatch, eng
         active_link.symlink_to(name)
 
     monkeypatch.setattr(upgrade_steps.switch, "hand_over", hand_over)
-    with site.running() as running:
-        operation = upgrade(running, 1)
+    with site.running() as running_site:
+        operation = upgrade(running_site, 1)
         for step in operation.steps[
             : [planned_step.title for planned_step in operation.steps].index("Migrate the database")
         ]:
             assert not step.do()
         hand_over(None, None, "control1")
-        assert "back to control2" in perform_successfully(upgrade(running, 1)).steps[0].title
+        assert "back to control2" in perform_successfully(upgrade(running_site, 1)).steps[0].title
     assert_upgraded(site, active_front_end="control2")
     assert "sunstone" not in str(site_snapshot(site))
     assert engine == "heartbeat" or "scheduler" not in (site.nodes / "group").read_text()
@@ -446,6 +489,7 @@ def test_ha_pair_from_6_10_migrates_once_despite_failover(site, monkeypatch, eng
 
 @pytest.mark.slow
 def test_a_failover_during_a_step_stops_the_upgrade_until_it_is_run_again(site, monkeypatch):
+    """The link ``holder`` names the active node; the patched install step moves it to control1."""
     make_ha_pair(site, "heartbeat", "6.10")
     install(site, "6.10.5")
     active_link = site.nodes / "holder"
@@ -455,29 +499,30 @@ def test_a_failover_during_a_step_stops_the_upgrade_until_it_is_run_again(site, 
         active_link.symlink_to(name)
 
     monkeypatch.setattr(upgrade_steps.switch, "hand_over", hand_over)
-    with site.running() as running:
+    with site.running() as running_site:
         with monkeypatch.context() as patch:
             patch.setattr(upgrade_steps.Upgrade, "install", lambda _: hand_over(0, 0, "control1"))
-            operation = upgrade(running, 1)
+            operation = upgrade(running_site, 1)
             operation.perform()
         assert "have left control2" in operation.problems[0]
-        perform_successfully(upgrade(running, 1))
+        perform_successfully(upgrade(running_site, 1))
     assert_upgraded(site, active_front_end="control2")
 
 
 @LAB_ONLY
 def test_failed_preconditions_abort_upgrade_without_changes(site):
+    """Each fault is set up in turn; ``first_problem`` also asserts that nothing has changed."""
     install(site, "7.0.2")
     before = site_snapshot(site)
 
     def first_problem():
-        operation = upgrade(running, 0.05)
+        operation = upgrade(running_site, 0.05)
         if operation.good:
             operation.perform()
         assert site_snapshot(site) == before
         return [*operation.obstacles, *operation.problems][0]
 
-    with site.running() as running:
+    with site.running() as running_site:
         for file, text, expected in (
             ("node1/down", "", "to go on without it: onehost offline node1"),
             ("galera", "wsrep_local_state_comment\tDonor/Desynced\n", "is Donor/Desynced"),
@@ -504,24 +549,26 @@ def test_failed_preconditions_abort_upgrade_without_changes(site):
 
 @LAB_ONLY
 def test_drained_hypervisor_that_is_off_is_upgraded_later(site):
+    """Until a second run, which does not stop OpenNebula, node1 fails deploy's version check."""
     install(site, "7.0.2")
-    with site.running() as running:
-        drain.disable(running, ["node1"])
+    with site.running() as running_site:
+        drain.disable(running_site, ["node1"])
         down_marker = site.put("node1", "down")
-        assert "node1 cannot be asked" in perform_successfully(upgrade(running, 1)).notes[0]
+        assert "node1 cannot be asked" in perform_successfully(upgrade(running_site, 1)).notes[0]
         down_marker.unlink()
         with pytest.raises(B2ctError, match=r"node1: OpenNebula 7\.0\.2 is installed"):
-            refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
-        operation = perform_successfully(upgrade(running, 1))
+            refuse_wrong_release_line(running_site.hosts, ["node1"], "7.4", "site")
+        operation = perform_successfully(upgrade(running_site, 1))
         assert not any("Stop" in step.title for step in operation.steps)
-        refuse_wrong_release_line(running.hosts, ["node1"], "7.4", "site")
-        assert drain.is_drained(running, "node1")
-        drain.enable(running, ["node1"])
+        refuse_wrong_release_line(running_site.hosts, ["node1"], "7.4", "site")
+        assert drain.is_drained(running_site, "node1")
+        drain.enable(running_site, ["node1"])
     assert_upgraded(site)
 
 
 @pytest.mark.parametrize("options", [(), ("--stage", "base"), ("--limit", "node1")])
 def test_deploy_refuses_version_mismatch_even_for_a_new_node(site, options):
+    """node1 has no packages yet, but control1 has 7.0.2 while site.yml says 7.4."""
     install(site, "7.0.2")
     site.put("node1", "installed")
     output = site.b2ct("deploy", *options, code=2).output
@@ -538,12 +585,13 @@ def test_unfinished_restore_or_shutdown_blocks_deploy_and_update(site, marker, c
     site.put("control1", f"var/lib/b2ct/{marker}")
     for blocked_command in ("deploy", "update"):
         assert f"run: b2ct {command} " in site.b2ct(blocked_command, code=2).output
-    with site.running() as running:
-        refuse_wrong_release_line(running.hosts, ["control1"], "7.4", "site")
+    with site.running() as running_site:
+        refuse_wrong_release_line(running_site.hosts, ["control1"], "7.4", "site")
 
 
 @LAB_ONLY
 def test_plain_playbook_refuses_version_mismatch_before_repos(site):
+    """Run without b2ct on a new node1, the role stops before it changes the apt sources."""
     install(site, "7.0.2")
     site.put("node1", "installed")
     play_yaml = "{hosts: node1, gather_facts: false, tasks: [{include_role: {name: b2ct.cloud.base, tasks_from: repositories.yml}}]}"  # noqa: E501 - one play
@@ -567,6 +615,10 @@ def test_plain_playbook_refuses_version_mismatch_before_repos(site):
 
 
 def test_real_apt_upgrades_drops_old_packages_and_rolls_back(bench, tmp_path):
+    """Upgrade tiny packages from 6.10.5 to 7.4, which has no Sunstone, and roll back.
+
+    ``keep`` saves the old packages, so the rollback works although their repository is gone.
+    """
     releases.give_nodes_own_etc(bench)
     for name in ("apt-get", "dpkg", "dpkg-query"):
         (bench.nodes / "bin" / name).unlink()

@@ -16,7 +16,11 @@ from b2ct.remote.record import Job
     ("facts", "exit_code"), [({}, 3), ({HARMLESS: "yes"}, 0), ({HARMLESS: ""}, 0)]
 )
 def test_a_pending_final_check_does_not_hide_an_unfinished_upgrade(tmp_path, facts, exit_code):
-    """The guard exits with 3 unless the upgrade's own entry is marked as harmless."""
+    """The guard refuses playbooks (status 3) unless the upgrade is marked as harmless.
+
+    The record has two entries: a rotation's pending check, and the upgrade. ``facts`` are an
+    entry's saved values. The check's entry must not count for the upgrade.
+    """
     check = final_check(Mock(), Job(Mock(), "rotate", "batch"), "Check", ["control1"]).job
     entries = [{"facts": dict(check.known)}, {"facts": {"plan": "{}", **facts}}]
     (tmp_path / "upgrade").mkdir()

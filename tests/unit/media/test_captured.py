@@ -93,6 +93,7 @@ def test_image_modified_since_capture_is_refused(tmp_path):
 
 @pytest.mark.usefixtures("base_iso")
 def test_check_warns_of_an_outdated_image():
+    """The stored image is dated 2026-01-01, so it lacks the updates since then."""
     store_image()
     output = " ".join(run_b2ct("check", SITE).output.split())
     assert "this system image of AlmaLinux 9 lacks" in output

@@ -116,6 +116,7 @@ def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 def test_netboot_base_is_needed_by_and_only_for_from_mirror(tmp_path: Path) -> None:
+    """A base is the distribution's own installer; a system image does not use one."""
     output = make_usb_image(tmp_path / "key.img", "node3", "--from", "mirror", code=2)
     assert "b2ct base fetch debian-13-netboot" in output
     output = make_usb_image(
@@ -156,6 +157,7 @@ def test_iso_has_same_installer_as_usb_key_but_another_label(tmp_path: Path) -> 
 
 
 def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
+    """A base is the distribution's own installer; Debian nodes get a system image instead."""
     store_fake_image(ReleaseId.DEBIAN_13)
     output = make_iso(tmp_path / "x.iso", "--all", "--release", "debian-13")
     assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in output
@@ -164,7 +166,11 @@ def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
 
 
 def test_image_needs_mdadm_only_if_site_uses_raid(tmp_path: Path) -> None:
-    """Sites without RAID do not get mdadm, so their stored images remain usable."""
+    """Sites without RAID do not get mdadm, so their stored images remain usable.
+
+    A site with RAID is refused both with an image that lacks mdadm, and with Debian's own
+    installer.
+    """
     plain_site = load_site(EXAMPLE)
     single_disk = {"disk": Disk(serial="A", raid="none"), "disks": {}, "hardware": None}
     single_disk["volumes"] = {"root": Volume(size="rest", mount="/")}

@@ -46,6 +46,11 @@ def sha256(path):
 
 @pytest.mark.usefixtures("fake_kickstarts")
 def test_whole_site_usb_key_matches_its_manifest(base_iso, tmp_path):
+    """One manifest lies beside the image, and another is on the USB key itself.
+
+    The one on the USB key cannot hold the hash of the finished image. The fake kickstart consists
+    of the node names and root's password hash (``$6$``).
+    """
     out = tmp_path / "site.img"
     result = run_b2ct(
         "usb", "image", SITE, "--all", "--release", "almalinux-9", "--base", base_iso, "-o", out
@@ -92,6 +97,11 @@ def test_inspect_reports_boot_methods_and_no_problem_on_new_key(base_iso, tmp_pa
 @pytest.mark.parametrize("command", [("usb", "image"), ("iso", "build")])
 @pytest.mark.parametrize("v2_marked_in", ["label", "name", "discinfo"])
 def test_a_base_for_another_cpu_level_is_refused(tmp_path, monkeypatch, command, v2_marked_in):
+    """The vendor's ISO shows that it is for x86_64_v2 in its label, name or .discinfo.
+
+    The .discinfo text is patched inside the ISO. Three digits before it are dropped to make up for
+    ``_v2``, so that the ISO keeps its length.
+    """
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     label = "AlmaLinux-9-x86_64_v2-dvd" if v2_marked_in == "label" else None
     content = cached_base("el9", label=label).read_bytes()
@@ -183,7 +193,11 @@ def test_bad_node_selection_is_reported_and_leaves_no_file(base_iso, tmp_path, a
 
 @pytest.fixture
 def choose_base_with(tmp_path, monkeypatch):
-    """Return a function that adds bases to the store by ID, and returns b2ct's default base."""
+    """Return a function that stores base media, and returns the default for ``--base``.
+
+    Its arguments are the IDs of the media (``None`` for an ISO without an ID) and the nodes to
+    install. Without nodes, it selects the whole site.
+    """
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     store = Store()
     site = load_site(SITE)
@@ -205,7 +219,12 @@ def choose_base_with(tmp_path, monkeypatch):
 
 
 def test_default_base_matches_release_of_selected_nodes(choose_base_with, tmp_path):
-    """The example has nodes of AlmaLinux 9, Debian 12 and Debian 13."""
+    """The example site has nodes of AlmaLinux 9 (node1), Debian 12 and Debian 13 (node3).
+
+    Each call first adds the listed base media to the store, where they stay for later calls.
+    ``None`` is an ISO that the admin added without an ID. A call without a node name selects the
+    whole site.
+    """
     assert choose_base_with([], "node1") == "almalinux-9"
     assert choose_base_with([], "node3") == "debian-13-netboot"
     assert choose_base_with([], release=ReleaseId.DEBIAN_12) == "debian-12-netboot"
@@ -222,7 +241,8 @@ def test_default_base_matches_release_of_selected_nodes(choose_base_with, tmp_pa
 
 
 @pytest.mark.usefixtures("fake_kickstarts", "base_iso")
-def test_only_verified_base_is_used_without_base_option(tmp_path):
+def test_without_base_option_the_stored_base_is_used_or_a_fetch_is_advised(tmp_path):
+    """The store has only an EL 9 ISO, which suits node1 but not the Debian node3."""
     result = run_b2ct("usb", "image", SITE, "node1", "-o", tmp_path / "k.img")
     assert "made from " in result.stdout
     result = run_b2ct(

@@ -79,7 +79,11 @@ def test_menu_for_one_node_has_a_single_entry(site: Site) -> None:
 def test_installer_that_would_erase_kept_volumes_is_refused(
     site: Site, medium_request: MediumRequest, hint: str
 ) -> None:
-    """The hint names the command for an installer that keeps them, if there is one."""
+    """The hypervisors' ``images`` volume is given ``keep: true``.
+
+    The hint names the command for an installer that keeps such volumes, if there is one. The last
+    line shows that the same request passes without ``keep``.
+    """
     hardware = site.hardware["hypervisor"]
     images = hardware.volumes["images"].model_copy(update={"keep": True})
     keeping_hardware = hardware.model_copy(
@@ -108,7 +112,8 @@ def test_whole_site_menu_offers_autodetect_each_node_and_dialog(site: Site) -> N
     ]
 
 
-def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
+def test_boot_menu_has_no_dialog_entry_if_install_ask_is_empty(site: Site) -> None:
+    """With an empty ``install.ask``, the installer refuses servers that it does not know."""
     site_without_ask = site.model_copy(
         update={"install": site.install.model_copy(update={"ask": ()})}
     )
@@ -151,6 +156,7 @@ def test_invalid_node_selection_is_refused_with_hint(
 
 
 def test_oemdrv_is_for_anaconda_only(site: Site) -> None:
+    """Only EL installers newer than CentOS 6 read an OEMDRV volume; node3 runs Debian."""
     releases = oemdrv_releases()
     assert {release.family for release in releases} == {Family.EL}
     assert RELEASES[ReleaseId.CENTOS_6] not in releases
@@ -163,6 +169,11 @@ def test_oemdrv_is_for_anaconda_only(site: Site) -> None:
 
 
 def test_base_must_install_the_release(site: Site) -> None:
+    """node1 needs AlmaLinux 9, so the base ISO must be of that release.
+
+    The arguments are the ISO's ID and the major release that its layout shows. An ISO without an ID
+    is judged by its layout.
+    """
     selection = select_nodes(site, MediumRequest(("node1",)))
     require_release(selection, "almalinux-9", 9)
     require_release(selection, None, 9)
@@ -182,6 +193,7 @@ def test_media_plan_contains_kickstart_and_manifest(site: Site) -> None:
 
 
 def test_narrowed_site_forgets_the_other_nodes(site: Site) -> None:
+    """A site reduced to node1 still treats the other nodes' addresses as taken."""
     assert set(site.resolved) > {"node1"}
     narrowed = site.narrowed({"node1"})
     assert set(narrowed.resolved) == {"node1"}
@@ -189,7 +201,7 @@ def test_narrowed_site_forgets_the_other_nodes(site: Site) -> None:
     assert narrowed.taken_service_ipv4 == site.taken_service_ipv4, "other servers have these"
 
 
-def test_manifest_is_the_same_for_the_same_input(tmp_path: Path) -> None:
+def test_manifest_is_reproducible_and_describes_the_finished_image(tmp_path: Path) -> None:
     assert sample_manifest().text() == sample_manifest().text()
     output = tmp_path / "key.img"
     output.write_bytes(b"12345")

@@ -62,6 +62,7 @@ def test_vnc_console_listening_on_ipv4_gets_a_note(tmp_path: Path) -> None:
 
 
 def test_cvmfs_server_may_have_an_ipv6_address() -> None:
+    """The host of a Stratum 1 server is taken from its URL without brackets or port."""
     servers = ["http://[2001:db8::80]/cvmfs/@fqrn@", "http://[2001:db8::81]:8000/cvmfs/@fqrn@"]
     domain = SimpleNamespace(servers=servers)
     site = SimpleNamespace(cvmfs=SimpleNamespace(stratum_ones=(), domains={"own.org": domain}))

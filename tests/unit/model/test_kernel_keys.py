@@ -83,7 +83,11 @@ def test_invalid_kernel_console_or_passthrough_setting_is_refused(
 def test_check_reports_disabled_ipv6_only_on_nodes_that_need_ipv6(
     tmp_path: Path, roles: str, argument: str, has_ipv6: bool, message: str
 ) -> None:
-    """The site always loads. An empty ``message`` means that no fault is expected."""
+    """A node needs IPv6 if it has an IPv6 address, or runs nginx as a control node.
+
+    The site loads in every case, and the fault is among its notes. An empty ``message`` means that
+    no fault is expected.
+    """
     node = f"roles: [{roles}], kernel_arguments: [{argument}]"
     address = ", addresses: {service: {ipv4: 10.20.0.21, ipv6: 'fd00::21'}}" * has_ipv6
     network = "service: {ipv6: {subnet: 'fd00::/64'}}" if has_ipv6 else "{}"
@@ -102,6 +106,10 @@ def test_kickstart_style_install_options_get_hints_to_the_right_settings(tmp_pat
 
 
 def test_pci_passthrough_applies_only_to_hypervisors(tmp_path: Path) -> None:
+    """Both nodes share the hardware profile, but only node1 is a hypervisor.
+
+    Setting ``passthrough`` on the control node itself is an error.
+    """
     assert variable_by_host(kernel_site(PASSTHROUGH_SETTING), "hardware_passthrough") == {
         "node1": ["10de:20b5"]
     }
@@ -112,6 +120,10 @@ def test_pci_passthrough_applies_only_to_hypervisors(tmp_path: Path) -> None:
 
 
 def test_node_kernel_settings_override_those_of_its_hardware_profile() -> None:
+    """``kernel_site`` takes settings for the shared hardware profile, then for node1.
+
+    In the second site, node1's ``iommu=nopt`` wins over the IOMMU mode that passthrough implies.
+    """
     hardware_settings = "kernel_arguments: a=1 b\n    serial_console: ttyS1,115200n8"
     assert variable_by_host(
         kernel_site(hardware_settings, "kernel_arguments: []\n    serial_console: none"),
@@ -132,6 +144,7 @@ def test_installer_console_alone_sets_no_boot_loader_or_pci_variables() -> None:
 
 
 def test_kickstart_has_the_kernel_arguments_of_its_own_node() -> None:
+    """The three settings are for the shared hardware profile, node1 and ``install``."""
     console_site = kernel_site(
         "kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0"
     )
@@ -151,6 +164,7 @@ def test_boot_menu_titles_fit_the_width_of_the_bios_menu():
 
 
 def test_boot_menu_entry_uses_the_serial_console_of_its_node() -> None:
+    """node1 has ttyS1 and the site has ttyS0. Both replace the base ISO's ttyS3."""
     console_site = kernel_site(node1="serial_console: ttyS1", install="serial_console: ttyS0")
     releases = [RELEASES[ReleaseId("almalinux-9")]]
     entries = boot_menu(
@@ -170,7 +184,11 @@ def test_boot_menu_entry_uses_the_serial_console_of_its_node() -> None:
 def test_host_without_passthrough_is_kept_from_offering_pci_devices(
     version: str, filters: list, offered_devices: dict
 ) -> None:
-    """Only node1 passes a GPU through. OpenNebula 7.0 has per-host filters; 6.10 has none."""
+    """Only node1 passes a GPU through, so node2 must not offer that model to VMs.
+
+    OpenNebula 7.0 has a filter per host, and ``0:0`` matches no device. In 6.10 one filter covers
+    all hosts, so node2's role is told the model, and fails if the host needs such a device itself.
+    """
     gpu_site = kernel_site(
         node1=PASSTHROUGH_SETTING,
         extra_sections=f"{NODE2_YAML}opennebula: {{version: '{version}'}}\n",
@@ -185,6 +203,10 @@ def test_host_without_passthrough_is_kept_from_offering_pci_devices(
 
 
 def test_pci_template_and_manual_filter_get_notes_about_passthrough(tmp_path: Path) -> None:
+    """The site passes device 20b5 through, so a template that asks for 2330 gets a note.
+
+    So does a hand-written ``PCI_FILTER``. A template that asks for 20b5 gets none.
+    """
     template = (
         "templates: {vm: {attributes: {CPU: 1, MEMORY: 512, PCI: [{VENDOR: 10de, DEVICE: '%s'}]}}}"
     )
@@ -216,6 +238,10 @@ def test_pci_template_and_manual_filter_get_notes_about_passthrough(tmp_path: Pa
     ],
 )
 def test_role_regex_replaces_the_whole_filter_of_the_pci_probe(filter_yaml: str) -> None:
+    """The pattern ``any`` matches every ``:filter:`` in pci.conf, even a multi-line list.
+
+    The pattern ``own`` matches only a filter that the role wrote.
+    """
     variables = yaml.safe_load((ROOT / "roles/opennebula_frontend/vars/main.yml").read_text())
     patterns = {
         key: re.compile(regex, re.M)
@@ -228,6 +254,11 @@ def test_role_regex_replaces_the_whole_filter_of_the_pci_probe(filter_yaml: str)
 
 
 def test_lab_rehearsal_drops_hardware_settings_scripts_and_playbooks(tmp_path: Path) -> None:
+    """A rehearsal runs a copy of the site in VMs, which lack the real hardware.
+
+    Of the kernel arguments, only the neutral ``a=1`` stays. ``cut_off`` names the script and
+    playbook settings that the copy leaves out.
+    """
     hardware_settings = (
         f"{PASSTHROUGH_SETTING}\n    serial_console: ttyS1\n    kernel_arguments: a=1 hugepages=64"
     )

@@ -24,14 +24,16 @@ from plugins.filter.opennebula_line import opennebula_line
     ],
 )
 def test_roles_and_b2ct_map_a_version_to_the_same_release_line(version: str, name: str) -> None:
+    """A version that the table lacks gets the next newer line, or else the newest."""
     assert line_of(version).name == name
     assert json.loads(json.dumps(asdict(line_of(version)))) == opennebula_line(version)
 
 
 def test_release_line_table_cites_a_source_for_each_field() -> None:
+    """``sources`` must cover each field of a line, and the table's three top-level keys."""
     table = json.loads(TABLE.read_text())
-    for facts in table["lines"].values():
-        assert {*facts, "lines", "folders", "tested"} == set(table["sources"])
+    for line_fields in table["lines"].values():
+        assert {*line_fields, "lines", "folders", "tested"} == set(table["sources"])
 
 
 def test_frontend_check_lists_the_units_of_the_newest_release_line() -> None:

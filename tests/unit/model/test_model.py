@@ -16,6 +16,10 @@ def format_ranges(ranges: tuple[tuple[int, int], ...]) -> list[str]:
 
 
 def test_taken_service_addresses_are_merged_into_disjoint_ranges(tmp_path: Path) -> None:
+    """Taken are the nodes' addresses, the gateway (.1), the VIP (.5) and the VM ranges.
+
+    The two adjacent VM ranges must become one. The free addresses lie right next to taken ones.
+    """
     text = BASE.replace(
         "      gateway: 10.20.0.1\n",
         "      gateway: 10.20.0.1\n"
@@ -48,6 +52,7 @@ def test_taken_service_addresses_are_merged_into_disjoint_ranges(tmp_path: Path)
 
 
 def test_node_volumes_are_merged_with_those_of_its_hardware_profile(tmp_path: Path) -> None:
+    """The profile has root, swap and images. node1 drops one, changes one and adds one."""
     node1_volumes = (
         "    volumes:\n"
         "      images: none\n"

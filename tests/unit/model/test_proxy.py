@@ -83,6 +83,10 @@ def render_answer_file(site: Site, name: str = "") -> str:
 def test_invalid_proxy_trust_or_package_setting_is_reported_with_its_line(
     site: str, install: str, message: str, tmp_path: Path
 ) -> None:
+    """``site`` and ``install`` are lines added to those sections of site.yml.
+
+    No message may repeat the proxy password, ``not-real``.
+    """
     (tmp_path / "key.pem").write_text(PEM + CA.private_key_pem.bytes().decode())
     (problem,) = problems_of(tmp_path, site_text_with(site, install))
     assert message in problem
@@ -133,6 +137,11 @@ def test_workstation_and_nodes_agree_which_urls_bypass_the_proxy(
 def test_kickstart_gives_anaconda_the_proxy_and_the_trusted_ca(
     release: str, tmp_path: Path
 ) -> None:
+    """Both package sources use the proxy and one CA bundle.
+
+    The second %pre script is then run on a mock bundle. It must append the site's CA to the public
+    ones.
+    """
     kickstart = render_answer_file(
         load_with_ca(tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", release))
     )
@@ -194,6 +203,10 @@ def test_kickstart_points_installed_repositories_at_the_mirror(tmp_path: Path) -
 
 
 def test_preseed_configures_proxy_and_ca_on_the_installed_debian(tmp_path: Path) -> None:
+    """The preseed's set-up step runs with ``tmp_path`` as the installed system.
+
+    A medium for Debian's own installer is refused, because that installer does not get the proxy.
+    """
     site = load_with_ca(
         tmp_path, site_text_with(f"proxy: {PROXY}\n  trust: [ca.pem]", "", "debian-12")
     )
@@ -209,7 +222,11 @@ def test_preseed_configures_proxy_and_ca_on_the_installed_debian(tmp_path: Path)
         _refuse_proxy_and_trust(site, RELEASES[ReleaseId.DEBIAN_12])
 
 
-def test_removed_ca_leaves_the_bundle_on_retry_after_a_failed_update(tmp_path: Path) -> None:
+def test_retry_drops_a_removed_ca_from_the_bundle_after_a_failed_update(tmp_path: Path) -> None:
+    """One of two CAs is removed while the fake update-ca-certificates fails.
+
+    Check mode must then still report a change, and the next run must rebuild the bundle.
+    """
     update_command = tmp_path / "usr/sbin/update-ca-certificates"
     update_command.parent.mkdir(parents=True)
     ca_folder = tmp_path / "usr/local/share/ca-certificates"
@@ -230,12 +247,18 @@ def test_removed_ca_leaves_the_bundle_on_retry_after_a_failed_update(tmp_path: P
 
 
 def test_option_added_by_dnf_config_manager_survives_mirror_removal() -> None:
+    """``dnf config-manager`` may write ``enabled=1`` inside the block that b2ct manages."""
     changed = package_access.with_settings("[crb]\nmetalink=x\n", {"mirror": "https://m.org/9"})
     enabled = changed.replace("# b2ct: end", "enabled=1\n# b2ct: end")
     assert package_access.with_settings(enabled, {}) == "[crb]\nmetalink=x\nenabled=1\n"
 
 
 def test_el_and_debian_nodes_get_only_the_packages_for_their_family(tmp_path: Path) -> None:
+    """The first node runs AlmaLinux, and cache1 runs Debian.
+
+    The kickstart leaves htop (from EPEL) and the group ``@rare`` out of %packages, and installs
+    them with dnf once EPEL is set up.
+    """
     packages = (
         "packages: [tmux, {name: vim-enhanced, family: el}, {name: vim, family: debian},"
         " {name: htop, repository: epel}, '@infiniband', '@rare']"

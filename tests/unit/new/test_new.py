@@ -76,6 +76,7 @@ def test_new_site_passes_b2ct_check(extra_options: tuple[str, ...]) -> None:
 def test_new_site_gets_the_newest_opennebula_for_its_os_release(
     release: str, extra_options: tuple[str, ...], version: str
 ) -> None:
+    """Also check the printed next steps, where only EL needs ``b2ct base fetch``."""
     result = run_new("torino", *REQUIRED_OPTIONS, "--release", release, *extra_options)
     assert load_site(Path("inventories/torino")).opennebula.version == version
     assert (f"b2ct base fetch {release}" in result.output) == (release != "debian-13")
@@ -85,7 +86,10 @@ def test_new_site_gets_the_newest_opennebula_for_its_os_release(
 
 
 def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
-    """The VM range is unused, the hypervisors have a bridge, and VMs get the admin's SSH key."""
+    """The VM range is unused, the hypervisors have a bridge, and VMs get the admin's key.
+
+    The 190 hypervisors take the addresses up to 10.20.0.210, so the VM range starts after them.
+    """
     assert (
         run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", "--hypervisors", "190").exit_code
         == 0
@@ -128,6 +132,7 @@ def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
 def test_vm_range_none_puts_vms_on_an_unused_private_subnet(
     extra_options: tuple[str, ...], subnet: str
 ) -> None:
+    """The first choice, 10.213.0.0/22, is skipped if the site uses an address in it."""
     result = run_new("torino", *REQUIRED_OPTIONS, "--vm-range", "none", *extra_options)
     assert result.exit_code == 0, result.output
     site = load_site(Path("inventories/torino"))
@@ -195,6 +200,7 @@ def test_invalid_or_occupied_vm_range_is_refused(vm_range: str, message: str) ->
 def test_disk_and_nic_options_are_written_to_the_hardware_profile(
     disk_option: str, expected_disk: dict[str, object]
 ) -> None:
+    """A disk size becomes a rule with about 5 % tolerance. The default minimum is 100 GB."""
     result = run_new("torino", *REQUIRED_OPTIONS, "--disk", disk_option, "--card", "enp1s0f0")
     assert result.exit_code == 0, result.output
     server = load_site(Path("inventories/torino")).hardware["server"]
@@ -226,6 +232,10 @@ def test_invalid_disk_description_is_refused(disk_option: str, message: str) -> 
 
 
 def test_new_writes_an_encrypted_vault_when_given_a_password_file(blank_workstation: Path) -> None:
+    """The five passwords are for root, the admin, the boot menu, oneadmin and the database.
+
+    None of them may appear in the output or in site.yml.
+    """
     (blank_workstation / "password").write_text("correct horse\n")
     result = run_new(
         "torino", *REQUIRED_OPTIONS, "--vault-password-file", "password", "--admin", "ada"
@@ -245,6 +255,7 @@ def test_new_writes_an_encrypted_vault_when_given_a_password_file(blank_workstat
 
 @pytest.mark.parametrize("extra_options", [(), ("--controls", "2")], ids=["one front-end", "two"])
 def test_new_vault_has_every_secret_that_the_roles_need(extra_options: tuple[str, ...]) -> None:
+    """``b2ct check`` would mention the vault if a secret were missing."""
     Path("password").write_text("correct horse\n")
     vault_options = ("--vault-password-file", "password")
     result = run_new("torino", *REQUIRED_OPTIONS, *extra_options, *vault_options)
@@ -302,6 +313,7 @@ def test_new_refuses_to_overwrite_an_existing_site_or_vault(
 def test_full_disk_leaves_no_orphan_vault_that_blocks_a_retry(
     blank_workstation: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The disk has space for vault.yml only. ``b2ct new`` never overwrites a leftover one."""
     real_write_bytes = Path.write_bytes
 
     def write_only_vault(path: Path, content: bytes) -> None:
@@ -336,6 +348,7 @@ def test_folder_that_cannot_be_created_is_reported(blank_workstation: Path) -> N
 def test_defaults_are_read_from_the_workstation_configuration(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Loopback and IPv6 name servers are skipped, and the first keyboard layout is taken."""
     etc = tmp_path / "etc"
     (etc / "default").mkdir(parents=True)
     (etc / "resolv.conf").write_text(
@@ -442,6 +455,7 @@ def test_yes_defaults_to_almalinux_9_with_a_note_about_debian_13() -> None:
 def test_two_control_nodes_form_an_ha_pair_with_shared_datastores(
     extra_options: tuple[str, ...],
 ) -> None:
+    """Apart from MAC addresses, the only advice left is to add a second cluster link."""
     result = run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", *extra_options)
     assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in result.stderr
     assert "vault_fence_passwords: {control1: …, control2: …}" in result.stdout
@@ -453,6 +467,10 @@ def test_two_control_nodes_form_an_ha_pair_with_shared_datastores(
 
 
 def test_node_and_vm_addresses_avoid_dns_ntp_and_bmc_addresses() -> None:
+    """Control nodes would start at .11 and hypervisors at .21, but those are taken.
+
+    ``--boards`` gives the BMC addresses of the control nodes.
+    """
     server_options = ("--dns", "10.20.0.21, 10.20.0.249", "--ntp", "ntp.example.org 10.20.0.22")
     result = run_new(
         "torino",
@@ -507,6 +525,7 @@ def schema_errors(file: Path) -> list[str]:
 
 
 def test_added_node_needs_only_name_address_and_mac() -> None:
+    """``node_defaults`` supplies the rest, also for a node that ``b2ct discover`` adds."""
     file = site_with_minimal_node()
     loaded = read_site(file)
     node = loaded.site.resolved["node4"]
@@ -532,6 +551,10 @@ def test_added_node_needs_only_name_address_and_mac() -> None:
 def test_mistake_in_node_defaults_is_reported_only_once(
     old_text: str, new_text: str, message: str
 ) -> None:
+    """Each case breaks a line of ``node_defaults``, from which the nodes inherit.
+
+    The last case removes the default roles, which the editor's JSON Schema must flag too.
+    """
     file = site_with_minimal_node(old_text, new_text)
     with pytest.raises(ProblemsError) as caught:
         load_site(file)
@@ -542,6 +565,7 @@ def test_mistake_in_node_defaults_is_reported_only_once(
 
 @pytest.mark.parametrize("site", ["torino", "my sites/torino"])
 def test_commands_in_site_yml_comments_write_the_referenced_schema(site: str) -> None:
+    """After the commands in the file's comments have run, its ``$schema`` file exists."""
     file = Path(run_new(site, *REQUIRED_OPTIONS).stdout.splitlines()[0].removeprefix("wrote "))
     for command in re.findall(r"(?m)^#.*  b2ct ((?:schema|check) .*)", file.read_text()):
         assert CliRunner().invoke(main, shlex.split(command)).exit_code == 0

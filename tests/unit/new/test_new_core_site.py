@@ -95,6 +95,7 @@ def test_fibre_channel_san_and_fencing_apply_only_to_hypervisors() -> None:
 
 
 def test_hypervisors_get_an_unused_address_in_each_iscsi_portal_subnet() -> None:
+    """node1 would get .21 in each subnet, but a BMC has 10.20.0.21 and a portal 10.40.0.21."""
     site = create_checked_site(
         f"{ISCSI_OPTIONS} --portals 10.40.0.21,10.41.0.1:3261 --card eno1,eno2"
         " --hypervisor-boards 10.20.0.21,10.30.0.22"
@@ -111,6 +112,7 @@ def test_hypervisors_get_an_unused_address_in_each_iscsi_portal_subnet() -> None
 
 
 def test_iscsi_portals_on_the_service_network_add_no_storage_network() -> None:
+    """The portals take .21 and .249, so node1 and the end of the VM range move by one."""
     site = create_checked_site(f"{ISCSI_OPTIONS} --portals 10.20.0.21,10.20.0.249")
     assert (list(site.networks), site.resolved["node1"].address) == (["service"], "10.20.0.22")
     assert str(site.networks["service"].ipv4.vm_ranges[0].last) == "10.20.0.248"
@@ -123,6 +125,7 @@ def test_san_uses_the_lvm_driver_on_a_release_without_gfs2() -> None:
 
 
 def test_new_vault_has_the_chap_and_fence_passwords_for_a_san() -> None:
+    """The shortest secret is the CHAP password, as many arrays take at most 16 characters."""
     Path("password").write_text("correct horse\n")
     vault_options = ("--vault-password-file", "password")
     result = run_new(
@@ -202,7 +205,11 @@ def test_invalid_option_is_reported_as_one_problem_that_names_it(
 
 
 def run_with_answers(monkeypatch: pytest.MonkeyPatch, *answers: str) -> Result:
-    """Run ``b2ct new`` interactively; ``answers`` start at the prompt for the NIC."""
+    """Run ``b2ct new`` interactively, with ``answers`` starting at the prompt for the NIC.
+
+    The earlier prompts, which every site has, get a domain, a login name, an SSH key and eight
+    defaults.
+    """
     monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
     common_answers = ("cloud.example.org", "ada", SSH_KEY, *[""] * 8)
     return CliRunner().invoke(
@@ -214,6 +221,11 @@ def run_with_answers(monkeypatch: pytest.MonkeyPatch, *answers: str) -> Result:
 def test_answer_sequence_of_earlier_b2ct_releases_still_works(
     control_answers: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A plain site gets no additional prompts, so existing scripted answers still fit.
+
+    The answers are the NIC, the disk, the control nodes (for an HA pair, also their BMCs and BMC
+    user), the number of hypervisors and the VM range.
+    """
     result = run_with_answers(
         monkeypatch, "eno1", "only", *control_answers, "3", "10.20.0.100-10.20.0.109"
     )
@@ -227,7 +239,11 @@ def test_answer_sequence_of_earlier_b2ct_releases_still_works(
 def test_prompts_configure_bond_raid_1_replication_link_and_iscsi_san(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The first answer of each of the three groups is invalid, so its prompt is repeated."""
+    """The first answer of each of the three groups is invalid, so its prompt is repeated.
+
+    ``2 eno3`` means two control nodes that replicate over eno3. ``3 iSCSI`` means three hypervisors
+    on an iSCSI SAN. An empty answer accepts the default.
+    """
     bond_answers = ("br0", "bond0", "eno1 eno2", "802.3ad")
     ha_answers = ("1 eno3", "2 eno3", "", "", "root")
     san_answers = (
@@ -258,6 +274,11 @@ def test_prompts_configure_bond_raid_1_replication_link_and_iscsi_san(
 
 
 def test_san_without_ha_pair_prompts_for_the_bmc_user(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An HA pair would have asked for the BMC user, so without one the SAN prompts do.
+
+    The answers are the NIC, the disk, one control node, two hypervisors on Fibre Channel, the LUN,
+    its paths, the BMCs, their user and the VM range.
+    """
     result = run_with_answers(monkeypatch, "", "only", "1", "2 fc", WWID, "4", "", "root", "")
     assert result.exit_code == 0, result.output
     site = load_site(SITE_FOLDER)
@@ -266,6 +287,7 @@ def test_san_without_ha_pair_prompts_for_the_bmc_user(monkeypatch: pytest.Monkey
 
 
 def test_help_and_note_say_default_release_differs_from_suggested_one() -> None:
+    """``--yes`` chooses almalinux-9, while the interactive prompt suggests debian-13."""
     assert "as with --yes, the default is almalinux-9" in " ".join(run_new("--help").output.split())
     assert "which the prompt suggests" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
 

@@ -32,7 +32,10 @@ def site_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_the_editor_gets_a_vault_that_passes_the_check(
     site_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The editor is ``cp``, which saves the plaintext for the test to inspect."""
+    """The editor is ``cp``, which saves the plaintext for the test to inspect.
+
+    The reference site has four nodes with fencing, and each needs a BMC password.
+    """
     copy_folder = site_file.parent.parent / "seen"
     copy_folder.mkdir()
     monkeypatch.setenv("ANSIBLE_EDITOR", f"cp -t '{copy_folder}'")
@@ -57,6 +60,11 @@ def test_without_an_editor_no_vault_is_written(
 def test_each_secret_is_generated_valid_or_left_as_a_commented_line(
     site_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Secrets that are issued elsewhere, such as a Ceph key, cannot be generated.
+
+    The site is made to need every known secret. The first three (root, admins, boot menu) are
+    skipped, as every vault gets them.
+    """
     needed_secrets = [NeededSecret(name, (), ()) for name in list(SECRET_RULES)[3:]]
     monkeypatch.setattr("b2ct.new.vault.needed_secrets", lambda site: needed_secrets)
     text = initial_vault_text(site_file)

@@ -29,6 +29,10 @@ def site(make_oned):
 
 
 def test_list_bans_its_users_and_newer_list_unbans_omitted_ones(site):
+    """``SUBJECT`` is carl's subject DN. Applying the same bans again changes nothing.
+
+    The second argument is the list's date, by default ``NOW``.
+    """
     assert site.apply_ban_list(f"ADA\n{SUBJECT}\nunknown\n", NOW - 9) == []
     assert site.disabled == ["ada", "carl"]
     change_count = len(site.oned.changes())
@@ -55,6 +59,11 @@ def test_list_bans_its_users_and_newer_list_unbans_omitted_ones(site):
     ],
 )
 def test_empty_old_or_broken_list_lifts_no_ban(site, text, date):
+    """Each list omits ada, but cannot be trusted, so she is disabled again.
+
+    The lists are empty, an error page, cut off, undated (0), older than the ban, older than the
+    limit of 7 days, or unavailable.
+    """
     site.apply_ban_list("ada\n", NOW - 20 * DAY_S)
     site("one.user.enable", site.users["ada"], True)  # an administrator of ada's group can do this
     assert len(site.apply_ban_list(text, date)) == 1
@@ -62,6 +71,7 @@ def test_empty_old_or_broken_list_lifts_no_ban(site, text, date):
 
 
 def test_a_stale_copy_lifts_no_ban_that_a_newer_list_has(site):
+    """The last list omits ada. It is newer than her ban, but older than the second list."""
     for text, age_s in (("ada", 300), ("ada", 100), (UNRELATED_ENTRIES, 200)):
         site.apply_ban_list(text, NOW - age_s)
     assert site.disabled == ["ada"]
@@ -86,6 +96,7 @@ def test_unban_never_restores_a_token_password_that_the_guard_refuses(site, suff
 
 
 def test_admins_and_invalid_lines_are_reported_and_other_lines_apply(site):
+    """The four problems are three admins (boss is one too) and the line ``? ?``."""
     problems = site.apply_ban_list("oneadmin\nserveradmin\nboss\n? ?\nbob\n")
     assert site.disabled == ["bob"] and len(problems) == 4 and "line 4" in problems[0]
 
@@ -94,6 +105,11 @@ def test_admins_and_invalid_lines_are_reported_and_other_lines_apply(site):
     "reason", ["by hand", "disabled before", "disabled since", "removed since"]
 )
 def test_unban_does_not_enable_a_user_disabled_for_another_reason(site, reason):
+    """ada leaves the ban list, but has another reason to stay disabled.
+
+    She was also banned by hand, was disabled before the ban, or has since been disabled in site.yml
+    or removed from it. ``settings["users"]`` says which users site.yml enables.
+    """
     ada = site.users["ada"]
     if reason == "disabled before":
         site("one.user.enable", ada, False)
@@ -112,6 +128,7 @@ def test_unban_does_not_enable_a_user_disabled_for_another_reason(site, reason):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("line", [SUBJECT, f'"{SUBJECT}"', "CN = Carl Gauss, O = Lab"])
 def test_parse_accepts_common_encodings_crlf_quotes_and_comments(encoding, line):
+    """A ``#`` may be part of a DN, so the parser also keeps that reading, ignored here."""
     ban_list = parse(f"# banned\r\n\r\n {line} # ticket 7\r\nada".encode(encoding), 1)
     assert {entry for entry in ban_list.entries if "#" not in entry} == {SUBJECT.lower(), "ada"}
     assert ban_list.fault == ""
@@ -152,6 +169,10 @@ def test_download_accepts_only_a_complete_response_from_a_trusted_server(tmp_pat
 
 @pytest.mark.parametrize("date", [0, NOW + 200])
 def test_older_list_lifts_no_ban_from_an_undated_or_future_dated_list(site, date):
+    """The second list that names ada has no date (0), or a date in the future.
+
+    The third omits her. It is newer than the first, but not known to be newer than the second.
+    """
     site.apply_ban_list("ada\n", NOW - 300)
     site.apply_ban_list("ada\n", date)
     site.apply_ban_list(UNRELATED_ENTRIES, date - 100 if date else NOW - 200)
@@ -159,6 +180,10 @@ def test_older_list_lifts_no_ban_from_an_undated_or_future_dated_list(site, date
 
 
 def test_list_does_not_lift_a_manual_ban_that_is_only_marked_so_far(site):
+    """An unfinished manual ban has only written its note into ada's user template.
+
+    She then enters and leaves the ban list, and must stay disabled.
+    """
     ada = site.node_client.info("one.user.info", site.users["ada"])
     BanManager(site.node_client, client.OneError, print).mark(ada, "by hand")
     site.apply_ban_list("ada\n", NOW - 9)
@@ -179,6 +204,7 @@ def test_list_does_not_lift_a_manual_ban_that_is_only_marked_so_far(site):
     ],
 )
 def test_subject_dn_bans_its_users_in_every_openssl_notation(site, line):
+    """carl has the DN in the settings, and bob has it as the password of his x509 account."""
     site.settings["subjects"]["carl"] = "DC = org, O = Lab, CN = Niccolò King"
     site("one.user.chauth", site.users["bob"], "x509", "/DC=org/O=Lab/CN=Niccol\\xC3\\xB2\\20King")
     assert site.apply_ban_list(f"{line}\nada\n") == []

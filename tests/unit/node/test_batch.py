@@ -44,6 +44,10 @@ class BatchQueue:
     """Test harness for the batch program: fake Slurm nodes and the VMs of the user ``belle``."""
 
     def __init__(self, oned: Oned, folder: Path, program: Any) -> None:
+        """Create three hosts, the pool's user ``belle``, and its worker image and template.
+
+        The ACL rule gives that user CREATE (8) on all templates, in oned's bit masks.
+        """
         self.oned = oned
         self.folder = folder
         self.program = program
@@ -69,7 +73,10 @@ class BatchQueue:
         return image_id
 
     def run(self, **nodes: str) -> int:
-        """Set these Slurm node states, run the program, and return its exit code."""
+        """Set these Slurm node states, run the program, and return its exit code.
+
+        ``belle_1`` stands for the node ``belle-1``. Other nodes keep their earlier states.
+        """
         self.nodes |= {name.replace("_", "-"): state for name, state in nodes.items()}
         lines = [
             f"NodeName={name} CPUTot=1 State={state} Tmp=0" for name, state in self.nodes.items()
@@ -93,6 +100,7 @@ class BatchQueue:
         until("the machines are gone", lambda: not self.vm_names)
 
     def wait_until_running(self) -> None:
+        """Wait until every VM is in the LCM state RUNNING (3)."""
         until("they run", lambda: {vm["lcm"] for vm in self.oned.world.live_vms()} == {3})
 
 
@@ -144,6 +152,7 @@ def test_worker_vm_exists_only_while_slurm_needs_its_node(queue: BatchQueue) -> 
 
 
 def test_worker_gets_user_data_that_logs_and_other_users_cannot_see(queue: BatchQueue) -> None:
+    """The user data holds the queue's key. The other user is in the workers' group (100)."""
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
     (vm,) = queue.oned.world.live_vms()
     context = dict(vm["machine"])["CONTEXT"]
@@ -164,6 +173,7 @@ def test_worker_gets_user_data_that_logs_and_other_users_cannot_see(queue: Batch
 
 
 def test_workers_are_limited_by_the_vm_quota(queue: BatchQueue) -> None:
+    """Slurm asks for five workers with a quota of two, so the program exits with 1."""
     queue.admin("one.user.quota", queue.user, "VM=[VMS=2]")
     states = {f"belle_{index}": "ALLOCATED+CLOUD+POWERING_UP" for index in range(1, 6)}
     assert queue.run(**states) == 1
@@ -239,6 +249,10 @@ def test_vm_that_never_joined_slurm_is_terminated_and_its_node_resumed(queue: Ba
 
 
 def test_nodes_with_a_replaced_image_power_down_after_their_jobs(queue: BatchQueue) -> None:
+    """The template is changed to the image ``newer``, which new workers then boot.
+
+    belle-2 is already draining, so only belle-1 needs an update in Slurm.
+    """
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP", belle_2="ALLOCATED+CLOUD+POWERING_UP")
     queue.wait_until_running()
     new_image_id = queue.create_public_image("newer")
@@ -258,7 +272,11 @@ def test_nodes_with_a_replaced_image_power_down_after_their_jobs(queue: BatchQue
 
 
 def test_node_is_drained_when_its_vm_reaches_half_of_its_lifetime(queue: BatchQueue) -> None:
-    """The lifetime is 96 hours. The VM is made 700 s, then 500 s, younger than 48 hours."""
+    """The lifetime is 96 hours, and draining starts a safety margin before half of it.
+
+    The VM's age is set to 700 s short of 48 hours, and then to 500 s short, which is within the
+    margin.
+    """
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
     queue.wait_until_running()
     queue.oned.world.live_vms()[0]["created"] -= 48 * 3600 - 700
@@ -292,7 +310,11 @@ def test_check_mode_reports_a_missing_template_and_starts_no_vm(
 
 
 def share_foreign_object(queue: BatchQueue, kind: str, template: str, *allocate_args: int) -> None:
-    """Create an object that another user owns and that everybody may use."""
+    """Create an object that another user owns and that everybody may use.
+
+    It gets its real name only after the change of owner, as the admin may have an object of that
+    name.
+    """
     owner_id = queue.admin("one.user.allocate", f"of-a-{kind}", "password-of-mine", "core")
     object_id = queue.admin(
         f"one.{kind}.allocate", template.replace('NAME="', 'NAME="_', 1), *allocate_args
@@ -318,6 +340,10 @@ def test_other_users_template_of_the_same_name_is_never_instantiated(queue: Batc
 def test_other_users_image_of_the_same_name_is_ignored(
     queue: BatchQueue, owner_attribute: str
 ) -> None:
+    """The template must resolve to the original image, which has ID 0.
+
+    It names the image's owner by ID, or not at all, which means the workers' user.
+    """
     queue.admin("one.template.update", 0, f'DISK=[IMAGE="worker"{owner_attribute}]', 1)
     if not owner_attribute:
         queue.admin("one.image.chown", 0, queue.user, -1)
@@ -327,6 +353,10 @@ def test_other_users_image_of_the_same_name_is_ignored(
 
 
 def test_other_users_vm_is_neither_counted_nor_terminated(queue: BatchQueue) -> None:
+    """The admin has two VMs that are named like Slurm nodes, and that anybody may manage.
+
+    The program starts its own belle-1, and leaves both alone.
+    """
     for name in ("belle-1", "belle-2"):
         vm_id = queue.admin("one.template.instantiate", 0, name)
         queue.admin("one.vm.chmod", vm_id, *[-1] * 6, 1, 1, 0)
@@ -378,6 +408,7 @@ def test_node_of_a_preempted_vm_is_forced_down_to_requeue_its_jobs(
 
 
 def test_workers_of_a_paced_pool_are_created_on_hold(queue: BatchQueue) -> None:
+    """In a paced pool the dispatcher releases the VMs, so they start in state HOLD (2)."""
     settings = json.loads((queue.folder / "pools.json").read_text())
     settings["pools"][0]["paced"] = True
     (queue.folder / "pools.json").write_text(json.dumps(settings))

@@ -34,6 +34,11 @@ def access_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_summary_counts_requests_hits_and_refusals_of_the_last_hour(access_log: Path) -> None:
+    """The six requests are one miss in the rotated log, one hit and four refusals.
+
+    The summary skips the two-hour-old line, requests for b2ct.invalid and for Squid's own counters,
+    and the damaged line.
+    """
     access_log.with_name("access.log.1").write_text(
         log_line("TCP_DENIED/403", "http://old.example/", age_s=7200) + log_line("TCP_MISS/200")
     )
@@ -64,6 +69,7 @@ def test_credentials_in_a_url_are_not_mistaken_for_the_server_name(access_log: P
 def test_metrics_name_at_most_five_refused_servers_including_cvmfs(
     access_log: Path, tmp_path: Path
 ) -> None:
+    """A CVMFS server, refused once, ranks above 50 other hosts, refused three times each."""
     other_refusals = (
         log_line("TCP_DENIED/403", f"http://h{index}.example/") * 3 for index in range(50)
     )
@@ -121,6 +127,7 @@ def check_workers(access_log: Path, monkeypatch: pytest.MonkeyPatch):
 
 
 def test_workers_check_fails_if_the_second_worker_has_no_cache_hit(check_workers) -> None:
+    """Each tuple is a test worker's output and Squid's result. Both read the same file."""
     assert check_workers(
         (HEALTHY_OUTPUT, "TCP_MISS/200"), (HEALTHY_OUTPUT, "TCP_HIT/200"), code=0
     ) == [[], []]

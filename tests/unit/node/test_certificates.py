@@ -117,6 +117,10 @@ def ada():
 
 
 def test_certificate_login_works_until_the_certificate_is_revoked(frontend, ada):
+    """``login`` and ``fetch`` return an error message, which is empty on success.
+
+    Zoë's certificate stays valid, and fetching an unchanged CRL prints nothing.
+    """
     assert "no revocation list was fetched" in frontend.login(ada.login("ada"))
     assert not frontend.fetch(root_ca().make_crl())
     assert not frontend.login(ada.login("ada"))
@@ -129,6 +133,10 @@ def test_certificate_login_works_until_the_certificate_is_revoked(frontend, ada)
 
 @pytest.mark.slow
 def test_invalid_download_does_not_replace_the_stored_crl(frontend, ada, monkeypatch):
+    """The stored CRL revokes Ada. No later download does, so each must be refused.
+
+    The system trusts the foreign CA, which must not make its CRL acceptable.
+    """
     lab_ca = root_ca()
     foreign_ca = root_ca("foreign")
     (frontend.folder / "system.pem").write_text(foreign_ca.pem)
@@ -151,6 +159,10 @@ def test_invalid_download_does_not_replace_the_stored_crl(frontend, ada, monkeyp
 
 @pytest.mark.slow
 def test_ageing_crl_first_warns_and_then_blocks_logins(frontend, ada):
+    """A CRL of 9 days is fine at a limit of 30 days, warns at 10 and blocks at 8.
+
+    An expired or damaged stored CRL also blocks logins, and a new fetch replaces it.
+    """
     frontend.fetch(root_ca().make_crl(issued_days=-9))
     assert (frontend.run("check"), frontend.last_stdout) == ("", "")
     frontend.lab["max_age_days"] = 10
@@ -224,6 +236,7 @@ def test_intermediate_ca_works_while_the_crl_of_another_ca_is_invalid(frontend, 
 
 
 def test_crl_is_fetched_through_the_proxy_unless_its_host_is_direct(frontend):
+    """The CRL server is also the proxy. A proxy request has the full URL as its path."""
     frontend.settings["proxy"] = frontend.url
     frontend.lab["revocation_list"] += "/lab.crl"
     assert not frontend.fetch(root_ca().make_crl())
@@ -236,7 +249,10 @@ def test_crl_is_fetched_through_the_proxy_unless_its_host_is_direct(frontend):
 def crl_scope(
     name=None, users=False, authorities=False, reasons=None, indirect=False, attribute_certs=False
 ):
-    """Return arguments for ``revocations`` that add a critical Issuing Distribution Point."""
+    """Return arguments for ``make_crl`` that add a critical Issuing Distribution Point.
+
+    That extension limits which certificates the CRL covers.
+    """
     point = x509.IssuingDistributionPoint(
         name, None, users, authorities, reasons, indirect, attribute_certs
     )
@@ -282,6 +298,11 @@ def test_delta_crl_is_neither_stored_nor_used(frontend, ada):
 
 @pytest.mark.slow
 def test_crl_may_name_a_distribution_point_but_not_narrow_stored_scope(frontend):
+    """A new CRL may cover more certificates than the stored one, but not fewer or others.
+
+    ``crl_scope`` limits a CRL to a distribution point. ``marks`` and ``of_entry`` add a
+    non-critical extension, which is ignored. ``fetch`` returns an error message, if any.
+    """
     lab_ca = root_ca()
     points = [x509.DistributionPoint(DISTRIBUTION_POINT, None, None, None)]
     ada = CertificateHolder("Ada King", lab_ca, x509.CRLDistributionPoints(points))
@@ -313,6 +334,11 @@ def test_crl_with_a_lower_number_or_earlier_date_is_refused(frontend, ada):
 
 
 def test_slow_crl_servers_time_out_without_blocking_other_cas(frontend, ada):
+    """Each CA's URL has an endless response, in the header, the body or after a redirect.
+
+    Only ``to-list`` redirects to the real CRL, which lets Ada log in. ``colours`` is an HTTP error
+    with terminal control codes.
+    """
     assert "DOWNLOAD_TIMEOUT_S = 30" in frontend.program
     frontend.program = frontend.program.replace("DOWNLOAD_TIMEOUT_S = 30", "DOWNLOAD_TIMEOUT_S = 2")
     frontend.settings["authorities"] = {

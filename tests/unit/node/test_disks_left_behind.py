@@ -33,6 +33,10 @@ def vm_with_disk(system: str, **disk: str) -> Vm:
     ],
 )
 def test_disk_in_a_host_local_system_datastore_is_left_behind(system_driver, disk):
+    """The VM's only disk (ID 2) is in a folder on its host, so another host would lack it.
+
+    ``is_shared`` says that the hosts are known to share that folder.
+    """
     vm = vm_with_disk(system_driver, **disk)
     assert disks_left_behind(vm) == ["2"]
     assert disks_left_behind(vm, is_shared=True) == []
@@ -51,6 +55,11 @@ def test_local_image_on_a_shared_system_datastore_is_not_left_behind():
 
 
 def test_vm_moves_without_its_host_only_with_file_disks_on_shared_storage():
+    """A powered-off VM can migrate from a dead host, unless it uses LVM or Ceph.
+
+    The first argument is the transfer driver of the system datastore, and ``TM_MAD`` that of the
+    disk.
+    """
     assert moves_without_host(vm_with_disk("qcow2", TM_MAD="local"))
     assert not moves_without_host(vm_with_disk("qcow2", TM_MAD="lvm"))
     assert not moves_without_host(vm_with_disk("ceph", TM_MAD="ceph"))

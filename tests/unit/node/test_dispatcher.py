@@ -25,7 +25,11 @@ PASSWORD = "a-long-password"
 
 
 class DispatcherSite(Client):
-    """A cloud in which the workers of user ``fill`` are opportunistic, those of ``belle`` not."""
+    """A cloud with the worker users ``fill`` and ``belle``, and the ordinary user ``ada``.
+
+    Only the workers of ``fill`` are opportunistic: they fill free capacity, and may be preempted.
+    ``now`` is the clock that the backfill logic sees.
+    """
 
     def __init__(self, oned, monkeypatch) -> None:
         super().__init__(oned)
@@ -71,7 +75,7 @@ class DispatcherSite(Client):
 
     @property
     def removed(self) -> list[int]:
-        """The IDs of the VMs that are terminated or being terminated."""
+        """The IDs of the VMs that are DONE, or in EPILOG (11) or SHUTDOWN (12) on the way."""
         vms = self.oned.world.pool("vm").values()
         return [vm["id"] for vm in vms if vm["state"] == DONE or vm["lcm"] in (11, 12)]
 
@@ -83,6 +87,10 @@ def site(make_oned, monkeypatch):
 
 
 def test_only_unlocked_opportunistic_workers_are_preempted(site) -> None:
+    """The 8-CPU host is full, and ada's second VM waits, but no VM may be preempted.
+
+    Only the user ``fill`` has opportunistic workers, and the admin has locked its only one.
+    """
     site.add_hosts(1)
     (locked,) = site.start_running("fill", 2)
     _ = site.start_running("belle", 2)
@@ -107,6 +115,11 @@ def test_only_unlocked_opportunistic_workers_are_preempted(site) -> None:
     ],
 )
 def test_unschedulable_vm_neither_preempts_nor_blocks_workers(site, cpu, extra_template):
+    """Preemptible workers of ``fill`` use 6 of the host's 8 CPUs.
+
+    ada's VM needs more than the free 2, but could not run on the empty host either. So the held
+    worker is released.
+    """
     site.add_hosts(1)
     site.start_running("fill", 2, 2, 2)
     site.stop_scheduler()
@@ -130,6 +143,10 @@ def test_unschedulable_vm_neither_preempts_nor_blocks_workers(site, cpu, extra_t
 def test_fewest_possible_workers_are_preempted_youngest_first(
     site, worker_cpus, needed_cpus, expected_removed
 ) -> None:
+    """Preemptible workers of ``worker_cpus`` fill hosts of 8 CPUs, in the order of their IDs.
+
+    ``expected_removed`` has the IDs of those that make way for ada's VM.
+    """
     site.add_hosts(sum(worker_cpus) // 8)
     site.start_running("fill", *worker_cpus)
     vm_id = site.start("ada", needed_cpus)
@@ -141,6 +158,7 @@ def test_fewest_possible_workers_are_preempted_youngest_first(
 
 @pytest.mark.parametrize("step", ["copy", "boot"])
 def test_failed_worker_is_preempted_first(site, step) -> None:
+    """Two 4-CPU workers fill the host. The older has failed, and goes before the younger."""
     site.add_hosts(1)
     site.oned.fate = lambda _: VmBehaviour(fails=step)
     failed = site.start("fill", 4)
@@ -154,6 +172,7 @@ def test_failed_worker_is_preempted_first(site, step) -> None:
 
 
 def test_termination_is_retried_if_a_preempted_worker_fails_to_boot(site) -> None:
+    """The younger worker is preempted while in BOOT (2), and its boot then fails."""
     site.add_hosts(1)
     site.start_running("fill", 4)
     site.oned.fate = lambda _: VmBehaviour(booted=None, fails="boot")
@@ -171,6 +190,10 @@ def test_termination_is_retried_if_a_preempted_worker_fails_to_boot(site) -> Non
 
 @pytest.mark.slow
 def test_no_worker_is_preempted_or_started_while_others_shut_down(site) -> None:
+    """Seven 2-CPU workers run on two 8-CPU hosts, and ada's VM needs 6 CPUs.
+
+    Workers 5 and 6 are preempted for it, but their shutdown hangs.
+    """
     site.add_hosts(2)
     site.oned.fate = lambda _: VmBehaviour(shutdown=None)
     site.start_running("fill", *[2] * 7)
@@ -189,6 +212,10 @@ def test_no_worker_is_preempted_or_started_while_others_shut_down(site) -> None:
 
 
 def test_no_preemption_if_planned_host_fills_but_another_has_capacity(site) -> None:
+    """Each host has 2 CPUs free, and ada's first VM is pending for one of them.
+
+    Her second VM takes that place, but the first still fits on the other host.
+    """
     site.add_hosts(2)
     site.start_running("fill", 6, 6)
     site.stop_scheduler()
@@ -210,6 +237,7 @@ def test_lock_by_the_workers_own_user_does_not_prevent_preemption(site) -> None:
 
 
 def test_worker_users_share_free_capacity_and_a_banned_user_gets_none(site) -> None:
+    """Three users hold four 2-CPU workers each for one 8-CPU host, and ``fill`` is banned."""
     site.add_hosts(1)
     site.stop_scheduler()
     names = ["fill", "belle", "ada"]
@@ -220,6 +248,7 @@ def test_worker_users_share_free_capacity_and_a_banned_user_gets_none(site) -> N
 
 
 def test_worker_on_hold_for_too_long_is_terminated_instead_of_started(site) -> None:
+    """``belle`` owns workers. ada's equally old VM is no worker, and stays on hold."""
     site.stop_scheduler()
     old_worker, young_worker, ordinary_vm = (
         site.start(name, hold=True) for name in ("belle", "belle", "ada")
@@ -235,6 +264,7 @@ def test_worker_on_hold_for_too_long_is_terminated_instead_of_started(site) -> N
 
 
 def test_workers_fill_free_capacity_and_the_rest_wait_on_hold(site) -> None:
+    """Each of the two hosts has 3 CPUs free, which is enough for one 2-CPU worker."""
     site.add_hosts(2)
     site.start_running("ada", 5, 5)
     site.stop_scheduler()
@@ -253,6 +283,7 @@ def test_workers_fill_free_capacity_and_the_rest_wait_on_hold(site) -> None:
 
 @pytest.mark.slow
 def test_vm_that_is_never_scheduled_preempts_on_a_limited_number_of_hosts(site) -> None:
+    """One preemptible worker fills each host, and ada's VM stays pending on freed hosts."""
     site.add_hosts(MAX_HOSTS + 2)
     site.start_running("fill", *[8] * (MAX_HOSTS + 2))
     site.stop_scheduler()
@@ -265,6 +296,7 @@ def test_vm_that_is_never_scheduled_preempts_on_a_limited_number_of_hosts(site) 
 
 
 def test_workers_stay_on_hold_while_a_host_is_being_drained(site) -> None:
+    """Host 0 is marked as drained and disabled. The drain ends when its VM is gone."""
     site.add_hosts(2)
     (vm_id,) = site.start_running("ada", 2)
     site("one.host.update", 0, f'B2CT_DRAINED="enabled {vm_id}"', 1)
@@ -279,6 +311,11 @@ def test_workers_stay_on_hold_while_a_host_is_being_drained(site) -> None:
 
 
 def test_pending_workers_are_capped_and_other_vms_are_left_alone(site) -> None:
+    """The three workers of ``belle`` above the limit are put on hold.
+
+    When a pending one ends, the first held worker that is not locked takes its place. ada's VMs are
+    no workers.
+    """
     site.stop_scheduler()
     pending_limit = MAX_PENDING // 2
     ordinary_vms = [site.start("ada"), site.start("ada", hold=True)]
@@ -300,6 +337,10 @@ def test_the_workers_of_a_banned_user_stay_on_hold(site) -> None:
 
 
 def test_no_preemption_for_a_vm_whose_disk_would_still_not_fit(site, monkeypatch) -> None:
+    """The datastore has 100 MiB free. A disk of 130 MiB does not fit, one of 100 does.
+
+    The 40 MiB of the preemptible worker do not count as free.
+    """
     monkeypatch.setattr(backfill, "_free_disk", lambda *_: 100)
     disk_template = "DISK=[TYPE=fs,SIZE={},FORMAT=qcow2]".format
     site.add_hosts(1)
@@ -335,6 +376,10 @@ def start_affined_vms(site, monkeypatch, count: int, cpu: int) -> None:
 def test_preemption_is_limited_if_others_keep_taking_the_freed_capacity(
     site, monkeypatch, count
 ) -> None:
+    """ada's VMs need a whole host, but ``belle`` fills each host as soon as it is freed.
+
+    Each of the five hosts starts with one preemptible worker of ``fill``.
+    """
     site.add_hosts(5)
     site.start_running("fill", *[8] * 5)
     site.stop_scheduler()
@@ -352,6 +397,7 @@ def test_preemption_is_limited_if_others_keep_taking_the_freed_capacity(
 def test_affined_vms_preempt_on_one_host_or_not_at_all(
     site, monkeypatch, count, expected_removed
 ) -> None:
+    """Two 4-CPU VMs that must share a host fit on one of 8 CPUs, but three do not."""
     site.add_hosts(2)
     site.start_running("fill", 4, 4, 4, 4)
     site.stop_scheduler()
@@ -361,6 +407,7 @@ def test_affined_vms_preempt_on_one_host_or_not_at_all(
 
 
 def test_preemption_waits_until_the_scheduler_has_had_time_to_place_vms(site) -> None:
+    """Preemptible workers leave 4 CPUs free on one host, and 2 on the other."""
     site.add_hosts(2)
     site.start_running("fill", 4, 6)
     site.stop_scheduler()

@@ -77,6 +77,11 @@ def instance_states(ec2, **request) -> dict[str, str]:
 
 
 def test_instance_gets_image_key_and_user_data_and_no_secret_is_logged(site, capfd):
+    """The user data has a variable and a CDATA end, which must arrive unchanged.
+
+    The instance type's template has a disk of 200 MiB, a context attribute ``OWN`` that must stay,
+    and its own ``USER_DATA`` that must go.
+    """
     ec2 = site.boto()
     user_data = '#!/bin/sh\necho "$USER[TOKEN_PASSWORD]" ]]> sesame'
     private_pem = ec2.create_key_pair(KeyName="my key")["KeyMaterial"]
@@ -168,6 +173,7 @@ def test_other_users_instance_is_not_found_even_with_full_permissions(site):
 
 
 def test_other_users_templates_are_not_offered_as_instance_types(site):
+    """bob shares two templates. Only the admin's ``small``, with 64 MiB, is offered."""
     bob = Client(site.oned, f"bob:{PASSWORD}")
     for name in ("small", "bobs"):
         site.share("template", bob("one.template.allocate", f"NAME={name}\nCPU=1\nMEMORY=1"))
@@ -179,6 +185,10 @@ def test_other_users_templates_are_not_offered_as_instance_types(site):
 
 
 def test_image_owner_in_site_yml_is_trusted_only_for_that_image(site, tmp_path):
+    """site.yml names bob's image ``lab``, so ada sees it through EC2.
+
+    She sees neither his image ``mine``, nor his template ``lab`` as an instance type.
+    """
     opennebula_yaml = (
         "opennebula: {users: {ada: {}, bob: {}}, images: {lab: {existing: true, owner: bob}}}"
     )
@@ -199,6 +209,11 @@ def test_image_owner_in_site_yml_is_trusted_only_for_that_image(site, tmp_path):
 
 
 def test_an_image_id_outlives_a_rebuild_and_never_moves_to_another_owner(site):
+    """ada deletes her image ``mine`` while the admin has one of the same name.
+
+    Her AMI ID must not start the admin's image, even after a gateway restart. It returns when she
+    creates the image again.
+    """
     ada = Client(site.oned, f"ada:{PASSWORD}")
     ada_ami = image_id("mine")
     ada_image = make_image(site, ada, "mine")
@@ -265,6 +280,11 @@ def test_terminating_never_discards_a_persistent_disk(site, state, lcm):
 
 
 def test_unversioned_metadata_is_read_and_newer_format_is_not_overwritten(site):
+    """The gateway keeps its metadata as base64 JSON in ``B2CT_EC2``, now in format 1.
+
+    A key pair is an oned document, whose ID is the hexadecimal part of the key pair's ID.
+    """
+
     def store_metadata(metadata: dict) -> None:
         encoded = base64.b64encode(json.dumps(metadata).encode()).decode()
         site("one.vm.update", 0, f'B2CT_EC2="{encoded}"', 1)
@@ -289,7 +309,10 @@ def test_unversioned_metadata_is_read_and_newer_format_is_not_overwritten(site):
 def test_old_botocore_model_only_omits_the_fields_that_it_lacks(
     site: Ec2Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """OpenTofu needs disableApiStop, which came with botocore 1.26.7."""
+    """The gateway builds responses from botocore's API model, which may be old on a node.
+
+    OpenTofu needs disableApiStop, which came with botocore 1.26.7.
+    """
     ec2 = site.boto()
     request = {"InstanceId": run_instance(ec2), "Attribute": "disableApiStop"}
     assert ec2.describe_instance_attribute(**request)["DisableApiStop"] == {"Value": False}
@@ -319,6 +342,10 @@ def test_wrong_missing_or_expired_signature_is_refused(site, monkeypatch):
     "admin_call", [("one.user.enable", False), ("one.user.addgroup", 0), ("one.group.addadmin",)]
 )
 def test_a_banned_user_and_an_administrator_are_refused(site, admin_call):
+    """ada is disabled, added to the group oneadmin (0), or made admin of the group 1.
+
+    Only the two admin cases count as a problem of the gateway.
+    """
     ada, (method, *value) = site.users["ada"], admin_call
     assert instance_states(site.boto()) == {}
     site(method, *([ada, *value] if value else [1, ada]))
@@ -345,6 +372,7 @@ def test_unsupported_or_invalid_run_instances_request_creates_no_vm(site, overri
 
 
 def test_unknown_action_is_refused_and_rate_limit_applies_per_user(site, monkeypatch):
+    """The limit allows one request per user, and ada's unknown action uses hers up."""
     monkeypatch.setattr(account, "REQUESTS_PER_S", 0.001)
     monkeypatch.setattr(account, "MAX_BURST", 0.5)
     with expect_ec2_error("InvalidAction"):
@@ -355,6 +383,10 @@ def test_unknown_action_is_refused_and_rate_limit_applies_per_user(site, monkeyp
 
 
 def test_quota_allows_at_least_min_count_instances_or_none(site):
+    """With a quota of two VMs, a request for exactly three is rolled back.
+
+    A request for one to five gets two.
+    """
     site("one.user.quota", site.users["ada"], "VM=[VMS=2]")
     site.oned.fate = lambda _: VmBehaviour(placed=None)
     with expect_ec2_error("InstanceLimitExceeded"):
@@ -404,6 +436,11 @@ def test_client_token_prevents_duplicates_when_oned_times_out(site, monkeypatch)
 
 
 def test_client_token_holds_across_concurrency_restart_and_termination(site, monkeypatch):
+    """One ClientToken gives one instance, even after that instance is terminated.
+
+    Three more VMs and a page size of 2 make the restarted gateway search several pages for it.
+    bob's equal token is separate.
+    """
     ec2 = site.boto()
     with ThreadPoolExecutor(4) as pool:
         (instance_id,) = set(pool.map(lambda _: run_instance(ec2, ClientToken="t"), range(4)))
@@ -423,6 +460,8 @@ def test_client_token_holds_across_concurrency_restart_and_termination(site, mon
 
 @pytest.mark.parametrize("version", ["2", "4"])
 def test_libcloud_can_create_list_and_destroy_a_node(site, version):
+    """``version`` is the AWS signature version. The node's name tests URL encoding."""
+
     class Driver(EucNodeDriver):
         signature_version = version
         region_name = "one"

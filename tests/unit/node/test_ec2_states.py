@@ -94,7 +94,10 @@ def run_ec2_action(oned_state: str, action, **request):
 
 @pytest.mark.parametrize("oned_state", STATE_CODES)
 def test_each_oned_state_maps_to_the_right_ec2_state_and_actions(oned_state):
-    """An empty outcome means that the EC2 action succeeds without an action in oned."""
+    """An outcome is the action sent to oned, an EC2 error code, or "" if nothing is to do.
+
+    In a transient state, oned's refusal becomes ``RequestLimitExceeded``, which EC2 clients retry.
+    """
 
     def expected_outcome(oned_action: str) -> str:
         if oned_state in STATES_BY_ACTION[oned_action]:

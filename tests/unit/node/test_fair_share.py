@@ -16,6 +16,12 @@ THEORY_USER = "news"
 
 
 def test_fair_share_can_be_enabled_and_changed_on_a_running_queue(slurm):
+    """Accounting is enabled while one job runs and another waits, and both must complete.
+
+    ``apply_shares`` returns its changes as text, and "" if there are none. ``job_order`` queues a
+    job per user, and returns the order in which they ran. The hand-made account ``guests`` must
+    stay, and jobs must still run once accounting is shut down.
+    """
     slurm.start_controller({})
     slurm.run("slurmd -N jobs-1 -L /var/log/slurmd")
     running_job = slurm.submit(PHYS_ACCOUNT, command="until test -e /run/go; do sleep 1; done")

@@ -115,6 +115,10 @@ def find_broken_contexts(accepts):
 
 
 def test_accepted_values_cannot_break_the_context_when_oned_joins_them():
+    """Random values that the filter accepts must add no key and end no CDATA section.
+
+    ``count`` shows that enough of them were accepted and expanded for this to mean something.
+    """
     count, broken = find_broken_contexts(is_safe)
     assert count > 1500
     assert broken == []
@@ -164,6 +168,7 @@ def test_rewritten_template_parses_in_oned_to_the_original_attributes():
     ],
 )
 def test_text_and_xml_templates_are_parsed_as_oned_parses_them(text, rewritten):
+    """The filter pads its output with 20 spaces, as oned logs the start of each argument."""
     (padded,) = filtered_arguments("template.allocate", text)
     assert padded.replace(" " * 20, "", 1) == rewritten
 
@@ -208,6 +213,7 @@ def test_refusal_names_the_parameter_or_attribute_and_the_reason(
 
 
 def test_filter_knows_every_string_parameter_of_the_oned_mock():
+    """In the mock's signatures, ``s`` is a string and ``?`` marks optional parameters."""
     for method, (signature, _) in METHODS.items():
         type_codes = signature.replace("?", "")
         string_positions = {
@@ -246,6 +252,7 @@ def test_call_survives_a_write_and_read_round_trip():
 
 
 def test_ordinary_content_is_stored_unchanged_on_both_sockets(frontend):
+    """``filter`` is the socket for users, and ``guard`` the one for web services' tokens."""
     token = f"serveradmin:ada:{frontend.token('ada')}"
     for endpoint, login in ((frontend.filter, ADA_LOGIN), (frontend.guard, token)):
         ada = NodeClient(endpoint, login=login)
@@ -273,6 +280,7 @@ def test_a_refused_call_does_not_reach_oned(frontend):
 
 
 def test_user_socket_refuses_serveradmin_tokens(frontend):
+    """The token works on the web services' socket (the default), but not on ``filter``."""
     token = f"serveradmin:ada:{frontend.token('ada')}"
     assert (
         frontend.authenticated_user(token),
@@ -297,6 +305,7 @@ def test_admin_password_bypasses_the_filter_but_admin_token_only_partly(frontend
 
 
 def test_password_with_xml_markup_is_accepted_if_oned_hashes_it(frontend):
+    """The ``core`` driver, also the default, stores only a hash, so markup is harmless."""
     user_id = frontend.admin("one.user.allocate", "cy", "first", "core", [1])
     password = "]]><a/>&@^_^@]]"
     NodeClient(frontend.filter, login="cy:first").call("one.user.passwd", user_id, password)
@@ -342,6 +351,11 @@ def test_verify_probe_detects_an_unfiltered_route_to_oned(frontend):
 
 
 def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monkeypatch):
+    """The templates are stored directly in oned, so the filter never sees them.
+
+    The admin's template (owner 0) and a user's copy of its RAW/DATA are not suspect. The user after
+    ada is bob.
+    """
     with running_frontend(tmp_path) as guarded:
         oned = NodeClient(guarded.oned.endpoint, login=LOGIN)
 

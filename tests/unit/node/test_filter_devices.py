@@ -73,6 +73,7 @@ def disk_call_arguments(method, template):
 @pytest.mark.parametrize("method", DISK_METHODS)
 @pytest.mark.parametrize("key", ["FS", "FORMAT", "SIZE"])
 def test_disk_values_unsafe_for_driver_scripts_are_refused(method, key):
+    """The filter must see the value in both template syntaxes, and in lower-case keys."""
     for value in UNSAFE_VALUES:
         for text in (
             template_as_xml({"DISK": {key: value}}),
@@ -93,6 +94,7 @@ def test_only_admins_may_set_the_storage_attributes_of_a_disk(method, key):
 @pytest.mark.parametrize("method", DISK_METHODS)
 @pytest.mark.parametrize("key", ["SOURCE", "CLONE", "PERSISTENT", "SAVE", "IMAGE_ID"])
 def test_volatile_disk_may_not_have_image_attributes(method, key):
+    """Any spelling of the type fs or swap counts. A disk with an image may have them."""
     for volatile_type in ({"TYPE": "fs"}, {"type": " Swap\n"}, {"TYPE": "0", "type": "FS"}):
         text = template_as_xml({"DISK": {**volatile_type, "SIZE": "1", key: "one/one-5"}})
         with pytest.raises(RejectionError, match=f"only admins may set a volatile DISK/{key}"):
@@ -137,6 +139,7 @@ def test_restricted_value_passes_if_the_stored_template_already_has_it(method):
 
 @pytest.mark.parametrize("template_id", [2, "1", True, [1]])
 def test_unreadable_or_invalid_template_id_allows_no_restricted_value(template_id):
+    """Only the stored template with the integer ID 1 has ``FS=btrfs``, and is readable."""
     oned = StubOned(template_as_xml({"DISK": {"FS": "btrfs"}}))
     with pytest.raises(RejectionError):
         filtered_arguments("template.update", template_id, "DISK=[FS=btrfs]", oned=oned)
@@ -152,6 +155,7 @@ def test_admins_are_exempt_but_not_a_call_without_a_login():
 
 @pytest.mark.parametrize("app", ["2", "1x", "01", " 2", "-1", "9" * 30, "1\nFROM_APP=2"])
 def test_an_image_comes_only_from_an_appliance_that_the_user_may_read(app):
+    """The stub oned lets the user read only appliance 1, whose ID must be written exactly."""
     assert filtered_arguments("image.allocate", "FROM_APP=1", 1)
     with pytest.raises(RejectionError, match="FROM_APP must be"):
         filtered_arguments("image.allocate", f"from_app={app}", 1)
@@ -169,6 +173,11 @@ def test_restricted_value_does_not_pass_while_oned_is_unreachable():
 
 
 def test_saving_a_vm_drops_inherited_attributes_but_keeps_template_limits():
+    """Saving a VM as a template copies attributes from its networks and datastores.
+
+    The filter drops these for an ordinary user, but not for an admin. The stored template has the
+    bandwidth limit once, so it is kept once.
+    """
     oned = StubOned(template_as_xml({"NIC": {"NETWORK": "a", "INBOUND_AVG_BW": "10"}}))
     nic = 'NIC=[NETWORK=a,CONF="x=y",FILTER_IP_SPOOFING=YES,INBOUND_AVG_BW=10,MODEL=virtio]\n'
     text = f"{nic}{nic}DISK=[IMAGE_ID=3,POOL_NAME=one,CACHE=none]\n{SAVED_VM_MARKER}"
@@ -184,6 +193,7 @@ def test_saving_a_vm_drops_inherited_attributes_but_keeps_template_limits():
 
 
 def test_vm_save_still_refuses_bad_values_and_other_updates_are_unchanged():
+    """An update saves a VM only if it appends (last argument 1) and has the marker."""
     with pytest.raises(RejectionError, match="DISK/FS must be"):
         filtered_arguments("template.update", 1, f'DISK=[FS="$(id)"]\n{SAVED_VM_MARKER}', 1)
     for arguments in ((1, "NIC=[MTU=1]", 1), (1, f"NIC=[MTU=1]\n{SAVED_VM_MARKER}", 0)):

@@ -61,7 +61,7 @@ def cloud(make_oned: Callable[..., Oned], tmp_path: Path) -> Iterator[HookCloud]
 
 
 def test_hook_terminates_a_powered_off_worker_but_no_ordinary_vm(cloud: HookCloud) -> None:
-    """VM state 8 is POWEROFF, and 6 is DONE."""
+    """Template 0 marks its VMs as workers, and 1 does not. State 8 is POWEROFF, 6 is DONE."""
     cloud.register_hook()
     worker = cloud("one.template.instantiate", 0, "VMDIRAC3_1")
     login_vm = cloud("one.template.instantiate", 1, "VMDIRAC3_2")
@@ -153,6 +153,7 @@ def test_failure_to_terminate_one_worker_does_not_block_the_others(cloud: HookCl
 def test_hook_fails_without_a_traceback_when_oned_is_down(
     tmp_path: Path, make_oned: Callable[..., Oned]
 ) -> None:
+    """oned has stopped before the hook runs. The hook's retry pauses are shortened."""
     with make_oned() as oned:
         replacements = oned_replacements(oned.endpoint, tmp_path / "one_auth") | {
             "1, 2, 5, 10, 20": "0.1, 0.1"
@@ -168,7 +169,11 @@ def test_hook_fails_without_a_traceback_when_oned_is_down(
 def test_vanished_or_oversized_vm_is_skipped_and_others_are_terminated(
     cloud: HookCloud, tmp_path: Path, trouble: str
 ) -> None:
-    """``trouble`` is ``vanishes`` or an attribute that makes the VM exceed the reply limit."""
+    """The first VM vanishes (error 0x400), or the attribute ``trouble`` makes it too large.
+
+    The hook is installed with a reply limit of 50000 bytes and no retry pauses. VM state 8 is
+    POWEROFF, and 6 is DONE.
+    """
     vm_ids = [cloud("one.template.instantiate", 0, "") for _ in range(2)]
     for vm_id in vm_ids:
         cloud.wait_for_state(vm_id, 8)

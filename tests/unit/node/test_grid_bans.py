@@ -18,6 +18,7 @@ def ban_file(tmp_path):
 
 
 def test_a_newer_list_lifts_a_ban(ban_file):
+    """The ban file starts with eve, whom the new list omits. Its first line is a header."""
     assert apply_ban_list(ban_file, parse(b"trudy\nmallory\n", NOW)) == []
     assert ban_file.read_text().splitlines()[1:] == ["mallory", "trudy"]
 
@@ -34,6 +35,11 @@ def test_a_newer_list_lifts_a_ban(ban_file):
     ],
 )
 def test_broken_or_stale_list_adds_bans_but_lifts_none(ban_file, ban_list):
+    """eve was banned a month ago, and stays banned although each list omits her.
+
+    The lists are unavailable, empty, cut off, an error message, not newer than her ban, or too old.
+    Each is applied again with a later date.
+    """
     for later_s in (0, 300):
         (problem,) = apply_ban_list(ban_file, ban_list._replace(date=ban_list.date + later_s))
         assert problem.endswith("no ban is lifted")
@@ -51,6 +57,10 @@ def test_ban_file_in_a_newer_format_is_not_overwritten(ban_file):
     "downloaded", [b"", b"<html>\n", b"Maintenance\n", b"eve\ntru", b"No\nno no\n"]
 )
 def test_new_ce_admits_nobody_until_it_has_a_valid_ban_list(monkeypatch, tmp_path, downloaded):
+    """The grid compute element (CE) has no ban file yet, and its first download is broken.
+
+    After a valid list, "no account matches" shows that the token has passed the ban check.
+    """
     ban_path = tmp_path / "listed"
     settings = role_settings.settings("grid/gate", grid_ban_list={"url": "https://example.org/"})
     gate = grid_gate.Gate(settings, None)
@@ -66,6 +76,10 @@ def test_new_ce_admits_nobody_until_it_has_a_valid_ban_list(monkeypatch, tmp_pat
 
 
 def test_touching_the_ban_file_makes_the_ce_accept_a_suspicious_first_list(tmp_path):
+    """A one-word list may be a server's error message, so it is refused as the first list.
+
+    The admin of the grid compute element (CE) overrides that by creating the file.
+    """
     ban_path = tmp_path / "listed"
     ban_path.touch()
     assert apply_ban_list(ban_path, parse(b"eve\n", NOW)) == []

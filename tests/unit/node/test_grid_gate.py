@@ -14,6 +14,10 @@ from tests.support.ansible import role_settings
 
 
 def test_issuer_keys_follow_a_rotation_and_survive_a_one_day_outage(monkeypatch):
+    """An unknown key ID causes a new fetch, but at most once in ``RETRY_S``.
+
+    ``state.keys = None`` simulates the outage, in which cached keys last for ``EXPIRY_S``.
+    """
     state = SimpleNamespace(now=0, keys={"old": "first"}, fetches=0)
     monkeypatch.setattr(grid_gate, "time", SimpleNamespace(monotonic=lambda: state.now))
     issuer = grid_gate.Issuer("https://iam.example.org/", "")
@@ -57,6 +61,7 @@ def test_account_matches_only_if_every_claim_matches_exactly(wrong_claim):
 
 
 def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_path):
+    """The ban file is made unreadable by creating a directory in its place."""
     gate = grid_gate.Gate(role_settings.settings("grid/gate", grid_banned=[4711, "Eve"]), None)
     monkeypatch.setattr(gate, "_verified_claims", lambda subject: {"sub": subject})
     monkeypatch.setattr(grid_gate, "BAN_LIST_COPY", tmp_path / "listed")
@@ -78,6 +83,10 @@ def test_a_ban_ignores_case_and_unreadable_bans_admit_nobody(monkeypatch, tmp_pa
     ],
 )
 def test_storage_only_token_of_a_group_member_cannot_submit_jobs(scope, admitted):
+    """An account that matches by group refuses a token whose only scope is for storage.
+
+    An account that asks for that very scope accepts it.
+    """
     claims = {"iss": "iam", "aud": "ce", "wlcg.groups": ["/vo"], "scope": scope}
     assert grid_gate.has_required_claims({"group": "/vo"}, claims) == admitted
     assert grid_gate.has_required_claims({"scope": "storage.read:/"}, claims) == (

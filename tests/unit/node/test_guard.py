@@ -50,6 +50,7 @@ def test_without_the_guard_a_user_token_can_impersonate_oneadmin(
 
 
 def test_a_token_works_for_its_user_and_groups(front: GuardedFrontend) -> None:
+    """Web services log in as ``serveradmin:USER[:GROUP_ID]:TOKEN`` on behalf of a user."""
     for claim in ("ada", "ada:-1", "ada:1", f"ada:{front.physics}", "serveradmin"):
         assert (
             front.authenticated_user(f"serveradmin:{claim}:{front.token(claim)}")
@@ -63,6 +64,12 @@ def test_a_token_works_for_its_user_and_groups(front: GuardedFrontend) -> None:
 
 
 def test_token_is_refused_for_another_user_or_group_or_if_invalid(front: GuardedFrontend) -> None:
+    """A login is ``serveradmin:USER[:GROUP_ID]:TOKEN``, and the token must be for just that.
+
+    The invalid ones have another identity, a misspelt server account, a group that ada is not in,
+    an expired or overlong lifetime, or a damaged token. Even a valid token fails if it is sent
+    straight to oned.
+    """
     ada_token = front.token("ada")
     assert front.authenticated_user(f"serveradmin:ada:{ada_token}") == "ada"
     invalid_logins = [
@@ -108,7 +115,11 @@ def test_unlisted_server_account_cannot_impersonate_and_is_reported(front, drive
 def test_user_whose_name_fireedge_would_mangle_cannot_use_the_web_login(
     front: GuardedFrontend,
 ) -> None:
-    """Node.js's "ascii" encoding keeps the low byte, so U+016F + "neadmin" is "oneadmin"."""
+    """Node.js's "ascii" encoding keeps the low byte, so U+016F + "neadmin" is "oneadmin".
+
+    The guard refuses that user's password, which oned itself accepts. Non-ASCII text in a user's
+    attributes does no harm.
+    """
     front.admin("one.user.allocate", "\u016fneadmin", "its<own>", "core", [1])
     assert front.authenticated_user("\u016fneadmin:its<own>") is None
     assert (
@@ -170,6 +181,11 @@ def test_token_is_revoked_by_group_removal_ban_or_new_server_password(
 def test_auth_driver_accepts_no_token_without_a_valid_secret_file(
     front: GuardedFrontend, content: str | None
 ) -> None:
+    """oned's auth driver expects the guard's secret in place of a token.
+
+    With the guard stopped and its secret file missing (``None``), empty or too short, only
+    passwords work.
+    """
     assert front.authenticated_user(f"serveradmin:ada:{front.token('ada')}") == "ada"
     front.process.kill()
     front.secret.unlink()
@@ -181,6 +197,11 @@ def test_auth_driver_accepts_no_token_without_a_valid_secret_file(
 
 
 def test_guard_substitutes_its_secret_only_in_the_login_parameter(front: GuardedFrontend) -> None:
+    """The guard swaps a valid token for its own secret, which users must never see.
+
+    Here the token is in an attribute value, and in a decoy call inside an XML comment. oned must
+    store the token unchanged.
+    """
     login = f"serveradmin:ada:{front.token('ada')}"
     call = xmlrpc.client.dumps(("ada:ada-s-own", front.ada, f'A="{login}"', 1), "one.user.update")
     decoy = xmlrpc.client.dumps((login,), "one.vm.info").partition("?>")[2]
@@ -233,6 +254,11 @@ def test_guard_survives_aborted_requests_and_an_oned_outage(front: GuardedFronte
 
 
 def test_tampered_token_is_never_exchanged_for_the_secret(tmp_path: Path) -> None:
+    """The guard swaps a valid token for its own secret, or returns None to refuse it.
+
+    A random edit may pass only if it leaves the login intact, apart from the last three characters,
+    where the base64 text ends.
+    """
     (tmp_path / "sunstone_auth").write_text("serveradmin:password\n")
     tokens = Tokens(str(tmp_path / "one_auth"))
     exchanger = token_exchange.TokenExchange("", tokens, "SECRET")
@@ -252,6 +278,11 @@ def test_tampered_token_is_never_exchanged_for_the_secret(tmp_path: Path) -> Non
 
 
 def test_guard_self_check_reports_each_misconfiguration(unguarded: GuardedFrontend) -> None:
+    """The report is taken before the guard is deployed, after that, and after damage.
+
+    The damage is a lost secret file, and a serveradmin (user 1) password from an older database
+    dump.
+    """
     front = unguarded
     assert front.report()["problems"] == [
         "serveradmin has the driver server_cipher",
@@ -297,6 +328,7 @@ def test_serveradmin_module_rotates_password_once_and_lists_other_servers(
 
 
 def test_server_accounts_are_found_even_if_the_user_pool_is_oversized(front, monkeypatch) -> None:
+    """Two users of 40 kB each fit the reply limit of 70 kB alone, but not together."""
     front.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
     for user_id in (front.ada, front.ada + 1):
         front.admin("one.user.update", user_id, f'LARGE="{"x" * 40_000}"', 1)
@@ -318,6 +350,7 @@ def test_server_accounts_are_found_even_if_the_user_pool_is_oversized(front, mon
 def test_verify_checks_guard_socket_and_oned_conf_on_a_standby(
     tmp_path, monkeypatch, socket_runs, session_expiry_s, drivers, message
 ):
+    """A standby runs no oned, so the check reads oned.conf. An empty ``message`` is a pass."""
     file = tmp_path / "oned.conf"
     settings = {"AUTH_MAD": {"AUTHN": drivers}, "SESSION_EXPIRATION_TIME": session_expiry_s}
     file.write_text(

@@ -60,6 +60,10 @@ def post_concurrently(count, endpoint, body):
 
 
 def test_large_calls_with_a_wrong_password_reach_neither_the_parser_nor_oned(front):
+    """Low memory use shows that the 40 templates were not parsed.
+
+    ``tripwire`` is a fault that oned would use up (``times`` 0) if a call reached it.
+    """
     tripwire = Fault("one.template.allocate", "refuse")
     front.oned.faults.append(tripwire)
     body = write_call(Call("one.template.allocate", "ada:wrong", (LARGE_TEMPLATE,)))
@@ -100,6 +104,7 @@ def test_large_call_with_missing_or_overlong_login_is_refused(front, login):
 
 @pytest.mark.slow
 def test_stalled_uploads_do_not_block_other_large_calls(front):
+    """60 clients withhold the last byte of a large call. One of them finishes at the end."""
     body = write_call(Call("one.user.update", ADA_LOGIN, (front.ada, LARGE_TEMPLATE, 1)))
     request = b"POST /RPC2 HTTP/1.0\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
     address = "127.0.0.1", urlsplit(front.filter).port
@@ -180,6 +185,7 @@ def test_calls_get_503_instead_of_a_refusal_while_oned_is_down(front):
 @pytest.mark.parametrize("fault_kind", ["drop-before", "refuse"])
 @pytest.mark.parametrize("case", range(6))
 def test_failed_lookup_in_oned_gives_503_instead_of_a_refusal(front, fault_kind, case):
+    """For each of the six calls, the guard must first query oned, and that query fails."""
     lookup_method, call = calls_needing_oned_lookup(front)[case]
     front.oned.faults.append(Fault(lookup_method, fault_kind, times=2, code=INTERNAL_ERROR))
     status, message = post(front.guard, write_call(call))
@@ -193,6 +199,7 @@ def test_missing_token_key_file_gives_503_instead_of_a_refusal(front):
 
 
 def test_call_gets_502_if_oned_drops_the_connection():
+    """The message must warn that oned may have carried out the call."""
     with socket.create_server(("127.0.0.1", 0)) as oned:
 
         def hang_up():

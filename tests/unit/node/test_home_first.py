@@ -22,7 +22,11 @@ pytestmark = pytest.mark.slow
 
 
 def start_slurmctld(queue, role_variables):
-    """Render slurm.conf as the ``batch`` role does, start slurmctld, and wait until it is up."""
+    """Render slurm.conf as the ``batch`` role does, start slurmctld, and wait until it is up.
+
+    The template needs the registered output of the role's task about the clouds, so that task's
+    command runs first.
+    """
     (task,) = (
         candidate
         for candidate in load(ROLE / "tasks/controller.yml")
@@ -75,6 +79,10 @@ def wait_for_job_node(queue, job):
 
 
 def test_jobs_fill_local_nodes_first_and_then_each_cloud_in_order(queue):
+    """The local partition ``jobs`` has two nodes, and the first cloud, padova, has three.
+
+    A job with ``--constraint=home`` may only run locally, so it waits.
+    """
     partitions = [
         wait_for_job_node(queue, queue.submit(PHYS_ACCOUNT)).partition("-")[0] for _ in range(2)
     ]
@@ -87,6 +95,11 @@ def test_jobs_fill_local_nodes_first_and_then_each_cloud_in_order(queue):
 
 
 def test_job_moves_to_the_next_cloud_when_its_cloud_is_full(queue):
+    """The job moves from the local partition ``jobs`` to padova, and then to rented.
+
+    Once the local nodes are available again, new jobs go there first.
+    """
+
     def nodes(partition):
         return commands.nodes_with_prefix(commands.slurm_nodes(), partition)
 
@@ -152,6 +165,10 @@ def test_worker_with_too_few_cpus_is_removed_and_its_job_goes_elsewhere(
 
 
 def test_queued_jobs_survive_the_removal_of_remote_clouds(queue):
+    """Slurm restarts with one cloud and then with none, while a job is on hold.
+
+    Afterwards only the two local nodes remain, and ``--constraint=home`` (local only) still works.
+    """
     job = queue.submit(PHYS_ACCOUNT, "--hold")
     for clouds in (queue.values["batch_clouds"][:1], []):
         queue.run("/usr/bin/scontrol shutdown slurmctld")

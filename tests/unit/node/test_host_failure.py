@@ -160,6 +160,7 @@ def run_hook(hook: Any, monkeypatch: pytest.MonkeyPatch) -> Callable[..., int]:
 def test_hook_fences_the_host_and_then_relaunches_only_tagged_vms(
     cluster: FakeCluster, run_hook: Callable[..., int]
 ) -> None:
+    """VM 11 is tagged, and VM 12 is not. VM 11 goes from RUNNING (3) to UNKNOWN (16)."""
     cluster.lcm_states = ["3", "16"]
     assert run_hook() == 0
     assert cluster.actions == ["node1 off", "one.vm.action resched 11"]
@@ -176,6 +177,7 @@ def test_no_vm_is_relaunched_if_fencing_fails(
 def test_host_that_recovers_during_the_wait_is_not_fenced(
     cluster: FakeCluster, run_hook: Callable[..., int]
 ) -> None:
+    """The host goes from ERROR (3) back to MONITORED (2)."""
     cluster.host_states = ["3", "2"]
     assert run_hook() == 0
     assert cluster.actions == []
@@ -184,6 +186,7 @@ def test_host_that_recovers_during_the_wait_is_not_fenced(
 def test_vms_that_oned_still_shows_as_running_are_reported_not_relaunched(
     cluster: FakeCluster, run_hook: Callable[..., int], capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """The tagged VM 11 stays RUNNING (3) after the fencing, instead of becoming UNKNOWN."""
     cluster.lcm_states = ["3"]
     assert run_hook() == 1
     assert cluster.actions == ["node1 off"]
@@ -207,7 +210,8 @@ def test_no_host_is_fenced_when_too_many_are_unreachable_at_once(
 ) -> None:  # fmt: skip
     """Many unreachable hosts suggest a fault of the front-end's own network.
 
-    oned notices the failures one by one, but the first hook run already pings all hosts.
+    The limit is a quarter of the hosts, and at least one. oned notices the failures one by one
+    (state 2 becomes 3), but the first hook run already pings all hosts.
     """
     names = [f"node{index + 1}" for index in range(host_count)]
     cluster.up = set(names[lost_count:])
@@ -223,7 +227,10 @@ def test_no_host_is_fenced_when_too_many_are_unreachable_at_once(
 def test_earlier_failed_host_blocks_fencing_until_it_is_set_offline(
     cluster: FakeCluster, run_hook: Callable[..., int]
 ) -> None:
-    """A fenced host counts as failed until it returns or an admin sets it OFFLINE (state 8)."""
+    """A fenced host counts as failed until it returns or an admin sets it OFFLINE (state 8).
+
+    With node2 still in ERROR (3), two of four hosts have failed, which is too many to fence node1.
+    """
     cluster.hosts = {"node1": "3", "node2": "3", "node3": "2", "node4": "2"}
     cluster.up = {"node3", "node4"}
     assert run_hook() == 1
@@ -234,14 +241,17 @@ def test_earlier_failed_host_blocks_fencing_until_it_is_set_offline(
 
 @pytest.mark.parametrize(("pingable_routers", "fenced"), [({"10.0.0.1"}, True), (set(), False)])
 @pytest.mark.parametrize("hosts", [{"node1": "3"}, {"node1": "3", "control1": "2"}])
-def test_only_hypervisor_is_fenced_only_if_the_router_answers(
+def test_sole_hypervisor_is_fenced_only_if_the_router_answers(
     cluster: FakeCluster,
     run_hook: Callable[..., int],
     pingable_routers: set[str],
     fenced: bool,
     hosts: dict[str, str],
 ) -> None:
-    """The front-end can always ping itself, which proves nothing about its network."""
+    """The front-end can always ping itself, which proves nothing about its network.
+
+    Without any default gateway, the host is never fenced.
+    """
     cluster.hosts = hosts
     cluster.up = {"control1", *pingable_routers}
     assert run_hook() == (0 if fenced else 1)
@@ -281,6 +291,7 @@ def test_real_ping_returns_only_the_addresses_that_answer(hook: Any) -> None:
 def test_hook_times_out_when_oned_does_not_respond(
     hook: Any, run_hook, tmp_path, capsys, monkeypatch
 ) -> None:
+    """The mock oned listens but never answers. The client's timeout is scaled down."""
     (tmp_path / "auth").write_text("oneadmin:x")
     with socket.create_server(("127.0.0.1", 0)) as frozen_oned:
         endpoint = f"http://127.0.0.1:{frozen_oned.getsockname()[1]}/RPC2"
@@ -352,6 +363,11 @@ def test_vm_on_ceph_is_relaunched_only_if_it_has_no_local_disk(
 def test_problem_with_one_vm_does_not_block_relaunch_of_the_others(
     cluster: FakeCluster, run_hook, monkeypatch, capsys, trouble: str
 ) -> None:
+    """The failed host gets a further tagged VM, 10, which has the ``trouble``.
+
+    VM 11 is relaunched in every case. The hook exits with 1 only if a call for VM 10 fails, and
+    prints no control codes.
+    """
     real_call = cluster.call
     tagged_xml = TAGGED.format(16)
 
@@ -378,6 +394,7 @@ def test_problem_with_one_vm_does_not_block_relaunch_of_the_others(
 def test_vm_that_runs_as_zombie_on_another_host_is_not_relaunched(
     cluster: FakeCluster, run_hook: Callable[..., int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """node2 reports the tagged VM 11 as a zombie: it runs there without oned expecting it."""
     node2_with_zombies = "<ID>8</ID><TEMPLATE><ZOMBIES>-1, 11</ZOMBIES></TEMPLATE><NAME>node2"
     real_call = cluster.call
     monkeypatch.setattr(

@@ -75,6 +75,12 @@ class FakeRecoverySite:
     """Fake oned and two hosts, of which node1 has failed. ``actions`` lists changes in order."""
 
     def __init__(self):
+        """Start with node1 in ERROR (state 3), unreachable, and with the tagged VM 11.
+
+        ``arguments`` are those of the hook in oned, and empty if there is no hook. ``history`` is
+        Pacemaker's fencing history. ``guests``, ``deployment_files`` and ``held`` are the outputs
+        of commands on node1. ``broken`` names a VM action or remote command that fails.
+        """
         self.actions = []
         self.vms = {11: FakeVm()}
         self.state = 3
@@ -178,13 +184,17 @@ def site(tmp_path, monkeypatch):
 
 
 def test_timer_fences_a_dead_host_once_if_the_hook_never_ran(site):
-    """The later timer runs also cover the time in which the admin boots the host again."""
+    """The timer first waits for the hook's five monitoring cycles, then relaunches VM 11.
+
+    The later timer runs also cover the time in which the admin boots the host again.
+    """
     assert site.run_timer() == [True] * 3
     assert site.actions == ["fence node1", "resched 11"]
     assert site.slept_s == 5 * host_failure.CYCLE_S
 
 
 def test_vm_is_relaunched_after_a_failover_between_fencing_and_relaunch(site):
+    """The first run fails at ``resched``. Later runs finish without fencing again."""
     site.broken = "resched"
     assert site.run_timer(1) == [False]
     site.broken = ""
@@ -209,6 +219,10 @@ def test_host_is_fenced_unless_pacemaker_has_successfully_fenced_it(site, change
 
 @pytest.mark.parametrize("since_then", ["the host has reported", "a VM has started"])
 def test_the_fencing_of_an_earlier_outage_does_not_count(site, since_then):
+    """The host was fenced 2000 s ago, but has been alive since, so it is fenced again.
+
+    By default, its last monitoring report is 400 s old.
+    """
     site.fenced_by_pacemaker(ago_s=2000)
     site.fenced_at = NOW - 2000
     if since_then == "a VM has started":
@@ -231,7 +245,11 @@ def test_pacemaker_timestamps_are_parsed_in_any_time_zone(completed):
     [(100, "", []), (99999, "", []), (1000, "guest=one-11", []), (1000, "", ["resched 11"])],
 )
 def test_host_that_answers_over_ssh_is_never_fenced(site, uptime, guests, expected):
-    """The VM is relaunched only if the host booted after its last report and lacks the guest."""
+    """The VM is relaunched only if the host booted after the VM started, and lacks the guest.
+
+    The VM started 9000 s ago, so an uptime of 99999 s means no reboot. After only 100 s of uptime,
+    the timer does not act yet.
+    """
     site.uptime = uptime
     site.guests = guests
     site.run_timer()
@@ -246,6 +264,11 @@ def test_a_host_without_active_vms_is_not_fenced(site):
 
 @pytest.mark.parametrize("arguments", ["", "$TEMPLATE --no-relaunch"])
 def test_timer_obeys_a_missing_hook_and_the_no_relaunch_option(site, arguments):
+    """Empty ``arguments`` mean that oned has no host-failure hook, so nothing is fenced.
+
+    In the second half, node1 is back (state 2) after a reboot, and its stopped VM must stay off in
+    both cases.
+    """
     site.arguments = arguments
     site.run_timer()
     assert site.actions == (["fence node1"] if arguments else [])
@@ -258,6 +281,10 @@ def test_timer_obeys_a_missing_hook_and_the_no_relaunch_option(site, arguments):
 
 
 def test_after_a_quick_reboot_only_tagged_vms_that_it_stopped_are_resumed(site):
+    """node1 is up (state 2) and booted 200 s ago. oned shows all its VMs as powered off.
+
+    VM 12 is not tagged for relaunch, and the guest of VM 16 is in fact running.
+    """
     site.state = 2
     site.uptime = 200
     site.vms = {
@@ -274,6 +301,7 @@ def test_after_a_quick_reboot_only_tagged_vms_that_it_stopped_are_resumed(site):
 
 
 def test_a_vm_that_has_run_since_the_reboot_stays_off(site):
+    """A deployment file newer than the host's boot shows that the VM was started since."""
     site.state = 2
     site.uptime = 200
     site.vms = {11: vanished_vm()}
@@ -284,6 +312,10 @@ def test_a_vm_that_has_run_since_the_reboot_stays_off(site):
 
 @pytest.mark.parametrize("broken", ["find", "activate", "held"])
 def test_vm_is_resumed_only_after_its_volumes_are_activated(site, broken):
+    """After its reboot, node1 keeps the LVM volumes of VM 11 in datastore 100 inactive.
+
+    ``broken`` is the remote command that fails during the first timer runs.
+    """
     site.state = 2
     site.uptime = 200
     site.vms = {11: vanished_vm()}
@@ -297,6 +329,11 @@ def test_vm_is_resumed_only_after_its_volumes_are_activated(site, broken):
 
 
 def test_a_returning_host_activates_only_the_volumes_of_its_own_vms(site):
+    """After its reboot, node1 keeps the LVM volumes of VMs 11 to 17 inactive (``held``).
+
+    It forgets those of 12 and 13 (now on node2), 16 (undeployed) and 17 (gone). VMs 14 and 15 are
+    still undecided, and the malformed last line is ignored.
+    """
     site.arguments = ""
     site.state = 2
     site.uptime = 200
@@ -315,6 +352,10 @@ def test_a_returning_host_activates_only_the_volumes_of_its_own_vms(site):
 
 
 def test_a_startup_activates_volumes_before_oned_has_monitored_the_host(site, monkeypatch):
+    """When a site starts up, oned still shows the rebooted node1 in ERROR.
+
+    The command for the front-end runs in this process. cache1 has no LVM volumes, and is skipped.
+    """
     site.uptime = 200
     site.vms = {11: vanished_vm()}
     site.held = "100/11\n"
@@ -336,6 +377,8 @@ def test_a_startup_activates_volumes_before_oned_has_monitored_the_host(site, mo
 
 
 def test_host_survey_finds_guests_and_boot_time_in_a_real_shell(monkeypatch):
+    """A local process with QEMU's ``guest=one-ID`` argument plays the running guest."""
+
     def run_locally(_name, command, _stdin):
         return subprocess.check_output(["sh", "-c", command], text=True)
 
@@ -382,7 +425,12 @@ class VolumesScript:
 
 
 def test_volumes_script_hides_volumes_from_cron_until_they_are_activated(tmp_path):
-    """``hold`` hides the ``.host`` files of this host's LVM VMs; ``activate`` restores one."""
+    """At boot, OpenNebula's cron job activates the volumes whose ``.host`` names this host.
+
+    ``hold`` hides those files, and ``held`` lists their folders. ``activate`` restores one, and
+    ``forget`` removes the links of a VM that has moved. Neither touches a folder that another host
+    has taken over.
+    """
     script = VolumesScript(tmp_path)
     assert script("hold") == script("held") == []
     staying_vm, relaunched_vm, taken_over_vm = (script.vm(vm_id) for vm_id in (1, 2, 3))

@@ -45,6 +45,11 @@ class ImageCacheHarness:
     """The installed image_cache program and its fake commands, in a temporary folder."""
 
     def __init__(self, root) -> None:
+        """Install the program with a patched disk size, free-space test and lock timeout.
+
+        A file ``full`` in ``root`` then simulates a full disk, and a file ``busy`` shortens the
+        wait for the lock.
+        """
         self.root = root
         self.folder = root / "stores" / on_host.FOLDER
         for name, text in (("ssh", FAKE_SSH), ("ruby", FAKE_RUBY), ("clone", FAKE_CLONE)):
@@ -106,6 +111,12 @@ def cache(tmp_path) -> ImageCacheHarness:
     "trouble", ["broken", "full", "settings", "large", "folder", "silent", "busy"]
 )
 def test_clone_falls_back_to_the_front_end_on_any_cache_problem(cache, trouble) -> None:
+    """Whatever is wrong with the hypervisor's cache, the image is copied from the front-end.
+
+    The troubles are, in order: a failed fetch, a full disk, invalid settings, an image above the
+    cache's 100 bytes, a file in place of the cache folder, an unreachable host and a held lock. The
+    fakes fail if a file with the trouble's name exists.
+    """
     cache.start_vm("b")
     if trouble == "large":
         cache.write_image("a", 101)
@@ -130,6 +141,11 @@ def test_clone_of_a_missing_image_fails_with_the_drivers_error_message(cache) ->
 
 
 def test_cached_image_stays_sparse_and_mostly_empty_image_is_not_cached(cache) -> None:
+    """Both images have 1 MiB of data, in files of 2 and 8 MiB.
+
+    Fetching into the cache also transfers the holes, so an image with under a fifth of data
+    bypasses it.
+    """
     (cache.root / "settings").write_text('{"percent": 1000000}')
     for name, size in (("half", 2 << 20), ("empty", 8 << 20)):
         cache.write_image(name, 1 << 20)
@@ -146,6 +162,7 @@ def test_image_is_fetched_once_for_vms_that_start_together(cache) -> None:
 
 
 def test_full_cache_evicts_the_least_recently_used_image(cache) -> None:
+    """The cache has space for two of the images a, b and c."""
     for name in "abac":
         cache.start_vm(name)
     assert (cache.cached_images, cache.read_log("fetched")) == (["a", "c"], ["a", "b", "c"])
@@ -161,6 +178,7 @@ def test_changed_image_and_truncated_copy_are_fetched_again(cache) -> None:
 
 
 def test_staging_reports_each_hypervisor_and_prefills_its_cache(cache) -> None:
+    """The fake ssh cannot reach the host ``silent``. The later VM start fetches nothing."""
     result = cache.run("stage", f"front:{cache.root}/a", f"{cache.root}/stores", "node1", "silent")
     problems_by_node = {
         report["node"]: report["problem"] for report in map(json.loads, result.stdout.splitlines())

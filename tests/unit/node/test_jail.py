@@ -33,6 +33,11 @@ def site(make_oned, monkeypatch):
 
 
 def test_new_vm_is_quarantined_until_its_check_passes_but_existing_vm_is_not(site):
+    """VM 0 runs before the controller's first round, and VM 1 starts after it.
+
+    ``free`` lists the released NICs as ``one-VM-NIC``, and ``held`` the blocked ones. A release
+    survives a restart of the controller, even if the check would now fail.
+    """
     site.start()
     site.run_rounds(1)
     new_vm = site.start()
@@ -64,6 +69,7 @@ def test_check_output_is_sanitized_into_a_note_that_the_guard_accepts(site, outp
 
 
 def test_owner_cannot_release_a_quarantined_vm(site):
+    """The owner forges the VM's note, tries to delete the controller's record, and locks the VM."""
     site.run_rounds(1)
     vm_id = site.start(extra_template=f'{NOTE}="free: it has passed the check"')
     record = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)[0]
@@ -83,6 +89,11 @@ def test_owner_cannot_release_a_quarantined_vm(site):
 def test_broken_check_keeps_the_vm_blocked_and_mails_the_owner(
     site, monkeypatch, check, note_text, problem_count
 ):
+    """The check script is missing, times out or is killed.
+
+    Only a script that cannot run is also a problem for the admin. A note that starts with ``shut``
+    means that the VM is blocked.
+    """
     mails = []
     monkeypatch.setattr(controller.Mailer, "send", lambda _, *mail: mails.append(mail))
     monkeypatch.setattr(controller, "_MAIL_AFTER_FAILURES", 2)
@@ -125,6 +136,10 @@ def set_gateway(site, monkeypatch, tmp_path):
 
 
 def test_no_check_runs_before_a_failover_has_started_the_gateway(site, set_gateway):
+    """The NAT gateway's interface (index 7) is missing, then down, then up.
+
+    The VM's check would pass at any time, but its NIC is released (``free``) only at the end.
+    """
     problems = site.run_rounds()
     assert site.free == []
     assert "b2ct-vm-gateway does not run" in problems[0]
@@ -140,6 +155,11 @@ def test_no_check_runs_before_a_failover_has_started_the_gateway(site, set_gatew
 def test_check_result_is_discarded_if_the_gateway_stopped_meanwhile(
     site, set_gateway, index, state
 ):
+    """A passing check has run, but the next round finds the NAT gateway down or recreated.
+
+    A recreated interface has a new index. Later checks fail, so only the discarded result could
+    release the VM.
+    """
     set_gateway(7, "up")
     site.run_rounds(1)
     site.settings["check"] = "false"
@@ -149,6 +169,10 @@ def test_check_result_is_discarded_if_the_gateway_stopped_meanwhile(
 
 
 def test_check_result_is_discarded_if_the_vm_was_restarted_meanwhile(site):
+    """A passing check has run, but the VM restarts before the next round reads the result.
+
+    Later checks fail, so only the discarded result could release the VM.
+    """
     site.run_rounds(1)
     site.settings["check"] = "true"
     vm_id = site.start()
@@ -166,6 +190,7 @@ def test_check_result_is_discarded_if_the_vm_was_restarted_meanwhile(site):
 def test_vm_that_was_off_for_over_30_days_is_quarantined_again(
     site, days_off, released_nics, is_resumed
 ):
+    """The VM starts out released, as it runs before the controller's first round."""
     vm_id = site.start()
     site.run_rounds(1)
     site.ada("one.vm.action", "poweroff", vm_id)
@@ -190,6 +215,8 @@ def test_outdated_record_does_not_quarantine_a_running_vm_again(site):
 
 
 def test_unversioned_record_is_read_and_newer_format_is_left_alone(site):
+    """The controller keeps its state as base64 JSON in an oned document, now in format 1."""
+
     def store_record(record: dict) -> None:
         site(
             "one.document.update",
@@ -213,6 +240,7 @@ def test_unversioned_record_is_read_and_newer_format_is_left_alone(site):
 
 
 def test_problem_is_reported_if_no_vm_passes_the_check_for_an_hour(site):
+    """The default check always fails. Once VM 1 passes, the blocked VM 0 is no problem."""
     site.run_rounds(1)
     site.start()
     assert site.run_rounds() == []
@@ -242,11 +270,17 @@ def test_problem_is_reported_if_no_vm_passes_the_check_for_an_hour(site):
     ],
 )
 def test_check_script_uses_its_shebang_and_a_broken_script_never_passes(check, verdict):
+    """An empty ``verdict`` is a pass. A shell error fails the check even with exit code 0."""
     failure = script.run_script(check, {"ADDRESS": "192.0.2.8"}, 60)
     assert failure.startswith(f"the check {verdict}") if verdict else failure == ""
 
 
 def test_documented_check_scans_all_ports_and_detects_a_broken_nmap(tmp_path):
+    """The example check from the docs runs with a fake nmap, and allows only port 22.
+
+    The second fake shows port 6379 only if it is asked to scan all ports (``-p-``).
+    """
+
     def run_check_with(nmap_script: str) -> str:
         (tmp_path / "nmap").write_text(f"#!/bin/sh\n{nmap_script}\n")
         (tmp_path / "nmap").chmod(0o755)
@@ -260,6 +294,7 @@ def test_documented_check_scans_all_ports_and_detects_a_broken_nmap(tmp_path):
 
 
 def test_vms_stay_connected_when_their_network_leaves_quarantine(site):
+    """VM 0 is released and VM 1 is blocked, when the settings switch to another network."""
     site.start()
     site.run_rounds(1)
     site.start()
@@ -274,7 +309,10 @@ def test_vms_stay_connected_when_their_network_leaves_quarantine(site):
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_changing_the_bridge_of_a_network_keeps_the_quarantine_states(site, order):
-    """The settings and oned may learn of the new bridge in either order."""
+    """VM 0 stays released, and VM 1 stays blocked.
+
+    The settings and oned may learn of the new bridge in either order.
+    """
     site.start()
     site.run_rounds(1)
     site.start()
@@ -289,6 +327,11 @@ def test_changing_the_bridge_of_a_network_keeps_the_quarantine_states(site, orde
 
 
 def test_nic_added_with_an_unleased_address_stays_blocked(site, monkeypatch):
+    """Both VMs get forged NICs on the quarantine network, with an address that is not theirs.
+
+    The check would pass, but only VM 0's real NIC is released. The forged NIC with an absurd ID is
+    ignored.
+    """
     site.run_rounds(1)
     site.settings["check"] = "true"
     site.start()
@@ -311,6 +354,10 @@ def test_nic_added_with_an_unleased_address_stays_blocked(site, monkeypatch):
 
 
 def test_new_nic_without_ipv4_address_stays_blocked_until_quarantine_ends(site):
+    """VM 0 predates the quarantine, and is released. The new VM 1 has no address to check.
+
+    ``unfit`` tells the hosts about such NICs, while ``held`` lists those that await a check.
+    """
     mac_only_network = site(
         "one.vn.allocate", "NAME=mac\nVN_MAD=fw\nBRIDGE=jailed\nAR=[TYPE=ETHER,SIZE=9]", -1
     )
@@ -329,6 +376,7 @@ def test_new_nic_without_ipv4_address_stays_blocked_until_quarantine_ends(site):
 
 
 def test_nic_that_is_down_is_reported_and_does_not_delay_checks(site, monkeypatch):
+    """Each host prints a warning along with its successful update. The VM is still released."""
     site.run_rounds(1)
     site.settings["check"] = "true"
     monkeypatch.setattr(controller, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
@@ -338,6 +386,7 @@ def test_nic_that_is_down_is_reported_and_does_not_delay_checks(site, monkeypatc
 
 
 def test_hook_refuses_a_quarantined_nic_with_a_second_target_name():
+    """The rules block a NIC by its device name, which a second TARGET could change."""
     nic_xml = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
     text = f"<VM><ID>1</ID><TEMPLATE><NIC>{nic_xml}</NIC></TEMPLATE></VM>"
     with pytest.raises(ValueError, match="another TARGET"):
@@ -387,7 +436,11 @@ print(json.dumps([*seen, paths()]))
 
 @pytest.mark.slow
 def test_nftables_rules_allow_a_quarantined_vm_only_mirror_and_scanner():
-    """Each result lists the open paths, as ``source>target:port``; guest 1 is quarantined."""
+    """Each result lists the open paths, as ``source>target:port``, out of eight tried.
+
+    Guest 1 is quarantined, guest 2 is not, 3 is the scanner, and 4 is the mirror on port 80. In the
+    spoofed case, guest 1 uses an address other than its lease.
+    """
     unshare_argv = [
         "unshare",
         "--map-root-user",
@@ -406,7 +459,11 @@ def test_nftables_rules_allow_a_quarantined_vm_only_mirror_and_scanner():
 
 
 def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
-    """With oned 7.4.0, a user can forge VN_MAD and TARGET. Unrelated guests are left alone."""
+    """With oned 7.4.0, a user can forge VN_MAD and TARGET. Unrelated guests are left alone.
+
+    VM 1 is added to the blocked set ``shut``. VM 2 uses the device name of the released VM 5, so
+    its device is set down. VM 3 is on another bridge, and ``own`` is not OpenNebula's.
+    """
     nics_by_domain = {"one-1": ("br", "one-1-0"), "one-2": ("br", "one-5-0"),
                       "one-3": ("other", "one-3-0"),
              "own": ("br", "vnet0")}  # fmt: skip
@@ -429,7 +486,11 @@ def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
 
 
 def test_released_nic_unknown_to_oned_stays_released_while_its_guest_runs(tmp_path):
-    """After a restore, VM 1 is unknown, 2 has ended, 3 and 4 are unchecked, 5 was blocked."""
+    """The NICs of VMs 1 to 4 are released. Then a restored oned lists none as released.
+
+    Only VM 1, which oned does not know, stays so. VM 2 has ended, 3 and 4 are now listed as
+    unchecked, and 5 was never released.
+    """
     for vm_id in (1, 3, 4, 5):
         nic_xml = f"<interface><source bridge='br'/><target dev='one-{vm_id}-0'/></interface>"
         text = f"<domstatus><domain><devices>{nic_xml}</devices></domain></domstatus>"

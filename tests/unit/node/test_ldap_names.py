@@ -40,10 +40,15 @@ def authn_request(name: str) -> str:
 
 @pytest.mark.parametrize("name", [*NON_PLAIN_NAMES, "%6bim"])
 def test_non_ascii_escaped_or_dn_login_names_are_not_plain(name):
+    """Only plain names may log in, as another spelling would give a user a second account."""
     assert not ldap_login.has_plain_name(authn_request(name).encode())
 
 
 def test_wrapper_forwards_only_plain_names_to_the_upstream_ldap_driver(tmp_path):
+    """The fake driver echoes its input and exits with 3. The wrapper refuses with 1.
+
+    U+212A is the Kelvin sign, whose lower case is ``k``.
+    """
     (tmp_path / "ldap").write_text("#!/bin/sh\ncat; exit 3\n")
     (tmp_path / "ldap").chmod(0o755)
     replacements = {ldap_login.LDAP_DRIVER: str(tmp_path / "ldap")}
@@ -62,7 +67,11 @@ def test_wrapper_forwards_only_plain_names_to_the_upstream_ldap_driver(tmp_path)
 
 
 def test_ldap_auth_conf_selects_servers_only_for_plain_names():
-    """oned sends logins of existing accounts straight to OpenNebula's own LDAP driver."""
+    """oned sends logins of existing accounts straight to OpenNebula's own LDAP driver.
+
+    So that driver's configuration must refuse the same names as b2ct's wrapper. The Ruby snippet
+    repeats how the driver chooses its servers.
+    """
     role = ROOT / "roles/identity"
     server = {"host": "ldap", "port": 636, "method": "simple_tls"}
     ldap = {
@@ -85,6 +94,10 @@ def test_ldap_auth_conf_selects_servers_only_for_plain_names():
 
 
 def test_verify_warns_about_ldap_accounts_with_non_plain_names(tmp_path):
+    """``%e2%84%aaim`` is another spelling of kim. zoë has no LDAP account, so she is fine.
+
+    The check first fails, because the mock does not use b2ct's wrapper as its default driver.
+    """
     auth = tmp_path / "one_auth"
     auth.touch(0o600)
     auth.write_text("oneadmin:correct-horse\n")

@@ -87,6 +87,10 @@ def site(make_oned, tmp_path, monkeypatch):
 
 
 def test_secrets_go_only_to_the_owners_vm_and_never_through_oned(site, capsys):
+    """The secrets are for the VM se01 of the user ``storage``, and include ``sesame``.
+
+    mallory's VM has the same name, and claims that owner in its template.
+    """
     site.start("mallory", 'UNAME="storage"')
     assert (site.distribute(), site.sent) == ([], [])
     vm_id = site.start("storage")
@@ -136,6 +140,7 @@ def test_secrets_are_withheld_if_the_owner_is_banned_or_disabled(site, owner_sta
 
 @pytest.mark.parametrize("use_bit", [3, 6], ids=["640", "604"])
 def test_secrets_are_withheld_if_others_may_open_the_vm_console(site, use_bit):
+    """``use_bit`` is the position of the USE right for the group (3) or for others (6)."""
     site(
         "one.vm.chmod",
         site.start("storage"),
@@ -146,7 +151,11 @@ def test_secrets_are_withheld_if_others_may_open_the_vm_console(site, use_bit):
 
 
 def test_secrets_are_withheld_only_for_acl_rules_that_give_others_access(site):
-    """A rule is (users, resources, rights), each a bit mask in oned's ACL encoding."""
+    """A rule is (users, resources, rights), each a bit mask in oned's ACL encoding.
+
+    The VM has ID 0 and is in group 1. At the end mallory becomes an admin of that group, and is
+    then trusted.
+    """
     site.start("storage")
     by_id = 1 << 32
     by_group = 1 << 33
@@ -177,6 +186,8 @@ def test_secrets_are_withheld_only_for_acl_rules_that_give_others_access(site):
 
 
 def test_unreachable_guest_agent_is_reported_after_a_grace_period_for_boot(site, monkeypatch):
+    """The ten minutes count from the VM's start, and later from the last successful delivery."""
+
     def problems_after(minutes: int) -> list[str]:
         clock = SimpleNamespace(time=lambda: time.time() + minutes * 60)
         monkeypatch.setattr(machine_secrets, "time", clock)
@@ -202,7 +213,11 @@ def agent_package(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def real_agent(
     package: Path, sysconfig: Path = Path("/dev/null"), option: str = ""
 ) -> Iterator[tuple[Callable[[str, dict], bool], Path]]:
-    """Run qemu-ga; yield a function that delivers a grant, and the agent's /proc folder."""
+    """Run qemu-ga, and yield a function that delivers secrets and the agent's /proc folder.
+
+    The function takes a version and a grant (one VM's secret files), and returns whether it wrote
+    them. The agent has a /run of its own.
+    """
     start_script = f"mount -t tmpfs none /run; . {sysconfig}"
     start_script += f"; exec usr/sbin/qemu-ga -m unix-listen -p /run/b2ct-agent -t /run {option}"
     environment = {
@@ -242,6 +257,10 @@ def real_agent(
 
 @pytest.mark.slow
 def test_real_guest_agent_stores_the_secrets_in_a_private_ramfs(agent_package: Path) -> None:
+    """``deliver`` takes a version and the secrets, and returns whether it wrote them.
+
+    It writes again only if a file is missing or the version is new.
+    """
     with real_agent(agent_package) as (deliver, proc_folder):
         folder = proc_folder / "root/run/secrets"
         assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]

@@ -117,6 +117,10 @@ def test_registering_twice_updates_the_one_marketplace(frontend):
 
 
 def test_user_can_publish_only_an_own_image(frontend, monkeypatch):
+    """``ORIGIN_ID=-1`` means no image, and is allowed. The mock answers each call with ID 7.
+
+    The foreign image is usable by everybody, but is refused however its ID is written.
+    """
     monkeypatch.setitem(METHODS, "one.marketapp.allocate", ("si", lambda *_: 7))
     own_image, foreign_image = (
         frontend.admin("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1", 1)
@@ -151,6 +155,7 @@ def test_user_can_publish_only_an_own_image(frontend, monkeypatch):
     ],
 )
 def test_publishing_is_refused_for_wrong_type_lock_or_snapshots(template, image_xml, message):
+    """One XML element answers both queries: the caller is user 2, who owns the image."""
     user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image_xml}</BOTH>")
     call = Call("one.marketapp.allocate", "ada:password", (f"ORIGIN_ID=2\n{template}", 100))
     with pytest.raises(RejectionError, match=message):
@@ -194,6 +199,10 @@ def test_a_full_volume_or_a_failed_copy_leaves_no_file(publisher, options):
 
 
 def test_only_files_of_interrupted_imports_and_deleted_apps_are_removed(publisher):
+    """The deleted appliance has the file ``a…``, and ``c…`` is an interrupted import.
+
+    The unrelated ``b…`` stays, and so does the new import, whose name starts with 0.
+    """
     (publisher.folder / ".incoming").mkdir()
     for name in (FIRST_FILE, SECOND_FILE, f".incoming/{'c' * 32}"):
         (publisher.folder / name).touch()
@@ -230,6 +239,7 @@ def test_disk_is_fsynced_before_the_rename_and_its_folder_after(tmp_path, monkey
 
 
 def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
+    """The only appliance refers to ``FIRST_FILE``, so the second file is an orphan."""
     monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path / "links"))
     monkeypatch.setattr(appliances, "FOLDER", str(tmp_path))
     for name in (FIRST_FILE, SECOND_FILE):
@@ -241,7 +251,11 @@ def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
 
 
 def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monkeypatch):
-    """The banned mallory owns appliance 2, which claims to be ada's, and authored image 9."""
+    """The banned mallory owns appliance 2, which claims to be ada's, and authored image 9.
+
+    Only ada's enabled appliance 1 keeps a download link. Its file does not exist here, which is the
+    one problem.
+    """
     monkeypatch.setattr(marketplace, "LINKS_DIR", str(tmp_path))
     (tmp_path / SECOND_FILE).symlink_to("disk")
     images = "".join(
@@ -276,6 +290,7 @@ def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monk
     ],
 )
 def test_endorse_neither_signs_nor_imports_an_invalid_appliance(tmp_path, fields, message):
+    """The disk is a qcow2 file with a backing file, so even the unchanged case is invalid."""
     qemu_img("create", "-f", "qcow2", "-u", "-b", "parent", "-F", "raw", tmp_path / "disk", "1M")
     content = (tmp_path / "disk").read_bytes()
     md5 = hashlib.md5(content, usedforsecurity=False).hexdigest()

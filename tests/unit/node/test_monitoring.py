@@ -55,6 +55,7 @@ def test_invalid_monitoring_setting_is_reported_with_its_line(
 
 
 def test_an_exporter_needs_a_fixed_address(tmp_path: Path) -> None:
+    """Prometheus scrapes each node at its address, so node1 may not use DHCP."""
     text, _ = alter_site_text("install:\n", MONITORING_ON)
     text = text.replace("addresses: {service: 10.20.0.21}", "addresses: {service: dhcp}")
     assert any(
@@ -85,6 +86,7 @@ def test_monitoring_options_get_a_note_while_monitoring_is_disabled(tmp_path: Pa
 
 
 def test_monitoring_section_sets_role_variables_certificates_and_firewall(tmp_path: Path) -> None:
+    """Port 4481 is where the control node serves the renewed certificates."""
     text, _ = alter_site_text(
         "install:\n", "monitoring: {enabled: true, nagios: [192.0.2.9]}\ninstall:\n"
     )
@@ -122,6 +124,7 @@ def test_monitoring_section_sets_role_variables_certificates_and_firewall(tmp_pa
 def test_alertmanager_demands_starttls_only_where_a_server_offers_it(
     tmp_path: Path, port: int, mail_options: str, starttls: bool
 ) -> None:
+    """Port 465 uses TLS from the start, so it has no STARTTLS to require."""
     mail = f"mail: {{to: [a@example.org], server: 'smtp.example.org:{port}'{mail_options}}}"
     file = tmp_path / "site.yml"
     file.write_text(BASE.replace("install:\n", MONITORING_ON.replace("true", f"true, {mail}")))
@@ -228,6 +231,10 @@ def test_certificate_expiry_is_collected_and_ten_days_left_is_critical(tmp_path:
 def test_backup_age_is_collected_and_a_missing_backup_is_critical(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """All times are Unix seconds, and the metrics are written at 8000.
+
+    Nagios code 2 is CRITICAL. Code 3 is UNKNOWN, for metrics that are over five minutes old.
+    """
     monkeypatch.setattr(system, "CONFIG_FILE", tmp_path / "metrics.json")
     for name, mtime in (("a.gz", 1000), ("b.gz", 2000)):
         (tmp_path / name).write_text("x")
@@ -275,6 +282,10 @@ def test_libvirt_collector_reports_cpu_memory_and_domain_states(
 def test_opennebula_collector_reports_hosts_vms_datastores_and_errors(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """One VM is RUNNING (LCM state 3), and one is in BOOT_FAILURE (36).
+
+    The errors are a wrong password, which must not appear in the message, and a stopped oned.
+    """
     from xmlrpc.server import SimpleXMLRPCServer
 
     responses = {
@@ -319,6 +330,11 @@ def test_opennebula_collector_reports_hosts_vms_datastores_and_errors(
 def test_oversized_vm_is_reported_and_the_other_vms_are_counted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """Of three powered-off VMs, VM 1 makes each reply for a range with its ID too large.
+
+    The control characters in the datastore's name must become ``?``.
+    """
+
     def fake_info(_: Client, method: str, *words: int) -> Any:
         if method != "one.vmpool.info":
             return read_xml("<P><DATASTORE><NAME>a\x85b\x9b</NAME></DATASTORE></P>")
@@ -344,6 +360,7 @@ def test_oversized_vm_is_reported_and_the_other_vms_are_counted(
 
 
 def test_failing_collector_does_not_stop_the_others(tmp_path: Path) -> None:
+    """The Squid collector fails, because nothing listens on port 1."""
     options = _metrics_settings(tmp_path, squid_port=1)
     configuration = tmp_path / "metrics.json"
     configuration.write_text(json.dumps(options))
@@ -384,6 +401,7 @@ def _alert(severity: str, text: str, state: str = "firing") -> dict[str, Any]:
 
 
 def test_status_page_and_nagios_show_healthy_if_no_alert_is_firing() -> None:
+    """The only alert is still pending. The title and node name must be HTML-escaped."""
     with _http_server(_prometheus_responses([_alert("critical", "not yet", "pending")])) as port:
         prometheus = status.Prometheus(f"http://127.0.0.1:{port}")
         text, has_data = status.render_page(prometheus, "a & b", 0)
@@ -425,6 +443,7 @@ def test_control_codes_reach_neither_page_nor_nagios() -> None:
 def test_status_page_waits_for_a_starting_prometheus(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wait_s: str, code: int, expected_page: str
 ) -> None:
+    """Prometheus has data only at the second try, which needs a ``--wait`` above 0."""
     pages = iter([("starting", False), ("well", True)])
     monkeypatch.setattr(status, "render_page", lambda *_: next(pages))
     arguments = ["page", "--url", "u", "--folder", str(tmp_path), "--title", "t", "--wait", wait_s]

@@ -86,6 +86,11 @@ def oned_with_vms(*vms: str | None) -> Oned:
 def test_vm_with_odd_values_does_not_block_the_migration_of_another(
     value: str, name: str, depth: int
 ) -> None:
+    """VM 0 has the odd value in all user-set fields, and both VMs are to move to host 1.
+
+    The normal VM 1 must move. VM 0 may be stuck, but its numbers must be sane, and all texts about
+    it printable.
+    """
     odd_xml = vm_xml(0, value, name, depth)
     cloud = read_cloud(oned_with_vms(odd_xml, vm_xml(1)))
     odd_vm = cloud.vms[0]
@@ -113,6 +118,7 @@ def test_odd_affinity_and_requirement_values_raise_only_value_error(value: str) 
 
 
 def test_oversized_vm_counts_as_busy_and_stuck_not_as_off_or_gone() -> None:
+    """VM 0 (``None``) is too large for oned's reply. Both VMs are to move to host 1."""
     oned = oned_with_vms(None, vm_xml(1))
     cloud = read_cloud(oned)
     migration_plan = plan_migrations(cloud, {0: {1}, 1: {1}}, Consents())
@@ -131,5 +137,6 @@ def test_oversized_vm_counts_as_busy_and_stuck_not_as_off_or_gone() -> None:
 def test_numbers_are_parsed_like_the_cpp_code_of_oned_parses_them(
     text: str, expected_number: int, expected_amount: float
 ) -> None:
+    """``number_of`` reads a leading integer, or gives -1. ``amount_of`` a float, or 0."""
     element = read_xml(f"<A><B>{text}</B></A>")
     assert (number_of(element, "B"), amount_of(element, "B")) == (expected_number, expected_amount)

@@ -57,6 +57,11 @@ class BurstingHarness:
     """The bursting program with a fake clock, fake Slurm nodes and a mock remote cloud."""
 
     def __init__(self, remote, kind):
+        """Configure the remote cloud padova, with four Slurm nodes and a limit of three VMs.
+
+        ``other`` is the remote cloud's mock. ``peers`` holds the admitted VPN addresses by key, and
+        ``updates`` the (nodes, state, reason) sent to Slurm.
+        """
         self.other = remote
         self.is_ec2 = kind == "ec2"
         self.cloud = {
@@ -125,6 +130,7 @@ class BurstingHarness:
 
     @property
     def report(self):
+        """The ledger's report on padova: its VMs, its hours by month, and why it is paused."""
         return ledger.Ledger().report()["clouds"]["padova"]
 
     @property
@@ -172,6 +178,11 @@ def user_data(vm):
 
 
 def test_remote_vm_and_its_vpn_key_exist_only_while_slurm_needs_the_node(bursting):
+    """A VM's user data is its node name, VPN address, private key and the controller's key.
+
+    Two workers run for half an hour, which makes one hour. padova-1 is then replaced, and gets a
+    new key.
+    """
     bursting.start_workers(1, 2)
     first_data, second_data = map(user_data, bursting.vms)
     assert (first_data[:2], second_data[:2]) == (
@@ -194,7 +205,11 @@ def test_remote_vm_and_its_vpn_key_exist_only_while_slurm_needs_the_node(burstin
 
 @pytest.mark.slow
 def test_kill_at_any_step_leaves_no_untracked_vm(bursting, monkeypatch):
-    """Kill the program before or after each ledger write, launch and removal in turn."""
+    """Kill the program before or after each ledger write, launch and removal in turn.
+
+    Each pass takes one worker through its whole life. The ledger must never count fewer VMs than
+    exist. The loop ends with the first pass that has no step left to kill at.
+    """
     steps_until_kill = [0]
     bursting.run_round()
 
@@ -237,6 +252,10 @@ def test_kill_at_any_step_leaves_no_untracked_vm(bursting, monkeypatch):
 
 
 def test_after_losing_the_ledger_only_own_vms_with_the_mark_are_removed(bursting):
+    """The mark is the label by which a site finds its VMs in a remote cloud.
+
+    Four other VMs have a similar name, another site's mark, or another owner, and must stay.
+    """
     ada, bob = (Client(bursting.other.oned, f"{name}:{PASSWORD}") for name in ("ada", "bob"))
     unrelated_vms = [
         ada("one.template.instantiate", 0, f"{SITE_MARK}-mine"),
@@ -257,6 +276,10 @@ def test_after_losing_the_ledger_only_own_vms_with_the_mark_are_removed(bursting
 
 @pytest.mark.parametrize("fault", ["502", "garbage", "refuse"])
 def test_failed_vm_listing_removes_no_vm_and_pauses_the_cloud(bursting, fault):
+    """After the second failure, the cloud's unused Slurm nodes are drained for a while.
+
+    The running worker stays, and its two rounds of 900 s are still counted.
+    """
     vms_before = bursting.start_workers(1)
     bursting.other.oned.faults += [
         Fault(f"one.vmpool.{method}", fault, times=99) for method in ("info", "infoextended")
@@ -302,6 +325,7 @@ def test_exceeded_quota_pauses_the_cloud_without_reporting_a_problem(bursting):
 
 
 def test_cloud_without_a_free_host_is_paused(bursting):
+    """The remote cloud's only host is disabled, so the new VM stays pending."""
     bursting.other("one.host.status", 0, 1)
     bursting.is_full = True
     bursting.run_round(padova_1=POWERING_UP)
@@ -321,6 +345,10 @@ def test_number_of_remote_vms_stays_within_the_configured_limit(bursting):
 
 
 def test_exhausted_monthly_hours_remove_all_vms_until_next_month(bursting):
+    """Two workers use up a budget of three hours in 90 minutes. A third is refused early.
+
+    The clock starts on 15 January, so February begins 17 days later.
+    """
     bursting.cloud["hours_per_month"] = 3
     bursting.start_workers(1, 2)
     bursting.run_round(1800, padova_3=POWERING_UP)
@@ -350,6 +378,7 @@ def test_a_worker_that_has_switched_itself_off_is_removed(bursting):
 
 
 def test_cloud_removed_from_site_yml_loses_its_vms_and_stored_password(bursting):
+    """The controller restarts with only the cloud ``next``. padova's used hours are kept."""
     bursting.start_workers(1)
     bursting.restart(
         bursting.cloud | {"name": "next", "nodes": "next", "mark": "b2ct-next", "password": ""}
@@ -362,6 +391,7 @@ def test_cloud_removed_from_site_yml_loses_its_vms_and_stored_password(bursting)
 
 
 def test_restoring_a_saved_report_never_lowers_the_used_hours(bursting):
+    """A report saved after one hour changes nothing after two, but refills a lost ledger."""
     bursting.start_workers(1)
     bursting.run_round(3600)
     saved_report = json.loads(json.dumps(ledger.Ledger().report()))
@@ -402,6 +432,7 @@ def upload_image(bursting, tmp_path, monkeypatch):
 
 
 def test_uploaded_image_is_kept_while_site_yml_refers_to_it(bursting, upload_image):
+    """site.yml names the first upload, so the second only warns, and removes nothing."""
     json_key = "ec2_id" if bursting.is_ec2 else "image"
     bursting.cloud["image"] = upload_image(b"first").as_json()[json_key]
     second_upload = upload_image(b"second")
@@ -413,6 +444,11 @@ def test_uploaded_image_is_kept_while_site_yml_refers_to_it(bursting, upload_ima
 @pytest.mark.slow
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_uploaded_image_boots_new_workers_and_replaces_unused_images(bursting, upload_image):
+    """With no ``image`` in site.yml, workers boot the newest upload.
+
+    An older upload is removed unless a VM uses it. Sending that older image again only advises to
+    name it in site.yml.
+    """
     bursting.cloud["image"] = ""
     assert "run: b2ct workers send-image" in bursting.run_round(padova_1=POWERING_UP)[0]
     first = upload_image(b"first")
@@ -436,6 +472,10 @@ def test_image_is_served_only_at_its_generated_url(tmp_path):
 
 
 def test_retiring_controller_removes_its_vms_but_not_its_successors(bursting):
+    """``clear`` removes only the VMs in this controller's own ledger.
+
+    The second VM is started with the same settings, as a new controller would.
+    """
     bursting.start_workers(1)
     scaler.CLOUD_CLASSES[bursting.cloud["kind"]](bursting.cloud).start("1" * 32, b"")
     _, successor_vm = bursting.settled_vm_ids()
@@ -446,6 +486,10 @@ def test_retiring_controller_removes_its_vms_but_not_its_successors(bursting):
 
 
 def test_job_goes_elsewhere_if_an_unremovable_vm_occupies_the_limit(bursting):
+    """The limit is one VM, and the remote cloud refuses to terminate the old one.
+
+    The waiting node padova-2 is forced down after a while, so that Slurm requeues its job.
+    """
     bursting.cloud["number"] = 1
     bursting.start_workers(1)
     bursting.other.oned.faults.append(Fault("one.vm.action", "refuse", times=99))
@@ -458,6 +502,7 @@ def test_job_goes_elsewhere_if_an_unremovable_vm_occupies_the_limit(bursting):
 
 @pytest.mark.parametrize("bursting", ["ec2"], indirect=True)
 def test_worker_survives_a_changed_access_key_and_another_broken_cloud(bursting):
+    """padova gets an access key that the cloud refuses, and a second cloud is unreachable."""
     vms_before = bursting.start_workers(1)
     broken_cloud = {"name": "broken", "nodes": "broken", "endpoint": "https://no_host.invalid/"}
     bursting.restart(bursting.cloud | broken_cloud, bursting.cloud | {"user": "the-next-key"})
@@ -470,6 +515,7 @@ def test_worker_survives_a_changed_access_key_and_another_broken_cloud(bursting)
 
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_launch_keeps_template_disks_and_actions_and_adds_the_lifetime(bursting):
+    """The lifetime of 96 hours becomes a scheduled terminate-hard after 345600 s."""
     template_additions = """DISK=[IMAGE="other",IMAGE_UNAME="oneadmin"]
         DISK=[TYPE=swap,SIZE=10]
         SCHED_ACTION=[ACTION=reboot,TIME="+9999"]"""
@@ -509,6 +555,11 @@ def test_remote_cloud_gets_more_time_to_schedule_while_workers_start(bursting):
 
 
 def test_join_failure_is_reported_until_a_worker_joins(bursting):
+    """A worker boots but never registers with Slurm, which marks its node DOWN.
+
+    The problem outlasts an unrelated, temporary one. Only one node is offered to Slurm for the next
+    attempt.
+    """
     bursting.run_round(padova_1=POWERING_UP)
     bursting.settled_vm_ids()
     (problem,) = bursting.run_round(600, padova_1="DOWN POWERED_DOWN")
@@ -536,6 +587,7 @@ def test_worker_that_slurm_refuses_is_removed_and_pauses_the_cloud(bursting, sta
 
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_joined_worker_stays_if_drained_but_is_removed_if_invalid(bursting):
+    """Slurm sets INVALID_REG on a node that registers with fewer resources than configured."""
     drained_vm, _ = bursting.start_workers(1, 2)
     bursting.run_round(60, padova_1="IDLE DRAIN", padova_2="IDLE DRAIN INVALID_REG")
     assert bursting.settled_vm_ids() == [drained_vm]
@@ -583,6 +635,11 @@ class MeteredCloud:
 def test_workers_that_never_join_cost_at_most_six_hours_a_day(
     bursting, monkeypatch, node_count, timeout_s
 ):
+    """Simulate 50 hours in which Slurm gives up on each worker after ``timeout_s``.
+
+    The first attempt starts all nodes, for at least ten minutes each. After it, any 24 hours must
+    have some retry, but at most six VM-hours.
+    """
     meter = MeteredCloud(bursting, monkeypatch, node_count)
     hourly_usage = []
     for _ in range(50):
@@ -600,6 +657,7 @@ def test_workers_that_never_join_cost_at_most_six_hours_a_day(
 
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_retry_command_starts_one_worker_whose_join_reopens_the_cloud(bursting, monkeypatch):
+    """After an hour in which no worker has joined Slurm, the cloud is paused."""
     meter = MeteredCloud(bursting, monkeypatch, 4)
     bursting.restart()
     meter.simulate(1, 600)
@@ -618,6 +676,10 @@ def test_retry_command_starts_one_worker_whose_join_reopens_the_cloud(bursting, 
 @pytest.mark.parametrize("is_listed", [False, True])
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_controller_downtime_is_not_charged_as_worker_hours(bursting, is_listed):
+    """The worker powers off while the controller is down for 60 hours.
+
+    Only 20 minutes are charged, whether or not the cloud can be listed afterwards.
+    """
     (vm_id,) = bursting.start_workers(1)
     bursting.other("one.vm.action", "poweroff-hard", vm_id)
     until("it is off", lambda: bursting.vms[0]["state"] == 8)
@@ -645,12 +707,17 @@ def test_throttled_ec2_calls_are_retried_without_pausing_the_cloud(bursting, mon
 
 @pytest.mark.parametrize("bursting", ["opennebula"], indirect=True)
 def test_new_vm_may_be_missing_from_listings_for_some_minutes(bursting, monkeypatch):
+    """A cloud's listing may lag behind a launch, so a VM counts as gone only after 300 s."""
     bursting.start_workers(1)
     monkeypatch.setattr(OpenNebula, "list_vms", lambda _: [])
     assert bursting.run_round(290) == [] and bursting.updates == [] and len(bursting.peers) == 1
 
 
 def test_ec2_launch_sets_delete_on_termination_for_every_volume():
+    """Both the image and the site's parameters ask to keep volumes, and are overruled.
+
+    /dev/sdb, which the site suppresses with ``NoDevice``, is passed on unchanged.
+    """
     keep_volume = {"DeleteOnTermination": False}
     image_mappings = [
         {"DeviceName": name, "Ebs": keep_volume} for name in ("/dev/xvda", "/dev/sdb", "/dev/sdc")

@@ -82,6 +82,10 @@ def server(tmp_path: Path) -> FakeSysfsServer:
 def test_gpu_is_bound_with_its_audio_function_but_not_its_pci_bridge(
     server: FakeSysfsServer,
 ) -> None:
+    """IOMMU group 7 has a PCI bridge, the GPU and its audio function, in that order.
+
+    A second GPU already uses vfio-pci. Without ``--bind``, the program only reports.
+    """
     server.add_pci_device("40:01.0", "1022:1483", "060400", 7)
     gpu = server.add_pci_device("41:00.0", GPU_ID, "030200", 7, "nouveau")
     server.add_pci_device("41:00.1", "10de:1aef", "040300", 7)
@@ -99,6 +103,7 @@ def test_gpu_is_bound_with_its_audio_function_but_not_its_pci_bridge(
 
 
 def test_unused_nic_is_bound_to_vfio(server: FakeSysfsServer) -> None:
+    """``--card`` names the NIC that the node needs, which is not the passed-through ib0."""
     server.add_class_device(server.add_pci_device("41:00.0", NIC_ID, "020700", 1), "net", "ib0")
     server.run("--bind", "--card=eno1", NIC_ID)
     assert server.overridden_slots == ["41:00.0"]
@@ -124,7 +129,11 @@ def test_unused_nic_is_bound_to_vfio(server: FakeSysfsServer) -> None:
 def test_no_device_is_bound_if_the_node_needs_any_of_them(
     server: FakeSysfsServer, usage: str, message: str
 ) -> None:
-    """``usage`` says why the node needs 41:00.0: a scenario, a sysfs file or a PCI class."""
+    """``usage`` says why the node needs 41:00.0: a scenario, a sysfs file or a PCI class.
+
+    The unused 01:00.0 is of the same model, and must not be bound either. In ``group`` and
+    ``stranger``, a storage or USB controller shares the IOMMU group.
+    """
     server.add_pci_device("01:00.0", NIC_ID, "020700", 1)
     device = server.add_pci_device(
         "41:00.0", NIC_ID, usage if usage.startswith("0") else "020700", 2
@@ -146,6 +155,7 @@ def test_no_device_is_bound_if_the_node_needs_any_of_them(
 
 
 def test_nic_in_use_is_refused_if_opennebula_would_offer_its_model(server: FakeSysfsServer) -> None:
+    """``--offered`` is a model that other hosts pass through. ``--card`` is a needed NIC."""
     server.add_class_device(server.add_pci_device("41:00.0", NIC_ID, "020700", None), "net", "ib0")
     assert server.run(f"--offered={NIC_ID}")[1] == {"refused": [], "missing": [], "unbound": []}
     assert "would offer" in server.run(f"--offered={NIC_ID}", "--card=ib0")[1]["refused"][0]

@@ -32,6 +32,10 @@ def replay_calls(client, file):
 
 @since("0.3.0")
 def test_manual_ban_of_an_earlier_release_holds_until_it_is_lifted(stored, make_oned):
+    """Replay the oned calls with which a release banned ada, with the reason "spam".
+
+    Lifting the ban must also remove the prefix that it put before her TOKEN_PASSWORD.
+    """
     with make_oned() as oned:
         site = ban_lists.BanListSite(oned)
         replay_calls(site, stored / "calls/ban.json")
@@ -51,6 +55,7 @@ def test_manual_ban_of_an_earlier_release_holds_until_it_is_lifted(stored, make_
 
 @since("0.4.0")
 def test_list_ban_of_an_earlier_release_is_lifted_only_by_a_newer_list(stored, make_oned):
+    """Replay the oned calls with which a release banned bob, from a list of ``listed_at``."""
     listed_at = ban_lists.NOW - 9
     with make_oned() as oned:
         site = ban_lists.BanListSite(oned)
@@ -65,7 +70,10 @@ def test_list_ban_of_an_earlier_release_is_lifted_only_by_a_newer_list(stored, m
 
 @since("0.4.0")
 def test_quarantine_states_of_an_earlier_release_are_kept(stored, make_oned, monkeypatch):
-    """VM 0 predates the quarantine, VM 1 has passed the check, and VM 2 is still blocked."""
+    """VM 0 predates the quarantine, VM 1 has passed the check, and VM 2 is still blocked.
+
+    ``free`` lists the released NICs, and ``held`` the blocked ones.
+    """
     with make_oned() as oned:
         site = quarantine.QuarantineSite(oned, monkeypatch)
         for _ in range(3):
@@ -79,6 +87,10 @@ def test_quarantine_states_of_an_earlier_release_are_kept(stored, make_oned, mon
 
 @since("0.4.0")
 def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned, monkeypatch):
+    """Replay the oned calls with which a release created a key pair and an instance.
+
+    Repeating its request, with the same ClientToken, must return that instance.
+    """
     for module in (account, launch):
         monkeypatch.setattr(module, "SETTLE_S", 0)
     request = ec2.SINGLE_INSTANCE | {
@@ -110,6 +122,7 @@ def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned,
 
 @since("0.5.0")
 def test_stored_ec2_image_id_does_not_move_to_another_owners_image(stored, make_oned):
+    """The admin's image ``debian`` is deleted. ada's of that name must get another AMI ID."""
     with make_oned() as oned, (site := ec2.Ec2Site(oned)).serving():
         ada = Client(oned, f"ada:{ec2.PASSWORD}")
         replay_calls(ada, stored / "calls/ec2.json")

@@ -46,7 +46,11 @@ RESTART_IN_MAINTENANCE = ["pause", "restart", "resume"]
 def test_only_running_units_restart_and_pacemaker_is_paused_meanwhile(
     tmp_path, has_pacemaker, unit, state, restart_script, exit_code, expected_calls
 ):
-    """Only the unit ``opennebula`` is a Pacemaker resource; the fake commands log each step."""
+    """Only the unit ``opennebula`` is a Pacemaker resource; the fake commands log each step.
+
+    ``state`` is what systemctl reports. ``restart_script`` runs as the restart, and may fail or
+    signal the program. Maintenance mode must end even then.
+    """
     for name in ["systemctl", *["crm_resource", "crm_attribute"] * has_pacemaker]:
         (tmp_path / name).write_text(FAKE_COMMAND)
         (tmp_path / name).chmod(0o755)
@@ -66,6 +70,10 @@ def test_only_running_units_restart_and_pacemaker_is_paused_meanwhile(
 
 
 def test_no_handler_restarts_an_ha_service_directly_with_systemd():
+    """Pacemaker would take such a restart for a failure.
+
+    A handler that runs only without MariaDB failover is exempt.
+    """
     ha_units = {unit for line in LINES.values() for unit in line.units}
     ha_units |= {"b2ct-vm-gateway", "{{ __mariadb_service }}"}
     offending_handlers = []

@@ -118,6 +118,7 @@ def auth_token_header(credentials):
 
 
 def test_invalid_credentials_get_401_and_do_not_reach_rocci(site):
+    """A valid token does not excuse a wrong password, and the gate's own path is hidden."""
     invalid = (b"alice:wrong", b"eve:secret", b"alice", b":", b" ", b"alice:\xff", b"alice:a\x01b")
     for headers in ({}, {"X-Auth-Token": "not base64"}, *map(auth_token_header, invalid)):
         for method in ("GET", "HEAD", "POST", "OPTIONS"):
@@ -189,6 +190,7 @@ def test_health_check_and_logins_fail_if_oned_gate_or_rocci_is_down(site, part):
 
 
 def test_verify_check_passes_only_while_the_gate_answers(site, monkeypatch):
+    """The gate checks logins for nginx. systemd reports it as running throughout."""
     monkeypatch.setattr(checks, "GATE_SOCKET", f"{site.folder}/gate")
     running_service = SimpleNamespace(is_running=True)
     host = SimpleNamespace(service=lambda _: running_service, check_output=HOST.check_output)

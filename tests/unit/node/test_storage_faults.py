@@ -87,6 +87,7 @@ def create_vm_with_file_disk(site, system_driver, state="off"):
 
 @pytest.mark.parametrize("image_format", ["raw", "qcow2"])
 def test_cloned_volume_equals_its_image_also_after_a_retry(site, image, image_format):
+    """The volume must hold the image's bytes, and zeros up to the end of its LVM extent."""
     site.create_vm("fs_lvm_ssh")
     subprocess.run(["qemu-img", "create", "-q", "-f", image_format, image, "1M"], check=True)
     for _ in range(2):
@@ -95,6 +96,7 @@ def test_cloned_volume_equals_its_image_also_after_a_retry(site, image, image_fo
 
 
 def test_a_volatile_disk_that_cannot_be_zeroed_is_removed(site):
+    """Without ``blkdiscard``, the new volume could show a guest the data of an earlier one."""
     folder = site.create_vm("fs_lvm")
     (site.hosts / "blkdiscard.fails").touch()
     assert site.run("tm/fs_lvm/mkimage", 4, "raw", f"node1:{folder}/disk.0", 0, 0).returncode == 1
@@ -108,6 +110,7 @@ def test_disk_marked_thin_is_refused_if_the_datastore_has_no_thin_volumes(site, 
 
 
 def test_a_volume_of_unknown_origin_is_neither_replaced_nor_deleted(site, image):
+    """A volume with the name of the VM's disk exists, but was not created for this VM."""
     site.create_vm("fs_lvm_ssh")
     site.add_volume(b"data")
     assert_refusal(clone_image(site, image), "already exists")
@@ -153,6 +156,7 @@ def test_a_failed_move_keeps_the_source(site, tool):
 
 
 def test_a_move_from_an_unreachable_host_keeps_a_shared_folder(site):
+    """Renaming node1's folder makes node1 unreachable, and shows its disk on node2."""
     create_vm_with_file_disk(site, "ssh")
     (site.hosts / "node1").replace(site.hosts / "node2")
     assert_refusal(move_to_node2(site, "ssh"), "node1: No route to host")
@@ -160,6 +164,7 @@ def test_a_move_from_an_unreachable_host_keeps_a_shared_folder(site):
 
 
 def test_a_move_does_not_replace_a_disk_that_only_the_target_has(site):
+    """The VM's folder is on both hosts, but the source has only a deployment file left."""
     disk = create_vm_with_file_disk(site, "ceph")
     shutil.copytree(site.hosts / "node1/0", site.hosts / "node2/0")
     disk.rename(disk.with_name("deployment.1"))
@@ -197,6 +202,7 @@ def test_kernel_from_a_datastore_counts_as_left_behind_on_a_dead_host():
 
 
 def test_a_relaunched_vm_gets_the_link_to_its_volume(site):
+    """After a host failure, the target needs its own symlink to the volume on the SAN."""
     site.create_vm("fs_lvm_ssh", "off")
     site.set_lcm_state(PROLOG_MIGRATE_UNKNOWN)
     assert_success(move_to_node2(site, "fs_lvm_ssh", file="/disk.0"))
@@ -205,7 +211,11 @@ def test_a_relaunched_vm_gets_the_link_to_its_volume(site):
 
 @pytest.mark.parametrize("hosts_running_vm", [["node2"], ["node1", "node2"], []])
 def test_a_retried_live_migration_does_not_clear_the_target(site, hosts_running_vm):
-    """``premigrate`` always fails; ``postmigrate`` runs if only the target has the guest."""
+    """oned shows the VM as off, while its QEMU process runs on ``hosts_running_vm``.
+
+    ``premigrate`` always fails. If only the target has the guest, the first attempt has moved it,
+    and ``postmigrate`` finishes that.
+    """
     folder = site.create_vm("local", "off")
     for host in hosts_running_vm:
         (site.hosts / f"{host}.qemu").touch()
@@ -217,6 +227,10 @@ def test_a_retried_live_migration_does_not_clear_the_target(site, hosts_running_
 
 @pytest.mark.parametrize("driver", ["local", "ssh", "fs_lvm", "fs_lvm_ssh"])
 def test_persistent_disk_replaces_its_image_only_with_enough_free_space(site, image, driver):
+    """``mvds`` copies a persistent disk back. At first, a fake ``df`` reports a full disk.
+
+    The copy must then be repeatable, stay sparse, and leave no temporary file.
+    """
     with create_vm_with_file_disk(site, driver).open("a") as disk:
         disk.truncate(EXTENT_BYTES)
     site.add_volume(SPARSE_DATA)
@@ -233,6 +247,7 @@ def test_persistent_disk_replaces_its_image_only_with_enough_free_space(site, im
 
 @pytest.mark.parametrize("cat_reports_error", [True, False])
 def test_incomplete_read_of_a_volume_keeps_both_volume_and_image(site, image, cat_reports_error):
+    """The fake ``cat`` delivers none of the volume, with or without an error code."""
     site.create_vm("fs_lvm_ssh")
     site.add_volume(SPARSE_DATA)
     site.replace("cat", "record")
@@ -269,6 +284,7 @@ def test_saved_qcow2_chain_is_readable_after_the_vms_files_are_gone(site, image,
 
 
 def test_the_retry_for_an_undeployed_vm_finds_its_folder_on_the_front_end(site, image):
+    """oned names node1 in the retried calls, although the VM's folder is on the front-end."""
     create_vm_with_file_disk(site, "local")
     (site.hosts / "node1/0").rename(site.datastores / "0")
     site.set_lcm_state(EPILOG)
@@ -280,6 +296,7 @@ def test_the_retry_for_an_undeployed_vm_finds_its_folder_on_the_front_end(site, 
 
 @pytest.mark.parametrize("has_link", [True, False])
 def test_repeated_delete_skips_the_script_that_would_remove_the_thin_pool(site, has_link):
+    """The volume is already gone. The driver's script could then remove all the VM's disks."""
     site.create_vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     link = site.hosts / "node1/0/0/disk.0"
     if has_link:
@@ -290,6 +307,7 @@ def test_repeated_delete_skips_the_script_that_would_remove_the_thin_pool(site, 
 
 
 def test_snapshot_revert_replaces_the_persistent_image_or_changes_nothing(site, image):
+    """The first revert fails, because snapshot 0 does not exist yet."""
     site.create_vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
     link = site.hosts / "node1/0/0/disk.0"
     link.symlink_to(image)
@@ -302,6 +320,11 @@ def test_snapshot_revert_replaces_the_persistent_image_or_changes_nothing(site, 
 
 
 def test_an_interrupted_revert_of_a_thin_volume_is_repeated_under_the_lock(site):
+    """The first attempt has removed the volume, so only its snapshot is left.
+
+    The fake script removes the volume again. ``volumes`` asserts that LVM was changed only under
+    the lock.
+    """
     site.create_vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     site.add_volume(b"data", f"{VOLUME}_s0", pool="lv-one-0-pool")
     assert_success(run_disk_script(site, "fs_lvm_ssh/snap_revert", 0, double="remove-volume"))
@@ -309,6 +332,7 @@ def test_an_interrupted_revert_of_a_thin_volume_is_repeated_under_the_lock(site)
 
 
 def test_disk_save_removes_the_temporary_export_of_a_killed_save(site, image):
+    """``cpds`` saves a disk as an image. ``disk.0.a1B2c3D4`` is the leftover of a killed one."""
     disk = create_vm_with_file_disk(site, "local")
     disk.with_name("disk.0.a1B2c3D4").write_text("da")
     assert_success(run_disk_script(site, "local/cpds", image, -1))
@@ -316,6 +340,11 @@ def test_disk_save_removes_the_temporary_export_of_a_killed_save(site, image):
 
 
 def test_interrupted_ceph_clone_revert_and_delete_can_be_retried(site):
+    """Each rbd call repairs what an interrupted attempt has left.
+
+    They resize a clone, create the missing image that the revert script needs, and protect the base
+    snapshot after a failed clone.
+    """
     site.create_vm("ceph", SOURCE="one/one-3", TYPE="RBD", SIZE="8", ORIGINAL_SIZE="1")
     assert_success(clone_image(site, "one/one-3", "ceph/clone", "record"))
     assert_success(run_disk_script(site, "ceph/snap_revert", 0))
@@ -331,6 +360,7 @@ def test_interrupted_ceph_clone_revert_and_delete_can_be_retried(site):
 
 
 def test_creating_and_resizing_a_volatile_ceph_disk_can_be_retried(site):
+    """A second ``mkimage`` first removes the old RBD image. A finished resize runs nothing."""
     disk = f"node1:{site.create_vm('ceph')}/disk.0"
     for _ in range(2):
         assert_success(site.run("tm/ceph/mkimage", 1, "raw", disk, 0, 0))
@@ -349,6 +379,7 @@ def test_a_missing_script_is_reported_in_one_line(site):
 
 @pytest.mark.parametrize("driver", ["local", "fs_lvm_ssh"])
 def test_a_second_terminate_keeps_a_disk_that_could_not_be_saved(site, image, driver):
+    """Saving the persistent disk (``mvds``) fails, so the later ``delete`` must refuse."""
     site.create_vm(driver, SAVE="YES")
     site.add_volume(SPARSE_DATA)
     (site.hosts / "node1/0/0/disk.0").symlink_to(site.lvm / "0")
@@ -371,6 +402,11 @@ def test_persistent_disk_is_saved_if_a_revert_replaced_its_link_by_a_file(site, 
 
 @pytest.mark.parametrize("is_attach", [True, False])
 def test_clone_may_be_repeated_in_a_new_history_record_only_for_an_attach(site, image, is_attach):
+    """A clone may replace only a volume that an earlier attempt of the same operation left.
+
+    Each attempt to attach a disk starts a new history record. Otherwise, a new record means another
+    operation.
+    """
     site.create_vm("fs_lvm_ssh", ATTACH="YES" if is_attach else "NO")
     assert_success(clone_image(site, image))
     history = site.cloud.oned.world.get("vm", 0)["history"]
@@ -379,6 +415,7 @@ def test_clone_may_be_repeated_in_a_new_history_record_only_for_an_attach(site, 
 
 
 def test_a_read_only_copy_is_refused_before_lvm_removes_its_image(site, image):
+    """The ``lvm`` driver's clone script would fail for a read-only disk, and remove the image."""
     site.create_vm("lvm", TM_MAD="lvm", READONLY="YES", DATASTORE_ID="100", IMAGE_ID="3")
     site.add_volume(b"data", "vg-one-100/img-one-3")
     assert_refusal(clone_image(site, image, "lvm/clone"), "Remove READONLY")
@@ -386,6 +423,7 @@ def test_a_read_only_copy_is_refused_before_lvm_removes_its_image(site, image):
 
 @pytest.mark.parametrize("driver", ["local", "fs_lvm"])
 def test_a_disk_is_not_saved_to_an_empty_mount_point(site, image, driver):
+    """A missing image file suggests that its datastore is not mounted."""
     disk = create_vm_with_file_disk(site, driver)
     site.add_volume(SPARSE_DATA)
     image.unlink()
@@ -395,6 +433,7 @@ def test_a_disk_is_not_saved_to_an_empty_mount_point(site, image, driver):
 
 
 def test_stale_copy_on_the_target_does_not_replace_disk_of_a_dead_host(site):
+    """Renaming node1's folder makes node1 unreachable, and leaves a copy of the disk on node2."""
     create_vm_with_file_disk(site, "ceph")
     site.set_lcm_state(PROLOG_MIGRATE_UNKNOWN)
     (site.hosts / "node1").replace(site.hosts / "node2")
@@ -402,6 +441,7 @@ def test_stale_copy_on_the_target_does_not_replace_disk_of_a_dead_host(site):
 
 
 def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
+    """A broken ``rm`` makes the first save (``cpds``) fail, and leave its temporary copy."""
     site.create_vm("fs_lvm_ssh")
     site.add_volume(SPARSE_DATA)
     break_tool(site, "rm")
@@ -413,6 +453,7 @@ def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
 
 @pytest.mark.parametrize(("content", "code"), [(b"data\0\0", 0), (b"da\0\0\0\0", 1)])
 def test_enlarged_clone_is_accepted_only_if_it_begins_with_the_image(site, content, code):
+    """The image holds ``data``. The second clone has the right size, but was cut short."""
     site.create_vm("shared", FORMAT="raw", SIZE="2", ORIGINAL_SIZE="1")
     (site.hosts / "node1/1").mkdir()
     (site.hosts / "node1/1/image").write_text("data")
@@ -423,6 +464,7 @@ def test_enlarged_clone_is_accepted_only_if_it_begins_with_the_image(site, conte
 
 
 def test_failed_deletion_deactivates_the_volume_on_the_bridge_host(site):
+    """A host from ``BRIDGE_LIST`` deletes the volumes of an undeployed VM for the front-end."""
     folder = site.create_vm("fs_lvm", "undeployed", bridges="node1")
     site.add_volume(b"data")
     (site.hosts / "node1/0/0/disk.0").symlink_to(site.devices / VOLUME)
@@ -432,6 +474,10 @@ def test_failed_deletion_deactivates_the_volume_on_the_bridge_host(site):
 
 
 def test_retried_deletion_removes_the_link_left_on_the_bridge_host(site):
+    """The failed attempt has copied the volume's link to node2, from ``BRIDGE_LIST``.
+
+    oned's retry names node1, but must clean up on node2.
+    """
     folder = site.create_vm("fs_lvm_ssh", "undeployed", bridges="node2")
     site.set_lcm_state(EPILOG)
     site.add_volume(b"data")

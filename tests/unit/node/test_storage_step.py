@@ -43,6 +43,10 @@ def site(cloud, tmp_path):
 def test_unsafe_live_migration_is_refused_without_running_a_script(
     site, system_driver, disk_attributes, is_shared, refusal
 ):
+    """``is_shared`` makes both hosts see one datastores folder.
+
+    oned runs ``failmigrate`` after the refusal, which must not run a driver script either.
+    """
     folder = site.create_vm(system_driver, **disk_attributes)
     if is_shared:
         site.share_datastores()
@@ -113,6 +117,7 @@ def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, 
 
 @pytest.mark.parametrize("fault", ["dead", "unmounted", "disabled", "in error"])
 def test_undeployed_vm_is_deleted_on_a_healthy_host_with_the_san_mounted(site, fault):
+    """oned names the front-end, which lacks the SAN. node1 has the fault, so node2 is used."""
     folder = site.create_vm("qcow2", "undeployed")
     if fault == "dead":
         shutil.rmtree(site.hosts / "node1")
@@ -145,6 +150,7 @@ def test_vm_whose_host_lacks_the_mount_is_deleted_on_another_host(site):
 
 @pytest.mark.parametrize(("host", "bridges"), [("node1", "node2"), ("front", "")])
 def test_deletion_is_not_rerouted_for_a_healthy_host_or_without_bridges(site, host, bridges):
+    """``bridges`` is the datastore's ``BRIDGE_LIST``: hosts that may act in another's place."""
     folder = site.create_vm("qcow2", bridges=bridges)
     assert site.run("tm/qcow2/delete", f"{host}:{folder}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {host}:DS/0/0 0 0"]
@@ -152,6 +158,7 @@ def test_deletion_is_not_rerouted_for_a_healthy_host_or_without_bridges(site, ho
 
 @pytest.mark.parametrize("driver", ["fs_lvm_ssh", "fs_lvm"])
 def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
+    """``mvds`` saves the disk of an undeployed VM on node2, the host in ``BRIDGE_LIST``."""
     folder = site.create_vm(driver, "undeployed", bridges="node2")
     site.add_volume(b"data")
     image = site.folder / "image"
@@ -188,6 +195,11 @@ def test_move_writes_the_host_marker_for_a_migration_but_not_an_undeploy(site, l
 
 
 def test_volume_link_is_copied_to_the_bridge_and_kept_until_deletion_works(site):
+    """An undeployed VM's link to its volume is on the front-end, but node2 deletes it.
+
+    node2 is the host in ``BRIDGE_LIST``. The first attempt fails, and the front-end must keep the
+    link for the retry.
+    """
     folder = site.create_vm("fs_lvm_ssh", "undeployed", bridges="node2")
     folder.mkdir(parents=True)
     (folder / "disk.0").symlink_to(site.devices / "vg-one-0/lv-one-0-0")
@@ -221,6 +233,10 @@ def import_image(site):
 
 
 def test_import_gets_a_bridge_list_with_one_working_host(site):
+    """Of the three listed hosts, node1 lacks the mount, and ``later`` is not in oned.
+
+    The rest of the driver's input must survive the rewriting.
+    """
     (site.hosts / "node1.unmounted").touch()
     assert import_image(site).returncode == 0
     driver_input = ElementTree.parse(site.hosts / "input")
@@ -229,6 +245,7 @@ def test_import_gets_a_bridge_list_with_one_working_host(site):
 
 
 def test_an_import_fails_while_all_bridges_are_drained(site):
+    """The bridges are the hosts in the datastore's ``BRIDGE_LIST``. Status 1 is disabled."""
     for host in ("node1", "node2"):
         site.stage.host(host)["status"] = 1
     result = import_image(site)
@@ -259,6 +276,10 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
 def test_drivers_route_only_the_guarded_scripts_through_storage_step(
     tmp_path, driver, script, is_routed
 ):
+    """The preloaded route_steps.rb puts ``storage_step`` before certain driver scripts.
+
+    It acts only in OpenNebula's drivers, not in a command such as ``onevm``.
+    """
     shutil.copy(DOUBLES / "driver.rb", tmp_path / driver)
     command = f"/var/lib/one/remotes/{script} 1"
     environment = os.environ | {"RUBYLIB": str(FILES), "RUBYOPT": "-rroute_steps"}
@@ -273,6 +294,10 @@ def test_drivers_route_only_the_guarded_scripts_through_storage_step(
     [("front", "", ["node2", "front"]), ("node1", "", ["node1"]), ("front", "/disk.0", ["front"])],
 )
 def test_checkpoint_of_a_stopped_vm_is_deleted_on_a_ceph_client_host(site, host, file, runs_on):
+    """Deleting a VM's folder on the front-end also runs on node2, which can reach Ceph.
+
+    Deleting a folder on a hypervisor, or a single disk, runs only where oned asks.
+    """
     folder = site.create_vm("ceph", "undeployed", bridges="node2")
     assert site.run("tm/ceph/delete", f"{host}:{folder}{file}", 0, 0).returncode == 0
     assert site.calls() == [f"front delete {name}:DS/0/0{file} 0 0" for name in runs_on]
@@ -296,6 +321,10 @@ def staged_import(site, path, driver="ceph"):
 
 @pytest.mark.parametrize("exit_code", [0, 1])
 def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, exit_code):
+    """The import stages its file on node2, in a folder of its own that must be removed.
+
+    The existing folder ``0`` beside it must stay.
+    """
     (site.hosts / "node2/0").mkdir()
     if exit_code:
         (site.hosts / "cp.fails").touch()
@@ -307,6 +336,7 @@ def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, exit_code):
 
 
 def test_a_failed_import_into_lvm_leaves_nothing_on_its_bridge(site):
+    """The import's staging folder on node2 must be removed, and the existing ``0`` stay."""
     (site.hosts / "node2/0").mkdir()
     (site.hosts / "ruby.fails").touch()
     assert staged_import(site, "/var/tmp/a.qcow2", "lvm").returncode == 1

@@ -128,7 +128,7 @@ def openssl(*arguments: str) -> str:
     ).stdout
 
 
-def test_ca_is_created_once_with_a_private_key_and_folder(ca: TlsHost) -> None:
+def test_ca_is_created_once_and_only_the_owner_can_read_its_key(ca: TlsHost) -> None:
     first_certificate = (ca.ca / "ca.pem").read_text()
     assert ca.run_json("authority", "--subject", "another") == {
         "changed": False,
@@ -271,6 +271,7 @@ def test_private_key_appears_in_no_request_ca_record_or_published_file(
 def test_certificate_is_due_when_names_key_type_or_renewal_days_change(
     node: TlsHost, ca: TlsHost, changes: dict[str, Any], reason: str
 ) -> None:
+    """``due`` says why a new certificate is needed. The issued one lasts 397 days."""
     issue_certificate(node, ca)
     node.service(**changes)
     assert node.run_json("--check", "request", "web")["due"] == reason
@@ -382,6 +383,7 @@ def test_name_constrained_ca_refuses_names_outside_the_site(
 def test_openssl_rejects_foreign_names_signed_with_a_stolen_ca_key(
     tmp_path: Path, csr: str
 ) -> None:
+    """Sign with the CA's key directly, so that only its name constraints can refuse a name."""
     ca = constrained_ca(tmp_path / "ca-machine", "cloud.example.org")
     ca_certificate = ca.ca / "ca.pem"
     for name, is_valid in (("a.cloud.example.org", True), ("bank.example.com", False),
@@ -422,6 +424,7 @@ def test_changing_name_constraints_keeps_issued_certificates_valid(
 def test_unconstrained_ca_gets_constraints_only_after_ca_pem_is_deleted(
     ca: TlsHost, csr: str, tmp_path: Path
 ) -> None:
+    """An existing CA is left as it is. Once recreated, its earlier certificates stay valid."""
     leaf = tmp_path / "leaf"
     leaf.write_text(approve(ca, csr))
     arguments = ("authority", "--subject", "Authority of the site test", "--permit", *PERMITTED)
@@ -446,6 +449,10 @@ monitoring: {enabled: true, nagios: [192.0.2.9]}
 def test_site_name_constraints_permit_every_name_that_the_roles_request(
     site_name: str, tmp_path: Path, csr: str
 ) -> None:
+    """A CA limited to ``tls_permitted`` must sign all the site's certificate names.
+
+    The site ``all`` enables further features with certificates, and needs a third node for Galera.
+    """
     folder = EXAMPLE
     if EXTRA_SECTIONS[site_name]:
         folder = tmp_path
@@ -502,6 +509,10 @@ def serve_one_renewal(ca: TlsHost) -> tuple[int, threading.Thread]:
 def test_node_renews_its_certificate_from_the_ca_over_the_network(
     node: TlsHost, ca: TlsHost
 ) -> None:
+    """A certificate of 20 days is due at once, as renewal starts 30 days before its end.
+
+    The CA's record is changed to 397 days, so that the renewed one is not due again.
+    """
     folder = issue_certificate(node, ca, days=20)
     old_certificate = (folder / "cert.pem").read_text()
     key = (folder / "key.pem").read_text()
@@ -535,6 +546,7 @@ def test_renewal_times_out_on_an_endless_response(monkeypatch: pytest.MonkeyPatc
 
 
 def test_ca_host_signs_and_installs_its_own_renewal_in_one_run(tmp_path: Path) -> None:
+    """A certificate of 5 days is due at once. The record is changed to renew it for 100."""
     ca_host = TlsHost(tmp_path / "m", tmp_path / "m/ca")
     (ca_host.services / "ca.pem").write_text(
         ca_host.run_json("authority", "--subject", "x")["certificate"]
@@ -549,6 +561,7 @@ def test_ca_host_signs_and_installs_its_own_renewal_in_one_run(tmp_path: Path) -
 
 
 def test_failed_renewal_reports_the_address_of_the_ca(node: TlsHost, ca: TlsHost) -> None:
+    """A certificate of 20 days is due at once, and nothing listens on the configured port 1."""
     issue_certificate(node, ca, days=20)
     result = node.run("renew")
     assert result.returncode == 1
@@ -582,6 +595,7 @@ def import_request(authority: trustme.CA, *names: str, **changes: str) -> str:
 
 
 def test_external_certificate_is_imported_once_and_never_renewed(node: TlsHost) -> None:
+    """An empty ``authority`` setting means that the admin supplies the certificate."""
     folder = node.service(authority="")
     import_json = import_request(trustme.CA(), "front.example.org")
     assert node.run_json("--check", "import", "web", stdin=import_json) == {"changed": True}

@@ -50,6 +50,7 @@ def test_cdata_injection_adds_no_elements_to_a_user_in_a_pool() -> None:
 def test_malformed_user_xml_does_not_stop_a_deployment(
     cloud: ModuleCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """``deploy`` returns its changes, and the second run must have none."""
     site = RecordedSite(cloud, tmp_path).write("users: {ada: {}}")
     site.deploy()
     corrupt_info_xml(monkeypatch, "user", site.object_id("user", "ada"))

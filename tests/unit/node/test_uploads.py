@@ -79,6 +79,7 @@ def test_link_creates_a_private_upload_folder_on_the_datastore_volume(
 def test_tidy_adds_the_upload_folder_once_to_safe_dirs_of_each_datastore(
     frontend: UploadsFrontend,
 ) -> None:
+    """Datastore 2 starts with an outdated upload folder, which the current one replaces."""
     frontend("one.datastore.update", 2, 'SAFE_DIRS="/srv /former/.b2ct-uploads/"', 1)
     assert frontend.run("tidy").stdout.count("accepts uploads") == 2
     assert frontend.field("datastore", 1, "TEMPLATE/SAFE_DIRS") == f"/var/tmp {frontend.uploads}/"
@@ -87,6 +88,10 @@ def test_tidy_adds_the_upload_folder_once_to_safe_dirs_of_each_datastore(
 
 
 def test_tidy_removes_only_imported_and_abandoned_uploads(frontend: UploadsFrontend) -> None:
+    """``waiting`` is old, but oned is still importing it. ``arriving`` is a minute old.
+
+    Image state 1 is READY. An old folder is removed with its content.
+    """
     frontend.run("link")
     image = frontend("one.image.allocate", f'NAME=a\nPATH="{frontend.upload("imported")}"', 1)
     until("it is ready", lambda: frontend.field("image", image, "STATE") == "1")
@@ -105,6 +110,10 @@ def test_tidy_removes_only_imported_and_abandoned_uploads(frontend: UploadsFront
 def test_crafted_image_path_or_symlink_makes_tidy_remove_no_other_file(
     frontend: UploadsFrontend,
 ) -> None:
+    """``tidy`` removes an upload once its image is imported, but users choose the PATH.
+
+    Image state 4 is LOCKED, which lasts during the import.
+    """
     frontend.run("link")
     disk = frontend.uploads.with_name("disk")
     disk.touch()
@@ -124,6 +133,7 @@ def test_crafted_image_path_or_symlink_makes_tidy_remove_no_other_file(
 def test_symlinked_upload_folder_is_neither_cleaned_nor_added_to_safe_dirs(
     frontend: UploadsFrontend, tmp_path: Path
 ) -> None:
+    """The link points to the folder of one_auth, which is old enough to look abandoned."""
     set_age(frontend.auth_file, 2 * ABANDONED_AFTER_S)
     frontend.uploads.symlink_to(tmp_path)
     assert "is a link" in frontend.run("tidy").stderr

@@ -64,4 +64,5 @@ def test_control_codes_are_removed_from_oned_error_messages(cloud: ModuleCloud) 
 
 
 def test_deeply_nested_xml_is_truncated_so_that_it_can_be_serialized() -> None:
+    """Only the root and twelve levels below it are kept."""
     assert write_xml(read_xml("<A>" * 5000 + "x" + "</A>" * 5000)).count("<A") == 13

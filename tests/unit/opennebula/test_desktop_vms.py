@@ -117,6 +117,11 @@ def cloud(tmp_path):
 
 
 def test_ova_import_export_and_reimport_keep_hardware_and_disk_content(cloud, tmp_path):
+    """Import an OVA with two disks, change the second in a VM, export it and import again.
+
+    The export is refused for a running VM, an existing file and an unknown suffix.
+    ``disk_content(n)`` is the nth test pattern.
+    """
     output = cloud.run_vm_command("import", cloud.ova, "--memory", "1GiB")
     assert "4 processors, 1024 MiB, UEFI, 1 NIC, clock in local time" in output
     assert [cloud.image_content(0), cloud.image_content(1)] == [disk_content(1), disk_content(2)]
@@ -155,6 +160,7 @@ def test_ova_import_export_and_reimport_keep_hardware_and_disk_content(cloud, tm
 
 
 def test_import_applies_owner_virtio_and_cpu_options_on_opennebula_6_10(cloud):
+    """anna is user 2 in group 1. On 6.10, UEFI is given as the path of an OVMF file."""
     cloud.oned.version = "6.10.5"
     cloud.import_ova(owner="anna", persistent=True, virtio=True, cpu_model="EPYC")
     template = cloud.world.get("template", 0)
@@ -168,6 +174,7 @@ def test_import_applies_owner_virtio_and_cpu_options_on_opennebula_6_10(cloud):
 
 
 def test_invalid_import_is_refused_before_any_upload(cloud):
+    """Any progress report would mean that the upload has begun, and fails the test."""
     cloud.call("one.vn.allocate", NETWORK.replace('NAME="', 'NAME="other-', 1), -1)
     cloud.call("one.image.allocate", 'NAME="pc-disk2"\nSIZE=1', 1)
     for options, message in (
@@ -191,6 +198,7 @@ def test_invalid_import_name_is_refused(name):
     ("method", "after"), [("image.allocate", 1), ("image.rename", 1), ("template.chown", 0)]
 )
 def test_import_that_oned_refuses_midway_leaves_no_image_or_template(cloud, method, after):
+    """oned refuses ``method`` once it has succeeded ``after`` times."""
     cloud.oned.faults.append(Fault(f"one.{method}", "refuse", after=after))
     with pytest.raises(B2ctError, match="does not want to"):
         cloud.import_ova(owner="anna")
@@ -209,7 +217,11 @@ def test_ctrl_c_during_the_second_upload_removes_the_first_image(cloud):
 
 
 def test_concurrent_import_is_refused_and_a_killed_one_is_cleaned_up(cloud):
-    """Image 0 belongs to an import with a similar name, and must survive the clean-up."""
+    """Image 0 belongs to an import with a similar name, and must survive the clean-up.
+
+    ``image_delay`` keeps oned copying the first import's image, so a retry must wait for that to
+    end.
+    """
     cloud.call("one.image.allocate", 'NAME="b2ct-import-pc-part1-part1"\nSIZE=1', 1)
     cloud.world.image_delay = 1e6
     argv = [sys.executable, "-c", "from b2ct.cli import main; main()", "vm", "import"]
@@ -264,6 +276,7 @@ def test_export_in_each_format_has_the_exact_bytes_that_the_guest_wrote(cloud, t
 
 
 def test_export_refuses_to_drop_a_disk_unless_disks_are_selected(cloud):
+    """The VM has two image disks and a volatile one, but a VDI file holds only one."""
     cloud.create_stopped_vm('DISK=[IMAGE_ID=0]\nDISK=[TYPE="fs", SIZE=1]')
     for disk_ids, message in (
         ((), "disk 2 is volatile"),
@@ -281,6 +294,8 @@ def test_export_puts_the_boot_disk_first(cloud):
 
 
 def test_export_fails_and_cleans_up_if_the_vm_is_started_meanwhile(cloud):
+    """While oned copies the disk, the progress callback starts and stops the VM."""
+
     def restart_vm(*_):
         cloud.call("one.vm.action", "resume", 0)
         cloud.switch_off()
@@ -345,6 +360,7 @@ def test_verify_reports_missing_uefi_missing_images_and_leftover_copies(
 
 
 def test_import_into_ceph_requires_a_compatible_system_datastore(cloud):
+    """The new template must tell the scheduler which system datastores suit a Ceph image."""
     datastore_template = "NAME=rbd\nDS_MAD=ceph\nTM_MAD=ceph\nDISK_TYPE=RBD\nBRIDGE_LIST=node1"
     cloud.call("one.datastore.allocate", datastore_template, -1)
     cloud.run_vm_command("import", cloud.ova, "--datastore", "rbd")

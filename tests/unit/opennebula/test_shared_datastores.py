@@ -78,6 +78,7 @@ def test_host_with_a_local_disk_instead_of_the_share_is_reported(host_disks: Pat
 
 @needs_root
 def test_shared_folder_passes_only_if_oneadmin_has_one_uid_and_can_write(host_disks: Path) -> None:
+    """All hosts share the folder. Then kvm2 gets another UID, and then root owns the folder."""
     (host_disks / "kvm2").rmdir()
     (host_disks / "kvm2").symlink_to("front")
     assert sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE) == []
@@ -95,6 +96,10 @@ def test_on_demand_datastore_that_is_not_mounted_yet_is_no_problem(host_disks: P
 
 
 def test_hosts_of_each_shared_datastore_are_read_from_oned(cloud: ModuleCloud) -> None:  # noqa: F811
+    """Offline hosts, other clusters and ``ssh`` datastores are left out.
+
+    The front-end needs only an image datastore without a ``BRIDGE_LIST``.
+    """
     cloud.run_ok("cluster", name="san")
     for name, host_options in {"kvm1": {}, "kvm2": {}, "off": {"status": "offline"}}.items():
         cloud.run_ok("host", name=name, cluster="san", **host_options)
@@ -128,6 +133,7 @@ def test_volume_group_is_named_after_the_id_of_the_system_datastore(cloud: Modul
 
 @needs_root
 def test_host_without_the_volume_group_or_disk_group_is_reported(host_disks: Path) -> None:
+    """``foreign`` is a host of oned that is not a node of the site, so it is skipped."""
     assert lvm_problems(NamespaceHosts(host_disks), "vg-one-101", ["kvm1", "foreign"]) == [
         "kvm1 does not show oneadmin the volume group vg-one-101",
         "kvm1 does not have oneadmin in the group disk",

@@ -47,6 +47,7 @@ def test_unknown_image_or_non_hypervisor_is_refused_from_site_yml_alone(
 
 
 def test_site_without_a_cache_gets_a_hint_to_the_cache_setting() -> None:
+    """The example site has an image cache only because it has workers."""
     with pytest.raises(B2ctError) as caught:
         staging.staging_targets(SITE.model_copy(update={"workers": {}}), "worker", ())
     assert "opennebula.image_cache_percent" in caught.value.hint

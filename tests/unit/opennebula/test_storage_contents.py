@@ -63,7 +63,7 @@ def san_storage(datastore_id, location):
 
 
 def test_the_folder_of_a_terminated_vm_is_an_orphan(oned, tmp_path):
-    """``compare`` returns (orphans, missing images). oned has VM 0, but no VM 6."""
+    """The result is (orphans, missing images). oned has VM 0, but no VM 6."""
     for name in ("0", "6", "lost+found"):
         (tmp_path / "0" / name).mkdir(parents=True)
     assert storage_contents.find_orphans_and_missing(
@@ -72,6 +72,7 @@ def test_the_folder_of_a_terminated_vm_is_an_orphan(oned, tmp_path):
 
 
 def test_image_without_a_file_is_missing_and_unknown_file_is_an_orphan(oned, tmp_path):
+    """The result is (orphans, missing images). oned has only image 0."""
     images = san_storage(1, tmp_path / "1")
     assert storage_contents.find_orphans_and_missing(oned, FakeHosts(), images) == ([], ["0"])
     (tmp_path / "1").mkdir()
@@ -85,6 +86,10 @@ def test_image_without_a_file_is_missing_and_unknown_file_is_an_orphan(oned, tmp
 
 
 def test_volumes_created_or_removed_during_the_check_are_not_orphans(oned):
+    """The storage is listed twice, and only a volume in both listings can be an orphan.
+
+    A listing is the size in MiB, then the volumes. oned has only VM 0 and image 0.
+    """
     in_both_listings = (
         "4092.00 lv-one-0-0 vm-one-0-pool lv-one-6-0 vm-one-7-pool img-one-9-pool root"
     )
@@ -99,6 +104,7 @@ def test_storage_that_no_host_can_read_is_an_error_rather_than_empty(tmp_path):
 
 
 def test_capacity_is_reported_only_if_it_differs_clearly_from_oneds(oned):
+    """oned reports 100000 MiB. The host measures 100001, and then 4096."""
     san = san_storage(0, "/san/0")
     assert not storage_contents.capacity_mismatch(
         oned, san, StorageContents("node2", 100001, frozenset())
@@ -132,6 +138,7 @@ def test_shared_folders_and_volume_groups_are_read_from_oned(populated_cloud):
 def test_verify_fails_for_an_orphan_a_missing_image_and_a_wrong_capacity(
     oned, tmp_path, monkeypatch
 ):
+    """oned has VM 0 and image 0, and reports 100000 MiB. The folder ``6`` is the orphan."""
     system, images = (
         san_storage(datastore_id, tmp_path / str(datastore_id)) for datastore_id in (0, 1)
     )

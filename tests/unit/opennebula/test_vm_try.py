@@ -62,6 +62,7 @@ def try_small_vm(cloud: SmallCloud, **options: Any) -> VmReport:
 
 
 def test_trial_times_every_step_and_removes_its_vm_and_key(cloud: SmallCloud) -> None:
+    """``VmBehaviour`` gives the seconds that the mock takes to place, copy and boot the VM."""
     shm_before = sorted(Path("/dev/shm").iterdir())
     cloud.oned.fate = lambda _: VmBehaviour(placed=1.0, copied=1.5, booted=0.5)
     report = try_small_vm(cloud)
@@ -128,6 +129,10 @@ def test_trial_vm_keeps_the_template_context_and_expires_unless_kept(cloud: Smal
 def test_failed_step_is_reported_with_a_hint_and_the_vm_is_removed(
     cloud: SmallCloud, fate: VmBehaviour, completed_steps: int, message: str, hint: str
 ) -> None:
+    """In ``VmBehaviour``, ``None`` makes a step hang, and ``fails`` makes it fail.
+
+    The VM that powers itself off gets no SSH server, so that the trial cannot succeed first.
+    """
     cloud.oned.fate = lambda _: fate
     if fate.off is not None:
         cloud.ssh.entered = cloud.oned.entered = lambda _: None
@@ -237,6 +242,11 @@ def security_group_names(cloud: SmallCloud) -> list[str]:
 
 
 def test_allow_all_security_group_is_replaced_for_the_trial(cloud: SmallCloud) -> None:
+    """The trial's own group closes port 65000, to prove that security groups filter.
+
+    It opens only SSH and the control port 65001, for the one client address, and is removed
+    afterwards.
+    """
     rules_per_vm = enable_security_groups(cloud)
     with dropping_ports(65000):
         report = try_small_vm(cloud)
@@ -250,6 +260,10 @@ def test_allow_all_security_group_is_replaced_for_the_trial(cloud: SmallCloud) -
 
 
 def test_trial_keeps_the_site_security_groups_and_adds_one_for_ssh(cloud: SmallCloud) -> None:
+    """The site's group opens the ports from 64991, so the trial probes the closed 64990.
+
+    Its own group opens SSH and the next port, as a control.
+    """
     rules_per_vm = enable_security_groups(cloud, 'PROTOCOL="tcp",RANGE="80,64991:65535"')
     with dropping_ports(64990):
         assert try_small_vm(cloud).closed_port == 64990
@@ -261,6 +275,7 @@ def test_trial_keeps_the_site_security_groups_and_adds_one_for_ssh(cloud: SmallC
 
 
 def test_refused_instead_of_dropped_port_means_security_groups_fail(cloud: SmallCloud) -> None:
+    """A refused connection to the closed port 65000 shows that the packet reached the VM."""
     enable_security_groups(cloud)
     report = try_small_vm(cloud)
     assert (report.good, report.closed_port) == (False, 0)
@@ -278,6 +293,7 @@ def test_filter_check_is_inconclusive_if_the_guest_firewall_drops_ports(cloud: S
 
 
 def test_kept_vm_gets_no_temporary_security_group(cloud: SmallCloud) -> None:
+    """The VM stays in the default group 0, which allows everything, so no port is probed."""
     enable_security_groups(cloud)
     report = try_small_vm(cloud, keep=True)
     assert report.good
@@ -330,6 +346,10 @@ def test_vm_is_removed_if_the_trial_is_interrupted_or_killed(
 def test_next_trial_removes_vm_and_group_of_a_killed_front_end_program(
     cloud: SmallCloud, tmp_path: Path
 ) -> None:
+    """The VM's ``B2CT_TEST_MACHINE`` has the PID of the program that would clean up.
+
+    The next trial uses a network without security groups, but must still remove the old group.
+    """
     enable_security_groups(cloud)
     process = _start_trial_until_boot(cloud, tmp_path)
     [leftover_vm] = cloud.vms
@@ -350,7 +370,11 @@ def test_next_trial_removes_vm_and_group_of_a_killed_front_end_program(
 def test_hypervisor_logs_in_to_a_vm_over_a_bridge_without_an_ip_address(
     sshd: Path, tmp_path: Path
 ) -> None:
-    """A network namespace plays the VM. Afterwards no b2ct interface is left on the bridge."""
+    """A network namespace plays the VM. Afterwards no b2ct interface is left on the bridge.
+
+    The program uses the address ``own`` meanwhile. Its events ``answers`` and ``in`` mean that SSH
+    answers, and that the login has worked.
+    """
     key = new_key("test")
     (tmp_path / "keys").write_text(key.public)
     (tmp_path / "wanted").write_text(

@@ -88,7 +88,11 @@ def test_dirac_repeatedly_fills_its_quota_as_finished_workers_are_removed(
 def test_own_network_gives_leases_only_to_the_workers_user(
     site_folder: Path, tmp_path: Path, make_oned: Callable[..., Oned]
 ) -> None:
-    """This holds even for a user who is not in site.yml and is created after the deployment."""
+    """This holds even for eve, who is not in site.yml and is created after the deployment.
+
+    The workers' network ``private`` has a default quota of 0 leases. eve can still use ``public``,
+    and belle her own template.
+    """
     file = site_folder / "site.yml"
     file.write_text(file.read_text().replace("number: 3", "number: 3\n    own_network: true"))
     with make_oned(hooks=tmp_path) as oned:
@@ -96,7 +100,7 @@ def test_own_network_gives_leases_only_to_the_workers_user(
         run_objects_role(cloud, tmp_path, "--limit", "control1", site=site_folder)
         admin = Client(oned)
         admin("one.user.allocate", "eve", "her-password", "", [])
-        # the group of network public
+        # Security group 100 is that of the network public.
         admin("one.secgroup.chmod", 100, *[1, 1, 0, 0, 0, 0, 1, 0, 0])
         nic_template = 'NIC=[NETWORK="{}",NETWORK_UNAME="oneadmin"]'
         results = {}
@@ -205,6 +209,7 @@ def test_probe_of_a_correct_setup_reads_three_pools_and_finds_no_problem(
 def test_probe_finds_a_template_that_dirac_cannot_read(
     oned_and_access: tuple[Oned, CloudAccess],
 ) -> None:
+    """DIRAC cannot parse a fractional CPU, in any template that its user can see."""
     admin = Client(oned_and_access[0])
     template_id = admin("one.template.allocate", 'NAME="tiny"\nCPU="0.5"\nMEMORY="512"')
     assert probe_problems(oned_and_access) == (), "the user does not see it"
@@ -248,6 +253,10 @@ def test_probe_explains_tls_login_and_connection_failures(
 
 
 def test_handover_has_no_password_unless_asked() -> None:
+    """The handover is the text that tells an organisation how to start its workers here.
+
+    The test also checks the facts in it: the endpoint, the size, the limits and DIRAC's settings.
+    """
     site = load_site(EXAMPLE)
     access = CloudAccess(
         "cloud.example.org", 443, "-----BEGIN CERTIFICATE-----\nQUJD\n", {"belle": BELLE_PASSWORD}

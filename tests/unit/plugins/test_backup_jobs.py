@@ -23,6 +23,10 @@ NIGHT_JOB = "backup_jobs: {night: {datastore: safe, machines: [1, 0], keep: 7%s}
 
 
 def test_backup_job_follows_site_yml_and_verify_warns_of_its_failures(cloud, tmp_path):
+    """Deploy a weekend job, let it fail for both VMs, and then change its schedule.
+
+    In ``DAYS``, 0 is Sunday. At the end VM 0 is DONE (state 6), which only causes a warning.
+    """
     stage = OnedStage(cloud.oned, "other")
     first_vm = stage.add_vm("other")
     _ = stage.add_vm("other")
@@ -50,6 +54,10 @@ def test_backup_job_follows_site_yml_and_verify_warns_of_its_failures(cloud, tmp
 
 
 def test_manually_added_schedules_are_kept(cloud):
+    """The module changes only its own schedule, which ends up on Tuesday (2).
+
+    The two manual ones run once (no ``DAYS``) and on Saturday (6).
+    """
     client = Client(cloud.oned.endpoint, str(cloud.auth_file))
     job_id = cloud.run_ok("backup_job", name="night")["id"]
     client.call("one.backupjob.schedadd", job_id, "SCHED_ACTION=[TIME=2000000000]")
@@ -66,6 +74,8 @@ def test_manually_added_schedules_are_kept(cloud):
 
 
 def test_job_in_the_hour_skipped_by_daylight_saving_is_idempotent(cloud, monkeypatch, request):
+    """In Central Europe, 02:30 does not exist on the next day, 29 March 2037."""
+
     class DayBeforeDst(datetime):
         @classmethod
         def now(cls):

@@ -118,6 +118,7 @@ def test_order_of_group_members_counts_as_a_change() -> None:
 
 
 def test_merge_removes_extra_parameters_but_keeps_extra_meta_attributes() -> None:
+    """An admin has added a parameter to the device, and stopped it with ``target-role``."""
     merged_cib = merged(CIB, DESIRED)
     root = ET.fromstring(merged_cib)
     device = root.find("resources/primitive[@id='fence-node1-1']")
@@ -154,7 +155,7 @@ def test_agent_name_without_its_class_is_refused() -> None:
         merged(CIB, {"resources": [{"name": "x", "agent": "Filesystem"}]})
 
 
-def test_names_marks_only_cloned_resources_as_running_on_every_node() -> None:
+def test_primitive_names_marks_only_clones_as_running_on_every_node() -> None:
     assert primitive_names(DESIRED) == {"fence-node1-1": False, "dlm": True, "lvmlockd": True}
 
 
@@ -179,6 +180,10 @@ CRM_MON_XML = """\
 
 
 def test_cluster_state_reports_offline_nodes_missing_resources_and_failures() -> None:
+    """In the sample, node3 is offline, and dlm is starting on node2 after a failed start.
+
+    ``missing`` takes a map from each resource to whether it must run on every node.
+    """
     state = parse_crm_mon(CRM_MON_XML)
     assert state.online == ("node1", "node2")
     assert state.running == {"fence-node1-1": ("node2",), "dlm": ("node1",)}
@@ -232,6 +237,10 @@ class FakeCluster(PacemakerCluster):
 
 
 def test_failed_start_is_retried_with_a_resource_cleanup() -> None:
+    """In the sample, dlm has failed to start on node2, and the fence device runs.
+
+    The map says for each resource whether it must run on every node.
+    """
     cluster = FakeCluster()
     assert retry_failed_starts(cluster.module, cluster, {"dlm": True}) == ["dlm on node2"]
     assert cluster.commands == ["crm_resource --cleanup --resource dlm --node node2"]
@@ -246,7 +255,10 @@ def test_failed_start_is_retried_with_a_resource_cleanup() -> None:
 def test_cib_replace_is_retried_after_a_timeout_but_not_a_schema_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A cluster that has just started answers queries, but has no coordinator for writes yet."""
+    """A cluster that has just started answers queries, but has no coordinator for writes yet.
+
+    The responses are (exit code, stdout, stderr) of the failed write, a new query, and the retry.
+    """
     responses = [(124, "", "Call cib_replace failed: Timer expired"), (0, CIB, ""), (0, "", "")]
     stdin_texts = []
     cluster = FakeCluster()

@@ -196,12 +196,18 @@ def test_host_stays_in_its_cluster_if_the_task_names_none(cloud: ModuleCloud) ->
 
 
 def test_host_that_cannot_be_monitored_fails_when_added_and_warns_later(cloud: ModuleCloud) -> None:
+    """The mock puts a host whose name starts with ``broken`` into ERROR."""
     message = cloud.run_failing("host", name="broken1", wait_timeout=0)
     assert "Error monitoring Host broken1" in message
     assert "host 'broken1' has failed" in cloud.run_ok("host", name="broken1")["warnings"][0]
 
 
 def test_many_hosts_are_added_before_any_is_waited_for(cloud: ModuleCloud) -> None:
+    """One task adds 21 hosts and moves the existing ``old``, which makes 22 changes.
+
+    Hosts in ``not_ready`` are changed if they exist, but are not added, so ``later`` is only
+    reported. The mock puts ``broken1`` into ERROR.
+    """
     cloud.run_ok("cluster", **CLUSTER)
     cloud.run_ok("host", name="old")
     names = ["broken1", "old", "later", *(f"node{index}" for index in range(20))]
@@ -228,6 +234,7 @@ def test_many_hosts_are_added_before_any_is_waited_for(cloud: ModuleCloud) -> No
 
 
 def test_hosts_that_are_never_monitored_share_one_timeout(cloud: ModuleCloud, monkeypatch) -> None:
+    """On a fake clock, five hosts must take one timeout of 30 s, and not five."""
     now = [0.0]
     clock = SimpleNamespace(
         monotonic=lambda: now[0], sleep=lambda seconds: now.append(now.pop() + seconds)
@@ -244,6 +251,7 @@ def test_hosts_that_are_never_monitored_share_one_timeout(cloud: ModuleCloud, mo
 
 @pytest.mark.parametrize("cluster", ["default", "missing"])
 def test_secrets_of_several_hosts_are_hidden(cloud: ModuleCloud, cluster: str) -> None:
+    """The secret of host b stays out of the result, even if the task fails for host a."""
     secret = {"attributes": {"BMC": "open-sesame"}, "secret_attributes": ["bmc"]}
     result = cloud.run("host", hosts=[{"name": "a", "cluster": cluster}, {"name": "b", **secret}])
     assert result.get("failed", False) == (cluster == "missing")
@@ -251,6 +259,7 @@ def test_secrets_of_several_hosts_are_hidden(cloud: ModuleCloud, cluster: str) -
 
 
 def test_failed_image_is_reported_with_oneds_error_message(cloud: ModuleCloud) -> None:
+    """The mock fails an image named ``broken``. A rerun advises to remove it."""
     task = {"name": "broken", "datastore": "default", "size": 5, "type": "datablock"}
     assert "Error copying image" in cloud.run_failing("image", **task)
     assert "state: absent" in cloud.run_failing("image", **task)
@@ -285,6 +294,10 @@ def test_changing_safe_dirs_keeps_the_upload_folder(cloud: ModuleCloud) -> None:
 def test_network_ranges_are_added_or_purged_and_security_groups_are_kept(
     cloud: ModuleCloud,
 ) -> None:
+    """A range that the task omits is removed only with ``purge_address_ranges``.
+
+    Security group 100 is ``ssh``, and stays although later tasks do not name it.
+    """
     cloud.run_ok("security_group", name="ssh")
     first_range = {"type": "IP4", "ip": "10.0.0.5", "size": 10}
     task = {"name": "public", "vn_mad": "bridge", "security_groups": ["ssh"]}
@@ -335,6 +348,7 @@ _PART = st.one_of(_TEXT, _VECTOR)
 def test_composed_template_parses_in_oned_to_the_same_attributes(
     template: dict[str, object],
 ) -> None:
+    """Only a backslash may make a template unwritable. XML output starts with ``<``."""
     attributes = template_text.normalised(template)
     try:
         composed = template_text.compose(attributes)
@@ -382,7 +396,8 @@ def test_keys_and_values_that_a_template_cannot_hold_are_refused(
         template_text.normalised(template)
 
 
-def test_lacking_compares_only_the_desired_keys() -> None:
+def test_differing_attributes_compares_only_the_desired_keys() -> None:
+    """The result has the values to send. The third argument names lists without an order."""
     present = {"A": "1", "B": "2", "V": {"X": "1", "Y": "2"}, "L": [{"N": "1"}, {"N": "2"}]}
     assert differing_attributes({"A": "1", "V": {"X": "1"}}, present) == {}
     assert differing_attributes({"V": {"X": "3"}}, present) == {"V": {"X": "3", "Y": "2"}}

@@ -31,6 +31,11 @@ CASES = {
 def test_handler_is_notified_for_a_changed_setting_or_mode_not_a_comment(
     tmp_path: Path, check_mode: bool
 ) -> None:
+    """One playbook writes a file for each case, each with its own handler.
+
+    A case is (text on the node, mode, whether to restart). A file that differs only in comments
+    keeps its text.
+    """
     (tmp_path / "new.j2").write_text(NEW_CONTENT.replace("3306", "{{ 3300 + 6 }}"))
     for name, (text, mode, _) in CASES.items():
         if text is not None:
@@ -74,6 +79,7 @@ def test_handler_is_notified_for_a_changed_setting_or_mode_not_a_comment(
 def test_shebang_continuation_or_inline_hash_change_is_a_setting_change(
     before: str, after: str
 ) -> None:
+    """``settings`` strips comments and blank lines, but these only look like such changes."""
     assert settings(before) != settings(after)
 
 
@@ -83,6 +89,8 @@ def test_description_line_counts_as_a_comment_only_in_a_systemd_unit() -> None:
 
 
 def test_no_role_notifies_a_restart_from_the_builtin_template_module() -> None:
+    """With that module, a changed comment would restart the service."""
+
     def all_tasks(items):
         for task in items or ():
             yield task

@@ -59,6 +59,7 @@ def test_one_datastore_in_use_keeps_the_old_driver_on_both(cloud, add_content, u
 
 
 def test_explicit_driver_on_the_used_datastore_lets_the_other_follow(cloud):
+    """The admin sets qcow2 on the used datastore, so the derived qcow2 applies to both."""
     add_image(cloud)
     cloud.run_ok("datastore", name="default", tm_mad="qcow2")
     apply_derived_driver(cloud, "system")
@@ -66,6 +67,7 @@ def test_explicit_driver_on_the_used_datastore_lets_the_other_follow(cloud):
 
 
 def test_warning_suggests_the_old_driver_if_the_new_one_would_be_refused(cloud):
+    """An LVM driver would strand the file image. Setting ``local`` ends the warning."""
     add_image(cloud)
     options = {"tm_mad": "fs_lvm_ssh", "update_tm_mad": "while_unused"}
     (warning,) = cloud.run_ok("datastore", name="default", **options)["warnings"]

@@ -41,7 +41,10 @@ def set_quota_by_hand(site: RecordedSite, entry: str) -> None:
 
 @pytest.mark.slow
 def test_manually_set_cluster_quota_survives_deploy_and_prune(site: RecordedSite) -> None:
-    """Cluster 100 is ``gpu``; a limit of -1 means the default quota."""
+    """Cluster 100 is ``gpu``, "" is the quota for all clusters, and -1 means the default.
+
+    ``leftovers`` lists what site.yml no longer has, and ``remove`` prunes it.
+    """
     site.write("clusters: {gpu: {}}", BELLE_GROUP).deploy()
     set_quota_by_hand(site, "CLUSTER_IDS=100, VMS=2, MEMORY=4096")
     assert site.deploy() == []
@@ -59,7 +62,10 @@ def test_manually_set_cluster_quota_survives_deploy_and_prune(site: RecordedSite
 
 @pytest.mark.slow
 def test_cluster_quota_from_site_yml_is_set_verified_and_pruned(site: RecordedSite) -> None:
-    """Cluster 100 is ``gpu``; a limit of -2 means unlimited."""
+    """Cluster 100 is ``gpu``, "" is the quota for all clusters, and -2 means unlimited.
+
+    Pruning removes only the limits that site.yml had, so the manual MEMORY limit stays.
+    """
     cluster_quotas = (
         "groups: {belle: {quota: {clusters: {gpu: {VMS: 2, CPU: default}, default: {VMS: 0}}}}}"
     )
@@ -97,6 +103,7 @@ def test_cluster_quota_is_refused_on_opennebula_6_10(
 def test_quota_task_fails_if_oned_silently_drops_a_limit(
     cloud: ModuleCloud, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """oned stores a limit such as VCPU only if ``QUOTA_VM_ATTRIBUTE`` in oned.conf names it."""
     message = cloud.run_failing("quota", group="users", vm={"VCPU": 80, "RAM": 1000, "VMS": 3})
     assert "did not store it: limit RAM to 1000, VCPU to 80 for group 'users'" in message
     monkeypatch.setattr(people, "EXTRA_ONED_CONF", [["QUOTA_VM_ATTRIBUTE", "VCPU"]])
@@ -200,11 +207,16 @@ def test_format_option_is_ignored_for_an_image_imported_from_a_file(
 
 
 def test_acl_rule_created_outside_site_yml_is_not_replaced(site: RecordedSite) -> None:
+    """b2ct may replace its own rule, and add one beside that of the default VDC.
+
+    It refuses to replace the hand-made IMAGE rule, unless site.yml asks for the same rights.
+    """
     acl_template = "acls: [{users: '@belle', resources: [%s], rights: [%s]}]"
     site.write(BELLE_GROUP, acl_template % ("IMAGE", "USE")).deploy()
     # replaces b2ct's rule
     site.write(BELLE_GROUP, acl_template % ("IMAGE", "USE, MANAGE")).deploy()
-    site.write(BELLE_GROUP, acl_template % ("HOST", "USE")).deploy()  # same as the default VDC's
+    # like a rule of the default VDC
+    site.write(BELLE_GROUP, acl_template % ("HOST", "USE")).deploy()
     site.cloud.run_ok("acl", users="@belle", resources=["IMAGE"], rights=["ADMIN"])
     rules = site.acl_rules()
     rule_id = max(site.pools().all_of("rule"))

@@ -51,6 +51,7 @@ def make_entries(kind: str, count: int) -> list[dict[str, Any]]:
 def test_list_entry_behaves_like_the_arguments_for_a_single_object(
     cloud: ModuleCloud, case: ObjectCase
 ) -> None:
+    """Compare both forms of the task while it creates, updates and removes an object."""
     for kind, task in case.prerequisites:
         cloud.run_ok(kind, **task)
     for task in (case.first, case.first | case.update_options, case.removal_task):
@@ -66,6 +67,7 @@ def test_list_entry_behaves_like_the_arguments_for_a_single_object(
 
 
 def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: ModuleCloud) -> None:
+    """Each pool is read once per task. ACL rules with numeric user IDs need a single call."""
     count = 10
     creation = [(kind, "present") for kind in KINDS]
     removal = [(kind, "absent") for kind in reversed(KINDS)]
@@ -87,6 +89,7 @@ def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: ModuleCloud
 
 @pytest.mark.parametrize("count", [1, 20])
 def test_unchanged_users_and_quotas_add_no_oned_calls(cloud: ModuleCloud, count: int) -> None:
+    """Adding one entry costs the same number of calls after 1 or 20 unchanged ones."""
     cloud.run_ok("group", entries=make_entries("group", count + 1))
     for kind in ("user", "quota"):
         cloud.run_ok(kind, entries=make_entries(kind, count))
@@ -96,6 +99,7 @@ def test_unchanged_users_and_quotas_add_no_oned_calls(cloud: ModuleCloud, count:
 
 
 def test_last_of_two_entries_for_a_quota_wins_despite_the_cached_pool(cloud: ModuleCloud) -> None:
+    """The second entry equals the cached limit of 3, but must undo the first entry's 4."""
     cloud.run_ok("quota", group="users", vm={"VMS": 3})
     cloud.run_ok("quota", entries=[{"group": "users", "vm": {"VMS": limit}} for limit in (4, 3)])
     assert cloud.find_object("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
@@ -111,6 +115,7 @@ def masked_for_callbacks(result: dict[str, Any]) -> str:
 
 
 def test_all_bad_entries_are_reported_and_good_ones_are_still_applied(cloud: ModuleCloud) -> None:
+    """Only ada is valid. No ``hidden-`` secret may show, even one that oned's error quotes."""
     users = [
         {"name": "refused", "password": "hidden-1"},
         {"name": "typed", "password": "hidden-2", "enabled": "perhaps"},
@@ -159,6 +164,7 @@ def test_a_single_object_still_needs_its_required_options(cloud: ModuleCloud) ->
 
 
 def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: ModuleCloud) -> None:
+    """After a lost call, the module asks for oned's version to see whether it still answers."""
     cloud.oned.faults.append(Fault("one.group.allocate", "drop-before"))
     assert cloud.run("group", entries=make_entries("group", 2))["changes"] == ["create group 'n1'"]
     for method in ("one.group.allocate", "one.system.version"):
@@ -247,6 +253,7 @@ def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
 def test_role_reports_a_bad_user_and_still_sets_the_others_quotas(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
+    """n0 has no password, so the role fails before its final task, but after the quotas."""
     code, log, _ = run_role(cloud, tmp_path, 2, without_password="n0")
     assert code == 2
     assert "user 'n0' is new and has no password" in log
@@ -286,6 +293,7 @@ def test_debug_mode_logs_each_oned_call_of_the_modules_once(
 def test_two_acl_rules_for_the_same_users_and_resources_are_refused(
     cloud: ModuleCloud, check: bool
 ) -> None:
+    """``@1`` is the group ``users`` by ID. Two such rules pass only if their rights agree."""
     first = {"users": "@users", "resources": ["HOST"], "rights": ["USE"]}
     cloud.run_ok("acl", entries=[first, first | {"users": "@1"}])
     cloud.oned.calls.clear()
@@ -296,6 +304,7 @@ def test_two_acl_rules_for_the_same_users_and_resources_are_refused(
 
 
 def test_check_mode_does_not_mistake_a_missing_cluster_for_cluster_0(cloud: ModuleCloud) -> None:
+    """The clusters a and b do not exist yet, so their rules differ from that for ``default``."""
     rule = {"users": "@users", "resources": ["HOST"], "which": "%default", "rights": ["USE"]}
     cloud.run_ok("acl", **rule)
     new = [rule | {"which": "%a", "rights": ["MANAGE"]}, rule | {"which": "%b"}]

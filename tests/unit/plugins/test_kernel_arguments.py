@@ -46,6 +46,10 @@ class FakeBootNode(NodeSystem):
         self.reboot()
 
     def command(self, program: str, *options: str) -> str:
+        """Play update-grub or grubby. While ``broken`` is set, every change fails.
+
+        As in ``update_args`` of grubby-bls, an added argument replaces all others of its name.
+        """
         values_by_option = dict(option.split("=", 1) for option in options)
         if "--info" in values_by_option:
             return f'index=0\nargs="{" ".join(self.bls_arguments)}"\nroot="/dev/x"\n'
@@ -100,6 +104,10 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> FakeBootNode:
 
 
 def test_adding_or_removing_arguments_needs_a_reboot_until_it_is_done(node: FakeBootNode) -> None:
+    """``deploy`` returns (changed, why a reboot is due). ``verify`` returns its failure.
+
+    ``line`` is the kernel command line of the next boot.
+    """
     desired = ["console=tty0", "console=ttyS1", "crashkernel=1G", *HUGEPAGE_ARGUMENTS]
     assert node.deploy([]) == (False, "") and not node.verify([])
     assert node.deploy(desired, check=True)[0] and node.line == DISTRO_ARGUMENTS.split()
@@ -122,6 +130,7 @@ def test_adding_or_removing_arguments_needs_a_reboot_until_it_is_done(node: Fake
 
 
 def test_change_reverted_before_the_reboot_needs_no_reboot(node: FakeBootNode) -> None:
+    """``deploy`` returns whether it changed anything, and why a reboot is due."""
     node.deploy(["a=1"])
     node.reboot()
     node.deploy(["a=2"])
@@ -144,6 +153,7 @@ def test_retry_after_an_interrupted_run_leaves_no_stale_argument(
 
 
 def test_an_override_by_another_file_is_an_error(tmp_path: Path) -> None:
+    """GRUB reads zzz.cfg after b2ct's drop-in file, so it would discard the arguments."""
     node = FakeBootNode(tmp_path, debian=True)
     node.write("etc/default/grub.d/zzz.cfg", "GRUB_CMDLINE_LINUX=quiet\n")
     with pytest.raises(BootLoaderError, match="overrides them"):
@@ -159,6 +169,10 @@ def test_argument_that_would_inject_a_command_into_grub_config_is_refused(
 
 
 def test_the_role_takes_over_what_the_installer_has_set(node: FakeBootNode) -> None:
+    """On a node as the installer leaves it, the role changes nothing and needs no reboot.
+
+    The three settings are for the hardware profile, node1 (ttyS1) and the whole site (ttyS0).
+    """
     console_site = kernel_site(
         "kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0"
     )

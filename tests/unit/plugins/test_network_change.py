@@ -58,6 +58,7 @@ def test_changed_comments_activate_nothing(family: Family) -> None:
 
 @for_both_families
 def test_changed_address_reactivates_only_its_own_device(family: Family) -> None:
+    """The keyword argument replaces the address in the files. No device may be deleted."""
     before = network_file_texts("vlan-on-lacp-bond", family)
     after = network_file_texts("vlan-on-lacp-bond", family, **{"10.20.0.21": "10.20.0.99"})
     plan = change(family, before, after)
@@ -83,6 +84,7 @@ def test_changed_bond_mode_recreates_the_bond_and_its_vlans(family: Family) -> N
 
 @for_both_families
 def test_adding_or_removing_a_vlan_leaves_the_other_vlan_alone(family: Family) -> None:
+    """``before`` lacks VLAN 30. ``delete`` lists the devices to remove or to create anew."""
     after = network_file_texts("vlan-on-lacp-bond", family)
     before = network_file_texts("vlan-on-lacp-bond", family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
     plan = change(family, before, after)
@@ -105,6 +107,7 @@ def test_bridge_is_never_deleted_and_recreated(family: Family) -> None:
 
 @for_both_families
 def test_nic_that_is_no_longer_configured_is_released(family: Family) -> None:
+    """The third argument leaves out the files of eno2."""
     before = network_file_texts("two-default-routes", family)
     after = network_file_texts("two-default-routes", family, "eno2")
     assert change(family, before, after).released == ("eno2",)
@@ -115,7 +118,7 @@ def test_networkmanager_connections_are_activated_by_uuid() -> None:
     assert all(len(uuid) == 36 for _name, uuid in plan.links)
 
 
-def test_meaning_strips_blank_lines_and_whole_line_comments() -> None:
+def test_strip_comments_removes_blank_lines_and_whole_line_comments() -> None:
     assert strip_comments("# a\n\n [x]\n;b\ny=1 # kept\n") == "[x]\ny=1 # kept\n"
 
 
@@ -138,6 +141,7 @@ def test_meaning_strips_blank_lines_and_whole_line_comments() -> None:
 def test_earlier_networkd_file_that_matches_our_nic_is_reported(
     path: str, text: str, shadows: bool
 ) -> None:
+    """networkd uses only the first matching file by name, which would hide b2ct's for ens3."""
     b2ct_files = network_file_texts("bridge-on-card", Family.DEBIAN)
     conflicts = list(shadowing_files(b2ct_files, {path: text}, NIC_BY_MAC))
     assert ((path, "ens3") in conflicts) is shadows
@@ -164,6 +168,7 @@ iface eno7 inet dhcp
 
 
 def test_only_ifupdown_stanzas_that_involve_our_nics_are_commented_out() -> None:
+    """b2ct takes over eno1, and with it the bridge and the VLAN on it, but not eno7."""
     takeover = comment_out_devices(INTERFACES, {"eno1", "eno2"})
     assert takeover.devices == ("br0", "eno1", "eno1.30")
     active_lines = [

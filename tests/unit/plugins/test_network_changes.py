@@ -130,7 +130,11 @@ def test_driver_change_clears_the_device_settings_of_the_old_driver(cloud: Modul
 
 
 def test_a_reused_vlan_id_needs_another_bridge(cloud: ModuleCloud) -> None:
-    """Network a keeps its bridge onebr.74 after it moves to VLAN 75."""
+    """Network a keeps its bridge onebr.74 after it moves to VLAN 75.
+
+    A new network with either VLAN ID would clash with it, unless it has its own bridge or is in
+    another cluster.
+    """
     create_network_with_vm(cloud, vlan_network(74))
     assert site_wide_refusals(cloud, vlan_network(74, "b"), vlan_network(75))
     assert_accepted(cloud, vlan_network(75))
@@ -143,6 +147,11 @@ def test_a_reused_vlan_id_needs_another_bridge(cloud: ModuleCloud) -> None:
 
 
 def test_networks_on_one_bridge_change_their_vlan_only_together(cloud: ModuleCloud) -> None:
+    """Both networks use the bridge onebr.74, which would join two different VLANs.
+
+    The ``record`` module checks the whole site before a deployment. It gets the attributes with the
+    networks, or as a separate list.
+    """
     for name in "ab":
         assert_accepted(cloud, vlan_network(74, name))
     different_vlans = {"networks": [vlan_network(75), vlan_network(74, "b")]}
@@ -176,11 +185,17 @@ def test_networks_on_one_bridge_change_their_vlan_only_together(cloud: ModuleClo
 def test_changes_that_conflict_with_automatic_vlan_ids_are_refused(
     cloud: ModuleCloud, old: Network, new: Network, expected_text: str
 ) -> None:
+    """oned gives the first automatic network the VLAN ID 2.
+
+    ``reserved_ids`` are the IDs that other networks have. The long NIC name leaves no space for the
+    ID in the name of the VLAN device.
+    """
     assert_accepted(cloud, old)
     assert expected_text in assert_refused(cloud, new)
 
 
 def test_new_network_fails_if_its_automatic_vlan_id_is_reserved(cloud: ModuleCloud) -> None:
+    """oned assigns the VLAN ID 2, which ``reserved_ids`` lists as another network's."""
     assert "VLAN_ID 2, which" in cloud.run_failing(
         "network", **module_arguments(vxlan_network(reserved_ids=[2]))
     )
@@ -196,6 +211,7 @@ def test_new_network_fails_if_its_automatic_vlan_id_is_reserved(cloud: ModuleClo
 def test_conflicting_automatic_vlan_id_of_an_existing_network_only_warns(
     cloud: ModuleCloud, network: Network, expected_text: str
 ) -> None:
+    """Both networks already exist in oned, where a has got the automatic VLAN ID 2."""
     for text in (
         f"NAME=a\nVN_MAD=vxlan\nAUTOMATIC_VLAN_ID=YES\nPHYDEV={network['attributes']['PHYDEV']}",
         "NAME=b\nVN_MAD=802.1Q\nVLAN_ID=2\nPHYDEV=bond0",
@@ -212,6 +228,7 @@ def test_conflicting_automatic_vlan_id_of_an_existing_network_only_warns(
 def test_new_network_cannot_reuse_an_automatic_vlan_id_of_another_device(
     cloud: ModuleCloud,
 ) -> None:
+    """oned has given VLAN ID 2 to the network on bond1, and b asks for it on bond0."""
     automatic = vxlan_network("bond1", vn_mad="802.1Q")
     assert_accepted(cloud, automatic)
     (message,) = site_wide_refusals(cloud, automatic | {"reserved_ids": [2]}, vlan_network(2, "b"))

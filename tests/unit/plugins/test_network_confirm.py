@@ -21,6 +21,10 @@ from tests.lab.runs import ROOT
 def test_timeout_grows_after_a_slow_sudo_but_not_a_failed_connection(
     failure: str, waits_longer: bool
 ) -> None:
+    """The action reconnects to confirm a network change, and its first attempt fails.
+
+    ``timeouts`` records the connection timeout of each attempt.
+    """
     action_class = runpy.run_path(str(ROOT / "plugins/action/network_confirm.py"))["ActionModule"]
     options = {"timeout": 5}
     timeouts: list[int] = []

@@ -78,6 +78,11 @@ def interrupts_link(
 def test_edit_interrupts_the_link_only_if_it_affects_the_path_to_the_peer(
     family, edit, peer, expected
 ):
+    """``edit`` replaces text in the network files. The Corosync link runs over bond0.20.
+
+    The cases change the LACP rate, the MTU, the VLAN ID, a bond port, the address, the prefix, the
+    gateway (twice) and another VLAN.
+    """
     assert (
         interrupts_link(
             family,
@@ -112,6 +117,7 @@ def test_new_route_interrupts_the_link_only_if_it_redirects_the_peer(family, des
 
 @for_both_families
 def test_new_vlan_keeps_the_link_but_new_bond_port_or_first_takeover_cuts_it(family):
+    """The link runs over bond0.20. In the first takeover, b2ct has no files on the node yet."""
     files = network_file_texts(LAYOUT, family)
     without_vlan = network_file_texts(LAYOUT, family, "bond0.30.", **{"VLAN=bond0.30\n": ""})
     assert not interrupts_link(family, without_vlan, files)
@@ -121,6 +127,11 @@ def test_new_vlan_keeps_the_link_but_new_bond_port_or_first_takeover_cuts_it(fam
 
 
 def test_networkd_is_restarted_only_to_create_a_device_with_other_settings():
+    """The arguments are the devices before and after, and the links that exist.
+
+    networkd remembers the tag of a deleted VLAN, so a VLAN whose name lacks its tag also needs a
+    restart.
+    """
     bond = parse_devices(NETWORKD, network_file_texts(LAYOUT, Family.DEBIAN), NIC_BY_MAC)
     slow_bond = parse_devices(
         NETWORKD, network_file_texts(LAYOUT, Family.DEBIAN, fast="slow"), NIC_BY_MAC
@@ -145,7 +156,10 @@ def test_networkd_is_restarted_only_to_create_a_device_with_other_settings():
 def test_stage_module_refuses_to_cut_a_connected_cluster_service(
     process_name, port, service, tmp_path
 ):
-    """``service`` is None if the connection is no cluster traffic, so the change is allowed."""
+    """An MTU change would interrupt eth0, over which a process has a connection to ``port``.
+
+    ``service`` is None if that connection is no cluster traffic, so the change is allowed.
+    """
     nic_file = tmp_path / "eth0.network"
     nic_file.write_text("[Match]\nName=eth0\n[Network]\nAddress=192.0.2.1/24\n")
     content = f"{nic_file.read_text()}[Link]\nMTUBytes=9000\n"
@@ -180,6 +194,7 @@ def test_stage_module_refuses_to_cut_a_connected_cluster_service(
 
 @pytest.mark.parametrize("is_refused", [True, False])
 def test_all_hosts_stop_if_a_cluster_member_refuses_the_change(is_refused, tmp_path):
+    """``member`` always fails. ``other`` stops only if the cause is a cut cluster link."""
     folder = Path(__file__).parents[3] / "roles/network/tasks"
     tasks = yaml.safe_load((folder / "change.yml").read_text())
     (stop_task,) = [

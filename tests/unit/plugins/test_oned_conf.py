@@ -78,6 +78,7 @@ def _unquote_like_oned(quoted: str) -> str:
 
 @pytest.mark.parametrize("value", [r"^[a-z]\.b$", r"DOM\ada", r"a\\b", r"say \"x\" \ y", "\\", '"'])
 def test_quotes_and_backslashes_are_written_so_that_oned_reads_them_back(value: str) -> None:
+    """A dot is appended, because oned.conf cannot hold a value that ends in a backslash."""
     value += "."
     edited = merge_settings(ONED_CONF, {"VM_MAD": {"NAME": "kvm", "ARGUMENTS": value}})
     line = next(line for line in edited.splitlines() if "ARGUMENTS" in line)
@@ -98,6 +99,7 @@ def test_new_attributes_are_appended_to_the_file() -> None:
 
 
 def test_vector_marked_as_whole_loses_its_other_keys() -> None:
+    """The third argument names the vectors to replace as a whole, instead of merging."""
     desired = {"DB": {"BACKEND": "mysql", "SERVER": "localhost", "PASSWD": "p"}}
     edited = merge_settings(ONED_CONF, desired, frozenset({"DB"}))
     assert "TIMEOUT" not in edited
@@ -161,6 +163,7 @@ SETTINGS: dict = {
 
 
 def test_settings_no_longer_requested_revert_to_their_former_values() -> None:
+    """``replace_settings`` records the former values in the file, to undo earlier calls."""
     changed = replace_settings(ONED_CONF, SETTINGS)
     assert merge_settings(changed, SETTINGS) == changed
     assert replace_settings(replace_settings(changed, SETTINGS | {"PORT": 2}), {}) == ONED_CONF
@@ -169,6 +172,7 @@ def test_settings_no_longer_requested_revert_to_their_former_values() -> None:
 
 
 def test_manual_edits_are_not_reverted_when_settings_are_dropped() -> None:
+    """An admin changes a value that b2ct has set and one that it has not, and adds a third."""
     edited = replace_settings(ONED_CONF, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
     edited = edited.replace('"file"', '"syslog"') + 'VM_RESTRICTED_ATTR = "C"\n'
     assert replace_settings(edited, SETTINGS | {"PORT": 7}) == edited
@@ -178,6 +182,7 @@ def test_manual_edits_are_not_reverted_when_settings_are_dropped() -> None:
 
 
 def test_damaged_record_of_former_values_is_an_error() -> None:
+    """``replace_settings`` keeps the former values as JSON in the file, which loses a quote."""
     with pytest.raises(ConfError, match="remove"):
         replace_settings(replace_settings(ONED_CONF, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
 
@@ -191,6 +196,7 @@ def test_passwords_are_also_masked_in_the_record_of_former_values() -> None:
 def test_module_output_does_not_show_a_secret_that_is_being_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """The second run has no secret settings, and so no ``no_log``, but removes the token."""
     file = tmp_path / "oned.conf"
     file.write_text(ONED_CONF)
     for settings in ({"TOKEN": "hunter2"}, {}):

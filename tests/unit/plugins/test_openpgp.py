@@ -95,7 +95,11 @@ def test_only_the_expected_key_is_extracted_from_any_file_layout(
 
 
 def test_foreign_key_that_has_the_expected_key_as_a_subkey_is_refused(tmp_path: Path) -> None:
-    """gpg also matches a fingerprint against subkeys, so it exports both keys."""
+    """gpg also matches a fingerprint against subkeys, so it exports both keys.
+
+    gpg's menu item 13 adds an existing key as a subkey. The frozen clock gives it the same creation
+    time, and so the same fingerprint.
+    """
     maker = KeyMaker()
     try:
         frozen_clock = CREATED_AT + "!"

@@ -38,6 +38,11 @@ def test_fence_device_targets_its_node_and_never_runs_on_that_node() -> None:
 def test_only_a_two_node_cluster_gets_a_fence_delay_or_priority(
     node_count: int, delay: int, delays: list[str | None], priorities: list[int | None]
 ) -> None:
+    """Two nodes must not fence each other at once. The lists have a value per fence device.
+
+    The device for node1 is delayed. Without a delay, the device for node2 gets a priority, which
+    favours node1, where it runs.
+    """
     names = [f"node{index + 1}" for index in range(node_count)]
     resources = fencing(bmc_devices(*names), delay)["resources"]
     assert [resource["parameters"].get("pcmk_delay_base") for resource in resources] == delays
@@ -45,6 +50,7 @@ def test_only_a_two_node_cluster_gets_a_fence_delay_or_priority(
 
 
 def test_fence_devices_are_grouped_into_ordered_levels() -> None:
+    """``device`` takes the node, the level and the agent. A plug becomes a host map."""
     devices = [
         device("node1", 2, "fence_apc", plug="7"),
         device("node1", 1, "fence_ipmilan"),

@@ -25,6 +25,10 @@ RUNS_APT_BY_REQUEST = {
 
 
 def test_the_package_manager_runs_only_for_what_is_missing(tmp_path):
+    """A fake apt always reports a change, so ``changed`` shows whether it was called.
+
+    The play itself compares that with the expected value for each request.
+    """
     (tmp_path / "status").write_text(
         "".join(
             f"Package: {name}\nStatus: {state}\nVersion: 1\nArchitecture: all\n\n"

@@ -145,6 +145,11 @@ def exposed_secret_files(node: RepositoryNode) -> list[Path]:
 
 
 def test_apt_can_update_from_a_repository_that_needs_credentials(node: RepositoryNode) -> None:
+    """apt must work with an armored and with a binary signing key.
+
+    ``remove_outdated`` then removes the source and its credentials, but only if the login has
+    changed.
+    """
     source = {"dest": node.sources, "url": node.url, "gpg_key": f"{node.url}/key.asc"}
     assert "401" in node.run(**source)["msg"]
     assert node.run(**source, login=CREDENTIALS, _ansible_check_mode=True)["changed"]
@@ -180,6 +185,7 @@ def test_credentials_in_the_url_move_to_options_of_a_private_repo_file(
 def test_precheck_fetch_requires_the_repository_index_to_be_downloadable(
     node: RepositoryNode,
 ) -> None:
+    """``InRelease`` may stand in for ``Release``. A 403 is accepted only for a bare folder."""
     index = f"{node.url}/dists/stable/Release"
     assert precheck.repository_error(index, 60, CREDENTIALS) == ""
     assert precheck.repository_error(index, 60) == "it answers with HTTP 401"
@@ -200,6 +206,7 @@ def test_precheck_fetch_requires_the_repository_index_to_be_downloadable(
 
 
 def test_credentials_are_not_sent_to_another_server(node: RepositoryNode) -> None:
+    """A 401 shows that they were withheld: after a redirect, and for a key on another host."""
     with serve() as redirecting_server:
         redirecting_server.put("/index", b"", redirect=f"{node.url}/dists/stable/Release")
         assert precheck.repository_error(

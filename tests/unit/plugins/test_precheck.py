@@ -91,6 +91,12 @@ def listening_port() -> int:
 def test_all_problems_of_all_hosts_are_reported_in_one_run(
     tmp_path: Path, listening_port: int
 ) -> None:
+    """Every host but ``h_good`` is faulty in its own way, and the next play must not run.
+
+    ``h_bad`` misses many requirements, ``h_snake`` has no Python, ``h_late`` has a slow clock,
+    ``h_user`` cannot become root, ``h_old`` is too old for this ansible-core, and ``h_gone`` is
+    unreachable. The play after the precheck would create the file ``flag``.
+    """
     common = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
@@ -178,6 +184,7 @@ def test_all_problems_of_all_hosts_are_reported_in_one_run(
 
 
 def test_play_continues_if_all_hosts_pass_the_precheck(tmp_path: Path) -> None:
+    """The play after the precheck creates the file ``flag``, which is the only change."""
     healthy_host = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
@@ -191,7 +198,11 @@ def test_play_continues_if_all_hosts_pass_the_precheck(tmp_path: Path) -> None:
 
 
 def test_missing_or_short_vault_secrets_stop_the_play_before_any_change(tmp_path: Path) -> None:
-    """Several nodes need the same secrets; each is reported once, without its value."""
+    """Several nodes need the same secrets. Each problem is reported once, without the value.
+
+    The play after the precheck would create the file ``flag``. The second run has valid secrets and
+    passes. The third has an encrypted vault.yml, but no password for it.
+    """
     common = {
         "ansible_connection": "local",
         "ansible_python_interpreter": sys.executable,
@@ -248,6 +259,7 @@ def test_missing_or_short_vault_secrets_stop_the_play_before_any_change(tmp_path
 
 
 def test_ansible_core_that_is_too_new_for_the_os_release_is_reported() -> None:
+    """``ansible_before`` is the first ansible-core version that is too new, or "" for none."""
     requirements = {"family": "el", "major": 8, "ansible_before": "2.17"}
     assert ansible_version_problems("2.16.19", requirements) == []
     assert ansible_version_problems("2.19.0", {**requirements, "ansible_before": ""}) == []
@@ -279,10 +291,16 @@ def problem_messages(facts: dict[str, object], **requirements: object) -> list[s
 
 
 def test_node_that_meets_all_requirements_has_no_problem() -> None:
+    """With no overrides (``{}``), the node has AlmaLinux 9, virtualization and 4000 MiB."""
     assert problem_messages({}, family="el", major=9, virtualization=True, memory_mb=4000) == []
 
 
 def test_every_kind_of_problem_comes_with_a_remedy() -> None:
+    """``bad_facts`` is what the precheck module found on a node that fails nine checks.
+
+    ``silent`` lists unreachable repositories, ``taken`` the programs on each port ("?" if unknown),
+    and ``hidden`` the programs whose sockets cannot be inspected.
+    """
     bad_facts = {
         "release": {},
         "unresolved": {"a": "x"},
@@ -314,7 +332,11 @@ def test_every_kind_of_problem_comes_with_a_remedy() -> None:
 
 
 def test_unreadable_port_owner_is_accepted_if_expected_program_is_hidden() -> None:
-    """``?`` is an unknown owner; ``hidden`` lists programs whose sockets cannot be inspected."""
+    """``taken`` lists the programs on each port, with ``?`` for an unknown one.
+
+    ``hidden`` lists running programs whose sockets cannot be inspected. If squid is among them, the
+    unknown program is taken to be squid.
+    """
     ports = [{"port": 3128, "programs": ["squid"]}]
     facts = {"taken": {"tcp/3128": ["?"]}, "hidden": ["nginx", "squid"]}
     assert problem_messages(facts, ports=ports) == []
@@ -332,7 +354,10 @@ def test_wrong_major_os_release_is_reported() -> None:
 
 
 def test_clock_skew_is_reported_only_if_it_certainly_exceeds_the_limit() -> None:
-    """Each host has a (lowest, highest) possible offset in seconds; the limit is 2 s."""
+    """Each host has a (lowest, highest) possible offset from the controller, in seconds.
+
+    The limit is 2 s, and also applies between two nodes.
+    """
     assert clock_problems({"a": (-0.1, 0.1), "b": (-1.0, 5.0)}, 2) == {}
     assert list(clock_problems({"a": (-0.1, 0.1), "b": (2.5, 2.6)}, 2)) == ["b"]
     assert "2.5 s ahead" in clock_problems({"b": (2.5, 2.6)}, 2)["b"][0]["what"]
@@ -357,6 +382,7 @@ def test_virtualization_support_is_read_from_the_cpuinfo_flags(tmp_path: Path) -
 
 
 def test_parallel_lookup_that_hangs_is_reported_after_the_timeout() -> None:
+    """The lookup blocks until the test ends. The message rounds the 0.2 s timeout to 0 s."""
     import threading
 
     release_lookup = threading.Event()
@@ -370,7 +396,10 @@ def test_parallel_lookup_that_hangs_is_reported_after_the_timeout() -> None:
 
 
 def test_missing_repository_index_stops_the_deployment(tmp_path: Path) -> None:
-    """The vault also lacks the repository's credentials; both problems are reported."""
+    """The web server answers 404, and the vault also lacks the repository's credentials.
+
+    Both problems are reported. The play after the precheck would create the file ``flag``.
+    """
     with serve() as server:
         index = f"{server.url}/7.0/Debian/13/dists/stable/Release"
         host = {
@@ -416,6 +445,7 @@ def test_example_site_derives_the_precheck_requirements_of_its_nodes() -> None:
 
 
 def test_vpn_route_that_would_cut_off_an_ssh_client_is_reported(monkeypatch):
+    """A local listener acts as sshd. Its client connects from inside one of the VPN subnets."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         monkeypatch.setattr(module, "_SSH_PORT", server.getsockname()[1])
         assert module.ssh_clients_in(["127.0.9.0/24"]) == {}

@@ -165,6 +165,7 @@ def apt_update(root: Path, world: ProxyTestbed, extra_config: str = "") -> None:
 def test_apt_uses_proxy_only_for_outside_hosts_and_only_while_configured(
     testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
+    """``apply`` writes apt's settings: first with the proxy, then with only the CA."""
     apply(testbed.settings, tmp_path)
     (ca_file,) = tmp_path.glob("usr/local/share/ca-certificates/*.crt")
     apt_update(tmp_path, testbed, f'Acquire::https::CaInfo "{ca_file}";')
@@ -195,6 +196,11 @@ def build_repo_rpm(folder: Path, version: int, url: str) -> Path:
 def test_dnf_mirror_survives_repo_package_update_and_can_be_removed(
     testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
+    """Point dnf at the site's mirror, update the RPM that owns the .repo file, then undo it.
+
+    ``apply`` writes the proxy and mirror settings below ``root`` and returns what it changed. The
+    server inside the site is the mirror, and the one outside is the distribution's.
+    """
     (tmp_path / "debs").mkdir()
     debs = unpack_with_dependencies(tmp_path / "debs", "dnf")
     root = tmp_path / "root"
@@ -253,7 +259,11 @@ def test_dnf_mirror_survives_repo_package_update_and_can_be_removed(
 
 
 def test_precheck_uses_the_nodes_future_proxy_and_ca_settings(testbed: ProxyTestbed) -> None:
-    """The inside server redirects to the outside one; only that hop uses the proxy."""
+    """The precheck runs before the node has these settings, so it gets them as an argument.
+
+    The server inside the site redirects to the one outside, and only that hop uses the proxy.
+    Without the CA in the settings, the certificate is rejected.
+    """
     url = f"{testbed.inside.url}/to/{testbed.outside.url[8:]}/file"
     assert precheck.repository_error(url, 60, "", testbed.settings) == ""
     assert (testbed.inside.pop_routes(), testbed.outside.pop_routes()) == ({"direct"}, {"proxy"})
@@ -286,7 +296,10 @@ def test_command_downloads_with_proxy_and_ca_from_site_file(
 def test_image_build_uses_proxy_but_leaves_no_proxy_settings_in_image(
     testbed: ProxyTestbed, tmp_path: Path
 ) -> None:
-    """Run mmdebstrap's hooks by hand, in order, on an empty root directory."""
+    """Run mmdebstrap's hooks by hand, in order, on an empty root directory.
+
+    The one file that remains, sources.list, was written by the test's ``apt_update``.
+    """
     load_with_ca(tmp_path, site_text_with(f"proxy: {testbed.proxy}\n  trust: [ca.pem]"))
     suites = ((testbed.inside.url, "a"), (testbed.outside.url, "b"))
     with downloads_for(lambda: load_site(tmp_path)):
@@ -308,6 +321,10 @@ def test_image_build_uses_proxy_but_leaves_no_proxy_settings_in_image(
 
 
 def test_check_mode_and_verify_report_missing_proxy_file_and_package(tmp_path: Path) -> None:
+    """The test host has neither apt's proxy file nor the package ``b2ct-missing``.
+
+    The base role in check mode reports the file, and the `b2ct verify` checks report both.
+    """
     variables = {"base_proxy": "http://127.0.0.1:9", "base_packages": ["dash", "b2ct-missing"]}
     tasks = [
         {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "access"}},
@@ -343,7 +360,12 @@ def test_curl_in_oned_environment_uses_proxy_only_for_outside_hosts(
 def test_squid_uses_parent_proxy_only_for_outside_hosts(
     tinyproxy_root: Path, tmp_path: Path
 ) -> None:
-    """Squid runs in a network namespace, because it refuses servers on loopback."""
+    """Squid runs in a network namespace, because it refuses servers on loopback.
+
+    The parent proxy connects from 192.0.2.9, so the web server's log shows which requests used it.
+    10.20.0.5 is in a network of the site and b.a.test is listed as ``direct``, so only 192.0.2.80
+    is outside.
+    """
     (tmp_path / "debs").mkdir()
     debs = unpack_with_dependencies(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
     site = load_with_ca(

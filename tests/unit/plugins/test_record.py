@@ -51,6 +51,12 @@ def site(cloud: ModuleCloud, tmp_path: Path) -> RecordedSite:
 def test_removed_user_loses_all_access_and_can_be_added_again(
     site: RecordedSite, by_earlier_release: bool
 ) -> None:
+    """Remove ada from site.yml, deploy, then list her again.
+
+    ``site.failures()`` is what `b2ct verify` reports, and leftovers are objects that site.yml no
+    longer lists. With ``by_earlier_release``, ada was created by a b2ct that kept no record of its
+    objects. Group 1 is OpenNebula's default group ``users``.
+    """
     site.write(*ADA_AND_BOB).deploy(recorded=not by_earlier_release)
     site.deploy()
     rule = f"#{site.object_id('user', 'ada')} HOST/* ADMIN #0"
@@ -86,6 +92,10 @@ def test_manually_disabled_user_stays_disabled_when_added_again(site: RecordedSi
 
 
 def test_objects_not_created_by_b2ct_are_never_revoked_or_leftovers(site: RecordedSite) -> None:
+    """Built-in and hand-made objects are listed in site.yml for a while, then dropped.
+
+    The next deployment may only update b2ct's record of the objects that it created.
+    """
     base_settings = (
         "{users: {oneadmin: {}, serveradmin: {groups: [oneadmin]}}, groups: {users: {}}}",
         "{datastores: {default: {}}, clusters: {default: {}}, groups: {lab: {}}}",
@@ -105,8 +115,12 @@ def test_objects_not_created_by_b2ct_are_never_revoked_or_leftovers(site: Record
     assert (site.acl_rules(), site.leftovers()) == (rules_before, {})
 
 
-def test_record_cannot_be_forged_by_user_and_is_refused_if_unreadable(site: RecordedSite) -> None:
-    """The record is the OpenNebula document that lists the objects that b2ct created."""
+def test_deploy_trusts_only_oneadmins_readable_record(site: RecordedSite) -> None:
+    """The record is the OpenNebula document that lists the objects that b2ct created.
+
+    A user's document with the same name is ignored, and the user cannot change the real one. A
+    damaged or newer record stops the deployment. ``e30=`` is ``{}`` in base64.
+    """
     site.cloud.run_ok("user", name="eve", password=password_of("eve"))
     eve_client = site.login("eve")
     eve_client.call("one.document.allocate", 'NAME="b2ct"\nRECORD="e30="', RECORD_TYPE)
@@ -123,7 +137,11 @@ def test_record_cannot_be_forged_by_user_and_is_refused_if_unreadable(site: Reco
 
 @pytest.mark.slow
 def test_next_deploy_converges_after_interruption_at_any_api_call(site: RecordedSite) -> None:
-    """Access granted by the interrupted run is revoked, though no later site.yml lists it."""
+    """Access granted by the interrupted run is revoked, though no later site.yml lists it.
+
+    A run that adds the users, or removes them, is interrupted at each changing call in turn: oned
+    executes the call, then drops the connection. The next run deploys the opposite site.yml.
+    """
     oned = site.cloud.oned
     site.deploy()
     without_users = site.variables
@@ -181,6 +199,7 @@ def test_moving_range_removes_old_range_but_keeps_manually_added_one(site: Recor
 
 
 def test_removing_range_in_use_fails_but_user_access_is_still_revoked(site: RecordedSite) -> None:
+    """The new site.yml drops bob, and moves the address range in which a VM has a lease."""
     site.write(IMAGE, SMALL_TEMPLATE, *ONLY_BOB).deploy()
     site.instantiate_vm("web")
     assert (
@@ -191,6 +210,7 @@ def test_removing_range_in_use_fails_but_user_access_is_still_revoked(site: Reco
 
 
 def test_renamed_network_is_refused_until_old_network_is_removed(site: RecordedSite) -> None:
+    """Both networks have the same address range, so b2ct suggests ``onevnet rename``."""
     site.write(NETWORK_YAML % ("old", "br-old")).deploy()
     assert "onevnet rename old new" in site.write(NETWORK_YAML % ("new", "br-new")).refusal()
     site.remove(site.leftovers()["network old"])
@@ -202,6 +222,10 @@ def test_renamed_network_is_refused_until_old_network_is_removed(site: RecordedS
 def test_overlapping_ranges_conflict_only_on_the_same_bridge(
     site: RecordedSite, bridge: str
 ) -> None:
+    """A hand-made network on ``bridge`` shares 10.9.0.9 with the site's network on br-a.
+
+    ``recorded=False`` deploys like an earlier release, which did not check for overlaps.
+    """
     site.deploy()
     address_range = {"type": "IP4", "ip": "10.9.0.9", "size": 2}
     site.cloud.run_ok(
@@ -216,6 +240,7 @@ def test_overlapping_ranges_conflict_only_on_the_same_bridge(
 
 
 def test_networks_may_share_addresses_only_in_different_vlans(site: RecordedSite) -> None:
+    """Networks a and b are in different VLANs. Network c is in b's VLAN, and is refused."""
     address_range = {"type": "IP4", "ip": "10.9.0.1", "size": 9}
     for name, vlan in (("a", 101), ("b", 102)):
         attributes = {"PHYDEV": "bond0", "VLAN_ID": vlan}
@@ -233,6 +258,7 @@ def test_networks_may_share_addresses_only_in_different_vlans(site: RecordedSite
 
 
 def test_verify_reports_node_address_inside_manually_added_range(site: RecordedSite) -> None:
+    """10.20.0.21 is the address of one of the site's nodes."""
     site.deploy()
     manual_range = 'AR=[TYPE="IP4", IP="10.20.0.20", SIZE="2"]'
     site.client.call("one.vn.add_ar", site.object_id("network", "private"), manual_range)
@@ -268,6 +294,10 @@ def test_changing_cloud_image_of_existing_image_is_refused(site: RecordedSite) -
 def test_image_marked_existing_is_checked_but_never_created_or_removed(
     site: RecordedSite, is_first_run: bool
 ) -> None:
+    """With ``existing: true``, site.yml refers to an image that the admin creates by hand.
+
+    ``site.failures()`` is what `b2ct verify` reports.
+    """
     if not is_first_run:
         site.deploy()
     site.write("images: {os: {existing: true, persistent: true}}")
@@ -294,7 +324,11 @@ def test_marking_managed_image_as_existing_changes_nothing(site: RecordedSite) -
 
 
 def test_verify_reports_outdated_objects_of_restored_database(site: RecordedSite) -> None:
-    """Manual changes to a password, quotas and rules imitate the old database."""
+    """Manual changes to a password, quotas and rules imitate the old database.
+
+    A deployment repairs them, once the ACL rule that b2ct did not create is deleted. Document 0 is
+    b2ct's record of the objects that it created, and verify also reports its loss.
+    """
     security_group = (
         "security_groups: {ssh: {rules: [{protocol: tcp, direction: inbound, ports: '22'}]}}"
     )
@@ -342,6 +376,11 @@ ALL_OBJECT_KINDS = (
 
 @pytest.mark.slow
 def test_leftovers_of_every_kind_are_removed_in_dependency_order(site: RecordedSite) -> None:
+    """Leftovers are objects that b2ct created and that site.yml no longer lists.
+
+    ``data`` is set if removing one loses data, ``access`` if it still grants access, and
+    ``blocked`` if it cannot be removed. Removing the hook a second time does no harm.
+    """
     site.write(*ALL_OBJECT_KINDS).deploy()
     del site.write().variables["opennebula_objects_hosts"][1]
     site.deploy()
@@ -363,6 +402,11 @@ def test_leftovers_of_every_kind_are_removed_in_dependency_order(site: RecordedS
 
 
 def test_leftover_group_is_blocked_until_its_user_may_be_deleted(site: RecordedSite) -> None:
+    """Deleting the user bob loses data, so it needs the admin's consent.
+
+    ``keeping_data`` takes the IDs of the leftovers that have this consent, and keeps the others
+    that hold data.
+    """
     site.write(*ONLY_BOB).deploy()
     site.write().deploy()
     findings = SearchResult(dict.fromkeys(site.leftovers().values(), source))
@@ -401,6 +445,11 @@ def test_removing_quota_leftover_resets_only_the_dropped_limit(site: RecordedSit
 
 
 def test_default_quota_is_verified_and_removable_as_leftover(site: RecordedSite) -> None:
+    """The default quota (``all_users``) closes the network ``private`` with 0 leases.
+
+    If the quota and the network both leave the site, only the network is a leftover, so that it
+    stays closed. If the network stays in the site, the quota is the leftover.
+    """
     no_leases_quota = [{"all_users": True, "networks": {"private": {"LEASES": 0}}}]
     site.deploy()
     site.variables["opennebula_objects_quotas"] = no_leases_quota
@@ -421,6 +470,11 @@ def test_disabled_ldap_user_is_not_a_leftover(site: RecordedSite) -> None:
 
 
 def test_no_leftovers_are_listed_without_active_frontend_or_vault(site: RecordedSite) -> None:
+    """The search for leftovers cannot answer in three situations.
+
+    It returns ``Unknown`` if no node of the HA pair has the virtual IP, or if the vault is locked.
+    It returns nothing if OpenNebula is not installed.
+    """
     site.write(*ONLY_BOB).deploy()
     (unknown,) = source.find(*site.hosts_and_fleet("a", "b", failover_address="192.0.2.77"))
     assert unknown == Unknown("a", "OpenNebula is active on no node of the HA pair")

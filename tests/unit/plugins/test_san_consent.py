@@ -32,6 +32,11 @@ def suggested_consent(refusal: str) -> dict[str, str]:
 
 
 def test_erase_consent_applies_only_to_the_content_it_was_given_for(san: San) -> None:
+    """The consent is the ``erase`` setting, which names a disk and identifies its content.
+
+    ``san.make`` creates a volume group with that consent. ``san.refused`` expects this to fail, and
+    returns the error.
+    """
     disk = san.disks["disk1"]
     format_disk(disk)
     refusal = san.refused({})
@@ -55,6 +60,7 @@ def test_erase_consent_applies_only_to_the_content_it_was_given_for(san: San) ->
 
 
 def test_volume_group_is_not_erased_even_with_consent(san: San) -> None:
+    """``mark`` identifies the disk's content, and is what the ``erase`` consent must quote."""
     san.make({})
     disk_contents = read_contents(run, "disk1", san.disks["disk1"])
     assert disk_contents.mark.startswith("LVM2_member ")
@@ -62,6 +68,10 @@ def test_volume_group_is_not_erased_even_with_consent(san: San) -> None:
 
 
 def test_volume_group_is_detected_when_lvm_devices_file_omits_its_disk(san: San) -> None:
+    """With ``listed=True``, LVM uses an empty devices file, so plain ``pvs`` misses the disk.
+
+    ``mark`` identifies the disk's content, and is passed as the consent to erase it.
+    """
     san.make({})
     mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     san.configure_lvm(listed=True)
@@ -70,6 +80,7 @@ def test_volume_group_is_detected_when_lvm_devices_file_omits_its_disk(san: San)
 
 
 def test_physical_volume_hidden_by_lvm_filter_is_not_erased(san: San) -> None:
+    """``mark`` identifies the disk's content, and is passed as the consent to erase it."""
     san.make({})
     mark = read_contents(run, "disk1", san.disks["disk1"]).mark
     (san.folder / "lvm.conf").write_text('devices { global_filter = ["r|.*|"] }\n')
@@ -77,6 +88,7 @@ def test_physical_volume_hidden_by_lvm_filter_is_not_erased(san: San) -> None:
 
 
 def test_mounted_or_open_disk_is_not_erased(san: San) -> None:
+    """The ``erase`` consent is valid throughout, but works only once nothing uses the disk."""
     disk = san.disks["disk1"]
     format_disk(disk)
     consent = suggested_consent(san.refused({}))
@@ -101,6 +113,7 @@ def test_mounted_or_open_disk_is_not_erased(san: San) -> None:
 
 
 def test_consent_for_one_partition_table_does_not_match_another(san: San) -> None:
+    """Both disks have the same layout, but their marks (the values for ``erase``) differ."""
     for disk in san.disks.values():
         subprocess.run(["sgdisk", "--new", "1:0:+8M", disk], check=True)
     disk1_mark, disk2_mark = (
@@ -112,6 +125,7 @@ def test_consent_for_one_partition_table_does_not_match_another(san: San) -> Non
 
 
 def test_vgcreate_fails_on_disk_formatted_after_the_check(san: San) -> None:
+    """The step was planned for an empty disk, so it must not overwrite the new file system."""
     (step,) = group_steps(run, SharedVolume("vg-san", san.disks, ""), {})
     format_disk(san.disks["disk1"])
     assert run(*step.argv)[0] != 0

@@ -34,6 +34,10 @@ def fake_iscsiadm(offered, sessions=(), down=()):
 
 
 def test_each_portal_needs_login_only_to_its_own_target():
+    """``fake_iscsiadm`` takes the offered targets, the open sessions and the dead portals.
+
+    Once the sessions exist, no login is missing, even if discovery fails on a portal.
+    """
     assert missing_logins(fake_iscsiadm(ONE_TARGET_PER_PORTAL), PORTALS, TARGETS) == [
         *map(IscsiLogin, PORTALS, TARGETS)
     ]
@@ -109,6 +113,7 @@ def test_a_portal_or_target_without_any_login_is_refused(run, targets, message):
 def test_module_logs_in_only_to_offered_targets_without_session(
     monkeypatch, sessions, check_mode, login_indexes
 ):
+    """``login_indexes`` are the (portal, target) pairs for which a login is expected."""
     module = mock.Mock(params={"portals": PORTALS, "targets": TARGETS}, check_mode=check_mode)
     monkeypatch.setattr(san_iscsi, "AnsibleModule", lambda **_: module)
     monkeypatch.setattr(san_iscsi, "run", fake_iscsiadm(ONE_TARGET_PER_PORTAL, sessions))

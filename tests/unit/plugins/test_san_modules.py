@@ -82,6 +82,7 @@ def test_active_paths_excludes_failed_paths() -> None:
 
 
 def test_single_path_disk_is_looked_up_by_its_by_id_names() -> None:
+    """``Lun`` takes a name, a WWID and the number of paths. The links are in /dev/disk/by-id."""
     lun = Lun("disk1", "3600508b400105e210000900000490000", 1)
     assert [path.name for path in udev_links(lun)] == [
         "scsi-3600508b400105e210000900000490000",
@@ -102,6 +103,7 @@ def contents_from_wipefs(folder: Path, wipefs_output: str, group: str = "") -> D
 
 
 def test_disk_contents_describe_file_system_or_lvm_signature(tmp_path: Path) -> None:
+    """``mark`` identifies the content, and is what the ``erase`` setting must quote."""
     disk_contents = contents_from_wipefs(tmp_path, WIPEFS_EXT4_OUTPUT)
     assert disk_contents == DiskContents(
         ("a signature of ext4, labelled home, UUID a4e1",), group="", mark="ext4 a4e1"
@@ -118,6 +120,7 @@ GPT = DiskContents(("a partition table (gpt)",), mark="gpt PMBR 0f3c")
 
 
 def test_refusal_suggests_one_erase_setting_for_all_non_empty_disks(tmp_path: Path) -> None:
+    """Only the last message carries the suggestion. With that setting, nothing is refused."""
     seen_disks = {
         name: InspectedLun(f"/dev/mapper/{name}", 2, 10, disk_contents)
         for name, disk_contents in (("disk1", EXT4), ("disk2", GPT), ("disk3", DiskContents()))
@@ -133,6 +136,7 @@ def test_refusal_suggests_one_erase_setting_for_all_non_empty_disks(tmp_path: Pa
 
 
 def test_volume_group_of_other_cluster_is_refused_even_with_consent() -> None:
+    """The last arguments are the ``erase`` consent, this cluster, and the group's cluster."""
     lvm_contents = DiskContents(("a physical volume of LVM",), group="vg-san", mark="LVM2_member x")
     seen_disks = {"disk1": InspectedLun("/dev/mapper/disk1", 2, 10, lvm_contents)}
     assert volume_group_refusals(seen_disks, "vg-san", {}, "example", "example") == []
@@ -221,6 +225,7 @@ OWN_GFS2_BLKID = (0, "DEVNAME=/dev/vg-san/one\nLABEL=example:one\nTYPE=gfs2\n")
 
 
 def test_volume_in_desired_state_needs_no_steps() -> None:
+    """The 100 GiB volume either fills its group, or has the configured size with 50 GiB free."""
     assert volume_steps(fake_lvs(100 << 30, 0, OWN_GFS2_BLKID), desired_volume()) == []
     assert (
         volume_steps(fake_lvs(100 << 30, 50 << 30, OWN_GFS2_BLKID), desired_volume(size=100 << 30))
@@ -229,6 +234,7 @@ def test_volume_in_desired_state_needs_no_steps() -> None:
 
 
 def test_volume_grows_into_free_space_and_never_shrinks() -> None:
+    """The volume has 100 GiB and its group 50 GiB free. Without a size, it takes all space."""
     (step,) = volume_steps(fake_lvs(100 << 30, 50 << 30, OWN_GFS2_BLKID), desired_volume())
     assert step.argv == ("lvextend", "--extents", "+100%FREE", "vg-san/one")
     assert step.description == "grow the volume vg-san/one by 51200 MiB"
@@ -239,6 +245,7 @@ def test_volume_grows_into_free_space_and_never_shrinks() -> None:
 
 
 def test_existing_volume_without_file_system_is_formatted() -> None:
+    """``blkid`` exits with 2 if it finds no file system."""
     (step,) = volume_steps(fake_lvs(100 << 30, 0, (2, "")), desired_volume())
     assert step.argv[0] == "mkfs.gfs2"
 
@@ -260,6 +267,10 @@ THREE_JOURNALS = "1: journal0\n 2: journal1\n 3: journal2\n"
 
 
 def test_missing_gfs2_journals_are_added() -> None:
+    """The file system has three journals, and ``desired_volume`` asks for four by default.
+
+    A file system of 99 GiB on a volume of 100 GiB counts as fully grown.
+    """
     commands = FakeCommands({"gfs2_edit -p jindex": (0, THREE_JOURNALS)})
     assert count_journals(commands, "/dev/vg-san/one") == 3
     (step,) = grow_file_system_steps(
@@ -273,7 +284,7 @@ def test_missing_gfs2_journals_are_added() -> None:
 
 
 def test_file_system_is_grown_after_volume_grew() -> None:
-    """Growth shows in a file system far smaller than the volume, or in ``has_grown``."""
+    """The 100 GiB volume counts as grown if the file system is far smaller, or ``has_grown``."""
     commands = FakeCommands({"gfs2_edit -p jindex": (0, THREE_JOURNALS)})
     volume = desired_volume(journals=3)
     for file_system_size, has_grown in ((50 << 30, False), (99 << 30, True)):
@@ -324,6 +335,7 @@ def test_rescan_triggers_every_path_and_does_not_resize_unchanged_disk(tmp_path:
 
 
 def test_rescan_resizes_multipath_map_of_grown_disk(tmp_path: Path) -> None:
+    """The multipath map still has 100 MiB, while both of its paths report 150 MiB."""
     (step,) = FakeMultipathDisk(tmp_path, 100, sda=150, sdb=150).rescan()
     assert step.description == "resize disk1, which has grown by 50 MiB"
     assert step.argv == ("multipathd", "resize", "map", "disk1")
@@ -339,6 +351,7 @@ def test_rescan_resizes_multipath_map_of_grown_disk(tmp_path: Path) -> None:
 def test_rescan_refuses_shrunk_disk_or_differing_path_sizes(
     tmp_path: Path, sizes: dict[str, int], message: str
 ) -> None:
+    """The multipath map has 100 MiB. ``sizes`` are the MiB that each path now reports."""
     with pytest.raises(SanError, match=message):
         FakeMultipathDisk(tmp_path, 100, **sizes).rescan()
 
@@ -372,7 +385,10 @@ def test_scan_triggers_every_scsi_host_and_waits_for_udev(tmp_path: Path) -> Non
 def test_volume_extended_by_another_node_is_refreshed(
     blockdev_result: tuple[int, str], *, is_refreshed: bool
 ) -> None:
-    """An inactive volume has no device, so ``blockdev`` fails and nothing is refreshed."""
+    """LVM reports about 3 GiB, so a local device that still has 1 GiB needs a refresh.
+
+    An inactive volume has no device, so ``blockdev`` fails and nothing is refreshed.
+    """
     commands = FakeCommands({"lvs": (0, "  3217031168\n"), "blockdev": blockdev_result})
     steps = refresh_steps(commands, "vg-san", "one")
     assert [step.argv for step in steps] == [("lvchange", "--refresh", "vg-san/one")] * is_refreshed

@@ -124,6 +124,7 @@ def test_empty_disk_is_initialized_without_consent(tmp_path: Path) -> None:
 def test_disk_with_data_is_erased_only_with_matching_consent(
     first_bytes: bytes, wipefs_output: str, description: str, mark: str, tmp_path: Path
 ) -> None:
+    """``mark`` identifies the disk's content. The ``erase`` setting must quote it exactly."""
     disk = inspect_disk(FakeClusterNode(tmp_path, first_bytes, wipefs_output))
     assert header_refusals({"sbd1": disk}, DESIRED_HEADER, {}, []) == [
         f"sbd1 ({disk.device}) holds {description}. If that may be lost, write under cluster, sbd"
@@ -137,12 +138,14 @@ def test_disk_with_data_is_erased_only_with_matching_consent(
 
 
 def test_a_volume_group_is_never_erased(tmp_path: Path) -> None:
+    """The refusal stands although the ``erase`` consent quotes the disk's content (``mark``)."""
     disk = inspect_disk(FakeClusterNode(tmp_path, b"", WIPEFS_LVM, "vg-old"))
     (message,) = header_refusals({"sbd1": disk}, DESIRED_HEADER, {"sbd1": disk.contents.mark}, [])
     assert "of the volume group vg-old: a volume group is never erased" in message
 
 
 def test_changing_timeouts_needs_consent_and_a_stopped_cluster(tmp_path: Path) -> None:
+    """``header_refusals`` takes the ``erase`` consent, then the nodes on which SBD runs."""
     node = FakeClusterNode(tmp_path, SBD_HEADER_SECTOR)
     node.sbd_dump_result = (0, SBD_DUMP_OUTPUT.format(device=node.device, watchdog=5, msgwait=10))
     disk = inspect_disk(node)
@@ -193,6 +196,7 @@ def fake_watchdogs(folder: Path, *devices: tuple[str, str]) -> dict[str, watchdo
 
 
 def test_softdog_is_used_when_there_is_no_hardware_watchdog(tmp_path: Path) -> None:
+    """``module_for`` takes the configured kernel module ("" for none) and the watchdogs found."""
     assert watchdog.watchdogs(tmp_path / "none") == {}
     assert watchdog.module_for("", {}) == "softdog"
     watchdogs = fake_watchdogs(tmp_path, ("Software Watchdog", "active"))
@@ -203,6 +207,7 @@ def test_softdog_is_used_when_there_is_no_hardware_watchdog(tmp_path: Path) -> N
 
 
 def test_hardware_watchdog_needs_no_kernel_module(tmp_path: Path) -> None:
+    """watchdog0 is softdog and watchdog1 is hardware. Plain /dev/watchdog means watchdog0."""
     watchdogs = fake_watchdogs(
         tmp_path, ("Software Watchdog", "inactive"), ("i6300ESB timer", "active")
     )
@@ -238,6 +243,11 @@ def test_sbd_daemon_config_has_devices_node_name_and_start_delay() -> None:
 
 
 def test_fence_sbd_options_have_devices_and_timeout_above_msgwait() -> None:
+    """``power_timeout`` is 1.2 times msgwait.
+
+    ``pcmk_action_limit`` is unlimited, so that fencing never queues behind a monitor that hangs on
+    a lost disk.
+    """
     variables = load(ROLE / "vars/main.yml") | {
         "cluster_sbd_disks": {"sbd1": {"wwid": LUN.wwid, "paths": 1}},
         "cluster_sbd_msgwait": 60,

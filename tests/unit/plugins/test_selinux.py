@@ -206,7 +206,11 @@ class SelinuxNode:
         return list(result["steps"])
 
     def apply_role(self, role: str, **variables: Any) -> None:
-        """Run a role's SELinux tasks; skip those before the task that mounts volumes."""
+        """Run a role's SELinux tasks.
+
+        If the role has a task that mounts volumes through Pacemaker, start there. A volume that is
+        labelled before it is mounted then stays without a label.
+        """
         all_tasks = list(tasks(role))
         is_mount_task = ["b2ct.cloud.pacemaker_configuration" in task for task in all_tasks]
         variables["ansible_search_path"] = [str(ROOT / "roles" / role)]
@@ -285,6 +289,7 @@ def test_module_applies_booleans_ports_policies_and_labels_idempotently(node: Se
 def test_roles_grant_permissions_missing_from_distribution_policy(
     node: SelinuxNode, role: str, variables: dict[str, Any], access: tuple[str, ...]
 ) -> None:
+    """``access`` is (source type, target type or TCP port, class, permission)."""
     assert not node.allows(*access)
     node.apply_role(role, **variables)
     assert node.allows(*access)
@@ -296,6 +301,7 @@ def test_roles_grant_permissions_missing_from_distribution_policy(
 def test_new_volume_is_labelled_after_it_is_mounted(
     node: SelinuxNode, role: str, label: str
 ) -> None:
+    """``apply_role`` skips any SELinux tasks that come before Pacemaker mounts the volumes."""
     volume = node.folder / "database"
     assert node.label(volume) == ""
     node.apply_role(role, pair_pacemaker_volumes=[{"mount": str(volume)}], san_mount=str(volume))
@@ -309,6 +315,10 @@ def test_new_volume_is_labelled_after_it_is_mounted(
 def test_host_labels_datastores_persistently_and_allows_nfs_only_if_used(
     node: SelinuxNode, nfs_datastore: bool, findmnt_rc: int, virt_use_nfs: str
 ) -> None:
+    """The datastore directory is a symlink, and its label must survive ``restorecon``.
+
+    NFS is in use if the site has an NFS datastore, or if findmnt finds an NFS mount (exit code 0).
+    """
     volume = node.folder / "big.1"
     link = node.folder / "datastores"
     volume.mkdir()
@@ -386,6 +396,10 @@ def test_module_changes_nothing_when_selinux_is_disabled(node: SelinuxNode) -> N
 
 
 def test_roles_findmnt_command_exits_with_1_when_no_mount_matches() -> None:
+    """The role takes exit code 0 to mean that the host has an NFS mount.
+
+    The test replaces the NFS types with one that no mount has.
+    """
     tasks_text = (ROOT / "roles/opennebula_node/tasks/selinux.yml").read_text()
     argv = yaml.safe_load(re.findall(r"argv: (\[findmnt.*)", tasks_text)[0])
     result = subprocess.run([*argv[:-1], "unknown"], check=False)

@@ -86,6 +86,7 @@ def test_datastores_created_on_6_10_keep_ssh_driver_after_upgrade(
 def test_built_in_and_ldap_users_keep_auth_driver_and_groups(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
+    """site.yml lists no groups for these users, so a deployment leaves their groups alone."""
     users = "users: {oneadmin: {attributes: {A: b}}, serveradmin: {}, ada: {auth_driver: ldap}}"
     file = write_site(tmp_path, users)
     deploy(cloud, file)
@@ -99,6 +100,11 @@ def test_built_in_and_ldap_users_keep_auth_driver_and_groups(
 
 
 def test_attributes_of_every_object_kind_can_refer_to_vault_variables(tmp_path: Path) -> None:
+    """A value that is exactly ``{{ vault_x }}`` becomes a ``Secret`` placeholder.
+
+    ``D`` has text after the braces, so it stays literal. ``lines=True`` allows a secret of several
+    lines.
+    """
     attributes = "attributes: {A: '{{ vault_a }}', B: [{C: '{{vault_b}}', D: '{{ vault_a }}!'}]}"
     rule = "rules: [{protocol: all, direction: inbound}]"
     file = write_site(
@@ -135,6 +141,7 @@ def test_attributes_of_every_object_kind_can_refer_to_vault_variables(tmp_path: 
 
 
 def test_check_reports_vault_variable_missing_for_an_attribute(tmp_path: Path) -> None:
+    """`b2ct check` reports the variable until the vault has it. It may have several lines."""
     # The name differs by one letter from vault_root_password.
     file = write_site(tmp_path, RESTIC_DATASTORE.replace("vault_a", "vault_boot_password"))
     options = ("--vault-password-file", str(PASSWORD_FILE))
@@ -149,6 +156,11 @@ def test_check_reports_vault_variable_missing_for_an_attribute(tmp_path: Path) -
 def test_vault_secrets_reach_oned_but_never_appear_in_output(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
+    """Run the role three times: with a secret, with a new secret, and with no change.
+
+    ``run_objects_role`` fails if one of ``other_secrets`` appears in the output. Jinja braces in a
+    secret or a plain attribute must reach oned unevaluated.
+    """
     context = "{CONTEXT: {KEY: '{{ vault_b }}', TEXT: '{{ 1 + 1 }}'}}"
     attributes = "attributes: {A: '{{ vault_a }}'}"
     host_and_group = f"{{hosts: {{node2: {{{attributes}}}}}, groups: {{a: {{{attributes}}}}}}}"
@@ -185,6 +197,11 @@ def test_vault_secrets_reach_oned_but_never_appear_in_output(
 def test_check_verify_and_oned_agree_on_placement(
     cloud: ModuleCloud, tmp_path: Path, name: str
 ) -> None:
+    """``placement_problem`` is why `b2ct check` says that no VM can be placed, or None.
+
+    The scheduler either gives the VM a history record (it is placed), or writes a message into its
+    template. In ``network_elsewhere``, oned already refuses to create the VM.
+    """
     parts, placement_problem = PLACEMENT_CASES[name]
     file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL_TEMPLATE, *parts)
     deploy(cloud, file)
@@ -201,6 +218,11 @@ def test_check_verify_and_oned_agree_on_placement(
 
 
 def test_verify_reports_manually_changed_objects(cloud: ModuleCloud, tmp_path: Path) -> None:
+    """Five objects are changed by hand, and the datastore's monitoring never finishes.
+
+    At the end, the users are missing from the role's variables, and the check says why it cannot
+    run.
+    """
     parts = (
         "datastores: {a: {ds_mad: fs, tm_mad: ssh, clusters: [default]}}",
         "users: {ada: {auth_driver: ldap, enabled: true}}",

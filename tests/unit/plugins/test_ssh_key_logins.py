@@ -93,6 +93,7 @@ def test_nologin_or_missing_shell_is_reported(login_problem: LoginProblem, shell
 def test_account_is_expired_only_with_past_date_in_its_shadow_entry(
     login_problem: LoginProblem, shadow: str, expired: bool
 ) -> None:
+    """The eighth field is the expiry date in days since 1970. The user who logs in is ada."""
     assert (login_problem(shadow=shadow) == "the account has expired") is expired
 
 
@@ -120,6 +121,7 @@ def test_sshd_setting_that_blocks_the_login_is_reported(
 def test_user_matching_allowusers_or_allowgroups_can_log_in(
     login_problem: LoginProblem, allow_setting: str
 ) -> None:
+    """The user is ada, and she is in the group wheel."""
     assert login_problem(sshd=f"{SSHD_CONFIG}{allow_setting}\n") is None
 
 

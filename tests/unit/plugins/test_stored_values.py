@@ -61,6 +61,7 @@ def test_trailing_whitespace_is_significant_before_7_4(
 def test_encrypted_values_are_compared_in_clear_and_never_shown(
     cloud: ModuleCloud, case: ObjectCase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The simulated oned encrypts PIN and DOOR/CODE. The same values again are no change."""
     monkeypatch.setitem(
         ENCRYPTED_ATTRIBUTES, POOL_NAMES.get(case.kind, case.kind), {"PIN", "DOOR/CODE"}
     )
@@ -97,6 +98,7 @@ def test_secret_attributes_appear_in_no_result_or_log(
 def test_object_deleted_between_list_and_info_counts_as_absent(
     cloud: ModuleCloud, case: ObjectCase
 ) -> None:
+    """Only oned's NO_EXISTS error means absent. Any other error of ``info`` fails the task."""
     create_prerequisites(cloud, case)
     cloud.run_ok(case.kind, **case.first)
     info_method = f"one.{POOL_NAMES.get(case.kind, case.kind)}.info"
@@ -107,6 +109,7 @@ def test_object_deleted_between_list_and_info_counts_as_absent(
 
 
 def test_spaces_in_x509_subject_dn_are_escaped(cloud: ModuleCloud) -> None:
+    """The password of an x509 user is the subject DN, so such a user cannot go without one."""
     user = {"name": "ada", "auth_driver": "x509"}
     for changed in (True, False):
         assert cloud.run_ok("user", **user, password="/O=A Lab/CN=Ada King")["changed"] is changed
@@ -121,6 +124,7 @@ def test_spaces_in_x509_subject_dn_are_escaped(cloud: ModuleCloud) -> None:
 
 
 def test_groups_of_existing_ldap_user_are_left_to_the_ldap_driver(cloud: ModuleCloud) -> None:
+    """``groups`` applies when ada is created, and again once she has the core driver."""
     cloud.run_ok("group", name="physics")
     user = {"name": "ada", "auth_driver": "ldap"}
     assert not cloud.run_ok("user", **user, groups=["physics"]).get("warnings")

@@ -53,6 +53,7 @@ def owner_ids(site: RecordedSite, kind: str) -> list[int]:
 def test_users_object_with_same_name_is_not_adopted_by_the_site(
     site: RecordedSite, kind: str
 ) -> None:
+    """eve owns an object named x. The site creates its own x for oneadmin (UID 0) beside it."""
     eves_object = create_as_eve(site, kind)
     before = str(eves_object)
     assert "missing in OpenNebula: x" in site.write(USER_EVE, OBJECT_YAML[kind] % "").failures()
@@ -64,12 +65,14 @@ def test_users_object_with_same_name_is_not_adopted_by_the_site(
 
 @pytest.mark.parametrize("kind", OBJECT_YAML)
 def test_recorded_object_stays_managed_when_owned_by_a_user(site: RecordedSite, kind: str) -> None:
+    """b2ct created x for eve, so it creates no second x when site.yml drops ``owner: eve``."""
     site.write(USER_EVE, OBJECT_YAML[kind] % ", owner: eve").deploy()
     assert site.write(USER_EVE, OBJECT_YAML[kind] % "").deploy() == []
     assert owner_ids(site, kind) == [site.object_id("user", "eve")]
 
 
 def test_object_of_another_admin_is_not_duplicated(site: RecordedSite) -> None:
+    """eve is in the group oneadmin, so her template x counts as the site's template x."""
     eve_as_admin = "users: {eve: {groups: [oneadmin]}}"
     site.write(eve_as_admin).deploy()
     eves_object = create_as_eve(site, "template")
@@ -78,6 +81,7 @@ def test_object_of_another_admin_is_not_duplicated(site: RecordedSite) -> None:
 
 
 def test_name_in_option_matches_users_object_only_if_owner_is_given(site: RecordedSite) -> None:
+    """A network refers to the security group x, which belongs to the ordinary user eve."""
     eves_object = create_as_eve(site, "secgroup")
     network = {"name": "lan", "vn_mad": "fw", "bridge": "br0", "security_groups": ["x"]}
     assert "it belongs to eve" in site.cloud.run_failing("network", **network)
@@ -86,6 +90,7 @@ def test_name_in_option_matches_users_object_only_if_owner_is_given(site: Record
 
 
 def test_trial_vm_is_not_started_from_a_users_template(site: RecordedSite) -> None:
+    """The only template named x belongs to the ordinary user eve, so it cannot be trusted."""
     create_as_eve(site, "template")
     trial_vm = TrialVm(site.cloud.oned.endpoint, str(site.cloud.auth_file), "")
     with pytest.raises(Exception, match="is not the site's: it belongs to eve"):
@@ -103,6 +108,11 @@ def test_trial_vm_is_not_started_from_a_users_template(site: RecordedSite) -> No
 def test_attributes_that_drivers_put_into_scripts_are_restricted(
     tmp_path: Path, driver: str, expected: set[str]
 ) -> None:
+    """Only admins may set these attributes, since a user could inject commands with them.
+
+    ``expected`` are the further attributes that this datastore driver needs restricted. ``RANK``
+    shows that the site's own entries are kept.
+    """
     site_settings = "settings: {VM_RESTRICTED_ATTR: RANK}"
     file = write_site(tmp_path, site_settings, f"datastores: {{system: {{tm_mad: {driver}}}}}")
     settings = inventory(load_site(file)).host_variables["control1"]["opennebula_frontend_settings"]
@@ -116,6 +126,7 @@ def test_attributes_that_drivers_put_into_scripts_are_restricted(
 
 
 def test_recovery_snapshot_freq_is_restricted_with_replica_host(tmp_path: Path) -> None:
+    """With REPLICA_HOST, the ssh driver puts this value into a script, so users may not set it."""
     file = write_site(tmp_path, "datastores: {default: {attributes: {REPLICA_HOST: node1}}}")
     settings = inventory(load_site(file)).host_variables["control1"]["opennebula_frontend_settings"]
     assert "DISK/RECOVERY_SNAPSHOT_FREQ" in settings["VM_RESTRICTED_ATTR"]

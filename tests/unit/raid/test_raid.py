@@ -88,6 +88,11 @@ class DegradedServer(FakeServer):
     """A simulated node1 whose RAID 1 has lost the disk in its second slot."""
 
     def __post_init__(self):
+        """Create the healthy disk sda, three degraded arrays on it, and the fake programs.
+
+        The file ``left`` holds the number of changes allowed before a simulated kill, and ``joins``
+        the state that a new array member gets.
+        """
         super().__post_init__()
         self.disk("sda", 100, serial="HEALTHY", by_path="slot0")
         sizes_mib = {1: 1, 2: 512, 3: 1024, 4: 100000}
@@ -216,6 +221,7 @@ def test_mounted_or_open_disk_is_refused(server):
 
 @pytest.mark.main_path
 def test_disk_with_data_is_used_only_with_erase_anything(server):
+    """``erase: b2ct`` allows only erasing an earlier b2ct installation."""
     server.insert_new_disk(content=b"the data of a year")
     server.assert_refused("is not blank, and site.yml has erase: b2ct", erase="b2ct")
     assert not server.replace(erase="anything").problems
@@ -223,6 +229,10 @@ def test_disk_with_data_is_used_only_with_erase_anything(server):
 
 @pytest.mark.slow
 def test_former_member_needs_consent_and_keep_volumes_are_never_erased(server):
+    """The new disk was a RAID member of a b2ct installation, so it needs ``erase: b2ct``.
+
+    If its volume group has the tag of a volume to keep, even ``erase: anything`` is refused.
+    """
     server.insert_new_disk()
     server.partition("sdb", 4, 100000, content=raid_members("b2ct", 1, physical_volume("b2ct"))[1])
     server.assert_refused("is not blank, and site.yml has erase: blank")
@@ -252,6 +262,7 @@ def test_failed_disk_is_not_reused_and_is_removed_from_all_arrays(server):
 
 
 def test_disk_with_only_working_copy_of_boot_is_not_erased(server):
+    """Partition 3 is /boot (md126). Its copy on sda is faulty, so only sdb has the data."""
     server.insert_new_disk()
     server.add_member("sdb", 3, "in_sync")
     server.write("sys/block/md126/md/dev-sda3/state", "faulty\n")
@@ -259,8 +270,12 @@ def test_disk_with_only_working_copy_of_boot_is_not_erased(server):
 
 
 @pytest.mark.slow
-def test_replace_resumes_after_being_killed_before_any_change(server):
-    """A rerun needs no erase consent for what the killed run left on the new disk."""
+def test_replace_resumes_after_being_killed_at_any_step(server):
+    """A rerun needs no erase consent for what the killed run left on the new disk.
+
+    The fake programs simulate a kill after as many changes as the file ``left`` says. Each run is
+    allowed one change more, until one finishes.
+    """
     server.insert_new_disk()
     assert "sdb (MODEL X, serial NEW, 107 GB) would join" in server.replace(dry_run=True).as_text()
     assert server.changes() == ""
@@ -281,6 +296,10 @@ def test_replace_resumes_after_being_killed_before_any_change(server):
 
 
 def test_rerun_clears_replacing_label_left_after_last_mdadm_add(server):
+    """The partition label ``b2ct-replacing`` marks a disk whose replacement is unfinished.
+
+    Here a run was killed after the disk had joined all arrays, but before it removed the label.
+    """
     server.insert_new_disk()
     for partition_number in ARRAYS:
         server.add_member("sdb", partition_number, "in_sync")
@@ -304,6 +323,7 @@ def test_rerun_clears_replacing_label_left_after_last_mdadm_add(server):
     ids=["mirror", "raid5", "plain"],
 )
 def test_disk_with_raid_or_lvm_data_is_refused_despite_replacing_label(server, content, message):
+    """The label ``b2ct-replacing``, left by an interrupted run, is no consent to erase data."""
     server.insert_new_disk()
     server.partition("sdb", 4, 100000, content=content)
     server.write("table.sdb", MARKED_TABLE)
@@ -314,6 +334,7 @@ def test_disk_with_raid_or_lvm_data_is_refused_despite_replacing_label(server, c
     "partition_number", [4, 5], ids=["on the marked partition", "on an added one"]
 )
 def test_disk_with_file_system_is_refused_despite_replacing_label(server, partition_number):
+    """The label ``b2ct-replacing``, left by an interrupted run, is no consent to erase data."""
     server.insert_new_disk()
     for partition in {4, partition_number}:
         server.partition("sdb", partition, 500)
@@ -324,6 +345,7 @@ def test_disk_with_file_system_is_refused_despite_replacing_label(server, partit
 
 @pytest.mark.parametrize("installer", ["debian", "anaconda"])
 def test_uefi_boot_entry_of_lost_disk_is_replaced_by_one_for_new_disk(server, installer):
+    """Boot0001 is on the healthy disk, Boot0002 on the lost one, and Boot0003 is another OS."""
     server.insert_new_disk()
     if installer == "anaconda":  # Anaconda gives the RAID type to every member, also the ESP
         server.write(
@@ -352,6 +374,7 @@ def test_uefi_boot_entry_of_lost_disk_is_replaced_by_one_for_new_disk(server, in
 
 
 def test_returned_disk_rejoins_missing_arrays_without_repartitioning(server):
+    """sdb is already partitioned, and is a member of only one of the three arrays."""
     server.insert_new_disk()
     server.add_member("sdb", 4, "in_sync")
     for partition_number in (2, 3):
@@ -361,6 +384,10 @@ def test_returned_disk_rejoins_missing_arrays_without_repartitioning(server):
 
 
 def test_rebuild_progress_and_failure_are_reported(server):
+    """After the first progress report, the rebuild stops with sdb4 still a spare.
+
+    A report is (step, bytes done, bytes in total). sysfs counts in sectors of 512 bytes.
+    """
     server.insert_new_disk()
     for partition_number in ARRAYS:
         server.add_member("sdb", partition_number, "spare" if partition_number == 4 else "in_sync")

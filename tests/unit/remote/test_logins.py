@@ -118,6 +118,7 @@ def run_with_sudo_password(site: Path, command: str, password: str, *extra_args:
 def test_failed_login_reports_reason_hint_and_whether_node_is_alive(
     case: str, node: Node, bob_connection: Connection, closed_port: int, tmp_path: Path
 ) -> None:
+    """A refusal by the node proves that it is alive. A DNS or jump host failure does not."""
     config, overrides, reason, hint, is_alive = REFUSALS[case]
     wrong_known_hosts = tmp_path / "changed"
     wrong_known_hosts.write_text(
@@ -154,6 +155,7 @@ def test_only_configured_key_is_offered_even_behind_jump_host(
 def test_commands_show_reason_and_hint_when_login_fails(
     command_line: str, b2ct, site: Path, stages: Path, node: Node, tmp_path: Path
 ) -> None:
+    """No key is configured, so ssh offers seven wrong ones until sshd disconnects."""
     shutil.copy(ROOT / "playbooks/precheck.yml", stages)
     node.ssh_config(tmp_path / "ssh_config", MANY_KEYS_CONFIG.format(folder=node.folder))
     (site / "host_vars/node1/no_key.yml").write_text("ansible_private_key_file: ''\n")
@@ -170,6 +172,7 @@ def test_commands_show_reason_and_hint_when_login_fails(
 def test_ansible_gets_sudo_password_when_locale_is_not_installed(
     command: str, strategy: str, site: Path, stages: Path, scratch: Path, monkeypatch
 ) -> None:
+    """An empty ``strategy`` leaves the choice to b2ct. The role ``writer`` creates node1.conf."""
     (stages / "base.yml").write_text("- {hosts: all, become: true, roles: [writer]}\n")
     monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")
     monkeypatch.setenv("ANSIBLE_BECOME_ASK_PASS", "true")
@@ -186,6 +189,10 @@ def test_ansible_gets_sudo_password_when_locale_is_not_installed(
 def test_ansible_uses_only_configured_key_and_user_from_command_line(
     strategy: str, b2ct, site: Path, stages: Path, node: Node, tmp_path: Path, monkeypatch
 ) -> None:
+    """An SSH agent offers other keys, and host_vars names another user. Neither may be used.
+
+    An empty ``strategy`` leaves the choice of Ansible's strategy to b2ct.
+    """
     (stages / "base.yml").write_text("- {hosts: all, become: true, roles: [writer]}\n")
     (site / "host_vars/node1/old_name.yml").write_text("ansible_ssh_user: somebody-else\n")
     if not strategy:

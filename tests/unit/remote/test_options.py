@@ -35,7 +35,10 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.ansible_release
 def test_ansible_playbook_receives_every_option_of_the_call(tmp_path: Path, monkeypatch) -> None:
-    """The playbook report.yml prints its settings; conflicting ANSIBLE_* variables lose."""
+    """The playbook report.yml prints the settings that it runs with.
+
+    b2ct's options must win over conflicting ANSIBLE_* variables in the environment.
+    """
     folder = tmp_path / "my site"
     (folder / "group_vars").mkdir(parents=True)
     (folder / "hosts").write_text("node1 ansible_user=other\nnode2\n")
@@ -119,6 +122,7 @@ def test_vault_commands_pass_password_options_to_ansible_vault(tmp_path: Path, m
 def test_ssh_uses_ansible_ssh_settings_from_host_vars(
     site: Path, node: Node, tmp_path: Path, monkeypatch
 ) -> None:
+    """The temporary folder has a space in its name, and ssh's control socket must still work."""
     (site / "host_vars/node1/more.yml").write_text(
         "ansible_ssh_timeout: 77\nansible_ssh_host_key_checking: false\n"
         "ansible_ssh_common_args: -o ControlMaster=auto -o ControlPersist=60\n"

@@ -63,6 +63,12 @@ def verify_keep_tags(volumes):
 
 
 def test_older_usb_key_does_not_erase_volume_marked_keep_later(server, run_base_role):
+    """The USB key was built before site.yml gave the volume ``images`` ``keep: true``.
+
+    The base role tags the volume group with ``b2ct-keep-images``, and the installer on the old USB
+    key respects that tag. ``volumes`` maps each volume to its ``keep``, and ``lvm_state()[0]`` is
+    the set of tags.
+    """
     older_site = preseed_keeping_images(volumes={"images": VOLUMES["images"] | {"keep": False}})
     server.insert(older_site)
     server.create_volume_group("b2ct-kickstart-old", "b2ct-unfinished", root=600, images=128)
@@ -80,6 +86,10 @@ def test_older_usb_key_does_not_erase_volume_marked_keep_later(server, run_base_
 
 
 def test_keep_tag_is_removed_only_from_volumes_listed_in_site_file(server, run_base_role):
+    """``images`` now has ``keep: false`` and loses its tag. ``renamed`` is unlisted and keeps it.
+
+    ``lvm_state()[0]`` is the set of the volume group's tags.
+    """
     assert not run_base_role({"images": True}), "this server has no volume group"
     server.insert(preseed_keeping_images())
     server.create_volume_group("b2ct-keep-images", "b2ct-keep-renamed", images=128, renamed=64)
@@ -91,6 +101,7 @@ def test_keep_tag_is_removed_only_from_volumes_listed_in_site_file(server, run_b
 
 
 def test_base_keep_volumes_lists_every_volume_of_the_node(tmp_path):
+    """The variable maps each volume to its ``keep`` setting, which is false by default."""
     (tmp_path / "site.yml").write_text(BASE)
     loaded_site = load_site(tmp_path)
     volumes = inventory(loaded_site).host_variables["node1"]["base_keep_volumes"]
@@ -98,6 +109,7 @@ def test_base_keep_volumes_lists_every_volume_of_the_node(tmp_path):
 
 
 def test_volume_in_additional_volume_group_gets_keep_tag_too(server, run_base_role):
+    """The tag goes on the volume's own group, b2ct_data, which also loses ``b2ct-unfinished``."""
     server.insert(preseed_keeping_images())
     server.create_volume_group(root=600)
     for lvm_args in (

@@ -50,7 +50,11 @@ def golden_name(release, kind):
 
 @pytest.mark.parametrize(("release", "kind"), CASES)
 def test_kickstart_matches_golden_file_and_passes_lint(release, kind, compare_golden):
-    """The golden text shows each shared script part only as its file name."""
+    """The golden text shows each shared script part only as its file name.
+
+    Some releases store only a diff against a base release. ``kind`` None is the kickstart for the
+    whole site.
+    """
     ks = rendered_kickstart(release, kind)
     assert problems(ks) == ()
     text = abbreviate_kickstart(ks.text)
@@ -88,7 +92,11 @@ NICS_BY_KIND = {
 @pytest.mark.parametrize("release", ONE_RELEASE_PER_MAJOR)
 @pytest.mark.parametrize("whole_site", [True, False])
 def test_includes_written_by_pre_script_parse_with_pykickstart(release, whole_site, fake_server):
-    """Run %pre on a fake server, then let pykickstart follow the includes that it wrote."""
+    """Run %pre on a fake server, then let pykickstart follow the includes that it wrote.
+
+    With ``whole_site``, the kickstart for all nodes must recognize a hypervisor by its NICs.
+    Otherwise it is the kickstart of a control node. The two select different disks.
+    """
     kind = Kind.HYPERVISOR if whole_site else Kind.CONTROL
     ks = rendered_kickstart(release, None if whole_site else kind)
     for nic in NICS_BY_KIND[kind]:
@@ -129,6 +137,7 @@ def test_kickstart_requires_appstream_package_so_anaconda_fails_early(major, kin
 
 
 def test_node_kickstart_starts_with_summary_and_omits_unused_functions():
+    """The node's own settings come before the shared shell code, which has no dialog."""
     text = rendered_kickstart("almalinux-9", Kind.HYPERVISOR).text
     summary = text.partition("\n\n")[0]
     for fact in ("type nvme, at least 900 GB", "(erase: blank)", "images (/var/lib/one, the rest)",
@@ -147,6 +156,7 @@ class TestKickstartContent:
         return rendered_kickstart(request.param, Kind.CONTROL)
 
     def test_passwords_are_hashes(self, ks):
+        """The fake hash of an account is its name, padded with x to 86 characters."""
         assert f'rootpw --iscrypted "$6$saltsalt${"root":x<86}"' in ks.text
         assert f'--iscrypted --password="$6$saltsalt${"ada":x<86}"' in ks.text
 
@@ -170,6 +180,7 @@ class TestKickstartContent:
         assert ks.text.count("ntp1.example.org") == 1 and ks.text.count("ntp2.example.org") == 1
 
     def test_drbd_volume_gets_reserved_space_but_no_logvol(self, ks):
+        """``database`` is a DRBD volume of 102400 MiB, for which Anaconda only leaves space."""
         assert "'volgroup b2ct pv.01 --reserved-space=256000'" in ks.text
         assert "database" not in re.findall(r"logvol.*", ks.text)
         assert "'database 102400'" in ks.text
@@ -193,6 +204,7 @@ class TestUnrenderableSite:
         return [str(problem) for problem in refusal.value.problems]
 
     def test_problems_of_all_nodes_are_reported_in_one_run(self, site_data):
+        """EL 6 cannot install over a VLAN, and control2 also loses its address."""
         site_data["networks"]["service"]["vlan"] = 20
         site_data["install"]["release"] = "centos-6"
         del site_data["nodes"]["control2"]["addresses"]["service"]
@@ -212,6 +224,7 @@ class TestUnrenderableSite:
         assert "node1: networks service and private are both untagged on eno1" in message
 
     def test_nic_used_alone_and_in_a_bond_is_refused(self, site_data):
+        """In the example site, ens1f0 is a member of node1's bond."""
         site_data["nodes"]["node1"]["attach"] = {"service": {"device": "ens1f0"}}
         (message,) = self.render_problems(site_data)
         assert "node1: ens1f0 would be set up twice" in message

@@ -24,6 +24,7 @@ IMAGE_PATH = "run/install/repo/b2ct/almalinux-9/system.tar.gz"
 @pytest.mark.parametrize("release", ["almalinux-8", "rocky-9", "almalinux-10"])
 @pytest.mark.parametrize("kind", [*Kind, None])
 def test_image_kickstart_passes_linter_and_pykickstart(release, kind):
+    """``kind`` None is the kickstart for the whole site."""
     ks = kickstart_with_image(release, kind)
     assert problems(ks) == ()
 

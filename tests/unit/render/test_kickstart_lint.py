@@ -104,6 +104,7 @@ FAULTY_EDITS = [
 
 @pytest.mark.parametrize(("old", "new", "expected"), FAULTY_EDITS)
 def test_linter_reports_each_faulty_edit_with_expected_message(old, new, expected):
+    """Line 0 stands for the whole file, and is allowed only when something is missing."""
     assert old in VALID_KICKSTART
     text = VALID_KICKSTART.replace(old, new)
     problems = text_problems("x.ks", text, 9)
@@ -133,7 +134,7 @@ def test_linter_reports_each_faulty_edit_with_expected_message(old, new, expecte
     ],
 )
 def test_problem_line_number_points_to_faulty_line_in_kickstart(old, new, marker):
-    """This also holds for lines inside a fragment that %pre writes."""
+    """The reported line must contain ``marker``, also inside a fragment that %pre writes."""
     text = VALID_KICKSTART.replace(old, new)
     lines = text.splitlines()
     problems = [problem for problem in text_problems("x.ks", text, 9) if problem.line]
@@ -144,6 +145,7 @@ def test_problem_line_number_points_to_faulty_line_in_kickstart(old, new, marker
 
 @pytest.mark.parametrize("dialog_call", ["        last_screen && break\n", "    run_dialog\n"])
 def test_site_kickstart_without_confirmation_dialog_is_reported(dialog_call):
+    """The kickstart for the whole site may erase a disk only after the dialog's last screen."""
     site_kickstart = rendered_kickstart("almalinux-9", None).text
     assert dialog_call in site_kickstart
     (problem,) = text_problems("x.ks", site_kickstart.replace(dialog_call, ""), 9)
@@ -152,6 +154,8 @@ def test_site_kickstart_without_confirmation_dialog_is_reported(dialog_call):
 
 @pytest.mark.parametrize("inexact_id", ["*", "wwn-1,sda", "wwn-1|wwn-2", "../by-path/pci-1"])
 def test_unchecked_clearpart_is_allowed_only_for_exact_disk_ids(inexact_id):
+    """No %pre script checks the disk here, so ``ignoredisk`` must name exactly one by its ID."""
+
     def erase_problems(disks):
         commands = f"ignoredisk --only-use=/dev/disk/by-id/{disks}\nclearpart --all"
         problems = text_problems("their.ks", FOREIGN_KICKSTART.replace("bootloader", commands), 9)
@@ -162,6 +166,7 @@ def test_unchecked_clearpart_is_allowed_only_for_exact_disk_ids(inexact_id):
 
 
 def test_linter_reports_several_problems_in_one_run():
+    """The indexes pick five different faults. The first two replace the same line."""
     text = VALID_KICKSTART
     for old, new, _ in (
         FAULTY_EDITS[1],
@@ -182,6 +187,7 @@ def test_el9_command_is_reported_when_linted_as_el7():
 
 
 def test_https_mirror_is_reported_for_el6_installer():
+    """The mirror's URL is on two lines of the kickstart, and each is reported."""
     text = rendered_kickstart("centos-6", Kind.CONTROL).text.replace(
         "http://mirror", "https://mirror"
     )
@@ -230,6 +236,7 @@ rm -f /root/anaconda-ks.cfg
 
 
 def test_foreign_kickstart_is_reported_only_for_missing_partitions():
+    """A kickstart that b2ct did not write is not blamed for lacking b2ct's own scripts."""
     (problem,) = text_problems("their.ks", FOREIGN_KICKSTART, 9)
     assert "ask for the partitions: autopart or part or partition is missing" in problem.message
 

@@ -42,7 +42,11 @@ def test_misspelt_keyfile_property_is_reported():
 
 @EVERY_MAJOR
 def test_libnm_accepts_all_network_lines_of_example_site(major):
-    """This covers the site's nodes, and unknown servers with every answer in the dialog."""
+    """This covers the site's nodes, and unknown servers with every answer in the dialog.
+
+    A fragment set holds the include files that %pre writes for one node or kind of server. A
+    variant is one combination of answers, which decides the lines that are kept.
+    """
     all_sets = fragment_sets(rendered_kickstart(f"almalinux-{major}", None).text.splitlines())
     texts = {
         "\n".join(line.text for line in kept_lines(fragment_set.fragments["network.ks"], variant))

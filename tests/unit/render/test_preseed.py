@@ -40,7 +40,7 @@ def shortened(text):
     ("kind", "node"), [("control", "control1"), ("hypervisor", "node1"), ("site", None)]
 )
 def test_preseed_matches_golden_file(kind, node, compare_golden):
-    """The Debian 13 golden file is a diff against Debian 12."""
+    """The Debian 13 file is a diff against Debian 12. ``node`` None is the whole site's preseed."""
     texts = []
     for release in RELEASE_IDS:
         site = debian_site(release)
@@ -82,7 +82,10 @@ def test_preseed_script_passes_shellcheck(site_script, tmp_path):
 
 
 def test_initrd_script_passes_shellcheck(tmp_path):
-    """The initrd's init sets ``rootmnt``, and a sourced file sets the image's variables."""
+    """Two warnings are disabled, because the script's variables are set elsewhere.
+
+    The initrd's init sets ``rootmnt``, and a sourced file sets the image's variables.
+    """
     text = raw("partials/image/initrd.sh")
     file = tmp_path / "script"
     file.write_text("#!/bin/sh\n# shellcheck disable=SC2154,SC1091\n" + text)
@@ -93,7 +96,11 @@ def test_initrd_script_passes_shellcheck(tmp_path):
 
 
 def test_embedded_script_is_not_parsed_as_debconf_answers():
-    """The installer's debconf-set-selections (preseed-common) drops comment lines first."""
+    """The preseed carries its shell script in comment lines.
+
+    The installer's debconf-set-selections (preseed-common) drops comment lines first. All that
+    remains must be ``d-i`` answers, none continued with a backslash.
+    """
     text = render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
     answer_lines = [line for line in text.splitlines() if not re.match(r"#|\s*$", line)]
     assert answer_lines and all(line.startswith("d-i ") for line in answer_lines)
@@ -101,6 +108,7 @@ def test_embedded_script_is_not_parsed_as_debconf_answers():
 
 
 def test_password_hash_is_only_in_script_not_in_debconf_answers():
+    """The installer saves its debconf answers, so a hash among them would be left behind."""
     text = render_all(debian_site(ReleaseId.DEBIAN_12), RootOnlyHashes(), ["control1"])[0].text
     assert [line for line in text.splitlines() if HASH in line] == [f"{SCRIPT_MARK}root:{HASH}"]
 
@@ -183,6 +191,7 @@ VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", 
     ],
 )
 def test_site_settings_appear_in_preseed(changes, expected):
+    """A key of ``changes`` is a path in site.yml, with ``__`` between its parts."""
     text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), NoHashes(), ["node1"])[0].text
     for snippet in expected:
         assert snippet in text

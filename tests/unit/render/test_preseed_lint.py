@@ -112,6 +112,10 @@ FAULTY_LINES = [
 
 @pytest.mark.parametrize(("line", "expected"), FAULTY_LINES)
 def test_faulty_added_line_is_reported_with_its_line_number(valid_preseed, line, expected):
+    """The line is inserted before the embedded script, whose lines start with ``#b2ct|``.
+
+    A problem with line number 0 concerns the whole file, and is accepted too.
+    """
     answers, script_mark, script = valid_preseed.partition("\n#b2ct|")
     first_line = answers.count("\n") + 2
     text = f"{answers}\n{line}{script_mark}{script}"
@@ -181,6 +185,7 @@ def test_linter_reports_several_problems_in_one_run(valid_preseed):
 
 
 def test_linter_also_checks_with_debconf_set_selections(valid_preseed):
+    """The line ``d-i only-two`` has too few fields for debconf."""
     assert shutil.which("debconf-set-selections")
     parse._run_debconf_check.cache_clear()
     answers, script_mark, script = valid_preseed.partition("\n#b2ct|")
@@ -189,6 +194,7 @@ def test_linter_also_checks_with_debconf_set_selections(valid_preseed):
 
 
 def test_linter_finds_syntax_error_without_debconf_installed(valid_preseed, monkeypatch, tmp_path):
+    """An empty PATH hides debconf. The line ``d-i only-two`` has too few fields."""
     monkeypatch.setenv("PATH", str(tmp_path))
     parse._run_debconf_check.cache_clear()
     assert lint_messages(valid_preseed) == []

@@ -22,6 +22,7 @@ def installer_requirements(site: Site, name: str) -> tuple[int, bool]:
 
 @pytest.mark.slow
 def test_requirement_overrides_follow_ansible_variable_precedence(tmp_path):
+    """Each node's installer must require the values that Ansible itself resolves for it."""
     files = {
         "group_vars/all.yml": "precheck_memory_mb: 1",
         "group_vars/hypervisor.yml": "precheck_memory_mb: 2\nprecheck_virtualization: no",
@@ -49,12 +50,19 @@ def test_requirement_overrides_follow_ansible_variable_precedence(tmp_path):
     ids=["templates", "strings", "broken", "encrypted"],
 )
 def test_installer_requirements_with_templated_or_unreadable_host_vars(tmp_path, text, expected):
-    """A Jinja template turns the requirement off; an unreadable file leaves the default."""
+    """A Jinja template turns the requirement off, and an unreadable file leaves the default.
+
+    ``expected`` is (memory in MB, virtualization needed). The default is (3500, True).
+    """
     site = load_site(example_site_with(tmp_path, {"host_vars/node1.yml": text}))
     assert installer_requirements(site, "node1") == expected
 
 
 def test_rehearsal_vms_are_exempt_from_hardware_requirements(tmp_path):
+    """A rehearsal installs the site on lab VMs, which are smaller than the real servers.
+
+    The tuples are (memory in MB, virtualization needed).
+    """
     site = load_site(
         example_site_with(tmp_path, {"host_vars/node3.yml": "precheck_memory_mb: 64000"})
     )

@@ -81,7 +81,12 @@ def test_raid1_gets_boot_partitions_matching_the_firmware(site_data, firmware, b
 def test_static_kickstart_installs_same_system_as_regular_kickstart(
     site_data, fake_server, tmp_path
 ):
-    """b2ct deploy must find the same files, volumes and site tag after either kickstart."""
+    """b2ct deploy must find the same files, volumes and site tag after either kickstart.
+
+    A static kickstart has no %pre script. The test compares the commands of the first %post
+    scripts, the storage and network lines, and the files in /etc. ``installed_at`` is a time, so
+    only its first two digits are compared.
+    """
     static_ks = static_kickstart(site_data, kernel_arguments="iommu=pt")
     site = Site.model_validate(site_data)
     regular_ks = render_node(site, site.resolved["control1"], NoHashes())
@@ -162,12 +167,15 @@ WITH_KEPT_VOLUME = {
 def test_static_kickstart_refuses_unsafe_disks_and_unsupported_releases(
     site_data, settings, expected
 ):
+    """No %pre script checks the disks, so each needs an exact ID and ``erase: anything``."""
     with pytest.raises(ProblemsError) as refusal:
         static_kickstart(site_data, **settings)
     assert any(expected in str(problem) for problem in refusal.value.problems)
 
 
-def test_kickstart_static_command_prints_kickstart_or_writes_nothing(site_data, tmp_path):
+def test_static_option_prints_kickstart_and_refusals_write_no_file(site_data, tmp_path):
+    """Only node1 names its disk by ID, as a static kickstart requires."""
+
     def b2ct(*arguments):
         password = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE.with_name("vault-password.example"))}
         return CliRunner().invoke(main, ["kickstart", str(tmp_path), *arguments], env=password)

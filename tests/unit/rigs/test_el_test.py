@@ -95,6 +95,7 @@ def test_generated_site_differs_from_example_only_in_documented_settings() -> No
 
 
 def test_ssh_reaches_vms_by_node_name_through_forwarded_ports(tmp_path: Path) -> None:
+    """The inventory keeps the node's real address. ssh options redirect it to local port 1."""
     file = write_test_site(tmp_path / "site folder")
     vault = VaultOptions(password_files=(str(password_file(file.parent)),))
     control, _ = fleet(file, NODES, vault).targets
@@ -105,6 +106,7 @@ def test_ssh_reaches_vms_by_node_name_through_forwarded_ports(tmp_path: Path) ->
 
 
 def test_vms_have_the_disks_and_nics_that_the_site_expects(tmp_path: Path) -> None:
+    """The NIC that carries SSH has ``forwards``. ``idle_cables`` are its bond's other NICs."""
     site = load_site(write_test_site(tmp_path / "site"))
     control, node = (ServerVm(site.resolved[name], tmp_path, PORTS[name]) for name in NODES)
     control.make_disk()
@@ -144,6 +146,11 @@ def test_unreachable_servers_fail_deploy_and_skip_verify(
 def test_each_case_boots_installer_with_expected_media_and_firmware(
     case_name: str, labels: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Capture the specification of the installer VM instead of booting it.
+
+    ``labels`` are the file system labels of the attached media, where "vendor" is the
+    distribution's ISO. In the case "unknown", the VM has no MAC address that site.yml lists.
+    """
     case = cases.CASES[case_name]
     iso = cached_base("el9", label="vendor")
     ((node, firmware),) = case.firmware.items()
@@ -266,6 +273,7 @@ def test_rhel_iso_needs_checksum_and_mirror() -> None:
 def test_workstation_lacking_memory_space_or_suitable_ansible_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """``memory_and_space`` is the required (MiB, disk bytes), set absurdly high in turn."""
     monkeypatch.setattr(el_test, "RUNS", tmp_path / "runs")
     monkeypatch.setattr(el_test, "version", lambda _: "2.19.1")
     for style, memory_and_space, expected in (

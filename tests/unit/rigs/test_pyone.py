@@ -93,7 +93,11 @@ def populate_cloud(cloud: ModuleCloud) -> Any:
 
 
 def call_info_method(client: Any, method: str) -> Any:
-    """Call an info method for a whole pool or for one object, and return the response."""
+    """Call an info method for a whole pool or for one object, and return the response.
+
+    The method's signature has an "i" for each integer argument, with optional ones after "?". Pools
+    get the filter for all objects (-2, -1, ...), and single objects the ID 0.
+    """
     kind = method.split(".")[1]
     int_arg_count = METHODS[method][0].partition("?")[0].count("i")
     arguments = (-2, -1, -1, -1)[:int_arg_count] if kind.endswith("pool") else (0,) * int_arg_count
@@ -103,6 +107,7 @@ def call_info_method(client: Any, method: str) -> Any:
 
 
 def test_every_info_response_matches_opennebulas_schema(cloud: ModuleCloud) -> None:
+    """The simulated oned's responses are parsed by pyone, whose classes mirror the schemas."""
     client = populate_cloud(cloud)
     assert len(INFO_METHODS) >= 25
     violations = []

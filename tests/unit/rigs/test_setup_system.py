@@ -16,6 +16,7 @@ TOOL = Path(__file__).parents[3] / "tools" / "setup-system"
 
 @pytest.mark.slow
 def test_setup_system_waits_for_apt_lock_held_by_another_process(tmp_path: Path) -> None:
+    """Once the test releases the lock, apt goes on, and fails on the made-up package."""
     lists = tmp_path / "lists"
     (lists / "partial").mkdir(parents=True)
     status = tmp_path / "status"
@@ -77,6 +78,7 @@ def run_setup_system(bin_folder: Path, package_list: str) -> subprocess.Complete
 
 
 def test_dnf_installs_only_missing_packages(bin_folder: Path) -> None:
+    """The fake rpm reports only mtools as installed, and the fake dnf prints its arguments."""
     result = run_setup_system(bin_folder, "apt-run.txt")
     assert result.returncode == 0, result.stderr
     assert "dnf --quiet --assumeyes install dosfstools gnupg2 openssh-clients" in result.stdout
@@ -84,6 +86,7 @@ def test_dnf_installs_only_missing_packages(bin_folder: Path) -> None:
 
 
 def test_installing_test_packages_fails_on_dnf_system(bin_folder: Path) -> None:
+    """The list apt-test.txt has no counterpart for dnf."""
     result = run_setup_system(bin_folder, "apt-test.txt")
     assert result.returncode == 1
     assert "dnf-test.txt does not exist: the packages are not available" in result.stderr
@@ -98,6 +101,7 @@ def test_fedora_with_apt_still_uses_dnf(bin_folder: Path) -> None:
 
 
 def test_without_apt_or_dnf_runtime_list_warns_and_test_list_fails(bin_folder: Path) -> None:
+    """apt-run.txt lists the packages for running b2ct, and apt-test.txt those for its tests."""
     (bin_folder / "dnf").unlink()
     result = run_setup_system(bin_folder, "apt-run.txt")
     assert result.returncode == 0

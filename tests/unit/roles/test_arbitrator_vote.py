@@ -19,6 +19,11 @@ MEMBER_SCRIPT = Path(__file__).resolve().parents[3] / "roles/mariadb/files/membe
 def test_arbitrator_counts_as_voting_only_if_its_process_keeps_running(
     tmp_path, pid, age_s, pid_after_sleep, votes
 ) -> None:
+    """A Galera arbitrator (garbd) that cannot join exits after 30 s, and is restarted.
+
+    So the script waits until the process is 40 s old, then checks that the PID is the same. The
+    fake ``sleep`` changes the PID to ``pid_after_sleep``, where "" is no process.
+    """
     (tmp_path / "pid").write_text(pid)
     fake_commands = (
         f"pgrep() {{ grep . pid; }}; ps() {{ echo '  {age_s}'; }}; sleep()"

@@ -189,6 +189,7 @@ def control_nodes(tmp_path: Path) -> ControlNodes:
 def test_without_pacemaker_systemd_stops_and_starts_opennebula(
     control_nodes: ControlNodes, ha_engine: str, vip_node: str, oned_node: str
 ) -> None:
+    """A receipt lets a deployment skip an unchanged role. OpenNebula's receipts must be gone."""
     exit_code, output, calls = control_nodes.restore(ha_engine, active=vip_node, runs=oned_node)
     assert exit_code == 0, output
     assert calls == [
@@ -200,6 +201,7 @@ def test_without_pacemaker_systemd_stops_and_starts_opennebula(
 
 
 def test_opennebula_is_started_only_where_it_ran(control_nodes: ControlNodes) -> None:
+    """Without HA, the database is on control1, while OpenNebula was running on control2."""
     exit_code, output, calls = control_nodes.restore("none", active="", runs="control2")
     assert (exit_code, calls[1:]) == (
         0,
@@ -222,6 +224,7 @@ def test_with_pacemaker_only_crm_resource_stops_and_starts_opennebula(
 
 
 def test_database_without_failover_is_restored_on_its_own_node(control_nodes: ControlNodes) -> None:
+    """control2 has the virtual IP and runs OpenNebula, but the database stays on control1."""
     exit_code, output, calls = control_nodes.restore(
         "heartbeat", active="control2", runs="control2", mariadb_failover=False
     )
@@ -253,7 +256,11 @@ def test_restore_is_refused_unless_exactly_one_node_has_the_vip(
 def test_rerun_after_failed_restore_starts_opennebula(
     control_nodes: ControlNodes, ha_engine: str, node: str, start_call: str
 ) -> None:
-    """In an HA pair, the services fail over to control2 between the two runs."""
+    """The file ``broken`` makes the first restore fail, which leaves OpenNebula stopped.
+
+    The rerun must start it, although it finds it running nowhere. In an HA pair, the services fail
+    over to control2 between the two runs.
+    """
     (control_nodes.folder / "broken").touch()
     exit_code, output, calls = control_nodes.restore(ha_engine, active="control1", runs="control1")
     assert (exit_code, calls[-1]) == (2, f"control1: {RESTORE_CALL}")
@@ -278,6 +285,7 @@ def test_damaged_dump_is_refused_before_opennebula_is_stopped(control_nodes: Con
 def test_missing_dump_lists_available_dumps_and_changes_nothing(
     control_nodes: ControlNodes, file: str
 ) -> None:
+    """Only a.sql.gz exists. The nodes keep their receipts, the records of deployed roles."""
     exit_code, output, calls = control_nodes.restore("none", active="", runs="control2", file=file)
     assert (exit_code, calls) == (2, [])
     assert "UTC a.sql.gz machines: 0, users: 0" in output
@@ -287,6 +295,11 @@ def test_missing_dump_lists_available_dumps_and_changes_nothing(
 def test_restore_command_lists_dumps_needs_consent_and_reports_unknown_vms(
     control_nodes: ControlNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Run `b2ct database restore` with no dump, then without consent, then with consent.
+
+    It restores only once virsh can list the running VMs, here from the file ``guests``. VM 7 runs
+    but is not in the dump, so it is reported, and its ID is never given out again.
+    """
     folder = control_nodes.folder
     (folder / "site/group_vars").mkdir(parents=True)
     (folder / "site/site.yml").write_text(BASE)
@@ -349,6 +362,7 @@ def test_restore_command_lists_dumps_needs_consent_and_reports_unknown_vms(
 
 
 def test_restore_changes_nothing_while_a_vm_backup_is_running(control_nodes: ControlNodes) -> None:
+    """A copy of the playbook asks the simulated oned, and does not wait for the backup to end."""
     auth_file = control_nodes.folder / "one_auth"
     playbook_copy = control_nodes.folder / "plays.json"
     auth_file.write_text("oneadmin:correct-horse\n")

@@ -90,6 +90,10 @@ INSERT INTO `history` VALUES (0,'a');
 
 
 def test_restore_without_dump_name_lists_dumps_and_restores_nothing(workdir: Path) -> None:
+    """The list has an intact dump, a truncated one, and the fixture's dump without rows.
+
+    The intact dump has three VMs, of which the one in state 6 (DONE) is not counted.
+    """
     intact_dump = gzip.compress(DUMP.encode())
     (workdir / "opennebula-daily-20200101T013000.123Z.sql.gz").write_bytes(intact_dump)
     (workdir / "opennebula-daily-20200102T013000.123Z.sql.gz").write_bytes(intact_dump[:-30])
@@ -106,7 +110,11 @@ def test_restore_without_dump_name_lists_dumps_and_restores_nothing(workdir: Pat
 
 
 def test_opennebula_receipts_are_removed_before_database_is_dropped(workdir: Path) -> None:
-    """This applies to the receipt of every role that calls an OpenNebula module."""
+    """A receipt lets a deployment skip an unchanged role, which is wrong after a restore.
+
+    This applies to every role that calls an OpenNebula module. The fake mariadb copies the receipts
+    to ``at-drop`` when the database is dropped.
+    """
     task_files = (ROOT / "roles").glob("*/tasks/*.yml")
     module_pattern = re.compile(r"b2ct\.cloud\.opennebula_\w+:")
     roles = {
@@ -128,6 +136,7 @@ def test_opennebula_receipts_are_removed_before_database_is_dropped(workdir: Pat
 
 
 def test_restore_prints_start_command_for_systemd_or_pacemaker(workdir: Path) -> None:
+    """The file ``pacemaker`` simulates Pacemaker, and ``damaged`` makes the second run fail."""
     assert restore_daily_dump().stderr.endswith("start it: systemctl start opennebula\n")
     (workdir / "pacemaker").touch()
     (workdir / "damaged").touch()
@@ -135,6 +144,7 @@ def test_restore_prints_start_command_for_systemd_or_pacemaker(workdir: Path) ->
 
 
 def test_restore_can_be_undone_even_when_only_one_dump_is_kept(workdir: Path) -> None:
+    """A restore first dumps the current database. Rotation must not delete that safety dump."""
     assert restore_daily_dump().returncode == 0
     assert "yesterday" in (workdir / "data").read_text()
     (safety_dump,) = workdir.glob("*-before-restore-*.gz")
@@ -145,6 +155,7 @@ def test_restore_can_be_undone_even_when_only_one_dump_is_kept(workdir: Path) ->
 
 
 def test_a_database_that_cannot_be_dumped_is_replaced_only_with_consent(workdir: Path) -> None:
+    """The file ``damaged`` makes the fake mariadb-dump fail."""
     (workdir / "damaged").touch()
     refused = restore_daily_dump()
     assert (refused.returncode, "add --discard-current" in refused.stderr) == (1, True)

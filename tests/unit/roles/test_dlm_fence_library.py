@@ -16,6 +16,11 @@ SCRIPT = Path(__file__).parents[3] / "roles/cluster/files/fence-library.sh"
 
 @pytest.mark.parametrize("folder", ["usr/lib/x86_64-linux-gnu", "usr/lib64"])
 def test_symlink_is_proposed_only_while_required_library_name_is_missing(tmp_path, folder):
+    """dlm_stonith loads libstonithd by an outdated name, here .so.26 instead of .so.56.
+
+    Nothing is proposed before dlm_stonith is installed, or once the link exists.
+    """
+
     def proposed_link():
         """Return the link to create and its target, or an empty list."""
         return subprocess.check_output(["sh", SCRIPT, tmp_path], text=True).splitlines()
@@ -34,6 +39,8 @@ def test_symlink_is_proposed_only_while_required_library_name_is_missing(tmp_pat
 
 
 def test_verify_needs_dlm_stonith_its_library_and_both_api_functions(tmp_path, monkeypatch):
+    """Add the program, its library and each function in turn, until the check passes."""
+
     def verify():
         host = testinfra.get_host("local://")
         test_cluster.test_dlm_learns_of_fencing(host, {"cluster_locks": True})

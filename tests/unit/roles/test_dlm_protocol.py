@@ -31,6 +31,11 @@ WITH_SCTP = {"rc": 0, "stdout": '<nvpair name="args" value="-s 0 --protocol sctp
 def test_number_of_links_selects_protocol_only_for_new_dlm_resource(
     link_count, existing_dlm, expected
 ):
+    """A new dlm resource uses SCTP with several Corosync links, and otherwise TCP (``{}``).
+
+    An existing one keeps its protocol: changed arguments would restart dlm on all nodes, and stop
+    the VMs on GFS2.
+    """
     variables = {
         "inventory_hostname": "node1",
         "cluster_locks": True,

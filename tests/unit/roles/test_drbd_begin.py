@@ -174,7 +174,10 @@ def test_volume_that_is_new_on_both_nodes_is_formatted(pair: DrbdPair) -> None:
 
 
 def test_rerun_formats_volume_after_run_was_killed_during_mkfs(pair: DrbdPair) -> None:
-    """DRBD already considers the replica consistent, so nothing else would format it."""
+    """DRBD already considers the replica consistent, so nothing else would format it.
+
+    The file ``stop`` makes the fake mkfs exit as if killed. A third run does nothing.
+    """
     (pair.folder / "stop").touch()
     exit_code, output, _ = pair.run_initialize()
     assert exit_code == 2, output
@@ -194,7 +197,10 @@ def test_rerun_formats_volume_after_run_was_killed_during_mkfs(pair: DrbdPair) -
 
 
 def test_new_volume_gets_selinux_labels_even_after_killed_run(pair: DrbdPair) -> None:
-    """The fake ``mount`` fails in the test's own namespace, where a mount would persist."""
+    """The file ``stop-labelling`` kills the first run in restorecon. The rerun labels again.
+
+    The fake ``mount`` fails in the test's own namespace, where a mount would persist.
+    """
     (pair.folder / "selinux").touch()
     (pair.folder / "namespace").write_text(str(Path("/proc/self/ns/mnt").readlink()))
     (pair.folder / "stop-labelling").touch()
@@ -215,6 +221,7 @@ def test_new_volume_gets_selinux_labels_even_after_killed_run(pair: DrbdPair) ->
 
 
 def test_volume_formatted_by_killed_run_is_not_formatted_again(pair: DrbdPair) -> None:
+    """The run was killed after mkfs, but before it removed the volume's "unformatted" marker."""
     pair.unformatted_markers.mkdir()
     (pair.unformatted_markers / "database").touch()
     (pair.folder / "formatted").touch()

@@ -52,6 +52,7 @@ def format_disk(disk: Path) -> None:
 
 
 def test_consent_erases_the_named_file_system_but_not_a_later_one(tmp_path: Path) -> None:
+    """A consent in ``drbd_erase`` is "VOLUME TYPE UUID", as the refusal prints it."""
     disk = tmp_path / "disk"
     format_disk(disk)
     exit_code, output = run_metadata_tasks(tmp_path, "database")
@@ -68,6 +69,7 @@ def test_consent_erases_the_named_file_system_but_not_a_later_one(tmp_path: Path
 
 
 def test_different_contents_without_uuid_need_different_consents(tmp_path: Path) -> None:
+    """Two MBRs differ only in their boot code. Each refusal prints the consent that it needs."""
     consents = set()
     for boot_code_byte in (b"a", b"b"):
         mbr = boot_code_byte * 400 + bytes(110) + b"\x55\xaa"
@@ -77,6 +79,7 @@ def test_different_contents_without_uuid_need_different_consents(tmp_path: Path)
 
 
 def test_mount_point_of_new_volume_may_be_missing_but_not_contain_files(tmp_path):
+    """The mount point is the folder ``m``. Mounting the volume would hide the files in it."""
     (tmp_path / "disk").write_bytes(bytes(1 << 20))
     exit_code, output = run_metadata_tasks(tmp_path)
     assert exit_code == 0 and "Skipped '" not in output, output

@@ -50,6 +50,11 @@ def test_drbd_unit_starts_after_its_backing_devices() -> None:
 def test_handler_wrapper_translates_fqdns_to_pacemaker_node_names(
     tmp_path: Path, local_node: str, peer_fqdn: str
 ) -> None:
+    """DRBD knows the nodes by FQDN, but Pacemaker knows them by short name.
+
+    The fake handler prints ``uname -n``, both node names, DRBD_PEER (set only by DRBD 8.4) and
+    ``uname -s``, and exits with 4.
+    """
     program = tmp_path / "crm-fence-peer.9.sh"
     program.write_text(FAKE_HANDLER)
     program.chmod(0o755)
@@ -248,6 +253,7 @@ FENCE_PEER = "b2ct-fence control1 reboot"
 
 
 def test_drbd_skips_fencing_once_after_heartbeat_fenced_the_peer(standby: StandbyNode) -> None:
+    """DRBD's fence-peer handler exits with 7 if the peer is fenced."""
     assert standby.run_stonith_plugin() == 0
     assert standby.pop_calls() == [FENCE_PEER]
     assert standby.run_drbd_fence_peer() == 7
@@ -257,6 +263,7 @@ def test_drbd_skips_fencing_once_after_heartbeat_fenced_the_peer(standby: Standb
 
 
 def test_peer_that_returned_after_fencing_is_fenced_again(standby: StandbyNode) -> None:
+    """``cl_status`` shows that the peer is back. The handler's exit code 7 means "fenced"."""
     assert standby.run_stonith_plugin() == 0
     standby.pop_calls()
     standby.fake_program("cl_status", 0, "active")
@@ -265,12 +272,14 @@ def test_peer_that_returned_after_fencing_is_fenced_again(standby: StandbyNode) 
 
 
 def test_reachable_peer_is_outdated_instead_of_fenced(standby: StandbyNode) -> None:
+    """Exit code 4 tells DRBD that the peer has marked its replica as outdated."""
     standby.fake_program("drbd-peer-outdater", 4)
     assert standby.run_drbd_fence_peer() == 4
     assert standby.pop_calls() == [OUTDATE_PEER]
 
 
 def test_heartbeat_skips_fencing_once_after_drbd_fenced_the_peer(standby: StandbyNode) -> None:
+    """Success is exit code 7 for DRBD's fence-peer handler, and 0 for Heartbeat's plugin."""
     assert standby.run_drbd_fence_peer() == 7
     assert standby.pop_calls() == [OUTDATE_PEER, FENCE_PEER]
     assert standby.run_stonith_plugin() == 0
@@ -280,6 +289,7 @@ def test_heartbeat_skips_fencing_once_after_drbd_fenced_the_peer(standby: Standb
 
 
 def test_old_fencing_timestamp_does_not_prevent_new_fencing(standby: StandbyNode) -> None:
+    """The records of the last fencing are backdated by 400 s. Exit code 7 means "fenced"."""
     assert standby.run_stonith_plugin() == 0
     assert standby.run_drbd_fence_peer() == 7
     for stamp in (standby.folder / "run").iterdir():
@@ -290,6 +300,7 @@ def test_old_fencing_timestamp_does_not_prevent_new_fencing(standby: StandbyNode
 
 
 def test_failed_fencing_blocks_takeover_until_admin_declares_peer_off(standby: StandbyNode) -> None:
+    """Both programs exit with 1 on failure. Success is 7 for DRBD's, and 0 for Heartbeat's."""
     standby.fake_program("b2ct-fence", 1)
     assert standby.run_drbd_fence_peer() == 1
     assert standby.run_stonith_plugin() == 1
@@ -302,7 +313,11 @@ def test_failed_fencing_blocks_takeover_until_admin_declares_peer_off(standby: S
 def test_peer_is_off_declaration_is_ignored_on_primary_node(
     standby: StandbyNode,
 ) -> None:
-    """On a primary, DRBD calls the handler only for a lost connection: the peer was up."""
+    """On a primary, DRBD calls the handler only for a lost connection, so the peer was up.
+
+    The admin's declaration is therefore stale. Fencing fails here, so both programs must exit with
+    1.
+    """
     standby.fake_program("b2ct-fence", 1)
     standby.declaration_folder.mkdir()
     (standby.declaration_folder / "peer-is-off").touch()
@@ -315,6 +330,11 @@ def test_peer_is_off_declaration_is_ignored_on_primary_node(
 def test_peer_is_off_declaration_expires_when_peer_reappears(
     standby: StandbyNode, sign_of_peer: str
 ) -> None:
+    """With fencing broken, ``b2ct-ha-alone --peer-is-off`` lets the node take over.
+
+    Success is exit code 7 for DRBD's handler and 0 for Heartbeat's plugin. Once the peer has been
+    seen again, both fail with 1.
+    """
     (standby.folder / "sleep").unlink()
     standby.fake_program("b2ct-fence", 1)
     assert standby.run_ha_alone("--peer-is-off") == 0
@@ -348,6 +368,7 @@ def test_node_without_link_to_clients_does_not_fence_peer(standby: StandbyNode, 
 
 
 def test_after_link_returns_node_waits_and_fences_still_missing_peer(standby: StandbyNode) -> None:
+    """With the link to the clients back, the plugin polls DRBD five times before it fences."""
     standby.set_network("")
     assert standby.run_stonith_plugin() == 1
     standby.pop_calls()
@@ -357,6 +378,7 @@ def test_after_link_returns_node_waits_and_fences_still_missing_peer(standby: St
 
 
 def test_after_link_returns_node_restarts_heartbeat_if_peer_is_alive(standby: StandbyNode) -> None:
+    """Without a restart, each Heartbeat would still take the other node for dead and fence it."""
     standby.set_network("")
     assert standby.run_stonith_plugin() == 1
     standby.pop_calls()
@@ -369,13 +391,18 @@ def test_after_link_returns_node_restarts_heartbeat_if_peer_is_alive(standby: St
 def test_node_with_outdated_replica_restarts_heartbeat_instead_of_fencing(
     standby: StandbyNode,
 ) -> None:
-    """The replication link fails first, and the other link fails later."""
+    """The replication link fails first, and the other link fails later.
+
+    The peer has marked this replica as outdated and carries on, so fencing it would only stop the
+    services.
+    """
     standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
     assert standby.run_stonith_plugin() == 1
     assert standby.pop_calls() == [RESTART_HEARTBEAT, "sleep 10"]
 
 
 def test_node_with_the_vip_does_not_restart_heartbeat(standby: StandbyNode) -> None:
+    """An outdated replica normally restarts Heartbeat, but not while a resource is active here."""
     standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
     standby.set_network(CLIENT_ROUTE, local_address="2: lan0 inet 10.77.0.5/24")
     assert standby.run_stonith_plugin() == 1
@@ -411,6 +438,7 @@ OUTDATE_LOCAL = "drbdadm outdate database"
 
 
 def test_outdate_waits_until_drbd_notices_the_lost_connection(standby: StandbyNode) -> None:
+    """DRBD reports Connected for three more polls, and ``outdate`` would do nothing until then."""
     standby.set_drbd_state(
         "Secondary/Primary", "UpToDate/UpToDate", "Outdated/DUnknown", connected_polls=3
     )
@@ -426,12 +454,14 @@ def test_outdate_fails_if_replica_is_still_up_to_date_afterwards(standby: Standb
 
 
 def test_primary_replica_is_not_outdated(standby: StandbyNode) -> None:
+    """dopd, DRBD's outdate daemon, expects exit code 17 if the volume is in use here."""
     standby.set_drbd_state("Primary/Unknown", "UpToDate/DUnknown")
     assert standby.run_dopd_outdate() == 17
     assert standby.pop_calls() == []
 
 
 def test_peer_that_returns_during_fencing_delay_is_not_fenced(standby: StandbyNode) -> None:
+    """The inconsistent replica causes the delay, after which Heartbeat sees the peer as active."""
     standby.set_drbd_state("Secondary/Unknown", "Inconsistent/DUnknown")
     standby.fake_program("cl_status", 0, "active")
     assert standby.run_stonith_plugin() == 1
@@ -476,6 +506,11 @@ def test_agent_wrapper_gets_status_from_kernel_and_delegates_start_stop(
     ],
 )
 def test_wrapper_converts_numeric_cib_node_states_for_fence_handler(tmp_path, reported, expected):
+    """Since Pacemaker 2.1.7, a node's state is a timestamp or 0.
+
+    The handlers of drbd-utils before 9.28 know only the former words. The wrapper must also pass on
+    cibadmin's exit code, here 7.
+    """
     (tmp_path / "handler").write_text("cibadmin -Ql")
     (tmp_path / "cibadmin").write_text(f"#!/bin/sh\necho '<node_state {reported}>'; exit 7")
     (tmp_path / "cibadmin").chmod(0o755)
@@ -500,7 +535,10 @@ def test_wrapper_converts_numeric_cib_node_states_for_fence_handler(tmp_path, re
 def test_peer_counts_as_fenced_only_while_peer_fenced_lock_is_held(
     tmp_path, handler, is_locked, exit_code
 ):
-    """b2ct-ha-alone holds this lock after it has fenced the peer."""
+    """b2ct-ha-alone holds this lock after it has fenced the peer.
+
+    Exit code 7 tells DRBD that the peer is fenced. 5 shows that the fake handler ran instead.
+    """
     (tmp_path / handler).write_text("exit 5")
     lock = tmp_path / "b2ct-peer-fenced"
     lock.touch()

@@ -59,6 +59,7 @@ def write_resource_file(folder, settings, family):
 @pytest.mark.parametrize(("family", "version"), [("Debian", "0x08040b"), ("RedHat", "0x090303")])
 @pytest.mark.parametrize("settings", [MINIMUM_SETTINGS, MAXIMUM_SETTINGS])
 def test_drbdadm_accepts_every_tuning_option_at_its_limits(tmp_path, family, version, settings):
+    """``version`` makes drbdadm assume the kernel module of DRBD 8.4.11 or 9.3.3."""
     assert settings.keys() == DRBD_TUNING
     program = "/lib/drbd/drbdadm-84" if family == "Debian" else "drbdadm"
     file = write_resource_file(tmp_path, settings, family)

@@ -29,6 +29,10 @@ esac"""
 def test_verify_script_waits_for_comparison_and_reports_its_result(
     tmp_path, final_disk_states, expected
 ):
+    """The fake comparison ends after three sleeps, each of which adds an x to the clock file.
+
+    ``expected`` is the script's output, followed by its exit code.
+    """
     variables = {"drbd_resources": [{"name": "database"}], "ansible_managed": ""}
     script = tmp_path / "verify"
     script.write_text(rendered(ROLE / "templates/usr/local/sbin/b2ct-drbd-verify.j2", variables))

@@ -19,6 +19,7 @@ ROLE = Path(__file__).parents[3] / "roles/fence"
     ],
 )
 def test_tools_needed_by_fence_agents_are_installed_only_on_debian_12(vars_file, agents, packages):
+    """Debian 12 (vars/Debian.yml) packages the agents without depending on the tools they run."""
     variables = load(ROLE / "vars/main.yml") | load(ROLE / f"vars/{vars_file}.yml")
     variables["fence_nodes"] = {"node1": [[{"agent": agent}] for agent in agents]}
     task = load(ROLE / "tasks/agents.yml")[-1]

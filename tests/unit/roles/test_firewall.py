@@ -54,6 +54,10 @@ def test_verify_reports_foreign_nftables_table_that_drops_packets(
 
 
 def test_ranges_merged_by_nftables_equal_the_separate_rules():
+    """``uncovered_rules(a, b)`` returns the rules of a that open something which b does not.
+
+    A rule is (protocol, ports, source), where an empty source is any address.
+    """
     sources = ("10.0.0.200/29", "10.0.0.208/31")
     separate = {("tcp", port, source) for port in ("4482", "4483") for source in sources}
     merged = {("tcp", "4482-4483", "10.0.0.200-10.0.0.209")}

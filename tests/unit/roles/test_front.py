@@ -122,6 +122,10 @@ def failed_checks(frontend: NginxFrontend, *names: str) -> dict[str, str]:
 def test_nginx_serves_xmlrpc_web_oneflow_and_onegate_clients(
     start_frontend: StartFrontend, client: requests.Session, version: str
 ) -> None:
+    """The `b2ct verify` checks pass, and a VM reaches OneGate at / and at /onegate.
+
+    Only requests with a OneGate token go to OneGate. Without one, /vm belongs to the web UI.
+    """
     frontend = start_frontend(version)
     assert failed_checks(frontend, "onegate", "xmlrpc_is_filtered") == {}
     token_headers = start_guest(frontend)
@@ -145,6 +149,7 @@ def test_nginx_serves_xmlrpc_web_oneflow_and_onegate_clients(
 
 
 def test_verify_fails_when_nginx_bypasses_xmlrpc_filter(start_frontend: StartFrontend) -> None:
+    """nginx is made to send XML-RPC straight to oned (2633) instead of to b2ct's filter (262)."""
     frontend = start_frontend("7.4", edit_config=lambda text: text.replace(":262/", ":2633/"))
     assert (
         "does not send /RPC2 through"
@@ -153,6 +158,7 @@ def test_verify_fails_when_nginx_bypasses_xmlrpc_filter(start_frontend: StartFro
 
 
 def test_verify_fails_when_sinatra_rejects_host_header(start_frontend: StartFrontend) -> None:
+    """OneFlow and OneGate are Sinatra apps, to which nginx must send ``Host: localhost``."""
     frontend = start_frontend(
         "7.2", edit_config=lambda text: text.replace("Host localhost", "Host $host")
     )
@@ -168,6 +174,7 @@ def test_verify_fails_when_sinatra_rejects_host_header(start_frontend: StartFron
 def test_verify_fails_when_guest_requests_do_not_reach_onegate(
     start_frontend: StartFrontend, version: str, response: str
 ) -> None:
+    """Without nginx's rewrite rule, a guest's request for /vm ends up at the web UI."""
     frontend = start_frontend(version, edit_config=lambda text: re.sub(r"rewrite .*", "", text))
     assert failed_checks(frontend, "onegate")["onegate"].startswith(f"GET /vm answers {response}")
 
@@ -230,6 +237,10 @@ def test_nginx_rate_limits_login_requests_but_not_other_traffic(
 def test_fireedge_serveradmin_routes_require_users_own_permission(
     start_frontend: StartFrontend,
 ) -> None:
+    """FireEdge serves these routes as serveradmin, so b2ct checks the user's rights first.
+
+    ada may reach only the logs and consoles of her own VM, however the path is spelled.
+    """
     frontend = start_frontend("7.4")
     oned_client(frontend).one.user.allocate(ADMIN_CREDENTIALS, "ada", "ada-s-own", "core", [1])
     admin_vm_id, ada_vm_id = (

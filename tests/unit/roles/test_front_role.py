@@ -41,6 +41,11 @@ def test_frontend_url_is_ip_address_unless_site_sets_a_dns_name(
 
 @pytest.mark.slow
 def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_path: Path) -> None:
+    """Deploy 6.10, then change the site to 7.4 with other settings, as in an upgrade.
+
+    The two restricted attributes that site.yml no longer lists must disappear.
+    ``run_frontend_tasks`` returns whether anything changed.
+    """
     etc_one = tmp_path / "one"
     etc_one.mkdir()
     for name in ("oned.conf", "monitord.conf"):
@@ -99,6 +104,10 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
 
 @pytest.mark.slow
 def test_role_redirects_default_upload_folder_and_hides_web_ui_buttons(tmp_path: Path) -> None:
+    """The packaged upload folder /var/tmp is replaced, but one that an admin chose stays.
+
+    The hidden buttons are those for which FireEdge runs commands without the user's token.
+    """
     (tmp_path / "site.yml").write_text(BASE + 'opennebula: {version: "6.10"}\n')
     fireedge_conf = tmp_path / "one/fireedge/sunstone/sunstone-server.conf"
     sunstone_conf = tmp_path / "one/sunstone-server.conf"
@@ -119,6 +128,11 @@ def test_role_redirects_default_upload_folder_and_hides_web_ui_buttons(tmp_path:
 
 @pytest.mark.slow
 def test_new_oneadmin_ssh_key_replaces_only_its_old_authorized_key(tmp_path: Path) -> None:
+    """The key pair is deleted twice. Each time, only the newly generated key is authorized.
+
+    The role also fixes the mode of the home directory for sshd, and leaves a key with a passphrase
+    alone. ``run_frontend_tasks`` returns whether anything changed.
+    """
     (tmp_path / "site.yml").write_text(BASE)
     ssh_folder = tmp_path / "home/.ssh"
     ssh_folder.mkdir(parents=True)
@@ -153,6 +167,7 @@ def test_new_oneadmin_ssh_key_replaces_only_its_old_authorized_key(tmp_path: Pat
 def test_obsolete_fencing_sudo_rules_are_removed_but_admins_rule_stays(
     tmp_path: Path, has_admin_rule: bool
 ) -> None:
+    """Earlier releases wrote sudoers.d/b2ct-fence, which is also the file of an admin "fence"."""
     (tmp_path / "site.yml").write_text(BASE)
     folder = tmp_path / "sudoers.d"
     folder.mkdir()
@@ -166,7 +181,10 @@ def test_obsolete_fencing_sudo_rules_are_removed_but_admins_rule_stays(
 
 @pytest.mark.slow
 def test_role_lets_fencing_hook_use_ping_without_capabilities(tmp_path, monkeypatch):
-    """Minimal Debian 13 has such a ping. If it fails, all hosts seem dead; none is fenced."""
+    """A minimal Debian 13 has a ping without capabilities, which needs a sysctl to work.
+
+    If ping fails, all hosts seem dead, and none is ever fenced.
+    """
     (tmp_path / "site.yml").write_text(BASE)
     shutil.copy(shutil.which("ping"), tmp_path)
     runuser = tmp_path / "runuser"

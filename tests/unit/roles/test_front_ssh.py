@@ -72,6 +72,7 @@ def failed_logins(folder: Path, *hosts: str) -> list[str]:
 
 
 def test_check_tries_every_login_that_an_image_transfer_needs(ssh_folder: Path) -> None:
+    """The host ``off`` is down. Emptying front.keys makes the front-end refuse all logins."""
     assert failed_logins(ssh_folder, "kvm1") == []
     assert failed_logins(ssh_folder, "off", "kvm1") == ["to off"]
     (ssh_folder / "front.keys").write_text("")
@@ -94,6 +95,7 @@ def test_check_tries_host_to_host_login_that_a_migration_needs(ssh_folder: Path)
 
 
 def test_hosts_are_checked_in_batches_below_sshd_maxstartups() -> None:
+    """Every batch reports the same failed login, which the check's message must list once."""
     batches = []
 
     def check_output(command: str, *args: str) -> str:

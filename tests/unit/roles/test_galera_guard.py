@@ -125,6 +125,11 @@ def playbook_output(tmp_path_factory):
 
 @pytest.mark.parametrize("case", CASES)
 def test_all_servers_accept_or_refuse_the_galera_change_as_expected(case, playbook_output):
+    """The mariadb role refuses a change to or from Galera that could lose data.
+
+    Each server is named CASE-KIND, where KIND describes its data folder. A server that refuses
+    prints "VERDICT", its name and the message.
+    """
     servers, _, refusal = CASES[case]
     for kind in servers.split():
         if refusal:
@@ -135,6 +140,11 @@ def test_all_servers_accept_or_refuse_the_galera_change_as_expected(case, playbo
 
 
 def test_new_cluster_bootstraps_from_the_server_that_has_tables(playbook_output):
+    """Each server prints "SEED", its name, and the server that bootstraps the cluster.
+
+    In the case ``data_last``, only ``single`` has tables. In the case ``new`` none has, so the
+    first server is chosen.
+    """
     assert "SEED data_last-uninstalled data_last-single" in playbook_output
     assert "SEED data_last-single data_last-single" in playbook_output
     assert "SEED new-empty new-uninstalled" in playbook_output

@@ -24,6 +24,7 @@ esac
 def test_unit_start_is_tried_up_to_three_times_while_activating(
     tmp_path, failing_starts, state, expected_starts, exit_code
 ) -> None:
+    """The first ``failing_starts`` starts fail, and systemd then reports the unit's ``state``."""
     (tmp_path / "systemctl").write_text(FAKE_SYSTEMCTL.format(failures=failing_starts, state=state))
     (tmp_path / "systemctl").chmod(0o755)
     script = role_file("pair_heartbeat", "etc/ha.d/resource.d/b2ct-unit", {})

@@ -139,6 +139,10 @@ def check_ldap(tmp_path, servers):
 def test_group_members_are_found_only_with_matching_membership_attribute(
     check_ldap, membership, group, other_group
 ):
+    """``group`` lists its members with this attribute, and ``other_group`` with another one.
+
+    ``check_ldap`` returns (problems, warnings).
+    """
     assert check_ldap(group, membership=membership) == ("", "")
     assert "shows no member of" in check_ldap(other_group, membership=membership)[1]
 
@@ -146,12 +150,20 @@ def test_group_members_are_found_only_with_matching_membership_attribute(
 @pytest.mark.slow
 @pytest.mark.parametrize("membership", ["member", "memberOf"])
 def test_compat_entry_that_shadows_a_group_member_is_a_problem(check_ldap, membership):
+    """As in FreeIPA, ada has a second entry without groups below cn=compat, found first.
+
+    A narrower search base solves it. ``check_ldap`` returns (problems, warnings).
+    """
     problems, _ = check_ldap("ipa,cn=accounts", membership=membership)
     assert f'for "ada", and OpenNebula takes the first: "uid=ada,cn=compat,{BASE_DN}"' in problems
     assert check_ldap("ipa,cn=accounts", membership=membership, base=ACCOUNTS_DN) == ("", "")
 
 
 def test_later_duplicate_entry_and_member_outside_base_are_warnings(check_ldap):
+    """kim, in the group ``lucky``, has a duplicate entry that is found after the real one.
+
+    The only member of the group ``outside`` is not below the search base.
+    """
     problems, warnings = check_ldap("lucky,cn=accounts")
     assert not problems and 'several entries for "kim"' in warnings
     problems, warnings = check_ldap("outside,cn=accounts", base=ACCOUNTS_DN)
@@ -170,6 +182,11 @@ def test_ruby_programs_use_no_method_newer_than_ruby_2_5():
 def test_ldap_server_certificate_and_host_name_are_verified(
     check_ldap, servers, tmp_path, monkeypatch
 ):
+    """Each error appears twice: once for the LDAPS URL, and once for the StartTLS URL.
+
+    ``authority`` is the site's CA. Without it, the system's CAs apply. ``check_ldap`` returns
+    (problems, warnings).
+    """
     assert check_ldap(authority=None)[0].count("certificate verify failed") == 2
     (tmp_path / "system.pem").write_text(root_ca().pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
@@ -196,4 +213,5 @@ def test_unreachable_ldap_replica_is_reported(check_ldap, servers):
     ],
 )
 def test_wrong_or_insecure_ldap_settings_are_reported(check_ldap, change, problem):
+    """``change`` overrides a site setting, or with ``edit`` replaces text in the role's files."""
     assert problem in check_ldap(**change)[0]

@@ -67,6 +67,11 @@ def run_port_check(reachable, rules_loaded=True):
 
 
 def test_verify_probes_each_socket_that_is_not_on_the_allow_list():
+    """``run_port_check`` takes the sockets that every local account can reach.
+
+    It returns (probed sockets, warnings). A reachable socket that is not OpenNebula's is only a
+    warning.
+    """
     assert run_port_check(set()) == ({*INTERNAL_SOCKETS, PROMETHEUS_SOCKET}, [])
     (warning,) = run_port_check({PROMETHEUS_SOCKET})[1]
     assert "prometheus (tcp 9094)" in warning
@@ -124,7 +129,10 @@ def test_monitoring_port_opens_to_service_subnets_if_a_host_uses_dhcp(tmp_path, 
     ],
 )
 def test_the_rules_let_each_account_reach_only_its_ports(tmp_path, account, expected):
-    """``expected`` maps each reachable port to the port that answers after redirection."""
+    """``expected`` maps each reachable port to the port that answers after redirection.
+
+    Except for oneadmin, connections to oned (2633) are redirected to b2ct's XML-RPC filter (262).
+    """
     role = ROOT / "roles/opennebula_frontend"
     variables = {
         "ansible_managed": "managed",

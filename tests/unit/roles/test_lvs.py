@@ -59,6 +59,7 @@ def test_lvs_group_contains_directors_and_real_servers(tmp_path: Path) -> None:
 
 
 def test_director_gets_instances_and_services_but_no_loopback_vip(tmp_path: Path) -> None:
+    """``lvs_held_addresses`` are the VIPs on a real server's loopback. ``mark`` is the fwmark."""
     variables = site_inventory(tmp_path).host_variables["control2"]
     assert variables["lvs_director"] is True
     assert variables["lvs_held_addresses"] == []
@@ -109,6 +110,7 @@ def test_real_server_gets_each_vip_once_and_no_director_settings(tmp_path: Path)
 
 
 def test_custom_check_path_drops_default_expected_status(tmp_path: Path) -> None:
+    """By default, squid's health check expects status 400 for the path /."""
     site_text = SITE.replace("address: cache}", "address: cache, check: {path: /x}}")
     (proxy, _) = site_inventory(tmp_path, site_text).host_variables["control1"]["lvs_services"]
     assert proxy["path"] == "/x"
@@ -116,6 +118,7 @@ def test_custom_check_path_drops_default_expected_status(tmp_path: Path) -> None
 
 
 def test_firewall_admits_only_peer_director_and_clients(tmp_path: Path) -> None:
+    """control1 and control2 (10.20.0.11, .12) are directors. node1 and cache1 are real servers."""
     hosts = site_inventory(tmp_path).host_variables
 
     def lvs_rules(name: str) -> dict[str, dict[str, Any]]:
@@ -212,7 +215,10 @@ def test_keepalived_accepts_config_for_each_health_check_type(
 
 
 def marked_after_steps(folder: Path, host: str, site_text: str, *steps: str) -> list[set[str]]:
-    """Run the mark script for each step; return the marked "address port" pairs of each."""
+    """Run the mark script once per step; return the marked "address port" pairs after each.
+
+    The script sets the fwmark that makes LVS forward a service's packets. A step is its arguments.
+    """
     program = folder / "mark"
     program.write_text(
         render_role_file(folder, host, "usr/libexec/keepalived/b2ct-lvs-mark", site_text)
@@ -235,7 +241,11 @@ def marked_after_steps(folder: Path, host: str, site_text: str, *steps: str) -> 
 
 
 def test_director_marks_packets_in_every_state_until_stopped(tmp_path: Path) -> None:
-    """It marks even as BACKUP, so that the first packet after a failover is forwarded."""
+    """It marks even as BACKUP, so that the first packet after a failover is forwarded.
+
+    LVS forwards only packets with its fwmark. Each step is a call of the mark script, and each set
+    has the services marked after it.
+    """
     steps = ("start", "INSTANCE service BACKUP 100", "INSTANCE service MASTER 100", "again", "stop")
     both_services = {"10.20.0.6 3128", "10.20.0.6 8080"}
     assert marked_after_steps(tmp_path, "control1", SITE, *steps) == [
@@ -248,7 +258,11 @@ def test_director_marks_packets_in_every_state_until_stopped(tmp_path: Path) -> 
 
 
 def test_director_marks_service_it_also_serves_only_while_master(tmp_path: Path) -> None:
-    """Otherwise the backup would forward again the packets that the master sends to it."""
+    """Otherwise the backup would forward again the packets that the master sends to it.
+
+    node1 is a director, and a real server for port 8080. Each step is a call of the mark script,
+    and each set has the services whose packets get LVS's fwmark after it.
+    """
     steps = (
         *("start", "again", "INSTANCE service MASTER 100", "again"),
         *("INSTANCE service BACKUP 100", "INSTANCE service FAULT 100", "stop"),
@@ -347,7 +361,11 @@ for address in ("10.20.0.6", "127.0.0.1"):
 
 
 def test_connections_to_the_vip_bypass_conntrack(tmp_path: Path) -> None:
-    """The conntrack table would fill up after a few minutes of load."""
+    """The conntrack table would fill up after a few minutes of load.
+
+    The test's firewall accepts only untracked packets on the VIP, so the echo script works only
+    while the role's rules (held.nft) are loaded.
+    """
     rules = tmp_path / "held.nft"
     rules.write_text(render_role_file(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
     (tmp_path / "site.nft").write_text(SITE_RULES)
@@ -368,7 +386,10 @@ def test_connections_to_the_vip_bypass_conntrack(tmp_path: Path) -> None:
 
 
 def test_dead_service_times_out_on_vip_but_refuses_on_own_address(tmp_path: Path) -> None:
-    """The director checks the server's own address, so it gets the refusal at once."""
+    """On the VIP, a real server drops its resets, so that clients retry and get another server.
+
+    The director checks the server's own address, 10.20.0.31, so it gets the refusal at once.
+    """
     rules = tmp_path / "held.nft"
     rules.write_text(render_role_file(tmp_path, "cache1", "etc/b2ct/lvs/held.nft"))
     (tmp_path / "knock.py").write_text(PROBE_SCRIPT)

@@ -25,6 +25,7 @@ FSTAB = (
 
 
 def test_mount_options_are_written_to_fstab_only_if_remount_succeeds(tmp_path):
+    """The fake mount accepts only ``noatime``, so the misspelt ``noatmie`` fails."""
     (tmp_path / "play.yml").write_text(PLAY)
     fstab = tmp_path / "fstab"
     fake_mount = tmp_path / "mount"

@@ -101,6 +101,7 @@ def running_networkd(folder: Path, files: dict[str, str]) -> Iterator[SimpleName
 
 
 def test_libnm_accepts_every_bond_and_infiniband_option() -> None:
+    """InfiniBand's connected mode works only with NetworkManager, and is refused for networkd."""
     connected = {"name": "ib0", "type": "card", "infiniband": "connected", "mtu": 65520}
     with pytest.raises(AnsibleFilterError, match="cannot set the mode connected"):
         config_files([connected], "networkd")
@@ -184,6 +185,7 @@ def test_verify_compares_infiniband_mode_with_sysfs() -> None:
 
 
 def test_vlan_is_not_mistaken_for_the_nic_with_the_same_mac() -> None:
+    """``links`` is the verify fixture that finds each configured interface by its MAC address."""
     nic = {"ifname": "eno1", "address": "52:54:00:20:00:21"}
     vlan = nic | {"ifname": "eno1.74", "linkinfo": {"info_kind": "vlan"}}
     host = SimpleNamespace(check_output=lambda _: json.dumps([nic, vlan]))

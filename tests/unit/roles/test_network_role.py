@@ -33,6 +33,7 @@ def test_network_files_match_golden_files(
 @pytest.mark.parametrize("layout", NETWORK_LAYOUTS)
 @pytest.mark.parametrize("family", [Family.EL, Family.DEBIAN])
 def test_role_writes_same_network_files_as_the_installer(layout: str, family: Family) -> None:
+    """The role's first line (a "Managed by b2ct" comment) and its extra files are left out."""
     site = site_with_layout(layout, RELEASES[family])
     devices = interfaces(site, site.resolved["node1"])
     macs = {device.name: device.mac or "" for device in devices}

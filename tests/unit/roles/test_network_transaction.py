@@ -173,6 +173,10 @@ def node(tmp_path: Path) -> Iterator[NamespaceNode]:
 
 
 def test_confirmed_change_survives_undo_and_reboot(node: NamespaceNode) -> None:
+    """``begin`` sets the timers ``apply`` and ``undo``, and ``confirm`` cancels the undo.
+
+    Before ``apply`` has fired, ``confirm`` exits with 75 (try again later).
+    """
     assert node.trigger("begin") == 0
     assert node.trigger("confirm") == 75, "a connection from before the change proves nothing"
     node.assert_configured(OLD_FILES)
@@ -186,6 +190,7 @@ def test_confirmed_change_survives_undo_and_reboot(node: NamespaceNode) -> None:
 
 
 def test_undo_restores_old_config_and_manual_addresses_and_routes(node: NamespaceNode) -> None:
+    """The undo timer fires because nobody confirmed. A late ``confirm`` then exits with 3."""
     node.run("ip address add 203.0.113.1/24 dev eth0")
     node.run("ip route add default via 203.0.113.254")
     node.trigger("begin")
@@ -200,6 +205,11 @@ def test_undo_restores_old_config_and_manual_addresses_and_routes(node: Namespac
 
 
 def test_vip_moves_to_the_device_that_now_has_its_subnet(node: NamespaceNode) -> None:
+    """The VIP is 198.51.100.5, a secondary address on the device ``switch``.
+
+    The change gives eth0 that subnet. The file ``touched`` lists the devices that the change
+    affects.
+    """
     for address in ("198.51.100.2/24", "198.51.100.5/24"):
         node.run(f"ip address add {address} dev switch")
     (node.folder / "lib/b2ct/network/pending/touched").write_text("eth0\nswitch\n")
@@ -210,6 +220,7 @@ def test_vip_moves_to_the_device_that_now_has_its_subnet(node: NamespaceNode) ->
 
 
 def test_reboot_before_confirmation_undoes_the_change(node: NamespaceNode) -> None:
+    """A late ``confirm`` exits with 3, because the change is already undone."""
     node.trigger("begin")
     node.trigger("apply")
     node.reboot()
@@ -218,6 +229,7 @@ def test_reboot_before_confirmation_undoes_the_change(node: NamespaceNode) -> No
 
 
 def test_nothing_changes_if_undo_timer_cannot_be_created(node: NamespaceNode) -> None:
+    """The fake systemd-run fails because a timer of that name already exists."""
     (node.folder / "timers/b2ct-network-undo.timer").write_text("true")
     assert node.trigger("begin") == 1
     node.trigger("apply")
@@ -259,6 +271,7 @@ def test_undo_timer_leaves_consistent_state_after_killed_confirm(node: Namespace
 def test_reboot_restores_old_config_after_killed_apply_or_undo(
     node: NamespaceNode, actions: str
 ) -> None:
+    """The last action is killed at each step in turn. Half a change cannot be confirmed."""
     for _ in kill_at_each_step(node, *actions.split()):
         if {path.name: path.read_text() for path in node.network.glob("30-*")} != NEW_FILES:
             assert node.trigger("confirm") != 0, "half a change must not stay"

@@ -73,6 +73,7 @@ def run_script(folder: Path, script: str, owner: str = "uid=9869,gid=9869") -> s
 
 
 def test_export_is_mounted_idempotently_and_probe_file_is_removed(tmp_path: Path) -> None:
+    """``play`` runs the role. Of the three runs, only the last reports no change."""
     show_unit = "cat /etc/systemd/system/mnt-data*1.mount"
     output = run_script(tmp_path, f"play --check; play; play; {show_unit}; ls -A {MOUNT_POINT}")
     assert output.count("failed=0") == 3 and output.count("changed=0") == 1, output
@@ -96,5 +97,6 @@ def test_export_is_mounted_idempotently_and_probe_file_is_removed(tmp_path: Path
 def test_role_refuses_to_hide_files_or_mounts_or_use_wrongly_owned_export(
     tmp_path: Path, setup_command: str, message: str
 ) -> None:
+    """``play`` runs the role. The export belongs to root, which is all that the last case tests."""
     output = run_script(tmp_path, f"{setup_command}; play", owner="uid=0,gid=0,mode=777")
     assert "failed=1" in output and message in " ".join(output.split()), output

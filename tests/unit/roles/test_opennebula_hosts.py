@@ -60,6 +60,7 @@ def run_role(
 
 
 def test_unreachable_node_keeps_its_known_hosts_entry(tmp_path: Path) -> None:
+    """Both peers read the same host key file, so kvm10 shows the key that a run has fetched."""
     (tmp_path / "ssh").mkdir()
     known_hosts_file = tmp_path / "ssh/ssh_known_hosts"
     host_key_file = tmp_path / "ssh/ssh_host_ed25519_key.pub"
@@ -85,6 +86,7 @@ def test_unreachable_node_keeps_its_known_hosts_entry(tmp_path: Path) -> None:
 
 
 def test_host_keys_are_fetched_once_and_each_node_gets_only_its_peers(tmp_path: Path) -> None:
+    """a and b list each other, and c only itself. The diffs show how many nodes get each key."""
     (tmp_path / "ssh").mkdir()
     (tmp_path / "ssh/ssh_host_ed25519_key.pub").write_text("ssh-ed25519 AAAA root\n")
     private_etc_ssh = ("unshare", "-rm", "sh", "-c", 'mount --bind ssh /etc/ssh && exec "$@"', "sh")
@@ -102,6 +104,11 @@ def test_host_keys_are_fetched_once_and_each_node_gets_only_its_peers(tmp_path: 
 def test_unreachable_or_failed_hosts_do_not_block_other_objects(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
+    """``new`` and ``old`` are unreachable, and only ``old`` is already registered in oned.
+
+    The simulated oned fails to monitor ``broken1``. The role registers ``new`` once it is
+    reachable.
+    """
     cloud.run_ok("host", name="old")
     hosts = {"new": UNREACHABLE, "old": UNREACHABLE, "broken1": REACHABLE, "good": REACHABLE}
     role = {

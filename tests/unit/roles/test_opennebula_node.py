@@ -30,6 +30,7 @@ def virsh_socket_path(node_root: Path) -> str:
 
 
 def test_modular_libvirt_daemons_are_replaced_by_libvirtd(node_folder: Path) -> None:
+    """``run_node_tasks`` returns the systemctl calls. libvirtd also loses its idle timeout."""
     (node_folder / "etc/sysconfig").mkdir()
     (node_folder / "etc/sysconfig/libvirtd").write_text('LIBVIRTD_ARGS="--timeout 120"\nOTHER=1\n')
     calls = run_node_tasks(node_folder, "libvirt")
@@ -93,6 +94,11 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(node_folder: Path
 
 
 def test_frontend_units_masked_by_failed_install_are_unmasked_on_rerun(node_folder: Path) -> None:
+    """The role masks OpenNebula's units while it installs the packages, which fails here.
+
+    The rerun finds the packages installed, and unmasks the units once. ``run_node_tasks`` returns
+    the systemctl calls.
+    """
     frontend_vars = {
         "role": "opennebula_frontend",
         "opennebula_frontend_version": "7.4",

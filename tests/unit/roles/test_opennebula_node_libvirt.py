@@ -55,7 +55,10 @@ def host_uuid(node: Path, daemon: str) -> uuid.UUID:
 
 @pytest.mark.slow
 def test_cloned_host_gets_own_uuid_and_default_network_is_disabled(node: Path) -> None:
-    """The clone has the same machine ID and firmware UUID; only its host name differs."""
+    """The clone has the same machine ID and firmware UUID, and only its host name differs.
+
+    ``network_state`` is (running, autostart). Only the first run asks to keep the default network.
+    """
     (node / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
     existing_lines = f'#host_uuid = "{FIRMWARE_UUID}"\nhost_uuid_source = "smbios"\n'
     (node / "etc/libvirt/libvirtd.conf").write_text(existing_lines)
@@ -78,12 +81,17 @@ def test_cloned_host_gets_own_uuid_and_default_network_is_disabled(node: Path) -
     ],
 )
 def test_default_network_is_kept_while_in_use(node: Path, file: str, text: str) -> None:
+    """A running VM, a stopped VM or a bridge port uses it. The state is (running, autostart)."""
     (node / file).write_text(text)
     assert disable_default_network(node) == ""
     assert network_state(node) == (True, True)
 
 
 def test_vms_on_other_bridges_do_not_keep_the_default_network(node: Path) -> None:
+    """virbr01 is another bridge, and virbr0-nic is libvirt's own port.
+
+    ``network_state`` is (running, autostart). Check mode only reports the change.
+    """
     (node / "run/libvirt/qemu/one-7.xml").write_text("<source bridge='virbr01'/>")
     (node / "net/virbr0/brif/virbr0-nic").touch()
     assert "virbr0" in disable_default_network(node, "check")

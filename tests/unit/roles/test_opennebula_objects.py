@@ -60,6 +60,11 @@ def test_check_mode_makes_no_api_calls_before_opennebula_is_installed(
 def test_in_ha_pair_only_the_node_with_the_vip_calls_oned(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
+    """The test host lacks the example's VIP, so at first no control node is active.
+
+    That fails a run on both nodes, but not one limited to the standby. With 127.0.0.1 as the VIP,
+    control1 is active.
+    """
     cloud.oned.calls.clear()
     run_objects_role(
         cloud,

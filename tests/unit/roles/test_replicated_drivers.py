@@ -57,6 +57,7 @@ def node(tmp_path):
 
 
 def test_repair_copies_drivers_installed_while_standby_to_the_volume(node):
+    """The standby installs to its own disk. The HA volume hides those files after a failover."""
     node.install("7.4.0", active=False)
     assert "missing /var/lib/one/remotes/tm/local/mv" in node.run(CHECK_COMMAND)
     assert node.run(REPAIR_COMMAND)[-1].endswith("/VERSION")
@@ -67,6 +68,7 @@ def test_repair_copies_drivers_installed_while_standby_to_the_volume(node):
 
 
 def test_repair_replaces_older_drivers_but_keeps_their_settings(node):
+    """``contents`` gives the release of VERSION, of a driver script and of the file etc/kvmrc."""
     node.install("7.2.0", active=True)
     node.install("7.4.0", active=False)
     assert "release 7.2.0" in node.run(CHECK_COMMAND)
@@ -84,6 +86,7 @@ def test_an_edited_driver_is_reported_and_kept(node):
 
 
 def test_newer_drivers_are_reported_and_kept(node):
+    """The HA volume has the drivers of 7.4.0, while this node's package is 7.2.0."""
     node.install("7.4.0", active=True)
     node.install("7.2.0", active=False)
     assert node.run(REPAIR_COMMAND) == []
@@ -91,6 +94,7 @@ def test_newer_drivers_are_reported_and_kept(node):
 
 
 def test_repair_never_copies_older_drivers_hidden_by_the_mount(node):
+    """The node's own disk still has the 7.2.0 drivers, below the HA volume with 7.4.0."""
     node.install("7.2.0", active=False)
     node.install("7.4.0", active=True)
     (node.drivers / "tm/local/mv").unlink()

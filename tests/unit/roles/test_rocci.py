@@ -29,6 +29,7 @@ ANSIBLE_BIN = Path(sys.executable).parent
 def test_control_node_gets_rocci_variables_and_the_built_archive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """``rocci_system`` is the built archive. It is set only if the inventory gets local files."""
     monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
     text, _ = alter_site_text("install:\n", ROCCI_ENABLED)
     (tmp_path / "site.yml").write_text(text)
@@ -93,6 +94,7 @@ VALID_VARIABLES = {
 def test_role_without_archive_fails_and_names_the_build_command(
     tmp_path: Path, family: str
 ) -> None:
+    """``rocci_system`` is the archive's path. The output starts with Ansible's exit code."""
     without_archive = VALID_VARIABLES | {"rocci_system": "", "rocci_sha256": ""}
     task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": without_archive}
     output = " ".join(_run_tasks(tmp_path, [task], family).split())
@@ -103,7 +105,11 @@ def test_role_without_archive_fails_and_names_the_build_command(
 
 
 def test_role_without_archive_keeps_root_directory_of_current_unit(tmp_path: Path) -> None:
-    """The other folders are left by updates interrupted before the unit was written."""
+    """With no archive given, the role uses the unpacked folder that the systemd unit names.
+
+    The other folders are left by updates interrupted before the unit was written. The output starts
+    with Ansible's exit code.
+    """
     home = tmp_path / "rocci"
     unit = tmp_path / "rocci.service"
     for name in (SHA256, "00" * 32, "ff" * 32):
@@ -137,6 +143,7 @@ def test_role_without_archive_keeps_root_directory_of_current_unit(tmp_path: Pat
 def test_role_refuses_open_client_list_or_missing_tls(
     tmp_path: Path, overrides: dict[str, Any]
 ) -> None:
+    """The output starts with Ansible's exit code, which is 2 for a failed task."""
     task = {"ansible.builtin.include_role": {"name": "rocci"}, "vars": VALID_VARIABLES | overrides}
     output = " ".join(_run_tasks(tmp_path, [task], "RedHat").split())
     assert output.startswith("2 ")

@@ -72,6 +72,10 @@ def test_check_explains_why_rocci_node_setting_cannot_be_used(tmp_path):
 
 @pytest.mark.parametrize("kind", ["rocci", "fireedge"])
 def test_verify_accepts_a_load_balancer_that_leaves_out_the_standby(tmp_path, kind):
+    """The fake director prints ipvsadm's rules, where weight 0 is a server that is left out.
+
+    An active/standby service needs only one server with a weight. Other services need all.
+    """
     site = example_with_rocci()
     site["lvs"]["services"]["front"]["kind"] = kind
     (service,) = host_variables(tmp_path, site)["control1"]["lvs_services"]
@@ -109,6 +113,7 @@ def test_unit_and_boot_script_both_load_xmlrpc_client():
 
 
 def test_check_says_that_the_batch_queue_does_not_fail_over(tmp_path):
+    """The note appears for Slurm on an HA pair, unless ``batch.node`` names the node explicitly."""
     site = example_with_rocci()
     site["nodes"]["control1"]["release"] = "debian-13"
     site["nodes"]["control2"]["release"] = "debian-13"
@@ -128,6 +133,7 @@ def test_example_request_in_docs_sends_ssh_key_with_its_mixin():
 
 
 def test_docs_on_marketplace_import_match_restricted_image_attributes():
+    """The page must say that ordinary users cannot import exactly if FORMAT is restricted."""
     settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
     page = section("optional/share-images-and-volumes.md", "Share signed VM images between sites")
     restricted = "FORMAT" in settings.get("IMAGE_RESTRICTED_ATTR", ())

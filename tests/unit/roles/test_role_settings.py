@@ -25,6 +25,10 @@ TLS_SETTINGS = "tls/{{ item.name }}/service"
 
 
 def test_every_settings_file_of_a_role_is_rendered_by_some_test():
+    """Roles write /etc/b2ct/NAME.json for node programs, directly or as ``companion_name``.
+
+    Each NAME must be in ``WRITERS``, and some test must pass it to ``role_settings``.
+    """
     tasks_text = "".join(file.read_text() for file in ROLES.glob("*/tasks/*.yml"))
     settings_names = {*re.findall(r"dest: /etc/b2ct/(.+)\.json", tasks_text)} - {
         "{{ companion_name }}"
@@ -57,12 +61,17 @@ def test_numeric_setting_is_rendered_as_json_number(file, key, variable, value):
 
 
 def test_script_that_looks_like_a_list_stays_a_string():
+    """``[ 1 ]`` is a shell test, which Ansible's templating must not turn into a list."""
     assert role_settings.settings("jail", jail_check="[ 1 ]")["check"] == "[ 1 ]"
 
 
 @pytest.mark.parametrize("is_inline", [False, True])
 @pytest.mark.parametrize("secret", ['{"key": [1, true]}\n', '["{{ 1 + 1 }}"]'])
 def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline):
+    """The secrets look like JSON or Jinja, and Ansible must not evaluate them.
+
+    With ``is_inline``, only the value is encrypted (``!vault``), and otherwise all of vault.yml.
+    """
     grant = "machine_secrets: {se01: {owner: ada, files: {key: vault_key}}}\n"
     (tmp_path / "site.yml").write_text(BASE + "opennebula: {users: {ada: {}}}\n" + grant)
     passwords = [("default", VaultSecret(b"a-vault-password"))]
@@ -86,6 +95,7 @@ def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline)
 
 
 def test_the_fence_agent_gets_its_options_and_password(tmp_path, monkeypatch):
+    """The password looks like a list, and must stay a string in the role's settings file."""
     agent = tmp_path / "agent"
     agent.write_text('#!/bin/sh\ncat >"$0.input"\n')
     agent.chmod(0o755)

@@ -42,6 +42,7 @@ def run_tasks(folder, role, tasks_from, variables, fake_programs, mounts="true")
 
 
 def test_selinux_mode_is_set_at_runtime_and_in_config_unless_disabled(tmp_path):
+    """Removing the fake /sys/fs/selinux/enforce simulates a kernel with SELinux disabled."""
     config = tmp_path / "etc/selinux/config"
     enforce = tmp_path / "fs/selinux/enforce"
     for file, text in ((config, "SELINUX=enforcing\nSELINUXTYPE=targeted\n"), (enforce, "1")):
@@ -64,6 +65,7 @@ def test_selinux_mode_is_set_at_runtime_and_in_config_unless_disabled(tmp_path):
 
 
 def test_mariadb_error_is_shown_without_the_password(tmp_path):
+    """The fake client echoes the statement, and quotes part of the password in its error."""
     fake_client = f"""grep -q {SECRET} || exit 0
         echo "CREATE USER x IDENTIFIED BY '{SECRET}'" >&2
         echo "ERROR 1290 (HY000) at line 1: read-only, near '{SECRET[4:]}'" >&2; exit 1"""

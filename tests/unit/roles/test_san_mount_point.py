@@ -96,6 +96,11 @@ def san_node(monkeypatch):
 
 @pytest.mark.slow
 def test_role_protects_underlying_mount_point_without_unmounting(san_node):
+    """While GFS2 is not mounted, oneadmin must not be able to write to the node's own disk.
+
+    ``protect`` runs the role and returns the number of changes. ``verify`` warns about the image
+    that was written there earlier.
+    """
     assert san_node.oneadmin_can(f"touch {san_node.mount}/1/image")
     san_node.mount_san()
     assert san_node.protect("--check") == 1
@@ -118,7 +123,11 @@ def test_role_protects_underlying_mount_point_without_unmounting(san_node):
     "tasks_file", ["opennebula_node/tasks/datastores.yml", "opennebula_frontend/tasks/ssh.yml"]
 )
 def test_other_roles_give_mount_point_to_oneadmin_only_without_san(san_node, tasks_file):
-    """The Pacemaker drop-in tells the other roles that the node uses the SAN."""
+    """The Pacemaker drop-in tells the other roles that the node uses the SAN.
+
+    While it exists, they give only the other folder to oneadmin (UID 9869), and the mount point
+    stays protected.
+    """
     san_node.mount = san_node.folder / "new/datastores"
     assert san_node.protect() == 1
     volume = san_node.folder / "volume"
@@ -164,6 +173,7 @@ def test_pacemaker_start_protects_mount_point_only_while_unmounted(san_node):
 
 
 def test_script_refuses_to_unmount_in_a_shared_mount_namespace(san_node):
+    """The script unmounts to look below the mount. Without its own namespace it exits with 64."""
     san_node.mount_san()
     script = shlex.join(
         ["sh", str(ROLES / "san/files/mount-point.sh"), "show", str(san_node.mount)]

@@ -70,6 +70,7 @@ def effective_config(tmp_path_factory):
 
 @pytest.mark.slow
 def test_no_path_retry_is_set_per_lun_to_override_built_in_defaults(effective_config, tmp_path):
+    """With no multipath settings in site.yml, both LUNs get b2ct's default of 12 retries."""
     overrides, *luns = effective_config(tmp_path, "{}")
     assert overrides == {}
     assert [lun["no_path_retry"] for lun in luns] == ["12", "12"]
@@ -77,6 +78,7 @@ def test_no_path_retry_is_set_per_lun_to_override_built_in_defaults(effective_co
 
 @pytest.mark.slow
 def test_multipath_accepts_every_setting(effective_config, tmp_path):
+    """multipath must read back every value. With ``prio``, the role adds ``detect_prio no``."""
     overrides, first_lun, _ = effective_config(tmp_path, ALL_SETTINGS)
     expected = {name: str(value) for name, value in yaml.safe_load(ALL_SETTINGS).items()}
     expected |= {"fast_io_fail_tmo": "off", "detect_checker": "yes", "detect_prio": "no"}
@@ -84,6 +86,7 @@ def test_multipath_accepts_every_setting(effective_config, tmp_path):
 
 
 def test_grouping_policy_disables_detect_pgpolicy_on_newer_multipath(tmp_path):
+    """A newer multipath is recognized by ``detect_pgpolicy`` among its built-in settings."""
     text = multipath_conf(tmp_path, "{path_grouping_policy: multibus}", 'detect_pgpolicy "yes"')
     assert 'overrides {\n    detect_pgpolicy "no"\n}' in text
 
@@ -115,6 +118,10 @@ def test_invalid_multipath_settings_are_refused(tmp_path, settings, message):
 def test_verify_compares_no_path_retry_with_the_value_in_effect(
     tmp_path, settings, in_effect, passes
 ):
+    """``in_effect`` is the queueing state that multipathd shows for disk2.
+
+    "12 chk" is 12 retries (the default), "on" queues forever, and "off" fails at once.
+    """
     values = role_variables(tmp_path, settings)
     maps = f"3600aaaa on\n{values['san_luns']['disk2']['wwid']} {in_effect}"
     host = SimpleNamespace(check_output=lambda *_: maps)

@@ -47,7 +47,11 @@ def test_worker_mounts_home_directories_nosuid_nodev() -> None:
 def test_gfs2_is_nosuid_nodev_unless_that_would_force_a_remount(
     cib_resources: str, expected: str | None
 ) -> None:
-    """Pacemaker would remount the file system if an existing resource's options changed."""
+    """Pacemaker would remount the file system if an existing resource's options changed.
+
+    ``cib_resources`` is the current configuration. ``expected`` None stands for
+    noatime,nosuid,nodev.
+    """
     (resource_group,) = yaml.safe_load((ROLES / "san/vars/main.yml").read_text())["__san_resources"]
     options_template = jinja2.Template(resource_group["members"][1]["parameters"]["options"])
     options = options_template.render({"__san_configured": {"stdout": cib_resources}})

@@ -42,6 +42,11 @@ def sites(tmp_path):
 
 @pytest.mark.slow
 def test_site_to_site_vpn_passes_only_allowed_traffic(sites):
+    """Padova's VMs (10.214.0.x) may reach only port 2049 of Torino's VM 10.213.0.20.
+
+    ``read_reply`` returns the client's address as the server saw it, or "" if the connection is
+    blocked.
+    """
     assert sites.read_reply("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
     assert sites.read_reply("vm-padova", "10.213.0.20", 22) == ""
     assert sites.read_reply("vm-torino", "10.214.0.20", 2049) == ""
@@ -70,6 +75,11 @@ def test_site_to_site_vpn_passes_only_allowed_traffic(sites):
 
 @pytest.mark.slow
 def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
+    """``verify_tunnel`` returns the check's error, or "" if it passes.
+
+    The router drops packets over 1450 bytes. That is harmless until the tunnel's MTU is raised to
+    1420.
+    """
     assert (
         sites.verify_tunnel("torino", "10.214.0.1")
         == sites.verify_tunnel("padova", "10.213.0.1")
@@ -91,6 +101,11 @@ def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
 
 @pytest.mark.slow
 def test_tunnel_fails_over_to_the_standby_gateway(sites, tmp_path):
+    """Torino's gateway stops its tunnel, and a standby with the same WireGuard key takes over.
+
+    ``read_reply`` returns the client's address as the server saw it, or "" if blocked. ``watch``
+    returns "" once the tunnel is up.
+    """
     role_vars = control_node_variables(tmp_path)
     unit = render_role_file("vpn", "etc/systemd/system/b2ct-tunnel-sites.service", role_vars)
     sites.sh("torino", unit_commands(unit, "ExecStopPost"))
@@ -163,6 +178,11 @@ def workers(tmp_path):
 
 @pytest.mark.slow
 def test_remote_worker_reaches_only_slurm_nfs_and_caches(workers):
+    """In the VPN, the controller is 10.99.0.1 and the workers are 10.99.0.2 and 10.99.0.3.
+
+    ``read_reply`` returns the client's address as the server saw it, or "" if blocked. The cache is
+    reached through a relay on the controller. At the end, the worker forges its source address.
+    """
     workers.serve("control1", 22, 2049, 2633, 6817, 60001)
     workers.sh("control1", "echo 1 >/proc/sys/net/ipv4/ip_forward")
     workers.join("cache1", "10.20.0.31")
@@ -218,7 +238,10 @@ def test_remote_worker_gets_every_file_that_a_local_worker_gets(tmp_path):
 
 
 def test_wireguard_key_of_removed_worker_stops_working(workers):
-    """The worker ``next`` takes over the VPN address of the removed worker2."""
+    """The worker ``next`` takes over the VPN address of the removed worker2.
+
+    ``read_reply`` returns the client's address as the server saw it, or "" if blocked.
+    """
     workers.serve("control1", 2049)
     assert workers.read_reply("worker2", "10.99.0.1", 2049) == "10.99.0.2"
     del workers.peers[next(iter(workers.peers))]
@@ -231,6 +254,7 @@ def test_wireguard_key_of_removed_worker_stops_working(workers):
 
 @pytest.mark.slow
 def test_only_root_reads_the_metadata_service(workers):
+    """A fake service in the router's namespace answers root, but not a job run as nobody."""
     workers.sh("router", "ip address add 169.254.169.254 dev lo")
     workers.serve("router", 80)
     assert workers.read_reply("worker2", "169.254.169.254", 80) == "10.50.0.2"
@@ -240,6 +264,12 @@ def test_only_root_reads_the_metadata_service(workers):
 
 @pytest.mark.slow
 def test_worker_powers_off_without_keepalive_from_the_site(workers):
+    """With a keepalive, the worker runs for its whole lifetime of 96 hours.
+
+    It powers off within the first hour if there is no keepalive server, or if Slurm last answered
+    the controller an hour ago.
+    """
+
     def hours_until_poweroff():
         """Run the watchdog with a fake clock; return the hours until it powers off."""
         clock = "sleep() { ((SECONDS += 600)); }; poweroff() { echo $((SECONDS / 3600)); }\n"

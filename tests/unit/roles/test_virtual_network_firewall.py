@@ -67,6 +67,7 @@ def vxlan_site() -> Iterator[Namespaces]:
 def test_vms_reach_each_other_only_when_firewall_admits_vxlan(
     vxlan_site: Namespaces, tmp_path: Path
 ) -> None:
+    """The first firewall is that of a site without a VXLAN network, the second of one with it."""
     for node in ("kvm1", "kvm2"):
         load_firewall(vxlan_site, tmp_path, node, "service: {}")
     assert not ping(vxlan_site, "vm1", "10.86.0.12")
@@ -99,6 +100,7 @@ def test_firewall_admits_igmp_queries_from_the_switch(
 
 
 def test_firewalld_zone_admits_igmp_and_vxlan(tmp_path: Path) -> None:
+    """VXLAN (UDP 8472) is admitted from the other hypervisor, 192.0.2.22."""
     zone = ElementTree.fromstring(render_firewall(tmp_path, "firewalld/zones/b2ct.xml.j2", "kvm1"))
     assert zone.find("protocol[@value='igmp']") is not None
     source = zone.find("rule/port[@port='8472'][@protocol='udp']/../source")
@@ -109,6 +111,7 @@ def test_firewalld_zone_admits_igmp_and_vxlan(tmp_path: Path) -> None:
 def test_security_group_rules_survive_stopping_nftables(
     vxlan_site: Namespaces, tmp_path: Path
 ) -> None:
+    """b2ct's ExecStop deletes only its own table, so OpenNebula's iptables rules (physdev) stay."""
     load_firewall(vxlan_site, tmp_path, "kvm1")
     vxlan_site.run(
         "kvm1", "\n".join(line for line in RULES_SCRIPT.splitlines() if "set " not in line)

@@ -76,6 +76,7 @@ def frames_that_pass(
 def test_guest_port_filter_drops_vlan_tagged_frames_in_both_directions(
     namespaces, frame_tool, direction, tmp_path
 ):
+    """As a control, all frames pass once the firewall lists no VM ports to filter."""
     variables = hypervisor_variables(tmp_path)
     load_guest_firewall(namespaces, "host", variables, tmp_path)
     assert frames_that_pass(namespaces, frame_tool, *direction) == {frames.UNTAGGED}
@@ -85,6 +86,7 @@ def test_guest_port_filter_drops_vlan_tagged_frames_in_both_directions(
 
 @pytest.mark.parametrize("direction", [(VM, LAN), (LAN, VM)])
 def test_a_trunk_passes_only_its_vlans(namespaces, frame_tool, direction, tmp_path):
+    """Of VLANs 0, 30 and 41, only 41 is on the trunk, and only its plain 802.1Q tag passes."""
     variables = hypervisor_variables(
         tmp_path, "service: {attributes: {VLAN_TAGGED_ID: '7, 49-40'}}"
     )
@@ -105,6 +107,8 @@ def test_a_trunk_passes_only_its_vlans(namespaces, frame_tool, direction, tmp_pa
 
 
 def test_attaching_a_host_to_the_vlan_of_running_vms_is_refused(namespaces, tmp_path):
+    """The change would take over bond0.30, the bridge's uplink. It passes once the VM is gone."""
+
     def run_network_stage() -> dict[str, Any]:
         module = "ansible_collections.b2ct.cloud.plugins.modules.network_stage"
         command = f"{sys.executable} -m {module} {tmp_path}/arguments"
@@ -130,6 +134,11 @@ def test_attaching_a_host_to_the_vlan_of_running_vms_is_refused(namespaces, tmp_
     ],
 )
 def test_bond_change_loses_uplink_only_if_recreated_or_moved(bridge_port, new_bond, is_lost):
+    """A VM (port one-5-0) is on the bridge onebr3, whose uplink is ``bridge_port``.
+
+    Other ``creation_settings`` recreate the bond, other ``text`` only reconfigures it, and
+    ``controller`` is the bridge that it joins.
+    """
     links = [{"ifname": name, "master": "onebr3"} for name in (bridge_port, "one-5-0")]
     assert (
         any(lost_uplinks({"bond0": Device("bond0", "bond")}, {"bond0": new_bond}, links)) == is_lost
@@ -142,6 +151,7 @@ def test_bond_change_loses_uplink_only_if_recreated_or_moved(bridge_port, new_bo
 def test_networkd_start_leaves_nic_in_bridge_only_if_it_is_a_phydev(
     namespaces, network, stays, tmp_path
 ):
+    """OpenNebula puts a virtual network's PHYDEV into a bridge, and networkd must not undo that."""
     devices = hypervisor_variables(tmp_path, network)["network_interfaces"]
     files = network_files(devices, "networkd", "kvm2", [], [])
     (content,) = (file["content"] for file in files if file["path"].endswith("-eno2.network"))
@@ -168,6 +178,7 @@ def test_networkd_start_leaves_nic_in_bridge_only_if_it_is_a_phydev(
 
 @pytest.mark.parametrize(("port", "is_lost"), [("one-5-0", True), ("eno2", False)])
 def test_deleting_bridge_counts_as_lost_uplink_only_with_vms_attached(port, is_lost):
+    """one-5-0 is a VM's port, and eno2 a NIC. A bridge that is only reconfigured loses nothing."""
     before = {"br0": Device("br0", "bridge")}
     links = [{"ifname": "br0"}, {"ifname": port, "master": "br0"}]
     assert any(lost_uplinks(before, {}, links)) == is_lost

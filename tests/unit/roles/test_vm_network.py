@@ -188,6 +188,7 @@ def address_seen_by_server(site: Namespaces, source: str, address: str) -> str:
 
 
 def test_vms_reach_each_other_and_internet_also_after_migration(site: Namespaces) -> None:
+    """198.51.100.1 stands for the internet, which sees the gateway's address 10.20.0.11."""
     assert ping(site, "vm1", "10.213.0.12"), "a machine on another hypervisor"
     assert ping(site, "control1", "10.213.0.11"), "the way of b2ct vm try"
     with udp_server(site, "198.51.100.1"):
@@ -206,6 +207,7 @@ def test_vms_reach_each_other_and_internet_also_after_migration(site: Namespaces
 
 @pytest.mark.slow
 def test_vms_are_isolated_from_nodes_and_from_inbound_traffic(site: Namespaces) -> None:
+    """The nodes are in 10.20.0.0/24. The VMs are in 10.213.0.0/22, behind NAT on control1."""
     assert ping(site, "node1", "10.20.0.22")
     assert not ping(site, "vm1", "10.20.0.22")
     with udp_server(site, "10.20.0.1"):
@@ -222,7 +224,11 @@ def test_vms_are_isolated_from_nodes_and_from_inbound_traffic(site: Namespaces) 
 
 
 def test_security_groups_apply_to_vm_on_the_gateway_node(site: Namespaces) -> None:
-    """Security groups see only bridged traffic, which passes conntrack before NAT does."""
+    """Security groups see only bridged traffic, which passes conntrack before NAT does.
+
+    ``beside`` is a VM on the gateway node. The iptables rules imitate a security group that drops
+    outgoing ICMP and new incoming connections.
+    """
     site.add("beside")
     site.plug("beside", "eth0", "control1", "br-vms", "10.213.0.13/22")
     site.run("beside", "ip route add default via 10.213.0.1")
@@ -248,6 +254,7 @@ def test_security_groups_apply_to_vm_on_the_gateway_node(site: Namespaces) -> No
 def test_starting_gateway_updates_stale_arp_entries_of_vms(
     site: Namespaces, tmp_path: Path
 ) -> None:
+    """The VM has a wrong MAC address for the gateway, whose real one is 02:00:0a:d5:00:01."""
     site.run("vm1", "ip neighbour replace 10.213.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale")
     site.run("control1", "ip address add 10.213.0.1/22 dev br-vms")
     start_gateway(site, tmp_path, variables_by_node(tmp_path)["control1"])
@@ -259,6 +266,7 @@ def test_starting_gateway_updates_stale_arp_entries_of_vms(
 def test_vms_stay_connected_after_second_run_until_gateway_stops(
     site: Namespaces, tmp_path: Path
 ) -> None:
+    """The role's scripts run a second time. Verify's ARP probe shows if the gateway answers."""
     hosts = variables_by_node(tmp_path)
     site.run("node1", render_template("usr/libexec/b2ct/vm-network", hosts["node1"]))
     start_gateway(site, tmp_path, hosts["control1"])

@@ -126,6 +126,7 @@ def packets_arrived(site: Namespaces, name: str) -> bool:
 
 
 def test_vm_behind_nat_reaches_only_internet_and_allowed_services(site: Namespaces) -> None:
+    """As a control, the gateway node control1 reaches every target that is blocked for the VM."""
     blocked = [
         f"{address}:443" for address in (BMC, PUBLIC, MIRROR, FILE_SERVER, OFFICE, LINK_LOCAL)
     ]
@@ -149,7 +150,11 @@ def test_gateway_drops_ipv6_from_vms(site: Namespaces) -> None:
 def test_stopping_gateway_never_forwards_without_firewall_rules(
     site: Namespaces, host_vars: dict[str, dict[str, Any]]
 ) -> None:
-    """This holds at each step of the stop, and after the firewall has flushed all rules."""
+    """This holds at each step of the stop, and after the firewall has flushed all rules.
+
+    ``beside`` is a host on a bridge that site.yml does not know, and shows whether control1 still
+    routes.
+    """
     site.add("beside")
     site.run("control1", "ip link add other type bridge; ip link set other up")
     site.run("control1", "ip address add 10.99.0.1/24 dev other")
@@ -189,6 +194,11 @@ def send_datagram(site: Namespaces, source: str, sender: str, address: str) -> N
 def test_node_drops_vm_traffic_from_bridge_on_which_it_has_no_address(
     bridge: str, site: Namespaces, host_vars: dict[str, dict[str, Any]], tmp_path: Path
 ) -> None:
+    """Without the firewall, a VM reaches the node, and the router through the node.
+
+    With it, the VM reaches only the other VM, 10.30.1.3, until the admin gives the node an address
+    on the bridge.
+    """
     site.run("node1", f"ip link show {bridge} || ip link add {bridge} type bridge")
     site.run("node1", f"ip link set {bridge} up; ip address add fe80::1/64 dev {bridge} nodad")
     site.run("node1", f"ip route add 10.30.0.0/16 dev {bridge}; sysctl net.ipv4.ip_forward=1")
@@ -212,6 +222,11 @@ def test_node_drops_vm_traffic_from_bridge_on_which_it_has_no_address(
 def test_node_with_address_on_vm_bridge_drops_spoofed_and_routed_packets(
     site: Namespaces, tmp_path: Path
 ) -> None:
+    """The VM may reach the node, but may not route through it or pose as control1.
+
+    The spoofed datagram has control1's address, 10.20.0.11. As a control, it arrives once the
+    firewall table is deleted.
+    """
     text = FULL_SITE.replace("{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}")
     site.run("node1", "ip link add br-private up type bridge; sysctl net.ipv4.ip_forward=1")
     site.run("node1", "ip address add 10.30.0.21/16 dev br-private")
@@ -299,6 +314,7 @@ def test_portals_and_storage_servers_with_public_addresses_are_closed(tmp_path: 
 def test_spare_address_for_probes_is_outside_the_vm_range(
     first: str, last: str, spare: str, tmp_path: Path
 ) -> None:
+    """``first`` and ``last`` end the addresses of the range. If it is full, there is no spare."""
     text = SITE.replace("10.213.0.10, last: 10.213.3.254", f"10.213.{first}, last: 10.213.{last}")
     assert str(spare_address(load_site_text(tmp_path, text))) == spare
 
@@ -339,6 +355,11 @@ def run_verify(
 def test_verify_probes_vm_isolation_and_fails_on_leak_or_dead_gateway(
     site: Namespaces, host_vars: dict[str, dict[str, Any]], tmp_path: Path
 ) -> None:
+    """Verify probes the site from the VM network, and reports each target under ``tried``.
+
+    It runs three times: with the correct firewall, with one that leaves the BMC open, and without
+    the gateway's interface.
+    """
     values = host_vars["control1"]
     text, data = run_verify(site, tmp_path, values)
     assert data["accepted"], text
@@ -367,6 +388,10 @@ def test_verify_probes_vm_isolation_and_fails_on_leak_or_dead_gateway(
 
 
 def test_reach_report_lists_node_services_open_to_vms_on_shared_network(tmp_path: Path) -> None:
+    """``reaches`` describes, for each VM network, which services of the nodes are open to it.
+
+    First the VMs share the service network. Then node1 also gets an address on the private network.
+    """
     ranges = "      vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]\n"
     text = BASE.replace("      gateway: 10.20.0.1\n", f"      gateway: 10.20.0.1\n{ranges}")
     text = text.replace("{device: eno1}", "{device: eno1, bridge: br-service}")

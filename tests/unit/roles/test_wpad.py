@@ -81,6 +81,7 @@ def test_other_hosts_and_schemes_go_direct(url: str, find_proxy: FindProxy) -> N
 
 
 def test_clients_are_spread_over_the_caches(find_proxy: FindProxy) -> None:
+    """Neighbouring addresses get different orders. A malformed address still gets the proxies."""
     url = "http://cvmfs-stratum-one.cern.ch/"
     results = {find_proxy(url, f"10.20.0.{last_octet}") for last_octet in (21, 22)}
     assert results == set(PROXY_ORDERS)

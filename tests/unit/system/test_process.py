@@ -78,6 +78,7 @@ def test_sigterm_or_sighup_raises_keyboard_interrupt_and_stops_daemon(
 
 
 def test_signal_ignored_by_nohup_stays_ignored_in_the_block(stop_signal: signal.Signals) -> None:
+    """The test passes if the signal raises no KeyboardInterrupt."""
     signal.signal(stop_signal, signal.SIG_IGN)
     with contained():
         os.kill(os.getpid(), stop_signal)

@@ -67,6 +67,7 @@ def test_commands_that_log_in_use_c_utf8_locale_and_restore_the_old_one(monkeypa
 
 @pytest.mark.slow
 def test_site_authoring_commands_work_without_linux(tmp_path: Path) -> None:
+    """without_linux.py imitates another OS, and runs each tab-separated b2ct command line."""
     site = "inventories/torino"
     new_argv = ["new", "torino", "--domain", "example.org", "--ssh-key", SSH_KEY, "--disk", "only"]
     example_args = [str(EXAMPLE), "--vault-password-file", PASSWORD]
@@ -123,6 +124,7 @@ def test_missing_program_hint_does_not_mention_apt_outside_debian(monkeypatch) -
 
 
 def test_setpriv_without_pdeathsig_is_reported(tmp_path: Path, monkeypatch) -> None:
+    """``tied`` needs that option, so that a child process dies with its parent."""
     (tmp_path / "setpriv").write_text("#!/bin/sh\necho ' --reuid <uid>'\n")
     (tmp_path / "setpriv").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -40,6 +40,7 @@ def simulate_copy(printer: ProgressPrinter, clock: FakeClock) -> None:
 
 
 def test_log_gets_a_progress_line_every_ten_percent(clock: FakeClock) -> None:
+    """The log stays quiet for the first 2 s, so the first line is at 16 %."""
     log = io.StringIO()
     simulate_copy(ProgressPrinter(stream=log), clock)
     lines = log.getvalue().splitlines()
@@ -68,6 +69,7 @@ def test_progress_in_seconds_shows_no_rate(clock: FakeClock) -> None:
 
 
 def test_log_gets_no_progress_for_short_task(clock: FakeClock) -> None:
+    """The task ends within 2 s, the delay before the first line in a log."""
     log = io.StringIO()
     with ProgressPrinter(stream=log) as progress:
         for step in range(11):
@@ -77,6 +79,7 @@ def test_log_gets_no_progress_for_short_task(clock: FakeClock) -> None:
 
 
 def test_log_gets_progress_for_long_task_with_unknown_total(clock: FakeClock) -> None:
+    """A total of 0 means unknown. The one line appears after 2 s, at step 16."""
     log = io.StringIO()
     with ProgressPrinter(stream=log) as progress:
         for step in range(30):
@@ -86,6 +89,7 @@ def test_log_gets_progress_for_long_task_with_unknown_total(clock: FakeClock) ->
 
 
 def test_terminal_progress_rewrites_one_line_per_task(clock: FakeClock) -> None:
+    """Updates come at most every 0.2 s, and are padded to 79 columns to cover the last one."""
     screen = FakeTerminal()
     simulate_copy(ProgressPrinter(stream=screen), clock)
     copy_line, check_line, trailing = screen.getvalue().split("\n")

@@ -47,6 +47,7 @@ def test_nothing_is_logged_by_default(capsys):
 
 
 def test_a_command_is_logged_without_input_output_and_secrets(capsys):
+    """Every secret here contains "sesame", which ``logged_calls`` asserts to be absent."""
     with debug.enabled():
         backend = NodeBackend(LOCAL_CONNECTION, None, 60)
         assert backend.run("cat; exit 3", feed="sesame").stdout == "sesame\n"
@@ -69,6 +70,7 @@ def test_logged_duration_is_the_elapsed_time_of_the_call(capsys, monkeypatch):
 
 
 def test_truncated_log_line_contains_no_part_of_a_secret(capsys):
+    """``logged_calls`` asserts that "sesame" is absent, so hiding must precede truncation."""
     with debug.enabled():
         debug.hide(["sesame" * 40])
         debug.log("ssh", "node1", "sesame" * 40 + " word" * 1000, 1, "done")
@@ -77,6 +79,7 @@ def test_truncated_log_line_contains_no_part_of_a_secret(capsys):
 
 
 def test_calls_of_oned_are_logged_without_arguments(frontend, tmp_path, capsys):
+    """The last line is the ssh command of the program that relays the calls to oned."""
     hosts = RemoteHosts(None, {"node1": LOCAL_CONNECTION}, tmp_path)
     with debug.enabled(), open_oned(hosts, frontend) as oned:
         oned.call("one.user.allocate", "ada", "open-sesame", "core", [1])
@@ -118,6 +121,7 @@ def test_a_request_is_logged_without_credentials(capsys, monkeypatch, path):
 
 
 def test_every_module_that_starts_ssh_directly_uses_debug_timed():
+    """Such a module is recognized by the ``.call()`` with which it builds ssh's command line."""
     sources = {file: file.read_text() for file in ROOT.glob("b2ct/**/*.py")}
     ssh_callers = [
         file for file, text in sources.items() if re.search(r"argv, \w+ = .*\.call\(", text)

@@ -55,6 +55,13 @@ def failure_cause(check, *arguments):
 def test_check_takes_its_cause_from_helper_services_last_round(
     tmp_path, monkeypatch, program, problems, expected
 ):
+    """A helper service runs one round and saves its problems, which the check then reads.
+
+    The most serious cause wins: SITE, then OUTSIDE, then LIMIT. A plain string counts as OUTSIDE
+    only for services that depend on external systems. The host prints the current time, 0, and then
+    the saved state.
+    """
+
     def run_round():
         for problem in problems:
             if isinstance(problem, OneError):
@@ -74,12 +81,17 @@ def test_check_takes_its_cause_from_helper_services_last_round(
 
 @pytest.mark.parametrize(("now", "expected"), [(1, Cause.OUTSIDE), (3, Cause.SITE)])
 def test_state_without_cause_blames_outside_unless_it_is_stale(now, expected):
-    """An earlier release wrote this state without a cause. Its next update is due at 2."""
+    """An earlier release of the VPN helper service saved its problems without a cause.
+
+    The host prints the time ``now``, then that state. The next update is due at time 2, so at time
+    3 the service itself has stopped working.
+    """
     host = host_with_output(f"{now}\n" + json.dumps({"problems": [TUNNEL_DOWN], "due": 2}))
     assert failure_cause(companions.last_round_is_good, host, "vpn") is expected
 
 
 def test_helper_service_without_state_file_is_the_sites_fault():
+    """The host prints only the current time, 0, and no saved state after it."""
     assert (
         failure_cause(companions.last_round_is_good, host_with_output("0\n"), "vpn") is Cause.SITE
     )
@@ -101,6 +113,7 @@ def test_tunnel_fault_is_blamed_on_site_only_for_open_ssh_port(fault, expected):
 
 
 def test_unit_failing_for_outside_cause_does_not_hide_other_failed_units():
+    """b2ct-apel fails whenever an external server is down. A failed squid is the site's fault."""
     check = test_system.test_no_unit_has_failed
     assert failure_cause(check, host_with_output("b2ct-apel.service"), print) is Cause.OUTSIDE
     assert (
@@ -148,6 +161,7 @@ def test_alert_for_unit_that_site_does_not_need_is_only_a_warning(monkeypatch):
 
 
 def test_unexpected_exception_in_check_is_never_blamed_on_outside(builtin_areas):
+    """The LDAP check is declared as OUTSIDE, but that covers only its failed assertions."""
     area = builtin_areas["identity"]
     name = "test_the_directory_answers"
     assert cause_of(area, name, AssertionError()) is Cause.OUTSIDE
@@ -174,6 +188,11 @@ def test_unexpected_exception_in_check_is_never_blamed_on_outside(builtin_areas)
 def test_failed_check_stops_step_unless_ignored_or_irrelevant(
     builtin_areas, check_id, ignored, needed_areas, stops
 ):
+    """``excuse_in_step`` returns why a maintenance step tolerates a failure, or "".
+
+    Empty ``needed_areas`` means that the step needs all areas of checks. No step needs
+    test_next_kernel, and an unreachable host can never be ignored.
+    """
     area, _, name = check_id.partition(".")
     check = Check("node1", area, name, "", Outcome.FAILED, 0, 0)
     assert (not gate.excuse_in_step(check, builtin_areas.get(area), ignored, needed_areas)) == stops
@@ -187,5 +206,6 @@ def test_an_unknown_check_cannot_be_ignored(builtin_areas, mistyped_id):
 
 
 def test_unrelated_limit_constant_in_sites_own_check_is_ignored(tmp_path):
+    """In a check file, ``LIMIT`` normally lists the checks that fail at a configured limit."""
     (tmp_path / "test_own.py").write_text('GROUPS = ("all",)\nLIMIT = 90\n')
     assert areas([tmp_path])[0].limit == ()

@@ -46,6 +46,7 @@ CONNECT_FAILED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
 def test_squid_check_fails_if_fetch_fails_and_skips_without_dns(
     fake_program: Program, response: Answer, resolves: bool, expected_exception: Any
 ) -> None:
+    """A fake squid gives ``response`` for b.example. Even a 404 proves that it can fetch."""
     fake_program("getent", "true" if resolves else "false")
     kinds = ("conditions_servers", "package_hosts", "image_hosts", "further_hosts")
     variables: dict[str, Any] = {f"squid_{kind}": [] for kind in kinds}
@@ -74,6 +75,11 @@ def test_squid_check_fails_if_fetch_fails_and_skips_without_dns(
 def test_cvmfs_check_requests_each_server_through_each_cache(
     fake_program: Program, failing_path: str, response: Answer, expected_error: str | None
 ) -> None:
+    """One of two fake caches gives ``response`` for the URLs that contain ``failing_path``.
+
+    One unreachable server is tolerated. A denied server, or a repository without any server, is
+    not.
+    """
     servers = "http://a.example/cvmfs/@fqrn@;http://b.example/cvmfs/@fqrn@"
     cvmfs_config = (
         f"CVMFS_SERVER_URL='{servers}'    # from /x\nCVMFS_CONFIG_REPOSITORY=config.example"
@@ -104,6 +110,7 @@ def test_cvmfs_check_requests_each_server_through_each_cache(
 def test_cvmfs_client_bypassing_cache_fails_but_failover_only_warns(
     fake_program: Program, proxy: str, failovers: int
 ) -> None:
+    """``proxy`` is the client's active proxy, and the site's own cache is http://c:3128."""
     fake_program("mountpoint", "true")
     fake_program("find", "true")
     lines = f"Active proxy: [0] {proxy}\ndownload.n_proxy_failover|{failovers}|Number of"
@@ -119,6 +126,7 @@ def test_cvmfs_client_bypassing_cache_fails_but_failover_only_warns(
 
 
 def test_squid_check_fails_when_cache_denies_one_cvmfs_server() -> None:
+    """A server that squid allows but cannot reach does not fail this check."""
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
     with http_server(lambda _: CONNECT_FAILED) as port:
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
@@ -132,6 +140,7 @@ def test_squid_check_fails_when_cache_denies_one_cvmfs_server() -> None:
 
 
 def test_upstream_403_is_not_blamed_on_squids_allow_list() -> None:
+    """The 403 has no X-Squid-Error header, so it comes from the CVMFS server."""
     job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
     with (
         http_server(lambda request: (403 if "nikhef" in request.path else 200, {}, "")) as port,
@@ -171,6 +180,7 @@ def test_alerts_that_users_can_trigger_are_only_warnings(
 
 
 def test_batch_check_fails_for_partition_that_cannot_start_jobs(fake_program: Program) -> None:
+    """Each sinfo line is a partition, its state and a node's state, where ~ means powered down."""
     fake_program("sinfo", "echo a up down~; echo a up idle~")
     test_batch.test_partitions_take_jobs(HOST, {})
     fake_program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
@@ -179,6 +189,11 @@ def test_batch_check_fails_for_partition_that_cannot_start_jobs(fake_program: Pr
 
 
 def test_batch_check_tolerates_drained_nodes_only_for_paused_cloud(fake_program: Program) -> None:
+    """Partition b is a remote cloud into which partition a bursts.
+
+    A paused cloud's nodes are drained and powered down (~) or powering down (%). Each sinfo line is
+    a partition, its state and a node's state.
+    """
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
     fake_program("sinfo", "echo a up drained~; echo b up drained~; echo b up drained%")
     test_batch.test_partitions_take_jobs(HOST, variables)
@@ -203,6 +218,10 @@ def test_batch_check_tolerates_drained_nodes_only_for_paused_cloud(fake_program:
 def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(
     fake_program, local_state, remote_state, cause
 ):
+    """Each state is "PARTITION-STATE NODE-STATE", for the local partition and the remote one.
+
+    A remote cloud can make its workers fail, but only this site can set a partition down.
+    """
     variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
     fake_program("sinfo", f"echo a {local_state}; echo b {remote_state}")
     with pytest.raises(AssertionError) as failure:
@@ -213,6 +232,7 @@ def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(
 def test_mariadb_check_fails_when_password_in_oned_conf_is_refused(
     fake_program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The password has a quote, a bracket and a comma, and must not be on the command line."""
     oned_conf = tmp_path / "oned.conf"
     monkeypatch.setattr(test_mariadb, "ONED_CONF", str(oned_conf))
     deny_access = 'echo "ERROR 1045 (28000): Access denied" >&2; exit 1'

@@ -30,7 +30,10 @@ Reply = Callable[[str, str], str]
 
 
 def pair_reply(address: str, command_line: str) -> str:
-    """Reply like an HA pair whose second node has an outdated DRBD replica."""
+    """Reply like an HA pair whose second node has an outdated DRBD replica.
+
+    The status query is recognized by its marker "@@volume". 10.20.0.11 is the active node.
+    """
     if "@@volume" not in command_line:
         return ""
     if address == "10.20.0.11":
@@ -39,7 +42,10 @@ def pair_reply(address: str, command_line: str) -> str:
 
 
 def cluster_reply(address: str, command_line: str) -> str:
-    """Reply like a cluster with a lost SAN path, an SBD reset message, and fencing off."""
+    """Reply like a cluster with a lost SAN path, an SBD reset message, and fencing off.
+
+    The SBD query is recognized by its marker "@@held", and the SAN query by "@@group".
+    """
     if command_line.startswith("crm_mon"):
         return san_answers.HEALTHY_CRM_MON
     if "@@held" in command_line:
@@ -129,6 +135,11 @@ def test_old_check_name_gets_its_successors_outcome_in_json_and_junit(
     areas: tuple[str, ...],
     failing_check: str,
 ) -> None:
+    """For compatibility, JSON and JUnit reports still list checks under their former names.
+
+    Such a row names its successors in ``same_as``, and has its title in ``words``. It is left out
+    of the JSON counts, and of the text and HTML reports.
+    """
     site_file = write_fake_site(site_text, reply)
     loaded_site = load_site(site_file)
     report = verify(
@@ -161,6 +172,10 @@ def test_old_check_name_gets_its_successors_outcome_in_json_and_junit(
 def test_old_ha_check_names_run_no_extra_commands_and_can_be_disabled(
     write_fake_site: Callable[[str, Reply], Path], tmp_path: Path
 ) -> None:
+    """``old_checks`` repeats results under the checks' former names, for compatibility.
+
+    The log gets a dot per command, so equal runs with and without those names double it.
+    """
     command_log = tmp_path / "asked"  # a file, because the checks run in another process
 
     def reply(address: str, command_line: str) -> str:

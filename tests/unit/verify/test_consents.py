@@ -20,6 +20,7 @@ def consent_warnings(**variables: Any) -> list[str]:
 
 
 def test_a_site_without_consents_gets_no_warning() -> None:
+    """A consent is a setting that allows destroying data. ``erase: blank`` and "no" do not."""
     assert consent_warnings(b2ct_disk=None) == []
     assert (
         consent_warnings(b2ct_disk={"erase": "blank"}, san_erase={}, mariadb_restore_consent="no")
@@ -43,6 +44,7 @@ def test_a_site_without_consents_gets_no_warning() -> None:
 def test_each_consent_left_in_site_file_gets_a_warning(
     variables: dict[str, Any], expected: str
 ) -> None:
+    """A consent is a setting that allows destroying data, and should be removed after use."""
     (warning,) = consent_warnings(**variables)
     assert expected in warning
 
@@ -64,6 +66,11 @@ def test_kept_volume_missing_from_volume_group_gets_a_warning(fake_program: Prog
 
 
 def test_a_volume_whose_formatting_was_interrupted_is_reported(fake_program: Program) -> None:
+    """The fake ``ls`` lists the markers of the DRBD volumes that are not formatted yet.
+
+    The second warning is for an installation that ended before it removed its copies of password
+    hashes.
+    """
     warnings: list[str] = []
     fake_program("ls", "exit 2")
     test_consents.test_no_step_was_left_out(HOST, warnings.append)
@@ -75,6 +82,11 @@ def test_a_volume_whose_formatting_was_interrupted_is_reported(fake_program: Pro
 
 
 def test_volume_on_wrong_disk_or_without_mount_options_is_reported(fake_program: Program) -> None:
+    """A volume on the disk ``data`` belongs in the volume group b2ct_data.
+
+    A wrong group or a missing fstab line is a warning, while a missing mount option fails the
+    check.
+    """
     variables = {
         "b2ct_volumes": {"images": {"disk": "data"}},
         "base_mount_options": {"/srv": ["noatime", "nodev"]},

@@ -48,6 +48,7 @@ def denial_warnings(fake_program, tmp_path):  # noqa: F811 - the fixture
 
 
 def test_denials_of_services_are_counted_and_named(denial_warnings):
+    """cupsd is not a service of the site, and is left out. File names never reach the message."""
     (warning,) = denial_warnings(
         SYSTEMD_DENIAL,
         avc_entry("nrpe_t"),
@@ -86,6 +87,7 @@ def test_unreadable_audit_log_gives_warning(denial_warnings):
 
 
 def test_fake_denial_in_logged_command_line_is_ignored(denial_warnings):
+    """A user's command line imitates a denial. Only the entry's real denial is reported."""
     # systemd logs the caller's command line verbatim, whereas the kernel would encode it.
     cmdline_field = 'cmdline="systemctl avc: denied { words of a user } x"'
     (warning,) = denial_warnings(SYSTEMD_DENIAL.replace("auid=n/a", cmdline_field))

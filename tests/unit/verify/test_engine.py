@@ -128,6 +128,7 @@ def report(site: Path) -> Report:
 
 
 def test_each_kind_of_check_result_has_its_outcome_and_detail(report: Report) -> None:
+    """``report`` is a run of ``SAMPLE_CHECKS``, which has one check for each way of ending."""
     (host,) = report.hosts
     results = {check.name: (check.outcome.value, check.detail) for check in host.checks}
     assert results.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:65)")
@@ -164,6 +165,7 @@ def test_check_titles_come_from_docstrings(report: Report) -> None:
 
 
 def test_no_report_format_shows_a_secret(report: Report) -> None:
+    """One of the sample checks fails with the vault's root password in its message."""
     for output in (text(report), json_text(report), junit(report)):
         assert SECRET not in output
         assert "[secret]" in output
@@ -201,6 +203,7 @@ def test_lab_server_gets_ten_times_the_command_timeout(
 
 
 def test_a_host_without_checks_is_not_accepted(site: Path) -> None:
+    """The sample checks apply only to hypervisors. control1 passes only the connection check."""
     hosts = fleet(site / "site.yml", [], VAULT)
     own_areas = find_areas(site, ["own"])
     report = verify(load_site(site), hosts, own_areas, Limits(command_s=2))
@@ -220,6 +223,7 @@ def test_narrow_run_omits_hosts_to_which_chosen_areas_do_not_apply(site: Path) -
 def test_duplicate_plan_entries_split_the_checks_between_them(
     site: Path, tmp_path: Path, count: int
 ) -> None:
+    """A plan lists (host, areas of checks). If a host is in it twice, each check runs once."""
     names = [f"test_{index}" for index in range(count)]
     (tmp_path / "checks").mkdir()
     (tmp_path / "checks/test_own.py").write_text(

@@ -64,6 +64,7 @@ def test_site_file_with_another_name_is_not_a_plain_inventory(tmp_path: Path) ->
 
 
 def test_optional_roles_are_checked_if_a_variable_is_set(tmp_path: Path) -> None:
+    """The inventory sets ``tls_days``, so the checks of the optional role tls apply too."""
     (target,) = plain_fleet(
         write_inventory(tmp_path, "hosts.ini"), (), VaultOptions(), Login()
     ).targets
@@ -86,6 +87,10 @@ def test_debug_log_hides_password_variable_without_vault_prefix(
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["hosts.ini", "hosts.yml"])
 def test_checks_run_against_a_plain_inventory(tmp_path: Path, name: str) -> None:
+    """Without a site.yml, a check that reads only inventory variables passes.
+
+    Checks that need the site or Ansible facts say so, and a password stays out of the report.
+    """
     result = run_verify(write_inventory(tmp_path, name))
     assert result.returncode == 1, result.stderr
     assert "ok own: name" in " ".join(result.stdout.split())

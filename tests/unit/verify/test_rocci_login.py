@@ -84,6 +84,7 @@ def rocci(oned, tmp_path, monkeypatch):
 
 
 def test_mock_rocci_refuses_users_who_see_several_groups(oned):
+    """ada is in one group and bob in two. The admin, in group 0 (oneadmin), sees all groups."""
     group = oned.call("one.group.allocate", "belle")
     oned.call("one.user.allocate", "ada", "secret", "core", [1])
     oned.call("one.user.allocate", "bob", "secret", "core", [1, group])
@@ -95,6 +96,7 @@ def test_mock_rocci_refuses_users_who_see_several_groups(oned):
 
 @pytest.mark.parametrize("overrides", [{}, {"rocci_client_authorities": "/etc/users.pem"}])
 def test_successful_login_check_deletes_its_temporary_user(rocci, oned, overrides):
+    """If nginx requires client certificates, the check uses rOCCI-server's Unix socket."""
     assert rocci.check(**overrides) == "passed"
     assert user_names(oned) == BUILT_IN_USERS
 
@@ -116,6 +118,7 @@ def test_failed_login_check_deletes_its_temporary_user(rocci, oned, response, me
 
 
 def test_the_second_node_is_checked_after_a_failover(rocci):
+    """The node is not the initially active front-end, but now has the virtual IP, 127.0.0.1."""
     failed_over = {
         "opennebula_frontend_active": False,
         "opennebula_frontend_failover_address": "127.0.0.1",
@@ -126,6 +129,7 @@ def test_the_second_node_is_checked_after_a_failover(rocci):
 
 
 def test_the_standby_of_an_ha_pair_is_skipped(rocci):
+    """The node's addresses do not include the virtual IP, 127.0.0.2."""
     assert "standby" in rocci.check(opennebula_frontend_failover_address="127.0.0.2")
 
 
@@ -144,6 +148,7 @@ def test_temporary_user_is_unprivileged_and_cannot_create_vms(oned):
 
 
 def test_the_next_run_deletes_only_the_user_of_a_killed_run(oned):
+    """``os._exit`` simulates the kill. b2ct-verify-mine only has a similar name, and must stay."""
     oned.call("one.user.allocate", "b2ct-verify-mine", "secret", "core", [1])
     program = inline("temporary_user") + (
         "from b2ct_node.client import Client\n"

@@ -81,6 +81,11 @@ ONESHOT = f"{INACTIVE} Type=oneshot WantedBy=multi-user.target"
     ],
 )
 def test_helper_service_must_run_only_while_a_running_unit_wants_it(properties, state):
+    """``properties`` are from ``systemctl show``, and ``state`` is the expected complaint.
+
+    nginx runs and opennebula does not. Nothing is reported for a socket-activated unit, or for a
+    oneshot unit that has never stopped or does not remain active.
+    """
     changes = {"opennebula.service": INACTIVE, "b2ct-new.service": properties}
     assert stopped_messages("control2", changes) == ([f"b2ct-new.service {state}"] if state else [])
 

@@ -14,6 +14,7 @@ from b2ct.verify.checks import test_base as checks
     [("CentOS Stream release 9", True), ("AlmaLinux release 9.6 (Sage Margay)", False)],
 )
 def test_centos_stream_gets_update_warning_despite_running_timer(release, warns):
+    """CentOS Stream publishes no errata, so its nightly security updates install nothing."""
     host = SimpleNamespace(
         file=lambda _: SimpleNamespace(exists=True, content_string=f"{release}\n"),
         service=lambda _: SimpleNamespace(is_enabled=True, is_running=True),

@@ -59,13 +59,18 @@ def test_permissive_selinux_is_only_a_warning_if_site_configures_it():
 
 @pytest.mark.parametrize(("enforce", "mode"), [("0", ""), ("0", "enforcing"), ("1", "permissive")])
 def test_selinux_mode_that_differs_from_site_setting_fails(enforce, mode):
+    """``enforce`` is "1" for enforcing and "0" for permissive. An unset mode means enforcing."""
     with pytest.raises(AssertionError, match="permissive"):
         base_checks.test_selinux(host_with_selinux(enforce), {"base_selinux": mode}, print)
 
 
 @pytest.mark.parametrize(("uptime_s", "cause"), [(40, Cause.SITE), (4000, Cause.OUTSIDE)])
 def test_unsynchronised_clock_is_sites_fault_only_shortly_after_boot(uptime_s, cause):
-    """Maintenance therefore waits for a time server only after a boot."""
+    """Later, the time server is to blame, which is outside the site.
+
+    Maintenance therefore waits for a time server only after a boot. The fake chronyc reports no
+    time source.
+    """
     host = Mock()
     host.run.return_value.stdout = "00000000,,0,0.0,0.0,0.0"
     host.check_output.return_value = f"{uptime_s}.25 1.00"

@@ -35,6 +35,8 @@ def verify_networks(cloud: SmallCloud) -> verify.Report:
 
 
 def test_checks_pass_only_once_network_and_all_its_vms_are_filtered(cloud: SmallCloud) -> None:
+    """VM 0 was created before the network got its filters, so it fails the check until it ends."""
+
     def report_text() -> str:
         return " ".join(verify.text(verify_networks(cloud)).split())
 
@@ -74,6 +76,7 @@ def test_conflicting_bridges_ids_and_outdated_vm_nics_are_reported(cloud: SmallC
 
 
 def test_vms_with_outdated_driver_are_reported_on_unfiltered_network(cloud: SmallCloud) -> None:
+    """VM 0 keeps the 802.1Q driver after the network has changed to a plain bridge."""
     cloud.call("one.vn.update", 0, 'VN_MAD="802.1Q"\nPHYDEV=bond0\nVLAN_ID=30', 1)
     cloud.call("one.template.instantiate", 0, "old", True, "", False)
     cloud.call("one.vn.update", 0, "VN_MAD=bridge", 1)
@@ -88,6 +91,7 @@ def test_vms_with_outdated_driver_are_reported_on_unfiltered_network(cloud: Smal
 
 
 def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
+    """The VM's network is a reservation from network 0, which gets filtering only afterwards."""
     addresses = "AR=[TYPE=IP4,IP=10.9.0.1,SIZE=2]"
     cloud.call("one.vn.allocate", f"NAME=reserved\nVN_MAD=bridge\nBRIDGE=br0\n{addresses}", -1)
     # The simulator has no reservations. oned marks their NICs like this (VirtualNetwork.cc).

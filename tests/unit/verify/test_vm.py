@@ -48,6 +48,7 @@ def test_trial_vm_that_fails_to_boot_is_a_failed_check(cloud: SmallCloud) -> Non
 
 
 def test_open_port_that_security_groups_should_block_is_a_failed_check(cloud: SmallCloud) -> None:
+    """The driver fw promises filtering, but the simulated cloud does not block any port."""
     cloud.call("one.vn.update", 0, 'VN_MAD="fw"', 1)
     result, _ = verify_with_template(cloud, "small")
     outcomes = [check.outcome for check in result.checks if check.area == "vm"]

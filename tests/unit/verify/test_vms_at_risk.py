@@ -15,6 +15,10 @@ pytestmark = pytest.mark.slow
 
 
 def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Path) -> None:
+    """Both VMs are on a shared datastore (qcow2), but VM 1's disk has the driver ``local``.
+
+    A live migration would damage that disk, so the report names VM 1.
+    """
     with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as cloud:
         cloud.call("one.datastore.update", 0, "TM_MAD=qcow2", 1)
         stage = OnedStage(cloud.oned, "node2")

@@ -58,6 +58,7 @@ def running_vm_of(user: str) -> Guest:
 
 
 def await_no_vm_of(user: str) -> None:
+    """Wait until the OpenNebula user owns no VM."""
     until(f"{user} has no VM", lambda: not vm_ids(f"[UNAME='{user}']"), pause_s=10)
 
 
@@ -82,14 +83,17 @@ def cancel_jobs(partition: str) -> None:
 
 
 def feature_traces() -> list[str]:
-    """Return the lines of each node's list-traces output that mention an optional feature."""
+    """Return what the nodes still show of optional features, as lines that start with the node.
+
+    These are the lines of the script files/list-traces that contain a string of ``TRACES``.
+    """
     script = (settings.FILES / "list-traces").read_text()
     lines = [f"{node}: {line}" for node in NODES for line in run_on(node, script).splitlines()]
     return [line for line in lines if re.search("|".join(TRACES), line)]
 
 
 def leftovers() -> list[dict]:
-    """Return the leftovers that `b2ct prune --dry-run` reports."""
+    """Return what b2ct created but site.yml no longer lists, from `b2ct prune --dry-run`."""
     return json.loads(run("b2ct", "prune", "torino", "--dry-run", "--json"))["leftovers"]
 
 
@@ -131,6 +135,7 @@ def add_features() -> None:
 
 
 def deploy() -> None:
+    """Deploy the site, and make the test's clients trust its CA."""
     run_commands("b2ct deploy torino")
     # Clients receive the CA certificate only now, so the same CA must survive the restore.
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
@@ -138,7 +143,11 @@ def deploy() -> None:
 
 
 def start_vms_on_node1() -> None:
-    """Start two VMs as anna: se01, which passes the quarantine scan, and one via EC2."""
+    """Start two VMs as anna: se01, which passes the quarantine scan, and one via EC2.
+
+    node2 is disabled, so that both run on node1. The scenario's scan passes only a VM for which the
+    file /run/scanned-ID exists.
+    """
     oneadmin("onehost disable node2")
     guest = Guest.find_or_start("anna", "se01")
     run_on("control1", f"touch /run/scanned-{guest.id}")
@@ -164,6 +173,7 @@ def write_to_home() -> None:
 
 
 def endorse_appliance() -> None:
+    """Sign the appliance "analysis", and copy it to the organisation's web server."""
     appliance_id = list_pool("marketapp").findtext("*[NAME='analysis']/ID")
     run_commands(
         f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed"
@@ -181,7 +191,11 @@ def mark_guest() -> None:
 
 
 def workers_get_the_current_keys() -> None:
-    """Check that the workers' user data has the current munge key and WireGuard public key."""
+    """Check that the workers' user data has the current munge key and WireGuard public key.
+
+    The user "jobs" owns the local worker, and "tenant" the remote one, which alone needs the VPN.
+    The two submitted jobs must be in the queue under their accounts.
+    """
     user_data = {}
     for user in ("jobs", "tenant"):
         encoded = running_vm_of(user).xml_value("TEMPLATE/CONTEXT/USERDATA")
@@ -193,7 +207,10 @@ def workers_get_the_current_keys() -> None:
 
 
 def end_remote_worker() -> None:
-    """Wait until the remote worker's hours are accounted, then cancel its job to remove it."""
+    """Wait until the remote worker's hours are accounted, then cancel its job to remove it.
+
+    The user "tenant" owns that worker. node2, which an earlier step disabled, is enabled again.
+    """
 
     def has_hours() -> bool:
         return any(month["wall_hours"] for month in features.usage_report()["abroad"])
@@ -212,12 +229,19 @@ def verify_blames_the_vpn_partner() -> None:
 
 
 def update_while_the_partner_is_down() -> None:
+    """Check that `b2ct update` succeeds, and reports that the VPN to the partner site is down.
+
+    A container exits with code 1 when it reboots, so the helper starts it again.
+    """
     output = reader.run_watching_containers("b2ct update torino node1 control1", 1, "start")
     assert "the tunnel to padova is down" in output
 
 
 def update_has_kept_vms_and_jobs() -> None:
-    """Check that the update upgraded packages, moved se01 to node2, and kept VMs and jobs."""
+    """Check that the update upgraded packages, moved se01 to node2, and kept VMs and jobs.
+
+    The scenario installs the package hello in the outdated version 0.
+    """
     running = list_pool("vm").findall("VM[LCM_STATE='3']")
     assert sorted(vm.findtext("UNAME") for vm in running) == ["anna", "anna", "jobs"]
     assert vm_named("se01").xml_value("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
@@ -233,7 +257,10 @@ def start_partner() -> None:
 
 
 def ban_a_publisher() -> None:
-    """Make alan the owner of an appliance, and then ban him."""
+    """Make alan the owner of an appliance, and then ban him.
+
+    He logs in once beforehand, so that OpenNebula has his account.
+    """
     run_on("control1", "echo alan:word-of-alan >/tmp/alan; ONE_AUTH=/tmp/alan oneuser show")
     as_anna("onemarketapp create --name miner --image analysis --marketplace community")
     await_ready("marketapp", "miner")
@@ -256,6 +283,7 @@ def refuse_harmful_commands() -> None:
 
 
 def lose_front_end() -> None:
+    """Replace control1 with a new container, like a reinstalled server."""
     reader.recreate_control_node("all_features")
 
 
@@ -264,12 +292,13 @@ def restore() -> None:
 
 
 def worker_of_the_lost_queue_is_removed() -> None:
+    """Check that the restore leaves no worker, job or grid job file of the lost Slurm queue."""
     await_no_vm_of("jobs")
     assert run_on("control1", "squeue --noheader; ls -A /srv/batch/.grid") == ""
 
 
 def rotate(subject: str) -> None:
-    """Run `b2ct rotate` for a subject, and check that all its key files have changed."""
+    """Run `b2ct rotate` for one kind of key, and check that all its key files have changed."""
     node, files = KEY_FILES[subject]
     before = set(run_on(node, f"sha256sum {files}").splitlines())
     run_commands(f"b2ct rotate torino {subject}")
@@ -289,9 +318,10 @@ def quarantine_releases_scanned_vm() -> None:
 
 
 def stop_queue_and_cluster() -> None:
-    """Check that every feature left its traces, then stop the local jobs and the cluster.
+    """Check that every feature is present on the nodes, then stop local jobs and the cluster.
 
-    The remote worker keeps running: the next deployment must remove it.
+    The first check proves that ``TRACES`` can detect what a later prune misses. The remote worker
+    keeps running: the next deployment must remove it.
     """
     all_traces = "\n".join(feature_traces())
     assert [trace for trace in TRACES if trace not in all_traces] == []
@@ -302,7 +332,7 @@ def stop_queue_and_cluster() -> None:
 
 
 def remove_features() -> None:
-    """Deploy site.yml without the features, and check that no leftover still grants access."""
+    """Deploy site.yml without the features, and check that nothing left of them grants access."""
     shutil.copy(WITHOUT_FEATURES, SITE / "site.yml")
     (SITE / "group_vars/batch.yml").unlink(missing_ok=True)
     run_commands("b2ct deploy torino")
@@ -310,6 +340,7 @@ def remove_features() -> None:
 
 
 def prune_keeps_data() -> None:
+    """Check that a prune without ``--delete-data`` keeps home directories and appliances."""
     await_no_vm_of("tenant")
     run_commands("b2ct prune torino --consent")
     assert run_on("control1", "cat /srv/batch/phys/thesis") == "draft\n"

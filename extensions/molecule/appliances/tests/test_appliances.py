@@ -62,6 +62,7 @@ def object_field(kind: str, name: str, path: str) -> str:
 
 
 def wait_for_state(kind: str, name: str, state: str, path: str = "STATE") -> None:
+    """Wait until the XML field ``path`` of an OpenNebula object has the value ``state``."""
     until(
         f"{name} has the {path} {state}", lambda: object_field(kind, name, path) == state, pause_s=5
     )
@@ -119,6 +120,7 @@ def configure_site(site: dict) -> None:
 
 
 def write_site() -> None:
+    """Create the site from scratch, with its secrets, a small guest image and a signing key."""
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
     first_site.create_site("10.89.0.200-10.89.0.249")
@@ -136,6 +138,7 @@ def write_site() -> None:
 
 
 def deploy() -> None:
+    """Deploy the site, and fetch its CA certificate for the downloads."""
     run_commands("b2ct deploy torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
 
@@ -197,7 +200,10 @@ def try_as_another_user() -> None:
 
 
 def refuse_when_full() -> None:
-    """Check that publishing fails and leaves no file when the marketplace lacks free space."""
+    """Check that publishing fails and leaves no file when the marketplace lacks free space.
+
+    The marketplace has 100 MiB, too little for the 1 GiB volume "results".
+    """
     before = run_on("control1", f"ls {MARKETPLACE_DIR}")
     as_user("anna", "onemarketapp create --name large --image results --marketplace community")
     wait_for_state("marketapp", "large", ERROR)
@@ -227,6 +233,7 @@ def crash_while_publishing() -> None:
 
 
 def delete_appliance() -> None:
+    """Publish a second appliance, and check that deleting it removes its file."""
     before = run_on("control1", f"ls {MARKETPLACE_DIR}")
     as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
     wait_for_state("marketapp", "spare", READY)
@@ -258,6 +265,7 @@ def boot_as_another_user() -> None:
 
 
 def read_volume_in_another_vm() -> None:
+    """Give anna's persistent volume to bob, attach it to his VM, and check its content."""
     oneadmin("oneimage chown results bob users")
     as_user("bob", code_block(VOLUME_DOCS, "sh", 1).splitlines()[1])
     retry_in_guest("trial", "test -b /dev/vdb")
@@ -288,8 +296,8 @@ def lift_ban() -> None:
 def downloads_follow_oned_unit() -> None:
     """Check that downloads stop and resume with the unit opennebula.
 
-    An HA pair stops and starts only this unit. nginx may have another UID on the other node, so the
-    start must restore the ACL.
+    In a failover, an HA pair stops and starts only this unit. nginx may have another UID on the
+    other node, so the start must restore the ACL that lets it read the files.
     """
     url = object_field("marketapp", "analysis", "SOURCE")
     run_on("control1", "systemctl stop opennebula")
@@ -312,6 +320,7 @@ def verify_reports_lost_files() -> None:
 
 
 def restore() -> None:
+    """Restore the marketplace from the backup, and check that the appliance is served again."""
     run_commands("b2ct restore torino --only marketplace")
     assert_is_served()
 
@@ -337,6 +346,7 @@ def remove_marketplace_setting() -> None:
 
 
 def prune() -> None:
+    """Prune the marketplace with its data, and check that no file or object of it remains."""
     run_commands("b2ct prune torino --consent --delete-data control1:data:marketplace")
     assert run_on("control1", f"ls -A {MARKETPLACE_DIR}") == ""
     assert "marketplace" not in run_on(

@@ -10,6 +10,7 @@ RICH_RULE = "rule family=ipv4 source address=10.1.0.0/16 port port=82 protocol=t
 
 
 def test_verify_reports_manually_opened_ports(host):
+    """Port 81 is opened directly, and port 82 by a rich rule. The site configures neither."""
     verify_argv = ["b2ct", "verify", INVENTORY, "node1", "--only", "base"]
     try:
         host.check_output(

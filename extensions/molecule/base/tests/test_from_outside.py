@@ -30,6 +30,10 @@ except OSError:
     ],
 )
 def test_firewall_allows_only_configured_ports(host, address, port, expected):
+    """Probe a node from a host outside the site. The site opens only ssh and port 8080.
+
+    "refused" means that the firewall let the packet in, and "silent" that it dropped it.
+    """
     result = host.run("python3 -c %s %s %s", PROBE_PORT_SCRIPT, address, str(port))
     assert result.stdout.strip() == expected
 

@@ -60,6 +60,7 @@ def test_firewall_reload_keeps_foreign_nftables_table(host):
 
 
 def test_automatic_updater_accepts_its_configuration(host):
+    """Make a dry run of the updater. On Debian, it must allow only security updates."""
     if host.file("/etc/redhat-release").exists:
         result = host.run("dnf-automatic --no-installupdates --no-downloadupdates")
         assert result.rc == 0, result.stderr
@@ -77,7 +78,10 @@ def test_admin_has_only_the_ssh_key_from_the_site(host):
 
 
 def test_removed_admin_is_locked_but_unmanaged_account_is_not(host):
-    """bob was removed from the site's admins; eve's account was never managed by b2ct."""
+    """bob was removed from the site's admins; eve's account was never managed by b2ct.
+
+    A locked account has "!" before its password hash.
+    """
     assert host.user("bob").password == "!$6$salt$hash"
     assert host.user("bob").groups == ["bob"]
     assert "not allowed to run sudo" in host.run("sudo -l -U bob").stdout
@@ -87,10 +91,15 @@ def test_removed_admin_is_locked_but_unmanaged_account_is_not(host):
 
 
 def test_only_processes_of_removed_admin_are_killed(host):
-    """bob was removed from the site's admins; eve's account was never managed by b2ct."""
+    """bob was removed from the site's admins, but eve's account was never managed by b2ct.
+
+    The scenario runs a process for each of them in the unit shell-of-NAME, which fails when it is
+    killed.
+    """
     assert host.run("systemctl is-active shell-of-bob shell-of-eve").stdout == "failed\nactive\n"
 
 
 def test_removed_service_is_stopped_and_disabled(host):
+    """squid stands for a service that the node once had, but that the site no longer lists."""
     assert host.run("systemctl is-active squid").stdout == "inactive\n"
     assert host.run("systemctl is-enabled squid").stdout == "disabled\n"

@@ -7,7 +7,10 @@ from tests.containers.places import SCENARIOS
 
 
 def test_deployment_after_kill_completes_firewall_change(tmp_path):
-    """Change an open port and kill the run; the next run must match an uninterrupted one."""
+    """Change an open port and kill the deployment, twice, at random tasks.
+
+    Each time, the next deployment must reach the state of an uninterrupted one.
+    """
     # Use a copy: a deployment creates its lock beside site.yml, and other tests check meanwhile
     # that the checkout does not change.
     old_inventory = shutil.copytree(SCENARIOS / "base" / "inventory", tmp_path / "old")

@@ -56,6 +56,7 @@ def queue(host):
 
 
 def test_job_starts_worker_that_is_removed_afterwards(queue, host):
+    """The job prints its user and its host: phys, and the first worker, belle-1."""
     started_at = time.monotonic()
     job_id = queue.submit("id --name --user; hostname")
     until("a machine starts", worker_containers)
@@ -93,6 +94,7 @@ def test_burst_of_200_jobs_stays_within_worker_limit(queue, host):
 
 
 def test_drained_worker_is_removed_and_replaced(queue, host):
+    """Drain the worker of a first job in Slurm. The next job must get a new worker."""
     job_id = queue.submit("sleep 1")
     queue.wait_for_jobs()
     (drained_worker,) = worker_containers()
@@ -107,7 +109,10 @@ def test_drained_worker_is_removed_and_replaced(queue, host):
 
 
 def test_job_of_preempted_worker_runs_again(queue, host):
-    """Terminate the worker VM in the middle of a job, as the dispatcher does to preempt it."""
+    """Terminate the worker VM in the middle of a job, as the dispatcher does to preempt it.
+
+    The job's first run creates the file "begun" and sleeps. The second finds the file and ends.
+    """
     job_id = queue.submit("test -e begun || { touch begun; sleep 3000; }; echo finished")
     until("it has begun", lambda: host.file("/srv/batch/phys/begun").exists, pause_s=1)
     login = (Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud/one_auth").read_text().strip()
@@ -121,6 +126,11 @@ def test_job_of_preempted_worker_runs_again(queue, host):
 
 
 def test_secrets_are_not_logged_or_readable_by_users(host):
+    """The secrets are the munge key and the OpenNebula password "not-a-real-password".
+
+    phys is an ordinary user of the queue. The message "its VM starts" proves that the journal has
+    the batch service's log.
+    """
     munge_key = host.check_output("base64 --wrap=0 /etc/munge/munge.key")
     log = host.check_output("journalctl --output=cat")
     assert "its VM starts" in log

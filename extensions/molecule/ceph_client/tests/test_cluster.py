@@ -51,6 +51,7 @@ def boot_vm_from_clone(name: str) -> None:
 
 
 def test_driver_commands_import_image_and_vm_boots_from_it() -> None:
+    """Run the commands of OpenNebula's Ceph drivers by hand, on an image with a boot sector."""
     as_oneadmin(
         f"echo {base64.b64encode(SECTOR).decode()} | base64 -d >image; truncate -s 4M image"
     )
@@ -79,6 +80,7 @@ def test_driver_commands_import_image_and_vm_boots_from_it() -> None:
 def test_wrong_settings_do_not_replace_working_ones(
     wrong_variables: dict[str, object], message: str
 ) -> None:
+    """The role must fail, keep the files in /etc/ceph, and leave no temporary files in /run."""
     before = NODE.check_output("cat /etc/ceph/b2ct.*")
     result = converge(wrong_variables)
     assert result.returncode == 2 and message in result.stdout, result.stdout[-3000:]
@@ -87,6 +89,10 @@ def test_wrong_settings_do_not_replace_working_ones(
 
 
 def test_new_ceph_key_reaches_libvirt_without_leaking(tmp_path) -> None:
+    """Replace the key in Ceph and run the role. A VM that boots proves that libvirt has the key.
+
+    The key must not show in Ansible's verbose output, the journal, processes or readable files.
+    """
     key = CEPH_SERVER.check_output("ceph-authtool --gen-print-key")
     caps = 'caps mon = "profile rbd"\ncaps osd = "profile rbd pool=one"'
     CEPH_SERVER.check_output(

@@ -8,7 +8,10 @@ from testinfra.host import Host
 
 
 def test_fencing_levels_are_bmc_then_both_pdus(host: Host) -> None:
-    """The BMC is tried first, then both power supplies together; no node fences itself."""
+    """The BMC is tried first, then both power supplies together. No node fences itself.
+
+    The device fence-NODE-1 is the node's BMC, and 2 and 3 are its PDU outlets.
+    """
     local_node = host.check_output("crm_node --name")
     for name in ("node1", "node2", "node3"):
         devices = [f"fence-{name}-{index}" for index in (1, 2, 3)]
@@ -22,7 +25,7 @@ def test_fencing_levels_are_bmc_then_both_pdus(host: Host) -> None:
 
 
 def test_bmc_fence_agents_get_password_and_pdu_agents_do_not(host: Host) -> None:
-    """The test fence agent records its input, one block for each call."""
+    """The scenario's fence agent records its input, with a blank line between calls."""
     # empty on a node that monitors no device
     agent_input = host.run("cat /run/fence_test.told").stdout
     blocks = agent_input.split("\n\n")
@@ -32,6 +35,7 @@ def test_bmc_fence_agents_get_password_and_pdu_agents_do_not(host: Host) -> None
 
 
 def test_corosync_key_has_1024_bits_and_is_private_to_root(host: Host) -> None:
+    """The key file consists of 256 hexadecimal digits."""
     key = host.file("/etc/corosync/authkey")
     assert re.fullmatch(r"[0-9a-f]{256}", key.content_string)
     assert (key.user, key.mode) == ("root", 0o400)

@@ -35,11 +35,19 @@ def host_as_root(host):
     ],
 )
 def test_large_request_gets_error_in_ec2_format(host, query_bytes, body_bytes, status, error_code):
+    """A query of 22 kB still reaches the EC2 gateway, which refuses the unsigned request.
+
+    nginx itself refuses the larger requests, and must answer in EC2's XML format too.
+    """
     response = host.check_output(f"python3 -c %s {query_bytes} {body_bytes}", EC2_REQUEST_SCRIPT)
     assert response.startswith(status) and f"<Code>{error_code}</Code>" in response
 
 
 def test_helper_services_stop_and_start_with_oned(host_as_root):
+    """While oned is stopped, an EC2 request gets the error Unavailable.
+
+    After the start, each service writes its state.json when it has done its first round.
+    """
     host_as_root.check_output("systemctl stop opennebula")
     assert set(host_as_root.run(f"systemctl is-active {UNITS}").stdout.split()) == {"inactive"}
     assert "<Code>Unavailable</Code>" in host_as_root.check_output(
@@ -52,6 +60,8 @@ def test_helper_services_stop_and_start_with_oned(host_as_root):
 
 
 def test_verify_reports_unfiltered_local_opennebula_port(host_as_root):
+    """The nftables table b2ct_local restricts local ports. The check must fail once it is empty."""
+
     def check_local_ports():
         checks.test_local_ports(
             host_as_root, {}, ("opennebula", "opennebula-fireedge"), pytest.fail
@@ -74,5 +84,6 @@ def test_user_data_and_secrets_are_not_logged(host_as_root):
 
 
 def test_ec2_gateway_drops_root_privileges(host_as_root):
+    """All four UIDs (real, effective, saved, file system) must be 1, the user daemon."""
     pid = host_as_root.check_output("systemctl show -p MainPID --value b2ct-ec2")
     assert host_as_root.check_output(f"grep ^Uid: /proc/{pid}/status").split()[1:] == ["1"] * 4

@@ -66,7 +66,10 @@ def test_unlisted_repository_is_not_mounted(client: Host) -> None:
 
 
 def test_repository_signed_with_other_key_is_refused() -> None:
-    """A repository in the site's own domain must be signed with the site's own key."""
+    """A repository in the site's own domain must be signed with the site's own key.
+
+    The request for the whitelist proves that the client reached the repository before it refused.
+    """
     name = "forged.own.example.org"
     result = converge({"cvmfs_client_repositories": [name, "belle.own.example.org"]})
     try:
@@ -96,6 +99,7 @@ def test_client_config_has_repositories_proxy_quota_and_key(client: Host) -> Non
 
 
 def test_cvmfs_package_comes_from_signed_upstream_repository(client: Host) -> None:
+    """On EL, check the RPM's signing key. On Debian, check the package's origin."""
     if client.exists("rpm"):
         assert "Key ID" in client.check_output("rpm -qi cvmfs")
         signature = client.check_output("rpm -q --qf '%{SIGPGP:pgpsig}%{RSAHEADER:pgpsig}' cvmfs")
@@ -130,7 +134,10 @@ def test_role_refuses_invalid_settings_on_all_nodes(
 
 
 def test_package_key_with_wrong_fingerprint_is_not_installed(client: Host) -> None:
-    """No key is trusted at first. After the refusal, the correct key is installed."""
+    """Delete the trusted package key, and let the role download a foreign one.
+
+    The role must refuse it. A run with the default settings then installs the correct key.
+    """
     node = client.backend.name
     folder = "/etc/pki/rpm-gpg" if client.exists("rpm") else "/etc/apt/keyrings"
     (key_file,) = client.check_output(f"find {folder} -iname '*cernvm*'").split()

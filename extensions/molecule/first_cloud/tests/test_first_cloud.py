@@ -88,6 +88,7 @@ def guest() -> Iterator[Guest]:
 
 
 def test_new_site_passes_check() -> None:
+    """Create the site that all later tests use. Its sudo asks for a password."""
     first_site.create_site(VM_RANGE, hypervisors=2)
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/all.yml").write_text("base_sudo_nopasswd: false\n")
@@ -102,6 +103,7 @@ def test_deploy_installs_configured_opennebula_version() -> None:
 
 
 def test_verify_accepts_site_with_test_vm_on_both_hosts() -> None:
+    """`b2ct verify` starts a test VM on each of the two hypervisors."""
     lines = run_unchecked("b2ct", "verify", "torino").stdout.splitlines()
     findings = "\n".join(line for line in lines if "  ok  " not in line)
     print(findings)
@@ -138,6 +140,10 @@ def test_guest_reports_ready_and_queries_onegate(guest: Guest) -> None:
 
 
 def test_vm_live_migrates_between_hosts_with_same_firmware_uuid(guest: Guest) -> None:
+    """libvirt refuses to migrate between hosts with the same UUID, so b2ct gives each its own.
+
+    An unchanged boot ID proves that the guest was not restarted.
+    """
     hosts = {"node1", "node2"}
     assert len({run_on(host, "cat /sys/class/dmi/id/product_uuid") for host in hosts}) == 1
     source = guest.xml_field("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME").partition(".")[0]
@@ -154,6 +160,7 @@ def test_vm_live_migrates_between_hosts_with_same_firmware_uuid(guest: Guest) ->
 
 
 def test_a_security_group_closes_a_port(guest: Guest) -> None:
+    """The guest listens on port 8000, and then gets a security group that allows only ssh."""
     serve = "systemd-socket-activate --listen=8000 --accept --inetd true"
     assert guest.ssh(f"systemd-run {serve}").returncode == 0
     until("the port is open", lambda: guest.port_state(8000) == "open", pause_s=1)
@@ -169,6 +176,7 @@ def test_a_security_group_closes_a_port(guest: Guest) -> None:
 
 
 def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
+    """The VM's security group from the previous test must still block port 8000 afterwards."""
     events = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
     results = [event for event in events if event["event"] == "result"]
     assert {"opennebula_frontend", "opennebula_node"} <= {event["role"] for event in results}
@@ -179,6 +187,7 @@ def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
 
 
 def test_support_bundle_has_logs_but_no_secrets() -> None:
+    """The secrets are the vault, the sudo password, oneadmin's keys and a VM's logged context."""
     context_secret = "context-Zq7x41"
     # oned logs the whole context if it cannot parse a variable in it.
     template = f'CPU=1\nMEMORY=8\nCONTEXT=[LOGIN="{context_secret} $NIC["]'

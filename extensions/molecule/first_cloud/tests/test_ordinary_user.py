@@ -116,6 +116,7 @@ def object_state(browser: Browser, kind: str, object_id: int, field: str = "STAT
 
 
 def test_user_added_to_site_yml_can_log_in_on_every_route() -> None:
+    """The routes are the ways to log in: XML-RPC, two local ports, OneFlow and FireEdge."""
     file = SITE / "site.yml"
     site = yaml.safe_load(file.read_text())
     cloud = site["opennebula"]
@@ -162,6 +163,7 @@ def browser(request: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 
 
 def test_user_starts_vm_and_gets_its_console(browser: Browser) -> None:
+    """``browser`` is a FireEdge session of the ordinary user ada."""
     name = f"of-ada-{secrets.token_hex(3)}"
     vm_id = fireedge_api(browser, "PUT", "template/instantiate/0", {"name": name})
     try:
@@ -177,6 +179,10 @@ def test_user_starts_vm_and_gets_its_console(browser: Browser) -> None:
 
 
 def test_upload_is_stored_on_image_volume_and_cleaned_up(browser: Browser) -> None:
+    """FireEdge must store an upload on the volume of the datastores.
+
+    Once the image is imported (state 1, READY), the service b2ct-uploads removes the file.
+    """
     cookies = {"FireedgeToken": browser.cookie("FireedgeToken")}
     files = {"files": ("disk.raw", bytes(1 << 20))}
     (path,) = https_request(
@@ -196,7 +202,10 @@ def test_upload_is_stored_on_image_volume_and_cleaned_up(browser: Browser) -> No
 
 
 def test_the_user_adds_a_volatile_disk_and_saves_the_vm(browser: Browser) -> None:
-    """The disks are empty, so no guest boots."""
+    """The saved template must have both disks, and the user must be able to instantiate it.
+
+    The disks are empty, so no guest boots. The VM state 8 is POWEROFF.
+    """
     name = f"saved-{secrets.token_hex(3)}"
     image_template = f'NAME="{name}"\nTYPE=DATABLOCK\nSIZE=8\nFORMAT=qcow2'
     image_id = fireedge_api(
@@ -233,12 +242,14 @@ def test_the_user_adds_a_volatile_disk_and_saves_the_vm(browser: Browser) -> Non
 
 
 def test_sunstone_views_disable_unsupported_buttons(browser: Browser) -> None:
+    """For these buttons, FireEdge would run commands without the user's token."""
     views = json.dumps(fireedge_api(browser, "GET", "sunstone/views"))
     for button in ("save_as_template", "create_app_dialog"):
         assert f'"{button}": false' in views and f'"{button}": true' not in views
 
 
 def test_user_starts_oneflow_service_and_owns_its_vm(browser: Browser) -> None:
+    """``browser`` is a FireEdge session of the user ada. The service state 2 is RUNNING."""
     role = {"name": "web", "type": "vm", "template_id": 0, "cardinality": 1}
     template = {"name": f"service-{secrets.token_hex(3)}", "deployment": "none", "roles": [role]}
     template_id = fireedge_api(browser, "POST", "service_template", {"template": template})[
@@ -259,7 +270,11 @@ def test_user_starts_oneflow_service_and_owns_its_vm(browser: Browser) -> None:
 
 
 def test_browser_token_cannot_impersonate_other_user_or_group(browser: Browser) -> None:
-    """The token in ada's FireEdge cookie is valid only as ``serveradmin:ada``."""
+    """The token in ada's FireEdge cookie is valid only as ``serveradmin:ada``.
+
+    Only the guard's port, OneFlow and FireEdge, the last three login routes, accept tokens. A
+    credential has the form ``serveradmin:USER[:GROUP_ID]:TOKEN``.
+    """
     payload = json.loads(unquote(browser.cookie("FireedgeToken")))["token"].split(".")[1]
     token = json.loads(base64.urlsafe_b64decode(f"{payload}=="))["jti"]
     BROWSER_TOKENS.append(token)
@@ -274,7 +289,10 @@ def test_browser_token_cannot_impersonate_other_user_or_group(browser: Browser) 
 
 
 def test_oneflow_refuses_login_token_attribute_with_admin_group(browser: Browser) -> None:
-    """oned does not let a user set LOGIN_TOKEN, but an older account may already have it."""
+    """oned does not let a user set LOGIN_TOKEN, but an older account may already have it.
+
+    With EGID 0, it would give ada (user 2) the group oneadmin. The test sets it as oneadmin.
+    """
     attribute = f'LOGIN_TOKEN=[TOKEN="{PASSWORD}",EGID="0"]'
     status, _ = browser.fetch(
         "PUT", "/fireedge/api/user/update/2", {"template": attribute, "replace": 1}
@@ -294,6 +312,7 @@ def test_oneflow_refuses_login_token_attribute_with_admin_group(browser: Browser
 
 
 def test_fireedge_refuses_user_access_to_admin_vm_and_host(browser: Browser) -> None:
+    """The ordinary user ada tries to read and save a VM of oneadmin, and to flush a host."""
     admin_vm_id = oneadmin("onetemplate instantiate debian-13 --hold").split()[-1]
     try:
         for method, path in (
@@ -312,7 +331,10 @@ def test_fireedge_refuses_user_access_to_admin_vm_and_host(browser: Browser) -> 
 
 
 def test_user_with_non_ascii_name_gets_no_token() -> None:
-    """Only the first two routes, which check the password without a token, accept the user."""
+    """The name differs from "oneadmin" only in its first, non-ASCII letter.
+
+    Only the first two login routes, which check the password without a token, accept the user.
+    """
     oneadmin(f"LANG=C.UTF-8 oneuser create \u016fneadmin {PASSWORD}")
     try:
         assert routes_accepting(f"\u016fneadmin:{PASSWORD}") == list(LOGIN_ROUTES)[:2]
@@ -321,7 +343,11 @@ def test_user_with_non_ascii_name_gets_no_token() -> None:
 
 
 def test_account_with_injected_second_name_gets_no_token() -> None:
-    """XML injection adds a second NAME to a user; then only password routes accept the user."""
+    """XML injection can give the user "one" a second NAME, "admin". The guard refuses the call.
+
+    If an account has such a name anyway, only the first two login routes accept it, because they
+    check the password without a token.
+    """
     user_id = int(oneadmin(f"oneuser create one {PASSWORD}").split()[-1])
     try:
         login = f"one:{PASSWORD}"
@@ -351,6 +377,7 @@ def test_account_with_injected_second_name_gets_no_token() -> None:
 
 
 def test_verify_reports_unknown_server_cipher_account() -> None:
+    """An account with the driver server_cipher can act as any user, like serveradmin."""
     oneadmin(f"oneuser create portal {PASSWORD} --driver server_cipher")
     try:
         result = run_unchecked("b2ct", "verify", "torino", "--only", "opennebula_frontend")
@@ -360,6 +387,7 @@ def test_verify_reports_unknown_server_cipher_account() -> None:
 
 
 def test_stopped_guard_blocks_all_but_local_oneadmin() -> None:
+    """The guard is b2ct's proxy in front of oned. A deployment must start it again."""
     units = ("b2ct-guard.socket", "b2ct-guard.service")
     run("podman", "exec", "control1", "systemctl", "stop", *units)
     try:

@@ -81,7 +81,10 @@ def repaired_afterwards(node: str, repair: str = "true") -> Iterator[None]:
 
 
 def assert_reported_first(node: str, cause: str) -> None:
-    """Assert that both `b2ct status` and `b2ct verify` list ``cause`` on ``node`` first."""
+    """Assert that both `b2ct status` and `b2ct verify` list ``cause`` on ``node`` first.
+
+    verify must not add misleading details, such as journal excerpts or advice to reset a password.
+    """
     first_problem, *_ = status_problems()
     assert first_problem.startswith(f"{node}: ") and cause in first_problem.partition(",")[0], (
         first_problem
@@ -99,6 +102,7 @@ def assert_reported_first(node: str, cause: str) -> None:
 
 
 def test_the_site_is_healthy_and_shows_its_release() -> None:
+    """verify must report the OpenNebula release for each of the three nodes."""
     status_output = run("b2ct", "status", "torino")
     release = oneadmin("oned --version").partition("OpenNebula ")[2].split()[0]
     assert release in status_output and status_output.endswith("torino is healthy.\n")
@@ -117,6 +121,12 @@ def test_units_constant_lists_every_b2ct_and_opennebula_unit(node: str) -> None:
 
 
 def test_open_console_and_unrelated_failed_unit_are_not_reported(tmp_path) -> None:
+    """For a VNC console, FireEdge opens an ssh tunnel that listens on a port of the front-end.
+
+    status and verify must neither report nor close it. They must also ignore a failed unit that is
+    not the site's.
+    """
+
     def ssh_tunnels() -> str:
         command = "ss --no-header --listening --tcp --numeric --processes"
         return "".join(line for line in oneadmin(command).splitlines() if '"ssh"' in line)
@@ -155,6 +165,11 @@ def test_stopped_unit_is_reported_as_first_problem(node: str, units: str) -> Non
 
 @pytest.mark.parametrize(("node", "folder", "unit"), VOLUMES, ids=[row[1] for row in VOLUMES])
 def test_full_volume_is_reported_as_first_problem(node: str, folder: str, unit: str) -> None:
+    """Mount a small tmpfs with a copy of ``folder`` over it, and fill it.
+
+    ``unit``, if any, uses the folder and is stopped during the mount and the unmount.
+    """
+
     def run_in_mount_namespace(script: str) -> None:
         pid = run("podman", "inspect", "--format={{.State.Pid}}", node).strip()
         run("nsenter", "--mount", "--pid", f"--target={pid}", "sh", "-ec", script)
@@ -189,12 +204,14 @@ def test_wrong_clock_is_reported_as_first_problem() -> None:
 
 
 def test_status_reports_running_but_unresponsive_guard() -> None:
+    """SIGSTOP freezes the guard, b2ct's proxy in front of oned, while its unit stays active."""
     with repaired_afterwards("control1", "systemctl kill --signal=CONT b2ct-guard"):
         run_on("control1", "systemctl kill --signal=STOP b2ct-guard")
         assert status_problems()[0].startswith("users cannot use XML-RPC: ")
 
 
 def test_deploy_reports_syntax_error_in_oned_conf() -> None:
+    """Append a line without "=". Once the line is repaired, the deployment succeeds."""
     with repaired_afterwards("control1", "sed -i '$d' /etc/one/oned.conf"):
         run_on("control1", "echo 'MAX_CONN_BACKLOG 30' >>/etc/one/oned.conf")
         options = ("--stage", "opennebula", "--limit", "control1", "--full")

@@ -77,6 +77,7 @@ resource "aws_instance" "one" {{
 
 class Guest(cloud_user.Guest):
     def has_secrets(self) -> bool:
+        """Return whether the guest has received its host key and its keytab intact."""
         result = self.ssh(
             "cd /run/secrets && test -e .ready && cat hostkey.pem && base64 -w0 *.keytab"
         )
@@ -115,6 +116,7 @@ def configure_site(site: dict) -> None:
 
 
 def test_site_is_created_with_documented_settings(monkeypatch) -> None:
+    """Create the site that all later tests use. The setting ``jail`` enables quarantine."""
     first_site.create_site("10.89.0.200-10.89.0.249", hypervisors=2)
     small_guest.build(FOLDER / "guest.qcow2")
     monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
@@ -134,7 +136,10 @@ def test_site_deploys_and_passes_verify() -> None:
 
 
 def test_secret_reaches_owners_vm_but_not_vm_of_same_name() -> None:
-    """Two users each start a VM named se01. Actions that would save its memory are refused."""
+    """The users storage and mallory each start a VM se01, but the secrets belong to storage.
+
+    They must stay in RAM, so the owner is refused every action that would save the VM's memory.
+    """
     owners_vm, impostor_vm = [Guest.find_or_start(user, "se01") for user in USERS[1:]]
     owners_vm.wait_for_ssh()
     print(f"secrets after {until('it has them', owners_vm.has_secrets, pause_s=1):.0f} s")
@@ -150,7 +155,11 @@ def test_secret_reaches_owners_vm_but_not_vm_of_same_name() -> None:
 
 
 def test_quarantined_vm_reaches_neighbour_only_after_passing_scan() -> None:
-    """The VM fails the scan while it listens on port 23, and its owner cannot release it."""
+    """The VM fails the scan while it listens on port 23, and its owner cannot release it.
+
+    In quarantine it reaches only the package mirror. The empty file /run/early proves that it could
+    not reach its neighbour even during the boot.
+    """
     neighbour = Guest.find_or_start("mallory", "se01")
     until("the neighbour is free", neighbour.is_released, pause_s=2)
     image_id = ec2().describe_images()["Images"][0]["ImageId"]
@@ -178,6 +187,10 @@ def test_quarantined_vm_reaches_neighbour_only_after_passing_scan() -> None:
 
 
 def test_secret_returns_after_reboot_and_migration_without_leaking() -> None:
+    """The secrets are delivered again after a reboot, and also on the VM's new host.
+
+    No file on the nodes or the workstation may contain the key, except root's on the front-end.
+    """
     guest = Guest.find_or_start("storage", "se01")
     guest.ssh("touch /run/before")
     assert as_user("storage", f"onevm reboot --hard {guest.id}").returncode == 0
@@ -205,6 +218,7 @@ def test_secret_returns_after_reboot_and_migration_without_leaking() -> None:
 
 
 def test_backup_contains_vm_record_but_not_its_secret(monkeypatch) -> None:
+    """Search all snapshots, and the unpacked database dump, for the VM se01 and its host key."""
     first_site.backup()
     monkeypatch.setenv("RESTIC_PASSWORD", BACKUP_PASSWORD)
     restic = ("restic", "--no-cache", "--repo", FOLDER / "backups")
@@ -222,7 +236,10 @@ def test_backup_contains_vm_record_but_not_its_secret(monkeypatch) -> None:
 
 
 def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
-    """Submit the job file from `b2ct workers handover`, whose job is an EC2 instance."""
+    """Submit the job file from `b2ct workers handover`, whose job is an EC2 instance.
+
+    HTCondor runs in the container "packages", and uses the EC2 account of the workers "glide".
+    """
 
     def add_workers(site: dict) -> None:
         size = {"cpu": 1, "memory": "256MiB", "disk": "1GiB"}
@@ -282,7 +299,10 @@ def test_htcondor_starts_and_removes_vm_through_ec2() -> None:
 
 
 def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
-    """Request more opportunistic workers than fit, then start and remove a user's VM."""
+    """Request more opportunistic workers than fit, then start and remove a user's VM.
+
+    Exactly one worker must be removed for that VM, and a held worker must start once it is gone.
+    """
 
     def worker_ids(xpath_condition: str) -> set[str]:
         pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
@@ -292,6 +312,7 @@ def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
         }
 
     def is_full() -> bool:
+        """Return whether no host has a free CPU, and every worker runs or is on hold."""
         hosts = ElementTree.fromstring(oneadmin("onehost list --xml")).findall("HOST/HOST_SHARE")
         free_cpu = [
             int(share.findtext("MAX_CPU")) - int(share.findtext("CPU_USAGE")) for share in hosts
@@ -326,6 +347,10 @@ def test_user_vm_preempts_worker_and_workers_backfill_afterwards() -> None:
 
 
 def test_opentofu_plan_is_empty_after_each_apply(monkeypatch) -> None:
+    """Create an EC2 instance, change its user data, and destroy it.
+
+    With ``-detailed-exitcode``, `tofu plan` fails if it finds anything to change.
+    """
     prefix = os.environ.get("B2CT_TEST_TOFU")
     if not prefix:
         pytest.skip("B2CT_TEST_TOFU is not set")
@@ -367,6 +392,10 @@ def test_ban_list_bans_user_and_only_valid_list_lifts_ban() -> None:
 
 
 def test_redeploy_is_idempotent_and_removed_services_leave_no_files() -> None:
+    """After a deployment that changes nothing, remove the services from site.yml and prune.
+
+    Without quarantine, a new VM must reach its neighbour at once.
+    """
     events = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
     assert [
         event for event in events if event["event"] == "result" and event["status"] == "changed"

@@ -183,6 +183,7 @@ def test_oldest_version_deploys_and_runs_a_vm() -> None:
 
 
 def test_1_vm_prints_counter_over_ssh() -> None:
+    """Tutorial step 1: start the counter, by which later tests see that the VM keeps running."""
     start_counter()
 
 
@@ -193,6 +194,7 @@ def test_2_status_reports_healthy_site(tutorial_step: TutorialStep) -> None:
 
 
 def test_3_first_backup_records_opennebula_version(tutorial_step: TutorialStep) -> None:
+    """Tutorial step 3: add the backup setting and its password, with sed as the vault's editor."""
     with (SITE / "site.yml").open("a") as file:
         file.write(tutorial_step.next_block())
     line = f"{tutorial_step.inline_code('vault_backup_password')}: {secrets.token_hex(8)}x"
@@ -204,6 +206,7 @@ def test_3_first_backup_records_opennebula_version(tutorial_step: TutorialStep) 
 
 
 def test_4_drain_live_migrates_vm_away_and_back(tutorial_step: TutorialStep) -> None:
+    """Tutorial step 4: after each block of commands, oned and libvirt agree on the VM's node."""
     for node in ("node2", "node1"):
         tutorial_step.run_next_block()
         assert [host_of("hello"), *nodes_by_guest().values()] == [node, node]
@@ -211,7 +214,10 @@ def test_4_drain_live_migrates_vm_away_and_back(tutorial_step: TutorialStep) -> 
 
 
 def test_5_update_reboots_all_nodes_while_vm_keeps_running(tutorial_step: TutorialStep) -> None:
-    """Every node must have a new version of the package hello and a new boot ID."""
+    """Every node must have a new version of the package hello and a new boot ID.
+
+    A container exits with code 1 when it reboots, so the helper starts it again.
+    """
     commands = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
     before = {output for command in commands for output in on_each_node(command)}
     run_watching_containers(tutorial_step.next_block(), 1, "start")
@@ -221,6 +227,11 @@ def test_5_update_reboots_all_nodes_while_vm_keeps_running(tutorial_step: Tutori
 
 
 def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: TutorialStep) -> None:
+    """Tutorial step 6: `b2ct upgrade` does nothing until site.yml names the new version.
+
+    From then on, `b2ct deploy` refuses and points to the upgrade. The rotation must replace
+    oneadmin's ssh key and all host keys.
+    """
     upgrade_command = tutorial_step.next_block()
     assert "nothing to do" in run_commands(upgrade_command).lower()
     replace_in_site_yml(f'version: "{which.oldest_line()}"', f'version: "{NEWEST.name}"')
@@ -241,6 +252,7 @@ def test_6_upgrade_and_key_rotation_keep_vm_running(tutorial_step: TutorialStep)
 
 
 def test_7_site_and_vm_return_after_shutdown_and_startup(tutorial_step: TutorialStep) -> None:
+    """Tutorial step 7: when b2ct asks to switch the nodes on, the test starts their containers."""
     # Until the cleanup, a stopped container's network remains and refuses connections, like a node
     # that is still on.
     run_watching_containers(tutorial_step.next_block(), 0, "container", "cleanup")
@@ -254,6 +266,7 @@ def test_7_site_and_vm_return_after_shutdown_and_startup(tutorial_step: Tutorial
 
 
 def test_8_lost_control_node_is_restored_from_backup(tutorial_step: TutorialStep) -> None:
+    """Tutorial step 8: the VM "newer" is in no backup, so the restore must report it as unknown."""
     tutorial_step.run_next_block()
     wait_until_running("newer")
     NEWER_VM_XML.write_text(oneadmin("onevm show --xml newer"))
@@ -263,6 +276,7 @@ def test_8_lost_control_node_is_restored_from_backup(tutorial_step: TutorialStep
 
 
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
+    """The backup is of the oldest OpenNebula, but the restored cloud must run the newest."""
     backup_list = run_commands("b2ct backup list torino")
     (backup_id,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", backup_list)
     recreate_control_node("first_year")

@@ -38,16 +38,22 @@ def test_commit_on_one_server_replicates_to_all(name: str) -> None:
 
 
 def test_oneadmin_account_exists_on_every_server() -> None:
+    """MariaDB has two rows for the account: one for localhost, and one for 127.0.0.1."""
     for name in SERVERS:
         assert sql(name, "SELECT COUNT(*) FROM mysql.global_priv WHERE User = 'oneadmin'") == "2"
 
 
 def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
-    """Two servers take writes, each in its own ID range; one gets SIGKILL meanwhile."""
+    """Kill node2 with SIGKILL while it and control1 take writes.
+
+    control1 writes IDs from 1,000,000, and node2 from 2,000,000. Every acknowledged ID must
+    survive.
+    """
     sql("control1", "CREATE OR REPLACE TABLE opennebula.ledger (a INT PRIMARY KEY)")
     acknowledged: list[int] = []
 
     def write(name: str, first_id: int) -> None:
+        """Insert rows on a server until it fails or /tmp/stop exists, and record their IDs."""
         # Like oned, the client waits for each commit. It prints only the IDs of acknowledged
         # commits.
         script = (
@@ -103,6 +109,10 @@ def test_role_restarts_stopped_server() -> None:
 
 
 def test_stopped_cluster_starts_only_with_explicit_bootstrap_host() -> None:
+    """With all servers stopped, the role must ask from which one to bootstrap.
+
+    It also refuses a run with ``--limit``, because an omitted server may have newer data.
+    """
     sql("control1", "CREATE OR REPLACE TABLE opennebula.last (a INT PRIMARY KEY)")
     for name in ("node2", "node1", "control1"):
         node(name).check_output("systemctl stop mariadb")

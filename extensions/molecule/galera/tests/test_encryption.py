@@ -54,7 +54,7 @@ class Sniffer:
         assert self.process.stdout.readline() == "ready\n"
 
     def stop(self) -> dict[int, tuple[int, bool]]:
-        """Stop capturing; return for each port the bytes and whether the marker was among them."""
+        """Stop capturing, and return {port: (bytes seen, whether the marker was among them)}."""
         # Send the marker in clear text to port 4999, to prove that the sniffer would detect it.
         other = next(name for name in ADDRESSES if name != self.host)
         send_script = "import socket, sys; socket.socket(2, 2).sendto(b'{}', ('{}', 4999))"
@@ -77,6 +77,10 @@ def write_marked_rows(name: str, rows: int) -> None:
 
 
 def test_replicated_commits_are_encrypted() -> None:
+    """Capture Galera's port 4567 on node1 while control1 commits 50 rows of 100 markers each.
+
+    The byte count proves that the rows passed there, but the marker must not be readable.
+    """
     sniffer = Sniffer("node1")
     for _ in range(5):
         write_marked_rows("control1", 10)
@@ -92,7 +96,11 @@ def test_replicated_commits_are_encrypted() -> None:
     ids=["what was missed", "a whole copy"],
 )
 def test_state_transfer_is_encrypted(name: str, port: int, delete_state: bool) -> None:
-    """A rejoining server gets an IST on port 4568, or an SST on 4444 if its state is lost."""
+    """A rejoining server gets missed commits (IST, port 4568), or a full copy (SST, port 4444).
+
+    It missed 20 rows of 100 markers each. The byte count proves that they passed that port, but the
+    marker must not be readable.
+    """
     node(name).check_output("systemctl stop mariadb")
     write_marked_rows("control1", 20)
     if delete_state:
@@ -141,7 +149,11 @@ def test_member_refuses_missing_or_foreign_client_certificate(name: str) -> None
 
 
 def test_renewed_certificate_is_loaded_without_restart() -> None:
-    """Do the daily timer's steps by hand, with renew_days raised so that renewal is due."""
+    """Do the daily timer's steps by hand, with renew_days raised so that renewal is due.
+
+    The steps are request, approve, install and reload. MariaDB must then serve a certificate with a
+    new serial number from the same process.
+    """
     host = node("node1")
     ca_host = node("control1")
 

@@ -53,6 +53,7 @@ def test_the_arbitrator_is_the_third_member(arbitrator_site: Path) -> None:
 
 @pytest.mark.usefixtures("arbitrator_site")
 def test_arbitrator_keeps_quorum_when_a_server_dies() -> None:
+    """The cluster consists of the servers control1 and node2, and the arbitrator on node1."""
     sql("control1", "CREATE OR REPLACE TABLE opennebula.voted (a INT PRIMARY KEY)")
     node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
     await_size("control1", 2)

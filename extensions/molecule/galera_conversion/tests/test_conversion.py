@@ -20,6 +20,7 @@ OWN_DATA_ERROR = "control1 holds data that are not part of the Galera cluster"
 
 @pytest.fixture(scope="module", autouse=True)
 def _create_precious_table():
+    """Store a value on the single server control1, which no conversion may lose."""
     sql("control1", "CREATE OR REPLACE TABLE opennebula.precious (a INT PRIMARY KEY)")
     sql("control1", "INSERT INTO opennebula.precious VALUES (42)")
 
@@ -69,12 +70,14 @@ def precious_value(name):
 
 
 def test_plan_shows_the_dump_and_the_risk(site_with_mariadb):
+    """`b2ct plan` previews the conversion of a single MariaDB server to Galera."""
     _, output = run(B2CT, "plan", site_with_mariadb(EMPTY_SERVER_FIRST), "--stage", "database")
     assert "dump the database before it becomes a cluster" in output
     assert "Highest risk: data" in output
 
 
 def test_bootstrapping_from_an_empty_server_is_refused(site_with_mariadb):
+    """Only control1 has data, which a cluster bootstrapped from node1 would replace."""
     assert_refused(
         OWN_DATA_ERROR,
         site_with_mariadb(DATA_SERVER_FIRST),
@@ -84,6 +87,7 @@ def test_bootstrapping_from_an_empty_server_is_refused(site_with_mariadb):
 
 
 def test_the_server_with_the_data_cannot_become_the_arbitrator(site_with_mariadb):
+    """control1 has the only data. The edit moves its control role to a server of the cluster."""
     folder = site_with_mariadb("{mode: galera, nodes: [node1, node2], arbitrator: control1}")
     file = folder / "site.yml"
     text = file.read_text().replace("[hypervisor]", "[control, hypervisor]", 1)
@@ -101,6 +105,7 @@ def test_a_new_cluster_needs_all_servers_in_the_run(site_with_mariadb, limit, ab
 
 
 def test_unreachable_server_is_not_assumed_empty(site_with_mariadb):
+    """Only control1 has data. While its sshd is down, the empty servers must not form a cluster."""
     node("control1").check_output("systemctl stop ssh.socket ssh.service")
     try:
         no_shared_connection = "--ssh-common-args=-S none"
@@ -114,6 +119,7 @@ def test_unreachable_server_is_not_assumed_empty(site_with_mariadb):
 
 
 def test_conversion_keeps_data_of_stopped_server_not_listed_first(site_with_mariadb):
+    """Only control1 has data, the value 42. It must reach all servers, and be dumped beforehand."""
     how_to = section("optional/use-galera-and-lvs.md", "Convert a single server to Galera")
     assert f"mariadb: {EMPTY_SERVER_FIRST}" in how_to
     node("control1").check_output("systemctl stop mariadb")
@@ -126,6 +132,7 @@ def test_conversion_keeps_data_of_stopped_server_not_listed_first(site_with_mari
 
 
 def test_a_member_without_its_state_file_joins_again_in_any_order(site_with_mariadb):
+    """node2 loses its grastate.dat. The role must let it rejoin, and no server may lose data."""
     node("node2").check_output("systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
     deploy(site_with_mariadb(EMPTY_SERVER_FIRST))
     for name in NODES:
@@ -134,6 +141,7 @@ def test_a_member_without_its_state_file_joins_again_in_any_order(site_with_mari
 
 
 def test_a_member_that_missed_commits_does_not_become_the_single_server(site_with_mariadb):
+    """Going back to ``mode: single`` keeps only control1, which is stopped during an update."""
     node("control1").check_output("systemctl stop mariadb")
     sql("node1", "UPDATE opennebula.precious SET a = 43")
     try:
@@ -144,6 +152,7 @@ def test_a_member_that_missed_commits_does_not_become_the_single_server(site_wit
 
 
 def test_a_synchronized_member_becomes_the_single_server(site_with_mariadb):
+    """control1 has caught up with the previous test's update to 43, so ``mode: single`` works."""
     deploy(site_with_mariadb(SINGLE))
     assert sql("control1", "SELECT @@wsrep_on") == "0"
     assert precious_value("control1") == "43"
@@ -158,7 +167,10 @@ def test_a_server_with_its_own_data_does_not_join_a_running_cluster(site_with_ma
 
 
 def test_diverged_server_joins_after_its_data_are_moved_away(site_with_mariadb):
-    """The commands are those of docs/optional/use-galera-and-lvs.md, Change the mode."""
+    """control1 drops its own value 44, and gets the cluster's value 43.
+
+    The commands are from "Change the mode" in docs/optional/use-galera-and-lvs.md.
+    """
     node("control1").check_output(
         "systemctl stop mariadb && mv /var/lib/mysql /var/lib/mysql.old"
         " && mariadb-install-db --user=mysql"

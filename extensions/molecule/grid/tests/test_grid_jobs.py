@@ -34,7 +34,10 @@ class TestJobs(GridJobs):
         return list(read_vms(oned(), print, extended=False))
 
     def test_a_job_survives_its_worker_and_an_outage_of_the_front_end(self):
-        """Terminate a job's worker VM, and submit a second job while oned is frozen."""
+        """Terminate a job's worker VM, and submit a second job while oned is frozen.
+
+        The first job sleeps in its first run, and prints "again" when it runs a second time.
+        """
         pilot = Submitter()
         jobs = pilot.submit("test -e begun || { touch begun; sleep 3000; }; echo again")
         until("it runs", lambda: on("control1", "find /srv/batch/.grid -name begun"), pause_s=5)
@@ -52,6 +55,10 @@ class TestJobs(GridJobs):
 
 
 def test_a_token_gets_only_the_first_matching_account_and_its_partition():
+    """The first token matches two accounts, and may not use the partition of the second.
+
+    emmy's token matches only the account "theory". ``submit`` returns no jobs if it is refused.
+    """
     assert Submitter(scope="theory.run").submit("true", '(queue="theory")') == []
     theorist = Submitter(**{"sub": "emmy", "scope": "openid theory.run", "wlcg.groups": []})
     assert theorist.submit("true", '(queue="jobs")') == []
@@ -60,6 +67,7 @@ def test_a_token_gets_only_the_first_matching_account_and_its_partition():
 
 
 def test_batch_user_cannot_access_grid_sockets_or_gate_key():
+    """phys is an ordinary Slurm user. The gate is the service that checks the grid jobs' tokens."""
     paths = "/run/b2ct-grid-relay.socket /run/b2ct-grid-gate/socket /etc/b2ct/grid/gate.key"
     assert on("control1", f"cd /; runuser -u phys -- find {paths} -readable -o -writable") == ""
 

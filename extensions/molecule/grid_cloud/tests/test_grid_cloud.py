@@ -78,6 +78,7 @@ class TestJobs(GridJobs):
 
 
 def test_100_jobs_run_exactly_once_across_arc_restart() -> None:
+    """Each job appends its folder to one shared file. ARC is restarted while some still wait."""
     pilot = Submitter()
     # Otherwise each job starts a systemd user manager, which is slow in an emulated VM.
     run_on("control1", "srun loginctl enable-linger grid-belle")
@@ -99,6 +100,7 @@ def test_100_jobs_run_exactly_once_across_arc_restart() -> None:
 
 
 def test_apel_gets_worker_vm_records_but_no_job_records() -> None:
+    """The VM's record already covers its jobs, so ARC must not report them to APEL too."""
     (worker,) = TestJobs().workers()
     records = apel.send()
     assert {record["MachineName"] for record in records} == {f"one-{worker.findtext('ID')}"}
@@ -115,6 +117,7 @@ def test_site_is_backed_up_and_passes_verify() -> None:
 
 
 def test_deploy_without_grid_setting_stops_arc_ce_but_not_slurm() -> None:
+    """The ARC-CE listens on port 9443, and its daemon is arched."""
     edit_site(lambda site: site.pop("grid"))
     run("b2ct", "deploy", "torino")
     assert "9443" not in run_on("control1", "ss -ltn; nft --stateless list ruleset")
@@ -124,6 +127,7 @@ def test_deploy_without_grid_setting_stops_arc_ce_but_not_slurm() -> None:
 
 
 def test_prune_removes_grid_config_and_deletes_data_only_if_named() -> None:
+    """The job files in /srv/batch/.grid stay until ``--delete-data`` names them."""
     run("b2ct", "prune", "torino", "--consent")
     folders = "/etc/b2ct /etc/nginx /etc/systemd/system /usr/local/sbin"
     files = run_on("control1", f"find {folders} ! -type d ! -path '/etc/b2ct/ca/*'").splitlines()
@@ -137,6 +141,11 @@ def test_prune_removes_grid_config_and_deletes_data_only_if_named() -> None:
 
 
 def test_a_restore_rebuilds_the_ce_and_its_bans_but_no_job_files() -> None:
+    """Add the ARC-CE to site.yml again, delete a home directory, and restore the batch data.
+
+    mallory is banned in site.yml, and trudy by the ban list. The home directory must return, closed
+    to the grid account.
+    """
     edit_site(add_grid)
     run_on("control1", "rm -r /srv/batch/phys /srv/batch/runs")
     run("b2ct", "restore", "torino", "--only", "batch")

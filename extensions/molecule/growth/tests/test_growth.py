@@ -75,6 +75,7 @@ def boot(vm: str, node: str, front: str = NEW_FRONT) -> None:
 
 
 def assert_disk_is_intact() -> None:
+    """Assert that the guest reads its data from the disk /dev/vdb, bypassing its page cache."""
     result = run_in_guest(f"echo 3 >/proc/sys/vm/drop_caches; head -c {len(DISK_CONTENT)} /dev/vdb")
     assert result.stdout == DISK_CONTENT, result.stderr
 
@@ -97,6 +98,7 @@ def configure_site(site: dict) -> None:
 
 
 def replace_control_node(site: dict) -> None:
+    """Replace the old front-end with the new one in the site's nodes, unless that is done."""
     if entry := site["nodes"].pop(OLD_FRONT, None):
         site["nodes"][NEW_FRONT] = entry | {"addresses": {"service": NODES[NEW_FRONT]}}
 
@@ -106,6 +108,7 @@ def add_galera_settings(site: dict) -> None:
 
 
 def write_site() -> None:
+    """Create the site from scratch, with a backup password and a small guest image."""
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
     first_site.create_site(f"{GUEST_ADDRESS}-10.89.0.249", hypervisors=2)
@@ -123,6 +126,7 @@ def accept_host_keys() -> None:
 
 
 def deploy() -> None:
+    """Deploy and back up the site, and save the CA's public key to compare after the move."""
     run_commands("b2ct deploy torino")
     CA_PUBLIC_KEY_FILE.write_text(run_on("node1", READ_CA_KEY))
     run_commands("b2ct backup torino --init")
@@ -139,6 +143,7 @@ def start_vm() -> None:
 
 
 def stop_old_front_end() -> None:
+    """Make a complete backup and stop the front-end as documented, then switch it off."""
     assert "not saved" not in run_commands(MOVE_BACKUP)
     run("ssh", NODES[OLD_FRONT], MOVE_STOP)
     run("podman", "stop", "--time=120", OLD_FRONT)

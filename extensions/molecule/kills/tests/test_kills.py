@@ -31,6 +31,7 @@ def reference_deployment():
 
 @pytest.mark.usefixtures("reference_deployment")
 def test_interrupted_change_is_completed_by_next_deployment(tmp_path):
+    """Kill deployments of edits that need a service reload. No reload may get lost."""
     new_inventory = shutil.copytree(SITE, tmp_path / "inventory")
     text = (new_inventory / "site.yml").read_text()
     for old, edited in EDITS.items():
@@ -41,6 +42,10 @@ def test_interrupted_change_is_completed_by_next_deployment(tmp_path):
 
 
 def test_repeatedly_killed_first_deployment_reaches_same_state(reference_deployment):
+    """Recreate the hosts, and kill their first deployment at 15 random tasks in turn.
+
+    A last run must reach the state of the uninterrupted reference deployment.
+    """
     changes, expected = reference_deployment
     recreate_playbooks = ("shared/destroy.yml", "shared/create.yml", "opennebula/prepare.yml")
     subprocess.run(

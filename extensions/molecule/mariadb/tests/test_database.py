@@ -65,6 +65,7 @@ def test_four_byte_utf8_characters_are_stored_intact(host: Host) -> None:
 
 
 def test_dropped_database_is_restored_with_consent_and_named_dump(host: Host) -> None:
+    """Without consent nothing happens. Without a named dump, the playbook lists the dumps."""
     sql(host, "CREATE OR REPLACE TABLE opennebula.vm_pool (oid INT PRIMARY KEY, body MEDIUMTEXT)")
     sql(
         host,
@@ -98,6 +99,7 @@ def test_dropped_database_is_restored_with_consent_and_named_dump(host: Host) ->
 
 
 def test_restore_first_dumps_the_database_it_replaces(host: Host) -> None:
+    """The table "newer" is not in the restored dump, but returns from the safety dump."""
     dump = host.check_output("/usr/local/sbin/b2ct-database-backup")
     sql(host, "CREATE OR REPLACE TABLE opennebula.newer (a INT)")
     output = host.check_output(f"/usr/local/sbin/b2ct-database-restore --replace-database {dump}")
@@ -127,6 +129,7 @@ def test_a_damaged_dump_is_refused(host: Host, damage_command: str, message: str
 
 
 def test_only_14_dumps_per_label_are_kept(host: Host) -> None:
+    """Make 16 dumps with the label "many". Old checksums and partial files must go too."""
     for _ in range(16):
         host.check_output("/usr/local/sbin/b2ct-database-backup many")
     files = host.check_output(f"ls {DUMP_FOLDER}").split()
@@ -137,6 +140,7 @@ def test_only_14_dumps_per_label_are_kept(host: Host) -> None:
 
 
 def test_failed_dump_leaves_existing_dumps_unchanged(host: Host) -> None:
+    """The dump fails because mariadb-dump is made non-executable."""
     before = host.check_output(f"ls {DUMP_FOLDER}")
     result = host.run("PATH=/nowhere:/usr/bin:/bin sh -c 'chmod 0 /usr/bin/mariadb-dump'")
     try:

@@ -45,6 +45,7 @@ def control1() -> Host:
 
 @pytest.fixture(scope="module", autouse=True)
 def _receivers(control1: Host) -> Iterator[None]:
+    """Run servers on control1 that append alert mails and webhook calls to files in /tmp."""
     control1.check_output("systemd-run --unit receivers python3 -W ignore -c %s", RECEIVERS_SCRIPT)
     yield
     control1.check_output("systemctl stop receivers")
@@ -118,6 +119,8 @@ def hosts_with_result(host: Host, query: str) -> set[str]:
 
 
 def test_requests_to_the_real_squid_are_counted(control1: Host) -> None:
+    """Five requests for a forbidden server must raise the counter and the alert SquidRefuses."""
+
     def request_count() -> float:
         text = control1.file("/var/lib/b2ct/metrics/b2ct.prom").content_string
         (line,) = [row for row in text.splitlines() if row.startswith("b2ct_squid_requests_total")]
@@ -209,7 +212,11 @@ def test_degraded_raid_raises_alert(control1: Host) -> None:
 def test_pending_vms_raise_alert_only_if_no_new_vm_is_placed(
     control1: Host, placed_series: str, fires: int
 ) -> None:
-    """The metric of placed VM IDs is constant, falls or rises while three VMs are pending."""
+    """Three VMs stay pending while the metric of placed VM IDs is constant, falls or rises.
+
+    Only a rise shows that a new VM was placed. The series are in promtool's notation: "7+1x40"
+    starts at 7 and adds 1 forty times.
+    """
     series = {
         'b2ct_opennebula_vms{host="c",state="pending"}': "3x40",
         'b2ct_opennebula_placed_vm_ids{host="c"}': placed_series,
@@ -250,12 +257,14 @@ def test_nrpe_check_returns_matching_exit_code_and_status(
 
 @pytest.mark.parametrize("address", ["10.89.0.11", "10.89.0.21"], ids=["debian12", "el9"])
 def test_nrpe_accepts_tls_1_2_and_refuses_older_versions(control1: Host, address: str) -> None:
+    """0301, 0302 and 0303 are the protocol numbers of TLS 1.0, 1.1 and 1.2."""
     for version, expected in (("0301", "refused"), ("0302", "refused"), ("0303", "accepted")):
         outcome = control1.check_output("python3 -c %s %s %s 5666", PROBE, version, address)
         assert outcome == expected, version
 
 
 def test_nrpe_refuses_unlisted_source_address(control1: Host) -> None:
+    """The same check works from control1's usual address, but not from an added one."""
     # The containers share the test host's load, so the status may be WARNING. Any response about
     # the load will do.
     assert "load" in check_nrpe(control1, "10.89.0.21", "check_load").stdout.lower()
@@ -269,6 +278,7 @@ def test_nrpe_refuses_unlisted_source_address(control1: Host) -> None:
 
 
 def test_nrpe_refuses_undefined_command(control1: Host) -> None:
+    """The exit code 3 is Nagios' UNKNOWN."""
     result = check_nrpe(control1, "10.89.0.21", "check_users")
     assert result.rc == 3
     assert "not defined" in result.stdout

@@ -87,6 +87,7 @@ def normalize_addresses(text: str) -> str:
 
 
 def transaction_state(host: str) -> str:
+    """Return the state of the host's last network change, such as undone or confirmed."""
     return run_in_container(host, "/usr/libexec/b2ct/network-transaction state").strip()
 
 
@@ -119,6 +120,7 @@ def playbook_command(tmp_path: Path) -> Callable[..., list[str]]:
 
 
 def current_address_args(addresses: dict[str, str]) -> list[str]:
+    """Return the Ansible arguments that tell the role at which addresses the hosts are now."""
     return ["-e", json.dumps({"network_current_addresses": addresses})]
 
 
@@ -175,6 +177,10 @@ BAD_CHANGES = {"card": use_wrong_nic, "vlan": use_wrong_vlan, "address": use_wro
 def test_change_that_cuts_off_ssh_is_rolled_back(
     mistake: str, site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
+    """A wrong NIC, VLAN or subnet cuts off ssh, so Ansible cannot confirm the change.
+
+    Each host must restore its network by itself, and the play must report what was undone.
+    """
     BAD_CHANGES[mistake](site)
     before = {host: network_state(host) for host in HOSTS}
     command = playbook_command(site)
@@ -223,6 +229,7 @@ def test_wrong_gateway_is_rolled_back(
 def test_hosts_roll_back_when_ansible_is_killed_before_confirming(
     restarted: bool, site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
+    """Kill Ansible after it has applied a wrong NIC. The rollback must survive a reboot too."""
     before = {host: network_state(host) for host in HOSTS}
     use_wrong_nic(site)
     ansible = subprocess.Popen(
@@ -268,6 +275,7 @@ def wait_until(condition: Callable[[], bool], timeout_s: float) -> None:
 def test_run_fails_while_earlier_change_awaits_confirmation(
     site: Site, playbook_command: Callable[..., list[str]]
 ) -> None:
+    """Fake an applied but unconfirmed change by writing its state files on each host."""
     for host in HOSTS:
         run_in_container(host, "mkdir -p /var/lib/b2ct/network/pending")
         run_in_container(

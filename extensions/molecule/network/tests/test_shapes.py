@@ -28,13 +28,18 @@ def run_in_container(host: str, script: str, stdin: str | None = None) -> str:
 
 
 def golden_files(shape: str, family: str) -> dict[str, str]:
-    """Return the files of a golden network configuration, as contents by file name."""
+    """Return the files of a golden network configuration, as contents by file name.
+
+    ``shape`` names the configuration, and ``family`` is "el" or "debian". In the golden file, a
+    line that starts with "==>" precedes each file.
+    """
     text = (GOLDEN / f"{shape}.{family}").read_text()
     parts = re.split(r"^==> (\S+) \d+\n", text, flags=re.MULTILINE)[1:]
     return {Path(path).name: body for path, body in zip(parts[::2], parts[1::2], strict=True)}
 
 
 def test_golden_network_files_are_found() -> None:
+    """Without golden files, the tests that are parametrized by them would check nothing."""
     assert len(SHAPES) > 10
 
 
@@ -70,7 +75,10 @@ HARMLESS_MESSAGES = r": (?:Rec|C)onfiguring with /|already configured by|: Read-
 
 
 def networkd_warnings(since: str) -> list[str]:
-    """Return networkd's warnings about configuration files since a timestamp."""
+    """Return networkd's warnings about configuration files since a timestamp.
+
+    The tests' files start with "90-", so any message about them counts unless it is harmless.
+    """
     read_journal = f"journalctl --unit=systemd-networkd --output=cat --since='{since}'"
     journal = run_in_container("control1", f"journalctl --sync && sleep 1 && {read_journal}")
     return [

@@ -35,7 +35,11 @@ def bridge_of(host, tap):
 
 
 def assert_vips_and_taps_kept(device="eth0", *, has_vip=True):
-    """Assert each node's addresses on ``device``, its source address, and its tap's bridge."""
+    """Assert that each node still has the addresses and the VM tap that other software added.
+
+    ``device`` must have the node's own address, the LVS address and, with ``has_vip``, the VIP. The
+    own address must remain the source address, and the tap must be on br-private.
+    """
     # The network daemons keep applying changes after their commands have returned.
     time.sleep(3)
     actual = {}
@@ -49,6 +53,7 @@ def assert_vips_and_taps_kept(device="eth0", *, has_vip=True):
 
 
 def let_heartbeat_own_the_vip():
+    """List each node's VIP in haresources, so that the role leaves it to Heartbeat."""
     for host in LAST_OCTETS:
         on(host, "mkdir -p /etc/ha.d; cat >/etc/ha.d/haresources", f"n IPaddr2::{vip(host)}\n")
 
@@ -99,6 +104,7 @@ def test_network_daemon_restart_keeps_vips_and_taps():
 
 
 def test_short_carrier_loss_keeps_vips_and_taps():
+    """Take down the host's end of each container's veth pair, like a pulled cable."""
     links = json.loads(subprocess.check_output(["ip", "-json", "link"]))
     indexes = {int(on(host, "cat /sys/class/net/eth0/iflink")) for host in LAST_OCTETS}
     peer_links = [link["ifname"] for link in links if link["ifindex"] in indexes]
@@ -113,6 +119,7 @@ def test_short_carrier_loss_keeps_vips_and_taps():
 
 
 def test_edit_keeps_vips_and_taps_but_removes_stale_b2ct_settings(site, tmp_path):
+    """Add a route and change an address and the MTU, then deploy the original site again."""
     let_heartbeat_own_the_vip()
     site["networks"]["service"]["ipv4"]["routes"] = [{"to": "10.55.0.0/24", "via": "10.89.0.2"}]
     site["networks"]["service"]["mtu"] = 1480
@@ -145,6 +152,8 @@ def test_rollback_keeps_vips_and_taps(tmp_path):
 
 
 def test_rollback_does_not_restore_vip_that_moved_away(tmp_path):
+    """The VIP leaves while the bad change is applied. Another node may have it by then."""
+
     def move_away(host):
         on(host, f"ip address delete {vip(host)} dev eth0 || :")
 
@@ -153,6 +162,7 @@ def test_rollback_does_not_restore_vip_that_moved_away(tmp_path):
 
 
 def test_rollback_does_not_restore_lost_vip_owned_by_heartbeat(tmp_path):
+    """The bad change moves eth0 to a bridge and drops the VIP. Only Heartbeat may restore it."""
     let_heartbeat_own_the_vip()
     site = scenario_site()
     site["hardware"]["machine"]["attach"]["service"]["bridge"] = "br-service"
@@ -161,6 +171,10 @@ def test_rollback_does_not_restore_lost_vip_owned_by_heartbeat(tmp_path):
 
 
 def test_an_adopted_bridge_keeps_its_taps_also_in_a_rollback(site, tmp_path):
+    """The bridge br-old exists, with a VM's tap, before site.yml names it.
+
+    The tap must stay on it through a rolled-back deployment and through a successful one.
+    """
     on("node1", "nmcli connection add type bridge ifname br-old con-name old bridge.stp no"
                 " ipv4.method disabled ipv6.method disabled; nmcli connection up old")  # fmt: skip
     for host in LAST_OCTETS:

@@ -56,6 +56,10 @@ def service(request: pytest.FixtureRequest) -> Iterator[str]:
 
 
 def test_change_that_interrupts_both_links_at_once_is_refused(service, tmp_path):
+    """control1 would change the cluster's first link while node2 changes the second.
+
+    The role must refuse before it starts the rollback timer, and so before any change.
+    """
     await_links(service, 2)
     site = scenario_site()
     site["nodes"]["control1"]["attach"] = {"service": {"device": "eth0", "bridge": "br-new"}}
@@ -66,6 +70,10 @@ def test_change_that_interrupts_both_links_at_once_is_refused(service, tmp_path)
 
 
 def test_edit_of_last_working_link_is_refused_unless_member_is_stopped(service, tmp_path):
+    """A new MTU interrupts the link on eth0, which is allowed while the second link works.
+
+    The test cuts that second link by disabling its bridge port (state 0; 3 is forwarding).
+    """
     await_links(service, 2)
     site = scenario_site()
     site["networks"]["service"]["mtu"] = 1480

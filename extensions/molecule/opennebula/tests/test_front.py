@@ -72,6 +72,7 @@ def test_nginx_routes_each_path_to_its_service_with_hsts(host, path, header, exp
 
 @pytest.mark.parametrize("port", [262, 263, 2633, 2634, 2474, 5030, 2616, 9869])
 def test_internal_port_is_closed_to_other_hosts(host, port):
+    """These ports belong to services behind nginx. Port 443 proves that the probe works."""
     assert (
         host.check_output("python3 -c %s %s %s", PROBE_PORT_SCRIPT, "10.89.0.11", str(port))
         == "closed"
@@ -82,7 +83,11 @@ def test_internal_port_is_closed_to_other_hosts(host, port):
 
 
 def test_local_users_stay_filtered_after_firewall_restart(front_end):
-    """oneadmin reaches all local ports and oned directly; the user nobody only OneFlow's port."""
+    """oneadmin reaches all local ports and oned directly, but nobody only OneFlow's port.
+
+    `b2ct-guard knock` prints the ports that a user can reach. `b2ct-guard route` prints nothing if
+    the user's calls to oned pass through the filter.
+    """
     guard = "cd / && runuser -u %s -- /usr/local/sbin/b2ct-guard"
     ports = "tcp:127.0.0.1:2474 tcp:127.0.0.1:2616 tcp:127.0.0.1:5030"
     # The EL-like image has Debian's nftables unit, but not its configuration file.
@@ -110,6 +115,7 @@ def test_oneadmin_can_ssh_from_front_end_to_nodes(front_end):
 
 
 def test_the_settings_of_the_site_are_in_oned_conf(front_end):
+    """The packaged file's own comment must remain, because the role edits the file in place."""
     text = front_end.file("/etc/one/oned.conf").content_string
     assert "DEBUG_LEVEL = 4" in text
     assert 'LISTEN_ADDRESS = "127.0.0.1"' in text

@@ -124,6 +124,7 @@ def test_image_from_workstation_file_leaves_no_temporary_copy(host):
 
 @pytest.mark.skipif(not is_real(), reason="the double of oned runs no machines")
 def test_vm_from_template_runs_with_expected_host_ip_and_image(host):
+    """The script starts a VM, and prints its host, IP address, image and virtualization driver."""
     output = host.check_output("python3 -c %s", RUN_VM_SCRIPT)
     assert output == "node1 10.90.0.10 scratch dummy"
 
@@ -137,7 +138,10 @@ def test_oned_conf_keeps_packaged_defaults(host):
 
 
 def test_a_finished_worker_is_removed(host):
-    """A hook removes it. The mock oned runs no hooks, so there the timer's service is started."""
+    """A worker VM that has powered off is removed by an OpenNebula hook.
+
+    The mock oned runs no hooks, so with it the test starts the fallback timer's service.
+    """
     assert host.service("b2ct-finished-workers.timer").is_running
     host.check_output("python3 -c %s %s", RUN_WORKER_SCRIPT, "hook" if is_real() else "timer")
     assert "has finished and is removed" in host.check_output("journalctl -t b2ct-finished-workers")

@@ -65,7 +65,10 @@ def test_vm_try_with_dummy_drivers_fails_only_at_ssh():
 
 @only_real
 def test_dirac_refills_quota_after_finished_workers_are_removed(site, access, tmp_path):
-    """DIRAC's own client, configured from the handover text, fills the quota of five twice."""
+    """DIRAC's own client, configured from the handover text, fills the quota of five twice.
+
+    In between, the workers are powered off, and OpenNebula's hook must remove them.
+    """
     handover = Handover(site.site, "belle", site.site.workers["belle"], access, with_password=True)
     call = CallRecorder(access.endpoint, f"belle:{access.passwords['belle']}", access.authority)
     with contextlib.closing(Dirac(tmp_path / "dirac", handover)) as dirac:

@@ -13,6 +13,7 @@ SHOW_MARIADB_PID = "systemctl show --property=MainPID mariadb"
 
 
 def test_a_service_is_added_only_when_both_nodes_have_set_it_up():
+    """While control2 has the marker file unconfigured-mariadb, Pacemaker must not run MariaDB."""
     run("control2", "install -D /dev/null /var/lib/b2ct/unconfigured-mariadb")
     install("mariadb")
     deploy()
@@ -27,6 +28,10 @@ def test_a_service_is_added_only_when_both_nodes_have_set_it_up():
     [({"drbd_deadtime": 50}, 180), ({"pair_pacemaker_timeout_factor": 2}, 120)],
 )
 def test_monitor_timeout_is_raised_without_restarting_mariadb(variables, seconds):
+    """DRBD's monitor has a timeout of 60 s, times a factor.
+
+    The factor is at least the deadtime divided by 20 s, rounded up: 3 for a deadtime of 50 s.
+    """
     before = on_both(SHOW_MARIADB_PID)
     deploy("--extra-vars", json.dumps(variables))
     assert f'timeout="{seconds}s"' in run("control1", QUERY_MONITOR_OP)

@@ -43,6 +43,10 @@ def _pair_with_opennebula() -> None:
 
 
 def test_repeated_restore_on_reinstalled_nodes_keeps_mariadb_running() -> None:
+    """A first restore stops OpenNebula on nodes that do not have its units yet.
+
+    The repeated restore deploys the pair again, which must not restart MariaDB.
+    """
     on_both("rm -f /usr/lib/systemd/system/opennebula*")
     install("mariadb")
     deploy()
@@ -55,6 +59,11 @@ def test_repeated_restore_on_reinstalled_nodes_keeps_mariadb_running() -> None:
 
 @pytest.mark.usefixtures("_pair_with_opennebula")
 def test_repeated_restore_on_surviving_nodes_starts_opennebula() -> None:
+    """A first restore stops the running OpenNebula, and a second one deploys and finishes.
+
+    ``HOLD_IF_DOWN`` is the restore's command that keeps a stopped oned stopped. It prints nothing
+    while oned runs.
+    """
     assert on_both(HOLD_IF_DOWN) == ["", ""]
     control_services("stop")
     deploy()
@@ -63,7 +72,11 @@ def test_repeated_restore_on_surviving_nodes_starts_opennebula() -> None:
 
 @pytest.mark.usefixtures("_pair_with_opennebula")
 def test_restore_starts_opennebula_that_was_already_stopped() -> None:
-    """An abandoned restore leaves the pair in this state."""
+    """An abandoned restore has left OpenNebula disabled in Pacemaker.
+
+    The restore's command ``HOLD_IF_DOWN`` must notice that on both nodes, so that the deployment
+    keeps oned stopped until the restore ends.
+    """
     run("control1", DISABLE_OPENNEBULA)
     settle()
     assert all(on_both(HOLD_IF_DOWN))
@@ -73,7 +86,10 @@ def test_restore_starts_opennebula_that_was_already_stopped() -> None:
 
 @pytest.mark.usefixtures("_pair_with_opennebula")
 def test_restore_recovers_from_masked_units_failed_on_both_nodes() -> None:
-    """A repeated restore with b2ct 0.5.0 leaves the pair in this state."""
+    """Pacemaker has tried to start OpenNebula while a restore had its units masked.
+
+    A repeated restore with b2ct 0.5.0 leaves the pair in this state.
+    """
     control_services("stop")
     run("control1", "crm_resource -r b2ct-unit-opennebula --meta --delete-parameter target-role")
     settle()
@@ -84,6 +100,7 @@ def test_restore_recovers_from_masked_units_failed_on_both_nodes() -> None:
 
 
 def test_deploy_unmasks_unit_left_by_killed_mariadb_installation() -> None:
+    """The role masks MariaDB's unit during its installation. The unit "dummy" stands for it."""
     install("dummy")
     run("control1", "systemctl mask --runtime dummy")
     play("mariadb.yml")

@@ -38,6 +38,10 @@ def _offer_security_updates():
     ],
 )
 def test_apt_updates_skip_cluster_packages_and_restart_no_daemon(command):
+    """Security updates ("+fix") are offered for corosync, pacemaker and netbase.
+
+    Only netbase may be updated. b2ct holds the other two, and lists their updates as pending.
+    """
     before = run(NODE, SHOW_CLUSTER_PIDS)
     run(NODE, command)
     assert run(NODE, SHOW_CLUSTER_PIDS) == before
@@ -46,6 +50,7 @@ def test_apt_updates_skip_cluster_packages_and_restart_no_daemon(command):
 
 
 def test_b2ct_update_installs_held_cluster_packages():
+    """Run the node's script of `b2ct update`. Afterwards the packages must be held again."""
     assert (
         sorted(run(NODE, role_script_command("base", "updates.sh", "list")).split())
         == HELD_PACKAGES

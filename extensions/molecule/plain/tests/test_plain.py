@@ -66,6 +66,7 @@ def test_workstation_has_the_collection_but_not_the_b2ct_package(workstation: Wo
 
 
 def test_the_inventory_deploys_without_missing_groups(workstation: Workstation) -> None:
+    """Ansible warns "Could not match" if a play names a group that the inventory lacks."""
     edit_inventory()
     if not (FOLDER / "vault-password").exists():
         provide_image()
@@ -79,6 +80,7 @@ def test_oneadmin_logs_in_to_the_kvm_host() -> None:
 
 
 def test_squid_serves_client_and_converts_cache_size_unit() -> None:
+    """The inventory's ``squid_cache_size: 2GB`` must become 2048 MB in squid.conf."""
     fetch = f"/usr/lib/apt/apt-helper download-file http://{PACKAGE_SERVER}/hello $(mktemp -u)"
     run_on("node1", f"{fetch} -o Acquire::http::Proxy=http://cache1:3128")
     until(

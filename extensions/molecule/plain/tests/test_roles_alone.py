@@ -65,7 +65,10 @@ STANDALONE_ROLES = sorted(set(ROLES) - set(ERROR_WITHOUT_VARIABLES) - {"cvmfs_cl
 
 
 def run_role(workstation: Workstation, role: str, variables: dict) -> tuple[int, str]:
-    """Run one role on control1 with the given variables; return the exit code and the output."""
+    """Run one role on control1 with the given variables; return the exit code and the output.
+
+    Every ``vault_*`` variable that they refer to gets a dummy value.
+    """
     secrets = dict.fromkeys(re.findall(r"vault_\w+", str(variables)), "A" * 40)
     inventory = {"control": {"hosts": {"control1": {"ansible_host": "10.89.0.41", **secrets}}}}
     playbook = [
@@ -112,6 +115,7 @@ def test_squid_role_rejects_unparsable_memory_size(workstation: Workstation) -> 
 
 
 def test_missing_one_auth_is_reported_despite_no_log(workstation: Workstation) -> None:
+    """The task for users hides its output, but the missing credentials file must be named."""
     variables = {"opennebula_objects_users": [{"name": "ada"}]}
     assert "one_auth" in refusal_message(workstation, "opennebula_objects", variables)
 

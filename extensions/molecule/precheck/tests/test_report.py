@@ -64,6 +64,7 @@ def test_precheck_passes_on_healthy_nodes() -> None:
 
 @pytest.mark.parametrize("mode", [(), ("--check", "--diff")], ids=["run", "check mode"])
 def test_one_run_reports_every_problem_of_every_node(mode: tuple[str, ...]) -> None:
+    """The extra variables set eight requirements that neither of the two nodes meets."""
     result = converge(*mode, "--extra-vars", json.dumps(UNMET_REQUIREMENTS))
     lines = failure_lines(result)
     assert any(

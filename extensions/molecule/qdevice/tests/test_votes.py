@@ -76,11 +76,16 @@ def member_frozen(member: str) -> Iterator[None]:
 
 @pytest.mark.parametrize(("victim", "survivor"), [MEMBERS, MEMBERS[::-1]])
 def test_survivor_keeps_quorum_when_other_member_hangs(victim: str, survivor: str) -> None:
+    """The survivor has two of three votes: its own and the QDevice's."""
     with member_frozen(victim):
         await_votes(survivor, members=1, votes=2)
 
 
 def test_lone_member_without_arbitrator_needs_manual_quorum_restore() -> None:
+    """With the arbitrator and node2 down, node1 has quorum only after b2ct's suggested command.
+
+    That command sets the QDevice's vote to 0, which verify must report until it is undone.
+    """
     with unit_stopped("control1", "corosync-qnetd"):
         await_votes("node1", members=2, votes=2)
         assert "no vote from control1" in failed_checks()
@@ -94,7 +99,10 @@ def test_lone_member_without_arbitrator_needs_manual_quorum_restore() -> None:
 
 
 def test_a_new_ca_needs_no_restart_of_the_cluster() -> None:
-    """The members get new certificates. An unchanged ring ID proves that none restarted."""
+    """Delete the arbitrator's CA, so that the role gives the members new certificates.
+
+    An unchanged ring ID proves that no member restarted.
+    """
     hash_certificate = "sha256sum /etc/corosync/qdevice/net/nssdb/member.crt"
     show_ring_id = "corosync-quorumtool -s | grep Ring"
     old_certificate = run("node1", hash_certificate)

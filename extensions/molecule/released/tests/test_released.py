@@ -177,6 +177,8 @@ def test_plan_changes_no_file_on_nodes_of_earlier_release(release_files):
 
 @pytest.mark.usefixtures("release_files")
 def test_plan_reports_unknown_server_cipher_account():
+    """On the earlier release's site, add an account whose driver lets it act as any user."""
+
     def call_oned(*call):
         return run(
             "podman", "exec", "control1", "python3", "-c", ONED_CALL_SCRIPT, json.dumps(call)
@@ -195,11 +197,13 @@ def test_status_finds_no_problem_on_nodes_of_earlier_release():
 
 
 def test_upgraded_site_has_same_files_as_fresh_site(fresh_state, upgraded_files):
+    """``fresh_state`` is (files, runtime state). The contents of secrets differ between sites."""
     assert_same(without_secrets(fresh_state[0]), without_secrets(upgraded_files))
 
 
 @pytest.mark.usefixtures("upgraded_files")
 def test_upgraded_site_has_same_units_and_ports_as_fresh_site(fresh_state):
+    """``fresh_state`` is (files, runtime state) of a site that this checkout deployed anew."""
     assert runtime_state() == fresh_state[1]
 
 

@@ -109,7 +109,10 @@ def test_server_runs_unprivileged_in_systemd_sandbox(occi_request: OcciRequest, 
 
 
 def test_server_can_connect_only_to_oned_port(occi_request: OcciRequest, host: Host) -> None:
-    """The restriction also holds after a restart of nftables, which removes all tables."""
+    """The mock server probes oned's port 2633, and port 3306, which other users can reach.
+
+    The restriction also holds after a restart of nftables, which removes all tables.
+    """
     host.check_output(
         "systemd-run --unit=listener --socket-property=ListenStream=127.0.0.1:3306 sleep infinity"
     )
@@ -133,6 +136,7 @@ def test_server_can_connect_only_to_oned_port(occi_request: OcciRequest, host: H
 
 
 def test_basic_auth_is_passed_to_server_as_x_auth_token(occi_request: OcciRequest) -> None:
+    """The token is "alice:secret" in base64. A client may also send it as X-Auth-Token itself."""
     token = "YWxpY2U6c2VjcmV0"
     for arguments, login in (((), True), (("--header", f"X-Auth-Token: {token}"), False)):
         status, text = occi_request(*arguments, login=login)
@@ -157,6 +161,7 @@ def test_wrong_password_is_refused_before_reaching_server(occi_request: OcciRequ
 def test_the_gate_is_required_and_starts_with_the_server(
     occi_request: OcciRequest, host: Host
 ) -> None:
+    """The gate checks credentials for nginx. While it is stopped, no request gets through."""
     host.check_output("systemctl stop b2ct-rocci-gate")
     assert occi_request()[0] == "500"
     host.check_output("systemctl stop rocci && systemctl start rocci")
@@ -164,6 +169,7 @@ def test_the_gate_is_required_and_starts_with_the_server(
 
 
 def test_gate_restarts_after_crash(occi_request: OcciRequest, host: Host) -> None:
+    """The gate checks credentials for nginx, so a request succeeds only when it is back."""
     host.check_output("systemctl kill --signal=KILL b2ct-rocci-gate")
     until("rOCCI-server answers", lambda: occi_request()[0] == "200", 60)
 
@@ -175,6 +181,7 @@ def test_rate_limit_initializer_is_removed_from_old_archive(host: Host) -> None:
 def test_missing_certificate_old_tls_and_unlisted_address_are_refused(
     occi_request: OcciRequest, host: Host
 ) -> None:
+    """curl reports the status 000 if the TLS handshake fails."""
     assert occi_request(with_certificate=False)[0] == "400"
     assert occi_request("--tls-max", "1.1")[0] == "000"
     subprocess.run(["ip", "address", "add", f"{UNLISTED_ADDRESS}/32", "dev", "lo"], check=True)
@@ -187,6 +194,7 @@ def test_missing_certificate_old_tls_and_unlisted_address_are_refused(
 
 
 def test_only_nginx_may_open_the_socket(host: Host) -> None:
+    """The same holds for the socket of the credentials gate, which runs as a user of its own."""
     group = "www-data" if host.file("/etc/debian_version").exists else "nginx"
     socket = host.file("/run/rocci/puma.sock")
     assert (socket.user, socket.group, socket.mode) == ("rocci", group, 0o660)

@@ -54,7 +54,10 @@ def test_the_plan_of_a_deployed_site_is_empty() -> None:
 
 
 def deploy(site: Path, *args: str) -> tuple[set[str], set[str]]:
-    """Deploy a site; return the tasks that changed something, and the roles that ran."""
+    """Deploy a site, and return (changed tasks as "host: task", roles that ran).
+
+    The precheck always runs, so it is left out of the roles.
+    """
     result = b2ct("deploy", str(site), "--json", *args)
     assert result.returncode == 0, result.stdout + result.stderr
     events = [json.loads(line) for line in result.stdout.splitlines()]
@@ -83,6 +86,10 @@ EDITS_BY_ROLE = {
 
 
 def test_incremental_deploys_leave_nothing_for_a_full_run(tmp_path: Path) -> None:
+    """Deploy one edit of site.yml at a time. Each must run its role, but not the role network.
+
+    If `--full` then changes nothing, no needed role was skipped.
+    """
     site = shutil.copytree(SITE, tmp_path / "inventory")
     for role, (old, new) in EDITS_BY_ROLE.items():
         text = (site / "site.yml").read_text()
@@ -110,6 +117,7 @@ def test_deploy_repairs_manual_changes_with_only_affected_roles() -> None:
 
 
 def test_verify_accepts_site_and_writes_html_report(tmp_path: Path) -> None:
+    """The scenario has a failed mcelog.service. verify must mention it, but accept the site."""
     page = tmp_path / "the report.html"
     result = b2ct("verify", str(SITE), "--html", str(page))
     assert result.returncode == 0, result.stdout

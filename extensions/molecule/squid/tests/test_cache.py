@@ -221,6 +221,7 @@ def test_role_refuses_invalid_settings_before_any_change(tmp_path: Path) -> None
 def test_deployment_avoids_30_second_shutdown_of_packaged_squid(
     connect_to: Connect, cache: str
 ) -> None:
+    """With the package's default settings, Squid waits 30 seconds at each stop and logs that."""
     log = connect_to(cache).check_output("cat /var/log/squid/cache.log*")
     assert "Accepting HTTP Socket connections" in log
     assert "Waiting 30 seconds" not in log

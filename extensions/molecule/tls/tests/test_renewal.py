@@ -24,6 +24,7 @@ def control2(pytestconfig):
 
 
 def test_both_nodes_trust_same_ca_and_only_one_holds_it(host, control2):
+    """``host`` is control1, which keeps the CA's key in /etc/b2ct/ca."""
     first_ca, second_ca = (
         node.check_output("cat /etc/b2ct/tls/ca.pem") for node in (host, control2)
     )
@@ -85,6 +86,7 @@ def test_verify_fails_for_tls_1_0_service_and_passes_for_1_2(control2, protocol_
 
 
 def test_ca_port_serves_certificates_and_refuses_path_traversal(control2):
+    """A request to port 4481 is a line "NODE SERVICE". An invalid one gets an empty response."""
     request_script = (
         f"import socket, sys; c = socket.create_connection(('{CA_ADDRESS}', 4481), 5);"
         " c.sendall(sys.argv[1].encode() + b'\\n'); c.shutdown(1);"

@@ -113,6 +113,10 @@ def configure_torino(site: dict) -> None:
 
 
 def test_two_sites_are_created_and_exchange_vpn_handovers(monkeypatch) -> None:
+    """Each site gets the VPN settings that `b2ct vpn handover` prints for the other one.
+
+    torino's site.yml must then have padova's VM subnet.
+    """
     for name in ("torino", "padova"):
         first_site.create_site("none", name=name)
         add_to_vault({"vault_vpn_key": base64.b64encode(os.urandom(32)).decode()}, name)
@@ -138,6 +142,7 @@ def test_partner_site_deploys_and_hands_over_its_ca() -> None:
 
 
 def test_worker_image_is_built_and_sent_to_partner_once() -> None:
+    """A second send finds the image there. Its EC2 ID is then set for the cloud "rented"."""
     edit_site(configure_torino)
     secrets = {
         "vault_opennebula_user_passwords": {"jobs": PASSWORD},
@@ -175,7 +180,11 @@ def test_home_site_deploys_and_both_sites_pass_verify() -> None:
 
 
 def test_jobs_fill_local_cloud_then_burst_via_xmlrpc_and_ec2() -> None:
-    """Three jobs run in three partitions. Each job keeps running until its go-file exists."""
+    """Three jobs run in three partitions: local, padova via XML-RPC, and "rented" via EC2.
+
+    Each fetches a file through the site's cache, and must find no readable secret. Remote jobs
+    print "kernel" for their WireGuard module. A job runs until its file go-PARTITION exists.
+    """
     as_batch_user("rm -f go-* at-*; cat >job", JOB_SCRIPT)
     jobs = [as_batch_user("sbatch --parsable job") for _ in range(3)]
     until(
@@ -190,7 +199,11 @@ def test_jobs_fill_local_cloud_then_burst_via_xmlrpc_and_ec2() -> None:
 
 
 def test_workers_of_finished_jobs_are_removed_and_accounted(monkeypatch) -> None:
-    """Let two of the three jobs finish. The backup has the bursting state but no password."""
+    """Let two of the three jobs finish, so that only the EC2 worker remains.
+
+    The usage report must count both remote workers. The backup must have the cloud bursting state,
+    but no password.
+    """
     as_batch_user("touch go-jobs go-padova")
     until("they go", lambda: len(vm_names("control1") + vm_names("partner1")) == 1, pause_s=10)
     assert len(run_on("control1", "wg show b2ct-workers peers").split()) == 1
@@ -205,6 +218,7 @@ def test_workers_of_finished_jobs_are_removed_and_accounted(monkeypatch) -> None
 
 
 def test_remote_worker_ends_when_vpn_and_controller_are_down() -> None:
+    """A worker that has lost its site must end by itself, and the site must notice afterwards."""
     assert len(vm_names("partner1")) == 1
     run_on("control1", "systemctl stop b2ct-overflow b2ct-tunnel-workers")
     print(f"gone after {until('it is gone', lambda: not vm_names('partner1'), pause_s=10):.0f} s")
@@ -213,6 +227,10 @@ def test_remote_worker_ends_when_vpn_and_controller_are_down() -> None:
 
 
 def test_vpn_key_rotates_and_removed_settings_leave_nothing_behind() -> None:
+    """Rotate the workers' VPN key, then remove ``vpn`` and ``clouds`` from site.yml and prune.
+
+    The rotation needs all workers to be powered down, which Slurm shows as "idle~".
+    """
     show_key = "wg show b2ct-workers public-key"
     old_key = run_on("control1", show_key)
     until(

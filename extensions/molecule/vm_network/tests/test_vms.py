@@ -44,6 +44,7 @@ def route_to_fake_internet():
 
 @pytest.mark.parametrize(("node", "address"), [("node1", "10.213.0.11"), ("node2", "10.213.0.12")])
 def test_vm_reaches_internet_but_not_gateway_or_service_network(node, address):
+    """A simulated VM with ``address`` tries the ssh port of four hosts, the internet first."""
     host = testinfra.get_host(f"podman://{node}")
     reached = host.check_output(
         "sh -c %s machine %s 198.51.100.1 10.213.0.1 10.89.0.22 10.89.0.5", FAKE_VM_SCRIPT, address
@@ -53,6 +54,7 @@ def test_vm_reaches_internet_but_not_gateway_or_service_network(node, address):
 
 
 def test_verify_probes_which_ports_vms_can_reach():
+    """A VM may reach HTTPS on the front-end, but not ssh on a hypervisor."""
     site = Path(__file__).parents[1] / "inventory"
     argv = ["b2ct", "verify", str(site), "--only", "reach", "--json", "-"]
     result = subprocess.run(argv, capture_output=True, text=True, check=False)
@@ -64,6 +66,7 @@ def test_verify_probes_which_ports_vms_can_reach():
 
 
 def test_ip_forwarding_is_on_only_while_gateway_unit_runs():
+    """Forwarding must also be off if the unit fails to start because its rules are missing."""
     gateway = testinfra.get_host("podman://control1")
     read_forwarding = "cat /proc/sys/net/ipv4/ip_forward"
     try:

@@ -7,6 +7,7 @@ VPN_UNITS = "b2ct-tunnel-sites b2ct-vpn b2ct-tunnel-echo.socket"
 
 
 def test_vpn_units_stop_and_start_with_vm_gateway(host):
+    """A failover stops and starts only the unit b2ct-vm-gateway, so the VPN must follow it."""
     host.check_output("systemctl stop b2ct-vm-gateway")
     until("all stop", lambda: host.run(f"systemctl is-active {VPN_UNITS}").rc != 0, pause_s=1)
     assert host.run("ip link show b2ct-sites").rc != 0

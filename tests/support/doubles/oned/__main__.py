@@ -15,6 +15,7 @@ from .server import Oned, StartError
 
 
 def main() -> int:
+    """Serve the mock oned until SIGTERM or SIGINT; return 1 if it cannot start."""
     parser = argparse.ArgumentParser(
         prog="oned", description="A double of OpenNebula's daemon, for tests."
     )

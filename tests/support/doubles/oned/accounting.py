@@ -16,7 +16,11 @@ def _visible_vms(oned: Any, user: Any, owner_id: int) -> list[Any]:
 
 
 def history(oned: Any, user: Any, owner_id: int, start: int, end: int) -> str:
-    """Return the XML of whole history records that overlap a period, each with the current VM."""
+    """Return the XML of the history records that overlap the period from ``start`` to ``end``.
+
+    Records are not cut to the period, and each contains the VM as it is now. An ``end`` of -1 means
+    no limit, and an ETIME of 0 a record that is still open.
+    """
     records = (
         _history_xml(vm, record, True).removesuffix("</HISTORY>")
         + f"{vm_xml(oned.world, vm | {'history': []})}</HISTORY>"
@@ -28,7 +32,10 @@ def history(oned: Any, user: Any, owner_id: int, start: int, end: int) -> str:
 
 
 def monitor(vm: Any, timestamp: int, **values: object) -> None:
-    """Add a sample to a VM; values that are not given carry over (HostMonitorManager.cc)."""
+    """Add a monitoring sample to a VM.
+
+    Values that are not given carry over from the previous sample, as in HostMonitorManager.cc.
+    """
     samples = vm.setdefault("samples", [])
     samples.append(
         (samples[-1] if samples else {}) | values | {"ID": vm["id"], "TIMESTAMP": timestamp}
@@ -36,7 +43,10 @@ def monitor(vm: Any, timestamp: int, **values: object) -> None:
 
 
 def monitoring(oned: Any, user: Any, owner_id: int, seconds: int = -1) -> str:
-    """Return the XML of the samples of the last ``seconds``; 0: each VM's last one; -1: all."""
+    """Return the XML of the VMs' monitoring samples of the last ``seconds``.
+
+    As in oned, 0 selects only the last sample of each VM, and -1 all samples.
+    """
     samples = (
         attrs.to_xml([[key, str(value)] for key, value in sample.items()], "MONITORING")
         for vm in _visible_vms(oned, user, owner_id)

@@ -118,6 +118,7 @@ def _parse_vector(text: str, position: int, vector: dict[str, str]) -> int:
 
 
 def _from_xml(text: str) -> Template:
+    """Parse a template in XML. An element with children is a vector, and empty ones are skipped."""
     try:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError:
@@ -160,7 +161,10 @@ def put(template: Template, key: str, value: Value) -> None:
 
 
 def merge(template: Template, newer: Template) -> None:
-    """Merge ``newer`` into ``template``: each of its keys replaces all values of that key."""
+    """Merge ``newer`` into ``template``: each of its keys replaces all values of that key.
+
+    An empty vector only removes the key.
+    """
     new_keys = {key for key, _ in newer}
     template[:] = [pair for pair in template if pair[0] not in new_keys]
     template += [[key, value] for key, value in newer if value != {}]

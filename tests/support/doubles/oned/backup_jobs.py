@@ -20,7 +20,10 @@ _VM_LIST_TAGS = ("UPDATED_VMS", "OUTDATED_VMS", "BACKING_UP_VMS", "ERROR_VMS")
 
 
 def allocate(oned: Any, user: Any, text: str) -> int:
-    """Handle one.backupjob.allocate: create a job from a template, and return its ID."""
+    """Handle one.backupjob.allocate: create a job from a template, and return its ID.
+
+    A priority that is missing or not from 0 to 99 becomes the default, 50.
+    """
     world = oned.world
     template = oned.world.read_template(text)
     world.may(user, "CREATE", "backupjob")
@@ -37,7 +40,11 @@ def allocate(oned: Any, user: Any, text: str) -> int:
 
 
 def updated(world: World, job: Any, before: attrs.Template) -> None:
-    """Fill in a job's default settings, and refuse a VM that already belongs to another job."""
+    """Normalize a new or updated job's template, and refuse a VM that is in another job.
+
+    Missing or invalid settings get their defaults. Name, priority and schedule are removed, because
+    they are stored apart from the template.
+    """
     template = job["template"]
     for key in ("NAME", "PRIORITY", "SCHED_ACTION"):
         attrs.take(template, key)

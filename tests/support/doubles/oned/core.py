@@ -62,7 +62,10 @@ def sha256(text: str) -> str:
 
 
 def check_name(name: str, more_forbidden: str = "", suffix: str = "") -> None:
-    """Raise oned's error if a name is empty, too long, or has a forbidden character."""
+    """Raise oned's error if a name is empty, too long, or has a forbidden character.
+
+    ``more_forbidden`` has further forbidden characters, and ``suffix`` is appended to the message.
+    """
     if not name:
         raise RefusalError(INTERNAL, f"Invalid NAME, it cannot be empty{suffix}")
     bad_char = re.search("[" + re.escape("&|:\\\";/'#{}$<>" + more_forbidden) + "]", name)
@@ -159,13 +162,20 @@ class World:
         self.may_all(user, [(op, kind, oid)])
 
     def may_all(self, user: dict[str, Any], rights: list[tuple[str, str, int]]) -> None:
-        """Raise an error unless ``user`` has all the rights; like oned, list all missing ones."""
+        """Raise an error unless ``user`` has all ``rights``, each (operation, kind, object ID).
+
+        Like oned, the error lists all missing rights.
+        """
         missing = [denial for right in rights if (denial := self._denial_message(user, *right))]
         if missing:
             raise RefusalError(AUTHORIZATION, f"User [{user['id']}] : {'; '.join(missing)}.")
 
     def _denial_message(self, user: dict[str, Any], op: str, kind: str, oid: int) -> str:
-        """Return oned's "Not authorized" message for an operation, or "" if it is allowed."""
+        """Return oned's "Not authorized" message for an operation, or "" if it is allowed.
+
+        A negative ``oid`` means no particular object, as for CREATE. An ``op`` with the suffix
+        "_NO_LCK" ignores the object's lock.
+        """
         obj = None if oid < 0 else self.get(kind, oid)
         from .people import RIGHTS, acl_allows
 

@@ -32,7 +32,11 @@ def _mac_to_int(mac: str) -> int:
 
 
 def _network_xml(world, network) -> str:
-    """Return a network's XML as the database has it: ALLOCATED lists each range's leases."""
+    """Return a network's XML as the database has it: ALLOCATED lists each range's leases.
+
+    ALLOCATED is a flat list of pairs: a lease's offset in the range, then its owner. The owner is
+    the VM ID combined with oned's flag for the object type VM.
+    """
     ranges = ""
     for address_range in network["ranges"]:
         owners = [(_VM_OWNER_FLAG | vm_id, nic["MAC"]) for vm_id, nic in leases(world, network)
@@ -46,7 +50,11 @@ def _network_xml(world, network) -> str:
 
 
 def save(oned: Oned, file: Path) -> None:
-    """Write an SQLite database. The extra table ``rest`` has all that oned's tables lack."""
+    """Dump the mock oned's state to an SQLite file with the tables of the real oned.
+
+    An extra table, ``rest``, holds the whole state as JSON, so that ``load`` can restore what
+    oned's tables lack.
+    """
     world = oned.world
     vms = oned.world.pool("vm").values()
     with oned._lock, contextlib.closing(sqlite3.connect(file)) as database, database:
@@ -82,7 +90,11 @@ def save(oned: Oned, file: Path) -> None:
 
 
 def load(oned: Oned, file: Path) -> None:
-    """Replace the state with that of a saved database, including edits to its tables."""
+    """Replace the mock oned's state with that of a database that ``save`` wrote.
+
+    The state comes from the JSON in the table ``rest``. Three things that a restore may have edited
+    in oned's own tables are then applied: the last used IDs, the locks, and the leases on hold.
+    """
     world = oned.world
     with oned._lock, contextlib.closing(sqlite3.connect(file)) as database:
         world.data = json.loads(database.execute("SELECT body FROM rest").fetchone()[0])

@@ -104,6 +104,10 @@ def _parse_type(type_name: str) -> int:
 
 
 def _set_disk_type(datastore: Any, disk_type: str, prefix: str = "") -> None:
+    """Validate and store a datastore's DISK_TYPE; file and backup datastores have none.
+
+    ``prefix`` starts the error text, which differs between a creation and an update.
+    """
     if datastore["kind"] in (FILE, BACKUP):
         return
     if disk_type.upper() not in _DISK_TYPES:
@@ -120,7 +124,12 @@ def _system_drivers(world: World, tm: str) -> list[str]:
 
 
 def _apply_tm_mad(world: World, datastore: Any, prefix: str = "") -> None:
-    """Check a datastore's TM_MAD, and add the attributes that oned.conf defines for it."""
+    """Check a datastore's TM_MAD, and add the attributes that oned.conf defines for it.
+
+    A system datastore gets SHARED, DS_MIGRATE and ALLOW_ORPHANS. Other datastores get the driver's
+    own settings, and the link target, clone target and disk type for each other system driver that
+    can use their images. ``prefix`` starts the error text.
+    """
     template = datastore["template"]
     tm = attrs.get(template, "TM_MAD")
     if datastore["kind"] == BACKUP:
@@ -158,7 +167,11 @@ def _apply_tm_mad(world: World, datastore: Any, prefix: str = "") -> None:
 
 
 def _check_ds_mad(world: World, datastore: Any, prefix: str = "") -> None:
-    """Refuse a datastore with an unknown DS_MAD, or without the attributes that it requires."""
+    """Refuse a datastore with an unknown DS_MAD, or without the attributes that it requires.
+
+    Before OpenNebula 7.2, the lvm driver requires the same attributes as ceph. ``prefix`` starts
+    the error text.
+    """
     template = datastore["template"]
     ds_mad = attrs.get(template, "DS_MAD")
     if datastore["kind"] == SYSTEM:
@@ -175,7 +188,11 @@ def _check_ds_mad(world: World, datastore: Any, prefix: str = "") -> None:
 
 
 def datastore_updated(world: World, datastore: Any, before: attrs.Template) -> None:
-    """Validate a datastore's updated template, and derive its attributes again, as oned does."""
+    """Validate a datastore's updated template, and derive its attributes again, as oned does.
+
+    ``before`` is the template before the update, which supplies a driver that the update omits. The
+    default system datastore (ID 0) and backup datastores keep their type.
+    """
     template = datastore["template"]
     prefix = "Cannot update template. "
     if any(image["datastore"] == datastore["id"] for image in world.pool("image").values()):
@@ -242,6 +259,7 @@ def datastore_xml(world: World, datastore: Any, extended: bool = True) -> str:
 
 
 def datastore_delete(oned: Any, user: Any, oid: int) -> int:
+    """Implement ``one.datastore.delete``; refuse datastore 0 and any that holds images."""
     oned.world.may(user, "ADMIN", "datastore", oid)
     if oid == 0:
         raise RefusalError(ACTION, "Cannot delete datastore. The default system datastore (ID 0)"

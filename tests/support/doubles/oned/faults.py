@@ -26,7 +26,11 @@ class Fault:
     after: int = 0
 
     def triggers(self, method: str) -> bool:
-        """Return whether the fault applies to this call, and count the call."""
+        """Return whether the fault applies to this call, and count the call.
+
+        The first ``after`` calls of the method pass, and the next ``times`` calls trigger the
+        fault.
+        """
         if method != self.method or self.times <= 0:
             return False
         if self.after > 0:

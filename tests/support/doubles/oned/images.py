@@ -29,7 +29,12 @@ _IMAGE_TYPES = ["OS", "CDROM", "DATABLOCK", "KERNEL", "RAMDISK", "CONTEXT", "BAC
 def image_allocate(
     oned: Any, user: Any, template_text: str, datastore_id: int, unchecked: bool = False
 ) -> int:
-    """Implement ``one.image.allocate``: validate the template and return the new image's ID."""
+    """Implement ``one.image.allocate``: validate the template and return the new image's ID.
+
+    System and backup datastores (types 1 and 3) take no images, and ``unchecked`` skips the
+    capacity check. Image types below 3 are disks; the others are files and backups. If a test has
+    set the folder ``world.data["files"]``, the file at PATH is copied there.
+    """
     world: World = oned.world
     template = [list(pair) for pair in dict(oned.world.read_template(template_text)).items()]
     datastore = world.get("datastore", datastore_id)
@@ -76,7 +81,11 @@ def image_allocate(
 
 
 def _image_size(template: attrs.Template) -> int:
-    """Return a new image's size in MiB: from its local file, 10 for another PATH, or SIZE."""
+    """Return a new image's size in MiB.
+
+    That is the size of the local file at PATH, a fixed 10 for any other PATH such as a URL, or the
+    SIZE attribute if there is no PATH.
+    """
     path = attrs.get(template, "PATH")
     prefix = "Cannot parse image SIZE: "
     if path.startswith("/"):
@@ -94,7 +103,10 @@ def _image_size(template: attrs.Template) -> int:
 
 
 def _image_rejection(world: World, user: Any, template: attrs.Template, datastore: Any) -> str:
-    """Return oned's reason for rejecting a new image, or "" if the image is valid."""
+    """Return oned's reason for rejecting a new image, or "" if the image is valid.
+
+    A datastore's ``kind`` is 0 for an image datastore and 2 for a files datastore.
+    """
     name = attrs.get(template, "NAME")
     try:
         check_name(name)
@@ -156,7 +168,12 @@ def image_sweep(world: World) -> None:
 
 
 def image_xml(world: World, image: Any, extended: bool = True) -> str:
-    """Return an image's XML. A READY image that VMs use is shown as USED or USED_PERS."""
+    """Return an image's XML.
+
+    A READY image (state 1) that VMs use is shown as USED (2), or as USED_PERS (8) if it is
+    persistent. An image in ERROR (5) gets a driver's error message, and a new LOCKED image (4) has
+    no default SOURCE yet.
+    """
     state = image_state(image)
     vm_ids = vms_using_image(world, image)
     if vm_ids and state == 1:
@@ -187,7 +204,11 @@ def image_xml(world: World, image: Any, extended: bool = True) -> str:
 
 
 def image_persistent(oned: Any, user: Any, oid: int, persistent: bool) -> int:
-    """Implement ``one.image.persistent``: refuse file images and those in use or not ready."""
+    """Implement ``one.image.persistent``: refuse file images and those in use or not ready.
+
+    The file types 3 to 5 are KERNEL, RAMDISK and CONTEXT. The accepted states are READY (1) and
+    DISABLED (3).
+    """
     oned.world.may(user, "MANAGE", "image", oid)
     image = oned.world.get("image", oid)
     if image["kind"] in (3, 4, 5):
@@ -207,7 +228,10 @@ def image_persistent(oned: Any, user: Any, oid: int, persistent: bool) -> int:
 
 
 def image_chtype(oned: Any, user: Any, oid: int, type_name: str) -> int:
-    """Implement ``one.image.chtype``: a disk type cannot become a file type, or the reverse."""
+    """Implement ``one.image.chtype``: a disk type cannot become a file type, or the reverse.
+
+    Types below 3 (OS, CDROM, DATABLOCK) are disks. An unknown type name counts as OS.
+    """
     oned.world.may(user, "MANAGE", "image", oid)
     image = oned.world.get("image", oid)
     type_index = _IMAGE_TYPES.index(type_name.upper()) if type_name.upper() in _IMAGE_TYPES else 0
@@ -232,7 +256,12 @@ def image_rename(oned: Any, user: Any, oid: int, name: str) -> int:
 def vm_disksaveas(
     oned: Any, user: Any, oid: int, disk_id: int, name: str, image_type: str, _: int
 ) -> int:
-    """Copy a VM's disk to a new image, like VirtualMachineAPI.cc, but with no transient state."""
+    """Implement ``one.vm.disksaveas``: copy a VM's disk to a new image and return its ID.
+
+    The checks follow VirtualMachineAPI.cc, but the VM enters no transient state. It must be STOPPED
+    (4), SUSPENDED (5), POWEROFF (8), UNDEPLOYED (9) or running (3, 3). The content comes from the
+    file ``VM.DISK`` if a test wrote one, or else from the disk's image.
+    """
     world: World = oned.world
     vm = world.get("vm", oid)
     if vm["state"] not in (4, 5, 8, 9) and (vm["state"], vm["lcm"]) != (3, 3):
@@ -255,7 +284,10 @@ def vm_disksaveas(
 
 
 def image_delete(oned: Any, user: Any, oid: int, force: bool = False) -> int:
-    """Implement ``one.image.delete``: the image disappears after ``image_delay`` seconds."""
+    """Implement ``one.image.delete``: the image disappears after ``image_delay`` seconds.
+
+    An image that is LOCKED (state 4) needs ``force``, and one that VMs use is always refused.
+    """
     oned.world.may(user, "MANAGE", "image", oid)
     image = oned.world.get("image", oid)
     if image_state(image) == 4 and not force:

@@ -78,14 +78,20 @@ def state_name(vm: Any) -> str:
 
 
 def start_lifecycle(vm: Any, behaviour: VmBehaviour) -> None:
-    """Store a new VM's scripted behaviour and, if the VM is PENDING, schedule its placement."""
+    """Store a new VM's scripted behaviour and, if the VM is PENDING, schedule its placement.
+
+    The behaviour, which says how long each step takes and which fails, is kept as ``vm["fate"]``.
+    """
     vm["fate"] = asdict(behaviour)
     if state_name(vm) == "PENDING":
         _await_placement(vm, vm["created"])
 
 
 def _await_placement(vm: Any, time: float) -> None:
-    """Schedule a PENDING VM's placement; set SCHED_MESSAGE if it will never be placed."""
+    """Schedule a PENDING VM's placement; set SCHED_MESSAGE if it will never be placed.
+
+    The VM's scripted behaviour (``vm["fate"]``) gives the delay after ``time``, and the message.
+    """
     _end_state_after(vm, vm["fate"]["placed"], time)
     if vm["due"] is None:
         attrs.put(vm["template"], "SCHED_MESSAGE", f"{stamp()}: {vm['fate']['message']}")
@@ -107,7 +113,10 @@ def _enter_state(events: list[Any], vm: Any, state: str, lcm: str = "LCM_INIT") 
 
 
 def advance_vms(world: World, events: list[Any]) -> None:
-    """Apply every due action and state change; append a VM copy to ``events`` per change."""
+    """Run every VM's due scheduled actions, and end each state whose time is up.
+
+    For each new state, a copy of the VM is appended to ``events``, from which the hooks are run.
+    """
     time = now()
     for vm in world.pool("vm").values():
         _run_due_actions(world, vm, events, time)
@@ -116,7 +125,13 @@ def advance_vms(world: World, events: list[Any]) -> None:
 
 
 def _finish_state(world: World, vm: Any, events: list[Any], time: float) -> None:
-    """Move the VM from its current state, which ended at ``time``, to the next state."""
+    """Move the VM from its current state, which ended at ``time``, to the next state.
+
+    ``vm["fate"]`` is the test's ``VmBehaviour``: how long each step takes and which step fails.
+    ``vm["due"]`` is when the new state ends, and ``vm["move"]`` a migration in progress. The
+    history record gets oned's start and end times for the prolog (P), running (R) and epilog (E)
+    phases.
+    """
     behaviour = vm["fate"]
     state = state_name(vm)
     record = vm["history"][-1] if vm["history"] else {}
@@ -193,7 +208,11 @@ def _finish_state(world: World, vm: Any, events: list[Any], time: float) -> None
 
 
 def _system_datastore(world: World, vm: Any, host: Any) -> Any:
-    """Return a system datastore in the host's cluster that suits the VM's images, or None."""
+    """Return a system datastore in the host's cluster that suits the VM's images, or None.
+
+    If the VM's TEMPLATE (``vm["machine"]``) sets TM_MAD_SYSTEM, the datastore must have that
+    driver. Otherwise it must be able to use the images of all the VM's disks.
+    """
     image_datastores = [
         world.get("datastore", int(disk["DATASTORE_ID"]))
         for disk in attrs.get_all(vm["machine"], "DISK")
@@ -214,9 +233,9 @@ def _system_datastore(world: World, vm: Any, host: Any) -> Any:
 
 
 def _place_on_host(world: World, vm: Any, events: list[Any], time: float) -> None:
-    """Place the VM on the first host that fits, ignoring ``SCHED_REQUIREMENTS``.
+    """Act as the scheduler: deploy the VM on the first MONITORED host (state 2) that fits.
 
-    If no host fits, set SCHED_MESSAGE and try again shortly.
+    ``SCHED_REQUIREMENTS`` is ignored. If no host fits, set SCHED_MESSAGE and try again shortly.
     """
     reason = "No hosts enabled to run VMs"
     for host in world.pool("host").values():
@@ -260,7 +279,7 @@ def _place_on_host(world: World, vm: Any, events: list[Any], time: float) -> Non
 
 
 def _set_error(vm: Any, message: str) -> None:
-    """Set the VM's ERROR attribute to a message followed by the scripted driver error."""
+    """Set the VM's ERROR attribute to ``message`` plus the driver error that the test chose."""
     attrs.put(vm["template"], "ERROR", f"{stamp()}: {message}: {vm['fate']['words']}")
 
 
@@ -287,7 +306,11 @@ def vm_action(oned: Any, user: Any, action_name: str, oid: int) -> int:
 
 
 def _perform_action(vm: Any, action_name: str, events: list[Any]) -> None:
-    """Start an action on the VM; refuse it, as oned does, if the VM's state forbids it."""
+    """Start an action on the VM; refuse it, as oned does, if the VM's state forbids it.
+
+    ``vm["fate"]`` has the step durations that the test chose; a hard action skips the shutdown
+    time. Rebooting a running VM is accepted and changes nothing.
+    """
     if action_name not in _SUPPORTED_ACTIONS:
         raise RefusalError(ACTION, f'Action "{action_name}" is not supported')
     state = state_name(vm)
@@ -408,7 +431,10 @@ def add_scheduled_actions(vm: Any, actions: list[dict[str, str]], first_id: int)
 
 
 def _run_due_actions(world: World, vm: Any, events: list[Any], time: float) -> None:
-    """Run the VM's scheduled actions that are due; store a refusal in the action's MESSAGE."""
+    """Run the VM's scheduled actions that are due; store a refusal in the action's MESSAGE.
+
+    An action's DONE is the time at which it ran, or -1. Each action is tried only once.
+    """
     for action in vm["scheduled"]:
         if vm["state"] == _STATE_IDS["DONE"] or action["DONE"] > 0 or action["TIME"] >= time:
             continue
@@ -423,7 +449,10 @@ def _run_due_actions(world: World, vm: Any, events: list[Any], time: float) -> N
 
 
 def run_hooks(oned: Any, vm: Any, xml: str) -> None:
-    """Run the hooks for a VM's new state, each in a thread, like OpenNebula's hook manager."""
+    """Run the hooks for a VM's new state, each in a thread, like OpenNebula's hook manager.
+
+    ``xml`` is the VM's XML, which a hook gets in base64 in place of the argument ``$TEMPLATE``.
+    """
     for hook in list(oned.world.pool("hook").values()):
         template = hook["template"]
         trigger = [attrs.get(template, key).upper() for key in ("RESOURCE", "STATE", "LCM_STATE")]

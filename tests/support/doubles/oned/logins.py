@@ -14,7 +14,11 @@ from xml.sax.saxutils import escape
 
 
 def run_server_cipher(password_hash: str, data: bytes, *options: str) -> bytes:
-    """Encrypt as server_cipher_auth.rb does, or decrypt with ``-d``. For test keys only."""
+    """Encrypt as server_cipher_auth.rb does, or decrypt with ``-d``. For test keys only.
+
+    The AES key and IV are the first 32 and 16 characters of the password hash. Returns no bytes if
+    openssl fails.
+    """
     key_options = [
         "-K",
         password_hash[:32].encode().hex(),
@@ -61,7 +65,8 @@ class Authenticator:
     ) -> dict[str, Any] | None:
         """Return the user that a server account acts for with ``user[:gid]:token``, or None.
 
-        oned checks neither that the user is enabled nor that it belongs to the group.
+        oned checks neither that the user is enabled nor that it belongs to the group. A token that
+        matches the user's cached session is accepted without asking the auth driver again.
         """
         match = re.fullmatch(r"([^:]*):(?:(-?\d+):)?([^:]*)", credential_text)
         user = match and world.named("user", match[1])
@@ -76,12 +81,17 @@ class Authenticator:
         return user if group_id == -1 else user | {"gid": group_id, "groups": [group_id]}
 
     def _cache_session(self, user: Any, secret: str) -> None:
+        """Remember an accepted secret for ``session_s`` seconds, as oned's session cache does."""
         # Changing the password or the driver invalidates the cached session.
         credentials = secret, user["password"], user["driver"]
         self._sessions[user["id"]] = credentials, time.time() + self.session_s
 
     def _driver_accepts(self, server_user: Any, secret: str) -> bool:
-        """Return whether the server account's auth driver accepts the token."""
+        """Return whether the server account's auth driver accepts the token.
+
+        A server_cipher token must decrypt to ``server user:target user:expiry time`` and not have
+        expired. For any other driver, its ``authenticate`` program is run with oned's XML on stdin.
+        """
         driver = server_user["driver"]
         if driver not in self.authn:
             return False

@@ -80,7 +80,11 @@ ENCRYPTED_ATTRIBUTES = {
 
 
 def _with_encrypted_secrets(kind: str, resource: Any) -> Any:
-    """Return a copy of an object with each secret replaced by the base64 of its hash."""
+    """Return a copy of an object with each secret replaced by the base64 of its hash.
+
+    This stands in for oned's encryption. Secrets are replaced in both ``template`` and ``machine``,
+    which is a VM's TEMPLATE.
+    """
 
     def fake_encrypt(path: str, value: str) -> str:
         is_secret = path in ENCRYPTED_ATTRIBUTES.get(kind, ())
@@ -103,6 +107,7 @@ def _info_handler(kind: str) -> Callable[..., str]:
     """Return the handler of ``one.KIND.info``; only admins can have secrets decrypted."""
 
     def info(oned: Any, user: Any, oid: int, *flags: bool) -> str:
+        """Return an object's XML; user ID -1 means the caller."""
         _purge_deleted(oned)
         if kind == "user" and oid == -1:
             oid = user["id"]
@@ -174,6 +179,7 @@ def _pool_handler(kind: str) -> Callable[..., str]:
     def pool(
         oned: Any, user: Any, owner_filter: int = -2, start_id: int = -1, end_id: int = -1
     ) -> str:
+        """Return the XML of the visible objects; user and group pools also list quotas."""
         _purge_deleted(oned)
         xml = ""
         for resource in _visible_objects(oned.world, kind, user, owner_filter, start_id, end_id):
@@ -216,6 +222,10 @@ def _update_handler(kind: str) -> Callable[..., int]:
     """Return the handler of ``one.KIND.update``; update type 0 replaces and 1 merges."""
 
     def update(oned: Any, user: Any, oid: int, template_text: str, update_type: int = 0) -> int:
+        """Replace (type 0) or merge (type 1) an object's template, then validate it.
+
+        A refused update is rolled back. A host keeps its drivers if the new template omits them.
+        """
         _purge_deleted(oned)
         oned.world.may(user, "MANAGE", kind, oid)
         if update_type not in (0, 1):
@@ -273,6 +283,7 @@ def _chmod_handler(kind: str) -> Callable[..., int]:
     """Return the handler of ``one.KIND.chmod``; a negative bit keeps its current value."""
 
     def chmod(oned: Any, user: Any, oid: int, *bits: Any) -> int:
+        """Set the use, manage and admin bits of owner, group and others; -1 keeps a bit."""
         oned.world.may(user, "MANAGE", kind, oid)
         resource = oned.world.get(kind, oid)
         old_bits = resource["perms"]
@@ -288,6 +299,10 @@ def _chown_handler(kind: str) -> Callable[..., int]:
     """Return the handler of ``one.KIND.chown``; a negative ID keeps the owner or group."""
 
     def chown(oned: Any, user: Any, oid: int, uid: int, gid: int) -> int:
+        """Change an object's owner and group; a negative ID keeps the current one.
+
+        Where names are unique per owner, refuse a name that the new owner already uses.
+        """
         resource = oned.world.get(kind, oid)
         if uid >= 0:
             oned.world.get("user", uid)
@@ -306,6 +321,7 @@ def _chown_handler(kind: str) -> Callable[..., int]:
 def _document_pool(
     oned: Any, user: Any, owner_filter: int, start_id: int, end_id: int, document_type: int
 ) -> str:
+    """Implement ``one.documentpool.info``: return the visible documents of one type."""
     documents = _visible_objects(oned.world, "document", user, owner_filter, start_id, end_id)
     xml = "".join(
         texts.document_xml(oned.world, document)
@@ -326,6 +342,7 @@ def _zone_pool(oned: Any, user: Any) -> str:
 
 
 def _zone_update(oned: Any, user: Any, oid: int, text: str, merge: int = 0) -> int:
+    """Implement ``one.zone.update``; the template is always replaced, whatever ``merge`` is."""
     if not oned.world.is_admin(user):
         raise RefusalError(AUTHORIZATION, f"Not authorized to perform MANAGE ZONE [{oid}].")
     # the zone's template holds only ENDPOINT
@@ -334,6 +351,7 @@ def _zone_update(oned: Any, user: Any, oid: int, text: str, merge: int = 0) -> i
 
 
 def _zone_enable(oned: Any, user: Any, oid: int, enable: bool) -> int:
+    """Implement ``one.zone.enable``; while ``closed`` is set, most calls are refused."""
     oned.world.data["closed"] = not enable
     return oid
 

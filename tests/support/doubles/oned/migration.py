@@ -17,12 +17,18 @@ from .things import HOST_CPU, HOST_MEMORY, pci_devices
 
 
 def is_pinned(template: attrs.Template) -> bool:
+    """Return whether a VM template pins its vCPUs with a NUMA PIN_POLICY."""
     return attrs.get(template, "TOPOLOGY", {}).get("PIN_POLICY", "NONE").upper() != "NONE"
 
 
 def vm_migrate(oned: Any, user: Any, oid: int, host_id: int, live: bool, enforce: bool = False,
                datastore: int = -1, poweroff_mode: int = 0) -> int:  # fmt: skip
-    """Implement ``one.vm.migrate``: apply oned's checks, then start the migration."""
+    """Implement ``one.vm.migrate``: apply oned's checks, then start the migration.
+
+    The history names the target at once, but the source host (in ``vm["held"]``) still counts the
+    VM's load. ``vm["move"]`` records the migration in progress, and ``vm["fate"]["moved"]`` is the
+    test's duration for each of its steps.
+    """
     world = oned.world
     host = world.get("host", host_id)
     vm = world.get("vm", oid)
@@ -65,7 +71,11 @@ def _add_history_record(vm: Any, placement: dict[str, Any]) -> None:
 
 
 def _close_earlier_records(vm: Any, time: float) -> None:
-    """Close the earlier history records; start a running VM's run time in the last record."""
+    """After a migration, set the end times of all of the VM's history records but the last.
+
+    If the VM was running before the migration, its run time (RSTIME) starts anew in the last
+    record.
+    """
     *earlier, last_record = vm["history"]
     for record in earlier:
         record["ETIME"] = record["ETIME"] or int(time)
@@ -76,7 +86,12 @@ def _close_earlier_records(vm: Any, time: float) -> None:
 
 
 def finish_migration_step(vm: Any, events: list[Any], time: float) -> None:
-    """End the current step of a VM's migration, and start the next step if there is any."""
+    """End the current step of a VM's migration, and start the next step if there is any.
+
+    A live migration has one step, MIGRATE. A cold migration of a running VM goes through
+    SAVE_MIGRATE and BOOT_MIGRATE; a powered-off or suspended VM only has its disks copied.
+    ``vm["held"]`` lists the hosts that count the VM's load; if it is empty, only the target does.
+    """
     migration = vm["move"]
     state = state_name(vm)
     target_host_id = vm["history"][-1]["HID"]
@@ -97,7 +112,11 @@ def finish_migration_step(vm: Any, events: list[Any], time: float) -> None:
 
 
 def _finish_migration(vm: Any, events: list[Any], state: str, time: float) -> None:
-    """End a migration: fail it if the VM has scripted failures left, else complete it."""
+    """End a migration: fail it if the VM has scripted failures left, else complete it.
+
+    ``state`` is the last step. A failed cold migration stays in that step's FAILURE state.
+    Otherwise the VM returns to the state that it had before the migration (``was``).
+    """
     migration = vm["move"]
     fails = vm["fate"]["failing_moves"] > 0
     vm["fate"]["failing_moves"] -= fails

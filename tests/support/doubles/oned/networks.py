@@ -62,7 +62,11 @@ def vn_allocate(oned: Any, user: Any, template_text: str, cluster_id: int) -> in
 
 
 def _validate_and_complete(template: attrs.Template, oid: int) -> dict[str, Any]:
-    """Validate a new network's template and add oned's defaults; return the extra fields."""
+    """Validate a new network's template and add oned's defaults; return the extra fields.
+
+    The fields are stored with the network: whether its VLAN ID is automatic, its bridge type, and
+    the VLAN ID that it gets if so. Every network is given the default security group, 0.
+    """
     if not attrs.get(template, "NAME"):
         raise RefusalError(INTERNAL, "No NAME in template for Virtual Network.")
     check_name(attrs.get(template, "NAME"))
@@ -111,7 +115,11 @@ def _validate_and_complete(template: attrs.Template, oid: int) -> dict[str, Any]
 
 
 def vn_updated(world: World, network: Any, old_template: attrs.Template) -> None:
-    """After an update, restore the attributes that oned manages itself; the others are lost."""
+    """Normalise a network's template after an update, as oned does.
+
+    BRIDGE and BRIDGE_TYPE are restored if the update omitted them. VN_MAD, PHYDEV and the VLAN IDs
+    are not: they become empty. Whether the VLAN ID is automatic cannot be changed.
+    """
     template = network["template"]
     for key in ("AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"):
         attrs.take(template, key)
@@ -148,6 +156,10 @@ def _optional_xml(tag: str, value: str) -> str:
 
 
 def vn_xml(world: World, network: Any, extended: bool = True) -> str:
+    """Return a network's XML; ``extended`` adds each range's end addresses and leases.
+
+    A network in state 5 (ERROR) shows the reason in its template.
+    """
     template = list(network["template"])
     state = vn_state(network)
     if state == 5:
@@ -184,6 +196,7 @@ def vn_xml(world: World, network: Any, extended: bool = True) -> str:
 
 
 def vn_delete(oned: Any, user: Any, oid: int) -> int:
+    """Implement ``one.vn.delete``: refuse a network in use; others go after a short delay."""
     oned.world.may(user, "MANAGE", "vn", oid)
     network = oned.world.get("vn", oid)
     if leases(oned.world, network):
@@ -206,7 +219,10 @@ def _parse_address(address_class: type, value: str) -> Any:
 
 
 def _add_range(network: Any, spec: dict[str, str]) -> None:
-    """Validate an address range, give it a MAC and an AR_ID, and add it to the network."""
+    """Validate an address range, give it a MAC and an AR_ID, and add it to the network.
+
+    Like oned, derive a missing MAC from the first IPv4 address, or at random if there is none.
+    """
     range_type = spec.get("TYPE", "").upper()
     if range_type not in _RANGE_TYPES:
         raise RefusalError(INTERNAL, "Unknown or missing address range TYPE.")
@@ -250,7 +266,8 @@ def find_free_lease(
 ) -> dict[str, str] | None:
     """Return the network's first free lease, or the lease that the NIC requests; else None.
 
-    ``other_nics`` are the NICs of the VM that is being created.
+    ``other_nics`` are the NICs of the VM that is being created. Their addresses count as used, as
+    do the leases on hold (``held``).
     """
     used_macs = {
         nic.get("MAC") for nic in (*other_nics, *(nic for _, nic in leases(world, network)))
@@ -297,6 +314,7 @@ def _range_xml(address_range: dict[str, str], used_leases: list[tuple[int, dict[
 
 
 def _network_to_manage(oned: Any, user: Any, oid: int) -> Any:
+    """Return a network, after checking that the user has the MANAGE right on it."""
     oned.world.may(user, "MANAGE", "vn", oid)
     return oned.world.get("vn", oid)
 
@@ -343,6 +361,7 @@ def vn_update_ar(oned: Any, user: Any, oid: int, template_text: str) -> int:
 
 
 def vn_rm_ar(oned: Any, user: Any, oid: int, range_id: int, force: bool = False) -> int:
+    """Implement ``one.vn.rm_ar``; removing a range with leases in use needs ``force``."""
     network = _network_to_manage(oned, user, oid)
     for address_range in network["ranges"]:
         if address_range["AR_ID"] == str(range_id):

@@ -57,7 +57,12 @@ _CLUSTER = 0x800000000
 def create_built_in_objects(
     world: World, admin_name: str, password: str, server_password: str
 ) -> None:
-    """Create the users, groups, ACLs and other objects that oned puts in an empty database."""
+    """Create the users, groups, ACLs and other objects that oned puts in an empty database.
+
+    The ACL rules let the group users (1) create VMs, images, templates, documents, security groups,
+    VM groups and backup jobs, and let everyone use zones and marketplaces. As in oned, later
+    groups, clusters, datastores and security groups are numbered from 100.
+    """
     world.set_last("user", -1)
     world.set_last("group", -1)
     for name in ("oneadmin", "users"):
@@ -95,7 +100,8 @@ def create_built_in_objects(
 def _check_password(password: str, full_stop: str = "") -> None:
     """Refuse a password that is empty or contains whitespace.
 
-    When oned creates a user, its error ends in a full stop and has the code INTERNAL.
+    Pass ``full_stop="."`` when creating a user: oned's error then ends in a full stop and has the
+    code INTERNAL instead of ACTION.
     """
     if not password:
         raise RefusalError(
@@ -111,6 +117,7 @@ def _check_password(password: str, full_stop: str = "") -> None:
 
 
 def _new_user(world: World, name: str, secret: str, driver: str, groups: list[int]) -> int:
+    """Add an enabled user and return its ID; the first of ``groups`` is its primary group."""
     return world.insert(
         "user",
         None,
@@ -127,7 +134,10 @@ def _new_user(world: World, name: str, secret: str, driver: str, groups: list[in
 
 def user_allocate(oned: Any, user: Any, name: str, password: str, driver: str = "core",
                   groups: list[Any] | None = None) -> int:  # fmt: skip
-    """Implement ``one.user.allocate``; the ``core`` driver stores the password's SHA-256."""
+    """Implement ``one.user.allocate``; the ``core`` driver stores the password's SHA-256.
+
+    LDAP and SAML users need no password. Without ``groups``, the user joins the group users (1).
+    """
     world: World = oned.world
     world.may(user, "CREATE", "user")
     for gid in groups or []:
@@ -261,6 +271,7 @@ def user_chgrp(oned: Any, user: Any, oid: int, gid: int) -> int:
 
 
 def user_delete(oned: Any, user: Any, oid: int) -> int:
+    """Implement ``one.user.delete``; the user's ACL rules and group admin roles go too."""
     oned.world.may(user, "MANAGE", "user", oid)
     if oid == 0:
         raise RefusalError(ACTION, "Cannot delete user. oneadmin cannot be deleted.")
@@ -275,6 +286,7 @@ def user_delete(oned: Any, user: Any, oid: int) -> int:
 
 
 def group_allocate(oned: Any, user: Any, name: str) -> int:
+    """Implement ``one.group.allocate``; the group gets the default VDC's ACL rules in zone 0."""
     oned.world.may(user, "CREATE", "group")
     check_name(name)
     refuse_name_in_use(oned.world, "group", name, ".")
@@ -297,6 +309,7 @@ def group_xml(world: World, group: Any, extended: bool = True) -> str:
 
 
 def vlan_rules_xml(world: World, owner: Any) -> str:
+    """Return a group's empty VLAN_RULES element, which exists only since OpenNebula 7.4."""
     return f"<VLAN_RULES><ID>{owner['id']}</ID></VLAN_RULES>" if world.release >= (7, 4) else ""
 
 
@@ -375,6 +388,7 @@ def quota_handler(kind: str) -> Any:
     """Return the handler of ``one.user.quota`` or ``one.group.quota``; omitted limits are -1."""
 
     def set_quota(oned: Any, user: Any, oid: int, template_text: str) -> int:
+        """Store each quota entry of a template for a user or group; oneadmin (0) is refused."""
         if oid == 0:
             raise RefusalError(ACTION, f"Cannot set quotas for oneadmin {kind}")
         oned.world.may(user, "ADMIN", kind, oid)
@@ -423,7 +437,11 @@ def userquota_info(oned: Any, user: Any) -> str:
 
 
 def userquota_update(oned: Any, user: Any, text: str) -> str:
-    """Merge limits into the default user quota; refuse -1, as Quota.cc does (is_default)."""
+    """Implement ``one.userquota.update``: store limits in the default user quota.
+
+    A limit of -1 means "use the default", so it is refused here, as in Quota.cc (is_default). A
+    metric that an entry omits becomes -2, unlimited.
+    """
     oned.world.may(user, "ADMIN", "user", 0)
     for section in _QUOTA_SECTIONS:
         metrics = _quota_metrics(oned.world, section)
@@ -444,7 +462,9 @@ def _set_quota_entry(
 ) -> None:
     """Store a quota entry for a user or group, or remove it if all its limits are defaults.
 
-    A limit of -1 means the default, and -2 means unlimited.
+    A limit of -1 means the default, and -2 means unlimited. Entries of the VM section are keyed by
+    ``cluster_ids`` ("" for the global entry), and the others by the ID of the datastore, network or
+    image.
     """
     entry_id = cluster_ids if section == "VM" else requested.get("ID", "")
     limits = {metric: _format_limit(requested.get(metric) or "-1") for metric in metrics}
@@ -467,7 +487,10 @@ def _set_quota_entry(
 
 
 def vm_usage(world: World, owner: Any) -> dict[str, float]:
-    """Return the VM quota usage of a user or group; powered-off VMs do not count as running."""
+    """Return the VM quota usage of a user or group; powered-off VMs do not count as running.
+
+    ``owner`` is a group if it has ``admins``, and otherwise a user. State 8 is POWEROFF.
+    """
     owner_key = "gid" if "admins" in owner else "uid"
     owned_vms = [vm for vm in world.live_vms() if vm[owner_key] == owner["id"]]
     running = [vm for vm in owned_vms if vm["state"] != 8]
@@ -488,7 +511,11 @@ def vm_usage(world: World, owner: Any) -> dict[str, float]:
 
 
 def _usage_by_section(world: World, owner: Any) -> dict[str, dict[str, dict[str, float]]]:
-    """Return the quota usage of a user or group, keyed by section, object ID and metric."""
+    """Return the quota usage of a user or group, keyed by section, object ID and metric.
+
+    An example is ``usage["NETWORK"]["3"]["LEASES"]``. The VM section has the single ID "".
+    ``owner`` is a group if it has ``admins``, and otherwise a user.
+    """
     usage: dict[str, dict[str, dict[str, float]]] = {"VM": {"": vm_usage(world, owner)}}
     owner_key = "gid" if "admins" in owner else "uid"
     for vm in world.live_vms():
@@ -506,7 +533,9 @@ def _usage_by_section(world: World, owner: Any) -> dict[str, dict[str, dict[str,
 def exceeded_quota(world: World, user: Any, demand: dict[str, dict[str, dict[str, float]]]) -> str:
     """Return the error for the first quota that a new VM would exceed, or "" if none.
 
-    The oneadmin user and group have no quotas.
+    ``demand`` is what the VM needs, keyed by quota section, object ID and metric. The user's quota
+    is checked first, with -1 falling back to the default quota, and then that of its primary group.
+    The oneadmin user and group (ID 0) have no quotas.
     """
     for owner_kind, owner in (("user", user), ("group", world.get("group", user["gid"]))):
         defaults = _default_quota_owner(world)["quotas"] if owner_kind == "user" else {}
@@ -566,7 +595,7 @@ def _new_rule(world: World, user_bits: int, resource_bits: int, rights: int, zon
 
 
 def _add_default_vdc_rules(world: World, gid: int, zone: int) -> None:
-    """Add the ACL rules that the default VDC gives every group."""
+    """Add the default VDC's ACL rules for a group: manage hosts, use networks and datastores."""
     for resource, rights in (("HOST", 2), ("NET", 1), ("DATASTORE", 1)):
         _new_rule(world, _GROUP | gid, _RESOURCE_BITS[resource] | _ALL, rights, zone)
 
@@ -578,7 +607,11 @@ def _drop_rules_for(world: World, user_bits: int) -> None:
 
 
 def acl_allows(world: World, user: Any, op: str, kind: str, resource: Any) -> bool:
-    """Return whether an ACL rule lets the user do ``op`` on a resource (None: a new object)."""
+    """Return whether an ACL rule lets the user do ``op`` on a resource (None: a new object).
+
+    In a rule's user and resource fields, the low 32 bits hold an ID. A flag above them says whether
+    that is the ID of one object, a group or a cluster, or whether the rule applies to all.
+    """
     for rule in world.pool("acl").values():
         user_bits, resource_bits, rights, _zone = rule["rule"]
         selected_id = user_bits & 0xFFFFFFFF
@@ -629,7 +662,11 @@ def rule_text(rule: list[int]) -> str:
 def acl_addrule(
     oned: Any, user: Any, user_bits: str, resource_bits: str, rights: str, zone: str = ""
 ) -> int:
-    """Implement ``one.acl.addrule``; refuse a duplicate or malformed rule."""
+    """Implement ``one.acl.addrule``; refuse a duplicate or malformed rule.
+
+    The arguments are hexadecimal bit masks, and ``rule`` is ``[user, resource, rights, zone]``. The
+    zone defaults to zone 0.
+    """
     oned.world.may(user, "MANAGE", "acl")
     rule = [
         _parse_hex(user_bits),

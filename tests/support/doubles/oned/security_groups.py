@@ -43,6 +43,7 @@ def rules_xml(world: World, vm: Any) -> str:
 
 
 def _nic_to_manage(oned: Any, user: Any, oid: int, nic_id: int) -> dict[str, str]:
+    """Return a VM's NIC, after checking that the user has the MANAGE right on the VM."""
     oned.world.may(user, "MANAGE", "vm", oid)
     for nic in attrs.get_all(oned.world.get("vm", oid)["machine"], "NIC"):
         if nic["NIC_ID"] == str(nic_id):

@@ -169,7 +169,11 @@ class Oned:
         temp_path.replace(self._state)
 
     def tick(self) -> None:
-        """Advance the VMs, then run the ``entered`` callback and hooks for each new state."""
+        """Advance the VMs, then run the ``entered`` callback and hooks for each new state.
+
+        ``events`` holds a copy of the VM for each state change. The callback and the hooks run
+        after the lock is released.
+        """
         with self._lock:
             if not self.events and not self.world.live_vms():
                 return
@@ -188,7 +192,12 @@ class Oned:
         return next((fault for fault in self.faults if fault.triggers(method)), None)
 
     def call(self, method: str, arguments: list[Any]) -> str:
-        """Authenticate and run an XML-RPC call; return the body of the response."""
+        """Authenticate and run an XML-RPC call; return the body of the response.
+
+        The first argument is the ``user:password`` session string. An unknown method or a wrong
+        argument type is an XML-RPC fault, whereas a refusal is a normal response whose success flag
+        is false.
+        """
         if method not in METHODS:
             return _fault_xml(-506, f"Method '{method}' not defined")
         signature, handler = METHODS[method]
@@ -223,6 +232,7 @@ class Oned:
                     self.save()
 
     def _refusal_xml(self, method: str, refusal: RefusalError) -> str:
+        """Return oned's failure response: false, message, error code, object ID and -1."""
         text = f"[{method}] {refusal.text}"
         return _response_xml([False, text, refusal.code, refusal.oid, _Long(-1)])
 
@@ -295,6 +305,7 @@ class _Handler(BaseHTTPRequestHandler):
         """Do not log requests."""
 
     def do_POST(self) -> None:
+        """Answer an XML-RPC request, or apply the fault that a test injected for its method."""
         body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
         if self.path != "/RPC2":
             self._reply(404, "not found")
@@ -312,6 +323,11 @@ class _Handler(BaseHTTPRequestHandler):
         self._apply_fault(oned, fault, str(method), list(arguments))
 
     def _apply_fault(self, oned: Oned, fault: Fault, method: str, arguments: list[Any]) -> None:
+        """Answer a call badly, or not at all, as the injected fault's ``kind`` says.
+
+        ``drop-before`` and ``drop-after`` both close the connection; only the latter runs the call
+        first.
+        """
         if fault.kind == "refuse":
             self._reply(
                 200, _response_xml([False, f"[{method}] {fault.words}", fault.code, -1, _Long(-1)])

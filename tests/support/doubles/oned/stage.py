@@ -28,7 +28,12 @@ class OnedStage:
 
     def add_vm(self, host: str, gib: float = 1, extra_template: str = "", state: str = "running",
                 **behaviour: Any) -> int:  # fmt: skip
-        """Create a VM on a host in the given state, and return its ID."""
+        """Create a VM on a host in the given state, and return its ID.
+
+        ``gib`` is its memory, and ``extra_template`` holds further template attributes.
+        ``behaviour`` are ``VmBehaviour`` fields, which script the duration and failure of the VM's
+        later steps.
+        """
         template_text = f"CPU=0.1\nMEMORY={int(gib * 1024)}\n{extra_template}"
         with self.oned._lock:
             vm_id = vms.vm_allocate(self.oned, self.admin, template_text)
@@ -52,7 +57,10 @@ class OnedStage:
         return vm_id
 
     def group(self, *roles: dict[str, Any], **rules: str) -> None:
-        """Add a VM group; lists of IDs in its roles are joined with commas, as in oned."""
+        """Add a VM group; lists of IDs in its roles are joined with commas, as in oned.
+
+        ``rules`` become the group's template attributes, such as AFFINED or ANTI_AFFINED.
+        """
         role_attributes = [
             {
                 key: ",".join(map(str, value)) if isinstance(value, list) else value

@@ -71,6 +71,7 @@ def secgroup_allocate(oned: Any, user: Any, template_text: str) -> int:
 
 
 def secgroup_updated(world: World, group: Any, old_template: attrs.Template) -> None:
+    """Validate a security group's rules after its template was updated."""
     _check_rules(group["template"], "Cannot update template. ")
 
 
@@ -147,7 +148,10 @@ def hook_allocate(oned: Any, user: Any, template_text: str) -> int:
 
 
 def _validate_state_hook(template: attrs.Template) -> None:
-    """Validate a state hook's template, and expand a VM hook's ON into STATE and LCM_STATE."""
+    """Validate a state hook's template, and expand a VM hook's ON into STATE and LCM_STATE.
+
+    ON=CUSTOM means that the template gives both states itself.
+    """
     resource = attrs.get(template, "RESOURCE").upper()
     if not resource:
         raise RefusalError(INTERNAL, "RESOURCE attribute is required for STATE hooks.")

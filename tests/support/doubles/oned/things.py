@@ -50,6 +50,11 @@ def membership_handler(kind: str, add: bool) -> Any:
     """Return the handler that adds a host, datastore or network to a cluster, or removes it."""
 
     def change(oned: Any, user: Any, cluster_id: int, oid: int) -> int:
+        """Add an object to a cluster, or remove it; return the cluster's ID.
+
+        A host is in exactly one cluster, so it moves, and falls back to the default cluster (0)
+        when it is removed. Datastores and networks can be in any number of clusters.
+        """
         oned.world.get("cluster", cluster_id)
         member = oned.world.get(kind, oid)
         oned.world.may(user, "ADMIN", "cluster", cluster_id)
@@ -80,6 +85,7 @@ MONITORING_INTERVAL_HOST = 180
 def host_allocate(
     oned: Any, user: Any, name: str, im_mad: str, vm_mad: str, cluster_id: int
 ) -> int:
+    """Implement ``one.host.allocate``; the host is MONITORED after ``host_delay`` seconds."""
     world: World = oned.world
     if cluster_id >= 0:
         world.get("cluster", cluster_id)
@@ -104,7 +110,9 @@ def host_allocate(
 def host_state(host: Any) -> int:
     """Return a host's STATE: 0 (INIT), 2 (MONITORED), 3 (ERROR), 4 (DISABLED) or 8 (OFFLINE).
 
-    A host that is marked ``lost``, or whose name starts with ``broken``, ends up in ERROR.
+    ``status`` is the admin's setting: 1 disabled, 2 offline. An enabled host is in INIT until the
+    time ``ready``. One that a test marked ``lost``, or whose name starts with ``broken``, then ends
+    up in ERROR, but if it was just re-enabled, not before the time ``trusted``.
     """
     if host["status"]:
         return {1: 4, 2: 8}[host["status"]]
@@ -114,6 +122,7 @@ def host_state(host: Any) -> int:
 
 
 def _is_unreachable(host: Any) -> bool:
+    """Return whether a test made the host unreachable, by its name or the ``lost`` flag."""
     return bool(host["name"].startswith("broken") or host.get("lost"))
 
 
@@ -130,6 +139,11 @@ def pci_devices(world: World, host: Any) -> list[dict[str, str]]:
 
 
 def host_xml(world: World, host: Any, extended: bool = True) -> str:
+    """Return a host's XML.
+
+    Only a MONITORED (2) or DISABLED (4) host reports its capacity. A host in ERROR (3) gets a
+    monitoring error in its template.
+    """
     state = host_state(host)
     template = list(host["template"])
     if state == 3:
@@ -180,7 +194,11 @@ def hostpool_monitoring(oned: Any, user: Any, seconds: int = -1) -> str:
 
 
 def host_status(oned: Any, user: Any, oid: int, status: int) -> int:
-    """Implement ``one.host.status``: enable (0) or disable (1) a host, or set it offline (2)."""
+    """Implement ``one.host.status``: enable (0) or disable (1) a host, or set it offline (2).
+
+    A host that goes from disabled to enabled keeps its monitoring data. Otherwise, enabling it or
+    setting it offline restarts the wait of ``host_delay`` seconds until it is monitored.
+    """
     oned.world.may(user, "ADMIN", "host", oid)
     if status not in (0, 1, 2):
         raise RefusalError(INTERNAL, "Wrong status code")

@@ -44,7 +44,11 @@ _SHORT_USER_KEYS = ("LABELS", "ERROR", "SCHED_MESSAGE", "SCHED_RANK", "SCHED_DS_
 
 def template_instantiate(oned: Any, user: Any, oid: int, name: str, hold: bool = False,
                          extra_template: str = "", persistent: bool = False) -> int:  # fmt: skip
-    """Create a VM from a template. An extra attribute replaces all attributes of that name."""
+    """Implement ``one.template.instantiate``: create a VM from a template; return its ID.
+
+    An attribute in ``extra_template`` replaces all the template's attributes of that name, and
+    needs the right to create templates.
+    """
     world: World = oned.world
     vm_template = world.get("template", oid)
     template = [[key, dict(value) if isinstance(value, dict) else value]
@@ -70,7 +74,13 @@ def vm_allocate(oned: Any, user: Any, template_text: str, hold: bool = False) ->
 
 def _create_vm(oned: Any, user: Any, template: attrs.Template, name: str, name_prefix: str,
                hold: bool, error_noun: str) -> int:  # fmt: skip
-    """Validate a template, store the new VM, start its life cycle and return its ID."""
+    """Validate a template, store the new VM, start its life cycle and return its ID.
+
+    The VM's TEMPLATE is stored as ``machine`` and its USER_TEMPLATE as ``template``. It starts in
+    CLONING (10) if one of its images is not ready yet, or else in HOLD (2) or PENDING (1). Without
+    a name it is called ``name_prefix-ID``. ``error_noun`` is what an error says could not be
+    allocated.
+    """
     world: World = oned.world
     oid = world.data["last"].get("vm", -1) + 1
     try:
@@ -173,7 +183,10 @@ def _required_rights(
 def _validate_and_complete(
     world: World, user: Any, template: attrs.Template, oid: int
 ) -> dict[str, Any]:
-    """Validate a VM's template and quotas, fill in disks and NICs; return the VM's fields."""
+    """Validate a VM's template and quotas, fill in disks and NICs; return the VM's fields.
+
+    The fields are ``cpu``, ``memory``, ``disks``, and the ``clusters`` in which the VM can run.
+    """
     for key, value_type, description in (
         ("MEMORY", int, "integer"),
         ("CPU", float, "float or integer"),
@@ -243,7 +256,12 @@ def _common_clusters(world: World, disks: list[Any], nics: list[Any]) -> list[in
 
 
 def _find_resource(world: World, user: Any, kind: str, device: dict[str, str], key: str) -> Any:
-    """Return the image or network of a disk or NIC. An unknown ID gives None; a name raises."""
+    """Return the image or network that a disk or NIC refers to, by ID or by name.
+
+    ``key`` is the attribute, IMAGE or NETWORK. A name is looked up among the objects of the user in
+    ``key_UNAME``, or else of the caller. An unknown ID gives None, whereas an unknown name is
+    refused.
+    """
     if device.get(f"{key}_ID"):
         return world.pool(kind).get(device[f"{key}_ID"])
     owner = world.named("user", device[f"{key}_UNAME"]) if device.get(f"{key}_UNAME") else user
@@ -260,7 +278,11 @@ def _find_resource(world: World, user: Any, kind: str, device: dict[str, str], k
 
 
 def _complete_disk(world: World, user: Any, disk: dict[str, str], disk_id: int) -> None:
-    """Validate a DISK attribute, and add the details of its image and datastore."""
+    """Validate a DISK attribute, and add the details of its image and datastore.
+
+    A disk without an image is volatile and needs only a type and size. An image must be READY (1),
+    USED (2) or still LOCKED (4). Image type 1 is CDROM.
+    """
     disk["DISK_ID"] = str(disk_id)
     disk.setdefault("TARGET", f"sd{chr(ord('a') + disk_id)}")
     if not disk.get("IMAGE") and not disk.get("IMAGE_ID"):
@@ -300,7 +322,11 @@ def _complete_disk(world: World, user: Any, disk: dict[str, str], disk_id: int) 
 def _connect_nic(
     world: World, user: Any, nic: dict[str, str], target: str, other_nics: list[dict[str, str]]
 ) -> None:
-    """Lease an address for a NIC, and add the details of its network."""
+    """Lease an address for a NIC, and add the details of its network.
+
+    ``target`` is the name of the NIC's tap device, and ``other_nics`` are the VM's NICs that
+    already have an address.
+    """
     if not nic.get("NETWORK") and not nic.get("NETWORK_ID"):
         return
     network = _find_resource(world, user, "vn", nic, "NETWORK")
@@ -348,7 +374,11 @@ def _expand_context(world: World, user: Any, vm: Any) -> None:
 
 
 def vm_lock(oned: Any, user: Any, oid: int, level: int, test: bool = False) -> int:
-    """Lock a VM at a level: 1 (USE), 2 (MANAGE) or 3 (ADMIN); 0 unlocks it."""
+    """Lock a VM at a level: 1 (USE), 2 (MANAGE) or 3 (ADMIN); 0 unlocks it.
+
+    A lock blocks the operations that need that right or a higher one. ``locker`` is the locking
+    user's ID and a made-up request ID.
+    """
     if not oned.world.is_admin(user):
         oned.world.may(user, "MANAGE", "vm", oid)
     oned.world.get("vm", oid).update(lock=level, locker=[user["id"], 1234])
@@ -406,6 +436,7 @@ def _xml_elements(values: dict[str, Any]) -> str:
 
 
 def _history_xml(vm: Any, record: dict[str, Any], extended: bool) -> str:
+    """Return a VM's history record as XML; only the ``extended`` form has its times."""
     keys = ["OID", "SEQ", "HOSTNAME", "HID", "CID"]
     values = {"OID": vm["id"], "TM_MAD": "ssh", "DS_ID": 0} | record
     if extended:
@@ -420,6 +451,7 @@ def _history_xml(vm: Any, record: dict[str, Any], extended: bool) -> str:
 
 
 def _action_xml(vm: Any, action: dict[str, Any]) -> str:
+    """Return the XML of a VM's scheduled action, which never repeats."""
     values = {"ID": action["ID"], "PARENT_ID": vm["id"], "TYPE": "VM", "ACTION": action["ACTION"],
               "ARGS": "", "TIME": action["TIME"], "REPEAT": -1, "DAYS": "", "END_TYPE": -1,
               "END_VALUE": -1, "DONE": action["DONE"], "MESSAGE": action.get("MESSAGE", ""),
@@ -462,7 +494,11 @@ def vm_xml(world: World, vm: Any, extended: bool = True, in_pool: bool = False) 
 
 
 def _short_vm_xml(world: World, vm: Any, values: dict[str, Any]) -> str:
-    """Return the short XML of a VM, as ``one.vmpool.info`` lists it."""
+    """Return the short XML of a VM, as ``one.vmpool.info`` lists it.
+
+    ``values`` are its state and time elements. ``vm["machine"]`` is the VM's TEMPLATE and
+    ``vm["template"]`` its USER_TEMPLATE; only a few attributes of each are shown.
+    """
     template_xml = "".join(
         f"<{key}>{attrs.get(vm['machine'], key)}</{key}>" for key in ("CPU", "MEMORY", "VCPU")
     )

@@ -27,7 +27,11 @@ OWNERS = [("belle", "dirac"), ("belle", "ada"), ("alice", "grace"), ("theory", "
 
 @dataclass
 class QemuRun:
-    """A QEMU process's lifetime. If its host died at ``stop``, an admin acted at ``noticed``."""
+    """The lifetime of one QEMU process; ``load`` is the fraction of its cores that is busy.
+
+    ``noticed`` is set only if the host died at ``stop``: it is the time at which an admin acted, so
+    that oned ended the run.
+    """
 
     start: int
     stop: int
@@ -71,6 +75,7 @@ class ScriptedOned:
     padding: str = ""
 
     def info(self, method, owner_filter, *arguments):
+        """Return the parsed response to a ``one.vmpool.*`` method, ignoring the owner filter."""
         return fromstring(self.text(method, *arguments))
 
     def text(self, method, *arguments) -> str:
@@ -79,10 +84,15 @@ class ScriptedOned:
         return f"<POOL>{''.join(handler(*arguments))}</POOL>"
 
     def _time_if_past(self, time: int) -> int:
+        """Return a timestamp, or 0 (oned's "not yet") if it is later than ``now``."""
         return time if time <= self.now else 0
 
     def _vm_xml(self, vm: ScriptedVm, extra_xml: str) -> str:
-        """Return a VM's XML at ``now``; it turns UNKNOWN (16) 187 s after its host died."""
+        """Return a VM's XML at the simulated time ``now``.
+
+        Its LCM_STATE is RUNNING (3) during a QEMU run, and 0 otherwise. It turns UNKNOWN (16) 187 s
+        after its host died. The user and group IDs are made up from their names.
+        """
         running = [run for run in vm.runs if run.start <= self.now < run.closed]
         state = 0 if not running else 16 if self.now > running[0].stop + 187 else 3
         group, user = vm.owner
@@ -94,7 +104,11 @@ class ScriptedOned:
         )
 
     def _info(self, start_id, end_id, state):
-        """Yield the XML of each VM that ``one.vmpool.info`` lists; ``end_id`` < -1 paginates."""
+        """Yield the XML of each VM that ``one.vmpool.info`` lists at ``now``, newest first.
+
+        ``state`` is -2 for all VMs, -1 for those that are not DONE, or 6 for DONE. An ``end_id``
+        below -1 paginates: skip ``start_id`` VMs and yield ``-end_id`` of them.
+        """
         pool = [
             vm
             for vm in reversed(self.vms)
@@ -124,7 +138,11 @@ class ScriptedOned:
                     yield f"<HISTORY><OID>{vm.id}</OID>{tags}{vm_xml}</HISTORY>"
 
     def _monitoring(self, seconds):
-        """Yield the samples of the last ``seconds``, at most 12 hours; 0 gives the latest."""
+        """Yield the monitoring samples of the last ``seconds``, like ``one.vmpool.monitoring``.
+
+        At most 12 hours are kept, and 0 gives only each VM's latest sample. B2CT_CPU holds an ID of
+        the QEMU process, its age and its CPU time.
+        """
         step = self.interval
         first_sample = (self.now - min(seconds or DAY, 12 * HOUR)) // step * step + step
         for vm in (vm for vm in self.vms if vm.created < self.now):
@@ -146,9 +164,11 @@ class ScriptedOned:
                     )
 
     def true_usage(self) -> dict[tuple[str, str, str], Counter]:
-        """Return the exact usage by (month, group, user).
+        """Return the exact usage by (month, group, user), to compare with what is measured.
 
-        ``slack`` is the CPU time of one monitoring interval for each run that stops.
+        The sums are in seconds (``wall``), core seconds (``core``, ``cpu``) and MiB seconds
+        (``memory``). ``slack`` is the CPU time that sampling can miss: one monitoring interval for
+        each run that stops.
         """
         sums = defaultdict(Counter)
         for vm in self.vms:

@@ -73,6 +73,12 @@ def load_data(tmp_path):
 def test_note_names_commands_that_gfs2_needs_after_losing_a_building(
     load_data, members, arbitrator, sbd, commands_by_building
 ):
+    """For each building, a note says which commands an admin must run if it is lost.
+
+    Each letter of ``members`` puts one cluster member in that building, and ``arbitrator`` is the
+    building of the quorum device. corosync-quorumtool is needed if quorum is lost, and
+    stonith_admin if, without SBD, fencing must be confirmed by hand.
+    """
     notes = [note.message for note in load_data(site_in_buildings(members, arbitrator, sbd)).notes]
     for building, commands in commands_by_building.items():
         (note,) = (note for note in notes if "GFS2" in note and building in note.split()[:10])
@@ -121,6 +127,7 @@ def test_invalid_arbitrator_setup_is_reported_with_line_and_hint(
 
 
 def test_scsi_fencing_survives_loss_of_a_building_unattended(load_data):
+    """With one member each in buildings a and b, fence_scsi needs no BMC of the lost one."""
     data = site_in_buildings(arbitrator="", sbd=False)
     data["hardware"]["machine"]["fence"] = [{"agent": "fence_scsi"}]
     assert any("a or b unattended" in note.message for note in load_data(data).notes)
@@ -130,10 +137,17 @@ def test_scsi_fencing_survives_loss_of_a_building_unattended(load_data):
     ("members", "expected"), [("ac", "shares its building"), ("aab", "cannot split into halves")]
 )
 def test_arbitrator_that_cannot_break_a_tie_gets_a_note(load_data, members, expected):
+    """Each letter of ``members`` is a member's building. The arbitrator is in building c."""
     assert any(expected in note.message for note in load_data(site_in_buildings(members)).notes)
 
 
 def test_arbitrator_opens_its_port_to_members_and_extends_timeouts(load_data):
+    """The arbitrator, node0, opens corosync-qnetd's port 5403 to the two members only.
+
+    With it, the SBD watchdog timeout rises from 15 to 35 seconds. The SAN's recovery time is the
+    sum of failure detection (22), the quorum device's sync (30), and monitoring and fencing with
+    each of two devices.
+    """
     hosts = inventory(load_data(site_in_buildings()).site).host_variables
     (rule,) = (rule for rule in hosts["node0"]["base_firewall_rules"] if "5403" in rule["ports"])
     assert rule["sources"] == ["10.77.0.29", "10.77.0.28"]
@@ -143,7 +157,10 @@ def test_arbitrator_opens_its_port_to_members_and_extends_timeouts(load_data):
 
 
 def test_member_or_arbitrator_may_not_stop_while_another_vote_is_missing(load_data):
-    """Every remote command fails, so no other node's vote can be confirmed."""
+    """Every remote command fails, so no other node's vote can be confirmed.
+
+    node1 and node2 are the cluster members, and node0 is the arbitrator.
+    """
     failure = CommandResult(1, "")
     hosts = SimpleNamespace(
         run=lambda *_: failure, run_each=lambda scripts: dict.fromkeys(scripts, failure)

@@ -48,6 +48,7 @@ def test_gfs2_gets_note_above_16_members_and_problem_above_128(tmp_path, count, 
 
 
 def test_lvm_driver_gets_no_note_about_member_count(tmp_path):
+    """With GFS2, the same 17 members would get a note."""
     lvm = "san:\n  driver: lvm\n  volume_group: vg-one-0\n"
     text = site_with_members(17).replace("san:\n", lvm).replace("qcow2", "fs_lvm_ssh")
     assert findings(tmp_path, text, "share GFS2") == []
@@ -139,6 +140,7 @@ def test_wrong_fence_agent_or_option_is_reported_with_a_hint(
 
 
 def test_unknown_section_does_not_hide_wrong_fence_option(tmp_path):
+    """One run of `b2ct check` reports both the schema error and the misspelt option."""
     text = site_with_fence("ipmilan", f"{IP_OPTION}, user: b2ct") + "no_such_section: {}\n"
     (tmp_path / "site.yml").write_text(text)
     errors = CliRunner().invoke(main, ["check", str(tmp_path)]).stderr
@@ -160,5 +162,6 @@ def test_valid_fence_options_are_not_reported(tmp_path, agent, options):
 
 
 def test_fence_option_login_requires_a_password_like_username(tmp_path):
+    """``login`` is the old name of ``username``, so the vault must have a fence password."""
     (tmp_path / "site.yml").write_text(site_with_fence("ipmilan", f"{IP_OPTION}, login: b2ct"))
     assert "node1" in fence_passwords(load_site(tmp_path).resolved.values()).keys

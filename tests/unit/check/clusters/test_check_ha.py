@@ -190,6 +190,7 @@ ERROR_CASES = [
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_invalid_ha_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits a valid site. If it marks a line with ``#!``, the error must be there."""
     text, line = alter_site_text(case.old, case.new, SITE)
     problems = problems_of(tmp_path, text)
     messages = [problem.partition(": ")[2] for problem in problems]
@@ -234,7 +235,11 @@ def test_site_without_ha_pair_gets_no_ha_notes(tmp_path: Path) -> None:
 def test_frontend_datastores_outside_replicated_volume_are_a_fault(
     tmp_path, mount, covers_datastores
 ):
-    """A ``Fault`` does not stop loading, so a deployed site can still be backed up and repaired."""
+    """The HA pair's DRBD volume, mounted at ``mount``, must contain all datastores.
+
+    Otherwise `b2ct check` reports a ``Fault``. That does not stop the site from loading, so a
+    deployed site can still be backed up and repaired.
+    """
     (tmp_path / "site.yml").write_text(REPLICATED_SITE.replace("/var/lib/one}", f"{mount}}}"))
     volume_notes = [
         note for note in read_site(tmp_path / "site.yml").notes if "ha.volumes" in note.message
@@ -246,6 +251,10 @@ def test_frontend_datastores_outside_replicated_volume_are_a_fault(
 
 
 def test_unreplicated_builtin_datastore_that_may_be_unused_is_a_note(tmp_path):
+    """The example site without its replicated /var/lib/one gets a ``Note``, not a ``Fault``.
+
+    Only OpenNebula's built-in datastores lie there, and the site may not use them.
+    """
     example = Path(__file__).parents[4] / "inventories/example/site.yml"
     text = example.read_text().replace("    images: {mount: /var/lib/one}\n", "")
     (tmp_path / "site.yml").write_text(text)

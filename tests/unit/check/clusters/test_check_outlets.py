@@ -11,7 +11,10 @@ from tests.support.sites.san_cluster import VALID_SAN_SITE
 
 
 def fence_faults(tmp_path, first, second, nodes=("node1", "node2")):
-    """Return the faults of a site whose two nodes have these devices, each "AGENT OPTIONS"."""
+    """Give two nodes one fence device each, and return the faults that `b2ct check` finds.
+
+    ``first`` and ``second`` are an agent's name without ``fence_``, followed by its YAML options.
+    """
     site = yaml.safe_load(VALID_SAN_SITE)
     for node, device in zip(nodes, (first, second), strict=True):
         agent, _, options = device.partition(" ")
@@ -48,6 +51,7 @@ def faults_of(tmp_path, site):
     ],
 )
 def test_two_nodes_on_same_outlet_or_bmc_are_a_fault(tmp_path, first, second):
+    """Each case is two nodes' fence devices ("AGENT OPTIONS") that switch the same thing."""
     (fault,) = fence_faults(tmp_path, first, second)
     assert fault.message.startswith("nodes.node2.fence[0].options: ")
     assert fault.message.endswith("would switch off node1 as well as node2")
@@ -68,6 +72,7 @@ def test_two_nodes_on_same_outlet_or_bmc_are_a_fault(tmp_path, first, second):
     ],
 )
 def test_different_outlets_are_accepted(tmp_path, first, second):
+    """Each case is two nodes' fence devices ("AGENT OPTIONS") that switch different things."""
     assert fence_faults(tmp_path, first, second) == []
 
 
@@ -80,6 +85,10 @@ def test_outlet_shared_with_node_outside_the_cluster_is_a_fault(tmp_path):
 
 @pytest.mark.parametrize("plug", ["3, 1", "2:1"])
 def test_shared_outlet_is_found_in_plug_syntax_of_non_pacemaker_node(tmp_path, plug):
+    """control1's plug, as a list or as SWITCH:PLUG, includes node2's outlet 1 of switch 2.
+
+    These forms are allowed for control1, because it is not in the Pacemaker cluster.
+    """
     first = f"apc ip: pdu, plug: '{plug}'"
     (fault,) = fence_faults(
         tmp_path, first, "apc ip: pdu, switch: 2, plug: 1", ("control1", "node2")
@@ -100,6 +109,7 @@ def test_plug_value_that_pacemaker_would_split_is_a_fault(tmp_path, plug):
 def test_same_outlet_twice_in_one_fencing_level_is_a_fault(
     tmp_path, second_pdu, with_previous, fault_count
 ):
+    """``with_previous`` puts both devices in one level. Another PDU or level is accepted."""
     site = yaml.safe_load(VALID_SAN_SITE)
     first = {"agent": "fence_apc", "options": {"ip": "a", "plug": 1, "username": "b2ct"}}
     second = first | {

@@ -255,6 +255,11 @@ ERROR_CASES = [
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_invalid_san_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits a valid SAN site, and must cause exactly its error.
+
+    The error is on the line marked ``#!``, or else on ``cluster:``. The case no_fencing instead
+    removes all fence devices, and expects one error for each member.
+    """
     text = VALID_SAN_SITE
     if case.name == "el_10":
         text = text.replace("release: almalinux-9", "release: almalinux-10")
@@ -354,6 +359,7 @@ def test_unused_second_network_is_suggested_as_cluster_link(tmp_path: Path) -> N
 
 
 def test_members_links_and_journals_default_from_the_site(tmp_path: Path) -> None:
+    """The defaults are all hypervisors, the service network, and one spare GFS2 journal."""
     (tmp_path / "site.yml").write_text(VALID_SAN_SITE)
     site = load_site(tmp_path)
     assert site.cluster_nodes == ("node1", "node2")

@@ -168,6 +168,10 @@ ERRORS_ON_OTHER_LINE = {
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_invalid_sbd_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits a valid SBD site, and must cause exactly one error.
+
+    It is on the line marked ``#!``, unless ``ERRORS_ON_OTHER_LINE`` gives the line and the message.
+    """
     text, line = alter_site_text(case.old, case.new, VALID_SBD_SITE)
     problems = problems_of(tmp_path, text)
     if case.name not in ERRORS_ON_OTHER_LINE:
@@ -261,6 +265,7 @@ def test_multipath_sbd_disk_requires_the_san_section(tmp_path: Path) -> None:
 def test_unset_sbd_timeouts_are_derived_from_those_that_are_set(
     settings: str, expected: tuple[int, int, int], tmp_path: Path
 ) -> None:
+    """``expected`` is the watchdog, msgwait and fence timeouts, in seconds."""
     (tmp_path / "site.yml").write_text(
         VALID_SBD_SITE.replace("    disks:\n", f"{settings}    disks:\n")
     )
@@ -269,6 +274,7 @@ def test_unset_sbd_timeouts_are_derived_from_those_that_are_set(
 
 
 def test_single_path_sbd_disk_gets_shorter_watchdog_timeout(tmp_path: Path) -> None:
+    """The timeout is 15 s instead of 30, as there is no multipath failover to wait for."""
     (tmp_path / "site.yml").write_text(VALID_SBD_SITE.replace(_WWID, f"{_WWID}, paths: 1"))
     assert load_site(tmp_path).sbd_times.watchdog == 15
 

@@ -171,6 +171,7 @@ ERROR_CASES = [
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_invalid_lvs_setting_is_reported_with_its_line(case: InvalidCase, tmp_path: Path) -> None:
+    """Each case edits a valid site. If it marks a line with ``#!``, the error must be there."""
     text, line = alter_site_text(case.old, case.new, SITE)
     problems = problems_of(tmp_path, text)
     messages = [problem.partition(": ")[2] for problem in problems]

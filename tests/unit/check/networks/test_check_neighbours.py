@@ -27,7 +27,10 @@ SERVICE_VM_RANGE = (
 
 
 def findings(folder: Path, text: str, keyword: str) -> list[tuple[bool, str]]:
-    """Load a site; return (whether it is a fault, text) of each note that has ``keyword``."""
+    """Load a site, and return (is a fault, text) for each note that contains ``keyword``.
+
+    A fault makes `b2ct check` refuse the site, although the site still loads.
+    """
     (folder / "site.yml").write_text(text)
     site_notes = read_site(folder).notes
     return [(isinstance(note, Fault), str(note)) for note in site_notes if keyword in str(note)]
@@ -39,7 +42,11 @@ def site_with_queue(
     cloud: str = "",
     worker_settings: str = QUEUE_SETTINGS,
 ) -> str:
-    """Return a site whose batch queue has its own virtual network, next to the users' one."""
+    """Return a site whose batch queue has its own virtual network, next to the users' one.
+
+    ``batch`` and ``private`` are the YAML settings of these two networks. ``cloud`` is more text
+    for the ``opennebula`` section.
+    """
     networks = (
         f"\n  virtual_networks:\n    private: {{{private}}}"
         f"\n    batch: {{network: private, {batch}}}"
@@ -65,6 +72,7 @@ def with_remedy(text: str, message: str) -> str:
 
 
 def test_firewall_opens_slurm_and_homes_only_to_the_queue_range(tmp_path: Path) -> None:
+    """Slurm and the NFS home directories are open to exactly the workers' four addresses."""
     assert findings(tmp_path, site_with_queue(), "workers.") == []
     variables = inventory(load_site(tmp_path)).host_variables["control1"]
     sources_by_rule = {rule["name"]: rule["sources"] for rule in variables["base_firewall_rules"]}
@@ -80,6 +88,10 @@ def test_firewall_opens_slurm_and_homes_only_to_the_queue_range(tmp_path: Path) 
 
 
 def test_queue_with_dhcp_is_a_fault_but_keeps_its_subnet_open(tmp_path: Path) -> None:
+    """With an ETHER range, the workers' addresses are unknown, so `b2ct check` refuses it.
+
+    The site still loads, and the firewall then allows the network's whole subnet.
+    """
     text = site_with_queue("ranges: [{type: ETHER, size: 4}]")
     ((refused, message),) = findings(tmp_path, text, "workers.")
     assert refused
@@ -89,6 +101,7 @@ def test_queue_with_dhcp_is_a_fault_but_keeps_its_subnet_open(tmp_path: Path) ->
 
 
 def test_queue_on_custom_bridge_does_not_open_firewall_to_nat_subnet(tmp_path: Path) -> None:
+    """The workers' addresses are unknown, so whole subnets are allowed, but none with NAT."""
     site = yaml.safe_load(site_with_queue("ranges: [{type: ETHER, size: 4}]"))
     site["opennebula"]["virtual_networks"]["batch"] = {
         "bridge": "br-lab",
@@ -107,6 +120,10 @@ def test_queue_on_custom_bridge_does_not_open_firewall_to_nat_subnet(tmp_path: P
 def test_queue_on_shared_network_is_refused_and_suggested_fix_works(
     tmp_path: Path, network: str
 ) -> None:
+    """Slurm workers may not be on a network where every user can start VMs.
+
+    With the YAML that the message suggests, the firewall allows only the four workers' addresses.
+    """
     site = DEBIAN_SITE.replace("gateway: 10.20.0.1\n", SERVICE_VM_RANGE).replace(
         "[192.0.2.53]", "[10.20.0.252]"
     )
@@ -153,6 +170,7 @@ def test_network_that_allows_spoofing_worker_addresses_is_refused(
 def test_own_network_of_workers_may_not_be_used_by_others(
     tmp_path: Path, cloud: str, other_user: str
 ) -> None:
+    """With ``own_network: true``, no template, user quota or other workers may name it."""
     pilots = (
         "workers:\n  pilots: {organisation: belle, image: worker, number: 1, network: batch,"
         " size: {cpu: 1, memory: 1GiB, disk: 1GiB}}\n"
@@ -173,6 +191,10 @@ def test_own_network_of_workers_may_not_be_used_by_others(
 def test_organisation_workers_on_the_service_network_are_refused(
     tmp_path: Path, virtual_network: str
 ) -> None:
+    """The organisation is root on its workers, so they must not share the nodes' network.
+
+    The cases join it by name, by bridge and by address range. The suggested fix must work.
+    """
     site = BASE.replace("gateway: 10.20.0.1\n", SERVICE_VM_RANGE)
     site = site.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
     cloud = f"\n  virtual_networks: {{{virtual_network}}}"
@@ -219,11 +241,13 @@ def add_fence_device(address: str, agent: str = "fence_apc") -> tuple[str, str]:
 def test_address_shared_with_fence_device_ntp_or_dns_is_reported(
     tmp_path: Path, change: tuple[str, str], refused: bool, message: str
 ) -> None:
+    """A node's address or a VIP is refused for a fence device, but only noted for NTP or DNS."""
     ((is_fault, note_text),) = findings(tmp_path, alter_site_text(*change)[0], "addresses.")
     assert (is_fault, message in note_text) == (refused, True)
 
 
 def test_fence_virsh_may_point_at_the_address_of_another_node(tmp_path: Path) -> None:
+    """fence_virsh logs in to the host of a VM, which may be a node, here control1."""
     assert (
         findings(
             tmp_path,
@@ -240,6 +264,7 @@ def test_fence_virsh_may_point_at_the_address_of_another_node(tmp_path: Path) ->
 def test_node_as_iscsi_portal_is_refused_only_if_it_uses_the_san(
     tmp_path: Path, portal: str, refused: bool
 ) -> None:
+    """The first portal is a node outside the cluster, and the second a cluster member."""
     text = (Path(__file__).parents[3] / "lab/sites/iscsi2/site.yml").read_text()
     text, _ = alter_site_text("[10.77.0.11, 10.78.0.11]", f"[{portal}, 10.78.0.9]", text)
     assert [finding[0] for finding in findings(tmp_path, text, "is an iSCSI portal")] == [refused]

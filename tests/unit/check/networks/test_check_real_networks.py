@@ -175,6 +175,10 @@ def test_route_to_the_name_servers_can_replace_the_gateway(tmp_path: Path) -> No
 
 
 def test_service_networks_have_routes_to_each_other(tmp_path: Path) -> None:
+    """control1 and node2 are on different service networks, and get a route to each other.
+
+    No such route is added if a configured one already covers the other subnet.
+    """
     site = load_with(tmp_path, TWO_HALLS)
     assert routes_of(site, "control1") == ["10.21.0.0/24 10.20.0.1"]
     assert routes_of(site, "node2") == ["10.20.0.0/24 10.21.0.1"]
@@ -183,11 +187,17 @@ def test_service_networks_have_routes_to_each_other(tmp_path: Path) -> None:
 
 
 def test_every_list_with_one_service_subnet_also_has_the_other(tmp_path: Path) -> None:
+    """With two service networks, no list in the Ansible inventory names only the first.
+
+    Such lists are, for example, firewall sources. VMs behind NAT get the smaller network's MTU,
+    1400, less 50 bytes for VXLAN.
+    """
     changes = {"networks.vms": NAT_NETWORK, "networks.hall2.mtu": 1400, "monitoring.enabled": True}
     site = load_with(tmp_path, TWO_HALLS | changes | {"nodes.control1.roles": ["control", "cache"]})
     site_inventory = inventory(site)
 
     def nested_lists(value: Any) -> list[list[Any]]:
+        """Return all lists and tuples at any depth of ``value``."""
         if isinstance(value, dict):
             return [nested for item in value.values() for nested in nested_lists(item)]
         if isinstance(value, list | tuple):
@@ -205,6 +215,7 @@ def test_every_list_with_one_service_subnet_also_has_the_other(tmp_path: Path) -
 
 
 def test_bridged_network_is_carried_only_by_hypervisors_attached_to_it(tmp_path: Path) -> None:
+    """node2 also has a bridge br0, but on the second service network, hall2."""
     separate_clusters = {
         "opennebula.clusters": {"hall2": {}},
         "opennebula.hosts": {"node2": {"cluster": "hall2"}},
@@ -215,6 +226,7 @@ def test_bridged_network_is_carried_only_by_hypervisors_attached_to_it(tmp_path:
 
 
 def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Path) -> None:
+    """Listing another service network first changes neither the VIP nor the cluster links."""
     extra_network = {
         **SECOND_HALL_NETWORK,
         "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"},
@@ -231,7 +243,10 @@ def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Pat
 
 
 def test_infiniband_nic_without_infiniband_setting_is_a_fault(tmp_path: Path) -> None:
-    """Such a file must still load, for compatibility, so only `b2ct check` refuses it."""
+    """Only `b2ct check` refuses such a site, because it must still load for compatibility.
+
+    With the ``infiniband`` setting, the network gets the default MTU of IPoIB, 2044.
+    """
     (tmp_path / "site.yml").write_text(
         site_text_with(INFINIBAND | {"networks.ib.infiniband": None})
     )
@@ -246,6 +261,7 @@ def test_infiniband_nic_without_infiniband_setting_is_a_fault(tmp_path: Path) ->
 def test_vlan_interface_name_is_shortened_only_if_too_long(
     tmp_path: Path, nic: str, device: str
 ) -> None:
+    """Linux allows 15 characters in an interface name."""
     changes = {
         "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", nic],
         "hardware.box.attach.private": {"device": nic},

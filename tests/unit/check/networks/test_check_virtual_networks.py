@@ -90,6 +90,11 @@ VALIDATE_VLAN = "validate_vlan_id=true"
 def test_virtual_network_attributes_are_derived_from_the_site(
     network: str, edit: Edit, expected: dict[str, Any], tmp_path: Path
 ) -> None:
+    """Check the OpenNebula attributes that b2ct derives for a virtual network.
+
+    ``network`` is its YAML, and ``edit`` an (old, new) change to the rest of site.yml. None in
+    ``expected`` means that the attribute is not set.
+    """
     attributes = network_variable(
         load_without_notes(tmp_path, network, edit), network.partition(":")[0]
     )["attributes"]
@@ -107,6 +112,11 @@ def test_default_network_driver_is_fw(tmp_path: Path) -> None:
 def test_vlan_trunk_device_is_configured_only_on_hypervisors(
     device: str, added: set[str], tmp_path: Path
 ) -> None:
+    """An 802.1Q network's PHYDEV is set up on kvm1, without an address, but not on front.
+
+    Devices that OpenNebula may add to a bridge get ``KeepMaster=yes``, so that systemd-networkd
+    leaves them there.
+    """
     network = f"t: {{vn_mad: 802.1Q, attributes: {{PHYDEV: {device}, VLAN_ID: 9, MTU: 9000}}}}"
     site = load_without_notes(tmp_path, network)
     front, kvm1 = (
@@ -144,6 +154,8 @@ def test_firewall_opens_vxlan_port_only_between_hypervisors(
 
 
 def test_unused_bond_gets_a_note(tmp_path: Path) -> None:
+    """The note disappears once a VLAN network uses bond1 as its PHYDEV."""
+
     def count_unused_notes(networks: str) -> int:
         site_notes = notes_of(tmp_path, site_text_with(networks))
         return sum("hardware.server.bonds.bond1: nothing uses it" in note for note in site_notes)

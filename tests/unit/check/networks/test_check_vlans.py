@@ -50,6 +50,10 @@ def oned_settings(site: Site) -> dict[str, Any]:
     ],
 )
 def test_vlans_in_use_are_reserved(settings: str, expected: dict[str, Any], tmp_path: Path) -> None:
+    """oned must not assign VLAN 9, of a virtual network, or 74, of a physical network.
+
+    Both are appended to the site's VLAN_IDS/RESERVED, or else to oned's default of 0, 1 and 4095.
+    """
     networks = f"{AUTOMATIC_VLAN}\n{vlan('PHYDEV: eno2, VLAN_ID: 9', 'fixed')}"
     site = load_without_notes(tmp_path, networks, add_to_opennebula(f"settings: {{{settings}}}"))
     assert oned_settings(site)["VLAN_IDS"] == expected
@@ -63,13 +67,19 @@ def test_vlans_in_use_are_reserved(settings: str, expected: dict[str, Any], tmp_
 def test_vxlan_ids_start_above_those_in_use(
     bond: str, other_network: str, start: int, tmp_path: Path
 ) -> None:
-    """A long bond name leaves space for only two digits in the VXLAN device's name."""
+    """Automatic VXLAN IDs start above all VLAN IDs, and above any fixed VXLAN ID.
+
+    A long bond name leaves space for only two digits in the VXLAN device's name. The IDs then start
+    just above the site's VLAN 74.
+    """
     site = load_without_notes(tmp_path, f"{OVERLAY}\n{other_network}", on_one_bond(bond))
     assert oned_settings(site)["VXLAN_IDS"] == {"START": start}
     assert 74 in network_variable(site, "overlay")["reserved_ids"]
 
 
 def test_configured_vxlan_start_is_checked_for_clashes_and_name_length(tmp_path: Path) -> None:
+    """IDs from 70 would reach the site's VLAN 74, and 100 makes the device name too long."""
+
     def starting_at(start: int) -> str:
         site = site_text_with(OVERLAY, on_one_bond("bond-service"))
         return site.replace(*add_to_opennebula(f"settings: {{VXLAN_IDS: {{START: {start}}}}}"))
@@ -87,6 +97,10 @@ def test_configured_vxlan_start_is_checked_for_clashes_and_name_length(tmp_path:
 def test_network_gets_its_vlan_id_if_hardware_has_passthrough(
     attachment: str, attributes: str, expected: int | None, tmp_path: Path
 ) -> None:
+    """An SR-IOV NIC bypasses the bridge, so the virtual network itself must name VLAN 74.
+
+    An explicit VLAN_ID is kept, and an untagged network gets none.
+    """
     hardware = f"{{device: eno2, bridge: br-ext{attachment}}}\n    passthrough: ['15b3:1018']"
     site = load_without_notes(
         tmp_path, f"external: {{attributes: {{{attributes}}}}}", (BRIDGED[0], hardware)
@@ -100,6 +114,8 @@ def test_bridged_network_gets_no_vlan_id_without_passthrough(tmp_path: Path) -> 
 
 
 def test_pci_nic_on_filtered_or_overlay_network_is_reported(tmp_path: Path) -> None:
+    """A passed-through NIC gets a note if filters would not apply, and an error on VXLAN."""
+
     def with_nic(network: str) -> str:
         attributes = f"CPU: 1, MEMORY: 64, PCI: {{TYPE: NIC, NETWORK: {network}, VENDOR: 15b3}}"
         return site_text_with(

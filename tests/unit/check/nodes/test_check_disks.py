@@ -62,6 +62,10 @@ def test_invalid_disk_setting_is_refused(tmp_path, old, new, message):
 
 
 def test_node_can_override_the_disks_of_its_hardware(tmp_path):
+    """node1 overrides single disk settings and inherits the rest. control1 drops the RAID.
+
+    Each tuple is a volume group's name, RAID level, number of drives and erase policy.
+    """
     node1_disks = (
         "    disk: {members: [{serial: X}, {serial: Y}]}\n    disks: {data: {erase: b2ct}}\n"
     )
@@ -93,6 +97,7 @@ def test_additional_volume_group_appears_in_inventory_and_show(tmp_path):
 
 
 def test_el_installer_can_keep_volume_on_additional_disk(tmp_path):
+    """Anaconda itself preserves the volume, so it needs no install from a system image."""
     text = SITE.replace("disk: data}", "disk: data, keep: true}")
     assert not [note for note in notes_of(tmp_path, text) if "keep" in note]
     node = load_site(tmp_path).resolved["node1"]

@@ -42,6 +42,11 @@ def node_variable(name: str, folder: Path) -> object:
 def test_datastore_volume_is_used_wherever_it_is_mounted(
     tmp_path: Path, mount: str, is_on_default_path: bool, extra_folder: str | None
 ) -> None:
+    """A volume outside OpenNebula's default path is passed to the node and front-end roles.
+
+    ``extra_folder`` is what the node role must treat as a datastore folder besides
+    /var/lib/one/datastores, if anything.
+    """
     assert (
         notes_about("not use the volume", tmp_path, BASE.replace(VOLUME_MOUNT, f"mount: {mount}}}"))
         == []

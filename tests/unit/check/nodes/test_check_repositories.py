@@ -47,6 +47,10 @@ def install_findings(folder: Path, release: str, install: str) -> list[tuple[boo
 def test_kickstart_role_and_precheck_agree_on_repository_url_type(
     tmp_path, path, extra_settings, url_type, precheck_path
 ) -> None:
+    """A dnf URL is a metalink, mirrorlist or baseurl, as guessed or as set by ``url_type``.
+
+    ``precheck_path`` is what the precheck fetches to test it. Empty means ``path`` itself.
+    """
     assert install_findings(tmp_path, EL, repository(path, extra_settings)) == []
     site = read_site(tmp_path).site
     assert all(
@@ -103,6 +107,7 @@ def test_precheck_finds_release_file_of_flat_apt_repository(
 def test_ineffective_repository_or_package_setting_is_reported(
     tmp_path, release, install, refused, expected
 ) -> None:
+    """``refused`` says whether `b2ct check` refuses the setting, or only prints a note."""
     ((is_fault, message),) = install_findings(tmp_path, release, install)
     assert expected in message and is_fault == refused
 

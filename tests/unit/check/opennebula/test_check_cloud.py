@@ -17,7 +17,10 @@ EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
 def apple(name: str, section: str, message: str) -> InvalidCase:
-    """Return a case that adds ``section`` under ``opennebula`` and expects ``message``."""
+    """Return a test case that adds the YAML ``section`` under ``opennebula`` in site.yml.
+
+    ``message`` is the start of the expected error, without its prefix ``opennebula.``.
+    """
     body = "".join(f"  {line}\n" for line in section.splitlines())
     return InvalidCase(
         name, "install:\n", f"opennebula:\n{body}install:\n", f"opennebula.{message}"
@@ -145,6 +148,7 @@ ERROR_CASES = [
 def test_invalid_opennebula_object_is_reported_with_its_line(
     case: InvalidCase, tmp_path: Path
 ) -> None:
+    """Each case edits a valid site, and must cause one error, on the line marked ``#!``."""
     text, line = alter_site_text(case.old, case.new)
     problems = problems_of(tmp_path, text)
     assert len(problems) == 1

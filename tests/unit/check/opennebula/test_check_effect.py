@@ -142,7 +142,11 @@ NOTES = {
 
 @pytest.mark.parametrize("settings", [*FAULTS, *PROBLEMS])
 def test_ineffective_setting_is_refused_with_one_problem(settings: str, tmp_path: Path) -> None:
-    """A site in ``FAULTS`` must still load; a site in ``PROBLEMS`` need not."""
+    """`b2ct check` refuses a setting that OpenNebula would drop, ignore or reject.
+
+    Both tables map the setting to a part of the message. With one from ``FAULTS``, the site must
+    still load for other commands.
+    """
     (problem,), _ = check_site(file := site_file(tmp_path, settings))
     assert (FAULTS | PROBLEMS)[settings] in problem
     assert settings in PROBLEMS or load_site(file)
@@ -178,6 +182,7 @@ def test_effective_setting_gets_no_problem_or_note(settings: str, tmp_path: Path
 
 
 def test_clone_target_for_other_system_driver_is_reported_as_derived(tmp_path: Path) -> None:
+    """oned takes CLONE_TARGET_SSH from TM_MAD_CONF, so setting it on a datastore is useless."""
     store = "datastores: {a: {ds_mad: fs, tm_mad: shared, attributes: {CLONE_TARGET_SSH: SELF}}}"
     assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(
         check_site(site_file(tmp_path, store))
@@ -196,6 +201,7 @@ def test_workers_without_network_in_their_context_are_reported(
 
 
 def test_every_known_attribute_belongs_to_some_release_line() -> None:
+    """Each entry in b2ct's table of OpenNebula attributes names a release that reads it."""
     assert all(
         attribute.lines
         for attributes in attribute_specs().values()

@@ -98,6 +98,10 @@ def test_dummy_driver_setting_gets_note_only_if_a_host_uses_it(tmp_path: Path) -
 
 
 def test_oned_conf_merge_appends_exactly_to_known_list_attributes() -> None:
+    """The check's table of oned.conf attributes agrees with the code that edits the file.
+
+    Merging adds a second line for an attribute of kind ``list``, and replaces any other.
+    """
     for name, (kind, release_lines) in oned_attributes().items():
         assert set(release_lines) <= set(LINES)
         assert merge_settings(f"{name} = 1\n", {name: 2}).count(name) == (
@@ -141,6 +145,8 @@ def test_guests_without_route_to_onegate_get_note_unless_endpoint_set(tmp_path: 
 
 
 def test_control_node_on_which_opennebula_never_runs_gets_a_note(tmp_path: Path) -> None:
+    """This applies to a second control node without HA, and to a third beside the HA pair."""
+
     def stopped_notes(text: str) -> list[str]:
         return [
             entry.partition("note: ")[2] for entry in notes_of(tmp_path, text) if "stopped" in entry

@@ -97,6 +97,10 @@ def test_missing_ceph_attributes_and_groups_of_ldap_user_get_notes(tmp_path: Pat
 
 
 def test_settings_that_collide_with_worker_objects_get_notes(tmp_path: Path) -> None:
+    """The site sets a hook, an ACL rule and attributes that b2ct itself derives for workers.
+
+    The attribute OTHER is not one of them, so it gets no note.
+    """
     worker_attributes = (
         ", attributes: {MEMORY: 512, CONTEXT: {A: b}, B2CT_EPHEMERAL: false, OTHER: 1}}"
     )

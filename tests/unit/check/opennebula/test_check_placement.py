@@ -17,6 +17,10 @@ EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 @pytest.mark.parametrize("name", PLACEMENT_CASES)
 def test_template_is_refused_if_no_hypervisor_can_run_it(name: str, tmp_path: Path) -> None:
+    """Each case has site settings and the reason for the refusal, or None if it is valid.
+
+    Only `b2ct check` refuses such a site, because the running cloud may differ from site.yml.
+    """
     settings, reason = PLACEMENT_CASES[name]
     file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL_TEMPLATE, *settings)
     problems, _ = check_site(file)
@@ -53,6 +57,10 @@ def test_template_is_refused_if_host_of_its_cluster_lacks_the_bridge(tmp_path: P
 
 
 def test_incompatible_system_datastore_gets_note_unless_ruled_out(tmp_path: Path) -> None:
+    """The scheduler could pick a system datastore that cannot use the template's image.
+
+    The note suggests TM_MAD_SYSTEM, and disappears once the template sets it.
+    """
     datastores = "datastores: {default: {tm_mad: qcow2}, san: {type: system, tm_mad: qcow2}}"
     problems, notes = check_site(write_site(tmp_path, IMAGE, SMALL_TEMPLATE, datastores))
     assert problems == []
@@ -76,6 +84,10 @@ def test_example_site_has_no_placement_problems() -> None:
 
 
 def test_suggested_datastore_requirement_does_not_bypass_image_cache(tmp_path):
+    """With the image cache on, the note suggests SCHED_DS_REQUIREMENTS, not TM_MAD_SYSTEM.
+
+    Both would keep the VM off the wrong system datastore, but TM_MAD_SYSTEM bypasses the cache.
+    """
     settings = (
         IMAGE,
         SMALL_TEMPLATE,

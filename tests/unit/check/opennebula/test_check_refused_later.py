@@ -20,13 +20,17 @@ NESTED_BRACKETS = "attributes: {CONTEXT: {GRID: '[[1], [2]]'}}"
     ],
 )
 def test_value_that_the_filter_would_refuse_from_users_is_reported(tmp_path, settings, path):
-    """Users' clients send an object's attributes back, so these must pass the API filter."""
+    """Users' clients send an object's attributes back, so these must pass the API filter.
+
+    Each value here ends in ``]``, which the filter refuses.
+    """
     (problem,), _ = check_site(write_site(tmp_path, settings))
     assert f"{path}: users' clients send it back, and the API filter refuses it" in problem
     assert "; change it" in problem
 
 
 def test_filter_check_covers_worker_but_not_cluster_attributes(tmp_path):
+    """A value that the API filter refuses matters only where users send it back to oned."""
     settings = (
         f"{{images: {{os: {{path: /var/tmp/os}}}}, clusters: {{big: {{{NESTED_BRACKETS}}}}}}}"
     )
@@ -41,6 +45,7 @@ def test_filter_check_covers_worker_but_not_cluster_attributes(tmp_path):
     [("users", "@users", "@1"), ("users", "#serveradmin", "#01"), ("which", "%default", "%0")],
 )
 def test_acl_rule_given_by_name_and_by_id_is_a_duplicate(tmp_path, key, by_name, by_id):
+    """`b2ct check` reports the second rule, and only one of the two is deployed."""
     rule = {"users": "*", "resources": ["HOST"]}
     rules = [rule | {key: by_name, "rights": ["USE"]}, rule | {key: by_id, "rights": ["MANAGE"]}]
     (problem,), _ = check_site(write_site(tmp_path, f"acls: {rules}"))
@@ -60,6 +65,7 @@ def test_acl_rule_that_repeats_the_marketplace_rule_is_refused(tmp_path):
 
 
 def test_acl_rule_overridden_by_the_workers_rule_is_not_deployed(tmp_path):
+    """b2ct's own TEMPLATE rule for the workers' user, jobs, replaces the one in site.yml."""
     rule = "{users: '#jobs', resources: [TEMPLATE], rights: [USE]}"
     settings = f"{{images: {{os: {{path: /var/tmp/os}}}}, acls: [{rule}]}}"
     rules = role_variables_of(write_site(tmp_path, settings, workers=WORKERS))[

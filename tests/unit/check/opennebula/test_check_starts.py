@@ -42,6 +42,10 @@ def frontend_variables(site: Site) -> dict:
 def test_default_start_limits_scale_with_the_number_of_hosts(
     tmp_path, monkeypatch, host_count, per_host, total
 ) -> None:
+    """About 128 simultaneous VM starts are divided among the hosts, with at least one each.
+
+    The host count is first rounded up to a power of two, and to at least 16.
+    """
     site = site_with(tmp_path, "  version: '7.4'\n")
     monkeypatch.setattr(Site, "with_role", lambda *_: range(host_count))
     limits = starts.with_scheduler_settings(site, {})
@@ -54,6 +58,7 @@ def test_default_start_limits_scale_with_the_number_of_hosts(
 
 @pytest.mark.parametrize("settings", ["starts_per_host: 3", "settings: {MAX_ACTIONS_PER_HOST: 3}"])
 def test_one_per_host_limit_sets_all_scheduler_and_oned_limits(tmp_path, settings) -> None:
+    """The cluster limit is 48, because a small site counts as 16 hosts with 3 starts each."""
     frontend = frontend_variables(site_with(tmp_path, f"  {settings}\n"))
     assert frontend["scheduler_settings"] == {"MAX_HOST": 3}
     assert (
@@ -71,6 +76,7 @@ def test_sched_mad_keeps_its_threads_when_site_sets_other_keys(tmp_path) -> None
 
 
 def test_on_6_10_both_limits_go_to_the_scheduler_configuration(tmp_path) -> None:
+    """MAX_DISPATCH is 48, because a small site counts as 16 hosts with 3 starts each."""
     frontend = frontend_variables(site_with(tmp_path, "  version: '6.10'\n  starts_per_host: 3\n"))
     assert frontend["scheduler_settings"] == {"MAX_HOST": 3, "MAX_DISPATCH": 48}
     assert starts.PER_HOST_SETTING not in frontend["settings"]
@@ -96,6 +102,10 @@ def test_oned_limit_below_the_scheduler_limit_is_reported(tmp_path) -> None:
     ],
 )
 def test_image_cache_is_enabled_in_all_roles_or_in_none(tmp_path, settings, percent) -> None:
+    """oned.conf, the datastores and the hypervisor role agree on whether there is a cache.
+
+    By default it takes 10 % on a site with workers, and is off without workers or on 6.10.
+    """
     site = site_with(tmp_path, settings)
     frontend = frontend_variables(site)
     site_inventory = inventory(site)
@@ -112,6 +122,7 @@ def test_image_cache_is_enabled_in_all_roles_or_in_none(tmp_path, settings, perc
 
 
 def test_cache_on_6_10_is_refused_and_upstream_cache_gets_a_note(tmp_path) -> None:
+    """b2ct's image cache needs OpenNebula 7. OpenNebula's own cache fails when it is full."""
     (problem,) = problems_of(tmp_path, site_text("  version: '6.10'\n  image_cache_percent: 20\n"))
     assert "only the transfer driver local of OpenNebula 7 has a cache" in problem
     (note,) = notes_of(
@@ -121,6 +132,10 @@ def test_cache_on_6_10_is_refused_and_upstream_cache_gets_a_note(tmp_path) -> No
 
 
 def test_dispatcher_paces_opportunistic_workers_and_more_than_128(tmp_path) -> None:
+    """Paced workers are those that the dispatcher releases to the scheduler a few at a time.
+
+    Workers are paced if they are opportunistic, or if the site has more than 128 of them.
+    """
     frontend = frontend_variables(site_with(tmp_path, WORKERS_TEMPLATE.format(True)))
     assert frontend["paced_workers"] == frontend["opportunistic_workers"] == ["belle"]
     site = site_with(tmp_path, WORKERS_TEMPLATE.format(False))

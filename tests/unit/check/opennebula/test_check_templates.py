@@ -14,7 +14,7 @@ ATTRIBUTES_PATH = "opennebula.templates.small.attributes"
 
 
 def template(attributes: str) -> str:
-    """Return an ``opennebula`` section with one such template, to replace ``INSERT_BEFORE``."""
+    """Return the text that replaces ``INSERT_BEFORE`` to add a template with ``attributes``."""
     return (
         f"{IMAGES}  templates:\n    small:\n      attributes:\n       "
         f" {attributes}\n{INSERT_BEFORE}"

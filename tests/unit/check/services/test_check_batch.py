@@ -99,6 +99,7 @@ ERROR_CASES = [
 
 @pytest.mark.parametrize("case", ERROR_CASES, ids=lambda case: case.name)
 def test_invalid_batch_setting_is_reported_with_its_line(tmp_path: Path, case: InvalidCase) -> None:
+    """Each case edits a valid site, and must cause one error, on the line marked ``#!``."""
     text, line = alter_site_text(case.old, case.new, DEBIAN_SITE)
     assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]
 
@@ -142,7 +143,10 @@ def test_worker_network_cut_off_from_the_controller_is_refused(
 
 
 def test_published_image_is_accepted_for_slurm_workers(tmp_path: Path) -> None:
-    """The site must load without raising; its notes do not matter."""
+    """An image from another site's publisher is allowed, unlike a distribution's image.
+
+    The site must load without raising. Its notes do not matter.
+    """
     published = (
         "\n    shared: {cloud_image: debian-12-20261219-0123456789ab}"
         "\n  publishers: {kek: {address: https://example.org/images,"
@@ -203,6 +207,7 @@ def test_controller_gets_worker_pools_and_opens_slurm_ports_to_them(tmp_path: Pa
 
 
 def test_slurm_worker_image_uses_controller_release_and_has_slurmd(tmp_path: Path) -> None:
+    """The controller has Debian 12. Without Slurm, the image is Debian 13 and lacks slurmd."""
     text, _ = alter_site_text(INSERTION_POINT, workers(STARTED_BY_SLURM), DEBIAN_SITE)
     (tmp_path / "site.yml").write_text(text)
     recipe = worker_recipe(load_site(tmp_path))

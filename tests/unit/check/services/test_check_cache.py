@@ -163,6 +163,7 @@ PROBLEM_COUNTS = {"arbitrator_with_data": 2, "database_on_no_node": 2}
 def test_invalid_cache_or_database_setting_is_reported_with_its_line(
     case: InvalidCase, tmp_path: Path
 ) -> None:
+    """Each case edits a valid site, and must cause its error on the line marked ``#!``."""
     text, line = alter_site_text(case.old, case.new, SITE)
     problems = problems_of(tmp_path, text)
     assert f"{line}: {case.message}" in problems

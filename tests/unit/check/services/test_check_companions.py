@@ -84,6 +84,7 @@ LAN_NETWORK = (
     ],
 )
 def test_risky_quarantine_or_saml_setting_gets_a_note(tmp_path, section, message, count):
+    """``jail`` is the quarantine section. Cases with ``count`` 0 must not get the note."""
     assert (
         sum(message in note for note in notes_of(tmp_path, f"{BASE}{USERS_SECTION}{section}\n"))
         == count
@@ -92,12 +93,19 @@ def test_risky_quarantine_or_saml_setting_gets_a_note(tmp_path, section, message
 
 @pytest.mark.parametrize(("network", "count"), [("service", 1), ("machines", 0)])
 def test_workers_on_a_quarantined_network_get_a_warning(tmp_path, network, count):
+    """The workers are on ``service``, so quarantining (``jail``) another network is fine."""
     site_notes = notes_of(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
     assert sum("workers.jobs.network: it is quarantined" in note for note in site_notes) == count
     assert not any("no front-end reaches" in note for note in site_notes)
 
 
 def test_only_control_nodes_get_secrets_and_lab_drops_the_ban_list(tmp_path):
+    """Check what the inventory and the lab make of a site with all four helper services.
+
+    Hypervisors get only three variables, none of them secret. The owner of VMs with secrets may not
+    suspend them, which would write their memory to disk. The lab removes ``ban_list``, because it
+    needs an external server.
+    """
     (tmp_path / "site.yml").write_text(
         f"{BASE}{USERS_SECTION}ec2: {{users: [ada]}}\nban_list: {{url: 'https://example.org/list'}}\n"
         "machine_secrets: {se: {owner: ada, files: {a: vault_a}}}\n"
@@ -123,7 +131,12 @@ def test_only_control_nodes_get_secrets_and_lab_drops_the_ban_list(tmp_path):
 
 
 def test_metric_counts_problems_and_stopped_or_overdue_services(tmp_path, monkeypatch):
-    """A configured helper service with a missing or overdue state counts as one problem."""
+    """The metric counts each helper service's problems, and one for a missing or late state.
+
+    A service counts as configured if its .json file exists. ``states`` gives its problems and the
+    seconds until its next report is due. The ``cause`` label tells the site's own faults from
+    external ones. On the HA standby, only the cloud bursting service is reported.
+    """
     monkeypatch.setattr(rounds, "SETTINGS_PATH", f"{tmp_path}/{{}}.json")
     monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}.state")
     monkeypatch.setattr(system, "is_standby", lambda: False)

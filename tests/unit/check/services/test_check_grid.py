@@ -71,6 +71,11 @@ def test_arc_port_is_open_to_clients_and_site_ca_may_sign_its_name(grid_site):
 
 
 def test_handover_has_token_claims_but_no_opennebula_password(grid_site):
+    """The handover is the access details that the site gives to the workers' organisation.
+
+    For a grid queue, it has the required token claims, the ARC endpoint and the CA, but no
+    password, even if one is requested.
+    """
     access = CloudAccess(
         "cloud.example.org", 443, "", {"belle": "secret"}, grid_authority="site CA"
     )

@@ -78,12 +78,17 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
     ids=lambda text: text[:20],
 )
 def test_invalid_vpn_or_cloud_setting_is_reported_with_its_line(tmp_path, old, new, message):
+    """Each case must cause one error. If it marks a line with ``#!``, the error is there."""
     text, line = alter_site_text(old, new, SITE)
     (problem,) = problems_of(tmp_path, text)
     assert message in problem and problem.startswith(f"{line}:" if line else "")
 
 
 def test_only_control_node_gets_vpn_key_and_lab_drops_vpn_and_clouds(tmp_path):
+    """The VPN and cloud bursting (``overflow``) run only on control1, and not in the lab.
+
+    The WireGuard ports are open to all, but NFS and b2ct's own ports 4482 and 4483 are not.
+    """
     (tmp_path / "site.yml").write_text(SITE)
     site = load_site(tmp_path)
     site_inventory = inventory(site)
@@ -99,6 +104,11 @@ def test_only_control_node_gets_vpn_key_and_lab_drops_vpn_and_clouds(tmp_path):
 
 
 def test_vpn_handover_prints_peer_settings_but_never_the_private_key(tmp_path, monkeypatch):
+    """`b2ct vpn handover` prints the entry for this site that the partner adds to site.yml.
+
+    An invalid private key is refused without being echoed.
+    """
+
     def handover(key, *options):
         """Put this private key in the vault, and run ``b2ct vpn handover``."""
         secret = [("default", VaultSecret(b"password"))]
@@ -122,6 +132,7 @@ def test_vpn_handover_prints_peer_settings_but_never_the_private_key(tmp_path, m
 
 
 def test_worker_image_for_ec2_has_wireguard_and_forces_cloud_init(tmp_path):
+    """``policy: enabled`` makes cloud-init run even if it does not recognise the cloud."""
     (tmp_path / "site.yml").write_text(SITE)
     settings = worker_recipe(load_site(tmp_path), with_cvmfs=False).settings()
     assert {"nftables", "wireguard-tools"} <= {*settings["packages"]}

@@ -58,5 +58,6 @@ ERROR_CASES = [
 def test_invalid_tls_or_opennebula_setting_is_reported_with_its_line(
     case: InvalidCase, tmp_path: Path
 ) -> None:
+    """Each case edits a valid site, and must cause one error, on the line marked ``#!``."""
     text, line = alter_site_text(case.old, case.new)
     assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]

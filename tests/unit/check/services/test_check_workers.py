@@ -129,6 +129,7 @@ ERROR_CASES = [
 def test_invalid_workers_setting_is_reported_with_its_line(
     case: InvalidCase, tmp_path: Path
 ) -> None:
+    """Each case edits a valid site, and must cause one error, on the line marked ``#!``."""
     text, line = alter_site_text(case.old, case.new)
     assert problems_of(tmp_path, text) == [f"{line}: {case.message}"]
 
@@ -147,6 +148,7 @@ def test_invalid_workers_setting_is_reported_with_its_line(
     ],
 )
 def test_valid_workers_section_loads(section: str, tmp_path: Path) -> None:
+    """The test passes if loading the site raises no error."""
     notes_of(tmp_path, alter_site_text(INSERTION_POINT, section)[0])
 
 
@@ -157,6 +159,10 @@ def derived_objects(folder: Path) -> dict[str, Any]:
 
 
 def test_workers_section_yields_template_user_quota_and_hook() -> None:
+    """The example site has 50 workers, each with 4 CPUs, 8 GiB of memory and a 40 GiB disk.
+
+    The quota is 50 times that size, and a worker is terminated after 96 hours (345600 s).
+    """
     objects_by_kind = derived_objects(EXAMPLE)
     (template,) = objects_by_kind["templates"]
     attributes = template["attributes"]
@@ -186,7 +192,10 @@ def test_workers_section_yields_template_user_quota_and_hook() -> None:
 
 
 def test_worker_user_may_use_the_security_groups_of_its_network(tmp_path: Path) -> None:
-    """Starting a VM on a network with security groups needs the right to use these groups."""
+    """Starting a VM on a network with security groups needs the right to use these groups.
+
+    The host here uses the qemu driver instead of KVM, so the template also gets no CPU_MODEL.
+    """
     settings = (
         "\n  security_groups:\n    ssh: {rules: [{protocol: all, direction: outbound}]}"
         "\n  virtual_networks: {private: {security_groups: [ssh]}}"

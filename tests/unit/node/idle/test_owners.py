@@ -47,7 +47,10 @@ def strip_note_signature(site):
 
 @pytest.mark.parametrize("signature", ["", " 1", " 1 " + "0" * 32])
 def test_forged_woken_note_does_not_occupy_a_wake_slot(site, signature):
-    """Only one VM may be awake at once; VM 0 claims that slot, yet VM 1 is woken."""
+    """Only one stopped VM may be woken at a time, and VM 0's owner forges that state.
+
+    The note (``B2CT_IDLE``) has no valid signature, so VM 1 is still woken after two days off.
+    """
     site.settings |= {"wake": WAKE_ALL_DAY, "action": "report"}
     site.add_vm(action="poweroff")
     site.vm_action("resume")
@@ -58,6 +61,7 @@ def test_forged_woken_note_does_not_occupy_a_wake_slot(site, signature):
 
 
 def test_forged_undeploying_note_triggers_no_mail(site):
+    """The owner's unsigned ``B2CT_IDLE`` note claims that b2ct has undeployed the VM."""
     site.add_vm(action="undeploy")
     write_idle_note(site, f"1 0 undeploying {site.now} -1 0 -1 -1")
     site.run()
@@ -65,6 +69,11 @@ def test_forged_undeploying_note_triggers_no_mail(site):
 
 
 def test_replayed_note_does_not_repeat_the_undeploy_mail(site):
+    """The owner keeps restoring the signed ``B2CT_IDLE`` note from the undeploy.
+
+    ``site.run`` takes hours. The two mails are the warning after one idle day, and the notice of
+    the undeploy a day later.
+    """
     site.add_vm()
     site.run(25.1)
     assert site.run(25) == UNDEPLOYED
@@ -77,6 +86,7 @@ def test_replayed_note_does_not_repeat_the_undeploy_mail(site):
 
 @pytest.mark.parametrize("owner_action", ["removes the note", "exempts it now and then"])
 def test_owner_cannot_trigger_more_than_one_warning_per_vm_and_day(site, owner_action):
+    """The first warning comes after 25.1 idle hours. The owner then resets the VM's state."""
     site.add_vm()
     site.run(25.1)
     for value in ("YES", "NO") * 3:
@@ -89,7 +99,11 @@ def test_owner_cannot_trigger_more_than_one_warning_per_vm_and_day(site, owner_a
 
 
 def test_replayed_woken_note_does_not_occupy_a_wake_slot_again(site):
-    """VM 0 restores the note of its finished wake-up, yet VM 1 gets the only slot."""
+    """Only one stopped VM may be woken at a time. VM 0 is first, after 49 hours off.
+
+    Its owner restarts it, which ends the wake-up, then restores the old signed ``B2CT_IDLE`` note
+    and locks the VM. VM 1 must still be woken.
+    """
     site.settings["wake"] = WAKE_ALL_DAY
     for _ in range(2):
         site.add_vm(action="poweroff")
@@ -106,6 +120,11 @@ def test_replayed_woken_note_does_not_occupy_a_wake_slot_again(site):
 
 
 def test_woken_vm_that_is_locked_eventually_loses_its_wake_slot(site):
+    """Only one stopped VM may be woken at a time. VM 0 is first, after 49 hours off.
+
+    Its lock keeps b2ct from stopping it again. VM 1 still waits two hours later, but is woken after
+    a day.
+    """
     site.settings["wake"] = WAKE_ALL_DAY
     for _ in range(2):
         site.add_vm(action="poweroff")
@@ -116,6 +135,10 @@ def test_woken_vm_that_is_locked_eventually_loses_its_wake_slot(site):
 
 
 def test_signed_note_allows_undeploy_on_front_end_without_local_copy(site):
+    """The signed ``B2CT_IDLE`` attribute alone proves that the owner was warned.
+
+    ``site.run`` takes hours: the warning comes after one idle day, and the undeploy a day later.
+    """
     site.add_vm()
     site.run(25.1)
     delete_local_notes(site)
@@ -123,6 +146,10 @@ def test_signed_note_allows_undeploy_on_front_end_without_local_copy(site):
 
 
 def test_unsigned_warning_note_causes_a_new_warning_and_grace_period(site):
+    """An earlier release's unsigned ``B2CT_IDLE`` note does not prove a sent warning.
+
+    ``site.run`` takes hours. The idle period and the grace period are 24 hours each.
+    """
     site.add_vm()
     site.run(25.1)
     strip_note_signature(site)
@@ -133,6 +160,11 @@ def test_unsigned_warning_note_causes_a_new_warning_and_grace_period(site):
 
 @pytest.mark.parametrize(("action", "state"), [("poweroff", POWEROFF), ("undeploy", UNDEPLOYED)])
 def test_woken_vm_with_unsigned_note_returns_to_its_previous_state(site, action, state):
+    """b2ct is upgraded from a release with unsigned notes while it has a VM woken.
+
+    ``site.run`` takes hours. The VM is woken after two days off, and must stop again after 90
+    minutes.
+    """
     site.settings["wake"] = WAKE_ALL_DAY
     site.add_vm(action=action)
     site.run(49)
@@ -143,6 +175,10 @@ def test_woken_vm_with_unsigned_note_returns_to_its_previous_state(site, action,
 
 
 def test_absurd_disk_size_of_one_vm_does_not_block_undeploying_another(site):
+    """VM 0 hangs in its owner's undeploy, and claims a disk that no front-end could hold.
+
+    The idle VM 1 is warned after a day, and must be undeployed a day later.
+    """
     site.oned.fate = lambda vm: VmBehaviour(shutdown=None) if vm["id"] == 0 else VmBehaviour()
     site.add_vm(action="undeploy")
     site.add_vm()
@@ -153,6 +189,10 @@ def test_absurd_disk_size_of_one_vm_does_not_block_undeploying_another(site):
 
 @pytest.mark.parametrize("kind", ["vm", "user"])
 def test_oversized_vm_or_user_is_reported_and_skipped(site, monkeypatch, capsys, kind):
+    """VM 0, or its owner, exceeds the limit for oned's replies.
+
+    VM 1 belongs to another user. It is warned after one idle day, and undeployed a day later.
+    """
     site.add_vm()
     site.call("one.vm.chown", site.add_vm(), site.user("theo"), -1)
     monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
@@ -165,6 +205,10 @@ def test_oversized_vm_or_user_is_reported_and_skipped(site, monkeypatch, capsys,
 
 
 def test_vanished_woken_vm_does_not_block_powering_off_the_others(site):
+    """Both VMs are woken after 49 hours off, and are due to stop two hours later.
+
+    oned then answers the query for VM 0 with 0x400, "does not exist".
+    """
     site.settings["wake"] = WAKE_ALL_DAY | {"at_once": 2}
     for _ in range(2):
         site.add_vm(action="poweroff")
@@ -176,6 +220,7 @@ def test_vanished_woken_vm_does_not_block_powering_off_the_others(site):
 
 
 def test_warning_mail_is_not_repeated_when_oned_refuses_the_note(site):
+    """One mail covers both idle VMs, but oned refuses to record that in the first VM."""
     for _ in range(2):
         site.add_vm()
     site.oned.faults += [Fault("one.vm.update", "refuse")]
@@ -205,6 +250,11 @@ OWNER_SET_FIELDS = (
 def test_arbitrary_attribute_values_neither_crash_nor_corrupt_output(
     site, monkeypatch, values, exempt
 ):
+    """Write odd texts into every field that an owner controls, and run the idle program.
+
+    All examples share one site, so only the first creates the VMs. Without ``exempt``, the VMs have
+    no exemption and a valid mail address, so that the program acts on them.
+    """
     if not site.states:
         monkeypatch.setattr(
             "tests.support.doubles.oned.people.quotas_xml", lambda *_: ""

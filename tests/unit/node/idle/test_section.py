@@ -40,6 +40,7 @@ def test_idle_section_requires_the_usage_section(tmp_path):
 
 
 def test_control_nodes_get_idle_variables_and_the_lab_drops_mail(tmp_path):
+    """The wake window becomes its start (22:00) and its length, both in minutes."""
     section = (
         f"usage: {{}}\nidle:\n  mail: {{{SMTP_SETTINGS}}}\n  wake:\n    window: 22:00 - 5:30\n"
     )

@@ -73,6 +73,11 @@ def monthly_sums(folder, key="WallDuration"):
 
 
 def test_failed_sends_neither_lose_nor_double_count_usage(store, send_records, tmp_path):
+    """Over a simulated year, ssmsend also fails before or after it delivers a batch.
+
+    ``send_records`` returns the exit code. The group ``theory`` is not configured, so it is not
+    reported. Sending everything again must not change the server's sums.
+    """
     past = ScriptedOned(random_year_of_vms(80, 4), interval=DAY)
     expected = Counter()
     for step, fault in enumerate(["", "down", "no answer"] * 3, 1):
@@ -90,6 +95,10 @@ def test_failed_sends_neither_lose_nor_double_count_usage(store, send_records, t
 
 
 def test_usage_is_split_by_month_and_by_owning_organisation(store, send_records, tmp_path):
+    """The VM uses half a CPU, and changes from belle to alice after 1 February.
+
+    Only February is sent. The user name ``%%`` is APEL's record separator, and must do no harm.
+    """
     past = ScriptedOned(
         [ScriptedVm(7, [QemuRun(START, MONTH_STARTS[2], 0.25)], ("belle", "%%"))], interval=3600
     )
@@ -108,7 +117,11 @@ def test_usage_is_split_by_month_and_by_owning_organisation(store, send_records,
 def test_vm_status_is_not_updated_once_its_month_is_closed(
     store, send_records, tmp_path, delay_s, status
 ):
-    """The VM's end in January is first counted ``delay_s`` after the start of February."""
+    """The VM's end in January is first counted ``delay_s`` after the start of February.
+
+    APEL removes outdated sums only until two days after their month. A later change of the status
+    would count the usage twice.
+    """
     past = ScriptedOned([ScriptedVm(7, [QemuRun(START, START + 2 * DAY)])])
     for now in (START + DAY, MONTH_STARTS[1] + delay_s):
         store.count(past, now)

@@ -20,6 +20,10 @@ APEL_SECTION = """usage:
 
 
 def test_time_without_samples_does_not_lower_the_efficiency(run_usage):
+    """The columns are wall, core, CPU and GiB hours, the efficiency and the measured share.
+
+    January's VM ran before counting began, so it has no CPU samples.
+    """
     result = run_usage("--by", "month")
     assert [" ".join(line.split()) for line in result.stdout.splitlines()[3:]] == [
         "2025-01 1.0 2.0 – 4.0 – 0%",
@@ -31,6 +35,7 @@ def test_time_without_samples_does_not_lower_the_efficiency(run_usage):
 
 
 def test_json_report_sums_only_the_requested_period(run_usage):
+    """From March on, one VM of 2 cores and 4 GiB ran for two hours at half load."""
     result = run_usage("--json", "--by", "user", "--from", "2025-03", "--to", "2025")
     hours = {"wall_hours": 2, "core_hours": 4, "cpu_hours": 2, "memory_gib_hours": 8}
     row = {"user": "dirac", **hours, "efficiency": 0.5, "measured": 1}
@@ -48,6 +53,7 @@ def test_user_names_are_escaped_for_spreadsheets_and_html(run_usage, store, cell
 
 
 def test_html_chart_bars_are_to_scale_and_an_empty_period_says_so(run_usage):
+    """The VMs ran for one hour in January, one in February and two in March."""
     run_usage("--html", "u.html")
     heights = re.findall(r'<rect .*?height="(\d+)', Path("u.html").read_text())
     assert heights[:3] == ["100", "100", "200"]
@@ -87,6 +93,7 @@ def test_invalid_usage_section_is_reported(tmp_path, text, error):
 
 
 def test_ha_pair_needs_the_usage_database_on_a_replicated_volume(tmp_path):
+    """The database is below /var/lib/one/b2ct. The first site replicates no volume for it."""
     text = (ROOT / "inventories/example/site.yml").read_text() + "usage: {}\n"
     text = text.replace("    images: {mount: /var/lib/one}\n", "")
     assert "a failover would lose the sums" in str(problems_of(tmp_path, text))
@@ -101,6 +108,7 @@ def test_lab_copy_of_the_site_drops_the_apel_server(tmp_path):
 
 
 def test_remote_cloud_hours_follow_the_period_and_have_no_organisation(run_usage, monkeypatch):
+    """``hours`` maps (month, cloud) to the number of started VMs and their hours."""
     hours = {("2025-02", "padova"): (7, 1234.56), ("2024-12", "padova"): (2, 1.0)}
     monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", lambda _: hours)
     Path("site.yml").write_text(remote_clouds.SITE + "usage: {}\n")

@@ -41,7 +41,11 @@ def every_two_minutes(start, end):
 
 @pytest.mark.slow
 def test_counted_usage_of_a_simulated_year_matches_the_true_usage(store):
-    """In mid-year a host failure stops several VMs, which oned notices only later."""
+    """In mid-year a host failure stops several VMs, which oned notices only later.
+
+    The totals are keyed by (month, organisation, user). CPU time may fall short by ``slack``: one
+    monitoring interval for each run that stops.
+    """
     history = ScriptedOned(random_year_of_vms(60, 6), interval=1800)
     host_failure_at = MONTH_STARTS[6] - HOUR
     interrupted_runs = [
@@ -63,6 +67,10 @@ def test_counted_usage_of_a_simulated_year_matches_the_true_usage(store):
 
 
 def test_the_history_before_the_first_count_has_no_cpu_time(store):
+    """A row is month, organisation, user, then wall, core, measured and CPU seconds.
+
+    The wall time comes from oned's history, but its CPU samples are gone.
+    """
     history = ScriptedOned(random_year_of_vms(200, 3)[1:])
     store.count(history, END + DAY)
     rows = store.program.monthly_totals(store.db)["rows"]
@@ -73,6 +81,10 @@ def test_the_history_before_the_first_count_has_no_cpu_time(store):
 
 
 def test_count_interrupted_at_any_sql_statement_keeps_correct_totals(store):
+    """Each attempt gets one statement further, and is rolled back, until one completes.
+
+    ``totals`` is (wall, CPU) seconds: two runs of 90 s that use one CPU.
+    """
     history = single_vm_history(QemuRun(T0, T0 + 90), QemuRun(T0 + 90, T0 + 180))
     store.count(history, T0 + 40)
     for statement_limit in range(1000):
@@ -105,6 +117,11 @@ def test_vm_restart_is_detected_even_if_its_cpu_counter_does_not_drop(store):
 
 
 def test_hourly_activity_omits_gaps_and_repeated_samples_and_expires(store):
+    """A row is (VM, hour, measured seconds, CPU seconds, network bytes), kept for 101 days.
+
+    The first hour lacks the gap of 600 s, and the 30 s before the first sample. ``totals`` is
+    (wall, CPU) seconds.
+    """
     gap = range(T0 + 601, T0 + 1200)
     history = single_vm_history(
         QemuRun(T0, T0 + HOUR + 300), QemuRun(T0 + DAY, END), monitoring_gaps=[gap]
@@ -121,6 +138,10 @@ def test_hourly_activity_omits_gaps_and_repeated_samples_and_expires(store):
 
 
 def test_usage_is_caught_up_when_an_unreachable_host_returns(store):
+    """Samples stop after 600 s, as if the host had died. An hour later the VM still runs.
+
+    ``totals`` is (wall, CPU) seconds.
+    """
     history = single_vm_history(QemuRun(T0, T0 + 600, noticed=END))
     store.count(history, *every_two_minutes(T0, T0 + HOUR))
     assert store.totals == (600, 600)
@@ -132,6 +153,10 @@ def test_usage_is_caught_up_when_an_unreachable_host_returns(store):
 
 
 def test_host_without_probe_samples_is_reported_and_wall_time_still_counts(store):
+    """The CPU samples stop after 600 s, but the VM runs for an hour until its host dies.
+
+    ``totals`` is (wall, CPU) seconds.
+    """
     history = single_vm_history(
         QemuRun(T0, T0 + HOUR, noticed=END), monitoring_gaps=[range(T0 + 601, END)]
     )
@@ -152,6 +177,10 @@ def test_new_owner_is_charged_only_from_the_change_of_ownership(store):
 
 
 def test_reused_vm_id_is_counted_as_a_different_vm(store):
+    """A second VM gets the ID 7, as after a restore. The first is kept under the ID -1.
+
+    The new VM's activity starts with its first sample, after 30 s.
+    """
     store.count(single_vm_history(QemuRun(T0, END)), T0 + 600)
     store.count(single_vm_history(QemuRun(T0 + 900, END)), T0 + 1200)
     assert store("SELECT vm, stop - start FROM span") == [(-1, 600), (7, 300)]
@@ -168,7 +197,10 @@ def test_clock_set_back_and_store_in_a_newer_format_are_refused(store):
 
 
 def test_both_processes_of_a_live_migration_count_once(store, tmp_path):
-    """Each sample is a QEMU process (a or b), its age and its CPU seconds."""
+    """Each sample has a QEMU process (a or b), its age and its CPU seconds.
+
+    The CPU time is 30 s of a and 2 s of b, while the 100 s of wall time count only once.
+    """
     (tmp_path / "auth").write_text(LOGIN)
     with Oned(tmp_path / "auth") as oned:
         client = Client(oned)
@@ -189,6 +221,7 @@ def test_both_processes_of_a_live_migration_count_once(store, tmp_path):
 
 
 def test_cpu_probe_matches_the_cpu_time_of_a_real_process(store, tmp_path):
+    """A Python process with QEMU's name and arguments plays a guest, and prints its CPU time."""
     (tmp_path / "qemu-kvm-one").symlink_to(os.path.realpath(sys.executable))
     busy_loop = (
         "from time import process_time as t\nwhile t() < .3: pass\nprint(t(), flush=1); input()"
@@ -214,6 +247,11 @@ def test_cpu_probe_matches_the_cpu_time_of_a_real_process(store, tmp_path):
 def test_backup_omits_an_open_transaction_and_restore_keeps_the_old_store(
     store, install_fake_program, tmp_path
 ):
+    """The dump is taken while a DELETE is uncommitted, and is then restored twice.
+
+    Each restore keeps the database that it replaces: first the emptied one, then the restored one.
+    ``totals`` is (wall, CPU) seconds.
+    """
     install_fake_program("runuser", "os.execvp(sys.argv[4], sys.argv[4:])")
     install_fake_program("chown", "")
     script = re.sub("/var/(lib/one|backups)/b2ct", str(tmp_path), (FILES / "store.sh").read_text())
@@ -246,6 +284,10 @@ def purge_log(install_fake_program, store, tmp_path):
 
 
 def test_uncounted_vms_are_counted_before_oned_history_is_purged(store, purge_log, monkeypatch):
+    """The earlier count missed VM 0, but all five runs of 600 s are stored when onedb runs.
+
+    The purge keeps the last 30 days of 2025.
+    """
     monkeypatch.setattr(store.program.answers, "PAGE_SIZE", 2)
     vms = [
         ScriptedVm(vm_id, [QemuRun(T0 + vm_id * DAY, T0 + vm_id * DAY + 600)]) for vm_id in range(5)

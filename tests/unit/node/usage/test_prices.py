@@ -43,6 +43,7 @@ def store_one_hour_each(store, *owners):
 
 
 def test_table_json_csv_and_html_all_show_the_costs(run_usage):
+    """A VM-hour has 2 cores and 4 GiB. January and February have one each, March has two."""
     set_prices(JANUARY_PRICES, MARCH_PRICES)
     table = run_usage("--by", "month").stdout.splitlines()[2:]
     assert table[0].endswith("COST EUR")
@@ -70,7 +71,10 @@ def test_without_prices_no_format_mentions_costs(run_usage):
 
 
 def test_a_new_price_changes_no_earlier_month(run_usage):
-    """The second VM runs from February into March. The order of the entries does not matter."""
+    """The second VM runs from February into March. The order of the entries does not matter.
+
+    ``costs`` lists January, February, March and the total.
+    """
     set_prices(JANUARY_PRICES)
     assert costs(run_usage) == ["0.22", "0.22", "0.44", "0.88"]
     set_prices(MARCH_PRICES, "2025-04: {core_hour: 7, memory_gib_hour: 7}", JANUARY_PRICES)
@@ -79,6 +83,7 @@ def test_a_new_price_changes_no_earlier_month(run_usage):
 
 
 def test_month_before_the_first_price_has_unknown_cost_and_a_warning(run_usage):
+    """``costs`` lists January, February, March and the total. Prices start in February."""
     set_prices("2025-02: {core_hour: 0, memory_gib_hour: 0}", MARCH_PRICES)
     assert costs(run_usage) == [None, "0.00", "4000.00", "4000.00"]
     assert costs(run_usage, "--from", "2030") == ["0.00"]
@@ -109,6 +114,10 @@ def test_costs_use_the_exact_decimal_price_and_round_half_up(run_usage, store, p
 
 
 def test_rows_add_up_to_the_same_total_in_each_grouping(run_usage, store):
+    """Each (organisation, user) costs 0.104, which is rounded before any sum is taken.
+
+    ``costs`` lists the rows, and then the total.
+    """
     store_one_hour_each(store, ("alice", "ada"), ("belle", "ada"), ("belle", "emmy"))
     set_prices("2025-01: {core_hour: 0.1, memory_gib_hour: 0.004}")
     assert costs(run_usage, "--by", "organisation") == ["0.10", "0.20", "0.30"]

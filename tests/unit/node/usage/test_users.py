@@ -60,6 +60,11 @@ def cloud(store, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("attribute", ["ANY", "LABELS"], ids=["in history", "in each pool"])
 def test_vms_too_large_for_one_reply_are_read_one_by_one(cloud, capsys, attribute):
+    """bob's two VMs fit into a reply alone, but not together.
+
+    ``count`` returns (VM ID, wall seconds, CPU seconds). oned puts ``LABELS`` into every pool
+    listing, and other attributes only into the history records.
+    """
     for vm in cloud.vms[1:]:
         attrs.put(vm["template"], attribute, "x" * (REPLY_LIMIT_BYTES // 2))
     assert cloud.count() == [(0, 100, 9), (1, 100, 9), (2, 100, 9)]
@@ -68,6 +73,11 @@ def test_vms_too_large_for_one_reply_are_read_one_by_one(cloud, capsys, attribut
 
 @pytest.mark.parametrize("attribute", ["ANY", "LABELS"], ids=["in history", "in each pool"])
 def test_oversized_vm_is_reported_and_counted_once_it_shrinks(cloud, capsys, attribute):
+    """``count`` returns (VM ID, wall seconds, CPU seconds).
+
+    oned puts ``LABELS`` into every pool listing, and other attributes only into the history
+    records.
+    """
     attrs.put(cloud.vms[2]["template"], attribute, "x" * REPLY_LIMIT_BYTES)
     assert cloud.count() == [(0, 100, 9), (1, 100, 9)]
     assert "machine 2 is left out" in capsys.readouterr().err
@@ -88,6 +98,7 @@ def test_skipped_oversized_vm_is_not_marked_as_gone(cloud):
 
 
 def test_vm_that_vanishes_during_the_count_does_not_block_the_others(cloud):
+    """Two large VMs must be read one by one, and one gets 0x400, "does not exist"."""
     for vm in cloud.vms[1:]:
         attrs.put(vm["template"], "ANY", "x" * (REPLY_LIMIT_BYTES // 2))
     cloud.oned.faults.append(Fault("one.vm.info", "refuse", code=0x400))
@@ -95,6 +106,7 @@ def test_vm_that_vanishes_during_the_count_does_not_block_the_others(cloud):
 
 
 def test_oversized_monitoring_data_loses_cpu_time_only_for_its_owner(cloud, capsys):
+    """bob owns VMs 1 and 2. ``count`` returns (VM ID, wall seconds, CPU seconds)."""
     monitor(cloud.vms[2], cloud.now - 5, GUEST_IP="x" * REPLY_LIMIT_BYTES)
     assert cloud.count() == [(0, 100, 9), (1, 100, 0), (2, 100, 0)]
     assert "user 3 (bob)" in capsys.readouterr().err
@@ -124,6 +136,10 @@ OWNER_SET_FIELDS = ("VCPU", "MEMORY", "NETRX", "NETTX", "process", "age", "cpu")
 )
 @example(values=dict.fromkeys(OWNER_SET_FIELDS, str((1 << 63) - 1)) | {"age": "1.0", "cpu": "1.0"})
 def test_arbitrary_values_in_one_vm_break_neither_count_nor_apel_records(cloud, values):
+    """VM 2 gets odd sizes and monitoring values. A row is (VM ID, wall and CPU seconds).
+
+    VM 0 must be counted as usual, and VM 2's CPU time must fit a 64-bit integer.
+    """
     cloud.now += 1
     odd_vm = cloud.vms[2]
     for key in ("VCPU", "MEMORY"):
