@@ -15,15 +15,15 @@ SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name)
 def removal_bench(bench, failing_checks, monkeypatch):
     """A site of fake nodes with a writable /etc, on which deployments are only recorded.
 
-    Each deployment appends the node names in its site.yml to ``deployment_files``.
-    ``ordered_nodes`` is the path of the workstation's known_hosts file.
+    Each deployment appends the node names in its site.yml to ``deployments``.
+    ``known_hosts`` is the path of the workstation's known_hosts file.
     """
-    bench.ordered_nodes = make_etc_writable(bench)
+    bench.known_hosts = make_etc_writable(bench)
     bench.program(bench.nodes / "bin/systemctl", SYSTEMCTL)
-    bench.deployment_files = []
+    bench.deployments = []
 
     def deploy(running):
-        bench.deployment_files.append(tuple(read_site(running.loaded.path).site.nodes))
+        bench.deployments.append(tuple(read_site(running.loaded.path).site.nodes))
         return []
 
     monkeypatch.setattr(RunningSite, "deploy", deploy)

@@ -93,7 +93,7 @@ def fake_repository(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("backup", "restore"):
         saved = [StoredBackup("a", "2026-12-01", {})]
         monkeypatch.setattr(
-            f"b2ct.maintain.backups.{module}.whole_backups", lambda *_, backups=saved: backups
+            f"b2ct.maintain.backups.{module}.complete_backups", lambda *_, backups=saved: backups
         )
 
 

@@ -58,7 +58,7 @@ def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
     other_fence_file = removal_bench.put("control1", "etc/b2ct/fence/earlier.json")
     unrelated_entries = f"10.20.0.22 {key}\n*.example.org {key}\n@cert-authority node3 {key}\n"
     known_hosts_files = [
-        removal_bench.ordered_nodes,
+        removal_bench.known_hosts,
         removal_bench.put("control1", "var/root/.ssh/known_hosts"),
     ]
     for file in known_hosts_files:
@@ -98,7 +98,7 @@ def test_removal_killed_after_each_step_leaves_no_trace_of_node(removal_bench):
         ("node2", "RUNNING"),
     }
     assert removal_bench.stage.host("node3") is None
-    assert set(removal_bench.deployment_files) == {("control1", "node1", "node2")}
+    assert set(removal_bench.deployments) == {("control1", "node1", "node2")}
     assert [file.read_text() for file in known_hosts_files] == [
         unrelated_entries,
         unrelated_entries,
@@ -126,7 +126,7 @@ def test_immovable_vm_blocks_removal_before_anything_changes(removal_bench):
     ) == before
     assert (
         removal_bench.stage.host_statuses(),
-        removal_bench.deployment_files,
+        removal_bench.deployments,
         removal_bench.log(),
     ) == ({}, [], [])
 
@@ -202,10 +202,10 @@ def test_node_with_yaml_anchor_needs_manual_edit_then_rerun(removal_bench):
     file.write_text(f"{anchored}  node3:\n    roles: *roles\n{node3_settings}")
     line = head.count("\n") + 1
     assert f"site.yml:{line}" in removal_bench.b2ct("node remove", "node2", code=1).stdout
-    assert not removal_bench.deployment_files
+    assert not removal_bench.deployments
     file.write_text(f"{head}  node3:\n    roles: [hypervisor]\n{node3_settings}")
     removal_bench.b2ct("node remove", "node2")
-    assert removal_bench.deployment_files == [("control1", "node1", "node3")]
+    assert removal_bench.deployments == [("control1", "node1", "node3")]
 
 
 NODE_YAML = "{roles: [hypervisor], hardware: box, serial: SN0009, addresses: {service: 10.20.0.29},"

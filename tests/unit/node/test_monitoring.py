@@ -46,7 +46,7 @@ INVALID_CASES = [
 ]
 
 
-@pytest.mark.parametrize("case", INVALID_CASES, ids=lambda apple: apple.name)
+@pytest.mark.parametrize("case", INVALID_CASES, ids=lambda case: case.name)
 def test_invalid_monitoring_setting_is_reported_with_its_line(
     case: InvalidCase, tmp_path: Path
 ) -> None:

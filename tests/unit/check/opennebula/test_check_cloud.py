@@ -16,7 +16,7 @@ from tests.support.sites.site_texts import InvalidCase, alter_site_text, problem
 EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
 
 
-def apple(name: str, section: str, message: str) -> InvalidCase:
+def invalid_case(name: str, section: str, message: str) -> InvalidCase:
     """Return a test case that adds the YAML ``section`` under ``opennebula`` in site.yml.
 
     ``message`` is the start of the expected error, without its prefix ``opennebula.``.
@@ -28,115 +28,115 @@ def apple(name: str, section: str, message: str) -> InvalidCase:
 
 
 ERROR_CASES = [
-    apple(
+    invalid_case(
         "cluster_of_a_datastore",
         "clusters: {production: {}}\ndatastores:\n  shared: {ds_mad: fs, clusters: [producton]} #!",
         "datastores.shared.clusters[0]: unknown cluster 'producton'; did you mean 'production'?",
     ),
-    apple(
+    invalid_case(
         "host_that_is_no_node",
         "hosts: {node9: {}} #!",
         "hosts.node9: unknown node 'node9'; did you mean 'node1'?",
     ),
-    apple(
+    invalid_case(
         "system_datastore_with_driver",
         "datastores: {fast: {type: system, ds_mad: fs}} #!",
         "datastores.fast.ds_mad: a system datastore has no such driver; remove it",
     ),
-    apple(
+    invalid_case(
         "datastore_without_driver",
         "datastores: {fast: {}} #!",
         "datastores.fast: ds_mad is missing; write for example ds_mad: fs",
     ),
-    apple(
+    invalid_case(
         "driver_of_another_release",
         "version: '6.10'\ndatastores: {fast: {ds_mad: fs, tm_mad: local}} #!",
         "datastores.fast.tm_mad: OpenNebula 6.10 calls it 'ssh';"
         " write tm_mad: ssh, or remove the line",
     ),
-    apple(
+    invalid_case(
         "test_template_that_is_none",
         "templates: {small: {}}\ntest_template: smal #!",
         "test_template: unknown template 'smal'; did you mean 'small'?",
     ),
-    apple(
+    invalid_case(
         "test_template_without_templates",
         "test_template: small #!",
         "test_template: unknown template 'small'; none is defined here",
     ),
-    apple(
+    invalid_case(
         "image_of_nothing",
         "images: {empty: {}} #!",
         "images.empty: has no data: neither cloud_image, path nor size is there;"
         " write for example cloud_image: debian-13-cloud, size: 20GiB for an empty one,"
         " or existing: true for one that OpenNebula has already",
     ),
-    apple(
+    invalid_case(
         "image_of_two_sources",
         "images:\n  web:\n    cloud_image: debian-13-cloud\n    path: /var/tmp/web.img #!",
         "images.web.path: the image has its data from cloud_image; remove one of the two",
     ),
-    apple(
+    invalid_case(
         "image_of_an_install_medium",
         "images: {debian: {cloud_image: debian-13}} #!",
         "images.debian.cloud_image: 'debian-13' is an installer, not a cloud image;"
         " did you mean 'debian-13-cloud'?",
     ),
-    apple(
+    invalid_case(
         "image_in_no_datastore",
         "images: {disk: {size: 1GiB, datastore: defalt}} #!",
         "images.disk.datastore: unknown datastore 'defalt'; did you mean 'default'?",
     ),
-    apple(
+    invalid_case(
         "network_of_nothing",
         "virtual_networks: {guests: {network: servise}} #!",
         "virtual_networks.guests.network: unknown network 'servise'; did you mean 'service'?",
     ),
-    apple(
+    invalid_case(
         "security_group_of_a_network",
         "virtual_networks: {guests: {security_groups: [default, web]}} #!",
         "virtual_networks.guests.security_groups[1]: unknown security group 'web';"
         " choose from: default",
     ),
-    apple(
+    invalid_case(
         "user_in_no_group",
         "users: {ada: {groups: [users, physics]}} #!",
         "users.ada.groups[1]: unknown group 'physics'; choose from: oneadmin, users",
     ),
-    apple(
+    invalid_case(
         "administrator_outside",
         "users: {ada: {}}\ngroups: {physics: {admins: [ada]}} #!",
         "groups.physics.admins[0]: 'ada' is not in the group, so cannot administer it;"
         " add 'physics' to the user's groups",
     ),
-    apple(
+    invalid_case(
         "quota_of_nothing",
         "groups:\n  physics:\n    quota: {datastores: {defautl: {SIZE: 5}}} #!",
         "groups.physics.quota.datastores.defautl: unknown datastore 'defautl';"
         " did you mean 'default'?",
     ),
-    apple(
+    invalid_case(
         "owner_of_nothing",
         "templates: {small: {owner: bob}} #!",
         "templates.small.owner: unknown user 'bob'; choose from: oneadmin, serveradmin",
     ),
-    apple(
+    invalid_case(
         "rule_for_nobody",
         'acls:\n  - {users: "@physics", resources: [VM], rights: [USE]} #!',
         "acls[0].users: unknown group 'physics'; choose from: oneadmin, users",
     ),
-    apple(
+    invalid_case(
         "rule_written_twice",
         'acls:\n  - {users: "@users", resources: [VM], rights: [USE]}\n'
         '  - {users: "@users", resources: [VM], rights: [MANAGE]} #!',
         "acls[1]: has the same users and resources as the rule on line",
     ),
-    apple(
+    invalid_case(
         "hook_of_no_state",
         "hooks: {heal: {resource: HOST, command: heal.rb}} #!",
         "hooks.heal: state is missing; write for example state: ERROR",
     ),
-    apple(
+    invalid_case(
         "hook_of_no_call",
         "hooks: {heal: {type: api, command: heal.rb}} #!",
         "hooks.heal: call is missing; write for example call: one.vm.allocate",
