@@ -17,9 +17,9 @@ class ActionModule(ActionBase):
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
         """Try to reach the delegate node, and report the outcome instead of failing.
 
-        In the result, ``answers`` says whether the node was reached, and ``exists`` whether it has
-        ``path``. ``gather_subset`` also gathers its facts, and ``close`` closes the connection
-        afterwards.
+        In the result, ``answers`` says whether the node was reached and gave the facts that
+        ``gather_subset`` asks for, and ``exists`` whether it has ``path``. ``close`` closes the
+        connection afterwards.
         """
         result: dict[str, Any] = super().run(tmp, task_vars)
         _, options = self.validate_argument_spec(

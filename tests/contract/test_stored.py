@@ -102,7 +102,7 @@ def test_released_usage_db_is_readable_with_and_without_format_key(stored):
 
 
 @since("0.3.0")
-def test_released_idle_vm_note_is_readable(stored):
+def test_note_on_an_idle_vm_from_each_release_is_readable(stored):
     """A note records the last step taken for an idle VM, such as "told" (its owner) or "woken".
 
     Release 0.3.0 kept it only in the VM attribute B2CT_IDLE. Later releases keep a signed copy in a

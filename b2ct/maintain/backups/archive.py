@@ -112,7 +112,8 @@ def from_node(
     path with a NUL. ``user`` reads the files, because a file server may refuse root.
 
     With ``sparse``, the holes of files are left out. If a sparse file shrinks while it is read, GNU
-    tar writes more blocks than its header announces (sparse_dump_region in src/sparse.c).
+    tar writes more blocks than its header announces (sparse_dump_region in src/sparse.c); the
+    caller then repeats with ``sparse=False``. ``description`` names the data in error messages.
     """
     list_paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
     if names is not None:

@@ -154,10 +154,10 @@ def _finish_key_writes(power: PowerControl, work: Work) -> list[str]:
 
 
 def _start_startup_job(power: PowerControl) -> list[str]:
-    """Replace the record's shutdown job with a startup job; return the failures.
+    """Replace the shutdown with a startup in the record of unfinished operations.
 
     Each node that stays off after a shutdown gets a startup entry of its own, as a reminder. The
-    base role's ``start`` cancels a delayed power-off that is still pending.
+    base role's ``start`` cancels a delayed power-off that is still pending. Return the failures.
     """
     running = power.running
     running.record.read()

@@ -214,7 +214,7 @@ def run() -> None:
 
 
 def main() -> None:
-    """Run the program; a failure ends it with a message."""
+    """Send the usage that is due to APEL; a failure ends the program with a message."""
     try:
         run()
     except sqlite3.Error as error:

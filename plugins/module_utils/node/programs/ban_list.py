@@ -266,7 +266,7 @@ def _should_reenable(ban: Element, name: str, users: "dict[str, bool]") -> bool:
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Keep the users' bans in step with the ban list, until the service is stopped."""
     settings = rounds.settings_of(NAME)
 
     def work() -> "Iterator[str]":

@@ -235,5 +235,5 @@ def adjust_all(only_check: bool = False) -> int:
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Start and terminate the VMs of Slurm nodes as the arguments say; return the exit code."""
     return adjust_all(only_check="--check" in sys.argv)

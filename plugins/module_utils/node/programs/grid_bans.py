@@ -56,7 +56,7 @@ def update_copy(
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Keep the grid's copy of the ban list current, until the service is stopped."""
     settings = rounds.settings_of(NAME)
 
     def work() -> "Iterator[str]":

@@ -108,6 +108,6 @@ def _unshare_images(oned: Client, banned: "set[str]") -> None:
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Keep the marketplace registered and its offers current, until the service is stopped."""
     settings = rounds.settings_of(NAME)
     rounds.run_forever(NAME, lambda: run_round(Client(), settings), PAUSE_S)

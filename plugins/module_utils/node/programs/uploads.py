@@ -131,7 +131,7 @@ def _run(command: str, datastores: Path) -> "Iterator[str]":
 
 
 def main() -> int:
-    """Run the program. Return 0, 1 on an error, or EX_TEMPFAIL if oned is unavailable."""
+    """Manage the web uploads. Return 0, 1 on an error, or EX_TEMPFAIL if oned is unavailable."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
     )

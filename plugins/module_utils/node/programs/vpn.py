@@ -50,6 +50,6 @@ def watch(settings: "dict[str, Any]") -> "Iterator[str]":
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Monitor the VPNs to other sites, until the service is stopped."""
     settings = rounds.settings_of(NAME)
     rounds.run_forever(NAME, lambda: watch(settings), _CHECK_INTERVAL_S)

@@ -67,7 +67,7 @@ def _releasable(cloud: DispatcherClient, held: "list[Vm]") -> "list[Vm]":
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Release and preempt workers in rounds, until the service is stopped."""
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("users", nargs="+", metavar="USER")
     parser.add_argument("--opportunistic", action="append", default=[], metavar="USER")

@@ -19,7 +19,7 @@ from .tampering import TamperingScan
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Start the guard in front of oned, or the action that was named; return the exit code."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
     )

@@ -68,5 +68,5 @@ def run(arguments: "list[str]", now: int) -> int:
 
 
 def main() -> int:
-    """Run the program with the command line arguments and the current time."""
+    """Handle idle VMs once, with the command line's arguments and the current time."""
     return run(sys.argv[1:], int(time.time()))

@@ -135,5 +135,5 @@ def stage(source: str, datastores: str, *hosts: str) -> int:
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Copy an image through a hypervisor's cache, or fill the caches; return the exit code."""
     return stage(*sys.argv[2:]) if sys.argv[1:2] == ["stage"] else clone(*sys.argv[1:])

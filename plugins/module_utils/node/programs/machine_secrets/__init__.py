@@ -134,6 +134,6 @@ class SecretDistributor:
 
 
 def main() -> int:
-    """Run the program until it is stopped."""
+    """Deliver the granted secrets to VMs in rounds, until the service is stopped."""
     distributor = SecretDistributor(rounds.settings_of(NAME))
     rounds.run_forever(NAME, lambda: distributor.round(Client()), PAUSE_S)

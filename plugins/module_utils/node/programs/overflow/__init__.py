@@ -110,7 +110,7 @@ def clear() -> int:
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Run the cloud bursting controller as the arguments say; return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument(
         "command", nargs="?", default="serve", choices=["serve", "retry", "report", "clear", "load"]

@@ -84,7 +84,7 @@ def _dispatch(step: Step) -> int:
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Run one script of OpenNebula's storage drivers, and return its exit code."""
     try:
         return _dispatch(Step(sys.argv[1], sys.argv[2:]))
     except (StepError, OneError, OSError) as error:

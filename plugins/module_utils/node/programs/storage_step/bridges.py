@@ -33,7 +33,10 @@ def hosts_of(datastore: Element) -> "list[str]":
 
 
 def choose_host(datastore: Element, names: "list[str]") -> str:
-    """Return a host from ``names`` that is enabled, reachable and has the datastore."""
+    """Return a host from ``names`` that is enabled and reachable.
+
+    For a file-based datastore, the host must also be able to write to it.
+    """
     hosts = oned_client().info("one.hostpool.info")
     states = {text_of(host, "NAME"): number_of(host, "STATE") for host in hosts}
     # A bridge need not be an OpenNebula host. Try monitored hosts first, in random order.

@@ -82,7 +82,7 @@ def run() -> None:
 
 
 def main() -> None:
-    """Run the program; a failure ends it with a message."""
+    """Record or report the VMs' usage; a failure ends the program with a message."""
     try:
         run()
     except sqlite3.Error as error:

@@ -53,7 +53,7 @@ def run(action: str, settings_file: Path, scratch: Path) -> "list[str]":
 
 
 def main() -> int:
-    """Run the program, and return the exit code."""
+    """Validate a certificate login, or fetch or check the CAs' CRLs; return 1 on problems."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
