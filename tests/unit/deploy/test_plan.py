@@ -80,7 +80,7 @@ def test_a_plan_ends_after_a_precheck_with_problems(
     assert lines[0] == "The plan ends at the stage precheck, as a deployment would:"
     (line,) = (line for line in lines if line.startswith("  control1: "))
     assert "it does not answer: " in line
-    assert line.endswith("; switch it on, look at its console, and try: ssh 127.0.0.1")
+    assert line.endswith("; switch it on, look at its console, and try: ssh -p 9 127.0.0.1")
     assert (
         lines[-1]
         == "Fix this and run the plan again, or leave out a node: b2ct plan SITE 'all:!NODE'"

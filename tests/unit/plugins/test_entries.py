@@ -253,11 +253,11 @@ def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
 def test_role_reports_a_bad_user_and_still_sets_the_others_quotas(
     cloud: ModuleCloud, tmp_path: Path
 ) -> None:
-    """n0 has no password, so the role fails before its final task, but after the quotas."""
+    """n0 has no password, so the role sets the quotas, skips re-enabling users, and fails."""
     code, log, _ = run_role(cloud, tmp_path, 2, without_password="n0")
     assert code == 2
     assert "user 'n0' is new and has no password" in log
-    assert "Record what was made, and enable" not in log
+    assert re.search(r"Record what was made, and enable.*\n(task path: .*\n)?skipping: ", log)
     assert cloud.find_object("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
     # A user created by the failed run is still disabled once site.yml no longer has it.
     withdrawn = cloud.run_ok("record", objects={}, moment="before")["changes"]

@@ -289,9 +289,12 @@ def test_base_role_removes_outdated_repo_files_before_any_package_task(
         assert (tmp_path / name / "opennebula.repo").exists() == stays, name
     assert f"password={PASSWORD}\n" in (tmp_path / "cache/own.repo").read_text()
     tasks = yaml.safe_load((ROLES / "base/tasks/main.yml").read_text())
-    steps = [task.get("ansible.builtin.import_tasks") for task in tasks]
+    steps = [
+        task.get("ansible.builtin.import_tasks") or task.get("ansible.builtin.include_tasks")
+        for task in tasks
+    ]
     earlier_steps = steps[: steps.index("repositories.yml")]
-    assert earlier_steps == ["distribution.yml", "protect.yml", "access.yml"], (
+    assert earlier_steps == ["distribution.yml", "protect.yml", "selinux.yml", "access.yml"], (
         "none calls apt or dnf"
     )
 

@@ -163,7 +163,11 @@ def tasks(role: str, file: str = "main.yml") -> Iterator[dict[str, Any]]:
     """Yield the tasks of a role in the order in which they run."""
     path = str(ROOT / "roles" / role / "tasks" / file)
     for task in load(path):
-        if included := task.get("ansible.builtin.include_tasks"):
+        included = task.get("ansible.builtin.include_tasks") or task.get(
+            "ansible.builtin.import_tasks"
+        )
+        # A file that is chosen at run time cannot be followed.
+        if included and "{{" not in included:
             yield from tasks(role, included)
         else:
             yield task
@@ -324,12 +328,7 @@ def test_host_labels_datastores_persistently_and_allows_nfs_only_if_used(
     volume.mkdir()
     link.symlink_to(volume)
     (volume / "disk.0").touch()
-    (task,) = (
-        subtask
-        for block in tasks("opennebula_node")
-        for subtask in block.get("block", ())
-        if MODULE in subtask
-    )
+    (task,) = (task for task in tasks("opennebula_node") if MODULE in task)
     variables = {
         "opennebula_node_datastore_folders": [str(link)],
         "opennebula_node_nfs": nfs_datastore,
