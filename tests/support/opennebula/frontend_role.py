@@ -44,8 +44,11 @@ PLAY = """\
 
 def run_frontend_tasks(folder: Path, *files: str) -> bool:
     """Run task files of the role in a sandbox; return whether they changed anything."""
-    for name in ("real", "one", "home", "sudoers.d", "sysctl.d"):
+    for name in ("real", "one", "home", "sudoers.d", "sysctl.d", "bin"):
         (folder / name).mkdir(exist_ok=True)
+    # Handlers restart services, which must not reach the workstation's systemd.
+    (folder / "bin/systemctl").write_text("#!/bin/sh\n")
+    (folder / "bin/systemctl").chmod(0o755)
     (folder / "play.yml").write_text(PLAY)
     variables = {
         "files": files,
@@ -72,6 +75,7 @@ def run_frontend_tasks(folder: Path, *files: str) -> bool:
         env={
             **os.environ,
             **FAST,
+            "PATH": f"{folder / 'bin'}:{os.environ['PATH']}",
             "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.default",
             "ANSIBLE_LOCAL_TEMP": str(folder / "local"),
             "ANSIBLE_REMOTE_TEMP": str(folder / "remote"),

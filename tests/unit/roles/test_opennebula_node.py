@@ -105,6 +105,9 @@ def test_frontend_units_masked_by_failed_install_are_unmasked_on_rerun(node_fold
         "ansible_facts": {"pkg_mgr": "apt"},
         "ansible_package_use": "ansible.builtin.fail",
     }
+    apt_cache = node_folder / "bin/apt-cache"  # finds every package
+    apt_cache.write_text("#!/bin/sh\n")
+    apt_cache.chmod(0o755)
     dpkg_query = node_folder / "bin/dpkg-query"
     dpkg_query.write_text("#!/bin/sh\nexit 1\n")
     dpkg_query.chmod(0o755)
