@@ -80,8 +80,13 @@ def stopped_units(site: Site, target: Target, output: str) -> list[StoppedUnit] 
     return [
         StoppedUnit(name, _stopped_state_text(unit))
         for name, unit in needed.items()
-        if not _is_running(unit)
+        if not _is_running(unit) and not _awaits_deployment(name, unit)
     ]
+
+
+def _awaits_deployment(name: str, unit: Properties) -> bool:
+    """Return whether one of b2ct's own units is missing, as on a node of an earlier release."""
+    return name.startswith("b2ct-") and unit.get("LoadState") == "not-found"
 
 
 def _is_running(unit: Properties) -> bool:
