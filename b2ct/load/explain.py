@@ -295,7 +295,7 @@ def _node_address_form(path: YamlPath, value: object, document: Document) -> str
     """Return the correct YAML for a node's ``mac:``, ``ip:`` or similar unknown key.
 
     Users guess those keys for the settings ``macs`` and ``addresses``. Return "" unless ``path`` is
-    ``nodes.NAME.KEY`` with such a key, and the value can be converted.
+    such a key directly below a node, and the value can be converted.
     """
     key = _NODE_SETTING_BY_GUESS.get(str(path[-1]).lower())
     if key is None or len(path) != 3 or path[0] != "nodes":

@@ -225,9 +225,8 @@ def _ensure_banned(
     note = note or f"{time.strftime('%Y-%m-%d %H:%M', time.gmtime())} UTC on {settings['url']}"
     was_enabled = is_enabled(user) and not bans.is_by_hand(user)
     ban_details = {LISTED: date, _WAS_ENABLED: was_enabled, _WAS_NAMED: name in settings["users"]}
-    attributes: dict[str, Any] = {
-        key: str(int(value)) for key, value in ban_details.items()
-    }  # novermin
+    attributes: dict[str, Any]  # novermin
+    attributes = {key: str(int(value)) for key, value in ban_details.items()}
     for problem in manager.close(user, note, **attributes):
         yield Problem(f"{name}: {problem}")
     print(f"{name} is banned")
