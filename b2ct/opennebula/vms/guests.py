@@ -23,6 +23,17 @@ def list_guests(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, CommandRe
     return hosts.run_each(dict.fromkeys(names, LIST_GUESTS))
 
 
+def _last_monitored_unmanaged_guests(host: Host) -> set[str]:
+    """Return the names of a host's zombies and wild guests, as oned last saw them.
+
+    These lists can be minutes old, and then name VMs that were deleted meanwhile.
+    """
+    # oned lists a wild guest as a zombie with the ID -1.
+    zombies = host.element.findtext("TEMPLATE/ZOMBIES", "").split(", ")
+    wilds = host.element.findtext("TEMPLATE/WILDS", "").split(", ")
+    return {*wilds, *(f"one-{vm_id}" for vm_id in zombies if vm_id.isdecimal())}
+
+
 def unmanaged_guests(
     hosts: RemoteHosts, read_hosts: Callable[[], Iterable[Host]]
 ) -> tuple[list[str], ...]:
@@ -39,12 +50,10 @@ def unmanaged_guests(
     zombie_lines: list[str] = []
     wild_lines: list[str] = []
     for host in read_hosts():
-        # oned lists a wild guest as a zombie with the ID -1.
-        zombies = host.element.findtext("TEMPLATE/ZOMBIES", "").split(", ")
-        wilds = host.element.findtext("TEMPLATE/WILDS", "").split(", ")
-        guests = {*wilds, *(f"one-{vm_id}" for vm_id in zombies if vm_id.isdecimal())}
         if (result := results.get(host.name)) and result.code == 0:
-            guests.update(result.text.splitlines())
+            guests = set(result.text.splitlines())
+        else:
+            guests = _last_monitored_unmanaged_guests(host)
         managed_ids = host.vm_ids.union(vm_ids_before.get(host.name, ()))
         guests -= {"", *(f"one-{vm_id}" for vm_id in managed_ids)}
         opennebula_guests = {guest for guest in guests if re.fullmatch(r"one-\d+", guest)}

@@ -197,6 +197,14 @@ def test_status_and_verify_report_zombie_and_unmanaged_guests(bench):
     assert "node1 runs by-hand," in str(report["notes"]) and "by-hand" in verify_output
 
 
+def test_status_ignores_guests_that_oned_still_lists_but_libvirt_does_not(bench):
+    """oned keeps a deleted VM among a host's zombies for minutes."""
+    attrs.put(bench.stage.host("node2")["template"], "ZOMBIES", "8")
+    attrs.put(bench.stage.host("node2")["template"], "WILDS", "by-hand")
+    output = bench.b2ct("status").stdout
+    assert "one-8" not in output and "by-hand" not in output
+
+
 def test_status_reports_failed_systemctl_query_as_a_problem(bench):
     bench.program(bench.nodes / "node1/bin/systemctl", "#!/bin/sh\necho No bus >&2; exit 1")
     assert "node1: its failed units are unknown" in bench.b2ct("status", code=1).stdout
