@@ -68,14 +68,18 @@ def listeners(host: Host) -> Iterator[Listener]:
 
 
 def without_consoles(sockets: Iterable[Listener]) -> list[Listener]:
-    """Leave out the SSH tunnels that FireEdge opens for consoles (server/utils/sshTunnel.js)."""
+    """Leave out the SSH tunnels that FireEdge opens for consoles (server/utils/sshTunnel.js).
+
+    A tunnel can belong to any unit of OpenNebula: if a driver or a hook already has a shared SSH
+    connection to the hypervisor (ControlMaster), that process opens the port.
+    """
     all_listeners = list(sockets)
     # Match by port: ss lists a socket once per account that runs it, and names the program only
     # once.
     tunnels = {
         (listener.protocol, listener.port)
         for listener in all_listeners
-        if (listener.unit, listener.program) == ("opennebula-fireedge", "ssh")
+        if listener.program == "ssh" and listener.unit.startswith("opennebula")
     }
     return [
         listener for listener in all_listeners if (listener.protocol, listener.port) not in tunnels

@@ -12,33 +12,37 @@ from b2ct.verify.checks import test_base as base_checks
 from b2ct.verify.checks import test_opennebula_frontend as frontend_checks
 from b2ct.verify.failure import CheckError
 
-CGROUP = "cgroup:/system.slice/opennebula-fireedge.service"
+FRONTEND_UNITS = ("opennebula", "opennebula-fireedge")
 
 
-def host_with_open_port(port, program):
-    """Return a host on which every account reaches a port of a program in FireEdge's unit."""
+def host_with_open_port(port, program, unit):
+    """Return a host on which every account reaches a port of a program in this unit."""
     socket = f"tcp LISTEN 0 128 127.0.0.1:{port} 0.0.0.0:*"
+    owner = f"uid:9869 cgroup:/system.slice/{unit}.service"
     host = Mock()
     host.check_output.return_value = (
-        f'{socket} uid:9869 {CGROUP}\n{socket} users:(("{program}",pid=7,fd=5)) uid:9869 {CGROUP}'
+        f'{socket} {owner}\n{socket} users:(("{program}",pid=7,fd=5)) {owner}'
     )
     host.run = lambda _, *targets: SimpleNamespace(rc=0, stdout="\n".join(targets))
     return host
 
 
-def test_ssh_tunnel_of_a_console_may_be_open_to_local_users():
+@pytest.mark.parametrize("unit", [*FRONTEND_UNITS, "opennebula-hem"])
+def test_ssh_tunnel_of_a_console_may_be_open_to_local_users(unit):
+    """If a driver or a hook already has a shared SSH connection, its process owns the tunnel."""
     warnings = []
     frontend_checks.test_local_ports(
-        host_with_open_port(5901, "ssh"), {}, ("opennebula-fireedge",), warnings.append
+        host_with_open_port(5901, "ssh", unit), {}, FRONTEND_UNITS, warnings.append
     )
     assert warnings == []
 
 
+@pytest.mark.parametrize("unit", FRONTEND_UNITS)
 @pytest.mark.parametrize("port", [2616, 5901])
-def test_fireedge_port_open_to_local_users_fails_the_check(port):
-    with pytest.raises(AssertionError, match=rf"opennebula-fireedge \(tcp {port}\)"):
+def test_internal_port_open_to_local_users_fails_the_check(port, unit):
+    with pytest.raises(AssertionError, match=rf"{unit} \(tcp {port}\)"):
         frontend_checks.test_local_ports(
-            host_with_open_port(port, "node"), {}, ("opennebula-fireedge",), print
+            host_with_open_port(port, "node", unit), {}, FRONTEND_UNITS, print
         )
 
 
