@@ -65,7 +65,10 @@ def findings(
         yield Finding(running_units.CHECK, "its failed units are unknown")
         return
     for unit in stopped:
-        yield Finding(unit.check, f"{unit}; see: systemctl status {unit.name}")
+        if unit.awaits_deployment:
+            yield Finding(unit.check, f"{unit}; run: b2ct deploy", is_harmless=True)
+        else:
+            yield Finding(unit.check, f"{unit}; see: systemctl status {unit.name}")
     reported_units = {unit.name for unit in stopped}
     for name in failed:
         if not is_needed(name):

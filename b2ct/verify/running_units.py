@@ -23,6 +23,7 @@ _PROPERTIES: Final = (
     "InactiveEnterTimestampMonotonic"
 )
 _HAS_VIP: Final = "HasVip=yes"
+_NOT_INSTALLED: Final = "is not installed"
 Properties = Mapping[str, str]
 
 
@@ -37,6 +38,11 @@ class StoppedUnit:
     def check(self) -> str:
         """The check name with which site.yml can accept the failure of this unit alone."""
         return f"{CHECK}[{self.name.removesuffix('.service')}]"
+
+    @property
+    def awaits_deployment(self) -> bool:
+        """Whether it is one of b2ct's own and missing, as on a node of an earlier release."""
+        return self.name.startswith("b2ct-") and self.state == _NOT_INSTALLED
 
     def __str__(self) -> str:
         return f"{self.name} {self.state}"
@@ -80,13 +86,8 @@ def stopped_units(site: Site, target: Target, output: str) -> list[StoppedUnit] 
     return [
         StoppedUnit(name, _stopped_state_text(unit))
         for name, unit in needed.items()
-        if not _is_running(unit) and not _awaits_deployment(name, unit)
+        if not _is_running(unit)
     ]
-
-
-def _awaits_deployment(name: str, unit: Properties) -> bool:
-    """Return whether one of b2ct's own units is missing, as on a node of an earlier release."""
-    return name.startswith("b2ct-") and unit.get("LoadState") == "not-found"
 
 
 def _is_running(unit: Properties) -> bool:
@@ -98,7 +99,7 @@ def _is_running(unit: Properties) -> bool:
 def _stopped_state_text(unit: Properties) -> str:
     """Describe why a unit is not running, in a phrase such as ``is stopped``."""
     if unit.get("LoadState", "not-found") == "not-found":
-        return "is not installed"
+        return _NOT_INSTALLED
     if unit["ActiveState"] == "failed":
         return "has failed"
     return "keeps restarting" if unit["ActiveState"] == "activating" else "is stopped"

@@ -25,6 +25,8 @@ def test_needed_units_run(host: Host, job: Job, warn: Callable[[str], None]) -> 
     for unit in stopped:
         if reason := job.site.verify.reason_to_accept(unit.check, job.target.name):
             warn(f"{unit}, but site.yml accepts it: {reason}")
+        elif unit.awaits_deployment:
+            warn(f"{unit}; run: b2ct deploy")
         else:
             unaccepted.append(unit)
     if unaccepted:

@@ -52,10 +52,12 @@ FSTAB = """\
 ./var /var none bind
 ./boot_id /proc/sys/kernel/random/boot_id none bind
 """
-#: ``systemctl show``: every unit is active, unless the node's file ``stopped`` lists it.
+#: ``systemctl show``: every unit is active, unless the node's file ``stopped`` lists it. A stopped
+#: unit that the file ``missing`` also lists is not installed.
 SHOW_UNITS = """for unit; do case $unit in *.service | *.socket)
             grep -qsx $unit $NODE/stopped && state=inactive || state=active
-            printf 'Id=%s\\nLoadState=loaded\\nActiveState=%s\\n\\n' $unit $state ;; esac; done"""
+            grep -qsx $unit $NODE/missing && load=not-found || load=loaded
+            printf 'Id=%s\\nLoadState=%s\\nActiveState=%s\\n\\n' $unit $load $state ;; esac; done"""
 #: Fake programs for the nodes; they record their actions in the file ``log``.
 PROGRAMS = {
     "systemctl": f"""case $1 in

@@ -205,6 +205,23 @@ def test_accepting_one_stopped_unit_does_not_accept_others(site, unit):
     site.b2ct("verify", "node1", code=1)
 
 
+@pytest.mark.parametrize("unit", ["b2ct-guard.socket", "b2ct-local-ports.service"])
+def test_unit_that_an_earlier_release_did_not_install_is_only_a_note(site, unit):
+    """0.3.0 had no guard, and 0.4.0 no b2ct-local-ports."""
+    for file in ("stopped", "missing"):
+        site.put("control1", file, f"{unit}\n")
+    message = f"{unit} is not installed; run: b2ct deploy"
+    assert f"control1: {message}" in status_json(site, code=0)["notes"]
+    assert message in site.b2ct("verify", "control1").stdout
+
+
+def test_missing_unit_that_all_releases_installed_is_a_problem(site):
+    for file in ("stopped", "missing"):
+        site.put("control1", file, "nginx.service\n")
+    assert "nginx.service is not installed" in status_json(site, code=1)["problems"][0]
+    site.b2ct("verify", "control1", code=1)
+
+
 def test_variables_that_need_facts_or_the_vault_do_not_fail_a_healthy_site(site):
     """``b2ct status`` has no Ansible facts or vault, but must still notice a stopped service."""
     site.data["monitoring"] = {"enabled": True, "webhook": "vault_alert_webhook"}

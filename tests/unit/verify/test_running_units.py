@@ -63,13 +63,6 @@ def test_stopped_unit_required_by_site_file_is_reported(node, unit):
     assert stopped_messages(node, {unit: INACTIVE}) == [f"{unit} is stopped"]
 
 
-def test_missing_unit_is_no_fault_if_an_earlier_release_did_not_install_it():
-    """0.3.0 had no guard, and 0.4.0 no b2ct-local-ports. All releases installed nginx."""
-    units = ["b2ct-guard.socket", "b2ct-local-ports.service", "nginx.service"]
-    changes = dict.fromkeys(units, f"{INACTIVE} LoadState=not-found")
-    assert stopped_messages("control2", changes) == ["nginx.service is not installed"]
-
-
 ONESHOT = f"{INACTIVE} Type=oneshot WantedBy=multi-user.target"
 
 
