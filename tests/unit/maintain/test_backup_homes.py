@@ -223,7 +223,8 @@ def test_a_backup_of_a_newer_b2ct_is_neither_read_nor_removed(backup_site, bench
     with monkeypatch.context() as patch:
         patch.setattr(saved, "FORMAT", 2)
         backup_site.backup()
-    before = backup_site.restic.snapshots()
+    # The parts of a backup have the same time, so restic lists them in any order.
+    before = {snapshot["id"] for snapshot in backup_site.restic.snapshots()}
     for command, *options in (("backup", "--init"), ("backup list",), ("restore",)):
         assert "newer b2ct: it has format '2'" in bench.b2ct(command, *options, code=2).output
-    assert backup_site.restic.snapshots() == before
+    assert {snapshot["id"] for snapshot in backup_site.restic.snapshots()} == before

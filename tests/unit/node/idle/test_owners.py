@@ -2,8 +2,10 @@
 
 import contextlib
 import io
+import re
 import shutil
 from pathlib import Path
+from xml.sax.saxutils import escape
 
 import pytest
 from hypothesis import example, given, settings
@@ -247,6 +249,7 @@ OWNER_SET_FIELDS = (
     values=st.fixed_dictionaries(dict.fromkeys(OWNER_SET_FIELDS, ODD_TEXTS)), exempt=st.booleans()
 )
 @example(values=dict.fromkeys(OWNER_SET_FIELDS, "10G"), exempt=False)
+@example(values=dict.fromkeys(OWNER_SET_FIELDS, "a<&"), exempt=False)
 def test_arbitrary_attribute_values_neither_crash_nor_corrupt_output(
     site, monkeypatch, values, exempt
 ):
@@ -264,10 +267,11 @@ def test_arbitrary_attribute_values_neither_crash_nor_corrupt_output(
             site.add_vm(action=action)
         site.wait(24)
     for vm in site.oned.world.live_vms():
-        vm["name"] = values["NAME"][:128]
+        # oned refuses markup in a name, and a VM whose CPU or MEMORY would make its XML invalid.
+        vm["name"] = re.sub("[&<>]", "", values["NAME"])[:128]
         attrs.get(vm["machine"], "DISK")["SIZE"] = values["SIZE"]
         for key in ("CPU", "MEMORY"):
-            attrs.put(vm["machine"], key, values[key])
+            attrs.put(vm["machine"], key, escape(values[key]))
         for key in OWNER_SET_FIELDS[-3:]:
             attrs.put(vm["template"], key, values[key] if exempt or key == "B2CT_IDLE" else "")
     email = values["EMAIL"] if exempt else "phys@example.org"
