@@ -254,7 +254,11 @@ def test_security_groups_apply_to_vm_on_the_gateway_node(site: Namespaces) -> No
 def test_starting_gateway_updates_stale_arp_entries_of_vms(
     site: Namespaces, tmp_path: Path
 ) -> None:
-    """The VM has a wrong MAC address for the gateway, whose real one is 02:00:0a:d5:00:01."""
+    """The VM has a wrong MAC address for the gateway, whose real one is 02:00:0a:d5:00:01.
+
+    A new bridge port starts to forward a moment after it is up. Here, STP makes that 4 s.
+    """
+    site.run("control1", "ip link set dev br-vms type bridge stp_state 1 forward_delay 200")
     site.run("vm1", "ip neighbour replace 10.213.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale")
     site.run("control1", "ip address add 10.213.0.1/22 dev br-vms")
     start_gateway(site, tmp_path, variables_by_node(tmp_path)["control1"])
