@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
@@ -17,20 +18,9 @@ from b2ct.remote.hosts import RemoteHosts
 DATASTORES_SCRIPT: Final = packing.script("oned_datastores")
 #: Create the directory if needed: for a system datastore, the drivers do so only for its first VM.
 _WRITE_SCRIPT: Final = '{ test -d "$1" || { mkdir "$1" && echo made; }; } && echo "$2" >"$1/$2"'
-#: NFS may have cached that the name did not exist; listing the directory refreshes that cache.
-_READ_SCRIPT: Final = """
-ls "$1/.." "$1" >/dev/null 2>&1
-grep -qsx "$2" "$1/$2" || { echo "does not see a file that $3 wrote there"; exit; }
-test -O "$1/$2" || { echo "sees oneadmin's file as one of $(stat -c '%U (%u)' "$1/$2")"; exit; }
-test -w "$1" -a -w "$1/$2" || echo "does not let oneadmin write there"
-"""
+_READ_SCRIPT: Final = Path(__file__).with_name("read_shared_file.sh").read_text("utf-8")
 _REMOVE_SCRIPT: Final = 'rm -f "$1/$2"; test "$3" != made || rmdir "$1"'
-
-#: Tests the access that the LVM drivers need: they run LVM with sudo, but write to volumes without.
-_LVM_SCRIPT: Final = """
-sudo -n vgdisplay "$1" >/dev/null 2>&1 || echo "does not show oneadmin the volume group $1"
-id -Gn 2>/dev/null | grep -qw disk || echo "does not have oneadmin in the group disk"
-"""
+_LVM_SCRIPT: Final = Path(__file__).with_name("lvm_access.sh").read_text("utf-8")
 
 
 @dataclass(frozen=True)

@@ -37,6 +37,9 @@ TRANSFER: Final = Path(__file__).with_name("transfer_logins.sh").read_text("utf-
 #: Acts as a client of a Squid cache.
 THROUGH_PROXY: Final = script("client_proxy")
 
+#: Sends one request to a local port, and prints the status and the Location header.
+PLAIN_HTTP: Final = script("probe_http")
+
 #: Acts as an ordinary user of rOCCI-server.
 OCCI: Final = script("client_occi")
 

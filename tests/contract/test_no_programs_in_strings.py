@@ -18,7 +18,7 @@ from b2ct.node import packing
 pytestmark = pytest.mark.integration
 
 ROOT = Path(__file__).resolve().parents[2]
-MIN_LINES = 5
+MIN_LINES = 4
 #: The permitted program-like strings by file, each identified by its first line.
 ALLOWED_STRINGS = {
     # These bootstrap the packed modules on a node.

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.node.packing import script
 from b2ct.node.programs.deployed.state import KEEPALIVED_CONF, lvs_marks
 
 GROUPS = ("lvs",)
@@ -21,12 +22,7 @@ OF_OTHERS = (
 )
 
 Variables = Mapping[str, Any]
-#: Opens a TCP connection and prints "connected". Every node has Python, because Ansible needs it.
-CONNECT_SCRIPT = """\
-import socket, sys
-socket.create_connection((sys.argv[1], int(sys.argv[2])), 10).close()
-print("connected")
-"""
+CONNECT_SCRIPT = script("probe_tcp")
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ from testinfra.host import Host
 
 from b2ct.model.paths import CONFIGURATION
 from b2ct.node.causes import Cause, Problem
+from b2ct.node.packing import script
 from b2ct.verify.failure import assert_none, outside
 from b2ct.verify.files import age_s
 from b2ct.verify.needed_units import is_needed
@@ -48,15 +49,7 @@ PROMETHEUS = "http://127.0.0.1:9090"
 ALERTMANAGER = "http://127.0.0.1:9093"
 PASSWORD_FILE = f"{CONFIGURATION}/prometheus/prometheus.password"
 UNDELIVERED_QUERY = "increase(alertmanager_notifications_failed_total[1h]) > 0"
-#: Prints the body of a URL; the certificate is verified against the system's trust store. An
-#: optional second argument is the password file for basic authentication.
-HTTP_GET_SCRIPT = (
-    "import base64,sys,urllib.request as u;"
-    "o=u.build_opener(u.ProxyHandler({}));"
-    "o.addheaders=[('Authorization',"
-    "b'Basic '+base64.b64encode(b'b2ct:'+open(f,'rb').read().strip())) for f in sys.argv[2:]];"
-    "print(o.open(sys.argv[1],timeout=20).read().decode())"
-)
+HTTP_GET_SCRIPT = script("client_prometheus")
 
 
 @pytest.fixture(autouse=True)

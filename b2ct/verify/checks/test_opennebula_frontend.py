@@ -408,12 +408,7 @@ def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
 
 def test_plain_http_is_sent_to_tls(host: Host, variables: Mapping[str, Any]) -> None:
     """Plain HTTP is only redirected to HTTPS"""
-    script = (
-        "import http.client; c = http.client.HTTPConnection('127.0.0.1', 80, timeout=20);"
-        " c.request('POST', '/RPC2', body='x', headers={'Host': 'front'}); r = c.getresponse();"
-        " print(r.status, r.getheader('Location'))"
-    )
-    result = host.run("python3 -c %s", script)
+    result = host.run("python3 -c %s 80 POST front /RPC2 x", clients.PLAIN_HTTP)
     assert result.rc == 0, f"port 80 gives no answer: {result.stderr.strip()[-200:]}"
     assert result.stdout.strip() == "301 https://front/RPC2", result.stdout
 

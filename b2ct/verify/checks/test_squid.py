@@ -19,15 +19,6 @@ from b2ct.verify.job import Job
 GROUPS = ("cache",)
 UNITS = ("squid", "frontier-squid")
 
-#: Fetches a URL through the local Squid and prints the HTTP status. Every node has Python, because
-#: Ansible needs it.
-HTTP_STATUS_SCRIPT = """\
-import http.client, sys
-connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=20)
-connection.request("GET", sys.argv[2], headers={"Host": sys.argv[2].split("/")[2]})
-print(connection.getresponse().status)
-"""
-
 
 @pytest.fixture(scope="module")
 def flavour(variables: Mapping[str, Any]) -> str:
@@ -108,13 +99,11 @@ def _acl_has_name(acl: str, name: str) -> bool:
 
 def test_refuses_other_hosts(host: Host, variables: Mapping[str, Any]) -> None:
     """Squid refuses to fetch from a host that is not on its lists."""
-    status = host.check_output(
-        "python3 -c %s %s %s",
-        HTTP_STATUS_SCRIPT,
-        str(variables["squid_port"]),
-        "http://not-listed.invalid/",
-    )
-    assert status.strip() == "403", f"it answers {status.strip()} instead of 403"
+    name = "not-listed.invalid"
+    port = str(variables["squid_port"])
+    response = clients.run(host, clients.PLAIN_HTTP, port, "GET", name, f"http://{name}/")
+    status = response.split()[0]
+    assert status == "403", f"it answers {status} instead of 403"
 
 
 def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:

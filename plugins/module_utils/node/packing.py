@@ -1,6 +1,7 @@
 """Packs this package for a node: as a zip archive to install, or inlined into a command."""
 
 import ast
+import contextlib
 import hashlib
 import io
 import zipfile
@@ -58,9 +59,10 @@ def entry_point(program: str, interpreter: str, archive_path: str = ARCHIVE) -> 
 
     :raises KeyError: there is no such program.
     """
+    file, _text = _module_source(f"{NAME}.programs.{program}")
     return _ENTRY_POINT.format(
         interpreter=interpreter,
-        file=_module_file(f"{NAME}.programs.{program}").relative_to(_FOLDER),
+        file=file.relative_to(_FOLDER),
         digest=hashlib.sha256(inline(f"programs.{program}").encode()).hexdigest()[:16],
         archive=archive_path,
         name=NAME,
@@ -83,8 +85,7 @@ def inline(*modules: str, folder: Path = _FOLDER) -> str:
         """Add a module after its dependencies; ``importers`` guards against import cycles."""
         if module in ordered or module in importers:
             return
-        file = _module_file(module, folder)
-        text = file.read_text(encoding="utf-8")
+        file, text = _module_source(module, folder)
         parent = module.rpartition(".")[0]
         package = module if file.name == "__init__.py" else parent
         for dependency in filter(None, (parent, *_relative_imports(text, package))):
@@ -103,7 +104,7 @@ def script(program: str) -> str:
 
 
 def script_of(file: Path) -> str:
-    """Return a module of another package and its dependencies as one script.
+    """Return a module and its dependencies in the same folder as one script.
 
     The script is for ``python3 -c``, and calls the module's ``main``.
     """
@@ -111,13 +112,22 @@ def script_of(file: Path) -> str:
     return f"{inline(file.stem, folder=file.parent)}{imports}\nmain()\n"
 
 
-def _module_file(module: str, folder: Path = _FOLDER) -> Path:
-    """Return the source file of a dotted module name; raise KeyError if there is none."""
+def _module_source(module: str, folder: Path = _FOLDER) -> "tuple[Path, str]":
+    """Return the file and the text of a dotted module name; raise KeyError if there is none."""
     path = folder.joinpath(*module.split(".")[1:])
     for file in (path / "__init__.py", path.with_suffix(".py")):
-        if file.is_file():
-            return file
+        with contextlib.suppress(FileNotFoundError, KeyError):
+            return file, _read_source(file)
     raise KeyError(module)
+
+
+def _read_source(file: Path) -> str:
+    """Return a source file's text. In an installed program, the file is a member of the archive."""
+    if _FOLDER.is_dir():
+        return file.read_text(encoding="utf-8")
+    archive_file = _FOLDER.parent
+    with zipfile.ZipFile(archive_file) as packed:
+        return packed.read(str(file.relative_to(archive_file))).decode()
 
 
 @lru_cache(maxsize=None)

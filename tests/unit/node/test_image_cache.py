@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from b2ct.node.programs.image_cache import on_host
+from b2ct.node.programs import image_cache_hypervisor
 from tests.support.ansible import role_settings
 from tests.support.node.node_programs import install_program
 
@@ -51,7 +51,7 @@ class ImageCacheHarness:
         wait for the lock.
         """
         self.root = root
-        self.folder = root / "stores" / on_host.FOLDER
+        self.folder = root / "stores" / image_cache_hypervisor.FOLDER
         for name, text in (("ssh", FAKE_SSH), ("ruby", FAKE_RUBY), ("clone", FAKE_CLONE)):
             (root / name).write_text(text)
             (root / name).chmod(0o755)

@@ -10,6 +10,7 @@ import re
 import shlex
 import socket
 import subprocess
+import sys
 import tarfile
 import time
 from collections.abc import Callable, Iterator
@@ -19,12 +20,12 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.inventory.secrets import check_required_secret
-from b2ct.node import client
+from b2ct.node import client, packing
 from b2ct.node.bans import BanManager
 from b2ct.node.hypervisors import HostError
 from b2ct.node.ownership import NOTES_KEY
-from b2ct.node.programs import machine_secrets
-from b2ct.node.programs.machine_secrets import SecretDistributor, on_host, tar_archive
+from b2ct.node.programs import machine_secrets, machine_secrets_hypervisor
+from b2ct.node.programs.machine_secrets import SecretDistributor, tar_archive
 from b2ct.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.debs import unpack_with_dependencies
@@ -84,6 +85,20 @@ class SecretsSite(Client):
 def site(make_oned, tmp_path, monkeypatch):
     with make_oned() as oned:
         yield SecretsSite(oned, tmp_path, monkeypatch)
+
+
+def test_installed_program_packs_the_hypervisors_program_from_its_archive(tmp_path):
+    """Without a request, the packed program must get as far as reading one."""
+    archive = tmp_path / "node.zip"
+    archive.write_bytes(packing.archive(packing.sources()))
+    print_script = "import b2ct_node.programs.machine_secrets as it; print(it._HYPERVISOR_SCRIPT)"
+    script = subprocess.check_output(
+        [sys.executable, "-c", print_script], env={"PYTHONPATH": str(archive)}, text=True
+    )
+    result = subprocess.run(
+        [sys.executable, "-I", "-c", script], input="", capture_output=True, text=True, check=False
+    )
+    assert "JSONDecodeError" in result.stderr
 
 
 def test_secrets_go_only_to_the_owners_vm_and_never_through_oned(site, capsys):
@@ -246,7 +261,7 @@ def real_agent(
                 return response["return"]
 
             def deliver(version: str, grant: dict) -> bool:
-                return on_host.deliver(
+                return machine_secrets_hypervisor.deliver(
                     agent, version, base64.b64encode(tar_archive(grant)).decode()
                 )
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import getpass
+import socket
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -12,9 +14,11 @@ import pytest
 import trustme
 
 from b2ct.load import load_site
+from b2ct.verify import clients
 from b2ct.verify.checks import (
     test_batch,
     test_cvmfs_client,
+    test_lvs,
     test_mariadb,
     test_monitoring,
     test_opennebula_frontend,
@@ -299,3 +303,57 @@ def test_check_fails_only_for_read_only_file_system(option: str) -> None:
 
     with pytest.raises(AssertionError) if option == "ro" else contextlib.nullcontext():
         test_system.test_nothing_went_read_only(HostWithMount())  # type: ignore[arg-type]
+
+
+def test_squid_check_fails_unless_squid_refuses_an_unlisted_host() -> None:
+    requests = []
+
+    def refuse(request: Any) -> Answer:
+        requests.append((request.command, request.path, request.headers["Host"]))
+        return ACCESS_DENIED
+
+    with http_server(refuse) as port:
+        test_squid.test_refuses_other_hosts(HOST, {"squid_port": port})
+    assert requests == [("GET", "http://not-listed.invalid/", "not-listed.invalid")]
+    with (
+        http_server(lambda _: CONNECT_FAILED) as port,
+        pytest.raises(AssertionError, match="it answers 503 instead of 403"),
+    ):
+        test_squid.test_refuses_other_hosts(HOST, {"squid_port": port})
+
+
+def test_plain_http_probe_sends_its_body_and_prints_the_redirection() -> None:
+    def redirect(request: Any) -> Answer:
+        body = request.rfile.read(int(request.headers["Content-Length"])).decode()
+        return 301, {"Location": f"https://{request.headers['Host']}{request.path}?{body}"}, ""
+
+    with http_server(redirect) as port:
+        output = clients.run(HOST, clients.PLAIN_HTTP, str(port), "POST", "front", "/RPC2", "x")
+    assert output == "301 https://front/RPC2?x"
+
+
+def test_monitoring_client_logs_in_only_if_given_a_password_file(tmp_path: Path) -> None:
+    password_file = tmp_path / "password"
+    password_file.write_text("sesame\n")
+    expected_login = "Basic " + base64.b64encode(b"b2ct:sesame").decode()
+
+    def require_login(request: Any) -> Answer:
+        is_logged_in = request.headers["Authorization"] == expected_login
+        return (200, {}, "healthy") if is_logged_in else (401, {}, "")
+
+    program = test_monitoring.HTTP_GET_SCRIPT
+    with http_server(require_login) as port:
+        url = f"http://127.0.0.1:{port}/-/healthy"
+        assert clients.run(HOST, program, url, str(password_file)) == "healthy"
+        with pytest.raises(AssertionError, match="HTTP Error 401"):
+            clients.run(HOST, program, url)
+
+
+def test_tcp_probe_fails_until_the_port_listens() -> None:
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        port = str(server.getsockname()[1])
+        with pytest.raises(AssertionError, match="Connection refused"):
+            clients.run(HOST, test_lvs.CONNECT_SCRIPT, "127.0.0.1", port)
+        server.listen()
+        clients.run(HOST, test_lvs.CONNECT_SCRIPT, "127.0.0.1", port)

@@ -6,7 +6,6 @@ through its hypervisor and the QEMU guest agent.
 
 import base64
 import hashlib
-import inspect
 import io
 import json
 import shlex
@@ -14,15 +13,17 @@ import tarfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from ... import rounds
 from ...client import BadAnswerError, Client, RefusedError
 from ...hypervisors import MAX_PARALLEL_HOSTS, HostError, run_on
 from ...ownership import NoteSigner
+from ...packing import script_of
 from ...user_text import number_of, text_of
 from ...vms import RUNNING, Vm, read_vm, read_vms
-from . import on_host
+from .. import machine_secrets_hypervisor
 from .access import why_no_secrets
 
 NAME = "machine-secrets"
@@ -30,6 +31,7 @@ PAUSE_S = 15
 #: A failed delivery is reported only this long after the VM started, migrated or last had its
 #: secrets.
 GRACE_PERIOD_S = 600
+_HYPERVISOR_SCRIPT = script_of(Path(machine_secrets_hypervisor.__file__))
 
 
 def tar_archive(grant: "dict[str, Any]") -> bytes:
@@ -122,7 +124,7 @@ class SecretDistributor:
             "version": version,
             "files": base64.b64encode(files).decode(),
         }
-        command = f"python3 -I -c {shlex.quote(inspect.getsource(on_host))}"
+        command = f"python3 -I -c {shlex.quote(_HYPERVISOR_SCRIPT)}"
         try:
             if run_on(text_of(vm.last, "HOSTNAME"), command, json.dumps(request)).strip():
                 print(f"{vm} has got its secrets")

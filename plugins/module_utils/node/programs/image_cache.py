@@ -7,7 +7,6 @@ OpenNebula's transfer manager runs the first in place of the driver's script clo
 CACHE_ENABLE that script would use the same cache, and fail the start whenever the cache fails.
 """
 
-import inspect
 import json
 import os
 import shlex
@@ -17,8 +16,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
-from ...user_text import printable
-from . import on_host
+from ..packing import script_of
+from ..user_text import printable
+from . import image_cache_hypervisor
 
 SETTINGS = "/etc/b2ct/image-cache.json"
 _SSH_AGENT_SOCKET = "/var/run/one/ssh-agent.sock"
@@ -36,11 +36,11 @@ class CacheError(Exception):
 
 
 def _run_on_host(host: str, datastores: str, **request: object) -> str:
-    """Run :mod:`on_host` on a hypervisor with a request, and return its last output line."""
+    """Run :mod:`image_cache_hypervisor` with a request, and return its last output line."""
     request_json = json.dumps(dict(request, host=host, datastores=datastores))
     result = subprocess.run(
         [*_SSH, *_SSH_UNATTENDED, "--", host, f"python3 -I - {shlex.quote(request_json)}"],
-        input=inspect.getsource(on_host),
+        input=script_of(Path(image_cache_hypervisor.__file__)),
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         encoding="utf-8",

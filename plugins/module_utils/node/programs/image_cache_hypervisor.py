@@ -1,7 +1,7 @@
 """Manages the free space in a hypervisor's image cache, which OpenNebula's tm_cache.rb fills.
 
 That script fails whenever it would have to evict an image (7.0.1 to 7.4). The front-end sends this
-file through ssh, so it imports nothing from its package.
+program through ssh with ``script_of``, so it can import nothing from outside its folder.
 """
 
 import contextlib
@@ -151,7 +151,3 @@ def main() -> None:
             for image in images:
                 _remove(image)
     print(len(images))
-
-
-if __name__ == "__main__":
-    main()

@@ -71,7 +71,3 @@ def main() -> None:
             print("sent")
     except (libvirt.libvirtError, ValueError, LookupError, TypeError):
         sys.exit("the guest's qemu-guest-agent does not answer, or refuses guest-exec")
-
-
-if __name__ == "__main__":
-    main()
