@@ -17,24 +17,30 @@ from tests.containers.engine import (
     ScenarioError,
 )
 
-_TUTORIAL_REASON = "changes the SSH and network settings of the host that runs it"
+#: These scenarios need the real OpenNebula, so they run only when selected by name. The values are
+#: their make targets.
+REAL_SCENARIOS = {
+    "all_features": "real-all-features-test",
+    "appliances": "real-appliances-test",
+    "first_cloud": "real-test",
+    "first_year": "real-year-test",
+    "first_services": "real-services-test",
+    "grid_cloud": "real-grid-test",
+    "growth": "real-growth-test",
+    "two_sites": "real-sites-test",
+}
 #: The scenarios that need the private namespaces of tools/molecule, each with the reason.
 RUNNER_ONLY = {
-    "all_features": _TUTORIAL_REASON,
-    "appliances": _TUTORIAL_REASON,
+    **dict.fromkeys(
+        REAL_SCENARIOS, "changes the SSH and network settings of the host that runs it"
+    ),
     "batch": "runs a simulated oned on the host, which starts more containers",
-    "first_cloud": _TUTORIAL_REASON,
-    "first_services": _TUTORIAL_REASON,
-    "first_year": _TUTORIAL_REASON,
     "grid": "runs a simulated oned on the host, which starts more containers",
-    "grid_cloud": _TUTORIAL_REASON,
-    "growth": _TUTORIAL_REASON,
     "network": "tests which of the nodes' changing addresses the host can reach",
     "network_ha": "changes the networks of its containers, and creates VXLAN devices",
     "opennebula_cloud": "adds a name to the host's /etc/hosts",
     "plain": "connects to the nodes' addresses from an Ansible installation of its own",
     "released": "runs earlier releases of b2ct, and replaces containers while it runs",
-    "two_sites": _TUTORIAL_REASON,
 }
 #: These scenarios build mock packages on the host.
 BUILD_PACKAGES = {"companions", "cvmfs_client", "kills", "opennebula", "opennebula_classic", "site"}

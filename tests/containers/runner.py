@@ -22,24 +22,13 @@ import yaml
 
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
+from tests.containers.requirements import REAL_SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead_sessions
 from tests.opennebula import which
 from tests.support.ansible.fast_ansible import FAST
 
 _EL_RELEASE = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
-#: These scenarios need the real OpenNebula, so they run only when selected by name. The values are
-#: their make targets.
-REAL_SCENARIOS = {
-    "all_features": "real-all-features-test",
-    "appliances": "real-appliances-test",
-    "first_cloud": "real-test",
-    "first_year": "real-year-test",
-    "first_services": "real-services-test",
-    "grid_cloud": "real-grid-test",
-    "growth": "real-growth-test",
-    "two_sites": "real-sites-test",
-}
 
 
 @dataclass

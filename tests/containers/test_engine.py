@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from tests.containers import images, official, requirements, runner, steps, verify
+from tests.containers import images, official, requirements, steps, verify
 from tests.containers.engine import (
     UNMASK_SYSCTL,
     Container,
@@ -147,10 +147,6 @@ def test_a_scenario_that_changes_its_host_needs_the_runner(scenario, fake_progra
     assert f"`{scenario}`" in re.search(r"\*b2ct's runner:[^.]*", MOLECULE_DOCS)[0]
     with pytest.raises(ScenarioError, match=f"sudo make molecule SCENARIO={scenario}"):
         requirements.check_host(scenario)
-
-
-def test_the_scenarios_with_the_real_opennebula_need_the_runner():
-    assert set(runner.REAL_SCENARIOS) <= set(requirements.RUNNER_ONLY)
 
 
 def test_the_scenarios_that_the_docs_call_rootless_ask_for_no_privilege():

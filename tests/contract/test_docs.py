@@ -15,8 +15,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection.stages import STAGES
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.load.document import parse
 
 pytestmark = pytest.mark.integration
@@ -70,26 +68,6 @@ def test_tutorials_name_no_address_from_the_vm_range() -> None:
     first, last = map(ip_address, yaml.safe_load(vm_range).values())
     addresses = map(ip_address, re.findall(r"\b10(?:\.\d+){3}\b", text.replace(vm_range, "")))
     assert not [address for address in addresses if int(first) <= int(address) <= int(last)]
-
-
-def test_roles_page_lists_every_role_under_its_stage() -> None:
-    """A role that runs in several stages need only be listed under the first of them."""
-    text = (DOCS / "reference" / "roles.md").read_text()
-    roles_by_stage = {
-        stage: set(re.findall(r"roles/(\w+)/README", roles))
-        for stage, roles in re.findall(r"(?m)^- `(\w+)`: (\[.*(?:\n  .*)*)", text)
-    }
-    documented_roles: set[str] = set()
-    for stage in STAGES:
-        documented_roles |= roles_by_stage[stage]
-        plays = yaml.safe_load((ROOT / "playbooks" / f"{stage}.yml").read_text())
-        deployed_roles = {
-            role["role"].rpartition(".")[2] for play in plays for role in play.get("roles", ())
-        }
-        assert deployed_roles <= documented_roles, f"roles.md misses a role of {stage}"
-    assert documented_roles | {*plain_aliases(Kind.ROLE)} == {
-        role.name for role in (ROOT / "roles").iterdir()
-    }
 
 
 def test_pages_and_headings_cited_in_messages_exist() -> None:

@@ -62,7 +62,7 @@ def test_markdown_characters_in_option_help_are_escaped() -> None:
     assert row == r"| `--to [a\|b]` | Such as \*.iso, \<name>, \_x, a_b or `c*`. |"
 
 
-def test_role_readmes_are_up_to_date() -> None:
+def test_role_readmes_and_list_of_roles_are_up_to_date() -> None:
     stale = [
         str(file.relative_to(ROOT))
         for file, text in load_tool("role-reference")["files"]().items()

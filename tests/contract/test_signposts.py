@@ -11,6 +11,7 @@ import pytest
 
 from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.model import Site
+from b2ct.node import rounds
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -23,6 +24,7 @@ NOT_FEATURES = {"plugin", "format", "verify"}
 SAMPLE_SERVICES = ("marketplace", "jail", "machine[-_]secrets")
 #: Lists that the page need not name.
 EXEMPT_LISTS = {
+    "docs/reference/roles.md",  # generated
     "docs/reference/site.md",  # generated
     "docs/developers/working-on-b2ct.md",  # linked, not named
     "playbooks/opennebula.yml",  # the example has its own playbook
@@ -113,6 +115,15 @@ def test_files_named_in_add_a_service_guide_exist() -> None:
     for name in names:
         if Path(name).suffix:
             assert any(ends_with_path(file, name) for file in files), f"{name} does not exist"
+
+
+def test_helper_service_lists_name_exactly_the_programs_that_run_in_rounds() -> None:
+    """A service that the lists lack would get no metric and no alert."""
+    folder = "plugins/module_utils/node/programs"
+    files = output_lines("git", "grep", "--files-with-matches", "rounds.run_forever(", folder)
+    programs = [Path(file).relative_to(folder).parts[0].removesuffix(".py") for file in files]
+    listed = [*rounds.FRONTEND_SERVICES, *rounds.STATIONARY_SERVICES]
+    assert sorted(name.replace("-", "_") for name in listed) == sorted(programs)
 
 
 @pytest.fixture(scope="module")

@@ -7,6 +7,7 @@ from datetime import datetime
 from decimal import Decimal
 
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.node.rounds import FRONTEND_SERVICES
 from tests.lab.runs import until
 from tests.lab.services import clients
 from tests.lab.services.guests import GuestVm
@@ -22,7 +23,8 @@ APPLIANCE_CONTENT = "the-disk-of-an-appliance"
 #: Larger than the buffers of a TCP connection.
 APPLIANCE_BYTES = 16 << 20
 PARTNER = ("10.214.0.1", 7000)
-SERVICES = ("vpn", "ec2", "jail", "machine-secrets", "marketplace")
+#: This site has no ban list.
+SERVICES = [name for name in FRONTEND_SERVICES if name != "ban-list"]
 _DOWNLOADED = FOLDER / "appliance"
 _GUARD_AS_NOBODY = "cd / && runuser -u nobody -- /usr/local/sbin/b2ct-guard"
 

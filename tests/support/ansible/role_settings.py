@@ -14,29 +14,22 @@ from typing import Any
 from tests.support.ansible.templates import evaluate, load
 
 ROLES = Path(__file__).parents[3] / "roles"
-#: For each JSON file in /etc/b2ct, the role and the task file that write it.
-WRITERS = {
-    "apel": ("usage", "apel"),
-    "batch/pools": ("batch", "machines"),
-    "batch/shares": ("batch", "shares"),
-    "fence/{{ item.key }}": ("fence", "devices"),
-    "grid-bans": ("grid", "ban_list"),
-    "grid/gate": ("grid", "gate"),
-    "host-failure": ("opennebula_frontend", "host_failure"),
-    "identity/x509": ("identity", "x509"),
-    "idle": ("idle", "main"),
-    "image-cache": ("opennebula_frontend", "image_cache"),
-    "jail-gate": ("jail", "gate"),
-    "metrics": ("monitoring", "node"),
-    "overflow": ("batch", "overflow"),
-    "tls/{{ item.name }}/service": ("tls", "authority_certificates"),
-}
-# The settings file of a helper service is named after its companion_name.
-WRITERS |= {
-    name: (tasks.parents[1].name, tasks.stem)
-    for tasks in sorted(ROLES.glob("*/tasks/*.yml"))
-    for name in re.findall(r"^ +companion_name: (\S+)$", tasks.read_text(), re.MULTILINE)
-}
+#: A task writes /etc/b2ct/NAME.json itself, or sets up the helper service NAME.
+_WRITES_SETTINGS = re.compile(r"^ +(?:dest: /etc/b2ct/(.+)\.json|companion_name: (\S+))$", re.M)
+
+
+def _find_writers() -> dict[str, tuple[str, str]]:
+    """Return the role and the task file that write each JSON file in /etc/b2ct."""
+    writers = {}
+    for task_file in sorted(ROLES.glob("*/tasks/*.yml")):
+        role = task_file.parents[1].name
+        for own_name, helper_name in _WRITES_SETTINGS.findall(task_file.read_text()):
+            if role != "companion":
+                writers[own_name or helper_name] = (role, task_file.stem)
+    return writers
+
+
+WRITERS = _find_writers()
 
 
 @cache

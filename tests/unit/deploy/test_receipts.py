@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.collection.stages import PRECHECK, STAGES, stage_roles
+from b2ct.collection.stages import PRECHECK, STAGES
 from b2ct.deploy import on_host
 from b2ct.deploy.receipts import (
     CHANGED,
@@ -143,21 +143,13 @@ def test_site_edit_reruns_exactly_the_affected_roles(
     assert hosts_by_role(due_roles(read(tmp_path / "site", edit))) == expected
 
 
-def test_every_role_of_example_site_has_an_edit_case(example_fleet: Fleet) -> None:
+def test_every_role_of_example_site_has_an_edit_case(
+    fake_nodes: ReceiptHosts, example_fleet: Fleet
+) -> None:
     """Each role needs an entry in ``EDITS_BY_ROLE``, unless the example site does not use it."""
-    stage_role_names = {role.name for stage in STAGES for role in stage_roles(stage)}
-    # The example site's HA pair uses Pacemaker. The site has no rOCCI-server, Slurm, NFS or Ceph,
-    # has addresses for its VMs, and configures nothing about users and usage.
-    unused_roles = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
-    unused_roles |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
-    unused_roles |= {"grid", "marketplace", "qdevice"}
-    assert stage_role_names - set(EDITS_BY_ROLE) == {
-        PRECHECK,
-        *unused_roles,
-        "identity",
-        "usage",
-        "idle",
-    }
+    all_roles = Receipts(fake_nodes, example_fleet, b"key").all_roles(STAGES)
+    used_roles = {role.name for role, hosts in all_roles.items() if hosts}
+    assert used_roles - set(EDITS_BY_ROLE) == {PRECHECK}
 
 
 @pytest.mark.main_path

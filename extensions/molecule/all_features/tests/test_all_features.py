@@ -13,6 +13,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from unittest import mock
 
+from b2ct.node.rounds import FRONTEND_SERVICES
 from tests.containers.grid import Submitter, trust
 from tests.occi.system import add_rocci
 from tests.opennebula import first_site, reader, small_guest
@@ -37,8 +38,9 @@ KEY_FILES = {
 #: Each of these strings is in the output of files/list-traces while the features are deployed, and
 #: must be gone after they are pruned.
 TRACES = (
-    *("ec2", "machine-secrets", "jail", "ban-list", "marketplace", "identity", "x509", "usage"),
-    *("idle", "batch", "slurm", "dispatcher", "image-cache", "overflow", "tunnel", "vpn", "grid"),
+    *FRONTEND_SERVICES,
+    *("identity", "x509", "usage"),
+    *("idle", "batch", "slurm", "dispatcher", "image-cache", "overflow", "tunnel", "grid"),
     *("arc-arex", "squid", "wpad", "prometheus", "metrics", "nrpe", "host-recovery", "corosync"),
     *("qdevice", "qnetd", "pacemaker", "rocci", "apel", "9443", "11443", "51820", "51821"),
 )

@@ -2,11 +2,13 @@
 
 import pytest
 
+from b2ct.node.rounds import FRONTEND_SERVICES
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
-HELPER_SERVICES = ("ec2", "machine-secrets", "jail", "ban-list", "marketplace")
+#: This site has no VPN.
+HELPER_SERVICES = [name for name in FRONTEND_SERVICES if name != "vpn"]
 UNITS = " ".join(f"b2ct-{name}" for name in HELPER_SERVICES)
 #: Sends an EC2 request whose query and body have the given sizes, and prints the response's status,
 #: server and body.

@@ -148,10 +148,8 @@ def test_metric_counts_problems_and_stopped_or_overdue_services(tmp_path, monkey
         state = {"problems": problems, "due": time.time() + due_in_s}
         (tmp_path / f"{name}.state").write_text(json.dumps(state))
     counts = {labels["name"]: count for _, labels, count in system.collect_helper_services({})}
-    assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {
-        "overflow": 1,
-        "marketplace": 1,
-    }
+    without_state = dict.fromkeys((*rounds.FRONTEND_SERVICES, "overflow"), 1)
+    assert counts == without_state | {"ec2": 0, "jail": 2, "ban-list": 1}
     causes = {
         labels["name"]: labels["cause"] for _, labels, _ in system.collect_helper_services({})
     }
