@@ -31,41 +31,7 @@ from tests.lab.runs import play_checked, running_lab  # noqa: E402
 
 GFS2_FOLDER = "/var/lib/one/datastores"
 EXT4_FOLDER = "/var/tmp"
-#: Runs on a node; prints the rates in MiB/s and files/s. Arguments: folder, MiB, files.
-BENCHMARK_SCRIPT = r"""
-import json, os, shutil, sys, tempfile, time
-place, mib, files = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-folder = tempfile.mkdtemp(prefix="b2ct-bench-", dir=place)
-found = {}
-def timed(name, amount, work):
-    begun = time.monotonic(); work(); found[name] = amount / (time.monotonic() - begun)
-try:
-    big, block = os.path.join(folder, "big"), os.urandom(1 << 20)
-    def write():
-        with open(big, "wb", buffering=0) as file:
-            for _ in range(mib): file.write(block)
-            os.fsync(file.fileno())
-    timed("write", mib, write)
-    handle = os.open(big, os.O_RDONLY)
-    os.posix_fadvise(handle, 0, 0, os.POSIX_FADV_DONTNEED)
-    def read():
-        while os.read(handle, 1 << 20): pass
-    timed("read", mib, read)
-    os.close(handle)
-    names = [os.path.join(folder, f"f{n}") for n in range(files)]
-    def make():
-        for name in names: os.close(os.open(name, os.O_CREAT | os.O_WRONLY))
-        os.sync()
-    timed("create", files, make)
-    timed("stat", files, lambda: [os.stat(name) for name in names])
-    def remove():
-        for name in names: os.unlink(name)
-        os.sync()
-    timed("remove", files, remove)
-finally:
-    shutil.rmtree(folder)
-print(json.dumps(found))
-"""
+BENCHMARK_SCRIPT = (ROOT / "benchmarks/programs/file_rates.py").read_text()
 
 
 def measure_node(lab: Lab, node: str, folder: str, mib: int, files: int) -> dict[str, float]:

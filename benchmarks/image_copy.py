@@ -34,16 +34,7 @@ _DEVICE_SPEEDS = {
     "no limit": (0, 0),
 }
 _DISK_BYTES = 8 << 30
-#: Prints a timestamp before and after the measured commands.
-_SCRIPT = """
-mkfs.ext4 -q -F disk
-mount -o loop disk target
-sync -f target
-date +%s.%N
-{commands}
-sync -f target
-date +%s.%N
-"""
+_TIME_ON_DISK = Path(__file__).resolve().with_name("programs") / "time_on_disk.sh"
 _COPY = "mount -t squashfs -o loop,ro key system; cp -a system/. target/"
 _READ = "dd if=key of=/dev/null bs=1M status=none"
 _WRITE = "dd if=/dev/zero of=target/zeros bs=1M count={mib} status=none"
@@ -89,7 +80,7 @@ def time_commands(commands: str, image: Image, speeds: tuple[int, int]) -> float
             throttled_device(folder / "disk", folder / "disk.raw", speeds[1], writable=True),
         ):
             # The script's mounts disappear with its mount namespace.
-            argv = ["unshare", "--mount", "sh", "-e", "-c", _SCRIPT.format(commands=commands)]
+            argv = ["unshare", "--mount", "sh", _TIME_ON_DISK, commands]
             started_at, ended_at = map(float, subprocess.check_output(argv, cwd=folder).split())
     return ended_at - started_at
 

@@ -44,20 +44,7 @@ from tests.support.doubles.oned.stage import OnedStage  # noqa: E402 - needs the
 
 LOCAL_CONNECTION = Connection("localhost", local=True, become=False)
 POOL_CALLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
-#: Alternately times a trivial command on all nodes and the status, each with new connections.
-#: b2ct's start-up is excluded, because it varies by more than either takes.
-_STATUS_TIMING_SCRIPT = """import sys, time, pathlib
-from b2ct.load import VaultOptions, read_site
-from b2ct.maintain.site import Login, open_site
-from b2ct.maintain.status import status
-def one(running):
-    assert not any(it.code for it in running.hosts.run_each(
-        dict.fromkeys(running.site.nodes, "true")).values())
-for work in (one, status) * 5:
-    with open_site(read_site(pathlib.Path(sys.argv[1])), VaultOptions(), Login()) as running:
-        begun = time.monotonic()
-        work(running)
-        print(time.monotonic() - begun)"""
+_STATUS_TIMES = ROOT / "benchmarks/programs/status_times.py"
 
 
 def median_seconds(work: Callable[[], object], rounds: int = 3) -> float:
@@ -170,10 +157,7 @@ def status(_folder: Path, _options: argparse.Namespace) -> None:
         # Accept exit code 1 too: the local disk may be full.
         run_status = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
         print(run_status(), file=sys.stderr)
-        times = [
-            float(line)
-            for line in hosts.run("python", "-c", _STATUS_TIMING_SCRIPT, hosts.file).split()
-        ]
+        times = [float(line) for line in hosts.run("python", _STATUS_TIMES, hosts.file).split()]
     command_s = statistics.median(times[::2])
     status_s = statistics.median(times[1::2])
     print("| status s | one command on all s | ratio |\n|---|---|---|")

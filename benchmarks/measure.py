@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import statistics
-import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -37,11 +36,6 @@ class Result:
     def median(self) -> float:
         """The median time in seconds."""
         return statistics.median(self.seconds)
-
-
-def python(code: str, *arguments: str | Path) -> tuple[str, ...]:
-    """Return the command that runs Python code with this interpreter."""
-    return (sys.executable, "-c", code, *(str(argument) for argument in arguments))
 
 
 def measure(

@@ -14,29 +14,13 @@ from tests.support.doubles.remote_clouds import SITE, WIREGUARD_KEYS, control_no
 from tests.support.network.tunnel_site import PADOVA_SITE
 from tests.support.network.tunnels import VpnHosts
 
-THROUGHPUT_SCRIPT = """
-import socket, sys, time
-link, size, end = socket.create_connection((sys.argv[1], 2049)), 0, time.monotonic() + 0.5
-while time.monotonic() < end:
-    size += len(link.recv(1 << 20))
-print(size * 16 / 1e6)
-"""
+PROGRAMS = Path(__file__).with_name("programs")
+THROUGHPUT_SCRIPT = (PROGRAMS / "throughput.py").read_text()
+ADD_PEER_SCRIPT = (PROGRAMS / "add_peer.py").read_text() + "time_one_more_peer(tunnel)"
 CONNTRACK_RULES = """
 add table inet least
 add chain inet least input { type filter hook input priority filter; }
 add rule inet least input ct state established accept
-"""
-ADD_PEER_SCRIPT = """
-import base64, os, statistics, time
-peers = {base64.b64encode(os.urandom(32)).decode(): str(tunnel.subnet[n]) for n in range(2, 1002)}
-tunnel.admit(peers)
-times = []
-for _ in range(9):
-    begun = time.perf_counter()
-    _, key, address = tunnel.new_peer(peers.values())
-    tunnel.admit(peers := peers | {key: address})
-    times.append(time.perf_counter() - begun)
-print(f"one more of 1,000 peers: {statistics.median(times):.3f} s (target: under 1)")
 """
 
 

@@ -28,6 +28,13 @@ ALLOWED_STRINGS = {
         "HTCondor: write the access key into the file access-key, the secret key into secret-key,"
         " and submit:"
     ],
+    # This benchmark is piped to a node as a single file.
+    "benchmarks/companions.py": [
+        'ask() { virsh -c qemu:///system qemu-agent-command --timeout 2 "$0" "$1" >/dev/null'
+        " 2>&1; }"
+    ],
+    # A VM template.
+    "benchmarks/guard.py": ["CPU=1"],
     # GRUB's language only looks like that of a shell.
     "iso_builder/bootconfig/grub2.py": ["menuentry 'value' --id valuelocal {"],
 }
@@ -87,7 +94,7 @@ def programs_in(source: str) -> list[str]:
 def test_the_product_has_no_program_in_a_string() -> None:
     """Linters and type checkers cannot see a Python or shell program inside a string."""
     programs_by_file = {}
-    for folder in ("b2ct", "iso_builder", "plugins"):
+    for folder in ("b2ct", "benchmarks", "iso_builder", "plugins"):
         for file in (ROOT / folder).rglob("*.py"):
             if first_lines := programs_in(file.read_text()):
                 programs_by_file[str(file.relative_to(ROOT))] = first_lines
