@@ -39,6 +39,19 @@ def ssh_options(lab_dir: Path, guest: RunningGuest) -> tuple[str, ...]:
     )
 
 
+def _link_host_variables(host_vars: Path, name: str, destination: Path) -> None:
+    """Link a node's variable files into a folder. Ansible reads only the first name that exists."""
+    for suffix in ("", ".yml", ".yaml", ".json"):
+        source = host_vars / f"{name}{suffix}"
+        if source.is_dir():
+            for file in sorted(source.iterdir()):
+                (destination / file.name).symlink_to(file.resolve())
+            return
+        if source.is_file():
+            (destination / "site.yml").symlink_to(source.resolve())
+            return
+
+
 def write_inventory(lab_dir: Path, running: LabDescription) -> Path:
     """Recreate the Ansible inventory folder of the lab ``running``, and return the folder.
 
@@ -59,13 +72,7 @@ def write_inventory(lab_dir: Path, running: LabDescription) -> Path:
     for name in loaded.site.nodes:
         node_vars_dir = folder / "host_vars" / name
         node_vars_dir.mkdir(parents=True)
-        site_host_vars = site_dir / "host_vars"
-        for source in (site_host_vars / name, site_host_vars / f"{name}.yml"):
-            if source.is_file():
-                (node_vars_dir / "site.yml").symlink_to(source.resolve())
-            elif source.is_dir():
-                for file in sorted(source.iterdir()):
-                    (node_vars_dir / file.name).symlink_to(file.resolve())
+        _link_host_variables(site_dir / "host_vars", name, node_vars_dir)
         lab_variables = {
             "ansible_connection": "ssh",
             # Ansible reuses an open connection by address, and the real server has the same

@@ -118,6 +118,14 @@ def test_ssh_reaches_no_real_server(example_dir: Path) -> None:
     assert ssh_destination(hosts["control2"]) == "control2.is-not-in-the-lab.invalid"
 
 
+@pytest.mark.parametrize("file", ["control1", "control1.yml", "control1.yaml", "control1.json"])
+def test_lab_has_the_host_variables_that_ansible_reads(example_dir: Path, file: str) -> None:
+    (example_dir / "host_vars").mkdir(exist_ok=True)
+    (example_dir / "host_vars" / file).write_text('{"rack": "b7"}')
+    hosts = inventory_hosts(example_dir, ("control1",), rehearsal=False)
+    assert hosts["control1"].variables["rack"] == "b7"
+
+
 @pytest.mark.parametrize(
     ("names", "left_out"),
     [
