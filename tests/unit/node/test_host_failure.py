@@ -18,7 +18,7 @@ from jinja2 import Environment
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node import packing
+from b2ct.node import outages, packing
 from b2ct.node.client import RefusedError, TooLargeError
 from b2ct.node.programs import host_failure
 from tests.support.node.odd_values import is_harmless
@@ -391,14 +391,38 @@ def test_problem_with_one_vm_does_not_block_relaunch_of_the_others(
     assert is_harmless(output)
 
 
-def test_vm_that_runs_as_zombie_on_another_host_is_not_relaunched(
-    cluster: FakeCluster, run_hook: Callable[..., int], monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("guests_on_node2", "node2_fenced_at", "is_relaunched"),
+    [
+        pytest.param({11}, 0, False, id="runs there"),
+        pytest.param({11}, 1000, False, id="runs there after a fencing"),
+        pytest.param(None, 0, False, id="unreachable"),
+        pytest.param({12}, 0, True, id="has left"),
+        pytest.param(None, 1000, True, id="fenced"),
+    ],
+)
+def test_zombie_of_another_host_is_relaunched_only_if_it_cannot_run_there(
+    cluster: FakeCluster,
+    run_hook: Callable[..., int],
+    monkeypatch: pytest.MonkeyPatch,
+    guests_on_node2: set[int] | None,
+    node2_fenced_at: int,
+    is_relaunched: bool,
 ) -> None:
-    """node2 reports the tagged VM 11 as a zombie: it runs there without oned expecting it."""
+    """oned lists the tagged VM 11 among node2's zombies, but that list may be old."""
     node2_with_zombies = "<ID>8</ID><TEMPLATE><ZOMBIES>-1, 11</ZOMBIES></TEMPLATE><NAME>node2"
     real_call = cluster.call
-    monkeypatch.setattr(
-        cluster, "call", lambda *words: real_call(*words).replace("<NAME>node2", node2_with_zombies)
-    )
+
+    def call(method: str, *arguments: Any) -> str:
+        if (method, *arguments[:1]) == ("one.host.info", 8):
+            return "<HOST><NAME>node2</NAME></HOST>"
+        return real_call(method, *arguments).replace("<NAME>node2", node2_with_zombies)
+
+    surveys = {"node2": guests_on_node2 and outages.HostSurvey(0, frozenset(guests_on_node2))}
+    fencing_times = {"node1": 0, "node2": node2_fenced_at}
+    monkeypatch.setattr(cluster, "call", call)
+    monkeypatch.setattr(host_failure, "survey_host", surveys.get)
+    monkeypatch.setattr(outages, "fenced_by_cluster", fencing_times.get)
     run_hook()
-    assert cluster.actions == ["node1 off"]
+    relaunches = ["one.vm.action resched 11"] if is_relaunched else []
+    assert cluster.actions == ["node1 off", *relaunches]

@@ -145,14 +145,24 @@ def fence(name: str) -> None:
         raise OneError(f"{name} could not be fenced: {result.stderr.strip()[-300:]}")
 
 
-def runs_elsewhere(oned: Client, vm: Vm) -> bool:
-    """Return whether another host reports a VM, as it can after a failed live migration.
+def _may_run_on(oned: Client, host_id: int, vm: Vm) -> bool:
+    """Return whether a host runs a VM; an unreachable one may, unless it was fenced since."""
+    host = oned.info("one.host.info", host_id, False)
+    survey_result = survey_host(text_of(host, "NAME"))
+    if survey_result:
+        return vm.vm_id in survey_result.guests
+    return fenced_at(host) <= vm_started_at(vm)
 
-    oned lists such a VM among that host's ``ZOMBIES``.
+
+def runs_elsewhere(oned: Client, vm: Vm) -> bool:
+    """Return whether another host may run a VM, as it can after a failed live migration.
+
+    oned lists such a VM among that host's ``ZOMBIES``, and keeps the list while the host is down.
     """
     for host in oned.info("one.hostpool.info").findall("HOST"):
-        is_zombie_there = str(vm.vm_id) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
-        if is_zombie_there and text_of(host, "ID") != text_of(vm.last, "HID"):
+        host_id = number_of(host, "ID")
+        is_listed = str(vm.vm_id) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
+        if is_listed and host_id != number_of(vm.last, "HID") and _may_run_on(oned, host_id, vm):
             name = text_of(host, "NAME")
             log(f"virtual machine {vm.vm_id} stays: {name} runs it", syslog.LOG_ERR)
             return True
