@@ -107,13 +107,12 @@ class DeployChecks:
         Return two lists: the checks that still fail, and the checks that this run cannot make pass.
         Only a run of ``all_stages`` waits for failing checks, and reports any in the first list.
         """
-        stage_by_check = {
-            _check_key(check): role.stage
-            for role, hosts in due.items()
-            for host, reason in hosts.items()
-            if reason.startswith(CHECK_FAILS) and host not in skipped_hosts
-            for check in self._initial_failures[host, role.name]
-        }
+        stage_by_check = {}
+        for role, hosts in due.items():
+            for host, reason in hosts.items():
+                if reason.startswith(CHECK_FAILS) and host not in skipped_hosts:
+                    for check in self._initial_failures[host, role.name]:
+                        stage_by_check[_check_key(check)] = role.stage
         if not stage_by_check:
             return [], []
         say("Repeating the checks that have failed.")

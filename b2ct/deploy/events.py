@@ -184,11 +184,11 @@ def _parse_task_event(kind: str, data: Mapping[str, Any]) -> Event:
         return TaskStarted(task)
     if kind == "notify":
         return Notified(data["host"], task)
-    items = tuple(
-        _from_json(Item, item, diffs=tuple(_from_json(Diff, diff) for diff in item.get("diff", ())))
-        for item in data.get("items", ())
-    )
-    return _from_json(Result, data, task=task, status=Status(data["status"]), items=items)
+    items = []
+    for item in data.get("items", ()):
+        diffs = tuple(_from_json(Diff, diff) for diff in item.get("diff", ()))
+        items.append(_from_json(Item, item, diffs=diffs))
+    return _from_json(Result, data, task=task, status=Status(data["status"]), items=tuple(items))
 
 
 def _from_json(cls: type[_Kind], data: Mapping[str, Any], **overrides: object) -> _Kind:

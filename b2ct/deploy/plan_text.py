@@ -88,19 +88,17 @@ def json_text(plan: Plan) -> str:
     If the plan ended early, the risks are unknown and so null. The overall risk is still given if
     settings have changed.
     """
+    host_entries = []
+    for host in plan.hosts:
+        changes = [_change_as_json(change) for change in plan.changes_of(host)]
+        unknown = [asdict(gap) for gap in plan.unknown if gap.host == host]
+        risk = None if plan.stopped else plan.risk(host).word
+        host_entries.append({"host": host, "risk": risk, "changes": changes, "unknown": unknown})
     document = {
         "stopped": plan.stopped or None,
         "risk": None if plan.stopped and not plan.settings else plan.risk().word,
         "settings": [asdict(setting) for setting in plan.settings],
-        "hosts": [
-            {
-                "host": host,
-                "risk": None if plan.stopped else plan.risk(host).word,
-                "changes": [_change_as_json(change) for change in plan.changes_of(host)],
-                "unknown": [asdict(gap) for gap in plan.unknown if gap.host == host],
-            }
-            for host in plan.hosts
-        ],
+        "hosts": host_entries,
         "unknown": [asdict(gap) for gap in plan.unknown if not gap.host],
         "notes": plan.notes,
         **report.as_json(plan.leftovers, plan.not_searched),

@@ -146,12 +146,11 @@ class Receipts:
         roles = [role for stage in stages for role in stage_roles(stage)]
         for role in roles:
             _role_profile(role.name)  # rejects an invalid meta/b2ct.yml before anything runs
-        return {
-            role: {
-                host: "" for host in self.members(role) if not self._is_unused_feature(host, role)
-            }
-            for role in roles
-        }
+        due = {}
+        for role in roles:
+            hosts = [host for host in self.members(role) if not self._is_unused_feature(host, role)]
+            due[role] = dict.fromkeys(hosts, "")
+        return due
 
     def _is_unused_feature(self, host: str, role: StageRole) -> bool:
         """Return whether a role's optional feature is off on a host, and was never set up there.

@@ -340,13 +340,12 @@ class StageRunner:
 
     def _due_in_stage(self, stage: str) -> DueRoles:
         """Return the due roles of one stage, without the excluded hosts."""
-        return {
-            role: {
-                name: reason for name, reason in hosts.items() if name not in self._excluded_hosts
-            }
-            for role, hosts in self.due.items()
-            if role.stage == stage
-        }
+        due = {}
+        for role, hosts in self.due.items():
+            if role.stage == stage:
+                included = [name for name in hosts if name not in self._excluded_hosts]
+                due[role] = {name: hosts[name] for name in included}
+        return due
 
     def _next_busy_stage(self) -> str:
         """Return the name of the next stage that has work; empty if there is none."""
@@ -531,22 +530,18 @@ class _PlaybookRun:
             Handlers may be pending if the role ran in the play that failed, or in a later one. A
             role that did not run now keeps the state in which an earlier run left it.
             """
-            if role in self._last_play_of_role and self._last_play_of_role[
-                role
-            ] >= self._failed_in_play.get(host, self.play_count):
+            failed_play = self._failed_in_play.get(host, self.play_count)
+            if role in self._last_play_of_role and self._last_play_of_role[role] >= failed_play:
                 return False
             if (role, host) in self._roles_with_results:
                 return True
             return host not in earlier_unfinished or role in earlier_unfinished[host]["finished"]
 
-        return {
-            role: {
-                host: reason
-                for host, reason in hosts.items()
-                if has_no_missed_reload(role.name, host)
-            }
-            for role, hosts in due.items()
-        }
+        settled = {}
+        for role, hosts in due.items():
+            settled_hosts = [host for host in hosts if has_no_missed_reload(role.name, host)]
+            settled[role] = {host: hosts[host] for host in settled_hosts}
+        return settled
 
     def add(self, event: Event) -> None:
         """Update this record of the playbook's run with an event from Ansible.

@@ -148,24 +148,21 @@ def _worker_users(site: Site) -> dict[str, CloudAccount]:
     The quota allows no leases on networks other than the workers' own.
     """
     networks = virtual_networks(site)
-    return {
-        name: CloudAccount(
-            groups=(workers.organisation,),
-            quota=Quota(
-                vm={
-                    "VMS": workers.number,
-                    "CPU": workers.number * workers.size.cpu,
-                    "MEMORY": workers.number * (workers.size.memory >> 20),
-                    "SYSTEM_DISK_SIZE": workers.number * (workers.size.disk >> 20),
-                },
-                networks={
-                    network: {"LEASES": workers.number if network == workers.network else 0}
-                    for network in networks
-                },
-            ),
-        )
-        for name, workers in site.workers.items()
-    }
+    users = {}
+    for name, workers in site.workers.items():
+        vm_limits = {
+            "VMS": workers.number,
+            "CPU": workers.number * workers.size.cpu,
+            "MEMORY": workers.number * (workers.size.memory >> 20),
+            "SYSTEM_DISK_SIZE": workers.number * (workers.size.disk >> 20),
+        }
+        network_limits = {
+            network: {"LEASES": workers.number if network == workers.network else 0}
+            for network in networks
+        }
+        quota = Quota(vm=vm_limits, networks=network_limits)
+        users[name] = CloudAccount(groups=(workers.organisation,), quota=quota)
+    return users
 
 
 def _worker_acls(site: Site) -> tuple[CloudAcl, ...]:

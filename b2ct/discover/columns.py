@@ -345,11 +345,12 @@ def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, 
                 body_start = top_index + 2
     # Drop repetitions of the header, which long lists have on each page.
     header_keys = [_header_key(cell) for cell in header.cells if cell]
-    return header, tuple(
-        row
-        for row in rows[body_start:]
-        if [_header_key(cell) for cell in row.cells if cell] != header_keys
-    )
+    body = []
+    for row in rows[body_start:]:
+        row_keys = [_header_key(cell) for cell in row.cells if cell]
+        if row_keys != header_keys:
+            body.append(row)
+    return header, tuple(body)
 
 
 def _merge_header_rows(top_row: Row, bottom_row: Row, resolver: NameResolver) -> Row:

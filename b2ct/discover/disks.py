@@ -44,10 +44,11 @@ def installer_finds(
     drives = [drive for disk_selector in (disk, *other_selectors) for drive in disk_selector.drives]
     if not record.disks:
         return True
+    named_drives = [drive for drive in drives if not drive.rule]
     named_disks = [
         recorded
         for recorded in record.disks
-        if any(not drive.rule and matches_drive(recorded, drive) for drive in drives)
+        if any(matches_drive(recorded, drive) for drive in named_drives)
     ]
     unnamed_disks = [recorded for recorded in record.own_disks if recorded not in named_disks]
     # These drives cannot be matched: a record has no /dev/disk/by-id names, and kernel names

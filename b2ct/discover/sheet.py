@@ -243,11 +243,11 @@ def _select_sheet(
         visible_sheets = {
             title: rows for title, (visible, rows) in sheets.items() if visible and rows
         }
-        titles_with_macs = [
-            title
-            for title, rows in visible_sheets.items()
-            if any(has_mac(cell) for row in rows for cell in row.cells)
-        ]
+        titles_with_macs = []
+        for title, rows in visible_sheets.items():
+            cells = (cell for row in rows for cell in row.cells)
+            if any(map(has_mac, cells)):
+                titles_with_macs.append(title)
         titles = titles_with_macs or list(visible_sheets)[:1]
     if len(titles) > 1:
         raise B2ctError(

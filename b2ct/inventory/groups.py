@@ -141,10 +141,8 @@ def _release_groups(site: Site) -> tuple[Group, ...]:
 
 
 def _hardware_groups(site: Site) -> tuple[Group, ...]:
-    return tuple(
-        Group(
-            HARDWARE_PREFIX + hardware,
-            tuple(name for name, node in site.nodes.items() if node.hardware == hardware),
-        )
-        for hardware in site.hardware
-    )
+    hardware_groups = []
+    for hardware in site.hardware:
+        members = tuple(name for name, node in site.nodes.items() if node.hardware == hardware)
+        hardware_groups.append(Group(HARDWARE_PREFIX + hardware, members))
+    return tuple(hardware_groups)

@@ -16,13 +16,11 @@ from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, CloudRa
 def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
     """Return a security group's rules, with the keys renamed to OpenNebula's."""
     opennebula_keys = {"direction": "rule_type", "ports": "range", "first": "ip"}
-    return [
-        {
-            opennebula_keys.get(key, key): value
-            for key, value in rule.model_dump(mode="json", exclude_none=True).items()
-        }
-        for rule in rules
-    ]
+    renamed_rules = []
+    for rule in rules:
+        fields = rule.model_dump(mode="json", exclude_none=True)
+        renamed_rules.append({opennebula_keys.get(key, key): fields[key] for key in fields})
+    return renamed_rules
 
 
 def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) -> dict[str, Any]:

@@ -204,9 +204,8 @@ def create_golden_lab(
     generic_guest = dataclasses.replace(guest, node=dataclasses.replace(guest.node, name=name))
     ssh_port, power_port = free_ports(2)
     sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
-    wires = tuple(
-        new_wire() for _ in range(1 + max((nic.segment for nic in guest.nics), default=0))
-    )
+    last_segment = max((nic.segment for nic in guest.nics), default=0)
+    wires = tuple(new_wire() for _ in range(last_segment + 1))
     description = LabDescription(
         name=name,
         site_file=folder,

@@ -139,7 +139,8 @@ def debian_nodes(site: Site, say: MessageCallback) -> tuple[str, ...]:
         )
     for node in non_debian:
         say(f"{node.name} is left out: it runs {node.release.title}, not Debian")
-    return tuple(name for name in site.nodes if name not in {node.name for node in non_debian})
+    left_out = {node.name for node in non_debian}
+    return tuple(name for name in site.nodes if name not in left_out)
 
 
 def _ssh_addresses(site: Site, nodes: Sequence[ResolvedNode]) -> dict[str, Address]:
@@ -154,12 +155,13 @@ def _ssh_addresses(site: Site, nodes: Sequence[ResolvedNode]) -> dict[str, Addre
             f"a rehearsal has one service network, and these nodes are on {' and '.join(networks)}",
             f"rehearse those of one, by their names: {' '.join(next(iter(networks.values())))}",
         )
-    fixed_addresses: dict[str, dict[int, Address]] = {
-        node.name: {address.version: address for address in map(ip_address, link.fixed)}
-        if (link := node.service_link) and link.vlan is None
-        else {}
-        for node in nodes
-    }
+    fixed_addresses: dict[str, dict[int, Address]] = {}
+    for node in nodes:
+        link = node.service_link
+        addresses = link.fixed if link and link.vlan is None else ()
+        fixed_addresses[node.name] = {
+            address.version: address for address in map(ip_address, addresses)
+        }
     nodes_lacking = {
         version: [name for name in fixed_addresses if version not in fixed_addresses[name]]
         for version in (4, 6)

@@ -138,10 +138,11 @@ def _sections_with_problems(text: str, problems: Collection[Problem]) -> set[str
     """Return the top-level sections of a YAML text that contain the problems' lines."""
     document = parse(text, "")
     section_by_line = {document.line((section,)): section for section in document.data}
-    return {
-        section_by_line[max(line for line in section_by_line if line <= problem.line)]
-        for problem in problems
-    }
+    sections = set()
+    for problem in problems:
+        section_line = max(line for line in section_by_line if line <= problem.line)
+        sections.add(section_by_line[section_line])
+    return sections
 
 
 def _dump(data: dict[str, Any]) -> str:

@@ -121,15 +121,12 @@ class Work:
 
     def as_json(self) -> dict[str, Any]:
         """Return the plan and its progress as JSON data."""
-        steps = [
-            {
-                "step": step.title,
-                "done": index < self.done or index in self._succeeded,
-                "moves": [detail.as_json() for detail in step.details if isinstance(detail, Move)],
-                "details": [str(detail) for detail in step.details],
-            }
-            for index, step in enumerate(self.steps)
-        ]
+        steps = []
+        for index, step in enumerate(self.steps):
+            is_done = index < self.done or index in self._succeeded
+            moves = [detail.as_json() for detail in step.details if isinstance(detail, Move)]
+            details = [str(detail) for detail in step.details]
+            steps.append({"step": step.title, "done": is_done, "moves": moves, "details": details})
         messages = {"obstacles": self.obstacles, "notes": self.notes, "problems": self.problems}
         return {"good": self.good, "steps": steps, **messages}
 

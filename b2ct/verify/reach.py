@@ -34,7 +34,8 @@ _SUMMARIES: Final = {
 
 def reaches(site: Site, hosts: Iterable[HostResult]) -> tuple[Reach, ...]:
     """Return what the VMs of each virtual network can reach, and the connections tried."""
-    trials = tuple(trial for host in hosts for check in host.checks for trial in check.trials)
+    checks = [check for host in hosts for check in host.checks]
+    trials = tuple(trial for check in checks for trial in check.trials)
     node_ports = all_open_ports(site)
     results = []
     for name, wiring in wirings(site).items():

@@ -52,11 +52,12 @@ class ActionModule(ActionBase):
             for host_result in results_by_host.values()
             for problem in host_result.get("secrets", ())
         ]
+        distinct = dict.fromkeys(
+            (problem["what"], problem["remedy"]) for problem in secret_problems
+        )
         vault_problems = [
             {"host": _VAULT, "what": description, "remedy": remedy}
-            for description, remedy in dict.fromkeys(
-                (problem["what"], problem["remedy"]) for problem in secret_problems
-            )
+            for description, remedy in distinct
         ]
         host_count = len({problem["host"] for problem in problems})
         problems = [*vault_problems, *problems]

@@ -301,9 +301,11 @@ def _matches_device(text: str, name: str, macs: set[str]) -> bool:
     if not conditions or any(key not in _COMPARED_MATCH_KEYS for key, _ in conditions):
         # Only systemd's own files have other conditions (Type=, Driver=…); they sort last.
         return False
-    return all(
-        any(fnmatchcase(name, pattern) for pattern in value.split())
-        if key == "Name"
-        else bool(macs & set(value.lower().split()))
-        for key, value in conditions
-    )
+    for key, value in conditions:
+        if key == "Name":
+            matches = any(fnmatchcase(name, pattern) for pattern in value.split())
+        else:
+            matches = not macs.isdisjoint(value.lower().split())
+        if not matches:
+            return False
+    return True

@@ -40,15 +40,18 @@ _BEGIN = "# b2ct: from site.yml"
 _END = "# b2ct: end"
 _DISABLED_PREFIX = "#b2ct-off "
 #: The path of each distribution repository below the mirror's release URL, by repository ID.
-_MIRROR_PATHS = {
-    name: f"{folder}/x86_64/os/"
-    for name, folder in (
-        *((folder.lower(), folder) for folder in ("BaseOS", "AppStream", "CRB", "PowerTools")),
-        *((folder.lower(), folder) for folder in ("HighAvailability", "ResilientStorage")),
-        *(("extras", "extras"), ("ha", "HighAvailability")),
-        ("resilient-storage", "ResilientStorage"),
-    )
+_MIRROR_FOLDERS = {
+    "baseos": "BaseOS",
+    "appstream": "AppStream",
+    "crb": "CRB",
+    "powertools": "PowerTools",
+    "highavailability": "HighAvailability",
+    "resilientstorage": "ResilientStorage",
+    "extras": "extras",
+    "ha": "HighAvailability",
+    "resilient-storage": "ResilientStorage",
 }
+_MIRROR_PATHS = {name: f"{folder}/x86_64/os/" for name, folder in _MIRROR_FOLDERS.items()}
 
 
 def is_direct(url: str, settings: Settings) -> bool:

@@ -76,12 +76,11 @@ def check_foreign_addresses(report: Report) -> None:
     Where a node could itself be that server, such as a name server, this is only a note.
     """
     site = report.site
-    site_addresses: list[tuple[Address, YamlPath]] = [
-        (address, ("nodes", name, "addresses", network))
-        for name, node in site.nodes.items()
-        for network, value in node.addresses.items()
-        for address in as_addresses(value).fixed.values()
-    ]
+    site_addresses: list[tuple[Address, YamlPath]] = []
+    for name, node in site.nodes.items():
+        for network_name, value in node.addresses.items():
+            node_path = ("nodes", name, "addresses", network_name)
+            site_addresses += [(fixed, node_path) for fixed in as_addresses(value).fixed.values()]
     site_addresses += [
         (address, ("networks", name, "service_addresses", vip))
         for name, network in site.networks.items()
@@ -291,12 +290,11 @@ def check_dns_reachable(report: Report) -> None:
         if any(_has_default_route(site, node, network) for network in attached):
             continue
         static_routes = [route.to for link in site.resolved[name].links for route in link.routes]
-        if not all(
-            _is_on_link(site, attached, server)
-            or any(server in destination for destination in static_routes)
-            for server in site.site.dns.servers
-        ):
-            unrouted_by_networks.setdefault(frozenset(attached), []).append(name)
+        for server in site.site.dns.servers:
+            is_routed = any(server in destination for destination in static_routes)
+            if not (is_routed or _is_on_link(site, attached, server)):
+                unrouted_by_networks.setdefault(frozenset(attached), []).append(name)
+                break
     for networks, names in unrouted_by_networks.items():
         report.problem(
             ("nodes", names[0]),

@@ -64,12 +64,10 @@ def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
 def check_bmc_addresses(report: Report) -> None:
     """Check that no fence device has a node's own address as its BMC address."""
     site = report.site
-    node_by_address = {
-        address: node.name
-        for node in site.resolved.values()
-        for link in node.links
-        for address in link.fixed
-    }
+    node_by_address: dict[str, str] = {}
+    for node in site.resolved.values():
+        for link in node.links:
+            node_by_address |= dict.fromkeys(link.fixed, node.name)
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
             address = normalize_address(device.options.get("ip", ""))

@@ -254,12 +254,14 @@ def _control_node_hosts(site: Site) -> set[str]:
     """Return the names and addresses that lead to a control node."""
     nodes = [node for node in site.resolved.values() if Role.CONTROL in node.roles]
     ha_pair = front_end_pair(site)
-    return {
-        *site.opennebula.names,
-        *(name for node in nodes for name in (node.name, node.fqdn)),
-        *(address for node in nodes for link in node.links for address in link.fixed),
-        *([str(ha_pair.address.ip)] if ha_pair else []),
-    }
+    hosts = set(site.opennebula.names)
+    for node in nodes:
+        hosts |= {node.name, node.fqdn}
+        for link in node.links:
+            hosts.update(link.fixed)
+    if ha_pair:
+        hosts.add(str(ha_pair.address.ip))
+    return hosts
 
 
 def _auth_driver_settings(site: Site) -> list[tuple[YamlPath, object]]:

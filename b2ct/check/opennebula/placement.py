@@ -213,16 +213,13 @@ class _VmPlacement:
             return [str(self._attributes["TM_MAD_SYSTEM"]).strip()]
         known_drivers = self._site.opennebula.line.tm_mads
         used_drivers = [store.tm_mad for store in self._stores.values()]
-        return [
-            driver
-            for driver in dict.fromkeys((*used_drivers, *known_drivers))
-            if all(
-                driver in compatible_system_drivers(self._site, store)
-                # Only oned.conf describes a driver that the admin has added.
-                or store.tm_mad not in known_drivers
-                for store in self._disk_stores.values()
-            )
-        ]
+        candidates = list(dict.fromkeys((*used_drivers, *known_drivers)))
+        for store in self._disk_stores.values():
+            # Only oned.conf describes a driver that the admin has added.
+            if store.tm_mad in known_drivers:
+                compatible = compatible_system_drivers(self._site, store)
+                candidates = [driver for driver in candidates if driver in compatible]
+        return candidates
 
     def has_cached_images(self) -> bool:
         """Return whether b2ct's image cache serves one of the VM's disks."""

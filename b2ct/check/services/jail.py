@@ -89,7 +89,11 @@ def _is_reachable(site: Site, wiring: Wiring) -> bool:
         for link in site.resolved[name].links
         if link.network.ipv4 and 4 in link.ip_versions
     ]
-    return all(any(address in subnet for subnet in control_subnets) for address in first_addresses)
+
+    def is_attached(address: IPv4Address) -> bool:
+        return any(address in subnet for subnet in control_subnets)
+
+    return all(map(is_attached, first_addresses))
 
 
 def _why_unsupported(

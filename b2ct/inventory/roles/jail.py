@@ -73,9 +73,8 @@ def _ipv4_addresses(values: Iterable[object]) -> list[str]:
 def _frontend_addresses(site: Site) -> list[object]:
     """Return the addresses from which a control node may reach a guest."""
     nodes = (site.resolved[name] for name in site.with_role(Role.CONTROL))
-    addresses: list[object] = [
-        address for node in nodes for link in node.links for address in link.fixed
-    ]
+    links = [link for node in nodes for link in node.links]
+    addresses: list[object] = [address for link in links for address in link.fixed]
     nat_name = nat_network(site)
     nat_ipv4 = site.networks[nat_name].ipv4 if nat_name else None
     return [*addresses, nat_ipv4.gateway] if nat_ipv4 else addresses

@@ -91,24 +91,23 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables: dict[str, Any] = {"lvs_held_addresses": list(dict.fromkeys(held_vips))}
     if peer is None:
         return variables | {"lvs_director": False}
-    return variables | {
-        "lvs_director": True,
-        "lvs_directors": sorted(section.directors),
-        "lvs_instances": [
+    instances = []
+    for network in vip_networks(services):
+        vips = [str(service.address) for service in services if service.network == network]
+        instances.append(
             {
                 "name": network,
                 "interface": interface_on(node, network),
                 "source": address_on(node, network),
                 "peer": address_on(peer, network),
                 "priority": _VRRP_PRIORITIES[section.directors.index(node.name)],
-                "addresses": list(
-                    dict.fromkeys(
-                        str(service.address) for service in services if service.network == network
-                    )
-                ),
+                "addresses": list(dict.fromkeys(vips)),
             }
-            for network in vip_networks(services)
-        ],
+        )
+    return variables | {
+        "lvs_director": True,
+        "lvs_directors": sorted(section.directors),
+        "lvs_instances": instances,
         "lvs_services": [_service_variables(service) for service in services],
         "lvs_interval": section.interval,
         "lvs_timeout": section.timeout,

@@ -31,13 +31,10 @@ def cache_relays(site: Site) -> list[dict[str, Any]]:
     Each entry has a cache's IPv4 ``address`` and ``port``, and the ``relay`` port on the Slurm
     controller that leads to it.
     """
+    ipv4_addresses = [address for address in cache_addresses(site).values() if ":" not in address]
     return [
         {"address": address, "port": SQUID_PORT, "relay": FIRST_CACHE_RELAY_PORT + index}
-        for index, address in enumerate(
-            cache_address
-            for cache_address in cache_addresses(site).values()
-            if ":" not in cache_address
-        )
+        for index, address in enumerate(ipv4_addresses)
     ]
 
 

@@ -36,11 +36,11 @@ class Dumps:
 
     def as_json(self) -> dict[str, Any]:
         """Return the dumps as JSON data; ``contents`` is None for a damaged dump."""
-        dumps = [
-            {"node": node, **{key: dump[key] for key in ("file", "made", "contents")}}
-            for node, node_dumps in self.by_node.items()
-            for dump in node_dumps
-        ]
+        dumps = []
+        for node, node_dumps in self.by_node.items():
+            for dump in node_dumps:
+                fields = {key: dump[key] for key in ("file", "made", "contents")}
+                dumps.append({"node": node, **fields})
         return {"dumps": dumps, "problems": dict(self.problems)}
 
     def as_text(self) -> str:

@@ -55,12 +55,13 @@ KEYS: Final = {
         "authorize it on the servers that are not in site.yml",
     ),
 }
+_SECRET_FILES: Final = [key.secret for key in KEYS.values()]
 #: The commands whose outputs :func:`rotated_key_note` needs, by file.
 KEY_QUERIES: Final = {
     **{key.trusted: f"cat {key.trusted} 2>/dev/null" for key in KEYS.values()},
     **{
         file: f"sha256sum {file} 2>/dev/null | cut -d ' ' -f 1"
-        for file in (_CLOUD_KEY_FILE, _ONED_STARTED_FILE, *(key.secret for key in KEYS.values()))
+        for file in (_CLOUD_KEY_FILE, _ONED_STARTED_FILE, *_SECRET_FILES)
     },
 }
 

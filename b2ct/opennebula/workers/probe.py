@@ -146,14 +146,15 @@ def _probe_ec2(
     except Ec2Error as error:
         hint = "run the stage opennebula again; on the front-end: journalctl -u b2ct-ec2"
         raise B2ctError(f"EC2 for {name!r}: {printable(error)}", hint) from None
-    problems = [
-        f"the user cannot see the {kind} {needed_name!r}; run the stage opennebula again"
-        for kind, needed_name, visible_names in (
-            ("image", workers.image, images.findall(".//name")),
-            ("template", name, types.findall(".//instanceType")),
-        )
-        if needed_name not in {element.text for element in visible_names}
-    ]
+    problems = []
+    for kind, needed_name, elements in (
+        ("image", workers.image, images.findall(".//name")),
+        ("template", name, types.findall(".//instanceType")),
+    ):
+        if needed_name not in {element.text for element in elements}:
+            problems.append(
+                f"the user cannot see the {kind} {needed_name!r}; run the stage opennebula again"
+            )
     if problem := capacity_problem(workers, hosts):
         problems.append(problem)
     states = [element.text for element in instances.findall(".//instanceState/name")]

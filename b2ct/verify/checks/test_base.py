@@ -46,12 +46,12 @@ def _required_rules(variables: Variables) -> set[Rule]:
         *variables.get("base_firewall_rules", ()),
         *variables.get("base_firewall_extra_rules", ()),
     ]
-    return {
-        (rule.get("protocol", "tcp"), str(port), source)
-        for rule in rules
-        for port in rule["ports"] or ("",)
-        for source in rule.get("sources") or ("",)
-    }
+    required: set[Rule] = set()
+    for rule in rules:
+        protocol = rule.get("protocol", "tcp")
+        for port in rule["ports"] or ("",):
+            required |= {(protocol, str(port), source) for source in rule.get("sources") or ("",)}
+    return required
 
 
 def _ssh_rules(variables: Variables) -> set[Rule]:

@@ -117,12 +117,10 @@ class SiteComparison:
         self.pools = pools
         self.lists = lists
         self.stored = DeploymentRecord.read(pools)
-        self._memberships = {
-            (kind, user_id, group_id)
-            for kind, path in (("member", "USERS/ID"), ("admin", "ADMINS/ID"))
-            for group_id, group in pools.all_of("group").items()
-            for user_id in ids_of(group, path)
-        }
+        self._memberships: set[tuple[str, int, int]] = set()
+        for group_id, group in pools.all_of("group").items():
+            for kind, path in (("member", "USERS/ID"), ("admin", "ADMINS/ID")):
+                self._memberships |= {(kind, user_id, group_id) for user_id in ids_of(group, path)}
         desired_items = list(self._desired_items())
         self.desired_keys = {
             key for desired in desired_items for key in self.keys(desired, exact=False)

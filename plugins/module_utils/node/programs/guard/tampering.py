@@ -36,13 +36,12 @@ class TamperingScan:
         self._unreadable: list[str] = []  # novermin
         members = oned.info("one.group.info", 0).findall("USERS/ID")
         self._admin_ids = {number_of(member, ".") for member in members}
-        self._admin_values = {
-            (path, value.text)
-            for template in self._read_objects("one.templatepool.info")
-            if number_of(template, "UID") in self._admin_ids
-            for path in _RESTRICTED
-            for value in template.findall(f"TEMPLATE/{path}")
-        }
+        self._admin_values: set[tuple[str, str | None]] = set()  # novermin
+        for template in self._read_objects("one.templatepool.info"):
+            if number_of(template, "UID") in self._admin_ids:
+                for path in _RESTRICTED:
+                    values = template.findall(f"TEMPLATE/{path}")
+                    self._admin_values.update((path, value.text) for value in values)
         self._networks = {
             text_of(network, "ID"): {key: text_of(network, key) for key in _NETWORK_KEYS}
             for network in self._read_objects("one.vnpool.info")

@@ -137,13 +137,10 @@ class Ledger:
 
     def save(self) -> None:
         """Write the ledger file atomically, if anything has changed."""
-        stored_clouds = {
-            cloud_key: {
-                **vars(cloud_state),
-                "starts": {token: vars(instance) for token, instance in cloud_state.starts.items()},
-            }
-            for cloud_key, cloud_state in self.books.items()
-        }
+        stored_clouds = {}
+        for cloud_key, cloud_state in self.books.items():
+            starts = {token: vars(instance) for token, instance in cloud_state.starts.items()}
+            stored_clouds[cloud_key] = {**vars(cloud_state), "starts": starts}
         totals = {"seconds": self.seconds, "started": self.started}
         text = json.dumps({"format": 1, **totals, "books": stored_clouds})
         if text != self._text:
