@@ -19,7 +19,10 @@ FENCED_AT = "B2CT_FENCED_AT"
 #: This command must match the sudo rule of the role opennebula_node.
 _FENCE_HISTORY_COMMAND = "date +%s; sudo -n /usr/sbin/stonith_admin --history '*' --output-as=xml"
 #: The process list also works while libvirt is down. The brackets keep grep from finding itself.
-_SURVEY_COMMAND = "cat /proc/uptime; ps -eww -o args= | grep -o 'guest=[o]ne-[0-9]*' || :"
+_SURVEY_COMMAND = (
+    "cat /proc/uptime; processes=$(ps -eww -o args=) || echo incomplete;"
+    " printf '%s\\n' \"$processes\" | grep -o 'guest=[o]ne-[0-9]*' || :"
+)
 _COMPLETION_TIME = re.compile(
     r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)? ?(?:Z|([+-])(\d\d):(\d\d))"
 )
@@ -29,10 +32,12 @@ class HostSurvey(NamedTuple):
     """What a host reports over SSH.
 
     ``booted`` is its boot time by this node's clock, and ``guests`` are the IDs of its running VMs.
+    Unless ``is_complete``, its process list has failed, and more VMs may run.
     """
 
     booted: float
     guests: "frozenset[int]"
+    is_complete: bool = True
 
 
 def listed_hosts(key: str) -> "list[str]":
@@ -60,7 +65,7 @@ def survey_host(host_name: str) -> "HostSurvey | None":
     except (HostError, ValueError):
         return None
     guests = frozenset(map(int, re.findall(r"guest=one-(\d+)", output)))
-    return HostSurvey(asked_at - uptime, guests)
+    return HostSurvey(asked_at - uptime, guests, "incomplete" not in output)
 
 
 def last_fencing(history: str, node_name: str) -> int:

@@ -12,6 +12,7 @@ import types
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from xml.etree import ElementTree
 
 import pytest
 from jinja2 import Environment
@@ -397,6 +398,7 @@ def test_problem_with_one_vm_does_not_block_relaunch_of_the_others(
         pytest.param({11}, 0, False, id="runs there"),
         pytest.param({11}, 1000, False, id="runs there after a fencing"),
         pytest.param(None, 0, False, id="unreachable"),
+        pytest.param(None, 400, False, id="fenced before the VM started"),
         pytest.param({12}, 0, True, id="has left"),
         pytest.param(None, 1000, True, id="fenced"),
     ],
@@ -409,14 +411,18 @@ def test_zombie_of_another_host_is_relaunched_only_if_it_cannot_run_there(
     node2_fenced_at: int,
     is_relaunched: bool,
 ) -> None:
-    """oned lists the tagged VM 11 among node2's zombies, but that list may be old."""
+    """oned lists the tagged VM 11 among node2's zombies, but that list may be old.
+
+    The VM started at the time 500.
+    """
     node2_with_zombies = "<ID>8</ID><TEMPLATE><ZOMBIES>-1, 11</ZOMBIES></TEMPLATE><NAME>node2"
     real_call = cluster.call
 
     def call(method: str, *arguments: Any) -> str:
         if (method, *arguments[:1]) == ("one.host.info", 8):
             return "<HOST><NAME>node2</NAME></HOST>"
-        return real_call(method, *arguments).replace("<NAME>node2", node2_with_zombies)
+        response = real_call(method, *arguments).replace("<NAME>node2", node2_with_zombies)
+        return response.replace("<HID>7</HID>", "<HID>7</HID><STIME>500</STIME>")
 
     surveys = {"node2": guests_on_node2 and outages.HostSurvey(0, frozenset(guests_on_node2))}
     fencing_times = {"node1": 0, "node2": node2_fenced_at}
@@ -426,3 +432,26 @@ def test_zombie_of_another_host_is_relaunched_only_if_it_cannot_run_there(
     run_hook()
     relaunches = ["one.vm.action resched 11"] if is_relaunched else []
     assert cluster.actions == ["node1 off", *relaunches]
+
+
+@pytest.mark.parametrize(
+    ("ps_script", "may_run"),
+    [
+        ("echo qemu -name guest=one-11", True),
+        ("echo qemu -name guest=one-110", False),
+        ("exit 1", True),
+    ],
+)
+def test_failed_process_list_does_not_prove_that_a_vm_has_left(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ps_script: str, may_run: bool
+) -> None:
+    (tmp_path / "ps").write_text(f"#!/bin/sh\n{ps_script}\n")
+    (tmp_path / "ps").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr(
+        outages,
+        "run_on",
+        lambda _host, command, _stdin: subprocess.check_output(["sh", "-c", command], text=True),
+    )
+    oned = types.SimpleNamespace(info=lambda *_: ElementTree.fromstring(FAILED_HOST_XML))
+    assert host_failure._may_run_on(oned, 7, types.SimpleNamespace(vm_id=11)) is may_run

@@ -150,7 +150,7 @@ def _may_run_on(oned: Client, host_id: int, vm: Vm) -> bool:
     host = oned.info("one.host.info", host_id, False)
     survey_result = survey_host(text_of(host, "NAME"))
     if survey_result:
-        return vm.vm_id in survey_result.guests
+        return vm.vm_id in survey_result.guests or not survey_result.is_complete
     return fenced_at(host) <= vm_started_at(vm)
 
 
@@ -164,7 +164,7 @@ def runs_elsewhere(oned: Client, vm: Vm) -> bool:
         is_listed = str(vm.vm_id) in text_of(host, "TEMPLATE/ZOMBIES").split(", ")
         if is_listed and host_id != number_of(vm.last, "HID") and _may_run_on(oned, host_id, vm):
             name = text_of(host, "NAME")
-            log(f"virtual machine {vm.vm_id} stays: {name} runs it", syslog.LOG_ERR)
+            log(f"virtual machine {vm.vm_id} stays: {name} may run it", syslog.LOG_ERR)
             return True
     return False
 
