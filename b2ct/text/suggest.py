@@ -69,7 +69,8 @@ def edit_distance(first: str, second: str) -> int:
     for i, letter in enumerate(first, 1):
         row = [i]
         for j, other_letter in enumerate(second, 1):
-            cost = min(rows[-1][j] + 1, row[-1] + 1, rows[-1][j - 1] + (letter != other_letter))
+            substitution_cost = 0 if letter == other_letter else 1
+            cost = min(rows[-1][j] + 1, row[-1] + 1, rows[-1][j - 1] + substitution_cost)
             if i > 1 and j > 1 and (letter, first[i - 2]) == (second[j - 2], other_letter):
                 cost = min(cost, rows[-2][j - 2] + 1)
             row.append(cost)

@@ -42,17 +42,16 @@ class Clustered(Owned):
         """Return the steps that change a setting; for ``clusters``, add and remove the object."""
         if key != "clusters":
             return super().steps_for_setting(key, before, after, object_id)
-        # Add before removing, so that the object is always in a cluster.
-        return [
-            Step(
-                f"{action} {self.label} {preposition} cluster {name!r}",
+
+        def step(name: str, api_verb: str, description: str) -> Step:
+            return Step(
+                f"{description} cluster {name!r}",
                 f"one.cluster.{api_verb}{self.cluster_method_suffix}",
                 (self.lookup.id_of("cluster", name), object_id),
             )
-            for names, excluded, api_verb, action, preposition in (
-                (after, before, "add", "add", "to"),
-                (before, after, "del", "remove", "from"),
-            )
-            for name in names
-            if name not in excluded
-        ]
+
+        added = [name for name in after if name not in before]
+        removed = [name for name in before if name not in after]
+        # Add before removing, so that the object is always in a cluster.
+        steps = [step(name, "add", f"add {self.label} to") for name in added]
+        return steps + [step(name, "del", f"remove {self.label} from") for name in removed]
