@@ -50,9 +50,12 @@ class Variant:
 
     def lab_settings(self) -> dict[str, Any]:
         """Return the variant's lab.yml as a dictionary."""
+        site = self.site()
+        # The scheduler needs room for the 10 GiB disk of rOCCI's smallest size.
+        lun_size = "12GiB" if "rocci" in site else "4GiB"
+        luns = {"disk1": {"size": lun_size, "nodes": list(HOSTS)}} if "san" in site else {}
+        memory = 2560 if "rocci" in site else 1536
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
-        luns = {"disk1": {"size": "4GiB", "nodes": list(HOSTS)}} if "san" in self.site() else {}
-        memory = 2560 if "rocci" in self.site() else 1536
         return {"memory": memory, "cpus": 1, "self_test": 15, "luns": luns}
 
 
