@@ -30,7 +30,9 @@ def _load(modules):
     import sys, types
     for name, package, text in modules:
         module = sys.modules[name] = types.ModuleType(name)
-        module.__package__, module.__path__ = package, []
+        module.__package__ = package
+        module.__path__ = []
+        module.__file__ = name
     for name, _, text in modules:
         exec(compile(text, name, "exec"), vars(sys.modules[name]))
 _load({!a})

@@ -91,7 +91,7 @@ def test_installed_program_packs_the_hypervisors_program_from_its_archive(tmp_pa
     """Without a request, the packed program must get as far as reading one."""
     archive = tmp_path / "node.zip"
     archive.write_bytes(packing.archive(packing.sources()))
-    print_script = "import b2ct_node.programs.machine_secrets as it; print(it._HYPERVISOR_SCRIPT)"
+    print_script = "import b2ct_node.programs.machine_secrets as it; print(it._hypervisor_script())"
     script = subprocess.check_output(
         [sys.executable, "-c", print_script], env={"PYTHONPATH": str(archive)}, text=True
     )

@@ -31,7 +31,6 @@ PAUSE_S = 15
 #: A failed delivery is reported only this long after the VM started, migrated or last had its
 #: secrets.
 GRACE_PERIOD_S = 600
-_HYPERVISOR_SCRIPT = script_of(Path(machine_secrets_hypervisor.__file__))
 
 
 def tar_archive(grant: "dict[str, Any]") -> bytes:
@@ -59,6 +58,10 @@ def tar_archive(grant: "dict[str, Any]") -> bytes:
             entry.mode = 0o600
             tar.addfile(entry, io.BytesIO(files[name]))
     return stream.getvalue()
+
+
+def _hypervisor_script() -> str:
+    return script_of(Path(machine_secrets_hypervisor.__file__))
 
 
 def _is_named(vm: Vm, name: str, owner: str) -> bool:
@@ -124,7 +127,7 @@ class SecretDistributor:
             "version": version,
             "files": base64.b64encode(files).decode(),
         }
-        command = f"python3 -I -c {shlex.quote(_HYPERVISOR_SCRIPT)}"
+        command = f"python3 -I -c {shlex.quote(_hypervisor_script())}"
         try:
             if run_on(text_of(vm.last, "HOSTNAME"), command, json.dumps(request)).strip():
                 print(f"{vm} has got its secrets")
