@@ -17,6 +17,7 @@ from typing import Final
 from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.lab.site import lab_site
 from b2ct.load import SITE_FILE, read_site
+from b2ct.load.variable_files import VARIABLE_FILE_SUFFIXES
 
 INVENTORY_FOLDER: Final = "inventory"
 KEY_FILE: Final = "id_ed25519"
@@ -41,7 +42,7 @@ def ssh_options(lab_dir: Path, guest: RunningGuest) -> tuple[str, ...]:
 
 def _link_host_variables(host_vars: Path, name: str, destination: Path) -> None:
     """Link a node's variable files into a folder. Ansible reads only the first name that exists."""
-    for suffix in ("", ".yml", ".yaml", ".json"):
+    for suffix in VARIABLE_FILE_SUFFIXES:
         source = host_vars / f"{name}{suffix}"
         if source.is_dir():
             for file in sorted(source.iterdir()):

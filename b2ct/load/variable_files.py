@@ -25,7 +25,7 @@ from b2ct.text.suggest import did_you_mean, nearest
 _GROUP_VARS: Final = "group_vars"
 _HOST_VARS: Final = "host_vars"
 #: For each group or host, Ansible reads only the first file or folder with one of these suffixes.
-_SUFFIXES: Final = ("", ".yml", ".yaml", ".json")
+VARIABLE_FILE_SUFFIXES: Final = ("", ".yml", ".yaml", ".json")
 #: Files that nobody expects Ansible to read.
 _IGNORED_FILE: Final = re.compile(r"^\.|^README|~$|\.(md|rst|txt|bak|old|orig|example|sample)$")
 _IDENTIFIER: Final = re.compile(r"\w+")
@@ -76,7 +76,7 @@ def plain_variables(folder: Path, owner: str, names: Collection[str]) -> dict[st
     variables: dict[str, Any] = {}
     files: list[Path] = []
     with contextlib.suppress(OSError):
-        paths = (folder / f"{owner}{suffix}" for suffix in _SUFFIXES)
+        paths = (folder / f"{owner}{suffix}" for suffix in VARIABLE_FILE_SUFFIXES)
         if path := next(filter(Path.exists, paths), None):
             files = [file for file in _vars_files(path) if file.is_file()]
     for file in files:
@@ -109,12 +109,12 @@ class _VarsReader:
         for path in sorted(folder.iterdir()) if folder.is_dir() else ():
             if _IGNORED_FILE.search(path.name):
                 continue
-            name = path.stem if path.suffix in _SUFFIXES else path.name
+            name = path.stem if path.suffix in VARIABLE_FILE_SUFFIXES else path.name
             hosts = members.get(aliases.get(name, name))
             if hosts is None:
                 self._add_note(path, 0, *_unknown_owner_message(name, kind, members))
                 continue
-            candidates = (folder / f"{name}{suffix}" for suffix in _SUFFIXES)
+            candidates = (folder / f"{name}{suffix}" for suffix in VARIABLE_FILE_SUFFIXES)
             file_ansible_reads = next(filter(Path.exists, candidates), path)
             if file_ansible_reads != path:
                 hint = f"move its variables into {file_ansible_reads}"
@@ -174,7 +174,7 @@ def _vars_files(path: Path) -> Iterator[Path]:
     for child in sorted(path.iterdir()):
         if child.name.startswith(".") or child.name.endswith("~"):
             continue
-        suffixes = ("",) if child.is_dir() else _SUFFIXES
+        suffixes = ("",) if child.is_dir() else VARIABLE_FILE_SUFFIXES
         if child.suffix in suffixes:
             yield from _vars_files(child)
 
