@@ -300,6 +300,8 @@ class _Trial:
         else:
             self.closed_port = port
             self.filtering = f"port {port} is dropped, as no rule opens it"
+            if self._probe_result["closed_at_first"] != "silent":
+                self.filtering += "; it was open while the VM started"
         return ""
 
     def _mark_steps_done(self, count: int) -> None:
@@ -376,6 +378,10 @@ class _Trial:
                 f"{self._frontend.name} is not in its network, and its host {self.client} is no"
                 " hypervisor of this site"
             )
+        # The network driver adds the rules after the guest has started. If a start takes over 30 s,
+        # the host's monitoring can set RUNNING before that (src/im/InformationManager.cc). So the
+        # rules get as much time again as the start has needed.
+        rules_wait_s = time.monotonic() - self._started_at
         ssh_job = {
             "key": key.private,
             "user": self._user,
@@ -384,6 +390,7 @@ class _Trial:
             "own": address_of(vm, "NIC_ALIAS[last()]") if self._bridged else "",
             "bridge": vm.findtext("TEMPLATE/NIC/BRIDGE") if self._bridged else "",
             "limit_s": max(self._deadline - time.monotonic(), 1),
+            "rules_wait_s": rules_wait_s,
             "script": script,
             **self._ports,
         }
@@ -396,7 +403,8 @@ class _Trial:
             reason = self._wait_for_login(program)
             if not reason and self._ports["closed"]:
                 self._progress("trying a closed port", 0, 0)
-                self._probe_result = self._wait_for_event(program, "probed", _PROBE_TIMEOUT_S)
+                probe_limit_s = rules_wait_s + 2 * _PROBE_TIMEOUT_S
+                self._probe_result = self._wait_for_event(program, "probed", probe_limit_s)
             if not reason and script:
                 self._progress("running the check on the VM", 0, 0)
                 script_result = self._wait_for_event(

@@ -252,6 +252,7 @@ def test_allow_all_security_group_is_replaced_for_the_trial(cloud: SmallCloud) -
         report = try_small_vm(cloud)
     assert (report.good, report.closed_port) == (True, 65000), report.explanation
     assert "Security groups: port 65000 is dropped" in report.as_text()
+    assert "it was open" not in report.filtering
     [[outbound, inbound]] = rules_per_vm
     assert (outbound["PROTOCOL"], outbound["RULE_TYPE"]) == ("ALL", "OUTBOUND")
     assert (inbound["RANGE"], inbound["SIZE"]) == (f"{cloud.ssh.port},65001", "1")
@@ -281,6 +282,19 @@ def test_refused_instead_of_dropped_port_means_security_groups_fail(cloud: Small
     assert (report.good, report.closed_port) == (False, 0)
     assert "its security groups do not filter: no rule opens port 65000" in report.problem
     assert (cloud.vms, security_group_names(cloud)) == ([], ["default"])
+
+
+def test_trial_waits_for_security_groups_that_apply_after_the_login(cloud: SmallCloud) -> None:
+    """On a slow host, oned reports RUNNING while the network driver is still adding its rules.
+
+    The backlog of the closed port has room for one connection, so only the first is answered.
+    """
+    enable_security_groups(cloud)
+    cloud.oned.fate = lambda _: VmBehaviour(booted=3.0)
+    with socket.create_server(("127.0.7.1", 65000), backlog=0):
+        report = try_small_vm(cloud)
+    assert (report.good, report.closed_port) == (True, 65000), report.explanation
+    assert report.filtering.endswith("; it was open while the VM started")
 
 
 def test_filter_check_is_inconclusive_if_the_guest_firewall_drops_ports(cloud: SmallCloud) -> None:

@@ -28,6 +28,8 @@ _PAUSE_S = 0.5
 _CONNECT_TIMEOUT_S = 2.0
 _LOGIN_TIMEOUT_S = 20.0
 _PROBE_TIMEOUT_S = 10.0
+#: Each probe opens an SSH connection without a login, and sshd penalizes a source of too many.
+_PROBE_PAUSE_S = 3.0
 #: SSH connect timeout for scripts: after the first login, the VM may still be busy booting.
 _BUSY_VM_TIMEOUT_S = 120.0
 SCRIPT_TIMEOUT_S = 600.0
@@ -199,6 +201,21 @@ def probe_ports(
         }
 
 
+def probe_until_filtered(request: "dict[str, Any]") -> "dict[str, str]":
+    """Probe the request's ports until the closed one is silent, or ``rules_wait_s`` is over.
+
+    Return the last responses, and that of the closed port to the first probe (``closed_at_first``).
+    """
+    targets = [request[key] for key in ("address", "port", "closed", "control")]
+    responses = probe_ports(*targets)
+    first_response = responses["closed"]
+    deadline = time.monotonic() + request["rules_wait_s"]
+    while responses["closed"] != "silent" and time.monotonic() < deadline:
+        time.sleep(_PROBE_PAUSE_S)
+        responses = probe_ports(*targets)
+    return {**responses, "closed_at_first": first_response}
+
+
 def _on_alarm(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise TimeoutError
 
@@ -240,10 +257,7 @@ def main() -> None:
             if not reason:
                 emit_event("in")
                 if request.get("closed"):
-                    emit_event(
-                        "probed",
-                        **probe_ports(address, port, request["closed"], request["control"]),
-                    )
+                    emit_event("probed", **probe_until_filtered(request))
                 if request.get("script"):
                     output = run_script(address, port, request["user"], key_path, request["script"])
                     emit_event("ran", output=output)
