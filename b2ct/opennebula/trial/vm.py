@@ -45,6 +45,10 @@ _STATE_POLL_S: Final = 3.0
 _SSH_PORT: Final = 22
 #: Longer than the ssh program needs to probe two ports.
 _PROBE_TIMEOUT_S: Final = 60.0
+#: The longest wait, after the first probe, until the security groups drop the closed port.
+_MAX_RULES_WAIT_S: Final = 180.0
+#: Ends ``VmReport.filtering`` after such a wait.
+OPEN_AT_FIRST: Final = "; it was open while the VM started"
 _OPEN_PORT_HINT: Final = (
     "Look at {host}: sysctl net.bridge.bridge-nf-call-iptables must be 1, and iptables -S must show"
     " the chains of a running VM; b2ct verify --only security_groups tests the hypervisors"
@@ -280,9 +284,12 @@ class _Trial:
 
         The probe tried a "closed" port, which the groups should drop ("silent"), and a "control"
         port, which they open. If both are silent, the VM's own firewall may be the cause, so
-        nothing is proved. Unless there is a problem, the outcome is stored in ``filtering``.
+        nothing is proved. A closed port that answered at first is excused only if the control port
+        still answers. Unless there is a problem, the outcome is stored in ``filtering``.
         """
         port = self._ports["closed"]
+        was_open = self._probe_result.get("closed_at_first") == "answers"
+        control_answers = self._probe_result.get("control") == "answers"
         if self._driver not in FILTERING_DRIVERS:
             driver = f"the driver {self._driver}" if self._driver else "an unknown driver"
             self.filtering = f"not tested, because its network has {driver}"
@@ -290,7 +297,7 @@ class _Trial:
             self.filtering = "not tested, because they leave no port closed"
         elif "closed" not in self._probe_result:
             return f"port {port} could not be tried: {self._probe_result['reason']}"
-        elif self._probe_result["closed"] != "silent":
+        elif self._probe_result["closed"] != "silent" or (was_open and not control_answers):
             return (
                 f"its security groups do not filter: no rule opens port {port}, but a request from"
                 f" {self.client} reached the VM"
@@ -300,8 +307,8 @@ class _Trial:
         else:
             self.closed_port = port
             self.filtering = f"port {port} is dropped, as no rule opens it"
-            if self._probe_result["closed_at_first"] != "silent":
-                self.filtering += "; it was open while the VM started"
+            if was_open:
+                self.filtering += OPEN_AT_FIRST
         return ""
 
     def _mark_steps_done(self, count: int) -> None:
@@ -378,10 +385,11 @@ class _Trial:
                 f"{self._frontend.name} is not in its network, and its host {self.client} is no"
                 " hypervisor of this site"
             )
-        # The network driver adds the rules after the guest has started. If a start takes over 30 s,
-        # the host's monitoring can set RUNNING before that (src/im/InformationManager.cc). So the
-        # rules get as much time again as the start has needed.
-        rules_wait_s = time.monotonic() - self._started_at
+        # The network driver adds the rules after the guest has started. After 30 s in the state
+        # BOOT, the host's monitoring can set RUNNING before that (src/im/InformationManager.cc).
+        # The time in BOOT shows how slow the host is.
+        boot_state_s = self.steps[_STEPS_UNTIL_RUNNING - 1].seconds
+        rules_wait_s = min(2 * boot_state_s, _MAX_RULES_WAIT_S)
         ssh_job = {
             "key": key.private,
             "user": self._user,

@@ -13,16 +13,20 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 )
 from testinfra.host import Host
 
+from b2ct.model import Role
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.node.network_drivers import BRIDGING
 from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.job import Job
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
 ROLES = ("opennebula_objects",)
-#: These pass only after the affected VMs are recreated.
-LATER = ("test_machines_are_filtered", "test_networks_are_apart")
+#: These pass only after the admin has repaired or recreated the affected VMs.
+LATER = ("test_machines_are_filtered", "test_running_vms_have_rules", "test_networks_are_apart")
+NOT_NEEDED = ("test_running_vms_have_rules",)
 
 PROBE = script("oned_networks")
 
@@ -57,8 +61,8 @@ def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
     """Return oned's data on the site's bridged networks, and on the NICs of all VMs.
 
     ``networks`` maps each name to its data, or to None if it is missing. ``cards`` has [VM ID,
-    network ID, driver, bridge] for each NIC. ``left_out`` names objects that were too large to
-    read.
+    network ID, driver, bridge] for each NIC, and ``running_nics`` describes those of running VMs.
+    ``left_out`` names objects that were too large to read.
     """
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
@@ -114,6 +118,39 @@ def test_machines_are_filtered(cloud: Record) -> None:
     )
     if cloud["left_out"]:
         pytest.skip(f"as far as known they are, but {'; '.join(cloud['left_out'])}")
+
+
+@pytest.mark.usefixtures("filtered")
+def test_running_vms_have_rules(cloud: Record, job: Job) -> None:
+    """Each running VM has its firewall rules on its host"""
+    hypervisors = job.site.with_role(Role.HYPERVISOR)
+    nics = [
+        nic
+        for nic in cloud["running_nics"]
+        if nic["driver"] in FILTERING_DRIVERS and nic["host"] in hypervisors
+    ]
+    # The rules are read first, because a VM that leaves a host loses its tap before its rules.
+    commands = {nic["host"]: "iptables -S && ip -brief link" for nic in nics}
+    with job.open(RemoteHosts, commands) as hosts:
+        results = hosts.run_each(commands)
+    open_nics = [
+        f"NIC {nic['nic']} of VM {nic['vm']} on {nic['host']}"
+        for nic in nics
+        if _lacks_rules(f"one-{nic['vm']}-{nic['nic']}", results[nic["host"]].text)
+    ]
+    assert not open_nics, (
+        f"all ports are open at {', '.join(open_nics)}. Unless the VM has only just started, oned"
+        " stopped during its start, or the rules were flushed. Run onesecgroup commit GROUP for"
+        " one of the NIC's security groups"
+    )
+    for name, result in results.items():
+        if result.code:
+            pytest.skip(f"cannot read the rules of {name}: {result.reason}")
+
+
+def _lacks_rules(tap: str, rules_and_links: str) -> bool:
+    """Return whether a host has a VM's tap, but not the last inbound rule that the driver adds."""
+    return f"\n{tap} " in f"\n{rules_and_links}" and f"-A {tap}-i -j DROP" not in rules_and_links
 
 
 def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:

@@ -11,7 +11,7 @@ from testinfra.host import Host
 from b2ct.model import Role
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.opennebula.trial.report import VmReport
-from b2ct.opennebula.trial.vm import STEPS, try_vm
+from b2ct.opennebula.trial.vm import OPEN_AT_FIRST, STEPS, try_vm
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import STEP, Job
 
@@ -41,11 +41,13 @@ def test_machine_starts(report: VmReport, record_property: Callable[[str, object
     assert report.good or _only_the_filter_failed(report), report.explanation
 
 
-def test_closed_port(report: VmReport) -> None:
+def test_closed_port(report: VmReport, warn: Callable[[str], None]) -> None:
     """Security groups drop a request for a port that they do not open"""
     assert not _only_the_filter_failed(report), report.explanation
     if not report.closed_port:
         pytest.skip(report.filtering or "no VM answered")
+    if report.filtering.endswith(OPEN_AT_FIRST):
+        warn(f"{report.filtering}, because {report.host} is slow to add the rules")
 
 
 def _only_the_filter_failed(report: VmReport) -> bool:

@@ -98,6 +98,22 @@ def test_boot(cloud: LabCloud, vm: Vm) -> None:
     assert set(cloud.disks_on_san()) > set(baseline), "the VM's disk is on the SAN"
 
 
+def test_lost_rules(cloud: LabCloud, vm: Vm) -> None:
+    """`b2ct verify` finds a running VM without its firewall rules, and its remedy restores them."""
+    cloud.b2ct("verify", "--only", "virtual_networks")
+    cloud.output_of(vm.host(), f"iptables -F one-{vm.id}-0-i")
+    result = b2ct("verify", str(cloud.site), "--only", "virtual_networks")
+    assert result.returncode == 1
+    assert f"NIC 0 of VM {vm.id} on {vm.host()}" in " ".join(result.stdout.split())
+    group_id = vm.info_text("TEMPLATE/NIC/SECURITY_GROUPS").partition(",")[0]
+    cloud.cli(f"onesecgroup commit {group_id}")
+    until(
+        "verify passes again",
+        lambda: b2ct("verify", str(cloud.site), "--only", "virtual_networks").returncode == 0,
+        pause_s=30,
+    )
+
+
 def test_occi(cloud: LabCloud) -> None:
     """A user creates a VM through OCCI, logs in to it, and fetches a file through squid.
 

@@ -158,7 +158,7 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
 _FIRST_STAGES = ("deploy", "verify", "boot")
 _DISK_STAGES = ("host_power_cut", "persistent_disk", "no_old_data")
 _INTERRUPTION_STAGES = ("retried_migration", "retried_local_migration")
-_LAST_STAGES = (*_DISK_STAGES, "no_leftovers")
+_LAST_STAGES = (*_DISK_STAGES, "lost_rules", "no_leftovers")
 _LVM_LAST_STAGES = (*_DISK_STAGES, "restore_volumes", "terminate_undeployed", "no_leftovers")
 VARIANTS = {
     "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),

@@ -287,14 +287,26 @@ def test_refused_instead_of_dropped_port_means_security_groups_fail(cloud: Small
 def test_trial_waits_for_security_groups_that_apply_after_the_login(cloud: SmallCloud) -> None:
     """On a slow host, oned reports RUNNING while the network driver is still adding its rules.
 
-    The backlog of the closed port has room for one connection, so only the first is answered.
+    The backlog of the closed port has room for two connections, so the third probe is dropped.
     """
-    enable_security_groups(cloud)
-    cloud.oned.fate = lambda _: VmBehaviour(booted=3.0)
-    with socket.create_server(("127.0.7.1", 65000), backlog=0):
+    enable_security_groups(cloud, 'PROTOCOL="tcp",RANGE="64981:65535"')
+    cloud.oned.fate = lambda _: VmBehaviour(booted=8.0)
+    with socket.create_server(("127.0.7.1", 64980), backlog=1):
         report = try_small_vm(cloud)
-    assert (report.good, report.closed_port) == (True, 65000), report.explanation
+    assert (report.good, report.closed_port) == (True, 64980), report.explanation
     assert report.filtering.endswith("; it was open while the VM started")
+
+
+def test_late_guest_firewall_does_not_excuse_a_port_that_was_open(cloud: SmallCloud) -> None:
+    """The closed port and the control port both answer once, and then drop all requests."""
+    enable_security_groups(cloud, 'PROTOCOL="tcp",RANGE="64971:65535"')
+    cloud.oned.fate = lambda _: VmBehaviour(booted=2.0)
+    with (
+        socket.create_server(("127.0.7.1", 64970), backlog=0),
+        socket.create_server(("127.0.7.1", 64971), backlog=0),
+    ):
+        report = try_small_vm(cloud)
+    assert "its security groups do not filter: no rule opens port 64970" in report.problem
 
 
 def test_filter_check_is_inconclusive_if_the_guest_firewall_drops_ports(cloud: SmallCloud) -> None:

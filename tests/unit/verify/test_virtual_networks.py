@@ -9,7 +9,9 @@ import pytest
 
 from b2ct import verify
 from tests.support.doubles.ssh_vms import SmallCloud, find_or_unpack_sshd, small_cloud
+from tests.support.verify.clients import Program, fake_program  # noqa: F401
 from tests.support.verify.vm_report import verify_with_template
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +57,7 @@ def test_checks_pass_only_once_network_and_all_its_vms_are_filtered(cloud: Small
     final_report = verify_networks(cloud)
     assert [check.outcome for check in final_report.checks if check.area == "virtual_networks"] == [
         verify.Outcome.PASSED
-    ] * 3
+    ] * 4
 
 
 def test_conflicting_bridges_ids_and_outdated_vm_nics_are_reported(cloud: SmallCloud) -> None:
@@ -87,7 +89,7 @@ def test_vms_with_outdated_driver_are_reported_on_unfiltered_network(cloud: Smal
     text = " ".join(verify.text(result).split())
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
-    assert [check.outcome for check in result.checks].count(verify.Outcome.SKIPPED) == 2
+    assert [check.outcome for check in result.checks].count(verify.Outcome.SKIPPED) == 3
 
 
 def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
@@ -99,3 +101,41 @@ def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
     cloud.call("one.vm.allocate", f"NAME=old\nCPU=1\nMEMORY=64\n{nic}", True)
     cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
     assert "do not apply to the VMs 0: " in " ".join(verify.text(verify_networks(cloud)).split())
+
+
+STARTED_RULES = "-N one-0-0-i\n-A one-0-0-i -m state --state RELATED,ESTABLISHED -j RETURN"
+ALL_RULES = f"{STARTED_RULES}\n-A one-0-0-i -j DROP"
+TAP = "one-0-0          UNKNOWN        fe:00:7f:00:07:01 <BROADCAST,MULTICAST,UP,LOWER_UP>"
+
+
+@pytest.mark.parametrize(
+    ("template", "iptables", "links", "outcome"),
+    [
+        pytest.param("", f"echo '{ALL_RULES}'", TAP, "PASSED", id="all rules"),
+        pytest.param("", "echo -P FORWARD ACCEPT", TAP, "FAILED", id="no rules"),
+        pytest.param("", f"echo '{STARTED_RULES}'", TAP, "FAILED", id="interrupted driver"),
+        pytest.param("", "true", "lo UNKNOWN", "PASSED", id="VM has just left the host"),
+        pytest.param('B2CT_TEST_MACHINE="front 1 1"', "true", TAP, "PASSED", id="test VM"),
+        pytest.param('B2CT_TEST_MACHINE="kept"', "true", TAP, "FAILED", id="kept test VM"),
+        pytest.param("", "exit 4", TAP, "SKIPPED", id="unreadable rules"),
+    ],
+)
+def test_running_vm_without_its_firewall_rules_is_found(
+    cloud: SmallCloud,
+    fake_program: Program,  # noqa: F811
+    template: str,
+    iptables: str,
+    links: str,
+    outcome: str,
+) -> None:
+    """If oned stops while a VM starts, the VM becomes RUNNING, and nothing adds its rules."""
+    fake_program("iptables", iptables)
+    fake_program("ip", f"echo '{links}'")
+    cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
+    cloud.call("one.template.instantiate", 0, "web", False, template, False)
+    until("it runs", lambda: cloud.vms[0]["lcm"] == 3)
+    report = verify_networks(cloud)
+    [check] = [check for check in report.checks if "has its firewall rules" in check.title]
+    assert check.outcome is verify.Outcome[outcome]
+    text = " ".join(verify.text(report).split())
+    assert ("NIC 0 of VM 0 on node1" in text) == (outcome == "FAILED")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -54,6 +55,18 @@ def test_open_port_that_security_groups_should_block_is_a_failed_check(cloud: Sm
     outcomes = [check.outcome for check in result.checks if check.area == "vm"]
     assert sorted(outcomes) == sorted([verify.Outcome.PASSED, verify.Outcome.FAILED])
     assert "its security groups do not filter" in verify.text(result)
+
+
+def test_port_that_security_groups_close_late_is_a_warning(cloud: SmallCloud) -> None:
+    """The backlog of the closed port has room for one connection, so later ones are dropped."""
+    rule = 'RULE=[RULE_TYPE="inbound",PROTOCOL="tcp",RANGE="64961:65535"]'
+    cloud.call("one.secgroup.allocate", f'NAME="site"\n{rule}')
+    cloud.call("one.vn.update", 0, 'VN_MAD="fw"\nSECURITY_GROUPS="100"', 1)
+    cloud.oned.fate = lambda _: VmBehaviour(booted=3.0)
+    with socket.create_server(("127.0.7.1", 64960), backlog=0):
+        result, _ = verify_with_template(cloud, "small")
+    assert [check.warns for check in result.checks if check.area == "vm"] == [False, True]
+    assert "node1 is slow to add the rules" in " ".join(verify.text(result).split())
 
 
 def test_no_trial_vm_is_started_without_template_or_on_standby(cloud: SmallCloud) -> None:

@@ -228,8 +228,9 @@ def main() -> None:
     """Read the request, wait for SSH, log in, and run the optional port probe and script.
 
     Progress is printed as JSON events. With ``bridge``, connect from that bridge with the address
-    ``own``. ``closed`` and ``control`` are ports that the security groups should block and admit.
-    After ``limit_s`` without a login, return without the event ``in``.
+    ``own``. ``closed`` and ``control`` are ports that the security groups should block and admit,
+    and ``rules_wait_s`` is how long to wait for that. After ``limit_s`` without a login, return
+    without the event ``in``.
     """
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(signal_number, _exit_on_signal)
