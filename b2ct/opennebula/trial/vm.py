@@ -284,12 +284,12 @@ class _Trial:
 
         The probe tried a "closed" port, which the groups should drop ("silent"), and a "control"
         port, which they open. If both are silent, the VM's own firewall may be the cause, so
-        nothing is proved. A closed port that answered at first is excused only if the control port
-        still answers. Unless there is a problem, the outcome is stored in ``filtering``.
+        nothing is proved, and it does not excuse a closed port that answered at first. Unless there
+        is a problem, the outcome is stored in ``filtering``.
         """
         port = self._ports["closed"]
         was_open = self._probe_result.get("closed_at_first") == "answers"
-        control_answers = self._probe_result.get("control") == "answers"
+        guest_drops = self._probe_result.get("control") == "silent"
         if self._driver not in FILTERING_DRIVERS:
             driver = f"the driver {self._driver}" if self._driver else "an unknown driver"
             self.filtering = f"not tested, because its network has {driver}"
@@ -297,12 +297,12 @@ class _Trial:
             self.filtering = "not tested, because they leave no port closed"
         elif "closed" not in self._probe_result:
             return f"port {port} could not be tried: {self._probe_result['reason']}"
-        elif self._probe_result["closed"] != "silent" or (was_open and not control_answers):
+        elif self._probe_result["closed"] != "silent" or (was_open and guest_drops):
             return (
                 f"its security groups do not filter: no rule opens port {port}, but a request from"
                 f" {self.client} reached the VM"
             )
-        elif self._probe_result["control"] == "silent":
+        elif guest_drops:
             self.filtering = "not tested, because the VM's own firewall drops requests, too"
         else:
             self.closed_port = port

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import Any
@@ -13,7 +15,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 )
 from testinfra.host import Host
 
-from b2ct.model import Role
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
 from b2ct.node.network_drivers import BRIDGING
 from b2ct.node.packing import script
@@ -123,34 +124,49 @@ def test_machines_are_filtered(cloud: Record) -> None:
 @pytest.mark.usefixtures("filtered")
 def test_running_vms_have_rules(cloud: Record, job: Job) -> None:
     """Each running VM has its firewall rules on its host"""
-    hypervisors = job.site.with_role(Role.HYPERVISOR)
-    nics = [
-        nic
-        for nic in cloud["running_nics"]
-        if nic["driver"] in FILTERING_DRIVERS and nic["host"] in hypervisors
-    ]
+    nics_by_host = defaultdict(list)
+    for nic in cloud["running_nics"]:
+        is_on_hypervisor = nic["host"] in job.fleet.groups.get("hypervisor", ())
+        if is_on_hypervisor and nic["driver"] in FILTERING_DRIVERS:
+            nics_by_host[nic["host"]].append(nic)
     # The rules are read first, because a VM that leaves a host loses its tap before its rules.
-    commands = {nic["host"]: "iptables -S && ip -brief link" for nic in nics}
+    commands = dict.fromkeys(nics_by_host, "iptables -S && ip -brief link")
     with job.open(RemoteHosts, commands) as hosts:
         results = hosts.run_each(commands)
-    open_nics = [
-        f"NIC {nic['nic']} of VM {nic['vm']} on {nic['host']}"
-        for nic in nics
-        if _lacks_rules(f"one-{nic['vm']}-{nic['nic']}", results[nic["host"]].text)
-    ]
-    assert not open_nics, (
-        f"all ports are open at {', '.join(open_nics)}. Unless the VM has only just started, oned"
-        " stopped during its start, or the rules were flushed. Run onesecgroup commit GROUP for"
-        " one of the NIC's security groups"
-    )
+    problems: list[str] = []
+    not_checked = list(cloud["left_out"])
     for name, result in results.items():
         if result.code:
-            pytest.skip(f"cannot read the rules of {name}: {result.reason}")
+            not_checked.append(f"the rules of {name} cannot be read: {result.reason}")
+        else:
+            problems += _missing_rules(name, nics_by_host[name], result.text)
+    assert not problems, "\n".join(problems)
+    if not_checked:
+        pytest.skip(f"as far as known they have, but {'; '.join(not_checked)}")
 
 
-def _lacks_rules(tap: str, rules_and_links: str) -> bool:
-    """Return whether a host has a VM's tap, but not the last inbound rule that the driver adds."""
-    return f"\n{tap} " in f"\n{rules_and_links}" and f"-A {tap}-i -j DROP" not in rules_and_links
+def _missing_rules(name: str, nics: list[Record], rules_and_links: str) -> Iterator[str]:
+    """Yield the problems of a host's VM NICs, given its `iptables -S` and `ip -brief link`."""
+
+    def has_line(pattern: str) -> bool:
+        return re.search(f"^{pattern}$", rules_and_links, re.MULTILINE) is not None
+
+    # OpenNebula adds this jump only when it creates the chain, so a commit does not restore it.
+    if has_line("-N opennebula") and not has_line("-A FORWARD .*-j opennebula"):
+        yield (
+            f"no VM is filtered, because FORWARD was flushed: on {name}, run iptables"
+            " -A FORWARD -m physdev --physdev-is-bridged -j opennebula, and the same with ip6tables"
+        )
+    for nic in nics:
+        prefix = f"one-{nic['vm']}-{nic['nic']}"
+        has_tap = has_line(f"{re.escape(nic['tap'])}[ @].*")
+        has_jump = has_line(f"-A opennebula .*-j {prefix}-i")
+        has_last_rule = has_line(f"-A {prefix}-i -j DROP")
+        if has_tap and not (has_jump and has_last_rule):
+            yield (
+                f"all ports of NIC {nic['nic']} of VM {nic['vm']} on {name} are open: unless its"
+                " rules are being written just now, run onesecgroup commit with one of its groups"
+            )
 
 
 def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 import threading
 from collections.abc import Iterator
@@ -101,10 +102,13 @@ def test_boot(cloud: LabCloud, vm: Vm) -> None:
 def test_lost_rules(cloud: LabCloud, vm: Vm) -> None:
     """`b2ct verify` finds a running VM without its firewall rules, and its remedy restores them."""
     cloud.b2ct("verify", "--only", "virtual_networks")
-    cloud.output_of(vm.host(), f"iptables -F one-{vm.id}-0-i")
+    cloud.output_of(vm.host(), "iptables -F")
     result = b2ct("verify", str(cloud.site), "--only", "virtual_networks")
     assert result.returncode == 1
-    assert f"NIC 0 of VM {vm.id} on {vm.host()}" in " ".join(result.stdout.split())
+    report = " ".join(result.stdout.split())
+    assert f"NIC 0 of VM {vm.id} on {vm.host()}" in report
+    [restore_jump] = set(re.findall("run (iptables [^,]+),", report))
+    cloud.output_of(vm.host(), restore_jump)
     group_id = vm.info_text("TEMPLATE/NIC/SECURITY_GROUPS").partition(",")[0]
     cloud.cli(f"onesecgroup commit {group_id}")
     until(

@@ -33,5 +33,6 @@ def verify_with_template(
         **variables,
     }
     target = Target("control1", ("control",), host_variables, local_connection)
-    fleet = Fleet((target,), {"control": ("control1",)}, lambda name: local_connection)
+    groups = {"control": ("control1",), "hypervisor": ("node1",)}
+    fleet = Fleet((target,), groups, lambda name: local_connection)
     return verify.verify(site, fleet, verify.find_areas(Path("none"), [area])), site

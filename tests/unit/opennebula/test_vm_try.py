@@ -284,16 +284,19 @@ def test_refused_instead_of_dropped_port_means_security_groups_fail(cloud: Small
     assert (cloud.vms, security_group_names(cloud)) == ([], ["default"])
 
 
-def test_trial_waits_for_security_groups_that_apply_after_the_login(cloud: SmallCloud) -> None:
+@pytest.mark.parametrize(("keep", "port"), [(False, 64980), (True, 64950)])
+def test_trial_waits_for_security_groups_that_apply_after_the_login(
+    cloud: SmallCloud, keep: bool, port: int
+) -> None:
     """On a slow host, oned reports RUNNING while the network driver is still adding its rules.
 
     The backlog of the closed port has room for two connections, so the third probe is dropped.
     """
-    enable_security_groups(cloud, 'PROTOCOL="tcp",RANGE="64981:65535"')
+    enable_security_groups(cloud, f'PROTOCOL="tcp",RANGE="{port + 1}:65535"')
     cloud.oned.fate = lambda _: VmBehaviour(booted=8.0)
-    with socket.create_server(("127.0.7.1", 64980), backlog=1):
-        report = try_small_vm(cloud)
-    assert (report.good, report.closed_port) == (True, 64980), report.explanation
+    with socket.create_server(("127.0.7.1", port), backlog=1):
+        report = try_small_vm(cloud, keep=keep)
+    assert (report.good, report.closed_port) == (True, port), report.explanation
     assert report.filtering.endswith("; it was open while the VM started")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,9 +10,11 @@ import pytest
 
 from b2ct import verify
 from tests.support.doubles.ssh_vms import SmallCloud, find_or_unpack_sshd, small_cloud
-from tests.support.verify.clients import Program, fake_program  # noqa: F401
+from tests.support.verify.clients import Program, fake_program
 from tests.support.verify.vm_report import verify_with_template
 from tests.support.waiting import until
+
+__all__ = ["fake_program"]
 
 pytestmark = pytest.mark.slow
 
@@ -103,39 +106,60 @@ def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
     assert "do not apply to the VMs 0: " in " ".join(verify.text(verify_networks(cloud)).split())
 
 
-STARTED_RULES = "-N one-0-0-i\n-A one-0-0-i -m state --state RELATED,ESTABLISHED -j RETURN"
-ALL_RULES = f"{STARTED_RULES}\n-A one-0-0-i -j DROP"
-TAP = "one-0-0          UNKNOWN        fe:00:7f:00:07:01 <BROADCAST,MULTICAST,UP,LOWER_UP>"
+#: Lines of `iptables -S` that lead a VM's inbound traffic through its security groups.
+FORWARD_JUMP = "-A FORWARD -m physdev --physdev-is-bridged -j opennebula"
+NIC_JUMP = "-A opennebula -m physdev --physdev-out one-0-0 --physdev-is-bridged -j one-0-0-i"
+LAST_RULE = "-A one-0-0-i -j DROP"
+OPEN_NIC = "NIC 0 of VM 0 on node1"
+
+
+def verify_rules_of_vm(cloud: SmallCloud, template: str = "") -> verify.Check:
+    """Start a VM on a filtering network, and return the result of the check of its rules."""
+    cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
+    cloud.call("one.template.instantiate", 0, "web", False, template, False)
+    until("it runs", lambda: cloud.vms[0]["lcm"] == 3)
+    checks = verify_networks(cloud).checks
+    [check] = [check for check in checks if "has its firewall rules" in check.title]
+    return check
 
 
 @pytest.mark.parametrize(
-    ("template", "iptables", "links", "outcome"),
+    ("rules", "link", "template", "problem"),
     [
-        pytest.param("", f"echo '{ALL_RULES}'", TAP, "PASSED", id="all rules"),
-        pytest.param("", "echo -P FORWARD ACCEPT", TAP, "FAILED", id="no rules"),
-        pytest.param("", f"echo '{STARTED_RULES}'", TAP, "FAILED", id="interrupted driver"),
-        pytest.param("", "true", "lo UNKNOWN", "PASSED", id="VM has just left the host"),
-        pytest.param('B2CT_TEST_MACHINE="front 1 1"', "true", TAP, "PASSED", id="test VM"),
-        pytest.param('B2CT_TEST_MACHINE="kept"', "true", TAP, "FAILED", id="kept test VM"),
-        pytest.param("", "exit 4", TAP, "SKIPPED", id="unreadable rules"),
+        pytest.param([FORWARD_JUMP, NIC_JUMP, LAST_RULE], "one-0-0", "", "", id="all rules"),
+        pytest.param([], "one-0-0", "", OPEN_NIC, id="first VM of a host"),
+        pytest.param([FORWARD_JUMP, NIC_JUMP], "one-0-0", "", OPEN_NIC, id="interrupted driver"),
+        pytest.param([FORWARD_JUMP, LAST_RULE], "one-0-0", "", OPEN_NIC, id="flushed main chain"),
+        pytest.param(
+            ["-N opennebula", NIC_JUMP, LAST_RULE],
+            "one-0-0",
+            "",
+            f"on node1, run iptables {FORWARD_JUMP}",
+            id="onesecgroup commit after iptables -F",
+        ),
+        pytest.param([], "one-0-0@if2", "", OPEN_NIC, id="LXC"),
+        pytest.param([], "web0", "NIC=[NETWORK_ID=0,TARGET=web0]", OPEN_NIC, id="own tap name"),
+        pytest.param([], "lo", "", "", id="VM has just left the host"),
+        pytest.param([], "one-0-0", 'B2CT_TEST_MACHINE="front 1 1"', "", id="test VM"),
+        pytest.param([], "one-0-0", 'B2CT_TEST_MACHINE="kept"', OPEN_NIC, id="kept test VM"),
     ],
 )
 def test_running_vm_without_its_firewall_rules_is_found(
     cloud: SmallCloud,
-    fake_program: Program,  # noqa: F811
+    fake_program: Program,
+    rules: list[str],
+    link: str,
     template: str,
-    iptables: str,
-    links: str,
-    outcome: str,
+    problem: str,
 ) -> None:
     """If oned stops while a VM starts, the VM becomes RUNNING, and nothing adds its rules."""
-    fake_program("iptables", iptables)
-    fake_program("ip", f"echo '{links}'")
-    cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
-    cloud.call("one.template.instantiate", 0, "web", False, template, False)
-    until("it runs", lambda: cloud.vms[0]["lcm"] == 3)
-    report = verify_networks(cloud)
-    [check] = [check for check in report.checks if "has its firewall rules" in check.title]
-    assert check.outcome is verify.Outcome[outcome]
-    text = " ".join(verify.text(report).split())
-    assert ("NIC 0 of VM 0 on node1" in text) == (outcome == "FAILED")
+    fake_program("iptables", shlex.join(["printf", "%s\\n", "-P FORWARD ACCEPT", *rules]))
+    fake_program("ip", f"echo '{link}  UP  fe:00:7f:00:07:01 <BROADCAST,UP>'")
+    check = verify_rules_of_vm(cloud, template)
+    assert check.outcome is (verify.Outcome.FAILED if problem else verify.Outcome.PASSED)
+    assert problem in check.detail
+
+
+def test_unreadable_firewall_rules_skip_the_check(cloud: SmallCloud, fake_program: Program) -> None:
+    fake_program("iptables", "exit 4")
+    assert verify_rules_of_vm(cloud).outcome is verify.Outcome.SKIPPED

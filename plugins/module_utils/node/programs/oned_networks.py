@@ -36,7 +36,7 @@ def _describe_nic(vm: Element, nic: Element) -> "list[str | None]":
 
 
 def _running_nics(vm: Vm, admin: str) -> "list[dict[str, object]]":
-    """Return the VM ID, NIC ID, driver and host of each NIC, if the VM is running.
+    """Return the VM ID, NIC ID, tap name, driver and host of each NIC, if the VM is running.
 
     b2ct's test VM is left out: it may be starting just now, and its own check tests its rules.
     """
@@ -47,6 +47,7 @@ def _running_nics(vm: Vm, admin: str) -> "list[dict[str, object]]":
         {
             "vm": vm.vm_id,
             "nic": number_of(nic, "NIC_ID"),
+            "tap": text_of(nic, "TARGET"),
             "driver": text_of(nic, "VN_MAD"),
             "host": text_of(vm.last, "HOSTNAME"),
         }

@@ -324,8 +324,8 @@ def _connect_nic(
 ) -> None:
     """Lease an address for a NIC, and add the details of its network.
 
-    ``target`` is the name of the NIC's tap device, and ``other_nics`` are the VM's NICs that
-    already have an address.
+    ``target`` is the default name of the NIC's tap device, and ``other_nics`` are the VM's NICs
+    that already have an address.
     """
     if not nic.get("NETWORK") and not nic.get("NETWORK_ID"):
         return
@@ -345,7 +345,7 @@ def _connect_nic(
         "VN_MAD": attrs.get(network["template"], "VN_MAD"),
         "CLUSTER_ID": ",".join(map(str, network["clusters"])),
         "SECURITY_GROUPS": attrs.get(network["template"], "SECURITY_GROUPS"),
-        "TARGET": target,
+        "TARGET": nic.get("TARGET") or target,
     }
 
 
