@@ -144,7 +144,7 @@ class Site:
         A fallback to plain ssh counts as a failure, because it would distort the timings.
         """
         result = self.session.run([str(arg) for arg in argv], extra=self.environment,
-                                capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
+                                  capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
         if result.returncode or "plain ssh is used" in result.stderr:
             raise SystemExit(
                 f"{argv}: code {result.returncode}\n{result.stdout[-3000:]}{result.stderr}"

@@ -186,7 +186,7 @@ def parse_node_status(
         if block.get("LoadState") != "not-found"
     }
     boot_fixes = [f"systemctl disable {unit}" for unit, block in installed_units.items()
-            if block.get("UnitFileState") == "enabled"]  # fmt: skip
+                  if block.get("UnitFileState") == "enabled"]  # fmt: skip
     if engine_unit.get("UnitFileState") == "disabled":
         boot_fixes.append(f"systemctl enable {nodes.pair.engine.value}")
     # Heartbeat reports local and foreign resources even for a node without any: only its

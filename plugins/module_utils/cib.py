@@ -31,9 +31,11 @@ def merged(cib: str, requested: Mapping[str, Any]) -> str:
     if configuration is None:
         raise CibError("this is not a configuration of Pacemaker")
     configuration = copy.deepcopy(configuration)
-    properties = _find_or_add_child(_find_or_add_child(configuration, "crm_config"),
-                                    "cluster_property_set",
-                        "cib-bootstrap-options")  # fmt: skip
+    properties = _find_or_add_child(
+        _find_or_add_child(configuration, "crm_config"),
+        "cluster_property_set",
+        "cib-bootstrap-options",
+    )
     _set_nvpairs(properties, requested.get("properties") or {})
     if requested.get("resource_defaults"):
         defaults = _find_or_add_child(

@@ -124,8 +124,7 @@ def volume_steps(run: CommandRunner, volume: SharedVolume) -> list[Step]:
     sizes = _lvm_sizes(run, "lvs", "lv_size,vg_free", path)
     if not sizes:
         lvcreate_argv = ("lvcreate", "--yes", "--wipesignatures", "n", "--activate", "sy",
-                         *size_options,
-                "--name", volume.name, volume.group)  # fmt: skip
+                         *size_options, "--name", volume.name, volume.group)  # fmt: skip
         return [Step(f"create the volume {path}", lvcreate_argv), _mkfs_step(volume)]
     lock_table = _read_lock_table(run, volume)
     if lock_table is None:

@@ -178,8 +178,8 @@ def _publish(storage: Path, name: str, files: Mapping[str, bytes]) -> None:
         swissknife(*sign_args)
         swissknife("sync", "-u", new_tree, "-s", new_tree, "-c", empty_tree, "-b", root_hash, "-w",
                    url,
-              "-o", manifest, "-N", name, "-K", key, "-f", "overlayfs",
-              "-p", "-l", 4 << 20, "-a", 8 << 20, "-h", 16 << 20)  # fmt: skip
+                   "-o", manifest, "-N", name, "-K", key, "-f", "overlayfs",
+                   "-p", "-l", 4 << 20, "-a", 8 << 20, "-h", 16 << 20)  # fmt: skip
         swissknife(*sign_args)
 
 

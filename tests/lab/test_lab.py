@@ -99,7 +99,7 @@ def test_both_nodes_see_the_same_lun_over_two_paths(lab: Lab) -> None:
     assert sector_text.strip() == "from-node1"
     output_of(lab, "node1", "mkdir -p /etc/multipath; printf 'defaults {\\nfind_multipaths"
                             " no\\n}\\n"
-         "blacklist {\\ndevnode \"^vd\"\\n}\\n' >/etc/multipath.conf; multipath")  # fmt: skip
+              "blacklist {\\ndevnode \"^vd\"\\n}\\n' >/etc/multipath.conf; multipath")  # fmt: skip
     multipath_output = output_of(lab, "node1", "multipath -ll")
     assert WWID in multipath_output
     assert len([line for line in multipath_output.splitlines() if " sd" in line]) == 2

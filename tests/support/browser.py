@@ -17,8 +17,8 @@ from tests.support.waiting import LONG_TIMEOUT_S
 
 _CHROMIUM_FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
                    "--disable-sync",
-          "--disable-background-networking", "--disable-component-update",
-          "--window-size=1600,900")  # fmt: skip
+                   "--disable-background-networking", "--disable-component-update",
+                   "--window-size=1600,900")  # fmt: skip
 
 
 def _webdriver_post(url: str, /, **body: object) -> Any:

@@ -219,7 +219,7 @@ SERVICES = {
         live_configs=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_RELOAD_NGINX,
         data="/etc/b2ct/ca",
         busy_checks=(("/proc/[0-9]*/comm", "^oned$", "oned runs; when no VM or image is being"
-               " copied, run systemctl disable --now opennebula"),),
+                      " copied, run systemctl disable --now opennebula"),),
         kept_dirs=("/etc/one", "/var/lib/one/.one")),
     "identity": Service(
         "identity", "/etc/b2ct/identity", units=("b2ct-x509.timer",),
@@ -290,8 +290,8 @@ SERVICES = {
         kept_dirs=("/var/lib/one/datastores",),
         busy_checks=((_PROCESSES, "^qemu-(system|kvm)",
                       "a virtual machine runs here; move or end it"),
-              ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
-               "other nodes may have the same /var/lib/one; unmount it"))),
+                     ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
+                      "other nodes may have the same /var/lib/one; unmount it"))),
     **{name: Service("hypervisor", f"{_UNITS}/b2ct-{name}.service", by_prune=True,
                      units=(f"b2ct-{name}.service",))
        for name in ("hugepages", "virtual-functions")},
@@ -301,10 +301,11 @@ SERVICES = {
         files=("/etc/mysql/mariadb.conf.d/60-b2ct.cnf", "/etc/my.cnf.d/z-b2ct.cnf",
                *_package_hold_files("mariadb")),
         kept_dirs=("/var/backups/b2ct/database",),
-        busy_checks=(_DRBD_BUSY, ("/var/lib/mysql/gvwstate.dat", ".",
+        busy_checks=(_DRBD_BUSY,
+                     ("/var/lib/mysql/gvwstate.dat", ".",
                       "it has not left Galera; stop mariadb when the other members are synced"),
-              ("/proc/net/*", r":0CEA \S+ 01 | 03 +[0-9]+ \S*/mysqld?\.sock",
-               "a client is connected; move the data, and deploy first"))),
+                     ("/proc/net/*", r":0CEA \S+ 01 | 03 +[0-9]+ \S*/mysqld?\.sock",
+                      "a client is connected; move the data, and deploy first"))),
     "arbitrator": Service(
         "database", f"{_UNITS}/garb*.service.d/b2ct-galera.conf", by_prune=True,
         units=("garb.service", "garbd.service"),
@@ -322,7 +323,7 @@ SERVICES = {
         files=("/etc/corosync/authkey", *_package_hold_files("cluster")),
         data="/var/lib/pacemaker/cib",
         busy_checks=((_PROCESSES, "^corosync$", "the other members count on it; move what runs"
-               " here, then run systemctl stop pacemaker corosync"),)),
+                      " here, then run systemctl stop pacemaker corosync"),)),
     "qdevice": Service(
         "qdevice", "/etc/corosync/qdevice/net/nssdb/b2ct-enrolled", within="cluster",
         units=("corosync-qdevice.service",), files=("/etc/corosync/qdevice/net/nssdb",),
@@ -347,31 +348,57 @@ SERVICES = {
     "ceph": Service(
         "ceph_client", "/etc/ceph/b2ct.conf", by_prune=True, files=("/etc/ceph/b2ct.key",),
         busy_checks=(("/run/libvirt/qemu/*.xml", "protocol='rbd'",
-               "a virtual machine here has a disk in Ceph; move or end it"),)),
+                      "a virtual machine here has a disk in Ceph; move or end it"),)),
 }
-PER_NAME_FILES = (
-    PerNameFiles("fence-device", "nodes", "the BMC credentials of a former node",
-          ("/etc/b2ct/fence/*.json",)),
-    PerNameFiles("renewal", "nodes", "the site CA still renews this former node's certificates",
-          ("/var/lib/b2ct/tls/*", "/etc/b2ct/ca/requests/*")),
-    PerNameFiles("certificate", "tls_certificates", "a certificate and its key",
-          ("/etc/b2ct/tls/*/key.pem", "/etc/b2ct/tls/*", "/etc/b2ct/tls/*/service.json")),
-    PerNameFiles("repository", "base_repositories", "a source of packages, and its login",
-          ("/etc/apt/auth.conf.d/b2ct-*.conf", "/etc/apt/sources.list.d/*.sources"),
-          r"\A# Ansible managed\n# Key: "),
-    PerNameFiles("repository", "base_repositories", "a source of packages, and its login",
-          ("/etc/yum.repos.d/*.repo",),
-          r"(?s)\A# Ansible managed\n\[(\S+)\]\nname=\1\n.*\nrepo_gpgcheck=.\nsslverify=1\n"),
-    PerNameFiles("package", "base_packages", "a package that site.yml had asked for",
-          ("/etc/b2ct/packages/*",), "",
-          "other software may need it; if not, remove it with apt or dnf. Then remove its file in"
-          " /etc/b2ct/packages"),
-    PerNameFiles("volume", "drbd_resources", "a volume of the failover pair",
-                 ("/etc/drbd.d/*.res",),
-          r"Ansible managed[#\s]*resource \S+ \{\n    device /dev/drbd",
-          "it has data; on both nodes, take it down and remove its file in /etc/drbd.d"),
-)
 # fmt: on
+PER_NAME_FILES = (
+    PerNameFiles(
+        "fence-device", "nodes", "the BMC credentials of a former node", ("/etc/b2ct/fence/*.json",)
+    ),
+    PerNameFiles(
+        "renewal",
+        "nodes",
+        "the site CA still renews this former node's certificates",
+        ("/var/lib/b2ct/tls/*", "/etc/b2ct/ca/requests/*"),
+    ),
+    PerNameFiles(
+        "certificate",
+        "tls_certificates",
+        "a certificate and its key",
+        ("/etc/b2ct/tls/*/key.pem", "/etc/b2ct/tls/*", "/etc/b2ct/tls/*/service.json"),
+    ),
+    PerNameFiles(
+        "repository",
+        "base_repositories",
+        "a source of packages, and its login",
+        ("/etc/apt/auth.conf.d/b2ct-*.conf", "/etc/apt/sources.list.d/*.sources"),
+        r"\A# Ansible managed\n# Key: ",
+    ),
+    PerNameFiles(
+        "repository",
+        "base_repositories",
+        "a source of packages, and its login",
+        ("/etc/yum.repos.d/*.repo",),
+        r"(?s)\A# Ansible managed\n\[(\S+)\]\nname=\1\n.*\nrepo_gpgcheck=.\nsslverify=1\n",
+    ),
+    PerNameFiles(
+        "package",
+        "base_packages",
+        "a package that site.yml had asked for",
+        ("/etc/b2ct/packages/*",),
+        "",
+        "other software may need it; if not, remove it with apt or dnf. Then remove its file in"
+        " /etc/b2ct/packages",
+    ),
+    PerNameFiles(
+        "volume",
+        "drbd_resources",
+        "a volume of the failover pair",
+        ("/etc/drbd.d/*.res",),
+        r"Ansible managed[#\s]*resource \S+ \{\n    device /dev/drbd",
+        "it has data; on both nodes, take it down and remove its file in /etc/drbd.d",
+    ),
+)
 
 
 def former_services(site: dict[str, Any]) -> Iterator[Item]:

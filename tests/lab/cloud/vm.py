@@ -27,7 +27,7 @@ UNDEPLOYED = ("9", "0")
 #: The values of LCM_STATE whose names end in FAILURE.
 _FAILURE_STATES = {str(number) for number in (*range(36, 43), 44, *range(46, 51), 61)}
 _SSH_OPTIONS = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
-        "ConnectTimeout=120", "IdentitiesOnly=yes", "LogLevel=ERROR")  # fmt: skip
+                "ConnectTimeout=120", "IdentitiesOnly=yes", "LogLevel=ERROR")  # fmt: skip
 _WRITER_SCRIPT = Path(__file__).with_name("writer.sh")
 _SYSLOG_PORT = 514
 

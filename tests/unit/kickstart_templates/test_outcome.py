@@ -88,8 +88,8 @@ def test_onerror_names_the_unreachable_repository(server_after_pre, consoles, mi
     server_after_pre.start(script(KICKSTART, "%onerror"))
     assert_failure_shown(server_after_pre, consoles,
                          f"{mirror.url}/AppStream/x86_64/os/ does not answer", "404",
-           "CmdlineError: The following mandatory spokes", "Installation source",
-           "No disk has been changed.")  # fmt: skip
+                         "CmdlineError: The following mandatory spokes", "Installation source",
+                         "No disk has been changed.")  # fmt: skip
     assert "BaseOS" not in server_after_pre.log()
     assert "threading" not in server_after_pre.log()
 
@@ -135,7 +135,7 @@ def test_logs_of_failed_download_are_saved_on_usb_key_without_secrets(
     server_after_pre.start(script(KICKSTART, "%onerror"))
     assert_failure_shown(server_after_pre, consoles, "Failed to download kernel.rpm",
                          "needs no new consent",
-           "The logs are on the USB key, in b2ct/logs/control1")  # fmt: skip
+                         "The logs are on the USB key, in b2ct/logs/control1")  # fmt: skip
     files = usb_key_files(server_after_pre)
     assert files["/b2ct/logs/control1/anaconda.log"] == DOWNLOAD_FAILURE_LOG.encode()
     assert files["/b2ct/logs/control1/program.log"].endswith(b"\nlast\n")
@@ -157,7 +157,7 @@ def test_partitioning_error_is_shown_even_if_logs_cannot_be_saved(server_after_p
     server_after_pre.start(script(KICKSTART, "%onerror"))
     assert_failure_shown(server_after_pre, consoles, "storage: no room",
                          "The disk may be partitioned already",
-           "could not be saved")  # fmt: skip
+                         "could not be saved")  # fmt: skip
 
 
 def test_failed_post_script_is_shown_and_recorded_on_usb_key(server_after_pre, consoles):

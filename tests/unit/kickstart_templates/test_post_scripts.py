@@ -532,7 +532,7 @@ class TestScrub:
         for path in hash_copies:
             install.new.write(path, f"ada:{HASHES.hashed('ada')}:19000:0:99999:7:::\n")
         paths = ["/boot/ks.cfg", "/home/ada/ks.cfg", "/root/my.ks", "/var/lib/a/ks.cfg",
-                  "/var/tmp/copy.ks"]  # fmt: skip
+                 "/var/tmp/copy.ks"]  # fmt: skip
         for path in paths:
             install.new.write(path, install.kickstart.text)
         paths = sorted([*paths, *hash_copies])

@@ -125,9 +125,9 @@ def test_unattended_server_with_data_is_not_erased(fake_server, dialog, site_ks,
     fake_server.start(pre_script_with_timeout(site_ks), shell)
     dialog.expect_output("AND ERASE DISK nvme0n1:",
                          "model KIOXIA CD6, serial K1, 894.0 GiB (959 GB)",
-               "on it now: nvme0n1p1 unknown content, 878.9 GiB",
-               "Type yes to ERASE this disk", "Nobody agreed to erase disk nvme0n1.",
-               "Press Enter to leave the installer.")  # fmt: skip
+                         "on it now: nvme0n1p1 unknown content, 878.9 GiB",
+                         "Type yes to ERASE this disk", "Nobody agreed to erase disk nvme0n1.",
+                         "Press Enter to leave the installer.")  # fmt: skip
     dialog.console.send("\n")
     assert fake_server.finish() == 1
     assert not (fake_server.root / "tmp/b2ct/storage.ks").exists()
@@ -283,8 +283,13 @@ def test_unattended_install_refuses_to_choose_among_disks(fake_server, dialog, s
 def test_without_suitable_disk_dialog_lists_rejected_disks(fake_server, dialog, site_ks):
     fake_server.disk("sda", 10)
     fake_server.start(pre_script_with_timeout(site_ks))
-    dialog.expect_output("No disk of this server is suitable;", "sda: ssd", "10.0 GiB",
-               "sdz: ssd, Flash Voyager", "never: this installer runs from it")  # fmt: skip
+    dialog.expect_output(
+        "No disk of this server is suitable;",
+        "sda: ssd",
+        "10.0 GiB",
+        "sdz: ssd, Flash Voyager",
+        "never: this installer runs from it",
+    )
 
 
 def test_server_without_nic_is_refused(fake_server, site_ks):

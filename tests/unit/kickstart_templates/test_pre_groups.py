@@ -64,7 +64,7 @@ def add_disks(server, names, contents=(), gib=400):
     """
     for index, name in enumerate(names):
         server.disk(name, gib, serial=name.upper(), rotational=name not in SYSTEM_DISKS,
-                     by_path=f"path-{name}")  # fmt: skip
+                    by_path=f"path-{name}")  # fmt: skip
         if contents and contents[index]:
             server.partition(name, 1, 300000, content=contents[index])
 

@@ -53,7 +53,7 @@ def test_b2ct_volume_group_on_another_disk_blocks_installation(fake_server, cons
     fake_server.start(script(rendered_kickstart(release, Kind.CONTROL), "%pre"))
     assert_script_stops(fake_server, console,
                         "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
-            "It is OLD, serial LASTYEAR")  # fmt: skip
+                        "It is OLD, serial LASTYEAR")  # fmt: skip
     assert "installing on" not in fake_server.log(), "nothing is announced that will not happen"
 
 

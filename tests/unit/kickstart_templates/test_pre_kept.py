@@ -33,9 +33,9 @@ def test_known_server_with_kept_volume_is_not_erased(fake_server, site_data, rel
     add_disk_with_kept_volume(fake_server)
     DiskSelection(fake_server, site_data)(release, {"rule": {"min_size": "400GB"}, "erase": erase})
     assert_script_stops(fake_server, console,
-            "Disk sda has data to keep on: images. This installer would erase them.",
-            "b2ct usb image example --all --from image",
-            "vgchange --deltag b2ct-keep-VOLUME b2ct")  # fmt: skip
+                        "Disk sda has data to keep on: images. This installer would erase them.",
+                        "b2ct usb image example --all --from image",
+                        "vgchange --deltag b2ct-keep-VOLUME b2ct")  # fmt: skip
 
 
 def test_unknown_server_with_kept_volume_is_not_erased(fake_server, site_ks):

@@ -102,8 +102,8 @@ class TestDiskSelection:
         fake_server.start(script(site_ks, "%pre"), shell)
         assert_script_stops(fake_server, console, "Several disks match type ssd", "sda sdb",
                             "serial ONE",
-                "serial TWO", "never: this installer runs from it",
-                "Name one of them in site.yml")  # fmt: skip
+                            "serial TWO", "never: this installer runs from it",
+                            "Name one of them in site.yml")  # fmt: skip
 
     def test_usb_key_is_not_used_even_if_it_is_the_only_disk(self, fake_server, console, site_ks):
         set_up_control1(fake_server)
@@ -252,9 +252,9 @@ class TestErase:
         kickstart = kickstart_with_disk(site_data, {"serial": "DISK1", "erase": erase})
         fake_server.start(script(kickstart, "%pre"), shell)
         assert_script_stops(fake_server, console, "Disk sda of control1 is not blank",
-                "SAMSUNG, serial DISK1, 447.0 GiB (479 GB)",
-                "On it: sda1 xfs labelled data, 439.4 GiB",
-                f"erase: {erase}")  # fmt: skip
+                            "SAMSUNG, serial DISK1, 447.0 GiB (479 GB)",
+                            "On it: sda1 xfs labelled data, 439.4 GiB",
+                            f"erase: {erase}")  # fmt: skip
 
     @EVERY_SHELL
     def test_erase_b2ct_allows_erasing_own_installation(
@@ -386,7 +386,7 @@ class TestNodeSelection:
         fake_server.start(script(site_ks, "%pre"))
         assert_script_stops(fake_server, console,
                             "selects node control9, which is not on this USB key or ISO",
-                "Nodes on it: control1 control2 node1 node2")  # fmt: skip
+                            "Nodes on it: control1 control2 node1 node2")  # fmt: skip
 
     def test_node_argument_matching_hardware_needs_no_confirmation(
         self, fake_server, console, site_ks

@@ -81,9 +81,12 @@ def test_rule_selects_only_the_nvme_disk_with_one_controller(fake_server, consol
 def test_rule_does_not_select_multipath_disk(fake_server, console, site_ks):
     fake_server.multipath_disk("sda", "sdb", serial="Z1")
     fake_server.start(script(site_ks, "%pre"))
-    assert_script_stops(fake_server, console,
-                        "The install disk of control1 was not found: type ssd",
-            "only if by_id or serial names it: it is seen on several paths, sda sdb")  # fmt: skip
+    assert_script_stops(
+        fake_server,
+        console,
+        "The install disk of control1 was not found: type ssd",
+        "only if by_id or serial names it: it is seen on several paths, sda sdb",
+    )
     assert "sdb: " not in fake_server.log(), "two paths are one disk"
 
 

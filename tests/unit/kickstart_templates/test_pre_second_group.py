@@ -53,10 +53,15 @@ def test_b2ct_volume_group_on_another_disk_blocks_installation(
     fake_server.disk("sda", 447, content=b"to be erased")
     fake_server.disk_of_other_server()
     start_install(release, shell=shell)
-    assert_script_stops(fake_server, console,
-            "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
-            "It is OLD, serial LASTYEAR, 365.0 GiB",
-            "Take sdb out of the server.", "wipefs --all", "vgrename b2ct old")  # fmt: skip
+    assert_script_stops(
+        fake_server,
+        console,
+        "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
+        "It is OLD, serial LASTYEAR, 365.0 GiB",
+        "Take sdb out of the server.",
+        "wipefs --all",
+        "vgrename b2ct old",
+    )
     assert not (fake_server.root / "given").exists()
     with (fake_server.root / "dev/sda").open("rb") as device:
         assert device.read(12) == b"to be erased"
@@ -97,9 +102,14 @@ def test_volume_group_spanning_another_disk_is_not_erased(
     """
     add_old_system(fake_server, RHEL_PV)
     start_install(release)
-    assert_script_stops(fake_server, console, "No disk has been changed.",
-            "The volume group rhel on disk sda also lies on sdb, which may not be erased.",
-            "serial DISK0002", "vgremove rhel")  # fmt: skip
+    assert_script_stops(
+        fake_server,
+        console,
+        "No disk has been changed.",
+        "The volume group rhel on disk sda also lies on sdb, which may not be erased.",
+        "serial DISK0002",
+        "vgremove rhel",
+    )
     assert not (fake_server.root / "given").exists()
 
 

@@ -151,7 +151,7 @@ def test_by_path_does_not_select_disk_behind_sas_expander(
     start_install(release, {"by_path": "pci-0000:03:00.0-sas-phy0-lun-0", "erase": "anything"})
     assert_script_stops(fake_server, console, "is sda: it is seen over a SAS expander.",
                         "serial Z1",
-            "name exactly this disk in", "with by_id or serial")  # fmt: skip
+                        "name exactly this disk in", "with by_id or serial")  # fmt: skip
 
 
 @EVERY_FAMILY
@@ -187,9 +187,9 @@ class TestUnknownServer:
         fake_server.start(pre_script_with_timeout(self.site_installer(site_data, EL)), shell)
         dialog.expect_output("1) sda: ",
                              "[OTHER SERVERS MAY USE IT: it is seen over a SAS expander]",
-                   "Number [none]: ",
-                   "removable or may be used by other servers, and nobody chose one.",
-                   "Press Enter to leave the installer.")  # fmt: skip
+                             "Number [none]: ",
+                             "removable or may be used by other servers, and nobody chose one.",
+                             "Press Enter to leave the installer.")  # fmt: skip
         dialog.console.send("\n")
         assert fake_server.finish() == 1
         assert not (fake_server.root / "tmp/b2ct/storage.ks").exists()

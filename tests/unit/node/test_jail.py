@@ -466,7 +466,7 @@ def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
     """
     nics_by_domain = {"one-1": ("br", "one-1-0"), "one-2": ("br", "one-5-0"),
                       "one-3": ("other", "one-3-0"),
-             "own": ("br", "vnet0")}  # fmt: skip
+                      "own": ("br", "vnet0")}  # fmt: skip
     for name, (bridge, device) in nics_by_domain.items():
         nic_xml = f"<interface><source bridge='{bridge}'/><target dev='{device}'/></interface>"
         text = f"<domstatus><domain><devices>{nic_xml}</devices></domain></domstatus>"

@@ -387,7 +387,7 @@ def test_openssl_rejects_foreign_names_signed_with_a_stolen_ca_key(
     ca = constrained_ca(tmp_path / "ca-machine", "cloud.example.org")
     ca_certificate = ca.ca / "ca.pem"
     for name, is_valid in (("a.cloud.example.org", True), ("bank.example.com", False),
-                       ("192.0.2.1", False), ("2001:db8::1", False)):  # fmt: skip
+                           ("192.0.2.1", False), ("2001:db8::1", False)):  # fmt: skip
         name_type = "IP" if set(name) <= set("0123456789abcdef.:") else "DNS"
         (tmp_path / "ext").write_text(f"subjectAltName = {name_type}:{name}\n")
         (tmp_path / "req").write_text(csr)
@@ -468,7 +468,7 @@ def test_site_name_constraints_permit_every_name_that_the_roles_request(
         (tmp_path / "site.yml").write_text(text + node2_yaml)
     site_inventory = inventory(load_site(folder))
     certificates = [certificate for variables in site_inventory.host_variables.values()
-             for certificate in variables.get("tls_certificates", ())]  # fmt: skip
+                    for certificate in variables.get("tls_certificates", ())]  # fmt: skip
     assert certificates
     ca = constrained_ca(tmp_path / "ca-machine", *site_inventory.site_variables["tls_permitted"])
     names = sorted({name for certificate in certificates for name in certificate["hosts"]})

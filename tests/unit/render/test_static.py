@@ -112,7 +112,7 @@ def test_static_kickstart_installs_same_system_as_regular_kickstart(
     static_root = ScratchRoot(tmp_path / "new")
     static_root.fill(copy_programs(tmp_path / "programs"))
     installer_profiles = ("NetworkManager/system-connections/x.nmconnection",
-                 "sysconfig/network-scripts/ifcfg-x")  # fmt: skip
+                          "sysconfig/network-scripts/ifcfg-x")  # fmt: skip
     for name in installer_profiles:
         static_root.write(f"etc/{name}", "of the installer")
     static_root.write("tmp/post", script(static_ks, "%post", 1))

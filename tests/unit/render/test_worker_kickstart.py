@@ -154,7 +154,7 @@ class TestPostScript:
     def test_post_removes_vm_identity_and_configures_cvmfs(self, new_system, render_kickstart):
         """The installed disk becomes the image of many workers, so it must keep no identity."""
         identity_files = ("etc/ssh/ssh_host_rsa_key", "etc/hostname", "var/lib/systemd/random-seed",
-               "etc/NetworkManager/system-connections/ens3.nmconnection")  # fmt: skip
+                          "etc/NetworkManager/system-connections/ens3.nmconnection")  # fmt: skip
         for name in identity_files:
             new_system.write(name, "of this machine\n")
         new_system.write("etc/machine-id", "0123456789abcdef\n")

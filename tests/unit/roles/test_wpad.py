@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[3]
 PROXIES = ["10.20.0.31:3128", "10.20.0.32:3128"]
 CACHED_HOSTS = ["cvmfs-stratum-one.cern.ch", ".openhtc.io", "belle2db.sdcc.bnl.gov"]
 PROXY_ORDERS = ("PROXY 10.20.0.31:3128; PROXY 10.20.0.32:3128; DIRECT",
-        "PROXY 10.20.0.32:3128; PROXY 10.20.0.31:3128; DIRECT")  # fmt: skip
+                "PROXY 10.20.0.32:3128; PROXY 10.20.0.31:3128; DIRECT")  # fmt: skip
 
 FindProxy = Callable[[str, str], str]
 

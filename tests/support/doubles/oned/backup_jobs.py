@@ -15,7 +15,7 @@ _DEFAULTS = {"KEEP_LAST": "0", "BACKUP_VOLATILE": "NO", "FS_FREEZE": "NONE", "MO
 #: The accepted values besides the default. oned replaces any other value with the default.
 _ALLOWED_VALUES = {"BACKUP_VOLATILE": ["YES"], "FS_FREEZE": ["AGENT", "SUSPEND"],
                    "MODE": ["INCREMENT"],
-          "EXECUTION": ["PARALLEL"]}  # fmt: skip
+                   "EXECUTION": ["PARALLEL"]}  # fmt: skip
 _VM_LIST_TAGS = ("UPDATED_VMS", "OUTDATED_VMS", "BACKING_UP_VMS", "ERROR_VMS")
 
 

@@ -263,7 +263,7 @@ def datastore_delete(oned: Any, user: Any, oid: int) -> int:
     oned.world.may(user, "ADMIN", "datastore", oid)
     if oid == 0:
         raise RefusalError(ACTION, "Cannot delete datastore. The default system datastore (ID 0)"
-                      " cannot be deleted.")  # fmt: skip
+                           " cannot be deleted.")  # fmt: skip
     if any(image["datastore"] == oid for image in oned.world.pool("image").values()):
         raise RefusalError(ACTION, f"Cannot delete datastore. Datastore {oid} is not empty.")
     oned.world.drop("datastore", oid)

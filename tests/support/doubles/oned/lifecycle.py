@@ -41,10 +41,10 @@ _PROLOG_DELAY_S = 0.4
 _LCM_STATE_IDS = {name: state_id for state_id, name in LCM_STATES.items()}
 #: ACTION codes of history records: the action that ended the record.
 _HISTORY_ACTIONS = {"poweroff": 19, "poweroff-hard": 20, "terminate": 27, "terminate-hard": 28,
-            "delete": 13, "monitor": 44, "undeploy": 5, "undeploy-hard": 6}  # fmt: skip
+                    "delete": 13, "monitor": 44, "undeploy": 5, "undeploy-hard": 6}  # fmt: skip
 _SUPPORTED_ACTIONS = {"terminate", "terminate-hard", "hold", "release", "resume", "reboot",
-                "reboot-hard", "poweroff", "poweroff-hard", "suspend", "undeploy",
-                "undeploy-hard"}  # fmt: skip
+                      "reboot-hard", "poweroff", "poweroff-hard", "suspend", "undeploy",
+                      "undeploy-hard"}  # fmt: skip
 
 
 @dataclass(frozen=True)

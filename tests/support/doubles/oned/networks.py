@@ -17,7 +17,7 @@ _BRIDGE_TYPE_BY_DRIVER = {
 }
 _RANGE_TYPES = ("ETHER", "IP4", "IP6", "IP4_6", "IP6_STATIC", "IP4_6_STATIC")
 _DERIVED_RANGE_KEYS = ("MAC_END", "IP_END", "IP6_END", "IP6_ULA", "IP6_ULA_END", "IP6_GLOBAL",
-            "IP6_GLOBAL_END", "USED_LEASES", "LEASES", "ALLOCATED")  # fmt: skip
+                       "IP6_GLOBAL_END", "USED_LEASES", "LEASES", "ALLOCATED")  # fmt: skip
 
 
 def vn_allocate(oned: Any, user: Any, template_text: str, cluster_id: int) -> int:

@@ -10,7 +10,7 @@ from . import lifecycle, things, vms
 from .server import Oned
 
 _STATE_PAIRS = {"running": (3, 3), "off": (8, 0), "suspended": (5, 0), "unknown": (3, 16),
-           "failed": (3, 36), "backup": (3, 69), "undeployed": (9, 0)}  # fmt: skip
+                "failed": (3, 36), "backup": (3, 69), "undeployed": (9, 0)}  # fmt: skip
 
 
 class OnedStage:
@@ -27,7 +27,7 @@ class OnedStage:
         return self.world.named("host", name)
 
     def add_vm(self, host: str, gib: float = 1, extra_template: str = "", state: str = "running",
-                **behaviour: Any) -> int:  # fmt: skip
+               **behaviour: Any) -> int:  # fmt: skip
         """Create a VM on a host in the given state, and return its ID.
 
         ``gib`` is its memory, and ``extra_template`` holds further template attributes.

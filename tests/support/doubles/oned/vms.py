@@ -39,7 +39,7 @@ _SHORT_DISK_KEYS = (
 )
 _SHORT_NIC_KEYS = ("IP", "MAC", "NETWORK", "NETWORK_ID", "NIC_ID", "SECURITY_GROUPS")
 _SHORT_USER_KEYS = ("LABELS", "ERROR", "SCHED_MESSAGE", "SCHED_RANK", "SCHED_DS_RANK",
-               "SCHED_REQUIREMENTS", "SCHED_DS_REQUIREMENTS", "USER_PRIORITY")  # fmt: skip
+                    "SCHED_REQUIREMENTS", "SCHED_DS_REQUIREMENTS", "USER_PRIORITY")  # fmt: skip
 
 
 def template_instantiate(oned: Any, user: Any, oid: int, name: str, hold: bool = False,
