@@ -141,6 +141,7 @@ def test_running_vms_have_rules(cloud: Record, job: Job) -> None:
         else:
             problems += _missing_rules(name, nics_by_host[name], result.text)
     assert not problems, "\n".join(problems)
+    # A pass would vouch for VMs whose rules nobody has seen, so the report shows a skip and why.
     if not_checked:
         pytest.skip(f"as far as known they have, but {'; '.join(not_checked)}")
 
