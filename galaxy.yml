@@ -1,7 +1,7 @@
 ---
 namespace: b2ct
 name: cloud
-version: 0.6.0-dev0  # that of b2ct/__init__.py, as a semantic version
+version: 0.7.0-dev0  # that of b2ct/__init__.py, as a semantic version
 readme: README.md
 authors:
   - The b2ct maintainers

@@ -1,3 +1,3 @@
 """b2ct: from bare servers to a running OpenNebula cloud with one USB key and one file."""
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"
