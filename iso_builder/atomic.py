@@ -27,6 +27,10 @@ _PART_INFIX = ".b2ct-part-"
 _MAX_SYMLINKS = 40
 
 
+class ChangedError(MediaError):
+    """Another writer has changed a file since it was read."""
+
+
 def _write_error(target: Path, error: OSError) -> MediaError:
     """Return a MediaError for a failed write, with a hint that fits the errno."""
     hints = {
@@ -101,6 +105,51 @@ def write_atomically(target: Path, content: str | bytes, *, mode: int = 0o644) -
     """Write a whole file through :func:`atomic_output`; a str is encoded as UTF-8."""
     with atomic_output(target, mode=mode) as part:
         part.write_bytes(content.encode() if isinstance(content, str) else content)
+
+
+def write_if_unchanged(
+    target: Path, before: bytes | None, after: bytes, *, mode: int = 0o644
+) -> None:
+    """Write one of the admin's own files, unless somebody else has written it meanwhile.
+
+    ``before`` is the content from which ``after`` was made, or None if the file must not exist. An
+    existing file keeps its mode and owner; ``mode`` is for a new one.
+
+    :raises ChangedError: the file does not hold ``before``.
+    """
+    try:
+        with _locked_folder(target.resolve().parent):
+            old_stat = target.stat() if target.exists() else None
+            final_mode = stat.S_IMODE(old_stat.st_mode) if old_stat else mode
+            with atomic_output(target, mode=final_mode) as part:
+                part.write_bytes(after)
+                if old_stat:
+                    _copy_owner(old_stat, part)
+                # Compare last, because editors and git do not take the lock.
+                if (target.read_bytes() if target.exists() else None) != before:
+                    raise ChangedError(
+                        f"{target} has changed since b2ct read it, so nothing was written",
+                        "run the command again",
+                    )
+    except OSError as error:
+        raise _write_error(target, error) from error
+
+
+@contextlib.contextmanager
+def _locked_folder(folder: Path) -> Iterator[None]:
+    """Lock a folder. A lock on the file itself would be lost when the file is replaced."""
+    fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(fd)
+
+
+def _copy_owner(old_stat: os.stat_result, file: Path) -> None:
+    """Restore the owner as root. Other users can only restore a group that they belong to."""
+    with contextlib.suppress(PermissionError):
+        os.chown(file, old_stat.st_uid if os.geteuid() == 0 else -1, old_stat.st_gid)
 
 
 def medium_output(

@@ -11,6 +11,7 @@ from typing import Any, TypeVar, cast
 import click
 
 from b2ct.commands import _complete
+from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
 from b2ct.load import VaultOptions, load_site
 from b2ct.model.types import parse_size
@@ -44,9 +45,10 @@ def site_argument(command: Command) -> Command:
 
     Pass ``site`` unchanged to :func:`b2ct.load.load_site` and :func:`b2ct.load.load_secrets`.
     """
-    return click.argument("site", type=SitePath(), metavar="SITE", callback=_use_site_proxy)(
-        command
-    )
+    # Eager, like the vault options, because OutputPath needs them.
+    return click.argument(
+        "site", type=SitePath(), metavar="SITE", callback=_use_site_proxy, is_eager=True
+    )(command)
 
 
 def download_site_option(command: Command) -> Command:
@@ -143,7 +145,7 @@ node_argument = click.argument("node", shell_complete=_complete.nodes)
 output_option = click.option(
     "-o",
     "--output",
-    type=click.Path(path_type=Path),
+    type=OutputPath(),
     help="File to write. Default: standard output.",
 )
 
@@ -163,6 +165,7 @@ def vault_options(command: Command) -> Command:
     @click.option(
         "--vault-id",
         multiple=True,
+        is_eager=True,
         metavar="ID@SOURCE",
         help="Vault ID and its password source: a file, a program, or prompt.",
     )
@@ -170,6 +173,7 @@ def vault_options(command: Command) -> Command:
         "--vault-password-file",
         "--vault-pass-file",
         multiple=True,
+        is_eager=True,
         metavar="FILE",
         help="File with the vault password, or a program that prints it"
         " [env: B2CT_VAULT_PASSWORD_FILE].",

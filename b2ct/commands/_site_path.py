@@ -30,6 +30,8 @@ class SitePath(click.ParamType):  # type: ignore[type-arg] # not generic in olde
         too.
         """
         path = Path(value)
+        if "/" in str(value).rstrip("/"):  # Path drops the "./" of "./name"
+            return path
         if len(path.parts) == 1 and not path.exists():
             return INVENTORIES / path
         if len(path.parts) == 1 and not (path / "site.yml").exists() and path.is_dir():

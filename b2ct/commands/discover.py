@@ -170,9 +170,9 @@ def command(
         shared_serials,
     )
     from b2ct.discover.listed import difference_notes
-    from b2ct.discover.write import replace_site_file
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
+    from iso_builder.atomic import write_if_unchanged
 
     file = site_file(site)
     old_bytes = read_bytes(file)
@@ -229,7 +229,7 @@ def command(
     if should_write:
         _confirm_write(file, interactive=interactive, yes=yes)
         bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
-        replace_site_file(file, old_bytes, bom + new_text.encode())
+        write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:
         rows = [_finding_as_json(finding, plan) for finding in findings]
         report: dict[str, Any] = {"written": should_write, "servers": rows}

@@ -13,6 +13,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, print_new_medium
 from b2ct.commands._options import json_option, site_argument, vault_options
+from b2ct.commands._output_path import OutputPath
 from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
@@ -41,7 +42,7 @@ def command() -> None:
 @site_argument
 @media_options("ISO")
 @base_option
-@click.option("-o", "--output", type=_FILE, required=True, help="The ISO to write.")
+@click.option("-o", "--output", type=OutputPath(), required=True, help="The ISO to write.")
 @click.option(
     "--no-media-check",
     is_flag=True,

@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
+from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.model import ResolvedNode, Site
@@ -30,7 +31,7 @@ _SUFFIXES = (".ks", ".preseed")
 @click.option(
     "-o",
     "--output",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=OutputPath(file_okay=False),
     metavar="DIR",
     help="Write one file per node to this directory, readable only by you.",
 )

@@ -8,6 +8,7 @@ import click
 
 from b2ct.commands._media import media_options, print_new_medium
 from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._output_path import OutputPath
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId
@@ -20,7 +21,7 @@ from b2ct.text.console import ProgressPrinter
 @click.option(
     "-o",
     "--output",
-    type=click.Path(path_type=Path),
+    type=OutputPath(),
     required=True,
     help="File to write: an ISO if the name ends in .iso, otherwise a USB image.",
 )

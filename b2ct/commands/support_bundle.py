@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import SizeType, consent_option, nodes_argument
+from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site import print_report, site_options
 from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable
 from b2ct.errors import B2ctError
@@ -24,7 +25,7 @@ from iso_builder.atomic import atomic_output
 @click.option(
     "-o",
     "--output",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=OutputPath(dir_okay=False),
     help="File to write. Default: SITE-support-TIME.tar.gz.",
 )
 @click.option(

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -16,7 +17,7 @@ from b2ct.model.services.usage import MONTH
 from b2ct.remote.fleet import Login
 from b2ct.text.console import say
 
-_FILE = click.Path(dir_okay=False, path_type=Path)
+_FILE = OutputPath(dir_okay=False)
 
 
 def _parse_month(_: click.Context, option: click.Parameter, text: str | None) -> str:

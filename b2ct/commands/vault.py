@@ -1,24 +1,28 @@
-"""`b2ct vault`: run the ansible-vault in b2ct's own environment, which may not be on the PATH."""
+"""`b2ct vault`: create and change a vault in memory, then replace its file in one step."""
 
 from __future__ import annotations
 
-import os
-import shlex
-import shutil
-import signal
-import subprocess
 import sys
+import time
+from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
+from b2ct.commands._editor import run_editor, secret_copy
 from b2ct.commands._options import site_argument, vault_options
-from b2ct.errors import B2ctError
-from b2ct.load import SITE_FILE, VaultOptions
-from b2ct.load.vault import VAULT_FILE
-from b2ct.load.vault_passwords import PASSWORD_FILE_VARIABLE, editor_setting
-from b2ct.system.workstation import ansible_locale
+from b2ct.errors import B2ctError, ProblemsError
+from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions
+from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted
+from b2ct.load.vault_passwords import editor_setting
+from b2ct.new.vault import initial_vault_text
+from b2ct.text.console import say
 from b2ct.text.suggest import quoted
+from iso_builder.atomic import ChangedError, write_if_unchanged
+from iso_builder.errors import MediaError
+
+_NEW_FILE_MODE = 0o600
 
 
 @click.group()
@@ -47,7 +51,14 @@ def create(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault create torino
     """
-    _run_ansible_vault("create", site, vault, "--skip-tty-check")
+    file = _vault_file(site)
+    if file.exists():
+        raise B2ctError(f"{file} already exists", f"change it with: b2ct vault edit {quoted(file)}")
+    key = _passwords(vault, file, is_new=True).first_key()
+    site_file = file.with_name(SITE_FILE)
+    is_site_vault = file.name == VAULT_FILE and site_file.is_file()
+    text = initial_vault_text(site_file) if is_site_vault else ""
+    _edit_and_save(file, None, text.encode(), key.encrypt)
 
 
 @command.command()
@@ -56,11 +67,17 @@ def create(site: Path, vault: VaultOptions) -> None:
 def edit(site: Path, vault: VaultOptions) -> None:
     """Edit vault.yml in your editor.
 
+    The file stays as it is if the editor fails, if the text is not valid YAML, or if somebody else
+    has changed the file meanwhile.
+
     \b
     Example:
       b2ct vault edit torino
     """
-    _run_ansible_vault("edit", site, vault)
+    file = _vault_file(site)
+    raw = _read_encrypted(file)
+    opened = VaultFile(file, raw, _passwords(vault, file))
+    _edit_and_save(file, raw, opened.plaintext(tags=True), opened.encrypted)
 
 
 @command.command()
@@ -73,20 +90,38 @@ def view(site: Path, vault: VaultOptions) -> None:
     Example:
       b2ct vault view torino
     """
-    _run_ansible_vault("view", site, vault)
+    file = _vault_file(site)
+    raw = _read_encrypted(file)
+    plaintext = VaultFile(file, raw, _passwords(vault, file)).plaintext()
+    if sys.stdout.isatty():
+        click.echo_via_pager(plaintext.decode(errors="replace"))
+    else:
+        click.echo(plaintext, nl=False)
 
 
 @command.command()
 @site_argument
 @vault_options
 def encrypt(site: Path, vault: VaultOptions) -> None:
-    """Encrypt a plaintext vault.yml.
+    """Encrypt a plaintext vault.yml, or the plain values among its encrypted ones.
 
     \b
     Example:
       b2ct vault encrypt torino
     """
-    _run_ansible_vault("encrypt", site, vault)
+    file = _vault_file(site)
+    raw = _read(file)
+    if is_encrypted(raw):
+        opened = VaultFile(file, raw, _passwords(vault, file))
+        if opened.is_whole:
+            raise B2ctError(
+                f"{file} is already encrypted", f"change it with: b2ct vault edit {quoted(file)}"
+            )
+        content = opened.encrypted(opened.plaintext(tags=True))
+    else:
+        content = _passwords(vault, file, is_new=True).first_key().encrypt(raw)
+    write_if_unchanged(file, raw, content)
+    say(f"encrypted {file}")
 
 
 @command.command()
@@ -105,89 +140,102 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     Example:
       b2ct vault rekey torino
     """
-    extra_args = [f"--new-vault-password-file={new}"] if new else []
-    _run_ansible_vault("rekey", site, vault, *extra_args)
+    file = _vault_file(site)
+    raw = _read_encrypted(file)
+    opened = VaultFile(file, raw, _passwords(vault, file))
+    plaintext = opened.plaintext(tags=True)
+    source = str(Path(new).absolute()) if new else "prompt"
+    new_key = Vault(VaultOptions(), file, is_new=True, sources=[("", source)]).first_key()
+    write_if_unchanged(file, raw, opened.encrypted(plaintext, new_key))
+    say(f"encrypted {file} with the new password")
 
 
-def _vault_file(action: str, site: Path) -> Path:
-    """Return the vault file that the ``SITE`` argument refers to.
-
-    ``site`` is a site's directory, its site.yml, or the path of an encrypted file. The file must
-    exist, except for the action ``create``, where it must not.
-    """
+def _vault_file(site: Path) -> Path:
+    """Return the vault file for a site's directory, its site.yml, or the path of a vault."""
     file = site / VAULT_FILE
     if site.is_file() or (site.suffix in {".yml", ".yaml"} and not site.is_dir()):
         file = site.with_name(VAULT_FILE) if site.stem == "site" else site
     if not file.parent.is_dir():
         raise B2ctError(f"there is no site {site}", "name its folder, or write one with: b2ct new")
-    if action == "create" and file.exists():
-        raise B2ctError(f"{file} already exists", f"change it with: b2ct vault edit {quoted(file)}")
-    if action != "create" and not file.exists():
-        raise B2ctError(
-            f"{file} does not exist", f"write it with: b2ct vault create {quoted(file)}"
-        )
     return file
 
 
-def _prefill_editor_env(file: Path) -> dict[str, str]:
-    """Return environment variables that make the editor start with the site's passwords.
+def _read(file: Path) -> bytes:
+    try:
+        return file.read_bytes()
+    except FileNotFoundError:
+        hint = f"write it with: b2ct vault create {quoted(file)}"
+        raise B2ctError(f"{file} does not exist", hint) from None
+    except OSError as error:
+        raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
 
-    They set the editor to a wrapper that fills Ansible's empty file, and then starts the admin's
-    editor. The result is empty unless ``file`` is the vault.yml next to a site.yml.
+
+def _read_encrypted(file: Path) -> bytes:
+    raw = _read(file)
+    if not is_encrypted(raw):
+        hint = f"encrypt it with: b2ct vault encrypt {quoted(file)}"
+        raise B2ctError(f"{file} is not encrypted", hint)
+    return raw
+
+
+def _passwords(options: VaultOptions, file: Path, *, is_new: bool = False) -> Vault:
+    """Return the vault passwords; prompt for one if no option or setting names any.
+
+    A new vault needs all named sources to work, so that it does not get an unintended password.
     """
-    site_file = file.with_name(SITE_FILE)
-    if file.name != VAULT_FILE or not site_file.is_file():
-        return {}
-    editor_command = editor_setting()
-    try:
-        editor_argv = shlex.split(editor_command)
-    except ValueError:  # an unclosed quote
-        editor_argv = []
-    if not editor_argv or shutil.which(editor_argv[0]) is None:
-        raise B2ctError(
-            f"cannot run the editor {editor_command!r}", "set EDITOR to one, such as nano"
-        )
-    wrapper_argv = [
-        sys.executable,
-        "-P",
-        "-m",
-        "b2ct.new.vault_editor",
-        str(site_file),
-        *editor_argv,
-    ]
-    return dict.fromkeys(("EDITOR", "ANSIBLE_EDITOR"), shlex.join(wrapper_argv))
+    vault = Vault(options, file, is_new=is_new)
+    if not vault.has_passwords and not vault.failures:
+        vault = Vault(replace(options, ask=True), file, is_new=is_new)
+    if vault.failures and (is_new or not vault.has_passwords):
+        reasons = "; ".join(filter(None, vault.failures)) or "none was typed"
+        raise B2ctError(f"cannot get the vault password: {reasons}")
+    return vault
 
 
-def _run_ansible_vault(action: str, site: Path, vault: VaultOptions, *extra_args: str) -> None:
-    """Run ``ansible-vault ACTION`` on the site's vault file; raise an error if it fails."""
-    file = _vault_file(action, site)
-    password_args = [f"--vault-id={source}" for source in vault.ids]
-    password_args += [f"--vault-password-file={name}" for name in vault.password_files]
-    password_args += ["--ask-vault-pass"] if vault.ask else []
-    environment = os.environ | ansible_locale()
-    if action == "create":
-        environment |= _prefill_editor_env(file)
-    # Ansible encrypts only with exactly one password, so options replace the environment's file.
-    if password_args:
-        environment.pop("ANSIBLE_VAULT_PASSWORD_FILE", None)
-    elif b2ct_password_file := environment.get(PASSWORD_FILE_VARIABLE):
-        environment["ANSIBLE_VAULT_PASSWORD_FILE"] = b2ct_password_file
-    argv = [
-        sys.executable,
-        "-P",
-        "-m",
-        "ansible.cli.vault",
-        action,
-        *password_args,
-        *extra_args,
-        "--",
-        str(file),
-    ]
-    # Leave Ctrl-C to Ansible and the editor. Killing Ansible would leave the decrypted copy behind.
-    old_handler = signal.signal(signal.SIGINT, lambda *_: None)
-    try:
-        exit_code = subprocess.run(argv, env=environment, check=False).returncode
-    finally:
-        signal.signal(signal.SIGINT, old_handler)
-    if exit_code:
-        raise B2ctError(f"cannot {action} {file}", "the reason is in Ansible's message above")
+def _edit_and_save(
+    file: Path, before: bytes | None, plaintext: bytes, encrypt: Callable[[bytes], bytes]
+) -> None:
+    """Run the editor on ``plaintext``, and save the result; in a terminal, offer to try again.
+
+    ``before`` is the file's present content, or None for a new file.
+    """
+    with secret_copy(file.name, plaintext) as copy:
+        while True:
+            exit_code = run_editor(editor_setting(), copy)
+            try:
+                if exit_code:
+                    raise B2ctError(f"the editor ended with exit code {exit_code}")
+                edited = _read(copy) if copy.exists() else b""
+                if before is not None and edited == plaintext:
+                    return
+                check_plaintext(edited, file)
+                content = encrypt(edited)
+                write_if_unchanged(file, before, content, mode=_NEW_FILE_MODE)
+            except ChangedError:
+                raise _keep_unsaved(file, content) from None
+            except (B2ctError, MediaError) as error:
+                if not _wants_to_edit_again(error):
+                    raise B2ctError(f"your edit was not saved; {file} is as before") from None
+            else:
+                return
+
+
+def _wants_to_edit_again(error: B2ctError | MediaError) -> bool:
+    """Print why an edit cannot be saved, and ask whether to continue with it."""
+    if isinstance(error, ProblemsError):
+        for problem in error.problems:
+            say(str(problem))
+    else:
+        say("; ".join(filter(None, (error.message, error.hint))))
+    return sys.stdin.isatty() and click.confirm("Open the editor again?", default=True, err=True)
+
+
+def _keep_unsaved(file: Path, content: bytes) -> B2ctError:
+    """Save an encrypted edit beside the file that another writer has changed; return the error."""
+    # Ansible ignores a hidden file, also in group_vars.
+    unsaved = file.with_name(f".{file.name}.unsaved-{time.time_ns()}")
+    write_if_unchanged(unsaved, None, content, mode=_NEW_FILE_MODE)
+    return B2ctError(
+        f"{file} has changed while you were editing it, so it was not replaced",
+        f"edit it again; your version is shown by: b2ct vault view {quoted(unsaved.absolute())}",
+    )

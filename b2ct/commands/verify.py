@@ -16,6 +16,7 @@ from b2ct.commands._options import (
     vault_options,
     write_output,
 )
+from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
 from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable, needs_nodes
 from b2ct.errors import B2ctError
@@ -75,19 +76,17 @@ def _is_site(argument: object) -> bool:
     shell_complete=_complete.check_areas,
     help="Run only the checks of this area, such as squid. Repeatable.",
 )
-@click.option("--junit", type=click.Path(path_type=Path), help="Write JUnit XML to this file.")
+@click.option("--junit", type=OutputPath(), help="Write JUnit XML to this file.")
 @click.option(
     "--json",
     "json_file",
-    type=click.Path(path_type=Path),
+    type=OutputPath(),
     is_flag=False,
     flag_value="-",
     metavar="[FILE]",
     help="Write JSON to this file. Default: standard output.",
 )
-@click.option(
-    "--html", type=click.Path(path_type=Path), help="Write the acceptance report to this file."
-)
+@click.option("--html", type=OutputPath(), help="Write the acceptance report to this file.")
 @click.option(
     "--sign",
     metavar="KEY",

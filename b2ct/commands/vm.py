@@ -8,6 +8,7 @@ import click
 
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import SizeType, consent_option
+from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -206,7 +207,7 @@ def import_(
     "-o",
     "--output",
     required=True,
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=OutputPath(dir_okay=False),
     help="File to write: .ova for the whole VM; .vmdk, .vdi, .vhdx or .qcow2 for one disk.",
 )
 @click.option(

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 import re
 from collections.abc import Mapping
 from ipaddress import ip_network
-from pathlib import Path
 from typing import Any, Final
 
 from b2ct.discover.bmc import BMC_COMMENT_PREFIX, addresses_in
@@ -15,10 +12,8 @@ from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import NodePlan
 from b2ct.discover.record import ServerRecord
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.errors import B2ctError
 from b2ct.load.edit import add_entries, remove_entry, replace_value
 from b2ct.model import Site
-from iso_builder.atomic import atomic_output
 
 #: Recorded in the site file, because a later USB key may hold only one server of the chassis.
 _SHARED_SERIAL_COMMENT: Final = (
@@ -106,24 +101,3 @@ def _location_comment(record: ServerRecord) -> str:
     ]
     bmc = f"{BMC_COMMENT_PREFIX}{record.board}" if record.board else ""
     return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, bmc)))
-
-
-def replace_site_file(file: Path, before: bytes, after: bytes) -> None:
-    """Atomically write ``after`` to the site file, keeping its owner and mode.
-
-    :raises B2ctError: the file no longer holds ``before``, so somebody else has changed it.
-    """
-    original_stat = file.stat()
-    with atomic_output(file, mode=original_stat.st_mode & 0o777) as temp_file:
-        temp_file.write_bytes(after)
-        # Reading a USB key needs sudo, so root restores the owner. Other users can only restore a
-        # group that they belong to.
-        with contextlib.suppress(PermissionError):
-            os.chown(
-                temp_file, original_stat.st_uid if os.geteuid() == 0 else -1, original_stat.st_gid
-            )
-        if file.read_bytes() != before:
-            raise B2ctError(
-                f"{file} has changed since b2ct read it, so nothing was written",
-                "run the command again",
-            )

@@ -8,7 +8,7 @@ executable password files. ``B2CT_VAULT_PASSWORD_FILE`` works as well.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
@@ -43,7 +43,7 @@ from b2ct.text.suggest import did_you_mean, edit_distance, nearest, quoted
 
 VAULT_FILE: Final = "vault.yml"
 #: The header of a file that is encrypted as a whole.
-_VAULT_HEADER: Final = b"$ANSIBLE_VAULT;"
+VAULT_HEADER: Final = b"$ANSIBLE_VAULT;"
 #: The beginnings of the parser's messages that quote a value.
 _VALUE_QUOTING_MESSAGES: Final = ("the tag ", "a space is missing", COMMA_IN_KEY)
 #: A vault value shorter than this may occur in a script by chance.
@@ -111,7 +111,7 @@ def check_vault(
         hint = "install media can be built without it; create it with: b2ct vault create"
         hint += f" {quoted(file)}"
         return (Note(str(file), 0, message, hint),)
-    if not raw.lstrip().startswith(_VAULT_HEADER) and b"!vault" not in raw:
+    if not raw.lstrip().startswith(VAULT_HEADER) and b"!vault" not in raw:
         _decrypt_document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
         return ()
     vault = Vault(options or VaultOptions(), file)
@@ -222,7 +222,7 @@ def may_be_set_elsewhere(needed_secret: NeededSecret, folder: Path) -> bool:
     names = [name.encode() for name in (needed_secret.name, *needed_secret.variables)]
     for file in files:
         raw = file.read_bytes()
-        if raw.startswith(_VAULT_HEADER) or any(name in raw for name in names):
+        if raw.startswith(VAULT_HEADER) or any(name in raw for name in names):
             return True
     return False
 
@@ -280,14 +280,12 @@ def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site 
     further secrets, whose values are quoted before parsing so that YAML does not misread them.
     """
     file_name = str(file)
-    if raw.lstrip().startswith(_VAULT_HEADER):
+    if raw.lstrip().startswith(VAULT_HEADER):
         plaintext = Vault(options, file).decrypt(raw.strip())
         needed_names = (
             [needed_secret.name for needed_secret in needed_secrets(site)] if site else []
         )
-        return _redact_problems(
-            parse(with_quoted_secrets(plaintext, file_name, needed_names), file_name)
-        )
+        return parse_plaintext(plaintext, file, needed_names)
     vault: Vault | None = None
 
     def decrypt(text: str) -> str:
@@ -316,6 +314,12 @@ def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site 
         )
     _refuse_plaintext_values(document, file)
     return document
+
+
+def parse_plaintext(plaintext: bytes, file: Path, needed_names: Collection[str]) -> Document:
+    """Parse the decrypted text of vault.yml; no message about it quotes a secret."""
+    text = with_quoted_secrets(plaintext, str(file), needed_names)
+    return _redact_problems(parse(text, str(file)))
 
 
 def _redact_problems(document: Document) -> Document:
@@ -356,7 +360,7 @@ def _refuse_plaintext_values(document: Document, file: Path) -> None:
                     document.file,
                     document.line(path),
                     f"the value of {'.'.join(str(step) for step in path)} is not encrypted",
-                    f"encrypt the file with: b2ct vault encrypt {quoted(file)}",
+                    f"encrypt it with: b2ct vault encrypt {quoted(file)}",
                 )
             )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -28,13 +28,54 @@ class VaultOptions:
     typed: dict[str, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
 
 
-class Vault:
-    """Ansible's vault with the passwords that the admin's options and settings name."""
+@dataclass(frozen=True)
+class VaultKey:
+    """One vault password, as Ansible's secret object, and the vault ID for the file's header."""
 
-    def __init__(self, options: VaultOptions, file: Path) -> None:
+    vault_id: str
+    secret: Any = field(repr=False)
+
+    def encrypt(self, plaintext: bytes) -> bytes:
+        """Return the ciphertext, after proving that it decrypts to ``plaintext``."""
+        from ansible.parsing.vault import VaultLib
+
+        library = VaultLib(secrets=[(self.vault_id, self.secret)])
+        header_id = None if self.vault_id == "default" else self.vault_id
+        if plaintext.startswith(b"$ANSIBLE_VAULT"):
+            raise B2ctError("the text is already encrypted", "give the secret itself")
+        ciphertext: bytes = library.encrypt(plaintext, secret=self.secret, vault_id=header_id)
+        if library.decrypt(ciphertext) != plaintext:
+            raise B2ctError("the encrypted text does not decrypt, so nothing was written")
+        return ciphertext
+
+
+class Vault:
+    """Ansible's vault with the passwords that the admin's options and settings name.
+
+    With ``is_new``, a password that is typed at a prompt must be repeated. ``sources`` are pairs of
+    vault ID and source that replace all options and settings.
+    """
+
+    def __init__(
+        self,
+        options: VaultOptions,
+        file: Path,
+        *,
+        is_new: bool = False,
+        sources: Sequence[tuple[str, str]] | None = None,
+    ) -> None:
         self._file = file
         self._failures: list[str] = []
-        self._secrets = self._load_passwords(options)
+        self._secrets = self._load_passwords(
+            options, _password_sources(options) if sources is None else sources, is_new=is_new
+        )
+
+    @classmethod
+    def of(cls, key: VaultKey, file: Path) -> Vault:
+        """Return a vault that has only this password."""
+        vault = cls(VaultOptions(), file, sources=())
+        vault._secrets.append((key.vault_id, key.secret))
+        return vault
 
     @property
     def has_passwords(self) -> bool:
@@ -68,12 +109,24 @@ class Vault:
 
     def encrypt(self, text: str) -> bytes:
         """Encrypt a text with the first password."""
+        return self.first_key().encrypt(text.encode())
+
+    def first_key(self) -> VaultKey:
+        """Return the password for a new file: the first, unless Ansible's settings name its ID."""
         if not self._secrets:
             raise B2ctError("no vault password is given", self._password_hint())
-        vault_id, secret = self._secrets[0]
-        header_id = None if vault_id == "default" else vault_id
-        ciphertext: bytes = self._vault_lib().encrypt(text, secret=secret, vault_id=header_id)
-        return ciphertext
+        keys = [VaultKey(vault_id, secret) for vault_id, secret in self._secrets]
+        preferred_id = _setting("DEFAULT_VAULT_ENCRYPT_IDENTITY")
+        return next((key for key in keys if key.vault_id == preferred_id), keys[0])
+
+    def key_of(self, ciphertext: bytes) -> VaultKey:
+        """Return the password that opens ``ciphertext``, with the vault ID of its header."""
+        from ansible.parsing.vault import parse_vaulttext_envelope
+
+        self.decrypt(ciphertext)  # raises with the reason
+        *_, secret = self._vault_lib().decrypt_and_get_vault_id(ciphertext)
+        *_, vault_id = parse_vaulttext_envelope(ciphertext)
+        return VaultKey(str(vault_id), secret)
 
     def _password_hint(self) -> str:
         """Return why the passwords could not be read, or else how to give one."""
@@ -87,40 +140,25 @@ class Vault:
 
         return VaultLib(secrets=self._secrets)
 
-    def _load_passwords(self, options: VaultOptions) -> list[tuple[str, Any]]:
+    def _load_passwords(
+        self, options: VaultOptions, sources: Sequence[tuple[str, str]], *, is_new: bool
+    ) -> list[tuple[str, Any]]:
         """Return (vault ID, secret) from each password source; record those that fail.
 
-        The sources are the command line, ``B2CT_VAULT_PASSWORD_FILE``, and Ansible's settings. A
-        password entered at a prompt is cached in ``options.typed``, so that a command asks for it
+        A password entered at a prompt is cached in ``options.typed``, so that a command asks for it
         only once.
         """
-        from ansible import constants
         from ansible.errors import AnsibleError
         from ansible.parsing.dataloader import DataLoader
 
-        get_setting: Callable[[str], Any] = constants.config.get_config_value
         loader = DataLoader()
-        sources = [_split_vault_id(id_and_source) for id_and_source in options.ids]
-        sources += [("", name) for name in options.password_files]
-        if options.ask:
-            sources.append(("", "prompt"))
-        if not sources and get_setting("DEFAULT_ASK_VAULT_PASS"):
-            sources.append(("", "prompt"))
-        if os.environ.get(PASSWORD_FILE_VARIABLE):
-            sources.append(("", os.environ[PASSWORD_FILE_VARIABLE]))
-        sources += [
-            _split_vault_id(id_and_source)
-            for id_and_source in get_setting("DEFAULT_VAULT_IDENTITY_LIST") or ()
-        ]
-        if get_setting("DEFAULT_VAULT_PASSWORD_FILE"):
-            sources.append(("", get_setting("DEFAULT_VAULT_PASSWORD_FILE")))
-        default_id = str(get_setting("DEFAULT_VAULT_IDENTITY") or "default")
+        default_id = str(_setting("DEFAULT_VAULT_IDENTITY") or "default")
         secrets: list[tuple[str, Any]] = []
         for vault_id, source in dict.fromkeys(sources):
             try:
                 is_prompt = source in _PROMPT_SOURCES
                 if not is_prompt or (secret := options.typed.get(vault_id)) is None:
-                    secret = _make_vault_secret(vault_id, source, loader)
+                    secret = _make_vault_secret(vault_id, source, loader, is_new=is_new)
                     secret.load()
                 if is_prompt:
                     options.typed[vault_id] = secret
@@ -134,9 +172,33 @@ class Vault:
 
 def editor_setting() -> str:
     """Return the editor that ansible-vault would run, with its arguments."""
+    return str(_setting("EDITOR"))
+
+
+def password_files(options: VaultOptions) -> set[Path]:
+    """Return the real paths of the files and programs from which vault passwords would come."""
+    names = {source for _, source in _password_sources(options) if source not in _PROMPT_SOURCES}
+    return {Path(name).expanduser().resolve() for name in names}
+
+
+def _password_sources(options: VaultOptions) -> list[tuple[str, str]]:
+    """Return (vault ID, source) from the options, b2ct's variable and Ansible's settings."""
+    sources = [_split_vault_id(id_and_source) for id_and_source in options.ids]
+    sources += [("", name) for name in options.password_files]
+    if options.ask or (not sources and _setting("DEFAULT_ASK_VAULT_PASS")):
+        sources.append(("", "prompt"))
+    if os.environ.get(PASSWORD_FILE_VARIABLE):
+        sources.append(("", os.environ[PASSWORD_FILE_VARIABLE]))
+    sources += map(_split_vault_id, _setting("DEFAULT_VAULT_IDENTITY_LIST") or ())
+    if _setting("DEFAULT_VAULT_PASSWORD_FILE"):
+        sources.append(("", _setting("DEFAULT_VAULT_PASSWORD_FILE")))
+    return sources
+
+
+def _setting(name: str) -> Any:  # noqa: ANN401 - Ansible is untyped
     from ansible import constants
 
-    return str(constants.config.get_config_value("EDITOR"))
+    return constants.config.get_config_value(name)
 
 
 def _split_vault_id(id_and_source: str) -> tuple[str, str]:
@@ -145,13 +207,16 @@ def _split_vault_id(id_and_source: str) -> tuple[str, str]:
     return (vault_id, source) if separator else ("", id_and_source)
 
 
-def _make_vault_secret(vault_id: str, source: str, loader: Any) -> Any:  # noqa: ANN401 - Ansible is untyped
+def _make_vault_secret(vault_id: str, source: str, loader: Any, *, is_new: bool) -> Any:  # noqa: ANN401
     """Return Ansible's secret object for a prompt or a password file; it is not loaded yet."""
     from ansible.parsing.vault import PromptVaultSecret, get_file_vault_secret
 
     if source in _PROMPT_SOURCES:
-        prompt = f"Vault password ({vault_id}): " if vault_id else "Vault password: "
-        return PromptVaultSecret(vault_id=vault_id or "default", prompt_formats=[prompt])
+        names = (
+            ("New vault password", "Confirm new vault password") if is_new else ("Vault password",)
+        )
+        prompts = [f"{name} ({vault_id}): " if vault_id else f"{name}: " for name in names]
+        return PromptVaultSecret(vault_id=vault_id or "default", prompt_formats=prompts)
     file_name = str(Path(source).expanduser())
     return get_file_vault_secret(filename=file_name, vault_id=vault_id or None, loader=loader)
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+from b2ct.errors import B2ctError
 from b2ct.inventory import NeededSecret, needed_secrets
 from b2ct.inventory.secrets import (
     ADMIN_PASSWORDS,
@@ -19,6 +20,7 @@ from b2ct.inventory.secrets import (
     VPN_KEY,
     rule_for,
 )
+from b2ct.load import load_site
 from b2ct.load.vault import VAULT_FILE, may_be_set_elsewhere
 from b2ct.model import Site
 
@@ -56,6 +58,14 @@ _ADVICE: Final = {
     CHAP: "Set it on the array, or replace it with the array's.",
     BACKUP_PASSWORD: "For a repository that exists, replace it with that repository's.",
 }
+
+
+def initial_vault_text(site_file: Path) -> str:
+    """Return the text that the editor opens with: the site's secrets, or an error comment."""
+    try:
+        return vault_text(load_site(site_file), site_file.parent)
+    except B2ctError:
+        return "# site.yml has problems, so its passwords are not listed here. Run: b2ct check\n"
 
 
 def vault_text(site: Site, folder: Path | None = None) -> str:

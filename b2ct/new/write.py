@@ -22,7 +22,7 @@ from b2ct.model.opennebula.lines import lines_published_for
 from b2ct.new.answers import Answers
 from b2ct.new.disk import CACHE_GIB, disk_lines, replicated_gib
 from b2ct.new.vault import vault_text
-from iso_builder.atomic import write_atomically
+from iso_builder.atomic import write_if_unchanged
 from iso_builder.errors import MediaError
 
 _MAX_LABEL_LENGTH = 11
@@ -84,10 +84,10 @@ def write_site(
         ) from None
     written = [file]
     if encrypted_vault is not None:
-        write_atomically(vault_file, encrypted_vault, mode=0o600)
+        write_if_unchanged(vault_file, None, encrypted_vault, mode=0o600)
         written.append(vault_file)
     try:
-        write_atomically(file, text)
+        write_if_unchanged(file, None, text.encode())
     except MediaError:  # such as a full disk: do not leave a partial site behind
         if encrypted_vault is not None:
             vault_file.unlink()

@@ -35,11 +35,6 @@ TESTED_OPTIONS = {
             ANSIBLE_ASK_VAULT_PASS ANSIBLE_BECOME_ASK_PASS ANSIBLE_FORCE_COLOR ANSIBLE_NOCOLOR
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
-        "unit/remote/test_options.py::test_vault_commands_pass_password_options": """
-            --vault-password-file --new-vault-password-file --ask-vault-pass""",
-        "unit/commands/test_vault_command.py::test_vault_can_be_created": """
-            --skip-tty-check ANSIBLE_VAULT_PASSWORD_FILE""",
-        "unit/new/test_vault_first_text.py::test_the_editor_gets_a_vault": "ANSIBLE_EDITOR",
         "unit/remote/test_logins.py::test_ansible_uses_only": "ANSIBLE_SSH_EXTRA_ARGS",
         "unit/remote/test_logins.py::test_ansible_gets_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",

@@ -15,7 +15,6 @@ from typing import Final
 
 from b2ct.clusters.cluster import CRM_MON, read_cluster
 from b2ct.derived.batch_resolved import batch_node
-from b2ct.discover.write import replace_site_file
 from b2ct.errors import B2ctError
 from b2ct.leftovers import nodes as node_leftovers
 from b2ct.leftovers.model import Leftover, Unknown
@@ -36,6 +35,7 @@ from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.remote.record import Job
 from b2ct.text.suggest import did_you_mean
+from iso_builder.atomic import write_if_unchanged
 
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.
 _STOP_TIMEOUT_S: Final = 1800.0
@@ -367,7 +367,7 @@ class _NodeRemoval:
         file = self.running.loaded.path
         lines = [f"the entry at {file}:{line}" for line in edited.lines]
         if edited.text is not None:
-            write = partial(replace_site_file, file, edited.before, edited.text)
+            write = partial(write_if_unchanged, file, edited.before, edited.text)
             return Step(f"Take {self.name} out of {file.name}", write, lines)
         reason = (
             f"b2ct cannot take {self.name} out of {file.name}: anchors or aliases are involved,"

@@ -10,13 +10,14 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import ChangedError, atomic_output, write_if_unchanged
 from iso_builder.errors import MediaError
 from iso_builder.oemdrv import build_oemdrv
 
@@ -164,3 +165,22 @@ def test_broken_pipe_is_reported_with_hint() -> None:
     finally:
         os.close(write_end)
     assert "reads the pipe" in caught.value.hint
+
+
+def test_only_one_of_several_writers_replaces_the_same_content(tmp_path: Path) -> None:
+    target = tmp_path / "site.yml"
+
+    def write(before: bytes | None, after: bytes) -> bytes | None:
+        try:
+            write_if_unchanged(target, before, after)
+        except ChangedError:
+            return None
+        return after
+
+    before = None
+    with ThreadPoolExecutor(8) as pool:
+        for round_number in range(10):
+            contents = [f"{round_number} {writer}".encode() for writer in range(8)]
+            (before,) = filter(None, pool.map(write, [before] * 8, contents))
+            assert target.read_bytes() == before
+    assert list(tmp_path.iterdir()) == [target]

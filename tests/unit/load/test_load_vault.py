@@ -191,7 +191,7 @@ def test_wrong_and_missing_password_files_are_skipped(site_dir: Path) -> None:
         (
             f"vault_root_password: {inline_vault('x')}\nvault_admin_passwords: {{ada: clear}}\n",
             "vault.yml:8: the value of vault_admin_passwords.ada is not encrypted;"
-            " encrypt the file with: b2ct vault encrypt",
+            " encrypt it with: b2ct vault encrypt",
         ),
         (
             encrypted("vault_root_pasword: x\n"),

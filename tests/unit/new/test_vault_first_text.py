@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.inventory import NeededSecret
 from b2ct.inventory.secrets import SECRET_RULES, check_required_secret
-from b2ct.new.vault_editor import initial_vault_text
+from b2ct.new.vault import initial_vault_text
 
 REFERENCE_SITE = Path(__file__).resolve().parents[3] / "inventories/reference/site.yml"
 

@@ -47,11 +47,11 @@ def test_only_a_locale_that_ansible_refuses_is_replaced(settings, is_usable, mon
 
 
 @pytest.mark.slow
-def test_the_vault_opens_in_the_c_locale(monkeypatch, capfd) -> None:
+def test_the_vault_opens_in_the_c_locale(monkeypatch) -> None:
     monkeypatch.setenv("LC_ALL", "C")
     argv = ["vault", "view", str(EXAMPLE), "--vault-password-file", PASSWORD]
-    assert CliRunner().invoke(main, argv).exit_code == 0
-    assert "vault_root_password" in capfd.readouterr().out
+    b2ct = [sys.executable, "-c", "from b2ct.cli import main; main()"]
+    assert b"vault_root_password" in subprocess.check_output([*b2ct, *argv])
 
 
 def test_commands_that_log_in_use_c_utf8_locale_and_restore_the_old_one(monkeypatch) -> None:
