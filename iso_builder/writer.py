@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import hashlib
 import mmap
 import os
 import stat
@@ -34,6 +35,15 @@ _UNPLUGGED_ERRNOS = {errno.EIO, errno.ENODEV, errno.ENXIO, errno.ENOMEDIUM, errn
 _MAX_LISTED_SECTORS = 5
 
 Confirm = Callable[[BlockDevice], bool]
+
+
+@dataclass(frozen=True)
+class ExpectedImage:
+    """The size in bytes and the SHA256 that an image had when it was built, from ``manifest``."""
+
+    manifest: Path
+    size: int
+    sha256: str
 
 
 @dataclass(frozen=True)
@@ -84,6 +94,7 @@ def write_image(
     target: Path,
     *,
     confirm: Confirm,
+    expected: ExpectedImage | None = None,
     progress: Progress = silent,
     dry_run: bool = False,
     size_limit: int = SIZE_LIMIT,
@@ -95,13 +106,15 @@ def write_image(
     once, after all checks and before anything is opened for writing. With ``dry_run``, all checks
     and the confirmation run, but the USB key is opened only for reading.
 
-    :raises MediaError: if the USB key is refused or not confirmed, writing fails, or the data read
-    back differs from what was written.
+    :raises MediaError: if the image is not the ``expected`` one, the USB key is refused or not
+    confirmed, writing fails, or the data read back differs from what was written.
     """
     host = host or Host()
     image_fd, size = _open_image(image)
     try:
         device = choose_target(target, size, size_limit=size_limit, host=host)
+        if expected:
+            _check_image(image, image_fd, size, expected, progress)
         if not confirm(device):
             raise MediaError("not confirmed: nothing was written", "type model and serial exactly")
         device_fd = _open_device(target, device, size, size_limit, host, dry_run=dry_run)
@@ -189,6 +202,29 @@ def _open_image(image: Path) -> tuple[int, int]:
             "name an image that b2ct built, or an ISO",
         )
     return image_fd, status.st_size
+
+
+def _check_image(
+    image: Path, image_fd: int, size: int, expected: ExpectedImage, progress: Progress
+) -> None:
+    """Refuse an open image that has changed since it was built."""
+    hint = "copy or build it again, with its manifest; nothing was written"
+    if size != expected.size:
+        raise MediaError(
+            f"{image} is damaged: it has {size} bytes; {expected.manifest} says {expected.size}",
+            hint,
+        )
+    digest = hashlib.sha256()
+    try:
+        for offset in range(0, size, _CHUNK_BYTES):
+            digest.update(os.pread(image_fd, _CHUNK_BYTES, offset))
+            progress("check image", min(offset + _CHUNK_BYTES, size), size)
+    except OSError as error:
+        raise MediaError(f"cannot read {image}: {error.strerror}", hint) from error
+    if digest.hexdigest() != expected.sha256:
+        raise MediaError(
+            f"{image} is damaged: its SHA256 is not the one in {expected.manifest}", hint
+        )
 
 
 def _open_device(

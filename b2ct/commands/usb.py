@@ -20,10 +20,12 @@ from b2ct.commands._options import (
     site_argument,
     vault_options,
 )
+from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.media.manifest import expected_image, manifest_path
 from b2ct.media.request import MediumRequest
-from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time
+from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time, say
 from iso_builder.devices import BlockDevice, Host, list_devices
 from iso_builder.errors import MediaError
 from iso_builder.keyinspect import KeyReport, inspect_key
@@ -61,7 +63,7 @@ def command() -> None:
     help="Install from a system image on the USB key, or from a package mirror. Default: image"
     " for Debian, mirror for Enterprise Linux.",
 )
-@click.option("-o", "--output", type=_FILE, required=True, help="The image to write.")
+@click.option("-o", "--output", type=OutputPath(), required=True, help="The image to write.")
 @click.option("--size", type=SizeType(), help="Size of the image. Default: as small as possible.")
 @vault_options
 def image_command(
@@ -233,29 +235,38 @@ def write_command(
     serial number. Devices that are mounted, in use, not removable or not on USB are refused. If
     several USB keys have the same serial number, use the port's name in /dev/disk/by-path.
 
+    An image whose size or SHA256 differs from IMAGE.manifest.json is refused.
+
     \b
     Example:
       b2ct usb write torino.img /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
       b2ct usb write torino.img /dev/disk/by-id/usb-… --dry-run
       b2ct usb write torino.img /dev/disk/by-id/usb-… --consent "Ultra 4C53"
     """
-
+    expected = expected_image(image)
     with ProgressPrinter(as_json=as_json) as progress:
         result = write_image(
             image,
             device,
             confirm=lambda usb_key: _confirm_usb_key(usb_key, consent),
+            expected=expected,
             progress=progress,
             dry_run=dry_run,
             size_limit=max_size * 10**9,
             host=_device_host(ctx),
         )
     if as_json:
-        click.echo(json.dumps(_result_as_json(result), indent=2))
+        report = _result_as_json(result) | {"image_checked": expected is not None}
+        click.echo(json.dumps(report, indent=2))
     elif dry_run:
         click.echo(f"dry run: {image} would be written to {describe(result.device)}")
     else:
         _print_write_result(image, result)
+    if expected is None and not as_json:
+        say(
+            f"note: {manifest_path(image)} does not exist, so the image's size and SHA256 were not"
+            " checked: a damaged image is copied as it is"
+        )
 
 
 def _inspection_lines(report: KeyReport) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import subprocess
 from collections.abc import Iterable, Mapping
@@ -12,7 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from b2ct import __version__
+from b2ct.errors import B2ctError
 from iso_builder.atomic import write_atomically
+from iso_builder.writer import ExpectedImage
 
 FORMAT = 1
 _LIBRARIES = ("ansible-core", "jinja2", "pycdlib", "pykickstart")
@@ -74,6 +77,25 @@ def write_manifest(manifest: Manifest, output: Path) -> Path:
     path = manifest_path(output)
     write_atomically(path, manifest.text())
     return path
+
+
+def expected_image(image: Path) -> ExpectedImage | None:
+    """Return the size and SHA256 from the manifest beside an image; None if it has none."""
+    if not image.is_file():
+        return None
+    candidates = (manifest_path(image), manifest_path(image.resolve()))
+    path = next(filter(os.path.lexists, candidates), None)
+    if path is None:
+        return None
+    try:
+        content = json.loads(path.read_bytes())
+        return ExpectedImage(path, int(content["size"]), str(content["sha256"]))
+    except OSError as error:
+        raise B2ctError(f"cannot read {path}: {error.strerror}", "check its permissions") from None
+    except (ValueError, LookupError, TypeError):
+        raise B2ctError(
+            f"{path} is damaged, so {image} cannot be checked", "copy or build both again"
+        ) from None
 
 
 def tool_versions(programs: Iterable[str] = ()) -> dict[str, str]:

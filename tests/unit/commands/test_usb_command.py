@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import sys
@@ -12,6 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.media.manifest import Manifest, manifest_path, write_manifest
 from iso_builder.oemdrv import build_oemdrv
 from tests.support.media.fake_usb_key import USB_KEY_BYTES, plugged_in_usb_key
 from tests.support.media.fakehost import FakeHost
@@ -162,6 +164,7 @@ _USB_WRITE_SCRIPT = """
 import sys
 from pathlib import Path
 from b2ct.cli import main
+from b2ct.media.manifest import Manifest, manifest_path, write_manifest
 from iso_builder.devices import Host
 root = Path(sys.argv[1])
 main(["usb", "write", *sys.argv[2:]], obj=Host(root / "sys", root / "dev", root / "proc"))
@@ -203,3 +206,48 @@ def test_prompt_warns_about_servers_recorded_on_usb_key(usb_key, image, tmp_path
     child.expect(pexpect.EOF)
     child.close()
     assert child.exitstatus == 2
+
+
+@pytest.fixture
+def built_image(image):
+    """Return the image, with the manifest that a build writes beside it."""
+    manifest = Manifest("usb", "torino", "debian-13", "TORINO", (), {})
+    sha256 = hashlib.sha256(image.read_bytes()).hexdigest()
+    write_manifest(manifest.finished(image, sha256=sha256), image)
+    return image
+
+
+@needs_root
+@pytest.mark.parametrize(
+    ("name", "damage", "reason"),
+    [
+        ("key.img", lambda old: old[:-1] + bytes([old[-1] ^ 1]), "its SHA256 is not"),
+        ("key.img", lambda old: old[: len(old) // 2], "it has 2621440 bytes"),
+        ("key.img.manifest.json", lambda old: old[:50], "cannot be checked"),
+        ("key.img.manifest.json", lambda old: b"[]", "cannot be checked"),
+    ],
+)
+def test_damaged_image_is_refused_before_the_key_is_erased(
+    usb_key, built_image, name, damage, reason
+):
+    file = built_image.with_name(name)
+    file.write_bytes(damage(file.read_bytes()))
+    before = usb_key.content()
+    link = built_image.with_name("newest.img")
+    link.symlink_to(built_image)
+    for path in (built_image, link):
+        result = run_usb(usb_key.host, "write", path, usb_key.link, "--consent=Ultra Fit 4C530001")
+        assert (result.exit_code, reason in result.stderr) == (2, True), result.output
+    assert usb_key.content() == before
+
+
+@needs_root
+def test_write_says_whether_the_image_was_checked(usb_key, built_image):
+    arguments = ("write", built_image, usb_key.link, "--consent=Ultra Fit 4C530001", "--json")
+    checked = run_usb(usb_key.host, *arguments)
+    assert json.loads(checked.stdout)["image_checked"]
+    assert "not checked" not in run_usb(usb_key.host, *arguments[:-1]).output
+    manifest_path(built_image).unlink()
+    unchecked = run_usb(usb_key.host, *arguments)
+    assert not json.loads(unchecked.stdout)["image_checked"]
+    assert "size and SHA256 were not checked" in run_usb(usb_key.host, *arguments[:-1]).stderr
