@@ -34,7 +34,8 @@ TESTED_OPTIONS = {
             ANSIBLE_FORKS
             ANSIBLE_ASK_VAULT_PASS ANSIBLE_BECOME_ASK_PASS ANSIBLE_FORCE_COLOR ANSIBLE_NOCOLOR
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
-            ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
+            ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_VAULT_PASSWORD_FILE
+            ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
         "unit/remote/test_logins.py::test_ansible_uses_only": "ANSIBLE_SSH_EXTRA_ARGS",
         "unit/remote/test_logins.py::test_ansible_gets_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",

@@ -90,7 +90,7 @@ def test_ansible_playbook_receives_every_option_of_the_call(tmp_path: Path, monk
     }
 
 
-def test_vault_commands_pass_password_options_to_ansible_vault(tmp_path: Path, monkeypatch) -> None:
+def test_vault_commands_take_ansibles_password_options(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("my vault.yml").write_text("name: value\n")
     Path("old password").write_text("old\n")
