@@ -1,7 +1,7 @@
 ---
 # Check first: the base role would move the CA's port in the firewalls before the tls role could refuse the change.
 - name: Refuse a change of the first control node
-  hosts: all
+  hosts: "{{ query('b2ct.cloud.nodes') }}"
   become: true
   gather_facts: false
   tags: [base]
@@ -13,10 +13,10 @@
         name: b2ct.cloud.tls
         tasks_from: protect.yml
         rolespec_validate: false
-      when: groups['control'] | default([]) | length > 1
+      when: query('b2ct.cloud.nodes', 'control') | length > 1
 
 - name: Set up the base of every node
-  hosts: all
+  hosts: "{{ query('b2ct.cloud.nodes') }}"
   become: true
   force_handlers: true
   gather_subset: [min]

@@ -1,6 +1,6 @@
 ---
 - name: Set up the VPN for remote workers
-  hosts: all:&overflow
+  hosts: "{{ query('b2ct.cloud.nodes', 'overflow') }}"
   become: true
   force_handlers: true
   gather_facts: false
@@ -11,7 +11,7 @@
       tags: [workers_vpn]
 
 - name: Set up the batch queue
-  hosts: all:&batch
+  hosts: "{{ query('b2ct.cloud.nodes', 'batch') }}"
   become: true
   force_handlers: true
   gather_subset: [min]
@@ -21,7 +21,7 @@
     - role: b2ct.cloud.batch
 
 - name: Set up the compute element for grid jobs
-  hosts: all:&grid
+  hosts: "{{ query('b2ct.cloud.nodes', 'grid') }}"
   become: true
   force_handlers: true
   gather_subset: [min]

@@ -1,6 +1,6 @@
 ---
 - name: Set up the squid caches
-  hosts: cache
+  hosts: "{{ query('b2ct.cloud.nodes', 'cache') }}"
   become: true
   force_handlers: true
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
@@ -10,7 +10,7 @@
     - role: b2ct.cloud.squid
 
 - name: Publish the squid caches in wpad.dat
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   force_handlers: true
   gather_subset: [min]
@@ -19,7 +19,7 @@
     - role: b2ct.cloud.wpad
 
 - name: Set up the CVMFS clients
-  hosts: cvmfs
+  hosts: "{{ query('b2ct.cloud.nodes', 'cvmfs') }}"
   become: true
   force_handlers: true
   gather_subset: [min]

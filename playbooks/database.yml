@@ -1,7 +1,7 @@
 ---
 # Another first control node would get an empty database.
 - name: Refuse a change of the first control node
-  hosts: database
+  hosts: "{{ query('b2ct.cloud.nodes', 'database') }}"
   become: true
   gather_facts: false
   tags: [database]
@@ -13,10 +13,10 @@
         name: b2ct.cloud.tls
         tasks_from: protect.yml
         rolespec_validate: false
-      when: groups['control'] | default([]) | length > 1
+      when: query('b2ct.cloud.nodes', 'control') | length > 1
 
 - name: Set up the database of OpenNebula
-  hosts: database
+  hosts: "{{ query('b2ct.cloud.nodes', 'database') }}"
   become: true
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   gather_subset: [min]
@@ -25,7 +25,7 @@
     - role: b2ct.cloud.mariadb
 
 - name: Let the HA pair manage the installed services
-  hosts: pair_pacemaker
+  hosts: "{{ query('b2ct.cloud.nodes', 'pair_pacemaker') }}"
   become: true
   gather_subset: [min]
   tags: [database]

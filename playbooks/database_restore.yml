@@ -4,7 +4,7 @@
 #     -e mariadb_restore_consent=true -e mariadb_restore_file=opennebula-daily-….sql.gz
 # `b2ct database restore` runs it under the lock of the site.
 - name: Refuse to go on without a hypervisor or a control node
-  hosts: hypervisor:control
+  hosts: "{{ query('b2ct.cloud.nodes', 'hypervisor', 'control') }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -33,11 +33,11 @@
       check_mode: false
       when:
         - mariadb_restore_consent | default(false) | bool
-        - groups['hypervisor'] | default([]) | length > 0
+        - query('b2ct.cloud.nodes', 'hypervisor') | length > 0
         - inventory_hostname not in mariadb_restore_lost | default([])
 
 - name: Stop OpenNebula
-  hosts: control:database
+  hosts: "{{ query('b2ct.cloud.nodes', 'control', 'database') }}"
   become: true
   gather_facts: false
   vars:
@@ -45,11 +45,11 @@
     database_restore_address: >-
       {{ (pair_heartbeat_address | default('', true) or pair_pacemaker_address | default('', true)).split('/') | first }}
     database_restore_active: >-
-      {{ groups['ha'] | map('extract', hostvars) | selectattr('database_restore_held.active', 'defined')
+      {{ query('b2ct.cloud.nodes', 'ha') | map('extract', hostvars) | selectattr('database_restore_held.active', 'defined')
          | selectattr('database_restore_held.active') | map(attribute='inventory_hostname') | list }}
-    database_restore_node: "{{ database_restore_active | first if mariadb_failover | default(false) else groups['database'] | first }}"
+    database_restore_node: "{{ database_restore_active | first if mariadb_failover | default(false) else query('b2ct.cloud.nodes', 'database') | first }}"
     database_restore_ran_on: &ran_on >-
-      {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
+      {{ query('b2ct.cloud.nodes', 'control') | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
          | selectattr('database_restore_opennebula.stdout', 'eq', 'active') | map(attribute='inventory_hostname') | list }}
     # This marker file blocks b2ct's other commands, and tells a later run whether OpenNebula was stopped on purpose.
     database_restore_mark: &mark /var/lib/b2ct-database-restore.stopped
@@ -66,7 +66,7 @@
       b2ct.cloud.pair_active:
         address: "{{ database_restore_address }}"
       register: database_restore_held
-      when: inventory_hostname in groups['ha']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'ha')
 
     - name: Refuse an HA pair without its database
       ansible.builtin.assert:
@@ -75,7 +75,7 @@
         fail_msg: >-
           {{ database_restore_address }}, the address of the failover pair, is on
           {{ database_restore_active | join(' and ') | default('no node', true) }}: see how it stands with b2ct ha status
-      when: groups['ha'] | length > 0
+      when: query('b2ct.cloud.nodes', 'ha') | length > 0
 
     - name: Choose the node whose database is replaced
       ansible.builtin.group_by:
@@ -113,13 +113,13 @@
         timeout: "{{ opennebula_frontend_transfer_timeout | default(omit) }}"
         ignore: "{{ opennebula_frontend_ignored_transfers | default(omit) }}"
       any_errors_fatal: true
-      when: inventory_hostname in groups['control']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'control')
 
     - name: Let the next deployment run the roles whose work is in the database
       ansible.builtin.include_role:
         name: b2ct.cloud.mariadb
         tasks_from: receipts.yml
-      when: inventory_hostname in groups['control']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'control')
 
     - name: Check whether OpenNebula runs
       ansible.builtin.command:
@@ -128,7 +128,7 @@
       changed_when: false  # read-only
       failed_when: false
       check_mode: false
-      when: inventory_hostname in groups['control']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'control')
 
     # On all control nodes: the services of an HA pair may move before the next run.
     - name: Record that a restore has started
@@ -137,17 +137,17 @@
         path: "{{ database_restore_mark }}"
         create: true
         mode: "0644"
-      when: inventory_hostname in groups['control']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'control')
 
     - name: Keep OpenNebula stopped, also over a restart or a failover
       ansible.builtin.command:
         argv: [sh, -c, "{{ database_restore_services }}", services.sh, stop, "{{ 'active' if inventory_hostname in database_restore_active else 'standby' }}"]
       changed_when: true  # it masks the units
       any_errors_fatal: true
-      when: inventory_hostname in groups['control']
+      when: inventory_hostname in query('b2ct.cloud.nodes', 'control')
 
 - name: Find VMs and disks that the dump may lack
-  hosts: hypervisor:control
+  hosts: "{{ query('b2ct.cloud.nodes', 'hypervisor', 'control') }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -161,8 +161,8 @@
   vars:
     database_restore_mark: *mark
     database_restore_front: >-
-      {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_held.active', 'defined')
-         | selectattr('database_restore_held.active') | map(attribute='inventory_hostname') | first | default(groups['control'] | first) }}
+      {{ query('b2ct.cloud.nodes', 'control') | map('extract', hostvars) | selectattr('database_restore_held.active', 'defined')
+         | selectattr('database_restore_held.active') | map(attribute='inventory_hostname') | first | default(query('b2ct.cloud.nodes', 'control') | first) }}
     database_restore_upgrade: "{{ lookup('ansible.builtin.file', '../roles/opennebula_frontend/files/upgrade.sh') }}"
   tasks:
     - name: Replace the database, or say what state it is left in
@@ -174,7 +174,7 @@
             create: true
             mode: "0644"
           delegate_to: "{{ item }}"
-          loop: "{{ groups['control'] }}"
+          loop: "{{ query('b2ct.cloud.nodes', 'control') }}"
 
         - name: Replace the database
           ansible.builtin.include_role:
@@ -213,10 +213,10 @@
               {{ dict(database_restore_asked | zip(database_restore_asked | map('extract', hostvars, ['database_restore_survey', 'stdout'])
                  | map('from_json'))) | combine(dict.fromkeys(mariadb_restore_lost | default([]))) | to_json }}
           vars:
-            database_restore_asked: "{{ groups['hypervisor'] | union(groups['control']) | difference(mariadb_restore_lost | default([])) }}"
+            database_restore_asked: "{{ query('b2ct.cloud.nodes', 'hypervisor', 'control') | difference(mariadb_restore_lost | default([])) }}"
           register: database_restore_findings
           changed_when: true  # it raises the counters
-          when: groups['hypervisor'] | default([]) | length > 0
+          when: query('b2ct.cloud.nodes', 'hypervisor') | length > 0
 
         - name: Report what differs between the dump and the nodes
           ansible.builtin.debug:
@@ -231,7 +231,7 @@
               it starts OpenNebula if that ran before.
 
 - name: Start OpenNebula again
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   gather_facts: false
   vars:
@@ -239,7 +239,7 @@
     database_restore_services: *services
     database_restore_start: >-
       {{ 'crm_resource --resource b2ct-unit-opennebula --meta --delete-parameter target-role'
-         if inventory_hostname in groups['pair_pacemaker'] and 'opennebula.service' in pair_pacemaker_units | default([])
+         if inventory_hostname in query('b2ct.cloud.nodes', 'pair_pacemaker') and 'opennebula.service' in pair_pacemaker_units | default([])
          else 'systemctl start opennebula' }}
     database_restore_line: "{{ opennebula_frontend_version | default('7') | b2ct.cloud.opennebula_line }}"
     database_restore_units: "{{ database_restore_line.core_units + database_restore_line.services | map(attribute='unit') | list + ['opennebula-hem'] }}"
@@ -247,7 +247,7 @@
     database_restore_ran_on: *ran_on
     database_restore_belongs_here: >-
       {{ database_restore_held.active | default(false) if opennebula_frontend_failover_address | default('')
-         else opennebula_frontend_active | default(inventory_hostname == groups['control'] | first) | bool }}
+         else opennebula_frontend_active | default(inventory_hostname == query('b2ct.cloud.nodes', 'control') | first) | bool }}
     database_restore_home: >-
       {{ inventory_hostname in database_restore_ran_on if database_restore_ran_on else database_restore_belongs_here | bool }}
   tasks:

@@ -1,6 +1,6 @@
 ---
 - name: Replicate the pair's volumes
-  hosts: all:&ha
+  hosts: "{{ query('b2ct.cloud.nodes', 'ha') }}"
   become: true
   # The roles gather the few facts that they need.
   gather_facts: false
@@ -12,7 +12,7 @@
       tags: [drbd]
 
 - name: Set up failover with Heartbeat
-  hosts: pair_heartbeat
+  hosts: "{{ query('b2ct.cloud.nodes', 'pair_heartbeat') }}"
   become: true
   # The roles gather the few facts that they need.
   gather_facts: false
@@ -23,7 +23,7 @@
       tags: [pair_heartbeat, heartbeat]
 
 - name: Set up failover with Pacemaker
-  hosts: pair_pacemaker
+  hosts: "{{ query('b2ct.cloud.nodes', 'pair_pacemaker') }}"
   become: true
   # The roles gather the few facts that they need.
   gather_facts: false

@@ -1,6 +1,6 @@
 ---
 - name: Share VIPs between nodes
-  hosts: all:&lvs
+  hosts: "{{ query('b2ct.cloud.nodes', 'lvs') }}"
   become: true
   force_handlers: true
   gather_facts: false

@@ -1,6 +1,6 @@
 ---
 - name: Set up monitoring
-  hosts: all
+  hosts: "{{ query('b2ct.cloud.nodes') }}"
   become: true
   force_handlers: true
   gather_subset: [min]

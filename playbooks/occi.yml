@@ -1,6 +1,6 @@
 ---
 - name: Set up rOCCI
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   force_handlers: true
   gather_subset: [min]

@@ -1,7 +1,7 @@
 ---
 # With another first control node, oned would be stopped on the former one.
 - name: Refuse a change of the first control node
-  hosts: control:hypervisor
+  hosts: "{{ query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
   become: true
   gather_facts: false
   tags: [opennebula, opennebula_frontend, opennebula_node]
@@ -13,10 +13,10 @@
         name: b2ct.cloud.tls
         tasks_from: protect.yml
         rolespec_validate: false
-      when: groups['control'] | default([]) | length > 1
+      when: query('b2ct.cloud.nodes', 'control') | length > 1
 
 - name: Set up fencing on the control nodes
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]
@@ -25,7 +25,7 @@
       tags: [fence]
 
 - name: Connect the nodes to the network of VMs
-  hosts: vm_network
+  hosts: "{{ query('b2ct.cloud.nodes', 'vm_network') }}"
   become: true
   force_handlers: true
   gather_facts: false
@@ -35,7 +35,7 @@
       tags: [vm_network]
 
 - name: Set up the site-to-site VPN
-  hosts: all:&vpn
+  hosts: "{{ query('b2ct.cloud.nodes', 'vpn') }}"
   become: true
   force_handlers: true
   gather_facts: false
@@ -47,7 +47,7 @@
 
 # This play also gathers the facts of all nodes at once; the roles take the ssh host keys from them.
 - name: Install OpenNebula on new front-ends and hypervisors at the same time
-  hosts: control:hypervisor
+  hosts: "{{ query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
   strategy: free
   become: true
   gather_subset: [min]
@@ -87,7 +87,7 @@
             msg: The installation is tried again.
 
 - name: Set up the front-end of OpenNebula
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]
@@ -99,7 +99,7 @@
           {{ __oneadmin.rc | default(0) != 0 and __opennebula_frontend_installed is defined }}
 
 - name: Let the HA pair manage the installed services
-  hosts: pair_pacemaker
+  hosts: "{{ query('b2ct.cloud.nodes', 'pair_pacemaker') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]
@@ -108,7 +108,7 @@
       tags: [pair_pacemaker, control_ha]
 
 - name: Set up the hypervisors
-  hosts: hypervisor
+  hosts: "{{ query('b2ct.cloud.nodes', 'hypervisor') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]
@@ -120,7 +120,7 @@
           {{ __oneadmin.rc | default(0) != 0 and __opennebula_node_installed is defined }}
 
 - name: Connect the hypervisors to Ceph
-  hosts: ceph_client
+  hosts: "{{ query('b2ct.cloud.nodes', 'ceph_client') }}"
   become: true
   gather_subset: [min]
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
@@ -131,7 +131,7 @@
 
 # Runs before a new hypervisor is registered as a host and receives VMs.
 - name: Quarantine new VMs
-  hosts: all:&jail
+  hosts: "{{ query('b2ct.cloud.nodes', 'jail') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -140,7 +140,7 @@
       tags: [jail]
 
 - name: Create the site's objects in OpenNebula
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]
@@ -150,7 +150,7 @@
       tags: [opennebula_objects]
 
 - name: Set up LDAP and X.509 authentication
-  hosts: all:&identity
+  hosts: "{{ query('b2ct.cloud.nodes', 'identity') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -159,7 +159,7 @@
       tags: [identity]
 
 - name: Set up usage accounting
-  hosts: all:&usage
+  hosts: "{{ query('b2ct.cloud.nodes', 'usage') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -168,7 +168,7 @@
       tags: [usage]
 
 - name: Manage idle VMs
-  hosts: all:&idle
+  hosts: "{{ query('b2ct.cloud.nodes', 'idle') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -177,7 +177,7 @@
       tags: [idle]
 
 - name: Offer the EC2 interface
-  hosts: all:&ec2
+  hosts: "{{ query('b2ct.cloud.nodes', 'ec2') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -186,7 +186,7 @@
       tags: [ec2]
 
 - name: Deliver secrets to VMs
-  hosts: all:&machine_secrets
+  hosts: "{{ query('b2ct.cloud.nodes', 'machine_secrets') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -195,7 +195,7 @@
       tags: [machine_secrets]
 
 - name: Take bans from a list
-  hosts: all:&ban_list
+  hosts: "{{ query('b2ct.cloud.nodes', 'ban_list') }}"
   become: true
   gather_facts: false
   tags: [opennebula]
@@ -204,7 +204,7 @@
       tags: [ban_list]
 
 - name: Let users publish appliances
-  hosts: all:&marketplace
+  hosts: "{{ query('b2ct.cloud.nodes', 'marketplace') }}"
   become: true
   gather_subset: [min]
   tags: [opennebula]

@@ -1,7 +1,7 @@
 ---
 # The playbook of `b2ct san check`. It changes nothing.
 - name: Inspect the disks of the SAN
-  hosts: all:&san
+  hosts: "{{ query('b2ct.cloud.nodes', 'san') }}"
   become: true
   gather_facts: false
   tags: [san_check]

@@ -1,7 +1,7 @@
 ---
 # For all nodes, because Ansible ends the whole run when every node of a play fails.
 - name: Check that all members of the cluster answer
-  hosts: all
+  hosts: "{{ query('b2ct.cloud.nodes') }}"
   become: true
   gather_facts: false
   tags: [storage, cluster, san]
@@ -20,7 +20,7 @@
 
 # SBD reads its disks before the cluster starts; those of the SAN come after it.
 - name: Connect the disks of SBD
-  hosts: all:&sbd:&san
+  hosts: "{{ query('b2ct.cloud.nodes', 'sbd', '&san') }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -34,7 +34,7 @@
       tags: [cluster]
 
 - name: Set up the cluster and its fencing
-  hosts: all:&cluster
+  hosts: "{{ query('b2ct.cloud.nodes', 'cluster') }}"
   become: true
   # The roles gather the few facts that they need.
   gather_facts: false
@@ -47,7 +47,7 @@
       tags: [cluster]
 
 - name: Share the disks of the SAN
-  hosts: all:&san
+  hosts: "{{ query('b2ct.cloud.nodes', 'san') }}"
   become: true
   gather_facts: false
   # If one member does not see a disk, no member may use it.
@@ -61,7 +61,7 @@
 
 # Last, because a cluster with all its members has quorum without the arbitrator.
 - name: Give the cluster the vote of its arbitrator
-  hosts: all:&qdevice
+  hosts: "{{ query('b2ct.cloud.nodes', 'qdevice') }}"
   become: true
   gather_facts: false
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
@@ -71,7 +71,7 @@
       tags: [cluster, qdevice]
 
 - name: Mount the folders of NFS servers
-  hosts: nfs_client
+  hosts: "{{ query('b2ct.cloud.nodes', 'nfs_client') }}"
   become: true
   gather_facts: false
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}

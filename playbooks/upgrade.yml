@@ -1,7 +1,7 @@
 ---
 # Two steps of `b2ct upgrade`, which runs each by its tag. They are of no use alone.
 - name: Set up the repository of the new release line
-  hosts: control:hypervisor
+  hosts: "{{ query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
   become: true
   gather_subset: [min]
   tags: [never, upgrade_repository]
@@ -17,7 +17,7 @@
       when: opennebula_repository_url | length > 0
 
 - name: Apply the site's settings while OpenNebula is stopped
-  hosts: control
+  hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"
   become: true
   gather_facts: false
   tags: [never, upgrade_settings]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache
@@ -25,6 +26,8 @@ OWN_STAGES: Final = {
     BEFORE_STAGE: "Run site.playbooks.before, right after the precheck",
     AFTER_STAGE: "Run site.playbooks.after",
 }
+#: The ``hosts`` of the collection's plays, with the quoted groups as its first match.
+_NODES_LOOKUP: Final = re.compile(r"\{\{ query\('b2ct\.cloud\.nodes'(.*)\) \}\}")
 
 
 def playbook(stage: str) -> Path:
@@ -33,13 +36,26 @@ def playbook(stage: str) -> Path:
 
 
 def read_plays(source: Path | str) -> list[dict[str, Any]]:
-    """Parse a playbook, given as a file or as YAML text, into its plays."""
+    """Parse a playbook, given as a file or as YAML text, into plays with plain host patterns."""
     text = source if isinstance(source, str) else source.read_text(encoding="utf-8")
     parsed_plays: list[dict[str, Any]] = yaml.load(
         text,
         getattr(yaml, "CSafeLoader", yaml.SafeLoader),  # noqa: S506 - a safe loader
     )
+    for play in parsed_plays:
+        if lookup := _NODES_LOOKUP.fullmatch(str(play.get("hosts"))):
+            play["hosts"] = _host_pattern(re.findall(r"[&\w]+", lookup[1]))
     return parsed_plays
+
+
+def _host_pattern(groups: list[str]) -> str:
+    """Return the pattern that equals the lookup ``b2ct.cloud.nodes`` in a site's own inventory."""
+    if not groups:
+        return "all"
+    if len(groups) > 1 and not groups[1].startswith("&"):
+        return ":".join(groups)
+    # Ansible would take the bare name of an unused group for a node of that name.
+    return "all:&" + ":".join(groups)
 
 
 #: The description of each stage, by name.

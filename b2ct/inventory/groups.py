@@ -21,6 +21,8 @@ from b2ct.model import RELEASES, HaEngine, Role, Site
 
 #: Prefix of the hardware groups: ``hardware_control`` must differ from the role ``control``.
 HARDWARE_PREFIX = "hardware_"
+#: The group of all nodes. The playbooks leave an inventory's other hosts alone.
+NODES_GROUP: Final = "b2ct_nodes"
 
 
 @dataclass(frozen=True)
@@ -47,6 +49,7 @@ _HA_ENGINE_GROUPS: Final = {
 }
 #: The groups that every site has, even if empty: Ansible warns about plays for unknown groups.
 _MEMBERS_BY_GROUP: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
+    NODES_GROUP: lambda site: tuple(site.resolved),
     **{role.value: methodcaller("with_role", role) for role in Role},
     "database": database_members,
     "cvmfs": lambda site: site.with_role(*site.cvmfs.clients),
@@ -75,7 +78,6 @@ GROUP_NAMES: Final = frozenset(
     }
 )
 #: The groups of optional services. At a site without the service, a node may have such a name.
-#: Ansible takes a bare name for the host, so plays select these groups with ``all:&NAME``.
 OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *_SERVICE_GROUPS})
 
 

@@ -13,6 +13,7 @@ import pytest
 from b2ct.collection.roles import role_variables
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
+from b2ct.inventory.groups import NODES_GROUP
 from b2ct.model import Site
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.text import debug
@@ -87,15 +88,32 @@ def is_used(area: Area, target: Target) -> bool:
 
 
 def prepared(fleet: Fleet) -> Fleet:
-    """Return a plain inventory with the groups and variables that b2ct's plugin would add."""
-    if not fleet.targets:
+    """Return a plain inventory's nodes, with the groups and variables of b2ct's plugin."""
+    nodes = _nodes(fleet)
+    groups: dict[str, tuple[str, ...]] = {"control": (), "hypervisor": ()}
+    for name, hosts in fleet.groups.items():
+        groups[name] = tuple(host for host in hosts if host in nodes)
+    targets = [_prepared_target(target, groups) for target in fleet.targets if target.name in nodes]
+    if not targets:
         raise B2ctError(
-            "the inventory has no hosts",
+            "the inventory has no hosts that belong to b2ct",
             "see docs/guides/use-plain-ansible.md, Use a plain inventory",
         )
-    groups = {"control": (), "hypervisor": (), **fleet.groups}
-    targets = tuple(_prepared_target(target, groups) for target in fleet.targets)
-    return replace(fleet, targets=targets, groups=groups)
+    return replace(fleet, targets=tuple(targets), groups=groups)
+
+
+def _nodes(fleet: Fleet) -> set[str]:
+    """Return the hosts that belong to b2ct, as the lookup ``b2ct.cloud.nodes`` does.
+
+    An inventory for single roles may have none of b2ct's groups; then all its hosts count.
+    """
+    names = [NODES_GROUP] if NODES_GROUP in fleet.groups else ["control", "hypervisor", "cache"]
+    if fleet.groups.keys().isdisjoint(names):
+        return {target.name for target in fleet.targets}
+    nodes: set[str] = set()
+    for name in names:
+        nodes.update(fleet.groups.get(name, ()))
+    return nodes
 
 
 class _Variables(dict[str, Any]):

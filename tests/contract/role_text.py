@@ -70,6 +70,9 @@ class RoleUsage:
                 "ansible_play_hosts"
             )
             self.uses_other_hosts |= name.name == "groups"
+        if "'b2ct.cloud.nodes'" in text:  # the lookup reads the groups
+            self.names_read.add("groups")
+            self.uses_other_hosts = True
         if "hostvars" in text or ".vars'" in text or "'vars'" in text:
             self.names_read.update(_possible_variable_names(tree))
 

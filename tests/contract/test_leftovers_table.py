@@ -7,6 +7,7 @@ from pathlib import Path
 
 import yaml
 
+from b2ct.collection.stages import read_plays
 from b2ct.inventory.groups import GROUP_NAMES
 from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.model.opennebula.lines import LINES
@@ -44,7 +45,7 @@ def test_each_group_specific_role_has_a_row_in_the_table() -> None:
     groups_by_role: dict[str, set[str]] = {}
     for imported in yaml.safe_load((ROOT / "playbooks/site.yml").read_text()):
         file = ROOT / "playbooks" / imported["ansible.builtin.import_playbook"]
-        for play in yaml.safe_load(file.read_text()):
+        for play in read_plays(file):
             for role in play.get("roles", ()) if play["hosts"] != "all" else ():
                 name = role["role"].rpartition(".")[2]
                 groups_by_role.setdefault(COVERED_BY_ROLE.get(name, name), set()).add(

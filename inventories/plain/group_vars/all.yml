@@ -5,7 +5,7 @@ cloud_subnet: 192.0.2.0/24
 cloud_version: "7.4"
 # On Enterprise Linux 9, the URL ends with AlmaLinux/9/x86_64.
 cloud_repository: https://downloads.opennebula.io/repo/{{ cloud_version }}/Debian/13
-cloud_frontend: "{{ groups['control'] | first }}"
+cloud_frontend: "{{ query('b2ct.cloud.nodes', 'control') | first }}"
 cloud_frontend_address: "{{ hostvars[cloud_frontend].ansible_host }}"
 
 base_time_servers: [192.0.2.5]

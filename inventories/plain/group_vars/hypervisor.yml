@@ -2,7 +2,7 @@
 opennebula_node_version: "{{ cloud_version }}"
 opennebula_node_repository: "{{ cloud_repository }}"
 # The role refuses another OpenNebula version than these hosts have.
-opennebula_node_frontends: "{{ groups['control'] }}"
+opennebula_node_frontends: "{{ query('b2ct.cloud.nodes', 'control') }}"
 precheck_virtualization: true
 
 base_firewall_bridges: true

@@ -16,7 +16,8 @@
     msg: no control node has mounted {{ __mariadb_data }}, so the database cannot be set up; b2ct ha status shows why
   when:
     - ansible_play_hosts | map('extract', hostvars, '__mariadb_here') | select | list | length == 0
-    - groups['ha'] is defined and groups['ha'] | difference(ansible_play_hosts) | length == 0
+    - query('b2ct.cloud.nodes', 'ha') | length > 0
+    - query('b2ct.cloud.nodes', 'ha') | difference(ansible_play_hosts) | length == 0
     - not ansible_check_mode
 
 # If a failover happened during the installation, the package has created the tables under the mount point, not on the volume.

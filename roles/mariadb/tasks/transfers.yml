@@ -5,5 +5,5 @@
     timeout: "{{ opennebula_frontend_transfer_timeout | default(omit) }}"
     ignore: "{{ opennebula_frontend_ignored_transfers | default(omit) }}"
   delegate_to: "{{ item }}"
-  loop: "{{ groups['control'] | default([inventory_hostname], true) }}"
+  loop: "{{ query('b2ct.cloud.nodes', 'control') | default([inventory_hostname], true) }}"
   register: __mariadb_transfers  # with --force-handlers, handlers run even after a failure

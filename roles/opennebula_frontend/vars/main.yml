@@ -77,4 +77,4 @@ __opennebula_frontend_pci:
 __opennebula_frontend_recovered_hosts: "{{ opennebula_frontend_fenced_hosts + opennebula_frontend_cluster_hosts + opennebula_frontend_lvm_hosts }}"
 # A file that exists on every node that a front-end has used.
 __opennebula_frontend_peer_file: /var/lib/one/.ssh/known_hosts
-__opennebula_frontend_peers: "{{ opennebula_frontend_peers or (groups['control'] | default([]) + groups['hypervisor'] | default([])) | unique }}"
+__opennebula_frontend_peers: "{{ opennebula_frontend_peers or query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"

@@ -18,5 +18,5 @@ __opennebula_node_qemu:
   dynamic_ownership: "0"
   migration_port_min: "{{ opennebula_node_migration_ports.first }}"
   migration_port_max: "{{ opennebula_node_migration_ports.last }}"
-__opennebula_node_peers: "{{ opennebula_node_peers or (groups['control'] | default([]) + groups['hypervisor'] | default([])) | unique }}"
-__opennebula_node_frontends: "{{ opennebula_node_frontends or groups['control'] | default([]) }}"
+__opennebula_node_peers: "{{ opennebula_node_peers or query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
+__opennebula_node_frontends: "{{ opennebula_node_frontends or query('b2ct.cloud.nodes', 'control') }}"

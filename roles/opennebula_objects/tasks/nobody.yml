@@ -7,7 +7,7 @@
       b2ct ha status shows why
   when:
     - opennebula_objects_failover_address | length > 0
-    - groups['control'] | default([]) | difference(ansible_play_hosts) | length == 0
+    - query('b2ct.cloud.nodes', 'control') | difference(ansible_play_hosts) | length == 0
     - not ansible_check_mode
 
 - name: Report that the objects are left as they are
@@ -15,5 +15,5 @@
     msg: >-
       {{ inventory_hostname }}: OpenNebula does not run here, so its objects are left as they are;
       deploy all control nodes together
-  when: groups['control'] | default([]) | difference(ansible_play_hosts) | length > 0
+  when: query('b2ct.cloud.nodes', 'control') | difference(ansible_play_hosts) | length > 0
   tags: [unfinished]

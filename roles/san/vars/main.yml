@@ -1,6 +1,6 @@
 ---
 __san_first: "{{ san_members | first }}"
-__san_frontends: "{{ san_frontends or groups['control'] | default([]) }}"
+__san_frontends: "{{ san_frontends or query('b2ct.cloud.nodes', 'control') }}"
 __san_named: "{{ san_luns | combine(san_named_luns) }}"
 __san_multipath: "{{ san_transport != 'attached' or __san_named.values() | map(attribute='paths') | max > 1 }}"
 # In check mode packages may be missing, and then the disks cannot be inspected.

@@ -5,8 +5,8 @@
   delegate_to: "{{ item }}"
   loop: "{{ ([inventory_hostname] + (__tls_left_out if __tls_asks_others else [])) | reject('eq', __tls_authority) | list }}"
   vars:
-    __tls_left_out: "{{ groups['control'] | default([]) | reject('in', ansible_play_hosts_all) | list }}"
-    __tls_asks_others: "{{ tls_authority in groups['control'] | default([]) and inventory_hostname == ansible_play_batch[0] }}"
+    __tls_left_out: "{{ query('b2ct.cloud.nodes', 'control') | reject('in', ansible_play_hosts_all) | list }}"
+    __tls_asks_others: "{{ tls_authority in query('b2ct.cloud.nodes', 'control') and inventory_hostname == ansible_play_batch[0] }}"
   register: __tls_keys
 
 - name: Compare that key with the one on the CA node

@@ -6,10 +6,10 @@ import functools
 from collections.abc import Iterator
 from pathlib import Path
 
-import yaml
 from ansible.inventory.manager import InventoryManager
 from ansible.parsing.dataloader import DataLoader
 
+from b2ct.collection.stages import read_plays
 from b2ct.inventory import Inventory, inventory
 from b2ct.load import load_site
 from tests.containers.places import ROOT
@@ -33,7 +33,7 @@ def plays(playbook: Path) -> Iterator[dict]:
     """Yield the plays of a playbook, following imports; `b2ct deploy` counts as site.yml."""
     if runs_b2ct_deploy(playbook):
         playbook = ROOT / "playbooks/site.yml"
-    for play in yaml.safe_load(playbook.read_text()):
+    for play in read_plays(playbook):
         imported = play.get("ansible.builtin.import_playbook", "")
         if imported.startswith("b2ct.cloud."):
             yield from plays(ROOT / "playbooks" / f"{imported.rpartition('.')[2]}.yml")

@@ -8,8 +8,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-import yaml
 
+from b2ct.collection.stages import read_plays
 from b2ct.errors import ProblemsError
 from b2ct.inventory import Group, Secret, inventory
 from b2ct.inventory.facts import host_facts, site_facts
@@ -43,7 +43,7 @@ def _groups_in_playbooks() -> set[str]:
     plays = [
         play
         for playbook in sorted((ROOT / "playbooks").glob("*.yml"))
-        for play in yaml.safe_load(playbook.read_text())
+        for play in read_plays(playbook)
     ]
     patterns = [play["hosts"] for play in plays if "hosts" in play]
     return {name for pattern in patterns for name in re.split(r"[:&!,]+", pattern)}
@@ -212,8 +212,6 @@ def test_ansible_reports_all_problems_of_invalid_site(site_folder: Path) -> None
     text = (site_folder / "site.yml").read_text()
     text = text.replace("Europe/Rome", "Mars").replace("10.20.0.21", "10.20.0.11")
     (site_folder / "site.yml").write_text(text)
-    (site_folder / "ansible.cfg").write_text((ROOT / "ansible.cfg").read_text())
-    site_folder.chmod(0o755)  # Ansible ignores ansible.cfg in a world-writable folder
     result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=site_folder)
     assert result.returncode != 0
     assert "site.yml:6: site.timezone: 'Mars' is not a time zone" in result.stderr

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-import yaml
 
+from b2ct.collection.stages import read_plays
 from b2ct.errors import ProblemsError
 from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import VaultOptions, load_site
@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[3]
 HOST_PATTERNS = {
     play["hosts"]
     for playbook in (ROOT / "playbooks").glob("*.yml")
-    for play in yaml.safe_load(playbook.read_text())
+    for play in read_plays(playbook)
     if "hosts" in play
 }
 
