@@ -15,8 +15,9 @@ import yaml
 from b2ct.check.report import short_list
 from b2ct.collection.roles import arguments_by_role
 from b2ct.compat.old_names import Kind, old_names, plain_aliases
-from b2ct.errors import Note, ProblemsError
+from b2ct.errors import Note, Problem, ProblemsError
 from b2ct.inventory import Inventory, inventory
+from b2ct.inventory.protections import HINT, dropped_protection
 from b2ct.load.vault_passwords import Vault, VaultOptions
 from b2ct.model import Site
 from b2ct.model.service import Secret
@@ -50,6 +51,8 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
 
     Identifiers in the site's own checks and playbooks are counted too, so that variables used there
     do not look unused. No note shows a value, because it may be a secret.
+
+    :raises ProblemsError: a variable drops entries of a protective list.
     """
     if not any((folder / subfolder).is_dir() for subfolder in (_GROUP_VARS, _HOST_VARS)):
         return []
@@ -61,6 +64,14 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
     for file in (*folder.glob("checks/**/*.py"), *folder.glob("*.y*ml")):
         if file.is_file():
             reader.identifier_counts.update(_IDENTIFIER.findall(file.read_text("utf-8", "replace")))
+    problems = []
+    for setting in reader.settings:
+        if message := dropped_protection(
+            site_inventory, setting.hosts, setting.name, setting.value
+        ):
+            problems.append(Problem(str(setting.file), setting.line, message, HINT))
+    if problems:
+        raise ProblemsError(problems)
     return [
         *reader.notes,
         *_name_notes(reader.settings, reader.identifier_counts),

@@ -10,6 +10,7 @@ name: site
 short_description: Uses a b2ct site.yml as an inventory
 description:
   - Reads the C(site.yml) that describes a site for b2ct, with the same checks as C(b2ct check).
+  - Creates the group C(b2ct_nodes) with all nodes.
   - Creates a group for each role (C(control), C(hypervisor), C(cache)), for each release (C(el9),
     C(debian13)) within its family (C(el), C(debian)), and for each hardware profile
     (C(hardware_<name>)).
@@ -26,6 +27,7 @@ description:
   - C(group_vars) and C(host_vars) beside the C(site.yml) override what this plugin sets, also under
     the name that a group or variable had in an earlier release. C(group_vars) beside a playbook
     do not override its host variables.
+  - An override that drops entries of a protective list, such as bans or quotas, is refused.
 author:
   - The b2ct maintainers
 version_added: "0.1.0"
@@ -40,8 +42,7 @@ options:
 notes:
   - The other keys of the file are described by C(b2ct schema) and in docs/reference/site.md.
   - A file with errors is refused, with a message for each error and its line. Ansible then
-    continues without an inventory, unless C(any_unparsed_is_failed) is set in the section
-    C(inventory) of ansible.cfg, or C(ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED) is set to true.
+    fails, whatever its setting C(any_unparsed_is_failed) says.
 """
 
 EXAMPLES = r"""
@@ -80,10 +81,11 @@ nodes:
 
 import functools
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from ansible import constants
 from ansible.errors import AnsibleError, AnsibleParserError
 from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.release import __version__
@@ -103,7 +105,7 @@ try:
     from b2ct.compat.old_names import Kind, plain_aliases
     from b2ct.errors import B2ctError, ProblemsError
     from b2ct.image.local import local_files
-    from b2ct.inventory import Inventory, Secret, needed_secrets
+    from b2ct.inventory import Inventory, Secret, needed_secrets, protections
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
     from b2ct.load import VAULT_FILE, load_site
@@ -115,6 +117,8 @@ except ImportError as error:
 else:
     IMPORT_ERROR = None
 
+#: Returns the variables of a group's group_vars, or of a host's host_vars.
+_Overrides = Callable[[Any], dict[str, Any]]
 #: Before Ansible 2.19, a JSON-like result is parsed, unless the last filter is ``string``.
 _PARSES_RESULTS = [int(part) for part in __version__.split(".")[:2]] < [2, 19]
 #: The line that marks a file as an inventory of this plugin.
@@ -177,6 +181,15 @@ class InventoryModule(BaseInventoryPlugin):
         finds them in ``STORES``.
         """
         super().parse(inventory, loader, path, cache)
+        try:
+            self._fill(path)
+        except Exception:
+            # By default, Ansible only warns, and runs the playbook without the site's hosts.
+            constants.INVENTORY_ANY_UNPARSED_IS_FAILED = True
+            raise
+
+    def _fill(self, path: str) -> None:
+        """Add the site's hosts, groups, variables and secrets to Ansible's inventory."""
         if IMPORT_ERROR is not None:
             raise AnsibleError(
                 f"the inventory plugin {self.NAME} needs the Python package b2ct ({IMPORT_ERROR});"
@@ -184,7 +197,8 @@ class InventoryModule(BaseInventoryPlugin):
             )
         try:
             site = load_site(Path(path))
-            site_inventory, store = inventory_of(site, local_files(site)).with_references()
+            full_inventory = inventory_of(site, local_files(site))
+            site_inventory, store = full_inventory.with_references()
             secrets = self._load_vault(Path(path).parent / VAULT_FILE, site)
         except ProblemsError as error:
             lines = "\n".join(f"  {problem}" for problem in error.problems)
@@ -192,7 +206,9 @@ class InventoryModule(BaseInventoryPlugin):
         except B2ctError as error:
             raise AnsibleParserError(f"{error.message}; {error.hint}") from None
         self._add_groups(site_inventory)
-        self._set_variables(site_inventory, path)
+        overrides = functools.cache(functools.partial(self._overrides, path))
+        self._refuse_dropped_protections(full_inventory, overrides)
+        self._set_variables(site_inventory, overrides)
         if store.references:
             file = str(Path(path).absolute())
             STORES[file] = store
@@ -212,7 +228,19 @@ class InventoryModule(BaseInventoryPlugin):
             for child in group.children:
                 self.inventory.add_child(group.name, child)
 
-    def _set_variables(self, site_inventory: Inventory, path: str) -> None:
+    def _refuse_dropped_protections(self, site_inventory: Inventory, overrides: _Overrides) -> None:
+        """Raise an error if group_vars or host_vars replace a protective list with another one."""
+        owners = [(f"group_vars/{name}", group) for name, group in self.inventory.groups.items()]
+        members = site_inventory.members()
+        for name in site_inventory.host_variables:
+            owners.append((f"host_vars/{name}", self.inventory.hosts[name]))
+        for file, owner in owners:
+            hosts = members.get(owner.name, ()) if file.startswith("group_vars") else [owner.name]
+            for name, value in overrides(owner).items():
+                if message := protections.dropped_protection(site_inventory, hosts, name, value):
+                    raise AnsibleParserError(f"{file}: {message}; {protections.HINT}")
+
+    def _set_variables(self, site_inventory: Inventory, overrides: _Overrides) -> None:
         """Set the site's variables, except those that the admin overrides in group_vars.
 
         Ansible ranks an inventory's host variables above all group_vars. An override of a renamed
@@ -222,7 +250,6 @@ class InventoryModule(BaseInventoryPlugin):
         for key, value in site_inventory.site_variables.items():
             self.inventory.set_variable("all", key, _for_ansible(value))
         aliases = plain_aliases(Kind.VARIABLE)
-        overrides = functools.cache(functools.partial(self._override_names, path))
         for name, variables in site_inventory.host_variables.items():
             host = self.inventory.hosts[name]
             group_overrides = set[str]().union(*map(overrides, host.get_groups()))
@@ -230,26 +257,23 @@ class InventoryModule(BaseInventoryPlugin):
                 if key not in group_overrides:
                     host.set_variable(key, _for_ansible(value))
             for old_name, new_name in aliases.items():
-                nearest = (
-                    overrides(host) if {old_name, new_name} & overrides(host) else group_overrides
-                )
+                nearest = {old_name, new_name} & overrides(host).keys() or group_overrides
                 if old_name in nearest and new_name not in nearest:
                     host.set_variable(new_name, trust_as_template(f"{{{{ {old_name} }}}}"))
                 elif new_name in nearest:
                     # Otherwise the role would adopt the value of the old name.
                     host.set_variable(old_name, trust_as_template(f"{{{{ {new_name} }}}}"))
 
-    def _override_names(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401
-        """Return the variable names set in a group's group_vars or a host's host_vars."""
+    def _overrides(self, path: str, entity: Any) -> dict[str, Any]:  # noqa: ANN401
+        """Return the variables set in a group's group_vars or a host's host_vars."""
+        variables: dict[str, Any] = {}
         try:
-            return frozenset(
-                name
-                for stage in ("inventory", "task")  # each vars plugin runs in one, or in both
-                for name in get_vars_from_inventory_sources(self.loader, [path], [entity], stage)
-            )
+            for stage in ("inventory", "task"):  # each vars plugin runs in one, or in both
+                variables |= get_vars_from_inventory_sources(self.loader, [path], [entity], stage)
         except AnsibleError:
             # For example a missing vault password. Ansible reports it when it needs the file.
-            return frozenset()
+            return {}
+        return variables
 
     def _load_vault(self, file: Path, site: Site) -> Mapping[str, Any]:
         """Return the variables of vault.yml, decrypted with Ansible's vault passwords.

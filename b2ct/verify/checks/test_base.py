@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.collection.roles import role_variables
 from b2ct.data import role_program
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
 from b2ct.node.causes import Cause
@@ -380,7 +381,10 @@ def _nft_values(right: object) -> list[str]:
 def test_kernel_parameters(host: Host, variables: Variables) -> None:
     """Kernel parameters have their configured values"""
     mismatches = []
-    for name, value in variables.get("base_sysctl", {}).items():
+    expected = dict(variables.get("base_sysctl", {}))
+    if variables.get("base_sysctl_harden"):
+        expected = role_variables("base", "vars/main")["__base_sysctl_hardening"] | expected
+    for name, value in expected.items():
         result = host.run("sysctl -n %s", name)
         # net.ipv6.* does not exist where IPv6 is disabled.
         if result.rc == 0 and result.stdout.strip() != str(value):

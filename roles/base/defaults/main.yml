@@ -31,22 +31,8 @@ base_firewall_guest_ports: []
 base_firewall_guest_trunks: {}
 base_firewall_node_subnets: []
 base_selinux: ""
-base_sysctl:
-  fs.protected_fifos: 1
-  fs.protected_hardlinks: 1
-  fs.protected_regular: 2
-  fs.protected_symlinks: 1
-  kernel.dmesg_restrict: 1
-  kernel.kptr_restrict: 1
-  net.ipv4.conf.all.accept_redirects: 0
-  net.ipv4.conf.all.accept_source_route: 0
-  net.ipv4.conf.all.secure_redirects: 0
-  net.ipv4.conf.all.send_redirects: 0
-  net.ipv4.conf.default.accept_redirects: 0
-  net.ipv4.icmp_echo_ignore_broadcasts: 1
-  net.ipv4.tcp_syncookies: 1
-  net.ipv6.conf.all.accept_redirects: 0
-  net.ipv6.conf.all.accept_source_route: 0
+base_sysctl: {}
+base_sysctl_harden: true
 base_updates: true
 base_updates_start: "03:00"
 base_updates_window_minutes: 60

@@ -229,7 +229,10 @@ argument_specs:
         description: SELinux's mode, on nodes where it is enabled. If empty, the mode is not changed.
       base_sysctl:
         type: dict
-        description: Kernel parameters, in C(/etc/sysctl.d/60-b2ct.conf).
+        description: Further kernel parameters, in C(/etc/sysctl.d/60-b2ct.conf). They take precedence over those of O(base_sysctl_harden).
+      base_sysctl_harden:
+        type: bool
+        description: Whether to set the kernel parameters that protect links, hide kernel addresses, and ignore redirects and source routes.
       base_updates:
         type: bool
         description: Whether to install security updates automatically.

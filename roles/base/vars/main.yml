@@ -1,4 +1,20 @@
 ---
+__base_sysctl_hardening:
+  fs.protected_fifos: 1
+  fs.protected_hardlinks: 1
+  fs.protected_regular: 2
+  fs.protected_symlinks: 1
+  kernel.dmesg_restrict: 1
+  kernel.kptr_restrict: 1
+  net.ipv4.conf.all.accept_redirects: 0
+  net.ipv4.conf.all.accept_source_route: 0
+  net.ipv4.conf.all.secure_redirects: 0
+  net.ipv4.conf.all.send_redirects: 0
+  net.ipv4.conf.default.accept_redirects: 0
+  net.ipv4.icmp_echo_ignore_broadcasts: 1
+  net.ipv4.tcp_syncookies: 1
+  net.ipv6.conf.all.accept_redirects: 0
+  net.ipv6.conf.all.accept_source_route: 0
 __base_ssh_ports: "{{ (base_ssh_ports + [ansible_port | default(22) | int]) | unique | sort }}"
 __base_rules: "{{ base_firewall_rules + base_firewall_extra_rules }}"
 # The account that Ansible logs in as.

@@ -1,6 +1,7 @@
 ---
 # Only parameters of the container's own network: the others are the host's.
 test_options: [--security-opt=unmask=/proc/sys]
+base_sysctl_harden: false
 base_sysctl:
   net.ipv4.conf.all.accept_redirects: 0
   net.ipv4.conf.all.send_redirects: 0

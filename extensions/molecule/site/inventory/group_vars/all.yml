@@ -6,6 +6,7 @@ base_hosts_extra:
   - {address: 10.89.0.5, names: [packages.scenario.example.org]}
   - {address: 10.89.0.11, names: [cloud.scenario.example.org]}
 # Only parameters of the container's own network: the others are the host's.
+base_sysctl_harden: false
 base_sysctl:
   net.ipv4.conf.all.accept_redirects: 0
   net.ipv4.conf.all.send_redirects: 0

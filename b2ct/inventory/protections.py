@@ -1,0 +1,55 @@
+"""The lists and mappings from site.yml that ``group_vars`` and ``host_vars`` may only extend.
+
+Ansible replaces a variable as a whole, so an admin who meant to add a ban would lift all others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from b2ct.inventory import Inventory
+
+#: A lost entry of one of these lets somebody in, or leaves data unprotected.
+PROTECTIONS: Final = frozenset(
+    {
+        *("ban_list_subjects", "ban_list_users", "grid_banned", "jail_bridges", "jail_networks"),
+        *("base_keep_volumes", "base_mount_options", "base_updates_groups", "monitoring_backups"),
+        *("cluster_fencing", "fence_nodes", "opennebula_frontend_fenced_hosts"),
+        *("opennebula_frontend_cluster_hosts", "opennebula_frontend_peers"),
+        *("opennebula_objects_backup_jobs", "opennebula_objects_hooks"),
+        *("opennebula_objects_quotas", "opennebula_objects_security_groups"),
+    }
+)
+HINT: Final = (
+    "a variable is replaced as a whole: make the change in site.yml, or repeat those entries"
+    " (an empty value turns the protection off)"
+)
+
+
+def _labels(value: object) -> list[str]:
+    """Return what identifies each entry of a list or mapping; nothing for any other value."""
+    if not isinstance(value, Mapping | list | tuple):
+        return []
+    labels = []
+    for entry in value:
+        label = entry
+        if isinstance(entry, Mapping):
+            label = entry.get("name") or entry.get("user") or entry.get("group") or sorted(entry)
+        labels.append(str(label))
+    return labels
+
+
+def dropped_protection(
+    site_inventory: Inventory, hosts: Iterable[str], name: str, override: object
+) -> str:
+    """Return a message if overriding a variable for ``hosts`` drops a protection, else ""."""
+    if name not in PROTECTIONS or override in ([], {}):
+        return ""
+    kept = set(_labels(override))
+    dropped: dict[str, None] = {}
+    site_value = site_inventory.site_variables.get(name)
+    for host in hosts:
+        value = site_inventory.host_variables.get(host, {}).get(name, site_value)
+        dropped |= dict.fromkeys(label for label in _labels(value) if label not in kept)
+    return f"{name} drops what site.yml gives: {', '.join(dropped)}" if dropped else ""

@@ -1,0 +1,76 @@
+"""A list in group_vars or host_vars never replaces a protection unnoticed."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from b2ct.collection.roles import arguments_by_role
+from b2ct.errors import ProblemsError
+from b2ct.inventory.protections import PROTECTIONS
+from b2ct.load import VaultOptions, load_site
+from b2ct.load.variable_files import variable_notes
+from tests.support.ansible.inventory import EXAMPLE, ROOT, ansible
+
+pytestmark = pytest.mark.integration
+
+DROPPING = [
+    ("group_vars/all.yml", "opennebula_objects_quotas: [{user: ada}]", "belle"),
+    ("group_vars/control.yml", "opennebula_frontend_fenced_hosts: [node1]", "node2, node3"),
+    ("host_vars/control1.yml", "base_keep_volumes: {root: true}", "var, swap"),
+    ("group_vars/all.yml", "opennebula_objects_security_groups: '{{ own }}'", "ssh"),
+]
+
+
+def write_site(folder: Path, file: str, text: str) -> None:
+    shutil.copy(EXAMPLE / "site.yml", folder)
+    (folder / file).parent.mkdir()
+    (folder / file).write_text(f"---\n{text}\n")
+
+
+def test_each_protection_is_a_variable_of_a_role() -> None:
+    assert PROTECTIONS - set().union(*arguments_by_role().values()) == set()
+
+
+@pytest.mark.parametrize(("file", "text", "dropped"), DROPPING)
+def test_check_refuses_an_override_that_drops_entries(
+    file: str, text: str, dropped: str, tmp_path: Path
+) -> None:
+    write_site(tmp_path, file, text)
+    with pytest.raises(ProblemsError) as raised:
+        variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
+    (problem,) = raised.value.problems
+    assert (problem.file, problem.line) == (str(tmp_path / file), 2)
+    assert f"drops what site.yml gives: {dropped}" in problem.message
+
+
+@pytest.mark.parametrize(("file", "text", "dropped"), DROPPING[1:3])
+def test_ansible_refuses_it_too(file: str, text: str, dropped: str, tmp_path: Path) -> None:
+    write_site(tmp_path, file, text)
+    result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=tmp_path)
+    assert result.returncode != 0
+    assert f"drops what site.yml gives: {dropped}" in result.stderr
+
+
+def test_a_longer_list_and_an_empty_one_are_accepted(tmp_path: Path) -> None:
+    text = "opennebula_objects_quotas: [{user: ada}, {user: belle}]\nbase_keep_volumes: {}"
+    write_site(tmp_path, "group_vars/all.yml", text)
+    result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=tmp_path)
+    assert result.returncode == 0, result.stderr
+
+
+def test_own_kernel_parameters_add_to_the_hardening(tmp_path: Path) -> None:
+    (tmp_path / "play.yml").write_text(f"""\
+- hosts: localhost
+  gather_facts: false
+  vars: {{base_sysctl_harden: true, base_sysctl: {{vm.swappiness: 1, kernel.kptr_restrict: 2}}}}
+  vars_files: [{ROOT}/roles/base/vars/main.yml]
+  tasks:
+    - template: {{src: {ROOT}/roles/base/templates/etc/sysctl.d/60-b2ct.conf.j2, dest: ./out}}
+""")
+    result = ansible("ansible-playbook", "play.yml", cwd=tmp_path)
+    assert result.returncode == 0, result.stdout
+    lines = set((tmp_path / "out").read_text().splitlines())
+    assert {"fs.protected_symlinks = 1", "vm.swappiness = 1", "kernel.kptr_restrict = 2"} <= lines
