@@ -8,7 +8,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 name: nodes
 short_description: Returns the hosts that b2ct manages
-version_added: "0.6.0"
+version_added: "0.7.0"
 description:
   - The nodes are the hosts of the group C(b2ct_nodes), which a C(site.yml) fills. If a plain
     inventory lacks that group, they are the hosts of C(control), C(hypervisor) and C(cache).
