@@ -54,12 +54,13 @@ def command(
     OpenNebula and the installer. NODE is a node or group; the default is all nodes. Nothing is
     changed, and no test VM is started.
 
-    In logs and site.yml, vault values, users' attributes and all unknown words become [hidden].
+    In logs and site.yml, encrypted values, users' attributes and all unknown words become [hidden].
     Without the vault password, these files are left out. Host names and addresses remain. Only you
     can read the archive.
 
-    The exit code is 0 if the archive is complete, 1 if it lacks something, such as an unreachable
-    node, and 2 for bad input.
+    CONTENTS.txt says which files were cut to their ends, and what no archive includes. The exit
+    code is 1 if something could not be collected, as from an unreachable node or a command that
+    hangs, 2 for bad input, and otherwise 0.
 
     \b
     Example:
@@ -82,10 +83,10 @@ def command(
         ProgressPrinter(as_json=as_json, unit="%") as progress,
     ):
         selected_fleet = fleet(loaded.path, nodes, vault, login) if nodes else running.fleet
-        files, problems = gather(running, selected_fleet.targets, progress)
-        bundle = pack(file, files, problems, max_size)
+        contents = gather(running, selected_fleet.targets, progress)
+        bundle = pack(file, contents, max_size)
         temp_file.write_bytes(bundle.packed)
     unreachable = detect_unreachable_site()
-    print_report(bundle, as_json=as_json, good=bool(unreachable) or not problems)
+    print_report(bundle, as_json=as_json, good=bool(unreachable) or not bundle.problems)
     if unreachable:
         exit_unreachable(unreachable)

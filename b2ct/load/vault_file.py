@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -13,11 +14,13 @@ import yaml
 
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load.vault import VAULT_FILE, VAULT_HEADER, parse_plaintext
-from b2ct.load.vault_passwords import Vault, VaultKey
+from b2ct.load.vault_passwords import Vault, VaultKey, VaultOptions
 from b2ct.load.vault_text import redacted_syntax_problem
 
 _TAG: Final = "!vault"
 _NULL_TAG: Final = "tag:yaml.org,2002:null"
+_BOOL_TAG: Final = "tag:yaml.org,2002:bool"
+_NUMBER_TAGS: Final = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 _TAGGED_CIPHERTEXT: Final = re.compile(
     rb"^[^#\n]*!vault\s[^$]{0,200}\$ANSIBLE_VAULT;", re.MULTILINE
 )
@@ -103,6 +106,30 @@ class VaultFile:
         self._prove(result, plaintext, Vault.of(new_key, self._file) if new_key else self._vault)
         return result
 
+    def secrets(self) -> list[str]:
+        """Return every value that the file has encrypted, a number also as Ansible prints it."""
+        if not self.is_whole:
+            values = _values(self._raw, self._file)
+            return [
+                self._decrypt_value(value) if value.is_tagged else value.node.value
+                for value in values
+                if value.is_secret(self._file)
+            ]
+        plaintext = self.plaintext()
+        try:
+            values = _values(plaintext, self._file)
+        except ProblemsError:  # not YAML, so any word of it may be the secret
+            return plaintext.decode(errors="replace").split()
+        secrets = []
+        for value in values:
+            if value.is_tagged:
+                secrets.append(self._decrypt_value(value))
+            elif value.node.tag not in (_NULL_TAG, _BOOL_TAG):
+                secrets.append(value.node.value)
+            if value.node.tag in _NUMBER_TAGS:
+                secrets.append(str(yaml.safe_load(value.node.value)))
+        return secrets
+
     def _decrypt_value(self, value: _Value) -> str:
         try:
             return self._vault.decrypt(value.node.value.strip().encode()).decode()
@@ -119,6 +146,34 @@ class VaultFile:
                 f"cannot encrypt the values of {self._file} in this layout",
                 "write each value on a line of its own",
             )
+
+
+def site_secrets(folder: Path, options: VaultOptions) -> list[str] | None:
+    """Return the vault passwords, and all encrypted values of vault.yml, group_vars and host_vars.
+
+    Return None if one of those files cannot be read or decrypted.
+
+    :raises ProblemsError: the password of vault.yml is wrong, or that file is damaged.
+    """
+    vault_file = folder / VAULT_FILE
+    vault = Vault(options, vault_file)
+    secrets = [secret.bytes.decode(errors="replace") for _, secret in vault.passwords]
+    files = [vault_file]
+    for subfolder in _VARIABLE_FOLDERS:
+        for parent, _, names in os.walk(folder / subfolder, followlinks=True):
+            files += [Path(parent, name) for name in names if not name.startswith(".")]
+    for file in filter(Path.is_file, files):
+        try:
+            raw = file.read_bytes()
+            if is_encrypted(raw) or file == vault_file:
+                secrets += VaultFile(file, raw, vault).secrets()
+        except OSError:
+            return None
+        except B2ctError:
+            if file == vault_file and vault.has_passwords:
+                raise
+            return None
+    return secrets
 
 
 def check_plaintext(plaintext: bytes, file: Path) -> None:

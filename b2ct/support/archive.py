@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.support.gather import last_lines
+from b2ct.support.gather import OMITTED, Contents, last_lines
 from b2ct.text.console import human_size
 
 _CONTENTS_FILE: Final = "CONTENTS.txt"
@@ -41,6 +41,7 @@ class Bundle:
             "size": len(self.packed),
             "contents": self.sizes,
             "cut": self.cut,
+            "omitted": OMITTED,
             "problems": self.problems,
         }
 
@@ -53,19 +54,24 @@ class Bundle:
         )
 
 
-def pack(file: Path, files: Mapping[str, str], problems: Sequence[str], limit: int) -> Bundle:
+def pack(file: Path, gathered: Contents, limit: int) -> Bundle:
     """Pack the files into a tar.gz of at most ``limit`` bytes, with a table of contents.
 
     While the archive is too large, the size allowed per file is halved. A longer file keeps only
     its last lines.
     """
+    files, problems = gathered.files, gathered.problems
     full_contents = {name: files[name].encode(errors="replace") for name in sorted(files)}
     max_file_bytes = max(map(len, full_contents.values()))
     while True:
         contents = {
             name: last_lines(content, max_file_bytes) for name, content in full_contents.items()
         }
-        truncated = [name for name in full_contents if len(full_contents[name]) > max_file_bytes]
+        truncated = [
+            name
+            for name, content in full_contents.items()
+            if name in gathered.cut or len(content) > max_file_bytes
+        ]
         contents[_CONTENTS_FILE] = _listing(_sizes(contents), truncated, problems).encode()
         packed = _tar_gz(contents)
         if len(packed) <= limit:
@@ -83,12 +89,14 @@ def _sizes(contents: Mapping[str, bytes]) -> dict[str, int]:
 
 
 def _listing(sizes: Mapping[str, int], truncated: Sequence[str], problems: Sequence[str]) -> str:
-    """Return the table of contents: a line for each file with its size, and for each problem."""
+    """Return the table of contents: a line for each file with its size, and what is missing."""
     lines = [
         f"{human_size(size):>8}  {name}{' (only its end)' if name in truncated else ''}"
         for name, size in sizes.items()
     ]
-    return "\n".join([*lines, *(f"incomplete: {problem}" for problem in problems), ""])
+    lines += [f"never included: {omitted}" for omitted in OMITTED]
+    lines += [f"incomplete: {problem}" for problem in problems]
+    return "\n".join([*lines, ""])
 
 
 def _tar_gz(contents: Mapping[str, bytes]) -> bytes:

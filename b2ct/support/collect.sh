@@ -6,19 +6,20 @@
 #   code   is the text of packages
 #   text   may contain anything, and is filtered on the workstation
 #   words  are only for that filter's vocabulary
+# gather.py reports the lines "(b2ct: cut)" and "(b2ct: no answer within 20 s)".
 # shellcheck disable=SC2016 # the commands are expanded by the shell that runs them
 export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 
 # Pass on the last $1 bytes, without a line that was cut: the filter cannot recognise the rest of a secret.
-last() { { echo; cat; } | tail -c "$1" | sed 1d; }
+last() { { echo '(b2ct: start)'; cat; } | tail -c "$1" | sed '1{/^(b2ct: start)$/d;s/.*/(b2ct: cut)/;}'; }
 
 # Run a shell command for at most 20 s. The reader has a timeout too: a command that hangs on a lost disk
 # survives its signal, and keeps the pipe open.
 limited() {
     {
         timeout -s KILL 20 sh -c "$@" </dev/null 2>&1
-        [ $? != 137 ] || echo "(no answer within 20 s)"
-    } | timeout 22 cat
+        [ $? != 137 ] || printf '\n(b2ct: no answer within 20 s)\n'
+    } | timeout 22 cat || printf '\n(b2ct: no answer within 20 s)\n'
 }
 
 # part KIND FILE COMMAND: print a part with the command's output.
@@ -34,8 +35,8 @@ optional() { if command -v "${3%% *}" >/dev/null; then part "$@"; fi; }
 log() {
     [ -f "$1" ] || return 0
     echo "text ${1#/var/}"
-    limited 'tail -c 2000000 "$0"' "$1" | last 1999999 | grep -aE "${2:-^}" | grep -av '\[D*D\]: ' |
-        last 200000 | sed 's/^/|/'
+    limited 'tail -c 2000000 "$0"' "$1" | last 1999999 | grep -aE "${2:-^}|^\(b2ct: " |
+        grep -av '\[D*D\]: ' | last 200000 | sed 's/^/|/'
 }
 
 # shellcheck disable=SC2012 # the callers' patterns match only plain names
@@ -74,7 +75,8 @@ part text denials.txt '{ ausearch --input-logs --raw --message AVC,USER_AVC --st
 
 # Lines without a time continue a message: they are templates, SQL or scripts.
 timed='^([A-Z][a-z][a-z] [A-Z][a-z][a-z] +[0-9]|\[?20[0-9][0-9]-)'
-journal() { part text "$1" "journalctl -o short-iso -n 1000 $2 | grep -aE '$timed'"; }
+# A part has room for fewer than 5000 lines, so it is marked as cut if the journal has more.
+journal() { part text "$1" "journalctl -o short-iso -n 5000 $2 | grep -aE '$timed'"; }
 journal journal.txt '-u "opennebula*" -u "b2ct*" -u "libvirt*" -u "virt*" -u mariadb -u nginx'
 journal journal-cluster.txt '-u corosync -u pacemaker -u heartbeat -u sbd -u dlm -u lvmlockd'
 journal journal-warnings.txt '-p warning'

@@ -27,8 +27,14 @@ HIDDEN: Final = "[hidden]"
 #: Programs truncate what they log, so a secret is also recognised by this many leading characters.
 _SECRET_PREFIX_LENGTH: Final = 12
 _SENSITIVE_NAME: Final = (
-    r"(?i:passw\w*|passphrase|secret\w*|token\w*|credentials?|authorization|cookie"
+    r"(?i:passw\w*|passphrase|secret\w*|token\w*|credentials?|authorization|cookie|community|_kg\b"
     r"|(?:pass|pwd?|keys?|login)(?![a-z])|(?<![a-z])(?:pin|auth|context|script|raw|user_(?:data|inputs))(?![a-z]))"
+)
+#: The settings of site.yml whose values are also hidden wherever a log repeats them.
+_SECRET_SETTING: Final = re.compile(r"(?i)passw|passphrase|secret|community|_kg$")
+#: The options of a fence device that are shown. Agents have many names for their secrets.
+_PUBLIC_OPTIONS: Final = re.compile(
+    r"ip|ipport|plug|lanplus|ssl\w*|method|cipher|privlvl|delay|\w+_(?:timeout|wait)|snmp_version"
 )
 #: The rest of a line is hidden after these.
 _BEFORE_SECRET: Final = re.compile(
@@ -55,7 +61,14 @@ class TextFilter:
     """Hides the given secrets, and every word that is not in its vocabulary."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        forms = {form for secret in secrets for form in _encoded_forms(secret)}
+        forms: set[str] = set()
+        #: Secrets that are too short to be searched for inside other words.
+        self._short_secrets: set[str] = set()
+        for secret in secrets:
+            if secret_forms := set(_encoded_forms(secret)):
+                forms |= secret_forms
+            elif secret.strip():
+                self._short_secrets.add(secret.strip())
         self._secrets = sorted(forms, key=len, reverse=True)
         self._secret_prefixes = {form[:_SECRET_PREFIX_LENGTH] for form in forms}
         self._vocabulary = set(_source_vocabulary())
@@ -75,6 +88,8 @@ class TextFilter:
         text = self.state(text)
         for prefix in self._secret_prefixes:
             text = text.replace(prefix, HIDDEN)
+        for secret in self._short_secrets:
+            text = re.sub(rf"(?<![\w.:-]){re.escape(secret)}(?![.:-]?\w)", HIDDEN, text)
         text = "\n".join(map(_hide_after_secret_name, text.split("\n")))
         filter_token = cache(self._filter_token)
         return re.sub(r"\S+", lambda match: filter_token(match[0]), text)
@@ -83,7 +98,7 @@ class TextFilter:
         """Return the data of a site.yml as YAML, with possible secrets hidden."""
         return yaml.safe_dump(self._filter_value(data), sort_keys=False)
 
-    def _filter_value(self, value: object, *, is_secret: bool = False) -> Any:  # noqa: ANN401 - YAML
+    def _filter_value(self, value: object, *, is_secret: bool = False, parent_key: str = "") -> Any:  # noqa: ANN401 - YAML
         """Return YAML data with possible secrets hidden, recursively.
 
         Multi-line values are hidden entirely, as are all values below ``attributes`` or a key that
@@ -94,7 +109,8 @@ class TextFilter:
             return {
                 self._filter_key(key, position): self._filter_value(
                     item,
-                    is_secret=is_secret or bool(re.search(f"{_SENSITIVE_NAME}|^attributes$", key)),
+                    is_secret=is_secret or _may_be_secret(key, parent_key),
+                    parent_key=key,
                 )
                 for position, (key, item) in enumerate(value.items(), 1)
             }
@@ -127,6 +143,26 @@ class TextFilter:
             or ((word.istitle() or word.isupper()) and word.lower() in self._vocabulary)
             for word in _WORD.findall(_HARMLESS.sub(" ", token))
         )
+
+
+def secret_settings(data: object) -> Iterator[str]:
+    """Yield the values in the data of a site.yml whose keys name a secret."""
+    if isinstance(data, list):
+        for item in data:
+            yield from secret_settings(item)
+    elif isinstance(data, dict):
+        for key, item in data.items():
+            if isinstance(item, str) and _SECRET_SETTING.search(key) and not vault_variable(item):
+                yield item
+            else:
+                yield from secret_settings(item)
+
+
+def _may_be_secret(key: str, parent_key: str) -> bool:
+    """Return whether the values below a key of site.yml must be hidden."""
+    if parent_key == "options":
+        return not _PUBLIC_OPTIONS.fullmatch(key)
+    return bool(re.search(f"{_SENSITIVE_NAME}|^attributes$", key))
 
 
 def _hide_after_secret_name(line: str) -> str:

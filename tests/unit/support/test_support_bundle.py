@@ -19,6 +19,7 @@ from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load import Vault, VaultOptions
 from b2ct.support.archive import pack
+from b2ct.support.gather import Contents
 from b2ct.support.text_filter import TextFilter
 
 pytestmark = pytest.mark.integration
@@ -284,6 +285,41 @@ def test_a_log_is_never_cut_inside_a_line(site):
     assert find_leaks(files) == []
 
 
+def test_cut_files_hung_commands_and_omissions_are_named(site):
+    """A command that ends with 137 looks like one that ``timeout`` has killed."""
+    line = f"{TIMESTAMP} the disk is full\n"
+    site.put("node1", "var/log/one/oned.log", line * 6000)
+    site.put("node1", "var/log/one/sched.log", "continued\n" * 300_000 + line)
+    site.put("node1", "var/log/one/monitor.log", line)
+    site.write(state_folder(site.folder / "site.yml", "unit") / "deploy-1.log", line * 30_000)
+    site.program(site.nodes / "bin/multipath", "#!/bin/sh\nprintf mpatha; exit 137\n")
+    report = json.loads(site.b2ct("support-bundle", "node1", "--json", code=1).stdout)
+    logs = "nodes/node1/log/one"
+    assert report["cut"] == ["logs/deploy-1.log", f"{logs}/oned.log", f"{logs}/sched.log"]
+    assert report["problems"] == ["nodes/node1/multipath.txt: its command did not end within 20 s"]
+    contents = read_bundle(report["file"])["CONTENTS.txt"]
+    for text in ("oned.log (only its end)", "multipath.txt: its", "group_vars", "continuation"):
+        assert text in contents
+
+
+def test_every_encrypted_value_and_a_community_are_hidden(site):
+    vault = Vault(VaultOptions(), site.folder / "vault.yml")
+    (site.folder / "vault.yml").write_bytes(vault.encrypt("vault_pin: 73914\nvault_short: 739\n"))
+    site.write(site.folder / "group_vars/all/own.yml", vault.encrypt("own: open door").decode())
+    inline = json.dumps(vault.encrypt("green table").decode())
+    site.write(site.folder / "host_vars/node2.yml", f"mine: !vault {inline}\n")
+    options = {"ip": "10.20.9.9", "plug": "1", "community": "private cloud"}
+    site.data["nodes"]["node1"]["fence"] = [{"agent": "fence_apc_snmp", "options": options}]
+    site.save()
+    secrets = ("73914", "739", "open door", "green table", "private cloud")
+    log = "".join(f"failed with {secret}\n" for secret in secrets)
+    site.put("node1", "var/log/b2ct/install.log", log)
+    files = create_bundle(site, "node1")
+    assert files["nodes/node1/log/b2ct/install.log"] == "failed with [hidden]\n" * len(secrets)
+    (device,) = yaml.safe_load(files["site.yml"])["nodes"]["node1"]["fence"]
+    assert list(device["options"].values()) == ["10.20.9.9", "1", "[hidden]"]
+
+
 def test_debian_and_el_nodes_report_packages_units_and_denials(site):
     site.put("node1", "var/lib/dpkg/info/opennebula-node-kvm.postinst", "adduser oneadmin kvm\n")
     site.put("node2", "etc/redhat-release", "AlmaLinux release 9.8\n")
@@ -333,7 +369,7 @@ def test_size_limit_is_met_by_keeping_only_the_ends_of_logs(site):
     assert "0.error (only its end)" in files["CONTENTS.txt"]
     assert "packages.txt\n" in files["CONTENTS.txt"]
     with pytest.raises(B2ctError, match="needs at least"):
-        pack(Path("small"), files, (), 999)
+        pack(Path("small"), Contents(files, set(), []), 999)
 
 
 def test_the_archive_is_private_and_replaced_only_with_consent(site):
