@@ -186,9 +186,7 @@ class _NodePlanner:
             if "disk" in overrides
             else self._with_disk(copied_node, hardware, node_disk)
         )
-        roles_in_list = _listed_roles(record)
-        has_other_roles = bool(roles_in_list) and set(roles_in_list) != set(copied_node.roles)
-        roles = roles_in_list if has_other_roles else copied_node.roles
+        roles = self._roles_of_new_node(record, copied_node)
         entries: dict[str, Any] = {"roles": [role.value for role in roles], "hardware": hardware}
         if "release" in raw_node:
             entries["release"] = raw_node["release"]
@@ -209,6 +207,23 @@ class _NodePlanner:
         )
         entries["addresses"] = self._assign_addresses(copied_node.name, addresses_in_list)
         return Placement(record, name, True, entries, erase)
+
+    def _roles_of_new_node(self, record: ServerRecord, copied: ResolvedNode) -> tuple[Role, ...]:
+        """Return the roles that the list gives a server, or else those of the copied node.
+
+        A server becomes a control node only if the admin has chosen that: by its roles, with
+        ``--like``, or, unless the copied node also runs VMs, by its name or at the prompt.
+        """
+        if listed := _listed_roles(record):
+            return copied.roles if set(listed) == set(copied.roles) else listed
+        if self.user_options.like or Role.CONTROL not in copied.roles:
+            return copied.roles
+        if Role.HYPERVISOR in copied.roles:
+            return (Role.HYPERVISOR,)
+        given_name = self.user_options.nodes.get(record.number) or record.node or ""
+        named_as_control = _name_prefix(given_name) == _name_prefix(copied.name)
+        had_choice = any(Role.CONTROL not in node.roles for node in self.site.nodes.values())
+        return copied.roles if named_as_control or had_choice else (Role.HYPERVISOR,)
 
     def _can_become(self, record: ServerRecord, name: str) -> bool:
         """Return whether a server's roles, addresses and BMC agree with the named node."""
@@ -348,20 +363,16 @@ class _NodePlanner:
         """
         if self.user_options.like:
             return self.user_options.like
-        series: dict[str, list[str]] = {}
         same_role_nodes = [
             node_name
             for node_name, node in self.site.nodes.items()
             if set(node.roles) == set(_listed_roles(record))
         ]
+        series: dict[str, list[str]] = {}
         for node in same_role_nodes or self.site.nodes:
             series.setdefault(_name_prefix(node), []).append(node)
-        # Copy the node with the fewest settings in each series: the others have individual
-        # settings.
-        raw_nodes = self.raw_site["nodes"]
         model_by_prefix = {
-            prefix: min(names, key=lambda node_name: len(raw_nodes[node_name]))
-            for prefix, names in series.items()
+            prefix: min(names, key=self._rank_as_model) for prefix, names in series.items()
         }
         if name is not None and _name_prefix(name) in model_by_prefix:
             return model_by_prefix[_name_prefix(name)]
@@ -374,11 +385,17 @@ class _NodePlanner:
         ]
         # Suggest the largest series of hypervisors, because a cloud usually grows by hypervisors.
         scores = [
-            (set(node_roles) == {Role.HYPERVISOR}, len(series[_name_prefix(node)]))
-            for node, node_roles in zip(candidates, roles, strict=True)
+            (set(node_roles) == {Role.HYPERVISOR}, Role.CONTROL not in node_roles, len(names))
+            for names, node_roles in zip(series.values(), roles, strict=True)
         ]
         suggested = scores.index(max(scores))
         return candidates[self._ask_once(record, "Which node is {} like?", options, suggested)]
+
+    def _rank_as_model(self, name: str) -> tuple[bool, int, bool]:
+        """Rank a node within its series: a hypervisor with the fewest own settings comes first."""
+        roles = self.site.nodes[name].roles
+        is_only_control = Role.CONTROL in roles and Role.HYPERVISOR not in roles
+        return is_only_control, len(self.raw_site["nodes"][name]), Role.CONTROL in roles
 
     def _next_name(self, copied_name: str) -> str:
         """Return the next free name in the copied node's series, with the same zero padding."""

@@ -501,3 +501,18 @@ def test_node_address_that_is_also_a_bmc_address_is_refused(admin: Admin) -> Non
     rows = f"node2,10.20.0.30,10.20.0.31,{MAC_A}\nnode3,10.20.0.31,10.20.0.32,{MAC_B}\n"
     error = admin.expect_refusal(f"node,ip,board,eno1\n{rows}")
     assert "list.csv:3: 10.20.0.31 is the address of a BMC" in error
+
+
+@pytest.mark.parametrize("names", [True, False])
+@pytest.mark.parametrize("alone", [True, False])
+def test_new_servers_do_not_become_control_nodes_unasked(
+    admin: Admin, names: bool, alone: bool
+) -> None:
+    """The control node is node0, alone or beside the hypervisor node1."""
+    text = SITE.replace("control1:", "node0:")
+    if alone:
+        text = text.partition("  node1:")[0].replace("[control]", "[control, hypervisor]")
+    admin.site.write_text(text)
+    rows = ROWS if names else [row[1:] for row in ROWS]
+    new_nodes = admin.changed_nodes("".join(",".join(row) + "\n" for row in rows))
+    assert [node["roles"] for node in new_nodes.values()] == [["hypervisor"]] * 2
