@@ -10,7 +10,7 @@ from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import Interrupted
-from b2ct.load import VaultOptions, load_secrets, read_site
+from b2ct.load import VaultOptions, load_install_secrets, read_site
 from b2ct.remote.fleet import Login, connection_lookup
 
 
@@ -74,7 +74,7 @@ def command(
 
     loaded = read_site(site)
     selected_nodes = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
-    secrets = load_secrets(site, loaded.site, vault)
+    secrets = load_install_secrets(site, loaded.site, vault)
     connection_to = connection_lookup(loaded.path, vault, login)
     consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():

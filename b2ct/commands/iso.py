@@ -16,7 +16,7 @@ from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
 from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
 from b2ct.text.console import ProgressPrinter, human_count, human_size
 from iso_builder.image import SECTOR
@@ -86,7 +86,7 @@ def build_command(
         raise B2ctError(
             "an ISO for Debian carries a system image, and has no base medium", "leave out --base"
         )
-    secrets = load_secrets(site, loaded, vault)
+    secrets = load_install_secrets(site, loaded, vault)
     missing_key_notes: tuple[str, ...] = ()
     with ProgressPrinter(as_json=as_json) as progress:
         if is_debian:

@@ -12,7 +12,7 @@ import click
 from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.model import ResolvedNode, Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import unsupported_by_preseed
@@ -105,7 +105,7 @@ def command(
             "add --static, or leave out --firmware",
         )
     loaded = load_site(site)
-    secrets = load_secrets(site, loaded, vault)
+    secrets = load_install_secrets(site, loaded, vault)
     selected_nodes = choose_nodes(loaded, nodes or None)
     if not static:
         _note_image_only_features(selected_nodes)

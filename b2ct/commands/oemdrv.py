@@ -9,7 +9,7 @@ import click
 from b2ct.commands._media import media_options, print_new_medium
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
-from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.text.console import ProgressPrinter
@@ -69,7 +69,7 @@ def command(
     with ProgressPrinter(as_json=as_json) as progress:
         medium = make_oemdrv(
             loaded,
-            load_secrets(site, loaded, vault),
+            load_install_secrets(site, loaded, vault),
             request,
             output,
             kind="iso" if output.suffix.lower() == ".iso" else "stick",

@@ -22,7 +22,7 @@ from b2ct.commands._options import (
 )
 from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.manifest import expected_image, manifest_path
 from b2ct.media.request import MediumRequest
 from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time, say
@@ -111,7 +111,7 @@ def image_command(
             "--base gives an ISO that installs from a mirror, not from a system image",
             "leave out --base or --from image",
         )
-    secrets = load_secrets(site, model, vault)
+    secrets = load_install_secrets(site, model, vault)
     with ProgressPrinter(as_json=as_json) as progress:
         if uses_debian_image:
             with ProgressPrinter(as_json=as_json, unit="%") as image_progress:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.documents.leaves import leaves
+from b2ct.inventory.guessing import is_guessable
 from b2ct.inventory.shared import SharedValue
 from b2ct.model.networks.vpn import WIREGUARD_KEY_PATTERN
 from b2ct.model.service import Secret
@@ -226,8 +227,8 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
     """Yield the first problem of a secret's value, if it has one.
 
     ``path`` is the vault variable, followed by the key if it is a mapping, and ``file`` is the
-    vault's path. A ``weak`` secret works, but is easy to guess. Placeholders such as ``change-me``
-    are looked for only in secrets that have a minimum length.
+    vault's path. A ``weak`` secret works, but is easy to guess. Placeholders and patterns are
+    looked for only in secrets that have a minimum length.
     """
     rule = rule_for(path[0])
     name = ".".join(path)
@@ -251,3 +252,7 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
         yield SecretProblem(
             path, f"{name} is a placeholder", f"give a real one {edit_hint}", weak=True
         )
+    elif rule.min_length > 1 and is_guessable(value):
+        message = f"{name} is easy to guess: it is little more than a word, a number or a pattern"
+        hint = f"give several words, or what 'openssl rand -hex 16' prints, {edit_hint}"
+        yield SecretProblem(path, message, hint, weak=True)

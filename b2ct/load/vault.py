@@ -64,6 +64,8 @@ class Secrets:
     backup_password: SecretStr | None = None
     oneadmin_password: SecretStr | None = None
     vpn_key: SecretStr | None = None
+    #: The weak passwords among those that an installation sets. They stop no other command.
+    weak_logins: tuple[Problem, ...] = ()
 
     def hashed(self, account: str) -> str | None:
         """Return the sha512-crypt hash of an account's password; None if it has none.
@@ -142,8 +144,9 @@ def check_vault(
         problems = []
     problems += _hash_problems(site, document)
     problems += _bmc_password_problems(site, document)
+    problems += _weak_backup_password(document)
     try:
-        _parse_secrets(document, site, notes)
+        problems += _parse_secrets(document, site).weak_logins
     except ProblemsError as error:
         problems += error.problems
     if problems:
@@ -179,6 +182,16 @@ def _bmc_password_problems(site: Site, document: Document) -> Iterator[Problem]:
     for node in passwords.keys() & site.nodes.keys():
         for fault in check_secret((BMC_PASSWORDS, node), passwords[node], document.file):
             yield Problem(document.file, document.line(fault.path), fault.message, fault.hint)
+
+
+def _weak_backup_password(document: Document) -> Iterator[Problem]:
+    """Yield a problem if the backups' password is weak; backups are still made with it."""
+    path = (BACKUP_PASSWORD,)
+    password = document.data.get(BACKUP_PASSWORD) if isinstance(document.data, dict) else None
+    for fault in check_secret(path, password, document.file):
+        if fault.weak:
+            hint = f"{fault.hint}, after 'restic key passwd' if the repository exists"
+            yield Problem(document.file, document.line(path), fault.message, hint)
 
 
 def _hash_problems(site: Site, document: Document) -> Iterator[Problem]:
@@ -233,6 +246,14 @@ class _Decrypted(str):
     __slots__ = ()
 
 
+def load_install_secrets(folder: Path, site: Site, options: VaultOptions | None = None) -> Secrets:
+    """Return :func:`load_secrets` for an installation, which must not set a weak password."""
+    secrets = load_secrets(folder, site, options)
+    if secrets.weak_logins:
+        raise ProblemsError(secrets.weak_logins)
+    return secrets
+
+
 def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) -> Secrets:
     """Decrypt a site's vault.yml; a site without one has no passwords at all.
 
@@ -247,21 +268,6 @@ def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) 
     if raw is None:
         return Secrets(site.site.name)
     return _parse_secrets(_decrypt_document(raw, file, options or VaultOptions(), site), site)
-
-
-def vault_texts(folder: Path, options: VaultOptions) -> list[str] | None:
-    """Return the vault's passwords and all values of vault.yml; None if it is locked.
-
-    :raises ProblemsError: the password is wrong, or the file is damaged.
-    """
-    file = folder / VAULT_FILE
-    raw = _read_if_exists(file)
-    vault = Vault(options, file)
-    if raw is not None and not vault.has_passwords:
-        return None
-    data = None if raw is None else _decrypt_document(raw, file, options, None).data
-    passwords = [secret.bytes.decode(errors="replace") for _, secret in vault.passwords]
-    return [*passwords, *(str(leaf) for leaf in leaves(data) if isinstance(leaf, str))]
 
 
 def _read_if_exists(file: Path) -> bytes | None:
@@ -377,7 +383,7 @@ class _PasswordReader:
     def __init__(self, document: Document) -> None:
         self.document = document
         self.problems: list[Problem] = []
-        self.notes: list[Note] = []
+        self.weak_logins: list[Problem] = []
 
     def report(self, path: tuple[str | int, ...], message: str, hint: str) -> None:
         self.problems.append(Problem(self.document.file, self.document.line(path), message, hint))
@@ -385,14 +391,15 @@ class _PasswordReader:
     def password(self, value: Any, *path: str) -> SecretStr | None:  # noqa: ANN401 - raw YAML
         """Validate a password or hash and return it; None after reporting a problem.
 
-        A weak password is accepted, with a note.
+        A weak password is returned, too.
         """
         for fault in check_secret(path, value, self.document.file):
             if not fault.weak:
                 self.report(path, fault.message, fault.hint)
                 return None
-            line = self.document.line(path)
-            self.notes.append(Note(self.document.file, line, fault.message, fault.hint))
+            if path[0] != BACKUP_PASSWORD:
+                location = self.document.file, self.document.line(path)
+                self.weak_logins.append(Problem(*location, fault.message, fault.hint))
         if path[0] == BOOTLOADER_PASSWORD:
             hash_pattern, hash_command = GRUB_HASH, "grub-mkpasswd-pbkdf2"
         else:
@@ -404,11 +411,10 @@ class _PasswordReader:
         return SecretStr(str(value))
 
 
-def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = None) -> Secrets:
+def _parse_secrets(document: Document, site: Site) -> Secrets:
     """Validate a decrypted vault and return its passwords, or raise all its problems.
 
-    An unknown variable within two edits of a known name is reported as a typo. Advice about weak
-    passwords is appended to ``notes``, if given.
+    An unknown variable within two edits of a known name is reported as a typo.
     """
     data = document.data if document.data is not None else {}
     if not isinstance(data, dict):
@@ -444,8 +450,6 @@ def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = No
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {closest!r}?")
     if reader.problems:
         raise ProblemsError(reader.problems)
-    if notes is not None:
-        notes += reader.notes
     bmc_passwords = _passwords_by_node(data, BMC_PASSWORDS)
     fence_passwords = _passwords_by_node(data, FENCE_PASSWORDS)
     oneadmin = data.get("vault_oneadmin_password")
@@ -453,7 +457,7 @@ def _parse_secrets(document: Document, site: Site, notes: list[Note] | None = No
     vpn = data.get(VPN_KEY)
     return Secrets(
         site.site.name, root, admins, bootloader, bmc_passwords, fence_passwords, backup, oneadmin,
-        SecretStr(vpn) if isinstance(vpn, str) else None,
+        SecretStr(vpn) if isinstance(vpn, str) else None, tuple(reader.weak_logins),
     )  # fmt: skip
 
 

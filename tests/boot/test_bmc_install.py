@@ -82,7 +82,7 @@ def test_install_through_bmc_ends_with_ssh_login(
     fast_request = functools.partial(isos.MediumRequest, kernel_arguments=SPEEDUP_ARGUMENTS["tcg"])
     monkeypatch.setattr(isos, "MediumRequest", fast_request)
     secrets = Secrets("lab", bmc_passwords={"server1": SecretStr(PASSWORD)})
-    monkeypatch.setattr("b2ct.commands.install.load_secrets", lambda *_: secrets)
+    monkeypatch.setattr("b2ct.commands.install.load_install_secrets", lambda *_: secrets)
     # ``contained`` would kill the QEMU server, which this process starts while the command runs.
     monkeypatch.setattr("b2ct.system.process.contained", contextlib.nullcontext)
     site = tmp_path / "site"

@@ -70,6 +70,11 @@ def test_corrections_list_only_released_items_that_are_gone(current_interface: s
 def test_released_site_passes_check_and_renders_kickstart(site: Path, tmp_path: Path) -> None:
     """The sites are from earlier releases. ``$6$`` starts the hash of a password from the vault."""
     result = run_b2ct(site.parents[1], "check", site)
+    if site.name.endswith("-root-password"):
+        # A weak password must be replaced before the next installation, but the site opens.
+        assert (result.exit_code, "b2ct vault edit" in result.output) == (2, True)
+        assert run_b2ct(site.parents[1], "show", site).exit_code == 0
+        return
     assert result.exit_code == 0, result.output
     if (site / "vault.yml").exists():
         result = run_b2ct(site.parents[1], "kickstart", site, "control1", "-o", tmp_path)

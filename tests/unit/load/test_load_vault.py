@@ -8,8 +8,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 from passlib.hash import sha512_crypt
 
+from b2ct.cli import main
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import check_required_secret, check_secret
@@ -265,16 +267,26 @@ def _vault_problems(site_dir: Path, text: str) -> str:
         ("vault_bootloader_password: qwertzu", "it has 7 characters; give one of 8"),
         ("vault_admin_passwords: {ada: b}", "vault_admin_passwords.ada is too short"),
         ("vault_root_password: Change-Me!", "vault_root_password is a placeholder;"),
+        ("vault_root_password: Summer2026!", "vault_root_password is easy to guess"),
     ],
 )
-def test_weak_login_password_is_accepted_with_a_note(
+def test_weak_login_password_stops_check_and_media_but_nothing_else(
     text: str, message: str, site_dir: Path
 ) -> None:
     assert len(distinct_passwords(load_vault(site_dir, encrypted(text)))) == 1
-    options = VaultOptions(password_files=(str(site_dir / "password"),))
-    notes = "\n".join(map(str, check_vault(site_dir, load_site(site_dir), options)))
-    assert message in notes
-    assert "for b2ct deploy, vault_oneadmin_password is missing" in notes
+    assert message in _vault_problems(site_dir, text)
+    for command in (["kickstart"], ["oemdrv", "--all", "-o", str(site_dir / "oemdrv.img")]):
+        options = [str(site_dir), f"--vault-password-file={site_dir / 'password'}"]
+        result = CliRunner().invoke(main, [command[0], *options, *command[1:]])
+        assert (result.exit_code, message in result.stderr) == (2, True)
+
+
+def test_weak_backup_password_fails_the_check_but_still_opens_the_backups(site_dir: Path) -> None:
+    text = "vault_backup_password: abcd1234abcd1234\n"
+    assert "vault_backup_password is easy to guess" in _vault_problems(site_dir, text)
+    secrets = load_vault(site_dir, encrypted(text))
+    assert secrets.backup_password.get_secret_value() == "abcd1234abcd1234"
+    assert secrets.weak_logins == ()
 
 
 DB_PASSWORD_LINE = "vault_opennebula_db_password: correct-horse\n"
@@ -293,6 +305,7 @@ DB_PASSWORD_LINE = "vault_opennebula_db_password: correct-horse\n"
         (DB_PASSWORD_LINE + "vault_oneadmin_password: your-new-password\n", "is a placeholder"),
         (DB_PASSWORD_LINE + "vault_oneadmin_password: xxxxxxxxxxxxxxxx\n", "is a placeholder"),
         (DB_PASSWORD_LINE + "vault_oneadmin_password: 012345\n", "it has 6 characters"),
+        (DB_PASSWORD_LINE + "vault_oneadmin_password: 123456789012\n", "is easy to guess"),
     ],
 )  # fmt: skip
 def test_password_required_by_a_role_is_validated(text: str, message: str, site_dir: Path) -> None:
@@ -319,7 +332,8 @@ def test_needed_secrets_lists_users_and_fenced_nodes_by_name() -> None:
 def test_placeholder_check_does_not_hang_on_long_password() -> None:
     """The text is almost a repeated placeholder word, which could make a regex backtrack."""
     text = "password" * 5000 + "1"
-    assert list(check_secret(("vault_root_password",), text, "vault.yml")) == []
+    (problem,) = check_secret(("vault_root_password",), text, "vault.yml")
+    assert "is easy to guess" in problem.message
 
 
 def test_generic_secret_is_described_by_name_and_may_be_short() -> None:
