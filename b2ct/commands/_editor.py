@@ -7,7 +7,6 @@ import os
 import shlex
 import signal
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,7 +30,7 @@ def secret_copy(name: str, content: bytes) -> Iterator[Path]:
     parent = next((folder for folder in memory_folders if os.access(folder, os.W_OK)), None)
     with contextlib.ExitStack() as stack:
         for number in _ENDING_SIGNALS:
-            old_handler = signal.signal(number, lambda received, _: sys.exit(128 + received))
+            old_handler = signal.signal(number, signal.default_int_handler)
             stack.callback(signal.signal, number, old_handler)
         try:
             folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="b2ct-", dir=parent))
@@ -65,7 +64,7 @@ def run_editor(editor: str, file: Path) -> int:
         with subprocess.Popen([*_editor_argv(editor), str(file)]) as process:
             try:
                 return process.wait()
-            except SystemExit:
+            except KeyboardInterrupt:  # from one of the ending signals
                 # Unlike SIGKILL, this lets the editor restore the terminal.
                 process.terminate()
                 with contextlib.suppress(subprocess.TimeoutExpired):

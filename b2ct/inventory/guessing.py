@@ -17,7 +17,7 @@ from typing import Final
 _MIN_BITS: Final = 30
 _WORD_BITS: Final = 13
 _YEAR_BITS: Final = 7
-_OBVIOUS_WORD_BITS: Final = 5
+_OBVIOUS_WORD_BITS: Final = 6
 _SIGN_BITS: Final = 4
 #: A pattern is at least this long: shorter ones are frequent in random passwords.
 _MIN_PATTERN: Final = 3
