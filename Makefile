@@ -272,6 +272,10 @@ real-filter-test: setup-test ## Send generated calls through the API filter to t
 real-user-test: setup-test ## Compare an ordinary user's work with the real oned, as packaged and with b2ct; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_user
 
+.PHONY: real-image-test
+real-image-test: setup-test ## Import, resize and restore a user's disks with the real oned and drivers; as root
+	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_images
+
 real-showback-test: setup-test ## Compare the costs of b2ct usage with the real oned's showback; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_showback
 

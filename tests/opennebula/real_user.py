@@ -310,7 +310,8 @@ def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_clou
     replacements = oned_replacements(DEFAULT_ENDPOINT, hardened_cloud.login)
     program = install_program("uploads", hardened_cloud.folder / "b2ct-uploads", replacements)
     subprocess.run([program, "link", hardened_cloud.datastores], check=True)
-    for name in ("disk", "script", "arriving"):
+    disk, script, arriving = (letter * 32 for letter in "abc")
+    for name in (disk, script, arriving):
         (tmpdir / name).write_bytes(bytes(1 << 20))
     assert tmpdir.resolve().parent == hardened_cloud.datastores
 
@@ -327,16 +328,16 @@ def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_clou
         hardened_cloud.call("image.delete", image, True)
         return "RESTRICTED_DIRS" in error
 
-    assert import_fails(tmpdir / "disk")
+    assert import_fails(tmpdir / disk)
     subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
-    new_image(hardened_cloud, ON_DISK_DS, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / "disk"))
+    new_image(hardened_cloud, ON_DISK_DS, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / disk))
     new_image(
-        hardened_cloud, FILES_DS, NAME="uploaded file", TYPE="CONTEXT", PATH=str(tmpdir / "script")
+        hardened_cloud, FILES_DS, NAME="uploaded file", TYPE="CONTEXT", PATH=str(tmpdir / script)
     )
     other_users_image = Path(hardened_cloud.info("image", 0).findtext("SOURCE", ""))
     assert import_fails(tmpdir / ".." / other_users_image.relative_to(hardened_cloud.datastores))
     subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
-    assert [file.name for file in tmpdir.iterdir()] == ["arriving"]
+    assert [file.name for file in tmpdir.iterdir()] == [arriving]
 
 
 if __name__ == "__main__":

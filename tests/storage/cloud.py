@@ -193,6 +193,7 @@ class SingleVmCloud:
         storage = self.storage
         disk_type = "BLOCK" if storage.is_lvm else "RBD" if storage.system == "ceph" else "FILE"
         fields = {"DISK_ID": disk, "SIZE": self.sizes[disk], "FORMAT": storage.format}
+        fields["DRIVER"] = storage.format
         fields |= {"DISK_TYPE": disk_type, "TARGET": "vda", **_CEPH_ATTRIBUTES}
         if storage.is_thin:
             fields["LVM_THIN_ENABLE"] = "yes"

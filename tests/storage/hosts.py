@@ -26,7 +26,7 @@ _HERE = Path(__file__).parent
 #: All folders that a driver script can change: datastores, active volumes, and oned's vms folder.
 MUTABLE_FOLDERS = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
 ENVIRONMENT = {
-    "PATH": "/usr/bin:/usr/sbin",
+    "PATH": f"{RIG}/local:/usr/bin:/usr/sbin",
     "HOME": str(ONE_HOME),
     "HOST": "front",
     "ONE_AUTH": str(RIG / "one_auth"),
@@ -53,6 +53,14 @@ def _install_programs(one_location):
     shutil.copytree(ROOT / "plugins/module_utils/node", GUARD.with_name(packing.NAME))
     GUARD.write_text(packing.entry_point("storage_step", "/usr/bin/python3", str(GUARD.parent)))
     GUARD.chmod(0o755)
+    (RIG / "local").mkdir()
+    qemu_img = RIG / "local/qemu-img"
+    qemu_img.write_text(
+        packing.entry_point("recorded_format", "/usr/bin/python3", str(GUARD.parent))
+    )
+    qemu_img.chmod(0o755)
+    (RIG / "local/b2ct-qemu-img").symlink_to("qemu-img")
+    _run("mount", "-t", "overlay", "-o", f"lowerdir={RIG}/local:/usr/sbin", "sbin", "/usr/sbin")
     shutil.copy(lvm_double.__file__, GUARD.parent)
     shutil.copy(ROOT / "tests/lab/cloud/ruby_cache.rb", GUARD.with_name("rubygems.rb"))
     shutil.copy(ROOT / "tests/support/doubles/storage_hosts/driver.rb", RIG / "one_tm.rb")

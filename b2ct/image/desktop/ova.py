@@ -19,7 +19,7 @@ from urllib.parse import unquote
 
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import Disk
-from b2ct.image.desktop.headers import SECTOR, damaged_error
+from b2ct.image.desktop.headers import damaged_error
 from b2ct.image.desktop.limits import require_sane_capacity, too_large_error
 from b2ct.image.desktop.ovf import DiskFile, Hardware, read_ovf, write_ovf
 from b2ct.image.desktop.scratch import (
@@ -30,6 +30,7 @@ from b2ct.image.desktop.scratch import (
     write_sparse,
 )
 from b2ct.image.desktop.tar import MAX_UNPACK_RATIO
+from b2ct.node.disk_headers import SECTOR
 from iso_builder.progress import Progress
 
 _MAX_OVF_BYTES: Final = 4 << 20

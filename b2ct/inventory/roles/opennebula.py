@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from urllib.parse import urlsplit
 
 from b2ct.derived import host_failure, starts
 from b2ct.derived.datastore_folders import (
@@ -165,6 +166,9 @@ def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             host.drivers == "dummy" for host in opennebula.hosts.values()
         ),
         "opennebula_frontend_node_networks": list(site.service_subnets),
+        "opennebula_frontend_closed_networks": _closed_networks(site),
+        "opennebula_frontend_image_sources": list(opennebula.image_sources),
+        "opennebula_frontend_upload_limit_gib": opennebula.upload_limit_gib,
         "opennebula_frontend_peers": _ssh_peers(site),
     }
     failure_handling = {
@@ -210,6 +214,16 @@ def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         )
         variables["opennebula_frontend_db_password"] = Secret("vault_opennebula_db_password")
     return variables
+
+
+def _closed_networks(site: Site) -> list[str]:
+    """Return the site's subnets, and its BMCs and fence devices, which may lie outside them."""
+    equipment = set()
+    for node in site.resolved.values():
+        equipment |= {device.options.get("ip") for device in node.fence}
+        if node.board:
+            equipment.add(urlsplit(node.board.url).hostname)
+    return [*site.subnets, *sorted(filter(None, equipment))]
 
 
 def _proxy_bypass_hosts(site: Site) -> list[str]:

@@ -35,6 +35,13 @@ RESERVED_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_A
 _Attribute = Annotated[
     str, matching(r"^[A-Z][A-Z0-9_]*$", "a name in capital letters, as oned.conf has it")
 ]
+_ImageSource = Annotated[
+    str,
+    matching(
+        r"^(https?://[^\s@{}]+|[A-Za-z0-9.-]+|[0-9a-fA-F:.]+(/\d{1,3})?)$",
+        "a host name, an address, a subnet, or a URL without a password",
+    ),
+]
 _Setting = _Value | dict[_Attribute, _Value]
 
 
@@ -81,6 +88,14 @@ class OpenNebula(CloudObjects):
         None,
         description="Share of a hypervisor's disk for caching images; default: 10 if the site has"
         " workers, otherwise 0",
+    )
+    image_sources: tuple[_ImageSource, ...] = Field(
+        (),
+        description="Host names, addresses, subnets or URLs from which images may be downloaded"
+        " although they are private or in the site's networks",
+    )
+    upload_limit_gib: Annotated[int, Field(ge=0, le=1 << 20), NOT_A_BOOLEAN] = Field(
+        50, description="GiB that browser uploads may take together until they are imported"
     )
     fence_failed_hosts: bool | None = Field(
         None,

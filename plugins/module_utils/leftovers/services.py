@@ -211,6 +211,7 @@ SERVICES = {
             "b2ct-uploads.timer", "b2ct-uploads.service"),
         files=("/usr/local/sbin/b2ct-guard", "/var/lib/one/remotes/auth/server_b2ct",
                "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft", "/etc/b2ct/local-ports.nft",
+               "/etc/b2ct/downloads.json",
                "/etc/systemd/system/opennebula.service.d/b2ct-storage.conf",
                "/usr/local/sbin/b2ct-uploads", f"{_UNITS}/opennebula-*.service.d/b2ct-uploads.conf",
                *(f"/usr/libexec/b2ct/{name}" for name in (
@@ -287,6 +288,7 @@ SERVICES = {
     "hypervisor": Service(
         "hypervisor control", _ONEADMIN_KEYS, "b2ct: the front-ends of",
         keys_block="b2ct: the front-ends of",
+        files=("/usr/local/bin/qemu-img", "/usr/sbin/b2ct-qemu-img"),
         kept_dirs=("/var/lib/one/datastores",),
         busy_checks=((_PROCESSES, "^qemu-(system|kvm)",
                       "a virtual machine runs here; move or end it"),

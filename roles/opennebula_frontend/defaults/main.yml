@@ -37,6 +37,9 @@ opennebula_frontend_ec2: false
 opennebula_frontend_marketplace: false
 opennebula_frontend_proxy: ""
 opennebula_frontend_proxy_direct: []
+opennebula_frontend_image_sources: []
+opennebula_frontend_closed_networks: []
+opennebula_frontend_upload_limit_gib: 50
 opennebula_frontend_settings: {}
 opennebula_frontend_scheduler_settings: {}
 opennebula_frontend_server_accounts: {}

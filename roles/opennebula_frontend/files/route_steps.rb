@@ -8,12 +8,14 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb one_market.rb].include?(File.ba
         PROGRAM = File.join(__dir__, 'storage_step')
         SCRIPTS = %r{
             \A\S+/remotes/(
-                datastore/(fs|lvm)/(cp|clone|mkfs|rm|monitor|snap_\w+)
-              | datastore/ceph/(cp|mkfs)
+                datastore/(?!dummy/)[\w-]+/(cp|stat)
+              | datastore/(fs|lvm)/(clone|mkfs|rm|monitor|snap_\w+)
+              | datastore/ceph/mkfs
+              | tm/(?!dummy/)\w+/prebackup(_live)?
+              | tm/(local|ssh|shared|qcow2)/(clone|ln|resize)
               | tm/\w+/(pre|fail)migrate
               | tm/(local|ssh|shared|qcow2)/(mv|delete|mvds|cpds|snap_revert)
               | tm/(lvm|fs_lvm|fs_lvm_ssh)/(mv|delete|mvds|cpds|clone|ln|mkimage|mkswap|resize)
-              | tm/(shared|qcow2)/clone
               | tm/fs_lvm_ssh/snap_\w+
               | tm/ceph/(mv|delete|clone|ln\.ssh|mvds\.ssh|mkimage|mkswap|resize|snap_revert)
               | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/monitor

@@ -116,7 +116,7 @@ argument_specs:
       opennebula_frontend_node_networks:
         type: list
         elements: str
-        description: Has no effect. Open the port for host monitoring with C(base_firewall_rules).
+        description: Subnets of the nodes, from which no image is downloaded. It opens no port.
       opennebula_frontend_certificate:
         type: str
         description: Directory with C(fullchain.pem) and C(key.pem).
@@ -179,6 +179,21 @@ argument_specs:
         type: list
         elements: str
         description: Domains, hosts and subnets from which images are downloaded without the proxy.
+      opennebula_frontend_image_sources:
+        type: list
+        elements: str
+        description: >-
+          Host names, addresses, subnets or URLs from which images may be downloaded although they are not public, or in
+          the site's networks. The URLs in C(opennebula_objects_images) are added.
+      opennebula_frontend_closed_networks:
+        type: list
+        elements: str
+        description: >-
+          Further subnets and hosts from which no image is downloaded, such as BMCs with public addresses. Private
+          addresses and the front-end's own subnets are always closed.
+      opennebula_frontend_upload_limit_gib:
+        type: int
+        description: GiB that the web interface's uploads may take together until they are imported.
       opennebula_frontend_settings:
         type: dict
         description: >-

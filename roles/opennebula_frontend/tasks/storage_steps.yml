@@ -6,7 +6,7 @@
     owner: root
     group: root
     mode: "0755"
-  loop: [/usr/libexec/b2ct, /etc/systemd/system/opennebula.service.d]
+  loop: [/etc/b2ct, /usr/libexec/b2ct, /etc/systemd/system/opennebula.service.d]
 
 - name: Install the scripts that the storage guard needs
   ansible.builtin.copy:
@@ -16,6 +16,29 @@
     group: root
     mode: "0644"
   loop: [/usr/libexec/b2ct/lvm_fixes.rb, /usr/libexec/b2ct/lvm_staging.rb, /usr/libexec/b2ct/storage_files.sh]
+
+- name: Install the program that gives qemu-img a disk's recorded format
+  b2ct.cloud.node_program:
+    name: recorded_format
+    dest: /usr/sbin/b2ct-qemu-img
+
+- name: Put that program before the real qemu-img
+  ansible.builtin.file:
+    src: /usr/sbin/b2ct-qemu-img
+    dest: /usr/local/bin/qemu-img
+    state: link
+    force: "{{ ansible_check_mode }}"
+    follow: false
+    owner: root
+    group: root
+
+- name: Write the addresses from which images may be downloaded
+  ansible.builtin.template:
+    src: etc/b2ct/downloads.json.j2
+    dest: /etc/b2ct/downloads.json
+    owner: root
+    group: oneadmin
+    mode: "0640"
 
 - name: Install the program that guards the storage drivers
   b2ct.cloud.node_program:

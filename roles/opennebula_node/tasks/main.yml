@@ -14,6 +14,9 @@
 - name: Set up oneadmin's access
   ansible.builtin.import_tasks: oneadmin.yml
 
+- name: Keep the drivers from guessing the format of a disk
+  ansible.builtin.import_tasks: formats.yml
+
 - name: Set up libvirt
   ansible.builtin.include_tasks: libvirt.yml
   when: __opennebula_node_installed.stat.exists

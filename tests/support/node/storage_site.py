@@ -43,6 +43,9 @@ class StorageSite:
         shutil.copy(FILES / "storage_files.sh", self.program.parent)
         for path in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
             path.mkdir(parents=True)
+        install_program(
+            "recorded_format", folder / "bin/qemu-img", {"/run/lock/one": str(folder / "lock")}
+        )
         for path in (self.lvm, self.devices / "vg-one-0", self.devices / "vg-one-100"):
             path.mkdir(parents=True)
         lvm_double.write_volumes({}, self.lvm)

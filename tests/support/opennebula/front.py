@@ -123,7 +123,7 @@ def running_nginx_frontend(
             stack.enter_context(serving(argv, port))
         servers = re.sub(r"listen \[::\].*", "", edit_config(_render_nginx_servers(home, version)))
         servers = re.sub(
-            r"(listen |proxy_pass http://)(?:127\.0\.0\.1:)?(\d+)",
+            r"(listen | http://)(?:127\.0\.0\.1:)?(\d+)",
             lambda match: f"{match[1]}127.0.0.1:{ports[int(match[2])]}",
             servers,
         )

@@ -226,7 +226,7 @@ def test_lvm_driver_script_runs_with_lvm_fixes_preloaded(site):
 def import_image(site):
     """Run the ``fs`` driver's ``cp`` script for a datastore with three bridge hosts."""
     site.cloud.run_ok("datastore", name="default", template={"BRIDGE_LIST": "node1 node2 later"})
-    image_xml = "<IMAGE><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
+    image_xml = "<IMAGE><UID>0</UID><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
     datastore_xml = site.client.call("one.datastore.info", 1)
     stdin = f"<DS_DRIVER_ACTION_DATA>{image_xml}{datastore_xml}</DS_DRIVER_ACTION_DATA>"
     return site.run("datastore/fs/cp", 7, stdin=stdin)
@@ -262,9 +262,13 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
         ("one_tm.rb", "tm/ssh/mv", True),
         ("one_tm.rb", "tm/local/mvds", True),
         ("one_tm.rb", "tm/ceph/mvds", False),
-        ("one_tm.rb", "tm/local/clone.b2ct", False),
+        ("one_tm.rb", "tm/local/clone.b2ct", True),
+        ("one_tm.rb", "tm/local/resize", True),
+        ("one_tm.rb", "tm/ceph/prebackup_live", True),
+        ("one_tm.rb", "tm/dummy/prebackup", False),
         ("one_datastore.rb", "datastore/lvm/mkfs", True),
-        ("one_datastore.rb", "datastore/fs/stat", False),
+        ("one_datastore.rb", "datastore/fs/stat", True),
+        ("one_datastore.rb", "datastore/vendor/cp", True),
         ("one_datastore.rb", "datastore/ceph/cp", True),
         ("one_tm.rb", "tm/ceph/delete", True),
         ("one_market.rb", "market/http/import", True),
@@ -313,7 +317,7 @@ def staged_import(site, path, driver="ceph"):
     site.cloud.run_ok("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
     datastore_xml = site.client.call("one.datastore.info", 100)
     stdin = (
-        f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>"
+        f"<DS_DRIVER_ACTION_DATA><IMAGE><UID>0</UID><PATH>{path}</PATH></IMAGE>"
         f"{datastore_xml}</DS_DRIVER_ACTION_DATA>"
     )
     return site.run(f"datastore/{driver}/cp", 7, stdin=stdin)

@@ -18,6 +18,7 @@ import testinfra
 
 from b2ct.model import ports
 from b2ct.model.opennebula.lines import LINES
+from b2ct.node import upload_folder
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.debs import unpack
 from tests.support.opennebula.front import (
@@ -288,3 +289,23 @@ def test_onegate_check_fails_only_when_every_vm_token_is_revoked(
     assert failed_checks(frontend, "onegate") == {}
     first_token.write_text("")
     assert "answers 401" in failed_checks(frontend, "onegate")["onegate"]
+
+
+def test_upload_beyond_the_limit_is_refused(
+    start_frontend: StartFrontend,
+    client: requests.Session,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A sparse file that waits for its import leaves 1000 bytes of the default 50 GiB."""
+    frontend = start_frontend("6.10")
+    monkeypatch.setattr(upload_folder, "TMPDIR_LINK", tmp_path)
+    with (tmp_path / ("a" * 32)).open("wb") as file:
+        file.truncate((50 << 30) - 1000)
+
+    def status(path: str, size: int) -> int:
+        return client.post(frontend.url + path, files={"files": bytes(size)}).status_code
+
+    assert status("/fireedge/api/image/upload", 10) not in (403, 500)
+    assert status("/fireedge/api/image/upload", 1000) == 403
+    assert status("/upload_chunk", 10) == 403

@@ -7,6 +7,7 @@ It prints what it changes. The exit code is 75 if oned does not answer.
 """
 
 import argparse
+import fcntl
 import os
 import shutil
 import sys
@@ -16,11 +17,9 @@ from pathlib import Path, PurePosixPath
 
 from ..client import AUTHENTICATION, Client, OneError, RefusedError
 from ..pools import read_pool
-from ..upload_folder import UPLOAD_FOLDER, is_upload_folder
+from ..upload_folder import TMPDIR_LINK, UPLOAD_FOLDER, is_upload_folder
 from ..user_text import number_of, printable, text_of
 
-#: The web interface's tmpdir. FireEdge does not start without one, and a volume may be unmounted.
-TMPDIR_LINK = Path("/run/b2ct-uploads/folder")
 #: The packages' tmpdir, which is in the default SAFE_DIRS.
 _FALLBACK_TMPDIR = Path("/var/tmp")  # noqa: S108
 #: An older upload is abandoned: the browser requests the import as soon as the upload ends.
@@ -97,16 +96,21 @@ def remove_finished(oned: Client, folder: Path) -> "Iterator[str]":
             if upload.name not in importing and (is_abandoned or upload.name in imported):
                 _remove(upload)
                 yield f"removed {printable(upload.name, 100)}"
-        except FileNotFoundError:
+        except (FileNotFoundError, BlockingIOError):
             continue
         except OSError as error:
             yield f"cannot remove {printable(upload.name, 100)}: {error.strerror}"
 
 
 def _remove(upload: Path) -> None:
-    # Sunstone of 6.10 collects the pieces of an upload in a folder.
+    """Remove a file or folder. A running import has locked its folder: BlockingIOError."""
     if upload.is_dir() and not upload.is_symlink():
-        shutil.rmtree(upload)
+        descriptor = os.open(upload, os.O_RDONLY)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            shutil.rmtree(upload)
+        finally:
+            os.close(descriptor)
     else:
         upload.unlink()
 

@@ -22,6 +22,7 @@ from . import large
 from .calls import Call, read_call, read_login, write_call
 from .devices import with_safe_devices
 from .filtering import filter_call
+from .importing import ROOM_QUESTION, check_import, has_room
 from .methods import ADMIN_ONLY
 from .publishing import check_appliance
 from .questions import INTERNAL, raise_unless_refusal
@@ -91,6 +92,7 @@ class Relay(ThreadPoolServer):
         """
         try:
             check_appliance(call, self._as_caller)
+            check_import(call, self._as_caller)
             checked = with_safe_devices(call, self._as_caller)
             return filter_call(checked, lambda account: self._driver_of(call, account))
         except RejectionError:
@@ -176,7 +178,13 @@ class _CallHandler(BaseHTTPRequestHandler):
         return False
 
     def do_GET(self) -> None:
-        """Tell rOCCI's health check whether oned runs."""
+        """Tell nginx whether an upload fits, or rOCCI's health check whether oned runs."""
+        question = ROOM_QUESTION.match(self.raw_requestline)
+        if question:
+            fits = has_room(*question.groups())
+            self.send_response(HTTPStatus.NO_CONTENT if fits else HTTPStatus.FORBIDDEN)
+            self.end_headers()
+            return
         try:
             socket.create_connection(self.server.oned, self.timeout).close()
         except OSError:

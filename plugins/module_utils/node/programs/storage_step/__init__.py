@@ -10,12 +10,14 @@ import sys
 from collections.abc import Callable
 
 from ...client import OneError
-from ...storage_drivers import SHARED_FS_DRIVERS
+from ...storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 from . import (
     bridges,
     ceph,
     deleting,
+    formats,
     imports,
+    intake,
     lvm,
     market,
     migration,
@@ -50,7 +52,15 @@ _CEPH_ACTIONS = {
     "resize": ceph.resize,
     "snap_revert": ceph.revert,
 }
-_STAGED_IMPORTS = (("ceph", "cp"), ("ceph", "mkfs"), ("lvm", "cp"))
+_IMAGE_ACTIONS = {"stat": intake.stat, "cp": intake.copy}
+
+
+def _needs_only_formats(step: Step) -> bool:
+    """Return whether a script is routed here only because it would guess a disk's format."""
+    if step.action not in ("clone", "ln", "resize"):
+        return step.action.startswith("prebackup")
+    is_shared_clone = step.driver in SHARED_FS_DRIVERS and step.action == "clone"
+    return step.driver not in (*LVM_DRIVERS, "ceph") and not is_shared_clone
 
 
 def _handler_for(step: Step) -> "Callable[[Step], int]":
@@ -72,10 +82,16 @@ def _dispatch(step: Step) -> int:
     """
     if step.driver == "http":
         return market.run(step)
-    if (step.driver, step.action) in _STAGED_IMPORTS:
-        return imports.run_with_staging(step)
+    if step.is_datastore_action and step.action in _IMAGE_ACTIONS:
+        return _IMAGE_ACTIONS[step.action](step)
+    if (step.driver, step.action) == ("ceph", "mkfs"):
+        return imports.run_with_staging(step, bridges.read_action(sys.stdin.buffer.read()))
     if step.is_datastore_action or step.action == "monitor":
         return bridges.run_on_live_bridge(step)
+    if formats.may_guess(step):
+        formats.record_on_host(step)
+    if _needs_only_formats(step):
+        return step.run()
     # ``delete`` waits for the lock: oned does not retry the deletion after a cancelled step.
     with step.notes.locked(wait=step.action == "delete"):
         lvm.clean_up_after_earlier_step(step.notes)

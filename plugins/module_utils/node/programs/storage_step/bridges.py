@@ -12,6 +12,7 @@ from xml.etree.ElementTree import Element, tostring
 
 from ...storage_drivers import LVM_DRIVERS
 from ...user_text import number_of, read_xml, text_of
+from .formats import use_format_of_image
 from .hosts import StepError, is_true_on
 from .step import Step, oned_client
 
@@ -112,4 +113,5 @@ def run_on_live_bridge(step: Step) -> int:
     action = read_action(stdin)
     datastore = datastore_of(action)
     use_live_bridge(datastore)
+    use_format_of_image(step, action)
     return step.run(stdin=encode_action(action) if bridges_of(datastore) else stdin)

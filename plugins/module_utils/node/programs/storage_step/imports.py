@@ -1,26 +1,28 @@
 """Keep imports into Ceph and LVM from leaving useless images or staged files behind."""
 
-import sys
 from contextlib import suppress
+from xml.etree.ElementTree import Element
 
 from ...storage_drivers import stays_compressed
-from ...user_text import text_of
-from .bridges import bridges_of, datastore_of, encode_action, read_action, use_live_bridge
+from .bridges import bridges_of, datastore_of, encode_action, use_live_bridge
 from .hosts import StepError, run_on
 from .step import Step
 
 
-def run_with_staging(step: Step) -> int:
+def refuse_compressed(step: Step, source: str) -> None:
+    """Refuse a file that the driver would store compressed, as if it were a raw disk."""
+    if stays_compressed(step.driver, source):
+        raise StepError(
+            f"the driver {step.driver} does not decompress images. Decompress the file first"
+        )
+
+
+def run_with_staging(step: Step, action: Element) -> int:
     """Run a datastore's ``cp`` or ``mkfs`` script with a temporary staging folder.
 
     The scripts leave their staged files behind when they fail. So ``STAGING_DIR`` in their request
     is replaced by a new subfolder on the bridge host, which is removed afterwards.
     """
-    action = read_action(sys.stdin.buffer.read())
-    if stays_compressed(step.driver, text_of(action, "IMAGE/PATH")):
-        raise StepError(
-            f"the driver {step.driver} does not decompress images. Decompress the file first"
-        )
     datastore = datastore_of(action)
     use_live_bridge(datastore)
     staging_dir = datastore.find("TEMPLATE/STAGING_DIR")
