@@ -1,6 +1,6 @@
 hosts: together
 includes: [known_hosts, opennebula_repository]
-reads: [ansible_host, fence_nodes, opennebula_repository_check_line]
+reads: [ansible_host, fence_nodes, opennebula_objects_images, opennebula_repository_check_line]
 steps: {peers.yml: [opennebula_frontend_peers]}
 packages: {nftables: true, nginx: true, python3-cryptography: true}
 backup:

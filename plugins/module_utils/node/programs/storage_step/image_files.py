@@ -111,5 +111,7 @@ def convert(path: Path, source_format: str, target_format: str) -> None:
     """Replace a checked disk with a copy in another format."""
     _require_room(path.parent, _ask_qemu("measure", path, source_format, "-O", "qcow2")["required"])
     converted = path.with_name("converted")
-    run_on(FRONT_END, "qemu-img", "convert", "-f", source_format, "-O", target_format, path, converted)
+    run_on(
+        FRONT_END, "qemu-img", "convert", "-f", source_format, "-O", target_format, path, converted
+    )
     converted.replace(path)
