@@ -48,6 +48,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.atomic import replace_file
 
 DROP_IN = "etc/default/grub.d/zz-b2ct.cfg"
 RECORD_FILE = "etc/b2ct/kernel-arguments"
@@ -100,13 +101,10 @@ class NodeSystem:
         return match[1].split() if match else []
 
     def write(self, path: str, text: str) -> None:
-        """Replace a file atomically, via a temporary name that GRUB ignores."""
+        """Replace a file atomically."""
         file = self.root / path
         file.parent.mkdir(parents=True, exist_ok=True)
-        temp_file = file.with_name(f".{file.name}.part")
-        temp_file.write_text(text, encoding="utf-8")
-        temp_file.chmod(0o644)
-        temp_file.replace(file)
+        replace_file(file, text, 0o644)
 
 
 class DebianGrub:

@@ -51,10 +51,10 @@ EXAMPLES = r"""
 
 RETURN = ""
 
-import os
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.atomic import replace_file
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
     AUTHENTICATION,
     DEFAULT_AUTH_FILE,
@@ -68,15 +68,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
 
 def _write_auth_file(path: Path, text: str) -> None:
     """Replace an auth file atomically, with mode 0600 and the owner of its folder."""
-    temporary = path.with_name(f".{path.name}.part")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-        folder_stat = path.parent.stat()
-        os.fchown(descriptor, folder_stat.st_uid, folder_stat.st_gid)
-        stream.write(text)
-        stream.flush()
-        os.fsync(descriptor)
-    temporary.replace(path)
+    folder_stat = path.parent.stat()
+    replace_file(path, text, 0o600, folder_stat.st_uid, folder_stat.st_gid)
 
 
 def _authenticated_user_id(endpoint: str, auth_file: Path) -> int | None:

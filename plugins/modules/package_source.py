@@ -77,6 +77,7 @@ from pathlib import Path
 from typing import Any, Optional
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.atomic import replace_file
 from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
     node_settings,
     with_settings,
@@ -210,13 +211,7 @@ def _apply(module: AnsibleModule, files: DesiredFiles) -> bool:
             path.unlink()
             continue
         path.parent.mkdir(mode=0o755, exist_ok=True)
-        # Set mode 0600 before writing credentials. apt and dnf ignore the temporary name.
-        temporary = path.with_name(f".{path.name}~")
-        temporary.unlink(missing_ok=True)
-        temporary.touch(mode=0o600)
-        temporary.write_bytes(desired[0])
-        temporary.chmod(desired[1])
-        temporary.replace(path)
+        replace_file(path, *desired)
     return changed
 
 

@@ -44,11 +44,11 @@ hash:
 import ctypes
 import ctypes.util
 import hashlib
-import os
 import secrets
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.atomic import replace_file
 
 
 def bcrypt(password: bytes) -> str:
@@ -77,9 +77,7 @@ def main() -> None:
     if changed and module.check_mode:
         module.exit_json(changed=True, hash="")
     if changed:
-        os.umask(0o077)
-        path.unlink(missing_ok=True)
-        path.write_text(secrets.token_hex(32))
+        replace_file(path, secrets.token_hex(32), 0o600)
     changed = module.set_group_if_different(str(path), module.params["group"], changed)
     changed = module.set_mode_if_different(str(path), "0640", changed)
     hashed = bcrypt(path.read_bytes().strip())

@@ -6,14 +6,20 @@ import tempfile
 from pathlib import Path
 
 
-def replace_file(path: Path, text: str, mode: int, owner: int = -1, group: int = -1) -> None:
-    """Replace a file atomically; the new file already has its final owner and mode."""
+def replace_file(
+    path: Path, content: "str | bytes", mode: int, owner: int = -1, group: int = -1
+) -> None:
+    """Replace a file atomically and durably; the new file already has its final owner and mode.
+
+    The temporary file is private and hidden, so apt, dnf and GRUB ignore it in their folders.
+    """
+    data = content.encode("utf-8", "surrogateescape") if isinstance(content, str) else content
     descriptor, temporary = tempfile.mkstemp(dir=str(path.parent), prefix=".b2ct-")
     try:
-        with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
+        with os.fdopen(descriptor, "wb") as stream:
             os.fchown(descriptor, owner, group)
             os.fchmod(descriptor, mode)
-            stream.write(text)
+            stream.write(data)
             stream.flush()
             os.fsync(descriptor)
         Path(temporary).replace(path)
@@ -21,3 +27,9 @@ def replace_file(path: Path, text: str, mode: int, owner: int = -1, group: int =
         with contextlib.suppress(OSError):
             Path(temporary).unlink()
         raise
+    # Without this, a power failure could undo the rename.
+    folder = os.open(str(path.parent), os.O_RDONLY)
+    try:
+        os.fsync(folder)
+    finally:
+        os.close(folder)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from .atomic import replace_file
 from .client import Client
 from .pools import read_pool
 from .user_text import printable, text_of
@@ -90,17 +91,8 @@ def replace_password(oned: Client, driver: str = "") -> str:
 def write_password(folder: Path, password: str) -> None:
     """Atomically replace serveradmin's password in each auth file that has it."""
     for file in _auth_files(folder):
-        temp_file = file.with_suffix(".part")
         old_stat = file.stat()
-        if os.path.lexists(str(temp_file)):
-            temp_file.unlink()
-        with os.fdopen(
-            os.open(str(temp_file), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w"
-        ) as stream:
-            print(f"{NAME}:{password}", file=stream, flush=True)
-            os.fchown(stream.fileno(), old_stat.st_uid, old_stat.st_gid)
-            os.fsync(stream.fileno())
-        temp_file.replace(file)
+        replace_file(file, f"{NAME}:{password}\n", 0o600, old_stat.st_uid, old_stat.st_gid)
 
 
 def accounts(oned: Client) -> "Iterator[Element]":

@@ -10,6 +10,8 @@ import os
 import sys
 from pathlib import Path
 
+from ..atomic import replace_file
+
 ROLES = ("opennebula_frontend", "opennebula_objects", "identity")
 
 
@@ -37,12 +39,5 @@ def main() -> None:
         if role.rpartition("/")[2] not in ROLES or "hash" not in receipt
     }
     if kept != receipts:
-        os.umask(0o077)
-        temporary = file.with_suffix(".part")
-        with temporary.open("w", encoding="utf-8") as stream:
-            json.dump(kept, stream)
-            stream.flush()
-            os.fsync(stream.fileno())
-        temporary.replace(file)
-        os.fsync(folder_fd)
+        replace_file(file, json.dumps(kept), 0o600)
         print("removed the receipts of the roles whose work is in the database")

@@ -5,13 +5,13 @@ signed and has a serial number, and the front-end keeps a copy. The newer of the
 is enough after a failover or a restore.
 """
 
-import os
 import re
 import time
 from collections.abc import Container
 from pathlib import Path
 from typing import NamedTuple
 
+from ...atomic import replace_file
 from ...ownership import NoteSigner
 from ...user_text import number_of
 from ...vms import POWEROFF, UNDEPLOYED, Vm
@@ -127,11 +127,7 @@ class NoteStore:
     def save_copy(self, vm_id: int, text: str) -> None:
         """Atomically replace the front-end's copy of a VM's note."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with (self._folder / "new").open("w", encoding="ascii") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        (self._folder / "new").replace(self._folder / str(vm_id))
+        replace_file(self._folder / str(vm_id), text, 0o600)
 
     def remove_stale_copies(self, existing_ids: "Container[int]") -> None:
         """Delete the copies of the notes of VMs that no longer exist."""
