@@ -24,8 +24,11 @@ _MIN_PATTERN: Final = 3
 _MIN_PAIR_COUNT: Final = 8
 _MAX_EXAMINED: Final = 64
 _KEYBOARD: Final = ("1234567890-=", "qwertyuiop[]", "asdfghjkl;'", "zxcvbnm,./")
+#: Each row is shifted by about half a key.
 _KEY_POSITIONS: Final = {
-    key: (row, column) for row, keys in enumerate(_KEYBOARD) for column, key in enumerate(keys)
+    key: (row, column + row / 2)
+    for row, keys in enumerate(_KEYBOARD)
+    for column, key in enumerate(keys)
 }
 _WITHOUT_SHIFT: Final = str.maketrans("!@#$%^&*()_+", "1234567890-=")
 _LOOKALIKES: Final = str.maketrans("@4310$57!", "aaeiossti")
@@ -102,4 +105,4 @@ def _are_neighbours(first: str, second: str) -> bool:
         return True
     if first not in _KEY_POSITIONS or second not in _KEY_POSITIONS:
         return False
-    return math.dist(_KEY_POSITIONS[first], _KEY_POSITIONS[second]) < 1.5
+    return math.dist(_KEY_POSITIONS[first], _KEY_POSITIONS[second]) < 1.2
