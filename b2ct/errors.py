@@ -64,6 +64,14 @@ class Fault(Note):
     """
 
 
+class Hazard(Fault):
+    """An unsafe choice that the site has not accepted in ``site.accepted_risks``.
+
+    `b2ct check`, `plan`, `deploy` and the precheck refuse it. The site still opens, so that a
+    running one can be backed up and operated.
+    """
+
+
 class ProblemsError(B2ctError):
     """All problems of an input, found in one run, sorted by file and line.
 

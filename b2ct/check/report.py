@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from b2ct.documents.yaml_path import YamlPath, dotted
-from b2ct.errors import Fault, Note, Problem
+from b2ct.errors import Fault, Hazard, Note, Problem
 from b2ct.model import Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
 
 #: The settings that select the nodes' releases, for ``depends_on``.
@@ -109,6 +110,23 @@ class Report:
         if not self._depends_on_broken(path, depends_on):
             text = f"{dotted(path)}: {message}"
             self._notes.append(Fault(self._file, self.line(path), text, hint))
+
+    def risk(
+        self,
+        risk: Risk,
+        path: YamlPath,
+        message: str,
+        hint: str,
+        *,
+        depends_on: Iterable[YamlPath] = (),
+    ) -> None:
+        """Refuse to deploy an unsafe choice, unless ``site.accepted_risks`` has its name."""
+        if self._depends_on_broken(path, (*depends_on, ("site", "accepted_risks"))):
+            return
+        if risk not in self.site.site.accepted_risks:
+            text = f"{dotted(path)}: {message}"
+            remedy = f"{hint}; or add {risk} to site.accepted_risks"
+            self._notes.append(Hazard(self._file, self.line(path), text, remedy))
 
     def line(self, path: YamlPath) -> int:
         """Return the line of a path, for messages about another path."""

@@ -107,6 +107,7 @@ def deploy(
     from b2ct.leftovers import report
 
     loaded = read_site(site)
+    loaded.refuse_hazards()
     continue_hint = _continue_hint(site, names, nodes)
     stages = stages_of(loaded.site, names)
     refuse_unknown_checks(loaded.path, ignored)

@@ -76,6 +76,7 @@ def show_plan(
     from b2ct.deploy.session import open_session, stages_of
 
     loaded = read_site(site)
+    loaded.refuse_hazards()
     stages = stages_of(loaded.site, names)
     limit = host_pattern(loaded.site, nodes, names)
     refuse_unknown_checks(loaded.path, ignored)

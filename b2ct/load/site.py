@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import stat
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from pathlib import Path
 from typing import Final
 
@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from b2ct.check import Report, check
 from b2ct.check.report import merge_notes
-from b2ct.errors import B2ctError, Fault, Note, Problem, ProblemsError
+from b2ct.errors import B2ctError, Fault, Hazard, Note, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.explain import explain
 from b2ct.load.other_files import PLAIN_INVENTORY_HINT, other_file_problem
@@ -36,6 +36,16 @@ class LoadedSite:
     site: Site
     path: Path
     notes: tuple[Note, ...]
+
+    @property
+    def hazards(self) -> list[Problem]:
+        """The unsafe choices that the site has not accepted."""
+        return [Problem(*astuple(note)) for note in self.notes if isinstance(note, Hazard)]
+
+    def refuse_hazards(self) -> None:
+        """Raise :class:`ProblemsError` if the site must not be deployed as it is."""
+        if self.hazards:
+            raise ProblemsError(self.hazards)
 
 
 def load_site(path: Path) -> Site:

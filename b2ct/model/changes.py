@@ -68,7 +68,7 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
         "machine_secrets.*", "jail.*", "ban_list.*", "rocci.*", "lvs.*", "node_defaults.hardware",
         *_paths_in("site",
                    "label timezone keyboard language playbooks.* admins.* dns.* time_servers"),
-        *_paths_in("site", "proxy.* trust"),
+        *_paths_in("site", "proxy.* trust accepted_risks"),
         *_paths_in("networks.NAME", "purpose allow.* mtu infiniband.* service_addresses"),
         *_paths_in("networks.NAME.ipv4", "subnet routes.*"),
         *_paths_in("networks.NAME.ipv6", "subnet gateway routes.*"),

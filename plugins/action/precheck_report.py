@@ -7,8 +7,9 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import clock_problems
 
-#: Shown instead of a node's name for problems of secrets.
+#: Shown instead of a node's name for problems of the site's files.
 _VAULT = "vault.yml"
+_SITE = "site.yml"
 
 
 class ActionModule(ActionBase):
@@ -60,7 +61,12 @@ class ActionModule(ActionBase):
             for description, remedy in distinct
         ]
         host_count = len({problem["host"] for problem in problems})
-        problems = [*vault_problems, *problems]
+        # The inventory plugin lists the unsafe choices that the site has not accepted.
+        site_problems = [
+            {"host": _SITE, "what": hazard["message"], "remedy": hazard["hint"]}
+            for hazard in (task_vars or {}).get("b2ct_hazards", ())
+        ]
+        problems = [*site_problems, *vault_problems, *problems]
         result |= {"changed": False, "problems": problems}
         # b2ct deploy skips the precheck of unchanged nodes.
         all_unreachable = left_out == set(results_by_host) and not (task_vars or {}).get(
@@ -70,7 +76,8 @@ class ActionModule(ActionBase):
             lines = [
                 f"{problem['host']}: {problem['what']}; {problem['remedy']}" for problem in problems
             ]
-            places = [f"in {_VAULT}"] if vault_problems else []
+            places = [f"in {_SITE}"] if site_problems else []
+            places += [f"in {_VAULT}"] if vault_problems else []
             places += [f"on {_pluralize(host_count, 'node')}"] if host_count else []
             counts = f"{_pluralize(len(problems), 'problem')} {' and '.join(places)}"
             result["failed"] = True

@@ -108,7 +108,7 @@ try:
     from b2ct.inventory import Inventory, Secret, needed_secrets, protections
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
-    from b2ct.load import VAULT_FILE, load_site
+    from b2ct.load import VAULT_FILE, read_site
     from b2ct.load.typed import refuse_newer_format
     from b2ct.load.vault_text import FORMAT_KEY, with_quoted_secrets
     from b2ct.model import Site
@@ -196,7 +196,8 @@ class InventoryModule(BaseInventoryPlugin):
                 " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
             )
         try:
-            site = load_site(Path(path))
+            loaded = read_site(Path(path))
+            site = loaded.site
             full_inventory = inventory_of(site, local_files(site))
             site_inventory, store = full_inventory.with_references()
             secrets = self._load_vault(Path(path).parent / VAULT_FILE, site)
@@ -209,6 +210,11 @@ class InventoryModule(BaseInventoryPlugin):
         overrides = functools.cache(functools.partial(self._overrides, path))
         self._refuse_dropped_protections(full_inventory, overrides)
         self._set_variables(site_inventory, overrides)
+        if loaded.hazards:  # for the precheck, because other commands must still work
+            hazards = [
+                {"message": hazard.message, "hint": hazard.hint} for hazard in loaded.hazards
+            ]
+            self.inventory.set_variable("all", "b2ct_hazards", _for_ansible(hazards))
         if store.references:
             file = str(Path(path).absolute())
             STORES[file] = store

@@ -16,6 +16,7 @@ from b2ct.derived.datastore_folders import (
 )
 from b2ct.derived.datastores import ceph_datastores
 from b2ct.model import Family, Role, Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.text.suggest import did_you_mean
 
@@ -107,7 +108,7 @@ def _mount_conflicts(site: Site, name: str, path: str) -> Iterator[tuple[str, st
 
 
 def check_nfs_options(report: Report) -> None:
-    """Check that NFS mounts for datastores are writable, and note soft mounts."""
+    """Check that NFS mounts for datastores are writable, and not soft."""
     site = report.site
     for name, export in site.nfs.items():
         if not paths_overlap(export.mount or datastore_location(site), datastore_location(site)):
@@ -117,7 +118,8 @@ def check_nfs_options(report: Report) -> None:
             if option == "ro":
                 report.problem(path, "OpenNebula must write to its datastores", "remove it")
             elif option in ("soft", "softerr"):
-                report.note(
+                report.risk(
+                    Risk.NFS_SOFT_MOUNT,
                     path,
                     "while the server is unreachable, VMs' writes fail instead of waiting,"
                     " which can damage their file systems",

@@ -13,6 +13,7 @@ from b2ct.derived.sources import PINNED_REPOS, split_login
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Site
 from b2ct.model.nodes.install import Repository, UrlType
+from b2ct.model.nodes.risks import Risk
 
 #: Repository settings that only one family's package manager supports.
 _FAMILY_BY_SETTING: Final = {
@@ -140,9 +141,12 @@ def check_ignored_settings(report: Report) -> None:
                 f"choose another name, such as site_{repository.name}",
             )
         elif Family.DEBIAN in families and repository.name == "debian":
-            notes_by_setting["name"] = (
+            report.risk(
+                Risk.DEBIAN_SOURCES_REPLACED,
+                (*path, "name"),
                 "its file replaces that of Debian's own sources, with the security updates",
                 "choose another name; a mirror of Debian belongs under install.mirrors",
+                depends_on=[path, *RELEASE_PATHS],
             )
         for key, (message, hint) in notes_by_setting.items():
             report.note((*path, key), message, hint, depends_on=[path, *RELEASE_PATHS])

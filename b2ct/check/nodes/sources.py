@@ -9,6 +9,7 @@ from b2ct.check.report import RELEASE_PATHS, Report, short_list
 from b2ct.derived.sources import needs_opennebula, split_login
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Release, Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.lines import LINES, NEWEST, is_newer_than_table, lines_published_for
 
 _VERSION_PATH: Final[YamlPath] = ("opennebula", "version")
@@ -114,19 +115,21 @@ def _source_urls(site: Site) -> Iterator[tuple[YamlPath, str | None, str]]:
 
 
 def check_url_credentials(report: Report) -> None:
-    """Note package and GPG key URLs that contain a password or token."""
+    """Refuse package and GPG key URLs that contain a password or token."""
     for path, url, login_setting in _source_urls(report.site):
         if url is None or not split_login(url)[1]:
             continue
         if login_setting:
-            report.note(
+            report.risk(
+                Risk.PASSWORD_IN_URL,
                 path,
                 "the address contains a password or token, which every reader of this file sees",
                 "move user:password to vault.yml, for example as vault_repository_login, and write"
                 f" {login_setting}: vault_repository_login here",
             )
         else:
-            report.note(
+            report.risk(
+                Risk.PASSWORD_IN_URL,
                 path,
                 "the address contains a password or token, so b2ct builds no USB key, ISO "
                 "or image that"

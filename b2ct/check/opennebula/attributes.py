@@ -11,6 +11,7 @@ from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.derived.workers_resolved import EPHEMERAL_ATTRIBUTE, HOOK_NAME, with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import CloudObjects, DatastoreType
 from b2ct.model.vault_values import vault_variable
 
@@ -296,7 +297,8 @@ def check_vault_references(report: Report) -> None:
         if path[1:] == ("settings", "DATASTORE_LOCATION") and vault_variable(text):
             report.problem(path, "b2ct must know this folder without the vault", "write the path")
         elif _VAULT_REFERENCE.search(text) and not (is_attribute and vault_variable(text)):
-            report.note(
+            report.risk(
+                Risk.LITERAL_BRACES,
                 path,
                 "stays as it is written, with its braces",
                 'only the whole value of an attribute can come from the vault: "{{ vault_name }}"',

@@ -13,6 +13,7 @@ from b2ct.check.report import Report, short_list
 from b2ct.derived.pair import front_end_pair, front_end_url
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RESERVED_SETTINGS, Role, Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import BUILTIN_USERS, DIRECTORY_DRIVERS
 from b2ct.model.opennebula.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
@@ -90,7 +91,8 @@ def _check_value_texts(report: Report, path: YamlPath, value: object) -> None:
     for key, text in text_by_key.items():
         text_path = (*path, key) if key else path
         if re.search(r"\{\{.*\}\}", str(text)):
-            report.note(
+            report.risk(
+                Risk.LITERAL_BRACES,
                 text_path,
                 "is written to oned.conf with its braces: settings take no variables",
                 "write the value itself, or edit oned.conf on the control nodes for a secret",
@@ -163,7 +165,8 @@ def _note_setting_effect(report: Report, path: YamlPath, name: str, value: Any) 
         features = "OpenNebula's VM backups, the image cache and the quarantine"
         report.note(path, f"{features} work only with {_REMOTE_SCRIPTS}", "remove it")
     elif name == "ONE_KEY":
-        report.note(
+        report.risk(
+            Risk.ENCRYPTION_KEY_IN_SITE,
             path,
             "replaces /var/lib/one/.one/one_key; with another key, stored secrets are unreadable",
             "keep the key only in that file",
@@ -181,7 +184,7 @@ def _note_setting_effect(report: Report, path: YamlPath, name: str, value: Any) 
 def check_server_accounts(report: Report) -> None:
     """Check that only users in ``opennebula.server_accounts`` have a ``server`` auth driver.
 
-    Such an account can act for other users. Note the resulting risk if a group has admins: they
+    Such an account can act for other users. That is refused if a group has admins: they
     could then act as oneadmin.
     """
     cloud = report.site.opennebula
@@ -205,7 +208,8 @@ def check_server_accounts(report: Report) -> None:
         report.problem((*path, name), "is one of OpenNebula's own accounts", "remove it")
     groups_with_admins = [group_name for group_name, group in cloud.groups.items() if group.admins]
     if cloud.server_accounts and groups_with_admins:
-        report.note(
+        report.risk(
+            Risk.GROUP_ADMINS_AS_ONEADMIN,
             path,
             f"lets the administrators of the group {groups_with_admins[0]} act as oneadmin",
             "remove it, or the groups' admins; see docs/reference/api-filter.md, Token checks",
@@ -308,10 +312,11 @@ def check_auth_drivers(report: Report) -> None:
 
 
 def check_saml(report: Report) -> None:
-    """Note that the SAML driver is unsafe (src/authm_mad/remotes/saml/authenticate, 7.4.0)."""
+    """Refuse the unsafe SAML driver (src/authm_mad/remotes/saml/authenticate, 7.4.0)."""
     for path, driver in _auth_driver_settings(report.site):
         if driver == "saml":
-            report.note(
+            report.risk(
+                Risk.SAML_LOGIN,
                 path,
                 "OpenNebula's SAML driver looks unsafe: it does not check that an assertion"
                 " belongs to the user who logs in",

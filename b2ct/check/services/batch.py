@@ -10,6 +10,7 @@ from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair, pair_of
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Network, Role, Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, CloudNetwork, is_published
 from b2ct.model.ports import SLURMD_PORT
 from b2ct.model.services.batch import BATCH_HOMES
@@ -63,7 +64,8 @@ def check_controller(report: Report) -> None:
         )
     ha_pair = pair_of(site, site.resolved[name])
     if ha_pair is not None and ha_pair.mounts(BATCH_HOMES):
-        report.note(
+        report.risk(
+            Risk.BATCH_HOMES_FAIL_OVER,
             ("ha", "volumes"),
             f"{BATCH_HOMES} fails over, but the Slurm controller stays on {name}: jobs would lose"
             " their files",

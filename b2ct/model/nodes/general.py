@@ -10,6 +10,7 @@ from b2ct.model.networks.addresses import AnyAddress
 from b2ct.model.nodes.own_steps import Playbooks
 from b2ct.model.nodes.proxy import AnyProxy, CaCertificates
 from b2ct.model.nodes.public_keys import SshKey
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.types import (
     NOT_IN_INSTALL_FILES,
     DomainName,
@@ -81,6 +82,9 @@ class General(Model):
     )
     trust: tuple[CaCertificates, ...] = Field(
         (), description="Additional CAs: PEM files next to site.yml, or PEM text"
+    )
+    accepted_risks: tuple[Risk, ...] = Field(
+        (), description="Unsafe choices to set up anyway; `b2ct check` explains and names each"
     )
 
     @property

@@ -87,7 +87,7 @@ def test_precheck_finds_release_file_of_flat_apt_repository(
             False,
             "only nodes of the family el",
         ),
-        (DEBIAN, repository(name="debian"), False, "replaces that of Debian's own"),
+        (DEBIAN, repository(name="debian"), True, "replaces that of Debian's own"),
         (EL, repository("/metalink", "login: vault_login"), True, "to every mirror"),
         (EL, repository("/list?repo=a"), True, "add url_type"),
         (EL, repository("/own.repo"), True, "not the top folder"),

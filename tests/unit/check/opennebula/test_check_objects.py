@@ -45,11 +45,11 @@ NOTES = {
         "hooks.a.attributes.STATE: has no"
     ),
     f"hooks: {{a: {{{HOOK_SETTINGS}, call: one.vm.deploy}}}}": "hooks.a.call: has no effect",
+}  # fmt: skip
+PROBLEMS = {
     "templates: {a: {attributes: {URL: 'x/{{ vault_a }}'}}}": "templates.a.attributes.URL: stays as"
     " it is written",
     "images: {a: {path: '{{ vault_a }}'}}": "images.a.path: stays as it is written",
-}  # fmt: skip
-PROBLEMS = {
     "datastores: {a: {ds_mad: ceph, tm_mad: local}}": "datastores.a.tm_mad: 'local' cannot use",
     "datastores: {a: {ds_mad: fs, tm_mad: ceph}}": "datastores.a.tm_mad: 'ceph' cannot use",
     "datastores: {a: {type: backup, ds_mad: fs}}": "datastores.a.ds_mad: 'fs' is not a driver for",

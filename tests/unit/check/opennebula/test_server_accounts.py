@@ -22,8 +22,8 @@ def test_serveradmin_is_refused_as_a_server_account(tmp_path: Path) -> None:
     assert "is one of OpenNebula's own accounts" in problem
 
 
-def test_server_account_together_with_group_admins_gets_a_note(tmp_path: Path) -> None:
+def test_server_account_together_with_group_admins_is_refused(tmp_path: Path) -> None:
     group_with_admin = ("users: {ada: {groups: [belle]}}", "groups: {belle: {admins: [ada]}}")
     assert check_site(write_site(tmp_path, *group_with_admin)) == ([], [])
-    _, (note,) = check_site(write_site(tmp_path, PORTAL_USER, SERVER_ACCOUNT, *group_with_admin))
-    assert "lets the administrators of the group belle act as oneadmin" in note
+    (problem,), _ = check_site(write_site(tmp_path, PORTAL_USER, SERVER_ACCOUNT, *group_with_admin))
+    assert "lets the administrators of the group belle act as oneadmin" in problem
