@@ -36,7 +36,15 @@ CHOICES: dict[str, dict[str, Any]] = {
             "users": {"bob": {"groups": ["belle"]}},
         }
     },
-    "nfs_soft_mount": {"nfs": {"vms": {"source": "192.0.2.9:/vms", "options": ["soft"]}}},
+    "nfs_soft_mount": {
+        "nfs": {
+            "vms": {
+                "source": "192.0.2.9:/vms",
+                "options": ["soft"],
+                "mount": "/var/lib/one/datastores/100",
+            }
+        }
+    },
 }
 
 
