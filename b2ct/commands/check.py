@@ -96,7 +96,7 @@ def _check_site(site: Path, vault: VaultOptions) -> _Findings:
         findings.loaded = read_site(path)
         findings.add(findings.loaded.notes)
         findings.notes += age_notes(findings.loaded.site)
-        findings.notes += variable_notes(path.parent, findings.loaded.site, vault)
+        findings.add(variable_notes(path.parent, findings.loaded.site, vault))
     except NewerFormatError as error:
         return _Findings(problems=list(error.problems))
     except ProblemsError as error:

@@ -84,7 +84,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     # This default is safe: the installer refuses a server that has several disks.
     disk = ONLY_DISK if values["disk"] is None else values["disk"]
     answers = check_answers(name, {**values, "disk": disk}, workstation_defaults)
-    site_vault = Vault(vault, file.parent / "vault.yml")
+    site_vault = Vault(vault, file.parent / "vault.yml", is_new=True)
     if site_vault.failures and not site_vault.has_passwords:
         raise B2ctError(f"cannot get the vault password: {'; '.join(site_vault.failures)}")
     site_arg = name if file.parent == Path("inventories") / name else shlex.quote(str(site))

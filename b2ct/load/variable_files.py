@@ -15,7 +15,7 @@ import yaml
 from b2ct.check.report import short_list
 from b2ct.collection.roles import arguments_by_role
 from b2ct.compat.old_names import Kind, old_names, plain_aliases
-from b2ct.errors import Note, Problem, ProblemsError
+from b2ct.errors import Fault, Note, Problem, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.inventory.protections import HINT, dropped_protection
 from b2ct.load.vault_passwords import Vault, VaultOptions
@@ -129,9 +129,8 @@ class _VarsReader:
             file_ansible_reads = next(filter(Path.exists, candidates), path)
             if file_ansible_reads != path:
                 hint = f"move its variables into {file_ansible_reads}"
-                self._add_note(
-                    path, 0, f"is ignored: Ansible reads only {file_ansible_reads.name}", hint
-                )
+                message = f"is ignored: Ansible reads only {file_ansible_reads.name}"
+                self.notes.append(Fault(str(path), 0, message, hint))
                 continue
             if name in aliases:
                 message = f"the group {name} is now called {aliases[name]}"

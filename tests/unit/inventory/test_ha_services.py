@@ -125,7 +125,7 @@ def test_batch_and_grid_roles_use_active_node_only_as_oned_endpoint(tmp_path):
 
 
 @pytest.mark.parametrize(("mount", "warns"), [("/srv/batch", True), ("/srv/other", False)])
-def test_check_warns_if_the_files_of_jobs_would_fail_over(tmp_path, mount, warns):
+def test_site_is_refused_if_the_files_of_jobs_would_fail_over(tmp_path, mount, warns):
     """Jobs keep their files in /srv/batch, which must not be a DRBD volume of the HA pair."""
-    notes = site_with_grid(tmp_path, mount).notes
-    assert any("jobs would lose their files" in note.message for note in notes) is warns
+    hazards = site_with_grid(tmp_path, mount).hazards
+    assert any("jobs would lose their files" in hazard.message for hazard in hazards) is warns

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from b2ct.cli import main
 from b2ct.commands.check import command
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
@@ -182,11 +183,14 @@ def test_suspicious_variable_file_gets_note_without_its_values(
     assert "secret" not in note
 
 
-def test_file_shadowed_by_folder_of_same_name_gets_note(tmp_path: Path) -> None:
+def test_file_shadowed_by_folder_of_same_name_fails_the_check(tmp_path: Path) -> None:
     (note,) = notes_for_files(
         tmp_path, {"group_vars/all/a.yml": "a: 1", "group_vars/all.yml": "b: 1"}
     )
     assert note.startswith("group_vars/all.yml: note: is ignored: Ansible reads only all;")
+    (site_file,) = tmp_path.rglob("site.yml")
+    result = CliRunner().invoke(main, ["check", str(site_file)])
+    assert (result.exit_code, "is ignored" in result.stderr) == (2, True)
 
 
 def test_encrypted_file_without_password_is_noted_as_unchecked(tmp_path: Path) -> None:
