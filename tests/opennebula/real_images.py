@@ -287,6 +287,14 @@ def test_clone_keeps_the_bytes_of_a_raw_disk(cloud):
     assert content_of(cloud, clone) == content
 
 
+def test_dependent_image_from_before_the_check_is_not_cloned(cloud):
+    image = imported(cloud, upload(disk(cloud, "qcow2")))
+    Path(image.findtext("SOURCE")).write_bytes(overlay(cloud))
+    target = datastore_with(cloud, "raw")
+    clone = settled(cloud, cloud.call("image.clone", int(image.findtext("ID")), "old", target))
+    assert "refers to other files" in clone.findtext("TEMPLATE/ERROR")
+
+
 def test_own_appliance_keeps_the_bytes_of_a_raw_disk(cloud):
     image, content = written_by_guest(cloud)
     template = {"NAME": "own", "TYPE": "IMAGE", "ORIGIN_ID": image.findtext("ID")}

@@ -351,3 +351,22 @@ def test_a_failed_import_into_lvm_leaves_nothing_on_its_bridge(site):
 def test_import_of_a_compressed_file_into_ceph_is_refused(site):
     assert "does not decompress" in staged_import(site, "/var/tmp/a.qcow2.xz").stderr
     assert site.calls() == []
+
+
+@pytest.mark.parametrize(("disk_format", "seen_driver"), [("raw", "shared"), ("qcow2", "qcow2")])
+def test_snapshot_of_an_image_is_reverted_in_its_recorded_format(site, disk_format, seen_driver):
+    stdin = (
+        f"<A><IMAGE><FORMAT>{disk_format}</FORMAT></IMAGE>"
+        "<DATASTORE><TM_MAD>qcow2</TM_MAD></DATASTORE></A>"
+    )
+    assert site.run("datastore/fs/snap_revert", 7, stdin=stdin).returncode == 0
+    assert ElementTree.parse(site.hosts / "input").findtext("DATASTORE/TM_MAD") == seen_driver
+
+
+@pytest.mark.parametrize("disk_format", ["raw", "qcow2"])
+def test_host_that_would_guess_the_format_resizes_no_raw_disk(site, disk_format):
+    folder = site.create_vm("local", DISK_ID="0", DRIVER=disk_format)
+    (site.folder / "bin/qemu-img").unlink()
+    result = site.run("tm/local/resize", f"node1:{folder}/disk.0", 2, 0, 0)
+    assert ("deploy the host" in result.stderr) == (disk_format == "raw")
+    assert bool(site.calls()) == (disk_format == "qcow2")

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 
 from ...client import OneError
+from ...disk_headers import DamagedError
 from ...storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 from . import (
     bridges,
@@ -103,7 +104,7 @@ def main() -> int:
     """Run one script of OpenNebula's storage drivers, and return its exit code."""
     try:
         return _dispatch(Step(sys.argv[1], sys.argv[2:]))
-    except (StepError, OneError, OSError) as error:
+    except (StepError, DamagedError, OneError, OSError) as error:
         # oned shows a line without a prefix such as ERROR: as the error of the VM or image.
         print(f"b2ct: {error}", file=sys.stderr)
         return 1

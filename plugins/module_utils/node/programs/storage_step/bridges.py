@@ -113,5 +113,7 @@ def run_on_live_bridge(step: Step) -> int:
     action = read_action(stdin)
     datastore = datastore_of(action)
     use_live_bridge(datastore)
-    use_format_of_image(step, action)
-    return step.run(stdin=encode_action(action) if bridges_of(datastore) else stdin)
+    for image in action.findall("IMAGE")[:1]:
+        use_format_of_image(step, image, datastore)
+    is_changed = bridges_of(datastore) or step.action == "snap_revert"
+    return step.run(stdin=encode_action(action) if is_changed else stdin)

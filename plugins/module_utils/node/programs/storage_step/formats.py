@@ -8,11 +8,13 @@ import re
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from ...bans import is_admin
+from ...disk_headers import read_header
 from ...storage_drivers import LVM_DRIVERS
-from ...user_text import text_of
+from ...user_text import number_of, text_of
 from ..recorded_format import ASSUME, PROGRAM, RECORD
 from .hosts import StepError, run_on
-from .step import Step, split_location
+from .step import Step, oned_client, split_location
 
 #: The transfer actions whose scripts may give a raw disk to qemu-img, and the index of the argument
 #: that names the host. After ``premigrate``, vmm/kvm/migrate does so.
@@ -31,13 +33,38 @@ def answering(disk_format: str) -> str:
     return f"echo file format: {disk_format}"
 
 
-def use_format_of_image(step: Step, action: Element) -> None:
-    """Set ``QEMU_IMG`` for the scripts ``clone`` and ``export`` of the driver ``fs``."""
-    disk_format = _known_or_raw(text_of(action, "IMAGE/FORMAT"))
-    if (step.driver, step.action) == ("fs", "export"):
+def use_format_of_image(step: Step, image: Element, datastore: Element) -> None:
+    """Make a script of the driver ``fs`` use an image's recorded format."""
+    if step.driver != "fs":
+        return
+    disk_format = _known_or_raw(text_of(image, "FORMAT"))
+    if step.action == "export":
         os.environ["QEMU_IMG"] = answering(disk_format)
-    elif (step.driver, step.action) == ("fs", "clone") and disk_format != "qcow2":
-        os.environ["QEMU_IMG"] = f"{PROGRAM} {ASSUME} {disk_format}"
+    elif step.action == "clone":
+        _refuse_dependent_image(text_of(image, "PATH"), disk_format, number_of(image, "CLONING_ID"))
+        if disk_format != "qcow2":
+            os.environ["QEMU_IMG"] = f"{PROGRAM} {ASSUME} {disk_format}"
+    elif step.action == "snap_revert" and disk_format == "raw":
+        # The script takes every image of a datastore with the driver qcow2 for a qcow2 file.
+        for driver in datastore.findall("TM_MAD"):
+            driver.text = "shared" if driver.text == "qcow2" else driver.text
+
+
+def _refuse_dependent_image(source: str, disk_format: str, image_id: int) -> None:
+    """Refuse a user's image that refers to other files. It was stored before b2ct checked imports.
+
+    An image with snapshots is a link into its own chain of files.
+    """
+    path = Path(source)
+    if disk_format == "raw" or not path.is_absolute() or path.is_symlink() or not path.is_file():
+        return
+    with path.open("rb") as file:
+        header = read_header(file)
+    if header and header.dependency:
+        oned = oned_client()
+        owner = number_of(oned.info("one.image.info", image_id), "UID")
+        if not is_admin(oned.info("one.user.info", owner)):
+            raise StepError(f"image {image_id} refers to other files: {header.dependency}")
 
 
 def may_guess(step: Step) -> bool:
@@ -64,8 +91,11 @@ def record_on_host(step: Step) -> None:
         formats[f"{vm_id}.{name}"] = disk_format
         if text_of(disk, "SOURCE").startswith("/"):
             formats[Path(text_of(disk, "SOURCE")).name] = disk_format
-        if name == path.name and step.driver in LVM_DRIVERS and disk_format == "raw":
-            # The script sizes the volume from a temporary copy of the image's first bytes.
+        if name == path.name and step.action in ("clone", "ln"):
+            source = text_of(disk, "SOURCE")
+            _refuse_dependent_image(source, disk_format, number_of(disk, "IMAGE_ID"))
+        if name == path.name and disk_format == "raw":
+            # On the front-end, the scripts put /bin first, and probe temporary copies.
             os.environ["QEMU_IMG"] = f"{PROGRAM} {ASSUME} raw"
     try:
         run_on(host, "qemu-img", RECORD, *(f"{name}={value}" for name, value in formats.items()))
