@@ -46,6 +46,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from ansible import context
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
@@ -83,7 +84,8 @@ class LookupModule(LookupBase):
         is_for_play = "inventory_hostname" not in variables
         if is_for_play and not has_nodes_group:
             _refuse_unread_site(variables.get("ansible_inventory_sources", ()))
-        if is_for_play and not nodes:
+        # ansible-lint checks the syntax without an inventory.
+        if is_for_play and not nodes and not context.CLIARGS.get("syntax"):
             raise AnsibleLookupError(
                 "the inventory has no nodes of b2ct; pass a site.yml that b2ct check accepts with"
                 f" -i, or list them in the group {_NODES_GROUP}"

@@ -100,3 +100,8 @@ def test_bad_site_fails_the_playbook(
     assert result.returncode != 0
     assert message in result.stderr
     assert "TASK" not in result.stdout
+
+
+def test_syntax_check_needs_no_inventory(tmp_path: Path) -> None:
+    result = ansible("ansible-playbook", "--syntax-check", "b2ct.cloud.precheck", cwd=tmp_path)
+    assert result.returncode == 0, result.stderr
