@@ -11,6 +11,7 @@ from b2ct.derived.vlans import reserved_ids, sriov_vlan
 from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, parse_options, resolve_wiring
 from b2ct.model import Network, Site
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, CloudRange, SecurityRule
+from b2ct.node.network_drivers import LEASES_ONLY
 
 
 def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
@@ -84,12 +85,12 @@ def anti_spoofing_attributes(section: CloudNetwork, ranges: Sequence[CloudRange]
     if section.vn_mad not in FILTERING_DRIVERS:
         return {}
     attributes = {"FILTER_MAC_SPOOFING": "YES"}
-    # With other range types, a VM's address comes from DHCP or a router, so the filter would drop
-    # all of its packets.
-    if ranges and all(
-        address_range.type in ("IP4", "IP6_STATIC", "IP4_6_STATIC") for address_range in ranges
-    ):
+    range_types = {address_range.type for address_range in ranges}
+    if range_types and range_types <= {"IP4", "IP6_STATIC", "IP4_6_STATIC"}:
         attributes["FILTER_IP_SPOOFING"] = "YES"
+    elif range_types - {"ETHER"}:
+        # Some addresses come from DHCP or a router, so the strict filter would drop their packets.
+        attributes["FILTER_IP_SPOOFING"] = LEASES_ONLY
     return attributes
 
 

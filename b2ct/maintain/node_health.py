@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from b2ct.model import Site
+from b2ct.model import Role, Site
 from b2ct.remote.fleet import Target
-from b2ct.verify import disk_usage, running_units
+from b2ct.verify import disk_usage, port_filter, running_units
 from b2ct.verify.needed_units import is_needed
 
 _DISK_SPACE_CHECK: Final = "system.test_file_systems_have_room"
@@ -31,7 +31,9 @@ class Finding:
 
 def health_commands(site: Site, target: Target) -> dict[str, str]:
     """Return the commands whose outputs :func:`findings` reads, by section name."""
+    is_hypervisor = target.name in site.with_role(Role.HYPERVISOR)
     return {
+        **({"ports": port_filter.QUERY} if is_hypervisor else {}),
         "disks": disk_usage.df_command("pcent"),
         "inodes": disk_usage.df_command("ipcent"),
         "units": running_units.query_command(site, target),
@@ -59,6 +61,7 @@ def findings(
             )
     if wrong_clock:
         yield Finding(_CLOCK_CHECK, f"{wrong_clock}; see: chronyc tracking")
+    yield from _port_findings(outputs.get("ports"))
     stopped = running_units.stopped_units(site, target, outputs["units"])
     failed = outputs["failed"].split()
     if stopped is None or "?" in failed:
@@ -79,3 +82,14 @@ def findings(
             )
         elif name not in reported_units:
             yield Finding(_FAILED_UNITS_CHECK, f"{name} has failed")
+
+
+def _port_findings(output: str | None) -> Iterator[Finding]:
+    """Yield what the port filter reports; ``output`` is None if the node is not a hypervisor."""
+    if output is None:
+        return
+    problems, notes = port_filter.read_report(output)
+    for text in problems:
+        yield Finding(port_filter.CHECK, text, is_harmless=text == port_filter.NOT_INSTALLED)
+    for text in notes:
+        yield Finding(port_filter.CHECK, text, is_harmless=True)

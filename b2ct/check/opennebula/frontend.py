@@ -361,19 +361,14 @@ def check_idle_control_nodes(report: Report) -> None:
 
 
 def check_console_passwords(report: Report) -> None:
-    """Note VNC and SPICE consoles without a password.
-
-    The firewall admits everyone who has a shell on a control node.
-    """
+    """Refuse a template that switches off the password which its console gets by default."""
     for path, attributes in _template_attributes(report.site):
         for graphics_path, vector in _vectors(path, attributes, "GRAPHICS"):
-            has_password = vector.get("PASSWD") or _is_yes(vector.get("RANDOM_PASSWD"))
-            if str(vector.get("TYPE")).lower() in ("vnc", "spice") and not has_password:
-                report.note(
+            if not (vector.get("PASSWD") or _is_yes(vector.get("RANDOM_PASSWD", True))):
+                report.problem(
                     graphics_path,
-                    "the console has no password, so every user of a control node or hypervisor"
-                    " can open it",
-                    "add RANDOM_PASSWD: true; the web interface enters the password itself",
+                    "the console would have no password, so the hypervisor would lock it",
+                    "remove RANDOM_PASSWD; the web interface enters the password itself",
                 )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -73,8 +74,8 @@ def _ssh_peers(site: Site) -> list[str]:
 
 
 @cache_per_site
-def _monitoring_senders(site: Site) -> tuple[str, ...]:
-    """Return the addresses that may send monitoring data; monitord does not authenticate them.
+def _hypervisor_addresses(site: Site) -> Sequence[str]:
+    """Return the addresses that may send monitoring data and VMs, which nothing authenticates.
 
     If any hypervisor gets its address from DHCP, the whole service subnets are returned.
     """
@@ -83,7 +84,19 @@ def _monitoring_senders(site: Site) -> tuple[str, ...]:
     has_dhcp = any(link.ipv4 == "dhcp" for link in links)
     if has_dhcp or not all(node.service_address for node in hypervisors):
         return site.service_subnets
-    return tuple(address for link in links for address in link.fixed)
+    return shared_list("hypervisors", [address for link in links for address in link.fixed])
+
+
+@cache_per_site
+def _node_addresses(site: Site) -> list[str]:
+    """Return the fixed addresses of all nodes, and that of the HA front-end."""
+    addresses: list[str] = []
+    for node in site.resolved.values():
+        for link in node.links:
+            addresses += link.fixed
+    if ha_pair := front_end_pair(site):
+        addresses.append(str(ha_pair.address.ip))
+    return shared_list("node_addresses", addresses)
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
@@ -92,17 +105,16 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     A control node opens nginx's ports to everyone, and the monitoring port to the hypervisors. A
     hypervisor opens the ports for live migration and for VM consoles.
     """
-    node_subnets = site.service_subnets
     open_ports: list[Ports] = []
     if Role.CONTROL in node.roles:
         open_ports.append(Ports("OpenNebula", (HTTP_PORT, HTTPS_PORT), ()))
-        if senders := _monitoring_senders(site):
+        if senders := _hypervisor_addresses(site):
             open_ports += [
                 Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders),
                 Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders, "udp"),
             ]
     if Role.HYPERVISOR in node.roles:
-        open_ports.append(Ports("live migration", (MIGRATION_PORTS,), node_subnets))
+        open_ports.append(Ports("live migration", (MIGRATION_PORTS,), _hypervisor_addresses(site)))
         if frontend_addresses := tuple(control.address for control in control_nodes(site)):
             open_ports.append(Ports("consoles", (CONSOLE_PORTS,), frontend_addresses))
     return tuple(open_ports)
@@ -116,6 +128,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             **_repository_variables(site, node, "opennebula_node"),
             "opennebula_node_frontends": [control.name for control in control_nodes(site)],
             "opennebula_node_peers": _ssh_peers(site),
+            "opennebula_node_addresses": _node_addresses(site),
             "opennebula_node_networks": list(site.service_subnets),
         }
         if (datastore_folders := datastore_dirs(site, node.name)) != [DATASTORES]:

@@ -18,6 +18,7 @@ from b2ct.model.types import (
     Url,
     matching,
 )
+from b2ct.node.network_drivers import FILTERING
 from b2ct.node.subjects import read_subject
 
 #: The ``cloud_image`` that `b2ct image build SITE --worker` makes.
@@ -29,7 +30,7 @@ BUILTIN_USERS: Final = ("oneadmin", "serveradmin")
 VLAN: Final = "802.1Q"
 VXLAN: Final = "vxlan"
 #: The drivers that apply security groups; the others accept them, and filter nothing.
-FILTERING_DRIVERS: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
+FILTERING_DRIVERS: Final = FILTERING
 #: Authentication drivers that set the groups of their users (DRIVER_MANAGED_GROUPS in oned.conf).
 DIRECTORY_DRIVERS: Final = ("ldap", "saml")
 #: The driver of the role identity, for users with a ``subject``.

@@ -9,17 +9,19 @@ from testinfra.host import Host
 
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
+from b2ct.verify import port_filter
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site
 
 GROUPS = ("hypervisor",)
 ROLES = ("opennebula_node",)
+UNITS = ("b2ct-port-filter",)
 
 #: Creates each kind of rule that the driver uses. It runs in a temporary network namespace.
 RULES_SCRIPT = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _is_needed(job: Job) -> None:
     """Skip the check if no virtual network has a driver that applies security groups.
 
@@ -33,6 +35,7 @@ def _is_needed(job: Job) -> None:
         pytest.skip("no virtual network of site.yml has a driver that filters")
 
 
+@pytest.mark.usefixtures("_is_needed")
 def test_bridges_are_filtered(host: Host) -> None:
     """The kernel takes the rules of security groups, and applies them on bridges"""
     result = host.run("unshare --net sh -euc %s", RULES_SCRIPT)
@@ -44,6 +47,12 @@ def test_bridges_are_filtered(host: Host) -> None:
         key = f"net.bridge.bridge-nf-call-{name}"
         value = host.run("sysctl -n %s", key).stdout.strip()
         assert value == "1", (
-            f"{key} is {value or 'missing'}, so every port of virtual machines is open: load"
+            f"{key} is {value or 'missing'}, so VMs get no replies: load"
             " br_netfilter, and set it to 1 (see /etc/sysctl.d)"
         )
+
+
+def test_ports_are_filtered(host: Host) -> None:
+    """The port filter has loaded its rules, and knows every VM's port"""
+    problems, _ = port_filter.read_report(host.check_output(port_filter.QUERY))
+    assert not problems, "\n".join(problems)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
-from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import Any
@@ -16,10 +14,11 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 from testinfra.host import Host
 
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.node.network_drivers import BRIDGING, LEASES_ONLY
 from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify import port_filter
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
@@ -62,7 +61,7 @@ def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
     """Return oned's data on the site's bridged networks, and on the NICs of all VMs.
 
     ``networks`` maps each name to its data, or to None if it is missing. ``cards`` has [VM ID,
-    network ID, driver, bridge] for each NIC, and ``running_nics`` describes those of running VMs.
+    network ID, driver, bridge] for each NIC, and ``busy_hosts`` names the hosts of running VMs.
     ``left_out`` names objects that were too large to read.
     """
     if not is_active(host.check_output, variables):
@@ -93,8 +92,8 @@ def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
         problems += [
             f"{name} lacks {key}"
             for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
-            if _is_yes(network.get("attributes", {}).get(key))
-            and not _is_yes(actual["attributes"].get(key))
+            if _is_on(network.get("attributes", {}).get(key))
+            and not _is_on(actual["attributes"].get(key))
         ]
     assert not problems, f"{'; '.join(problems)}: run the stage opennebula again"
 
@@ -121,53 +120,19 @@ def test_machines_are_filtered(cloud: Record) -> None:
         pytest.skip(f"as far as known they are, but {'; '.join(cloud['left_out'])}")
 
 
-@pytest.mark.usefixtures("filtered")
 def test_running_vms_have_rules(cloud: Record, job: Job) -> None:
     """Each running VM has its firewall rules on its host"""
-    nics_by_host = defaultdict(list)
-    for nic in cloud["running_nics"]:
-        is_on_hypervisor = nic["host"] in job.fleet.groups.get("hypervisor", ())
-        if is_on_hypervisor and nic["driver"] in FILTERING_DRIVERS:
-            nics_by_host[nic["host"]].append(nic)
-    # The rules are read first, because a VM that leaves a host loses its tap before its rules.
-    commands = dict.fromkeys(nics_by_host, "iptables -S && ip -brief link")
+    hypervisors = job.fleet.groups.get("hypervisor", ())
+    commands = {name: port_filter.QUERY for name in cloud["busy_hosts"] if name in hypervisors}
     with job.open(RemoteHosts, commands) as hosts:
         results = hosts.run_each(commands)
-    problems: list[str] = []
-    not_checked = list(cloud["left_out"])
+    problems = []
     for name, result in results.items():
         if result.code:
-            not_checked.append(f"the rules of {name} cannot be read: {result.reason}")
+            problems.append(f"the rules of {name} cannot be read: {result.reason}")
         else:
-            problems += _missing_rules(name, nics_by_host[name], result.text)
+            problems += [f"{name}: {text}" for text in port_filter.read_report(result.text)[0]]
     assert not problems, "\n".join(problems)
-    # A pass would vouch for VMs whose rules nobody has seen, so the report shows a skip and why.
-    if not_checked:
-        pytest.skip(f"as far as known they have, but {'; '.join(not_checked)}")
-
-
-def _missing_rules(name: str, nics: list[Record], rules_and_links: str) -> Iterator[str]:
-    """Yield the problems of a host's VM NICs, given its `iptables -S` and `ip -brief link`."""
-
-    def has_line(pattern: str) -> bool:
-        return re.search(f"^{pattern}$", rules_and_links, re.MULTILINE) is not None
-
-    # OpenNebula adds this jump only when it creates the chain, so a commit does not restore it.
-    if has_line("-N opennebula") and not has_line("-A FORWARD .*-j opennebula"):
-        yield (
-            f"no VM is filtered, because FORWARD was flushed: on {name}, run iptables"
-            " -A FORWARD -m physdev --physdev-is-bridged -j opennebula, and the same with ip6tables"
-        )
-    for nic in nics:
-        prefix = f"one-{nic['vm']}-{nic['nic']}"
-        has_tap = has_line(f"{re.escape(nic['tap'])}[ @].*")
-        has_jump = has_line(f"-A opennebula .*-j {prefix}-i")
-        has_last_rule = has_line(f"-A {prefix}-i -j DROP")
-        if has_tap and not (has_jump and has_last_rule):
-            yield (
-                f"all ports of NIC {nic['nic']} of VM {nic['vm']} on {name} are open: unless its"
-                " rules are being written just now, run onesecgroup commit with one of its groups"
-            )
 
 
 def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:
@@ -218,5 +183,5 @@ def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> 
         yield f"the VMs {', '.join(outdated_vms)} have an earlier driver or bridge of {name}"
 
 
-def _is_yes(value: object) -> bool:
-    return value is True or str(value).upper() == "YES"
+def _is_on(value: object) -> bool:
+    return value is True or str(value).upper() in ("YES", LEASES_ONLY)

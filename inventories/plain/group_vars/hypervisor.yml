@@ -8,6 +8,7 @@ precheck_virtualization: true
 base_firewall_bridges: true
 base_firewall_guest_bridges: [onebr*]
 base_firewall_guest_ports: [one-*]
+cloud_hypervisor_addresses: "{{ query('b2ct.cloud.nodes', 'hypervisor') | map('extract', hostvars, 'ansible_host') }}"
 cloud_hypervisor_ports:
-  - {name: live migration, ports: [49152-49215], sources: ["{{ cloud_subnet }}"]}
+  - {name: live migration, ports: [49152-49215], sources: "{{ cloud_hypervisor_addresses }}"}
   - {name: consoles, ports: [5900-32767], sources: ["{{ cloud_frontend_address }}"]}

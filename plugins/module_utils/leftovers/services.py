@@ -216,7 +216,7 @@ SERVICES = {
                "/usr/local/sbin/b2ct-uploads", f"{_UNITS}/opennebula-*.service.d/b2ct-uploads.conf",
                *(f"/usr/libexec/b2ct/{name}" for name in (
                    "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb",
-                   "storage_files.sh"))),
+                   "storage_files.sh", "route_ports.rb"))),
         live_configs=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_RELOAD_NGINX,
         data="/etc/b2ct/ca",
         busy_checks=(("/proc/[0-9]*/comm", "^oned$", "oned runs; when no VM or image is being"
@@ -294,6 +294,12 @@ SERVICES = {
                       "a virtual machine runs here; move or end it"),
                      ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
                       "other nodes may have the same /var/lib/one; unmount it"))),
+    "port-filter": Service(
+        "hypervisor", "/etc/b2ct/port-filter.json", by_prune=True,
+        units=("b2ct-port-filter.service",), live_configs=("/etc/sudoers.d/b2ct_port_filter",),
+        files=("/usr/local/sbin/b2ct-port-filter",),
+        busy_checks=((_PROCESSES, "^qemu-(system|kvm)",
+                      "a virtual machine runs here; move or end it"),)),
     **{name: Service("hypervisor", f"{_UNITS}/b2ct-{name}.service", by_prune=True,
                      units=(f"b2ct-{name}.service",))
        for name in ("hugepages", "virtual-functions")},

@@ -6,3 +6,8 @@ BRIDGING = ("fw", "bridge")
 UNTAGGED = (*BRIDGING, "ebtables")
 #: The bridge of the network with ``nat: true``.
 NAT_BRIDGE = "br-vms"
+#: The drivers that apply security groups and spoofing filters on Linux bridges.
+FILTERING = ("fw", "802.1Q", "vxlan", "elastic", "nodeport", "ebtables")
+#: A value of FILTER_IP_SPOOFING for networks whose guests choose IPv6 addresses themselves. It
+#: keeps them off the addresses of others. OpenNebula's own filter reads it as NO.
+LEASES_ONLY = "LEASES"

@@ -17,6 +17,9 @@
 - name: Refuse changes that would lose data
   ansible.builtin.import_tasks: protect.yml
 
+- name: Protect the ports and consoles of VMs
+  ansible.builtin.import_tasks: vm_access.yml
+
 - name: Guard the storage drivers
   ansible.builtin.import_tasks: storage_steps.yml
 

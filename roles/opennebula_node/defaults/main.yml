@@ -8,6 +8,7 @@ opennebula_node_gpg_fingerprint: 0B2D385C7C9304B11A0367B905A05927906DC27C
 opennebula_node_frontends: []
 opennebula_node_peers: []
 opennebula_node_networks: []
+opennebula_node_addresses: []
 
 opennebula_node_datastore_folders: [/var/lib/one/datastores]
 opennebula_node_datastore_volume: ""
@@ -23,3 +24,4 @@ opennebula_node_emulation: false
 opennebula_node_migration_ports: {first: 49152, last: 49215}
 opennebula_node_hugepages: []
 opennebula_node_virtual_functions: []
+opennebula_node_secure_logging: true

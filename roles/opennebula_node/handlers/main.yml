@@ -22,3 +22,15 @@
     name: b2ct-virtual-functions.service
     state: restarted
   when: not ansible_check_mode
+
+- name: Restart the port filter
+  ansible.builtin.systemd_service:
+    name: b2ct-port-filter.service
+    state: restarted
+  when: not ansible_check_mode
+
+- name: Reload the port filter
+  ansible.builtin.systemd_service:
+    name: b2ct-port-filter.service
+    state: reloaded
+  when: not ansible_check_mode

@@ -49,6 +49,15 @@ argument_specs:
         elements: str
         description: >-
           Has no effect. Open the ports for migration and consoles with C(base_firewall_rules).
+      opennebula_node_addresses:
+        type: list
+        elements: str
+        description: >-
+          IP addresses of the site's nodes, which no VM may use as its own. If empty, those to which the names of
+          O(opennebula_node_peers) resolve.
+      opennebula_node_secure_logging:
+        type: bool
+        description: Whether to hide the tasks that handle passwords from the log.
       opennebula_node_datastore_folders:
         type: list
         elements: str

@@ -17,6 +17,14 @@
 - name: Keep the drivers from guessing the format of a disk
   ansible.builtin.import_tasks: formats.yml
 
+- name: Filter the ports of VMs
+  ansible.builtin.include_tasks: port_filter.yml
+  when: __opennebula_node_installed.stat.exists
+
+- name: Protect the consoles
+  ansible.builtin.include_tasks: consoles.yml
+  when: __opennebula_node_installed.stat.exists
+
 - name: Set up libvirt
   ansible.builtin.include_tasks: libvirt.yml
   when: __opennebula_node_installed.stat.exists

@@ -1,7 +1,7 @@
 ---
 __opennebula_node_line: "{{ opennebula_node_version | b2ct.cloud.opennebula_line }}"
 __opennebula_node_packages: >-
-  {{ __opennebula_node_line.node_packages + __opennebula_node_filter + __opennebula_node_selinux_packages
+  {{ __opennebula_node_line.node_packages + ['nftables'] + __opennebula_node_filter + __opennebula_node_selinux_packages
      + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) + (__opennebula_node_lvm_packages if opennebula_node_lvm else []) }}
 # The LVM drivers copy an image into its volume without sudo.
 __opennebula_node_groups: "{{ ['libvirt', 'kvm'] + (['disk'] if opennebula_node_lvm else []) }}"
@@ -20,3 +20,6 @@ __opennebula_node_qemu:
   migration_port_max: "{{ opennebula_node_migration_ports.last }}"
 __opennebula_node_peers: "{{ opennebula_node_peers or query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
 __opennebula_node_frontends: "{{ opennebula_node_frontends or query('b2ct.cloud.nodes', 'control') }}"
+__opennebula_node_addresses: >-
+  {{ opennebula_node_addresses
+     or __opennebula_node_lookup.stdout_lines | default([]) | map('split') | map('first') | reject('match', '127[.]|::1$|fe80:') | unique | sort }}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import secrets
 import threading
 from collections.abc import Iterator
@@ -100,22 +99,17 @@ def test_boot(cloud: LabCloud, vm: Vm) -> None:
 
 
 def test_lost_rules(cloud: LabCloud, vm: Vm) -> None:
-    """`b2ct verify` finds a running VM without its firewall rules, and its remedy restores them."""
-    cloud.b2ct("verify", "--only", "virtual_networks")
-    cloud.output_of(vm.host(), "iptables -F")
-    result = b2ct("verify", str(cloud.site), "--only", "virtual_networks")
-    assert result.returncode == 1
-    report = " ".join(result.stdout.split())
-    assert f"NIC 0 of VM {vm.id} on {vm.host()}" in report
-    [restore_jump] = set(re.findall("run (iptables [^,]+),", report))
-    cloud.output_of(vm.host(), restore_jump)
-    group_id = vm.info_text("TEMPLATE/NIC/SECURITY_GROUPS").partition(",")[0]
-    cloud.cli(f"onesecgroup commit {group_id}")
+    """After a flush of all rules, those of a running VM come back, and `b2ct status` says so."""
+    host = vm.host()
+    cloud.output_of(host, "nft flush ruleset")
     until(
-        "verify passes again",
-        lambda: b2ct("verify", str(cloud.site), "--only", "virtual_networks").returncode == 0,
-        pause_s=30,
+        "the VM's rules are back",
+        lambda: f"one-{vm.id}-0" in cloud.output_of(host, "nft list ruleset"),
     )
+    vm.await_login()
+    cloud.b2ct("verify", "--only", "virtual_networks")
+    report = " ".join(b2ct("status", str(cloud.site)).stdout.split())
+    assert f"{host}: the rules of the VMs' ports were lost at" in report
 
 
 def test_occi(cloud: LabCloud) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -91,6 +92,16 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(node_folder: Path
     assert '\nsecurity_driver = "none"' in file.read_text()
     assert run_node_tasks(node_folder, "libvirt", "Debian") == ["restart libvirtd"]
     assert file.read_text() == before
+
+
+def test_consoles_without_a_password_are_locked_once(node_folder: Path) -> None:
+    file = node_folder / "etc/libvirt/qemu.conf"
+    file.write_text('#vnc_password = "XYZ12345"\nspice_password = "marker"\n')
+    assert run_node_tasks(node_folder, "consoles", "Debian") == ["start libvirtd"]
+    _, own_line, new_line = file.read_text().splitlines()
+    assert own_line == 'spice_password = "marker"'
+    assert re.fullmatch(r'vnc_password = "\w{8}"', new_line)
+    assert run_node_tasks(node_folder, "consoles", "Debian") == []
 
 
 def test_frontend_units_masked_by_failed_install_are_unmasked_on_rerun(node_folder: Path) -> None:

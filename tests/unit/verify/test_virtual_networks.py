@@ -92,7 +92,7 @@ def test_vms_with_outdated_driver_are_reported_on_unfiltered_network(cloud: Smal
     text = " ".join(verify.text(result).split())
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
-    assert [check.outcome for check in result.checks].count(verify.Outcome.SKIPPED) == 3
+    assert [check.outcome for check in result.checks].count(verify.Outcome.SKIPPED) == 2
 
 
 def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
@@ -106,60 +106,25 @@ def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: SmallCloud) -> None:
     assert "do not apply to the VMs 0: " in " ".join(verify.text(verify_networks(cloud)).split())
 
 
-#: Lines of `iptables -S` that lead a VM's inbound traffic through its security groups.
-FORWARD_JUMP = "-A FORWARD -m physdev --physdev-is-bridged -j opennebula"
-NIC_JUMP = "-A opennebula -m physdev --physdev-out one-0-0 --physdev-is-bridged -j one-0-0-i"
-LAST_RULE = "-A one-0-0-i -j DROP"
-OPEN_NIC = "NIC 0 of VM 0 on node1"
-
-
-def verify_rules_of_vm(cloud: SmallCloud, template: str = "") -> verify.Check:
-    """Start a VM on a filtering network, and return the result of the check of its rules."""
-    cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
-    cloud.call("one.template.instantiate", 0, "web", False, template, False)
+@pytest.mark.parametrize(
+    ("query", "problem"),
+    [
+        (shlex.join(["echo", '{"problems": [], "notes": ["restored"]}']), ""),
+        (shlex.join(["echo", '{"problems": ["rules are lost"], "notes": []}']), "node1: rules are"),
+        ("echo no such table", "cannot be read: no such table"),
+        ("exit 4", "cannot be read"),
+        ("true", "have no filter"),
+    ],
+)
+def test_host_of_a_running_vm_must_prove_its_rules(
+    cloud: SmallCloud, fake_program: Program, query: str, problem: str
+) -> None:
+    """A host that gives no clear answer fails the check."""
+    if query != "true":
+        fake_program("b2ct-port-filter", query)
+    cloud.call("one.template.instantiate", 0, "web", False, "", False)
     until("it runs", lambda: cloud.vms[0]["lcm"] == 3)
     checks = verify_networks(cloud).checks
     [check] = [check for check in checks if "has its firewall rules" in check.title]
-    return check
-
-
-@pytest.mark.parametrize(
-    ("rules", "link", "template", "problem"),
-    [
-        pytest.param([FORWARD_JUMP, NIC_JUMP, LAST_RULE], "one-0-0", "", "", id="all rules"),
-        pytest.param([], "one-0-0", "", OPEN_NIC, id="first VM of a host"),
-        pytest.param([FORWARD_JUMP, NIC_JUMP], "one-0-0", "", OPEN_NIC, id="interrupted driver"),
-        pytest.param([FORWARD_JUMP, LAST_RULE], "one-0-0", "", OPEN_NIC, id="flushed main chain"),
-        pytest.param(
-            ["-N opennebula", NIC_JUMP, LAST_RULE],
-            "one-0-0",
-            "",
-            f"on node1, run iptables {FORWARD_JUMP}",
-            id="onesecgroup commit after iptables -F",
-        ),
-        pytest.param([], "one-0-0@if2", "", OPEN_NIC, id="LXC"),
-        pytest.param([], "web0", "NIC=[NETWORK_ID=0,TARGET=web0]", OPEN_NIC, id="own tap name"),
-        pytest.param([], "lo", "", "", id="VM has just left the host"),
-        pytest.param([], "one-0-0", 'B2CT_TEST_MACHINE="front 1 1"', "", id="test VM"),
-        pytest.param([], "one-0-0", 'B2CT_TEST_MACHINE="kept"', OPEN_NIC, id="kept test VM"),
-    ],
-)
-def test_running_vm_without_its_firewall_rules_is_found(
-    cloud: SmallCloud,
-    fake_program: Program,
-    rules: list[str],
-    link: str,
-    template: str,
-    problem: str,
-) -> None:
-    """If oned stops while a VM starts, the VM becomes RUNNING, and nothing adds its rules."""
-    fake_program("iptables", shlex.join(["printf", "%s\\n", "-P FORWARD ACCEPT", *rules]))
-    fake_program("ip", f"echo '{link}  UP  fe:00:7f:00:07:01 <BROADCAST,UP>'")
-    check = verify_rules_of_vm(cloud, template)
     assert check.outcome is (verify.Outcome.FAILED if problem else verify.Outcome.PASSED)
     assert problem in check.detail
-
-
-def test_unreadable_firewall_rules_skip_the_check(cloud: SmallCloud, fake_program: Program) -> None:
-    fake_program("iptables", "exit 4")
-    assert verify_rules_of_vm(cloud).outcome is verify.Outcome.SKIPPED

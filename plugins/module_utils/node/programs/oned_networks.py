@@ -7,9 +7,8 @@ import json
 from xml.etree.ElementTree import Element
 
 from ..oned_session import OnedSession
-from ..user_text import number_of, text_of
-from ..vms import ACTIVE, RUNNING, Vm
-from .trial_frontend import KEPT, MARK
+from ..user_text import text_of
+from ..vms import ACTIVE, Vm
 
 
 def _describe_network(
@@ -35,26 +34,6 @@ def _describe_nic(vm: Element, nic: Element) -> "list[str | None]":
     return [vm.findtext("ID"), network_id, nic.findtext("VN_MAD"), nic.findtext("BRIDGE")]
 
 
-def _running_nics(vm: Vm, admin: str) -> "list[dict[str, object]]":
-    """Return the VM ID, NIC ID, tap name, driver and host of each NIC, if the VM is running.
-
-    b2ct's test VM is left out: it may be starting just now, and its own check tests its rules.
-    """
-    is_test_vm = vm.owner_name == admin and vm.attribute(MARK) not in ("", KEPT)
-    if is_test_vm or (vm.state, vm.lcm) != (ACTIVE, RUNNING):
-        return []
-    return [
-        {
-            "vm": vm.vm_id,
-            "nic": number_of(nic, "NIC_ID"),
-            "tap": text_of(nic, "TARGET"),
-            "driver": text_of(nic, "VN_MAD"),
-            "host": text_of(vm.last, "HOSTNAME"),
-        }
-        for nic in vm.element.findall("TEMPLATE/NIC")
-    ]
-
-
 def main() -> None:
     """Print the site's networks and all VMs' NICs as JSON; a missing network is null."""
     session = OnedSession()
@@ -67,15 +46,16 @@ def main() -> None:
         network = ownership.find("network", all_networks, name, owner)
         networks[name] = None if network is None else _describe_network(network, group_names)
     nics = []
-    running_nics = []
+    busy_hosts = set()
     for vm in session.pool("one.vmpool.infoextended"):
         for nic in vm.findall("TEMPLATE/NIC"):
             nics.append(_describe_nic(vm, nic))
-        running_nics += _running_nics(Vm(vm), session.client.user)
+        if Vm(vm).state == ACTIVE:
+            busy_hosts.add(text_of(Vm(vm).last, "HOSTNAME"))
     description = {
         "networks": networks,
         "cards": nics,
-        "running_nics": running_nics,
+        "busy_hosts": sorted(busy_hosts),
         "left_out": session.left_out,
     }
     print(json.dumps(description))

@@ -117,20 +117,19 @@ def test_ldap_user_without_configured_server_gets_a_note(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("graphics", "lacks_password"),
     [
-        ("{TYPE: VNC, LISTEN: 0.0.0.0}", True),
+        ("{TYPE: VNC, LISTEN: 0.0.0.0}", False),
         ("[{TYPE: spice, RANDOM_PASSWD: 'NO'}]", True),
         ("{TYPE: VNC, RANDOM_PASSWD: true}", False),
         ("{TYPE: VNC, RANDOM_PASSWD: 'yes'}", False),
         ("{TYPE: VNC, PASSWD: abc}", False),
     ],
 )
-def test_console_without_password_gets_a_note(
+def test_console_whose_password_is_switched_off_is_refused(
     tmp_path: Path, graphics: str, lacks_password: bool
 ) -> None:
-    template_notes = notes_for_line(
-        tmp_path, f"templates: {{vm: {{attributes: {{GRAPHICS: {graphics}}}}}}}"
-    )
-    assert any("the console has no password" in note for note in template_notes) == lacks_password
+    site = site_with(f"templates: {{vm: {{attributes: {{GRAPHICS: {graphics}}}}}}}")
+    messages = problems_of(tmp_path, site) if lacks_password else notes_of(tmp_path, site)
+    assert ("no password" in " ".join(messages)) == lacks_password
 
 
 def test_guests_without_route_to_onegate_get_note_unless_endpoint_set(tmp_path: Path) -> None:

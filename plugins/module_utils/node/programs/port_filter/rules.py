@@ -1,0 +1,302 @@
+"""The nftables rules of the port filter.
+
+Each stage of the table ``b2ct_ports`` sets a bit in the mark of the frames that it inspects. The
+table ``b2ct_latch`` drops a VM's frames that lack one, so a flush closes the ports.
+
+The rules are written for Linux 4.18, whose bridge family has no connection tracking. br_netfilter
+shows each packet to a table of the inet family, which marks those of known connections.
+"""
+
+from collections.abc import Iterable, Iterator
+from ipaddress import IPv6Address
+from typing import Any
+
+from ...network_drivers import LEASES_ONLY
+from ...vm_ports import PORT_PREFIX, Port, Rule
+
+TABLE = "b2ct_ports"
+LATCH_TABLE = "b2ct_latch"
+#: Only rules have this indentation, both here and in nft's listings.
+RULE_INDENT = "\t\t"
+
+#: The marks of the role lvs have none of these bits.
+_SOURCE, _OUTBOUND, _REACH, _INBOUND, _ESTABLISHED = (1 << bit for bit in (23, 26, 28, 29, 30))
+MARK_BITS = _SOURCE | _OUTBOUND | _REACH | _INBOUND | _ESTABLISHED
+_OTHER_BITS = 0xFFFFFFFF - MARK_BITS
+_ANY_PORT = f'"{PORT_PREFIX}*"'
+_IS_ESTABLISHED = f"meta mark & {_ESTABLISHED:#x} != 0"
+_IS_NOT_IP = "ether type != { ip, ip6 }"
+#: Frames for these addresses skip a bridge's prerouting hook, and go straight to the host.
+_IS_LINK_LOCAL = "ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00"
+_DROP_LINK_LOCAL = f"iifname {_ANY_PORT} {_IS_LINK_LOCAL} drop"
+_DHCP_REQUEST = "ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp sport 68 udp dport 67"
+#: The target address of a neighbour solicitation or advertisement, in bits from the ICMPv6 header.
+_ND_TARGET = "@th,64,128"
+
+
+def filter_tables(ports: "list[Port]", inherited: "list[str]", site: "dict[str, Any]") -> str:
+    """Return the commands that replace the filter's tables.
+
+    :param inherited: ports without a record, whose VMs ran before the filter did. Only OpenNebula's
+        own rules and those of ``site`` apply to them.
+    :param site: the settings that the role opennebula_node has written.
+    """
+    known = [*(port.name for port in ports), *inherited]
+    grouped = [port for port in ports if port.rules is not None]
+    chains = {
+        "sources": _source_stage(ports, known, site),
+        "outbound": _outbound_stage(grouped),
+        "reach": _reach_stage(site),
+        "inbound": _inbound_stage(grouped, known),
+        "from_host": [_hook("output", 0), *_drop_unknown("oifname", known), _set_mark(_INBOUND)],
+        "to_host": [_hook("input", -200), _DROP_LINK_LOCAL],
+    }
+    for port in ports:
+        chains[_chain("sources", port)] = list(_source_rules(port))
+    for port in grouped:
+        chains[_chain("outbound", port)] = list(_group_rules(port, is_inbound=False))
+        chains[_chain("inbound", port)] = list(_group_rules(port, is_inbound=True))
+    tracking = [
+        _hook("prerouting", -190),
+        # The bridge hands a frame for LLDP's address to the host, without any hook of its own.
+        f"iifname {_ANY_PORT} meta pkttype multicast drop",
+        f"meta mark & {_SOURCE:#x} != 0 ct state established,related {_set_mark(_ESTABLISHED)}",
+    ]
+    return _replace_table(f"inet {TABLE}", {"tracking": tracking}) + _replace_table(
+        f"bridge {TABLE}", chains
+    )
+
+
+def latch_table(*, is_owned: bool) -> str:
+    """Return the commands that replace the latch.
+
+    An owned table belongs to the process that loads it. No other process can change or flush it.
+    """
+    clear_marks = f"meta mark set meta mark & {_OTHER_BITS:#x}"
+    chains = {
+        "sources": [_hook("prerouting", -240), _require("iifname", _SOURCE)],
+        "outbound": [_hook("prerouting", 200), _require("iifname", _OUTBOUND | _REACH)],
+        "inbound": [_hook("postrouting", -300), _require("oifname", _INBOUND), clear_marks],
+        "to_host": [_hook("input", -190), _DROP_LINK_LOCAL, clear_marks],
+    }
+    return _replace_table(f"bridge {LATCH_TABLE}", chains, "\tflags owner\n" if is_owned else "")
+
+
+def _replace_table(name: str, chains: "dict[str, list[str]]", flags: str = "") -> str:
+    text = f"add table {name}\ndelete table {name}\ntable {name} {{\n{flags}"
+    for chain, rules in chains.items():
+        text += f"\tchain {chain} {{\n"
+        text += "".join(f"{RULE_INDENT}{rule}\n" for rule in rules)
+        text += "\t}\n"
+    return text + "}\n"
+
+
+def _hook(name: str, priority: int) -> str:
+    """Return a base chain's first line. br_netfilter has the priority 0 in the bridge family."""
+    return f"type filter hook {name} priority {priority}; policy accept;"
+
+
+def _set_mark(bit: int) -> str:
+    return f"meta mark set meta mark | {bit:#x}"
+
+
+def _require(side: str, bits: int) -> str:
+    return f"{side} {_ANY_PORT} meta mark & {bits:#x} != {bits:#x} drop"
+
+
+def _set_of(values: "Iterable[object]") -> str:
+    return "{ " + ", ".join(dict.fromkeys(map(str, values))) + " }"
+
+
+def _chain(stage: str, port: Port) -> str:
+    return f"{stage}_{port.name}"
+
+
+def _drop_unknown(side: str, known: "list[str]") -> "list[str]":
+    if not known:
+        return [f"{side} {_ANY_PORT} drop"]
+    names = _set_of(f'"{name}"' for name in known)
+    return [f"{side} {_ANY_PORT} {side} != {names} drop"]
+
+
+def _dispatch(side: str, stage: str, ports: "list[Port]") -> "list[str]":
+    """Return the rules that drop a port's frame unless the port's own chain accepts it."""
+    if not ports:
+        return []
+    jumps = _set_of(f'"{port.name}" : jump {_chain(stage, port)}' for port in ports)
+    names = _set_of(f'"{port.name}"' for port in ports)
+    return [f"{side} vmap {jumps}", f"{side} {names} drop"]
+
+
+def _source_stage(ports: "list[Port]", known: "list[str]", site: "dict[str, Any]") -> "list[str]":
+    """Return the first stage, which runs before the bridge learns a sender's MAC address."""
+    rules = [
+        _hook("prerouting", -250),
+        f"meta mark set meta mark & {_OTHER_BITS:#x} | {_SOURCE:#x}",
+        *_drop_unknown("iifname", known),
+    ]
+    # Even without spoofing filters, no VM may pass for a node: the nodes trust these addresses.
+    ipv4 = [address for address in site["nodes"] if ":" not in address]
+    ipv6 = [IPv6Address(address) for address in site["nodes"] if ":" in address]
+    claims = []
+    if ipv4:
+        claims.append(f"arp saddr ip {_set_of(ipv4)}")
+        claims.append(f"ip saddr {_set_of(ipv4)} ip daddr {_set_of(ipv4)}")
+    if ipv6:
+        claims.append(f"icmpv6 type 136 {_ND_TARGET} {_set_of(map(hex, map(int, ipv6)))}")
+        claims.append(f"ip6 saddr {_set_of(ipv6)} icmpv6 type 133-137")
+        claims.append(f"ip6 saddr {_set_of(ipv6)} ip6 daddr {_set_of(ipv6)}")
+    rules += [f"iifname {_ANY_PORT} {claim} drop" for claim in claims]
+    return rules + _dispatch("iifname", "sources", ports)
+
+
+def _source_rules(port: Port) -> "Iterator[str]":
+    """Yield the rules that bind a port to its own MAC and IP addresses."""
+    if port.has_mac_filter:
+        yield f"ether saddr != {port.mac} drop"
+        yield f"{_IS_LINK_LOCAL} drop"
+    # QEMU announces a migrated VM with RARP. The table b2ct_guests decides about VLAN tags.
+    yield "ether type { 0x8035, 0x8100, 0x88a8 } accept"
+    if port.has_mac_filter or port.ip_filter:
+        # The kernel reads the addresses at the offsets that these lengths give.
+        yield "arp hlen != 6 drop"
+        yield "arp plen != 4 drop"
+        # Further headers could push neighbour discovery out of the first fragment.
+        yield "frag nexthdr { 0, 43, 44, 51, 60 } drop"
+    if port.has_mac_filter:
+        yield f"arp saddr ether != {port.mac} drop"
+        # These messages have at most one option: the sender's MAC address, or a nonce (type 14).
+        yield "icmpv6 type { 135, 136 } ip6 length != { 24, 32 } drop"
+        yield "icmpv6 type { 135, 136 } ip6 nexthdr != 58 drop"
+        own_mac = "0x" + port.mac.replace(":", "")
+        yield f"icmpv6 type {{ 135, 136 }} @th,192,8 != 14 @th,208,48 != {own_mac} drop"
+    if port.ip_filter == "YES" or (port.ip_filter and port.ipv4):
+        yield from _ipv4_source_rules(port)
+    if port.ip_filter:
+        yield from _ipv6_source_rules(port)
+    if port.ip_filter != "YES":
+        yield "accept"
+
+
+def _ipv4_source_rules(port: Port) -> "Iterator[str]":
+    if port.ipv4:
+        addresses = _set_of(port.ipv4)
+        yield f"ip saddr {addresses} accept"
+        yield f"arp saddr ip {addresses} accept"
+        yield f"arp saddr ip 0.0.0.0 arp daddr ip {addresses} accept"
+    yield f"{_DHCP_REQUEST} accept"
+    yield "ether type { ip, arp } drop"
+
+
+def _ipv6_source_rules(port: Port) -> "Iterator[str]":
+    own = [*port.ipv6, _link_local_address(port.mac)]
+    own_targets = _set_of(hex(int(address)) for address in own)
+    # A router advertisement or a redirect would draw the other VMs' traffic.
+    yield "icmpv6 type { 134, 137 } drop"
+    if port.ip_filter == LEASES_ONLY:
+        # Guests may choose random addresses. Those of leases have ff:fe in the middle of the
+        # interface ID, and the low addresses are those of routers and static leases.
+        yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} @th,152,16 0xfffe drop"
+        yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} @th,128,32 0 drop"
+        yield f"ip6 saddr != {_set_of(own)} @nh,152,16 0xfffe drop"
+        yield f"ip6 saddr != {_set_of([*own, '::'])} @nh,128,32 0 drop"
+        return
+    yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} drop"
+    if port.ipv6:
+        yield f"ip6 saddr {_set_of(port.ipv6)} accept"
+    # Multicast listener reports (131, 143), router solicitations and neighbour discovery.
+    yield f"ip6 saddr {own[-1]} icmpv6 type {{ 131, 133, 135, 136, 143 }} accept"
+    yield "ip6 saddr :: icmpv6 type { 131, 133, 143 } accept"
+    yield f"ip6 saddr :: icmpv6 type 135 {_ND_TARGET} {own_targets} accept"
+
+
+def _link_local_address(mac: str) -> IPv6Address:
+    """Return the link-local address that a MAC address gives (RFC 4291, appendix A)."""
+    octets = bytearray.fromhex(mac.replace(":", ""))
+    octets[0] ^= 2
+    return IPv6Address(b"\xfe\x80" + bytes(6) + octets[:3] + b"\xff\xfe" + octets[3:])
+
+
+def _outbound_stage(ports: "list[Port]") -> "list[str]":
+    return [
+        _hook("prerouting", 100),
+        _set_mark(_OUTBOUND),
+        f"{_IS_ESTABLISHED} accept",
+        f"{_IS_NOT_IP} accept",
+        "icmpv6 type { 133, 135, 136 } accept",
+        *_dispatch("iifname", "outbound", ports),
+    ]
+
+
+def _inbound_stage(ports: "list[Port]", known: "list[str]") -> "list[str]":
+    return [
+        _hook("forward", 100),
+        _set_mark(_INBOUND),
+        *_drop_unknown("oifname", known),
+        f"{_IS_ESTABLISHED} accept",
+        f"{_IS_NOT_IP} accept",
+        "icmpv6 type 134-137 accept",
+        *_dispatch("oifname", "inbound", ports),
+    ]
+
+
+def _group_rules(port: Port, *, is_inbound: bool) -> "Iterator[str]":
+    """Yield the rules that accept what a port's security groups allow in one direction."""
+    if port.is_arriving:
+        # This host does not know the VM's connections yet. It learns them from these segments,
+        # which cannot open a new one.
+        yield "tcp flags & (syn | ack) == ack accept"
+    if port.ip_filter == "YES" and not is_inbound:
+        yield f"{_DHCP_REQUEST} accept"
+    for rule in port.rules or ():
+        if rule.is_inbound != is_inbound:
+            continue
+        traffic = _traffic_match(rule)
+        if not rule.peers:
+            yield f"{traffic}accept"
+        for first, last in rule.peers:
+            family = "ip6" if isinstance(first, IPv6Address) else "ip"
+            peers = f"{first}-{last}" if first != last else first
+            yield f"{family} {'saddr' if is_inbound else 'daddr'} {peers} {traffic}accept"
+
+
+def _traffic_match(rule: Rule) -> str:
+    """Return the match for a rule's protocol, ports and ICMP type, with a trailing space."""
+    match = f"meta l4proto {rule.protocol} " if rule.protocol else ""
+    if rule.icmp_type is not None:
+        match += f"@th,0,8 {rule.icmp_type} "
+    if rule.ports:
+        match += f"th dport {_set_of(_merged_ranges(rule.ports))} "
+    return match
+
+
+def _merged_ranges(ranges: "list[tuple[int, int]]") -> "list[str]":
+    """Return port ranges without overlaps, which older releases of nft refuse in a set."""
+    merged: list[list[int]] = []  # novermin
+    for first, last in sorted(ranges):
+        if merged and first <= merged[-1][1] + 1:
+            merged[-1][1] = max(merged[-1][1], last)
+        else:
+            merged.append([first, last])
+    return [f"{first}-{last}" if first != last else str(first) for first, last in merged]
+
+
+def _reach_stage(site: "dict[str, Any]") -> "list[str]":
+    """Return the stage that keeps VMs from opening connections to the site's equipment."""
+    rules = [
+        _hook("prerouting", 110),
+        _set_mark(_REACH),
+        f"iifname != {_ANY_PORT} accept",
+        f"{_IS_ESTABLISHED} accept",
+    ]
+    for entry in site["reach"]:
+        family = "ip6" if ":" in entry["to"][0] else "ip"
+        match = f"{family} daddr {_set_of(entry['to'])}"
+        if entry.get("from"):
+            match += f" {family} saddr {_set_of(entry['from'])}"
+        if entry.get("protocol"):
+            match += f" meta l4proto {entry['protocol']}"
+        if entry.get("ports"):
+            match += f" th dport {_set_of(entry['ports'])}"
+        rules.append(f"{match} {'accept' if entry.get('allow') else 'drop'}")
+    return rules

@@ -1,0 +1,18 @@
+---
+# libvirt gives these passwords to consoles that have none of their own. Nobody is told them, so such a console is locked.
+- name: Look for the passwords of consoles without their own
+  ansible.builtin.command:
+    argv: [sed, --quiet, --regexp-extended, 's/^\s*(vnc|spice)_password\s*=.*/\1/p', /etc/libvirt/qemu.conf]
+  register: __opennebula_node_locked_consoles
+  changed_when: false
+  check_mode: false
+
+- name: Lock consoles that have no password
+  ansible.builtin.lineinfile:
+    path: /etc/libvirt/qemu.conf
+    # VNC uses at most eight characters.
+    line: "{{ item }}_password = \"{{ lookup('ansible.builtin.password', '/dev/null', length=8, chars=['ascii_letters', 'digits']) }}\""
+  loop: "{{ ['vnc', 'spice'] | reject('in', __opennebula_node_locked_consoles.stdout_lines) }}"
+  no_log: "{{ opennebula_node_secure_logging }}"
+  diff: false
+  notify: Restart libvirt

@@ -1,0 +1,19 @@
+---
+- name: Look up the addresses of the other nodes
+  ansible.builtin.command:
+    argv: "{{ ['getent', 'ahosts', inventory_hostname] + __opennebula_node_peers }}"
+  register: __opennebula_node_lookup
+  changed_when: false
+  check_mode: false
+  # 2: a name is unknown.
+  failed_when: __opennebula_node_lookup.rc not in [0, 2]
+  when: opennebula_node_addresses | length == 0
+
+- name: Tell the port filter the site's addresses
+  ansible.builtin.template:
+    src: etc/b2ct/port-filter.json.j2
+    dest: /etc/b2ct/port-filter.json
+    owner: root
+    group: root
+    mode: "0644"
+  notify: Reload the port filter
