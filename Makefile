@@ -265,6 +265,9 @@ real-all-features-test: setup-test ## Update, back up, restore, rotate and prune
 real-starts-test: setup-test ## Preempt workers, and fill an image cache, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
 
+real-new-user-test: setup-test ## Add a user, and test their rights and quotas, with the real oned; as root
+	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_new_user
+
 real-filter-test: setup-test ## Send generated calls through the API filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
 

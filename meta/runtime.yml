@@ -7,6 +7,7 @@ action_groups:
     - opennebula_backup_job
     - opennebula_cluster
     - opennebula_datastore
+    - opennebula_default_quota
     - opennebula_group
     - opennebula_hook
     - opennebula_host

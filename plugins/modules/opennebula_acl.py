@@ -111,10 +111,6 @@ class Acl(Kind):
         """Return all ACL rules; :meth:`plan` picks those of the task's scope."""
         return self.lookup.rules()
 
-    def before_step(self, step: Step) -> None:
-        """Drop the cached rules, because the step is about to change them."""
-        self.lookup.clear_rule_cache()
-
     def find_again(self, element: Element | None, response: Any) -> Element | None:  # noqa: ANN401
         return self.find()  # no name has changed, so the cached pools stay valid
 
@@ -125,7 +121,6 @@ class Acl(Kind):
         absent``, all rules of the scope are removed. ``element`` is oned's whole ACL pool.
         """
         scope = rules.encode_scope(self.params, self.lookup.id_of)
-        user_mask, resource_mask, zone_mask = scope
         same_scope = [
             rule
             for rule in ([] if element is None else element.findall("ACL"))
@@ -140,7 +135,7 @@ class Acl(Kind):
         plan = ChangePlan([])
         if rights and not any(rules.rights_of(rule) == rights for rule in same_scope):
             text = f"{self.label} {_rights_text(rights)} {self.params['zone']}"
-            arguments = tuple(f"{mask:x}" for mask in (user_mask, resource_mask, rights, zone_mask))
+            arguments = rules.arguments_of(scope, rights)
             plan.steps.append(Step(f"add {text}", "one.acl.addrule", arguments))
             plan.after["added"] = text
         for rule in same_scope:

@@ -29,6 +29,21 @@ options:
     description: Names of all administrators of the group. Not changed when omitted.
     type: list
     elements: str
+  may_create:
+    description:
+      - Kinds of resources that the members may create, as in M(b2ct.cloud.opennebula_acl).
+      - When omitted, a group without such a rule gets that of C(onegroup create), for C(VM),
+        C(IMAGE), C(TEMPLATE), C(DOCUMENT), C(SECGROUP), C(VROUTER), C(VMGROUP) and C(BACKUPJOB).
+        The built-in groups are left alone.
+    type: list
+    elements: str
+    choices: [VM, HOST, NET, IMAGE, USER, TEMPLATE, GROUP, DATASTORE, CLUSTER, DOCUMENT, ZONE,
+      SECGROUP, VDC, VROUTER, MARKETPLACE, MARKETPLACEAPP, VMGROUP, VNTEMPLATE, BACKUPJOB]
+    version_added: "0.7.0"
+  service:
+    description: The group is for service accounts, so it gets no rule unless O(may_create) is set.
+    type: bool
+    version_added: "0.7.0"
 """
 
 EXAMPLES = r"""
@@ -63,8 +78,10 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import rules
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     BulkKind,
+    ChangePlan,
     Step,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
@@ -72,6 +89,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import i
 
 _ADMIN_VIEWS_KEY = "GROUP_ADMIN_VIEWS"
 _DEFAULT_ADMIN_VIEWS = {_ADMIN_VIEWS_KEY: "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
+#: GROUP_DEFAULT_ACLS of ``onegroup create`` (src/oca/ruby/opennebula/group.rb, 6.10 to 7.4).
+_MAY_CREATE = ("VM", "IMAGE", "TEMPLATE", "DOCUMENT", "SECGROUP", "VROUTER", "VMGROUP", "BACKUPJOB")
+_FIRST_CUSTOM_ID = 100
 
 
 class Group(BulkKind):
@@ -114,6 +134,30 @@ class Group(BulkKind):
     def allocate_arguments(self) -> tuple[Any, ...]:
         return (self.params["name"],)
 
+    def plan_extras(self, element: Element) -> ChangePlan:
+        """Return the plan for the ACL rule that lets the members create resources."""
+        group_id = number_of(element, "ID")
+        current = rules.creation_rules(self.lookup.rules(), group_id)
+        plan = ChangePlan([])
+        requested = self.params["may_create"]
+        if requested is None and (current or self.params["service"] or group_id < _FIRST_CUSTOM_ID):
+            return plan
+        types = _MAY_CREATE if requested is None else requested
+        wanted = [name for name in rules.RESOURCES if name in types]
+        if wanted and wanted not in current.values():
+            rule = {"users": f"@{group_id}", "resources": wanted, "zone": "*"}
+            scope = rules.encode_scope(rule, self.lookup.id_of)
+            arguments = rules.arguments_of(scope, rules.RIGHTS["CREATE"])
+            description = f"let {self.label} create {'+'.join(wanted)}"
+            plan.steps.append(Step(description, "one.acl.addrule", arguments))
+            plan.after["may_create"] = wanted
+        for rule_id, granted in current.items():
+            if granted != wanted:
+                description = f"remove rule {rule_id}: {self.label} may create {'+'.join(granted)}"
+                plan.steps.append(Step(description, "one.acl.delrule", (rule_id,)))
+                plan.before["may_create"] = granted
+        return plan
+
     def steps_for_setting(self, key: str, before: Any, after: Any, object_id: int) -> list[Step]:  # noqa: ANN401
         """Return the steps that add and remove the group's administrators."""
         steps = []
@@ -132,7 +176,9 @@ class Group(BulkKind):
 
 def main() -> None:
     """Run the module."""
-    run_with_entries(Group, {"admins": {"type": "list", "elements": "str"}})
+    names = {"type": "list", "elements": "str"}
+    types = {**names, "choices": list(rules.RESOURCES)}
+    run_with_entries(Group, {"admins": names, "may_create": types, "service": {"type": "bool"}})
 
 
 if __name__ == "__main__":

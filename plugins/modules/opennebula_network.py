@@ -12,6 +12,7 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes virtual networks, with their clusters, security groups and address
     ranges.
+  - Adds an ACL rule that lets all users use each private security group of the network.
   - An address range is identified by its type and first address. Its size and other attributes
     are changed in place; missing ranges are added.
   - Refuses to change the driver or the bridge while NICs use the network, except between C(fw),
@@ -122,6 +123,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
     unchanged_networks,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import AddressRanges
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.sharing import (
+    share_security_groups,
+)
 
 _LOCK_CREATE_STATE = 2
 _ERROR_STATE = 5
@@ -226,7 +230,9 @@ class Network(Clustered):
         return (texts.compose(attributes), self.initial_cluster_id())
 
     def plan_extras(self, element: Element) -> ChangePlan:
-        return AddressRanges(self.label, self.params).plan(element)
+        plan = AddressRanges(self.label, self.params).plan(element)
+        plan.steps += share_security_groups(self.lookup, element)
+        return plan
 
     def requested_extras(self) -> dict[str, Any]:
         return AddressRanges(self.label, self.params).requested_for_diff()

@@ -114,10 +114,7 @@ class Quota(Kind):
 
     options: ClassVar[dict[str, Any]] = {}  # neither a name nor a template
     absent_is_change = True
-    dropped_hint = (
-        "oned keeps only its own metrics and those of QUOTA_VM_ATTRIBUTE in oned.conf; correct the"
-        " name"
-    )
+    dropped_hint = quotas.UNKNOWN_METRIC_HINT
 
     @property
     def owner_kind(self) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from b2ct.check.named import report_missing
 from b2ct.check.opennebula.readers import attribute_specs
@@ -278,40 +278,46 @@ def check_quota_metrics(report: Report) -> None:
         custom_attributes if isinstance(custom_attributes, tuple) else (custom_attributes,)
     ):
         custom_metrics += [f"{attribute}".upper(), f"RUNNING_{attribute}".upper()]
-    for path, quota in _quotas(report):
-        for option in Quota.model_fields:
-            metric_table = attribute_specs()[f"quota/{option}"]
-            known_metrics = [
-                name
-                for name, metric_info in metric_table.items()
-                if cloud.line.name in metric_info.lines
-            ]
-            hint = f"choose from: {', '.join(known_metrics)}"
-            if option in ("vm", "clusters"):
-                known_metrics += custom_metrics
-                hint = (
-                    f"choose from: {', '.join(known_metrics)}; settings.QUOTA_VM_ATTRIBUTE"
-                    " adds others"
+    for path, option, limits in _limit_tables(report):
+        metric_table = attribute_specs()[f"quota/{option}"]
+        known_metrics = [
+            name
+            for name, metric_info in metric_table.items()
+            if cloud.line.name in metric_info.lines
+        ]
+        hint = f"choose from: {', '.join(known_metrics)}"
+        if option in ("vm", "clusters"):
+            known_metrics += custom_metrics
+            hint = (
+                f"choose from: {', '.join(known_metrics)}; settings.QUOTA_VM_ATTRIBUTE adds others"
+            )
+        for metric in limits:
+            if metric == "CLUSTER_IDS":
+                report.fault((*path, metric), *NO_CLUSTER_IDS)
+            elif metric not in known_metrics and not is_newer_than_table(cloud.version):
+                report.fault(
+                    (*path, metric),
+                    f"limits nothing: OpenNebula {cloud.version} has no such quota",
+                    hint,
+                    depends_on=[
+                        (_OPENNEBULA_SECTION, "version"),
+                        (_OPENNEBULA_SECTION, "settings"),
+                    ],
                 )
-            configured = getattr(quota, option)
-            limits_by_object = {"": configured} if option == "vm" else configured
-            for name, limits in limits_by_object.items():
-                for metric in limits:
-                    if metric in known_metrics:
-                        continue
-                    metric_path = (*path, option, name, metric) if name else (*path, option, metric)
-                    if metric == "CLUSTER_IDS":
-                        report.fault(metric_path, *NO_CLUSTER_IDS)
-                    elif not is_newer_than_table(cloud.version):
-                        report.fault(
-                            metric_path,
-                            f"limits nothing: OpenNebula {cloud.version} has no such quota",
-                            hint,
-                            depends_on=[
-                                (_OPENNEBULA_SECTION, "version"),
-                                (_OPENNEBULA_SECTION, "settings"),
-                            ],
-                        )
+
+
+def _limit_tables(report: Report) -> Iterator[tuple[YamlPath, str, Mapping[str, object]]]:
+    """Yield each mapping of metrics to limits, with its path and its kind: a field of ``Quota``."""
+    for path, quota in _quotas(report):
+        yield (*path, "vm"), "vm", quota.vm
+        for option in ("clusters", "datastores", "networks", "images"):
+            for name, limits in getattr(quota, option).items():
+                yield (*path, option, name), option, limits
+    default = report.site.opennebula.default_quota
+    path = (_OPENNEBULA_SECTION, "default_quota")
+    yield (*path, "vm"), "vm", default.vm
+    yield (*path, "each_datastore"), "datastores", default.each_datastore
+    yield (*path, "each_network"), "networks", default.each_network
 
 
 def check_acls(report: Report) -> None:

@@ -26,6 +26,7 @@ from b2ct.model.opennebula.cloud import (
     CERTIFICATE_DRIVER,
     DIRECTORY_DRIVERS,
     CloudAccount,
+    CloudGroup,
     CloudHost,
     CloudImage,
     CloudObjects,
@@ -76,8 +77,7 @@ def site_variables(site: Site) -> dict[str, Any]:
             _template_entry(site, name, template) for name, template in cloud.templates.items()
         ],
         "opennebula_objects_groups": [
-            _object_entry(name, group, {"admins", "attributes"})
-            for name, group in cloud.groups.items()
+            _group_entry(site, name, group) for name, group in cloud.groups.items()
         ],
         "opennebula_objects_users": [
             _user_entry(site, name, user) for name, user in cloud.users.items()
@@ -87,7 +87,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_hooks": _object_entries(cloud.hooks.items()) + _host_failure_hook(site),
         "opennebula_objects_backup_jobs": _object_entries(cloud.backup_jobs.items()),
     }
-    non_empty = {
+    non_empty: dict[str, Any] = {
         name: [_with_secrets(entry) for entry in entries]
         for name, entries in variables.items()
         if entries
@@ -96,6 +96,9 @@ def site_variables(site: Site) -> dict[str, Any]:
         "secret_attributes" in entry for entry in non_empty[_HOSTS_VARIABLE]
     ):
         non_empty[_HOSTS_VARIABLE] = shared_list(_HOSTS_VARIABLE, non_empty[_HOSTS_VARIABLE])
+    default_quota = cloud.default_quota.model_dump(mode="json", exclude_defaults=True)
+    if default_quota:
+        non_empty["opennebula_objects_default_quota"] = default_quota
     return non_empty | (_password_variables(site) if site.with_role(Role.CONTROL) else {})
 
 
@@ -240,6 +243,19 @@ def _template_entry(site: Site, name: str, template: CloudTemplate) -> dict[str,
     return entry
 
 
+def _group_entry(site: Site, name: str, group: CloudGroup) -> dict[str, Any]:
+    """Return a group's entry. One that exists only for workers is marked as ``service``."""
+    entry = _object_entry(name, group, {"admins", "may_create", "attributes"})
+    groups_of_people = set(site.opennebula.groups)
+    for user in site.opennebula.users.values():
+        groups_of_people.update(user.groups)
+    if site.identity and site.identity.ldap:
+        groups_of_people.update(site.identity.ldap.groups.values())
+    if name not in groups_of_people:
+        entry["service"] = True
+    return entry
+
+
 def _user_entry(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
     """Return a user's entry, without the defaults that would override OpenNebula or LDAP.
 
@@ -257,9 +273,12 @@ def _user_entry(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
         fields.discard("groups")
     if any(grant.owner == name for grant in site.machine_secrets.values()):
         user = user.model_copy(update={"attributes": user.attributes | _NO_MEMORY_SAVING})
-    return _object_entry(name, user, fields) | (
-        {"auth_driver": CERTIFICATE_DRIVER} if user.subject else {}
-    )
+    entry = _object_entry(name, user, fields)
+    if user.subject:
+        entry["auth_driver"] = CERTIFICATE_DRIVER
+    if name in site.workers:
+        entry["service"] = True
+    return entry
 
 
 def _host_entries(site: Site) -> list[dict[str, Any]]:

@@ -276,10 +276,34 @@ class Quota(Model):
     images: dict[CloudName, _Limits] = Field(default_factory=dict, description="RVMS by image")
 
 
+class DefaultQuota(Model):
+    """The limits of users who have none of their own: a number, or unlimited."""
+
+    vm: _Limits = Field(
+        default_factory=dict,
+        description="Default: VMS 10, CPU 20, MEMORY 51200 and SYSTEM_DISK_SIZE 512000 (in MB)",
+    )
+    each_datastore: _Limits = Field(
+        default_factory=dict, description="Default: IMAGES 20 and SIZE 512000 (in MB)"
+    )
+    each_network: _Limits = Field(default_factory=dict, description="Default: LEASES 20")
+
+
+_Resource = Literal[
+    "VM", "HOST", "NET", "IMAGE", "USER", "TEMPLATE", "GROUP", "DATASTORE", "CLUSTER", "DOCUMENT",
+    "ZONE", "SECGROUP", "VDC", "VROUTER", "MARKETPLACE", "MARKETPLACEAPP", "VMGROUP", "VNTEMPLATE",
+    "BACKUPJOB",
+]  # fmt: skip
+
+
 class CloudGroup(_Object):
     """A group of users."""
 
     admins: tuple[CloudUser, ...] | None = Field(None, description="All its administrators")
+    may_create: tuple[_Resource, ...] | None = Field(
+        None,
+        description="Resource types that its users may create; default: as with onegroup create",
+    )
     quota: Quota | None = Field(None, description="Combined limits for all its users")
 
 
@@ -317,13 +341,6 @@ class Right(StrEnum):
     MANAGE = "MANAGE"
     ADMIN = "ADMIN"
     CREATE = "CREATE"
-
-
-_Resource = Literal[
-    "VM", "HOST", "NET", "IMAGE", "USER", "TEMPLATE", "GROUP", "DATASTORE", "CLUSTER", "DOCUMENT",
-    "ZONE", "SECGROUP", "VDC", "VROUTER", "MARKETPLACE", "MARKETPLACEAPP", "VMGROUP", "VNTEMPLATE",
-    "BACKUPJOB",
-]  # fmt: skip
 
 
 class CloudAcl(Model):
@@ -482,6 +499,9 @@ class CloudObjects(Model):
     )
     groups: dict[CloudName, CloudGroup] = Field(default_factory=dict, description="Groups by name")
     users: dict[CloudUser, CloudAccount] = Field(default_factory=dict, description="Users by name")
+    default_quota: DefaultQuota = Field(
+        default_factory=DefaultQuota, description="Limits of each user who has none of their own"
+    )
     acls: tuple[CloudAcl, ...] = Field((), description="ACL rules")
     hooks: dict[CloudName, CloudHook] = Field(default_factory=dict, description="Hooks by name")
     backup_jobs: dict[CloudName, CloudBackupJob] = Field(

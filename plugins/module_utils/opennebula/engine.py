@@ -498,6 +498,8 @@ def _ensure_present(module: AnsibleModule, resource: Kind, changes: list[str]) -
         applied = [step.words for step in plan.steps]
         for step in plan.steps:
             resource.before_step(step)
+            if step.method.startswith("one.acl."):
+                resource.lookup.clear_rule_cache()
             response = resource.client.call(step.method, *step.arguments)
             changes.append(step.words)
         element = resource.find_again(element, response)

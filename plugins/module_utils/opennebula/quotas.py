@@ -14,6 +14,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import a
 
 _SPECIAL_VALUES = {"default": "-1", "unlimited": "-2"}
 SPECIAL_NAMES = {value: keyword for keyword, value in _SPECIAL_VALUES.items()}
+UNKNOWN_METRIC_HINT = (
+    "oned keeps only its own metrics and those of QUOTA_VM_ATTRIBUTE in oned.conf; correct the name"
+)
 #: A pseudo-section for the ``VM`` entries that have ``CLUSTER_IDS``, which exist since OpenNebula
 #: 7.
 CLUSTER = "CLUSTER"

@@ -7,7 +7,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 
 _INDIVIDUAL_FLAG = 0x100000000
 _GROUP_FLAG = 0x200000000
@@ -74,6 +74,27 @@ def scope_of(rule: Element) -> tuple[int, ...]:
 def rights_of(rule: Element) -> int:
     """Return the rights bit mask of an ``ACL`` element from oned."""
     return int(text_of(rule, "RIGHTS", "0"), 16)
+
+
+def arguments_of(scope: tuple[int, ...], rights: int) -> tuple[str, ...]:
+    """Return the arguments of ``one.acl.addrule`` for a scope of :func:`encode_scope`."""
+    users, resources, zone = scope
+    return tuple(f"{mask:x}" for mask in (users, resources, rights, zone))
+
+
+def creation_rules(pool: Element, group_id: int) -> dict[int, list[str]]:
+    """Return a group's rules of the form ``@group TYPES/* CREATE *``: the types by rule ID.
+
+    ``onegroup create`` adds such a rule. Those of site.yml's ``acls`` name a single zone.
+    """
+    types_by_id = {}
+    for rule in pool.findall("ACL"):
+        users, resources, zone = scope_of(rule)
+        is_groups = users == _GROUP_FLAG | group_id and rights_of(rule) == RIGHTS["CREATE"]
+        if is_groups and resources & zone & _ALL_FLAG:
+            types = [name for name, bit in RESOURCES.items() if resources & bit]
+            types_by_id[number_of(rule, "ID")] = types
+    return types_by_id
 
 
 def _encode_users(users: str, resolve_id: Callable[[str, str], int]) -> int:

@@ -21,6 +21,7 @@ opennebula_objects_templates: []
 opennebula_objects_groups: []
 opennebula_objects_users: []
 opennebula_objects_quotas: []
+opennebula_objects_default_quota: {}
 opennebula_objects_acls: []
 opennebula_objects_hooks: []
 opennebula_objects_backup_jobs: []

@@ -111,17 +111,34 @@ argument_specs:
       opennebula_objects_groups:
         type: list
         elements: dict
-        description: Groups, each with name, admins and attributes.
+        description: Groups, each with name, admins, may_create, service and attributes.
       opennebula_objects_users:
         type: list
         elements: dict
-        description: Users, each with name, groups, auth_driver, enabled and attributes.
+        description:
+          - Users, each with name, groups, auth_driver, enabled and attributes.
+          - The default quota does not apply to a user with service set to true.
       opennebula_objects_quotas:
         type: list
         elements: dict
         description: >-
           Quotas, each for a user, a group or all_users, with limits under vm, clusters, datastores, networks and
           images.
+      opennebula_objects_default_quota:
+        type: dict
+        description: >-
+          Limits for users who have none of their own. Those that are not listed keep the values of the module
+          C(opennebula_default_quota).
+        options:
+          vm:
+            type: dict
+            description: Limits such as VMS, CPU and MEMORY.
+          each_datastore:
+            type: dict
+            description: The limits IMAGES and SIZE.
+          each_network:
+            type: dict
+            description: The limit LEASES.
       opennebula_objects_acls:
         type: list
         elements: dict

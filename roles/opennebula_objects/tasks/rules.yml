@@ -9,6 +9,15 @@
   register: __opennebula_objects_quotas_result
   failed_when: __opennebula_objects_quotas_result.problems is not defined
 
+- name: Keep the default quota finite
+  b2ct.cloud.opennebula_default_quota:
+    owners: "{{ __opennebula_objects_owners }}"
+    vm: "{{ opennebula_objects_default_quota.vm | default(omit) }}"
+    each_datastore: "{{ opennebula_objects_default_quota.each_datastore | default(omit) }}"
+    each_network: "{{ opennebula_objects_default_quota.each_network | default(omit) }}"
+    quotas: "{{ opennebula_objects_quotas }}"
+    exempt_users: "{{ opennebula_objects_users | selectattr('service', 'defined') | selectattr('service') | map(attribute='name') | list }}"
+
 - name: Manage the ACL rules
   b2ct.cloud.opennebula_acl:
     owners: "{{ __opennebula_objects_owners }}"

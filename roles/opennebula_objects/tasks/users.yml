@@ -4,7 +4,7 @@
   b2ct.cloud.opennebula_group:
     entries: >-
       {{ opennebula_objects_groups
-         | b2ct.cloud.opennebula_entries(['name', 'attributes', 'secret_attributes']) }}
+         | b2ct.cloud.opennebula_entries(['name', 'may_create', 'service', 'attributes', 'secret_attributes']) }}
   when: opennebula_objects_groups | length > 0
   register: __opennebula_objects_groups_result
   failed_when: __opennebula_objects_groups_result.problems is not defined
@@ -24,7 +24,7 @@
   b2ct.cloud.opennebula_group:
     entries: >-
       {{ opennebula_objects_groups | selectattr('admins', 'defined') | list
-         | b2ct.cloud.opennebula_entries(['name', 'admins']) }}
+         | b2ct.cloud.opennebula_entries(['name', 'may_create', 'service', 'admins']) }}
   when: opennebula_objects_groups | selectattr('admins', 'defined') | list | length > 0
   register: __opennebula_objects_admins_result
   failed_when: __opennebula_objects_admins_result.problems is not defined

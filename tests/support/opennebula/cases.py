@@ -71,7 +71,7 @@ CASES = (
         {"address_ranges": [{"type": "IP4", "ip": "198.51.100.100", "size": 20}]},
         "one.vn.allocate",
         "set SIZE of address range 0 of network 'public'",
-        (("security_group", {"name": "ssh"}),),
+        (("security_group", {"name": "ssh", "mode": "604"}),),
     ),
     ObjectCase(
         "image",

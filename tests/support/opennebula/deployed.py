@@ -60,6 +60,7 @@ def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[t
     passwords = variables["opennebula_objects_user_passwords"]
     object_tasks = []
     admin_tasks = []
+    service_users = []
     for kind in KINDS:
         for entry in lists[f"{kind}s"]:
             task = {_MODULE_OPTION_NAMES.get(key, key): value for key, value in entry.items()}
@@ -67,14 +68,21 @@ def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[t
                 task["im_mad"] = task["vm_mad"] = task.pop("drivers")
             if kind == "user":
                 task["password"] = passwords.get(entry["name"])
+                if task.pop("service", False):
+                    service_users.append(entry["name"])
             if "admins" in task:
-                admin_tasks.append((kind, {"name": entry["name"], "admins": task.pop("admins")}))
+                admin_tasks.append((kind, dict(task)))
+                del task["admins"]
             if task.pop("cloud_image", None):  # an empty image replaces the cloud image's file
                 task.pop("file", None)
                 task |= {"size": 1, "template": {"B2CT_SHA256": task.pop("sha256", "")}}
                 task["skip_existing"] = True
             object_tasks.append((kind, task))
-    if not recorded:
+    default_quota = {"quotas": lists["quotas"], "exempt_users": service_users}
+    default_quota |= variables.get("opennebula_objects_default_quota", {})
+    if recorded:
+        object_tasks.append(("default_quota", default_quota))
+    else:
         return object_tasks + admin_tasks
     vlans = [str(entry["attributes"].get("VLAN_ID", "")) for entry in lists["networks"]]
     record_before = {"moment": "before", "objects": lists, "vlan_ids": vlans}

@@ -14,6 +14,7 @@ from . import attributes as attrs
 from .core import (
     ACTION,
     ALLOCATE,
+    AUTHORIZATION,
     INTERNAL,
     RefusalError,
     World,
@@ -22,6 +23,7 @@ from .core import (
     stamp,
 )
 from .datastores import capacity_mb
+from .people import exceeded_quota
 
 _IMAGE_TYPES = ["OS", "CDROM", "DATABLOCK", "KERNEL", "RAMDISK", "CONTEXT", "BACKUP"]
 
@@ -47,7 +49,10 @@ def image_allocate(
     size = _image_size(template)
     if size > capacity_mb(datastore) and not unchecked:
         raise RefusalError(ACTION, "Not enough space in datastore")
-    world.may(user, "CREATE", "image")
+    world.may_all(user, [("CREATE", "image", -1), ("USE", "datastore", datastore_id)])
+    demand = {"DATASTORE": {str(datastore_id): {"IMAGES": 1, "SIZE": size}}}
+    if quota_error := exceeded_quota(world, user, demand):
+        raise RefusalError(AUTHORIZATION, f"User [{user['id']}] : {quota_error}.")
     rejection = _image_rejection(world, user, template, datastore)
     if rejection:
         raise RefusalError(ALLOCATE, f"Error allocating a new image. {rejection}")

@@ -527,13 +527,19 @@ def _usage_by_section(world: World, owner: Any) -> dict[str, dict[str, dict[str,
             } - {None}:
                 entry_usage = usage.setdefault(section, {}).setdefault(str(object_id), {metric: 0})
                 entry_usage[metric] += 1
+    for image in world.pool("image").values():
+        if image[owner_key] == owner["id"]:
+            stores = usage.setdefault("DATASTORE", {})
+            entry_usage = stores.setdefault(str(image["datastore"]), {"IMAGES": 0, "SIZE": 0})
+            entry_usage["IMAGES"] += 1
+            entry_usage["SIZE"] += image["size"]
     return usage
 
 
 def exceeded_quota(world: World, user: Any, demand: dict[str, dict[str, dict[str, float]]]) -> str:
-    """Return the error for the first quota that a new VM would exceed, or "" if none.
+    """Return the error for the first quota that a new VM or image would exceed, or "" if none.
 
-    ``demand`` is what the VM needs, keyed by quota section, object ID and metric. The user's quota
+    ``demand`` is what it needs, keyed by quota section, object ID and metric. The user's quota
     is checked first, with -1 falling back to the default quota, and then that of its primary group.
     The oneadmin user and group (ID 0) have no quotas.
     """

@@ -66,7 +66,8 @@ def template_instantiate(oned: Any, user: Any, oid: int, name: str, hold: bool =
 
 def vm_allocate(oned: Any, user: Any, template_text: str, hold: bool = False) -> int:
     template = oned.world.read_template(template_text)
-    oned.world.may_all(user, _required_rights(oned.world, user, template))
+    rights = [("CREATE", "vm", -1), *_required_rights(oned.world, user, template)]
+    oned.world.may_all(user, rights)
     return _create_vm(
         oned, user, template, attrs.take(template, "NAME"), "one", hold, "virtual machine"
     )
@@ -202,6 +203,8 @@ def _validate_and_complete(
         "memory": int(attrs.get(template, "MEMORY")),
     }
     demand = {"VM": {"": {"VMS": 1, "CPU": capacity["cpu"], "MEMORY": capacity["memory"]}}}
+    sizes = (str(disk.get("SIZE", "")) for disk in attrs.get_all(template, "DISK"))
+    demand["VM"][""]["SYSTEM_DISK_SIZE"] = sum(int(size) for size in sizes if size.isdecimal())
     for _, key, metric, device_id in _used_resources(world, user, template):
         entry_demand = demand.setdefault(key, {}).setdefault(str(device_id), {metric: 0})
         entry_demand[metric] += 1

@@ -175,7 +175,7 @@ def test_workers_section_yields_template_user_quota_and_hook() -> None:
     assert attributes["SCHED_ACTION"] == [{"ACTION": "terminate-hard", "TIME": "+345600"}]
     assert attributes["B2CT_EPHEMERAL"] == "YES"
     assert objects_by_kind["users"] == [
-        {"name": "belle", "groups": ["belle"], "auth_driver": "core"}
+        {"name": "belle", "groups": ["belle"], "auth_driver": "core", "service": True}
     ]
     (quota,) = objects_by_kind["quotas"]
     assert quota == {
