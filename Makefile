@@ -268,6 +268,9 @@ real-starts-test: setup-test ## Preempt workers, and fill an image cache, with t
 real-new-user-test: setup-test ## Add a user, and test their rights and quotas, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_new_user
 
+real-terminate-test: setup-test ## Terminate VMs with persistent disks, with the real oned; as root
+	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_terminate
+
 real-filter-test: setup-test ## Send generated calls through the API filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
 

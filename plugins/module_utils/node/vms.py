@@ -21,6 +21,8 @@ SUSPENDED = 5
 DONE = 6
 POWEROFF = 8
 UNDEPLOYED = 9
+CLONING = 10
+CLONING_FAILURE = 11
 #: Values of ``LCM_STATE``, which is 0 unless a VM is active.
 RUNNING = 3
 UNKNOWN = 16

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.node.storage_drivers import disks_left_behind
 from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Vm
+from b2ct.node.vms import DONE, Vm
 from tests.storage.lvm_double import EXTENT_BYTES
 from tests.support.node.storage_site import StorageSite
 from tests.support.opennebula.fixtures import cloud
@@ -388,6 +388,57 @@ def test_a_second_terminate_keeps_a_disk_that_could_not_be_saved(site, image, dr
     assert_refusal(run_disk_script(site, f"{driver}/delete"), "was not saved")
     assert site.volumes() == {VOLUME: SPARSE_DATA}
     assert not any(" delete " in call for call in site.calls())
+
+
+@pytest.mark.parametrize("driver", ["local", "ssh", "fs_lvm", "fs_lvm_ssh"])
+def test_terminating_a_failed_vm_keeps_its_persistent_disk(site, driver):
+    """oned runs only ``delete``, when the VM is already done."""
+    image_id = site.cloud.run_ok("image", name="data", datastore="default", size=1)["id"]
+    site.create_vm(driver, SAVE="YES", TM_MAD=driver, IMAGE_ID=str(image_id))
+    site.add_volume(SPARSE_DATA)
+    (site.hosts / "node1/0/0/disk.0").symlink_to(site.lvm / "0")
+    site.cloud.oned.world.get("vm", 0).update(state=DONE, lcm=0)
+    assert_refusal(run_disk_script(site, f"{driver}/delete"), "was not saved")
+    assert site.volumes() == {VOLUME: SPARSE_DATA}
+    assert not any(" delete " in call for call in site.calls())
+    assert "disk.0 is kept" in site.cloud.attributes("image", "data")["ERROR"]
+
+
+@pytest.mark.parametrize(("driver", "attach"), [("shared", "NO"), ("local", "YES")])
+def test_link_to_a_persistent_image_and_copy_of_a_failed_attach_are_deleted(
+    site, image, driver, attach
+):
+    site.create_vm(driver, SAVE="YES", TM_MAD=driver, ATTACH=attach)
+    (site.hosts / "node1/0/0/disk.0").symlink_to(image)
+    assert_success(run_disk_script(site, f"{driver}/delete"))
+    assert any(" delete " in call for call in site.calls())
+
+
+def undeploy_and_lose_host(site, *, has_finished=True):
+    """Move VM 0's folder to the front-end, begin its termination, and take node1 down."""
+    (site.hosts / "node1/0").rename(site.datastores / "0")
+    (site.hosts / "node1").rmdir()
+    site.cloud.oned.world.get("vm", 0)["history"][-1]["EETIME"] = int(has_finished)
+    site.set_lcm_state(EPILOG)
+
+
+@pytest.mark.parametrize("driver", ["local", "ssh", "fs_lvm_ssh"])
+def test_retried_termination_of_an_undeployed_vm_does_not_need_its_last_host(site, image, driver):
+    site.create_vm(driver, "off", SAVE="YES", TM_MAD=driver, FORMAT="raw")
+    (site.hosts / "node1/0/0/disk.0").write_bytes(SPARSE_DATA)
+    site.add_volume(SPARSE_DATA)
+    undeploy_and_lose_host(site)
+    assert_success(run_disk_script(site, f"{driver}/mvds", image))
+    assert image.read_bytes() == SPARSE_DATA
+    assert_success(site.run(f"tm/{driver}/delete", f"node1:{site.datastores}/0/0", 0, 0))
+    assert list((site.datastores / "0").iterdir()) == []
+
+
+def test_stale_folder_on_the_front_end_is_not_saved_for_a_vm_on_a_dead_host(site, image):
+    create_vm_with_file_disk(site, "local")
+    undeploy_and_lose_host(site, has_finished=False)
+    assert_refusal(run_disk_script(site, "local/mvds", image), "No route to host")
+    assert image.read_text() == "saved"
 
 
 def test_persistent_disk_is_saved_if_a_revert_replaced_its_link_by_a_file(site, image):

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 from ... import vms as vm
 from ...client import AUTHORIZATION, NO_EXISTS, BadAnswerError, RefusedError
+from ...persistent_disks import termination_risk
 from ...pools import NewerFormatError
 from ...user_text import number_of, text_of, write_template
 from ...vms import Vm
@@ -217,23 +218,6 @@ def _has_persistent_disk(instance: Vm) -> bool:
     return instance.element.find("TEMPLATE/DISK[SAVE='YES']") is not None
 
 
-def _refuse_data_loss(instance: Vm) -> None:
-    """Refuse to terminate an instance if oned would not save its persistent disk.
-
-    That is so for a failed VM, and for one that has run before and is now pending or on hold. See
-    DispatchManager::terminate.
-    """
-    if not _has_persistent_disk(instance):
-        return
-    loss = f"Terminating {instance_id(instance)} now would lose the changes to its persistent disk"
-    if instance.lcm in vm.FAILURES:
-        raise Ec2Error(
-            "OperationNotPermitted", f"{loss}: an admin must recover VM {instance.vm_id}"
-        )
-    if instance.state in (vm.PENDING, vm.HOLD) and number_of(instance.last, "SEQ") >= 0:
-        raise Ec2Error("OperationNotPermitted", f"{loss}: wait until it runs again")
-
-
 def terminate(account: Account, instance: Vm) -> None:
     """Terminate an instance, which deletes its non-persistent disks.
 
@@ -249,7 +233,9 @@ def terminate_instances(account: Account, request: Values) -> Values:
     instances = find_instances(account, request["InstanceIds"])
     target_states = ("shutting-down", "terminated")
     for instance in instances:
-        _refuse_data_loss(instance)
+        risk = termination_risk(instance)
+        if risk:
+            raise Ec2Error("OperationNotPermitted", f"{instance_id(instance)}: {risk}")
     for instance in instances:
         # A VM that has powered itself off may still need terminating: only sites with workers have
         # a hook for that.

@@ -26,6 +26,7 @@ from .importing import ROOM_QUESTION, check_import, has_room
 from .methods import ADMIN_ONLY
 from .publishing import check_appliance
 from .questions import INTERNAL, raise_unless_refusal
+from .terminating import check_termination
 from .token_exchange import TokenExchange, why_account_unsafe
 from .tokens import Tokens
 from .values import RejectionError
@@ -90,6 +91,7 @@ class Relay(ThreadPoolServer):
         :raises RejectionError: the call is refused.
         :raises OneError: oned cannot be queried.
         """
+        check_termination(call, self._as_caller)
         try:
             check_appliance(call, self._as_caller)
             check_import(call, self._as_caller)

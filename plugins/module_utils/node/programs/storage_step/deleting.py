@@ -17,7 +17,10 @@ def delete(step: Step) -> int:
     place = locate_disk(step)
     if step.driver in ("fs_lvm", "fs_lvm_ssh") and is_disk(place.path):
         return _delete_volume(step, place)
-    if step.driver == "ceph":
+    if place.host == FRONT_END:  # the folder's own step removes its disks
+        exit_code = 0
+    elif step.driver == "ceph":
+        step.arguments[0] = f"{place.host}:{place.path}"
         exit_code = ceph.delete(step)
     else:
         exit_code = step.run(host=place.host, bridge=place.host)

@@ -1,10 +1,13 @@
 """Save a disk as an image. The drivers would overwrite the last saved version in place."""
 
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
+from xml.etree.ElementTree import Element
 
+from ...client import OneError
+from ...persistent_disks import has_booted, is_copied
 from ...storage_drivers import SHARED_FS_DRIVERS
-from ...user_text import text_of
+from ...user_text import number_of, text_of
 from .attempts import forget_attempt
 from .hosts import (
     FRONT_END,
@@ -16,10 +19,13 @@ from .hosts import (
     staging_folder,
 )
 from .lvm import Volume, volume_of
-from .step import Step, split_location
-from .stored_vms import DiskLocation, locate_disk
+from .step import Step, oned_client, split_location
+from .stored_vms import DiskLocation, is_disk, locate_disk
 
 _VOLUME_TO_FILE_DRIVERS = ("fs_lvm", "fs_lvm_ssh")
+#: The state of ``onevm recover --recreate``, which asks for new disks.
+_CLEANUP_RESUBMIT = 15
+_MERGE = 1
 
 
 def save_persistent_disk(step: Step) -> int:
@@ -51,16 +57,41 @@ def _unsaved_note(step: Step) -> str:
 
 
 def refuse_if_unsaved(step: Step) -> None:
-    """Raise StepError if ``delete`` targets a persistent disk whose ``mvds`` has failed.
+    """Raise StepError if ``delete`` targets a persistent disk with writes that its image lacks.
 
-    A second ``onevm terminate`` skips ``mvds`` and only deletes.
+    oned skips ``mvds`` for a failed VM, and in ``onevm recover --delete``. The disk is not saved
+    here: after a failure, only an admin can tell whether it is the latest complete copy.
     """
     path = split_location(step.arguments[0])[1]
-    if step.notes.get(_unsaved_note(step)) and text_of(step.disk(path), "SAVE") == "YES":
-        raise StepError(
-            f"{step.arguments[0]} is kept, because it was not saved to its image. Create an image"
-            " from it, and then remove the VM's files and volumes"
-        )
+    disk = step.vm.element.find(f"TEMPLATE/DISK[DISK_ID='{path.suffix[1:]}'][SAVE='YES']")
+    if not is_disk(path) or disk is None:
+        return
+    if not step.notes.get(_unsaved_note(step)) and not _may_have_writes(step, disk):
+        return
+    message = (
+        f"{step.arguments[0]} is kept, because it was not saved to its image. Create an image from"
+        " it, and then remove the VM's files and volumes"
+    )
+    with suppress(OneError):  # the VM is gone from the lists, so tell the image's owner
+        template = f'ERROR="VM {step.vm.vm_id} ended without saving this image. {message}"'
+        oned_client().call("one.image.update", number_of(disk, "IMAGE_ID"), template, _MERGE)
+    raise StepError(message)
+
+
+def _may_have_writes(step: Step, disk: Element) -> bool:
+    """Return whether a guest may have written to a persistent disk's copy that still exists."""
+    is_discarded = text_of(disk, "ATTACH") == "YES" or step.vm.lcm == _CLEANUP_RESUBMIT
+    if is_discarded or not has_booted(step.vm):
+        return False
+    place = locate_disk(step)
+    if step.driver in _VOLUME_TO_FILE_DRIVERS:
+        return volume_of(step, place.host, place.path).exists()
+    if is_copied(disk):
+        return is_true_on(place.folder_host, "-e", place.path)
+    # A revert of an earlier release may have replaced the link to the image with a file.
+    return step.driver in SHARED_FS_DRIVERS and is_true_on(
+        place.folder_host, "-f", place.path, "-a", "!", "-L", place.path
+    )
 
 
 def save_as(step: Step) -> int:
