@@ -62,7 +62,8 @@ def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> 
     """Back up the database, keys and images to a restic repository.
 
     The backup contains the site's CA; OpenNebula's database, keys, configuration and images; and
-    the batch queue's home directories. It does not contain the disks of running VMs.
+    the batch queue's home directories. Of a deployed VM, it contains only the persistent disks.
+    If it lacks one, the exit code is 1.
 
     Each part is read back, file by file. A part that cannot be saved is reported, and taken from
     the previous backup. A part that has become empty is reported, too. Old backups are then

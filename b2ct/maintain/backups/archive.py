@@ -127,13 +127,20 @@ def from_node(
 
 
 def from_script(
-    hosts: RemoteHosts, node: str, description: str, script: str, names: Sequence[str] | None
+    hosts: RemoteHosts,
+    node: str,
+    description: str,
+    script: str,
+    names: Sequence[str] | None,
+    *,
+    timeout_s: float = 0,
 ) -> Iterator[bytes]:
     """Stream the archive that a script on a node writes to standard output.
 
     The script gets ``names`` on standard input, each terminated by a NUL. Raise TarError after the
     last chunk if the script failed, and B2ctError if it sends no data for too long.
     """
+    timeout_s = timeout_s or NO_DATA_TIMEOUT_S
     names_input = b""
     if names is not None:
         script = f'while read -r line && [ "$line" != "{_NAMES_MARKER}" ]; do :; done; {script}'
@@ -148,13 +155,13 @@ def from_script(
             )
             stdin_writer.start()
             try:
-                while select.select([tar.stdout], [], [], NO_DATA_TIMEOUT_S)[0]:
+                while select.select([tar.stdout], [], [], timeout_s)[0]:
                     if not (chunk := os.read(tar.stdout.fileno(), CHUNK_BYTES)):
                         break
                     yield chunk
                 else:
                     raise B2ctError(
-                        f"{node}: cannot read {description}: no data for {NO_DATA_TIMEOUT_S:.0f} s"
+                        f"{node}: cannot read {description}: no data for {timeout_s:.0f} s"
                     )
             except BaseException:
                 tar.terminate()
@@ -174,8 +181,8 @@ def _write_and_close(pipe: IO[bytes], data: bytes) -> None:
         pipe.write(data)
 
 
-def members(chunks: Iterable[bytes]) -> Iterator[Member]:
-    """Iterate over the members of an archive.
+def members(chunks: Iterable[bytes], *, concatenated: bool = False) -> Iterator[Member]:
+    """Iterate over the members of an archive, or of several ``concatenated`` ones.
 
     Python's tarfile would fill the holes of sparse files, which most images are.
 
@@ -185,7 +192,7 @@ def members(chunks: Iterable[bytes]) -> Iterator[Member]:
     headers = b""
     long_name = b""
     path = ""
-    while any(header := stream.read(_BLOCK_BYTES)):
+    while any(header := stream.next_block(skip_zeros=concatenated)):
         if not _is_header(header):
             stream.raise_damaged(path)
         type_flag = header[_TYPE_FIELD]
@@ -270,6 +277,14 @@ class _ChunkReader:
 
     def read(self, size: int) -> bytes:
         return b"".join(self.iter_bytes(size))
+
+    def next_block(self, *, skip_zeros: bool) -> bytes:
+        """Return the next block. With ``skip_zeros``, it is zeros only at the end of the stream."""
+        while not any(block := self.read(_BLOCK_BYTES)) and skip_zeros:
+            self._buffer = self._buffer or memoryview(next(self.chunks, b""))
+            if not self._buffer:
+                break
+        return block
 
     def remaining_chunks(self) -> Iterator[bytes]:
         return chain([bytes(self._buffer)], self.chunks)

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from b2ct.deploy.unfinished import blocking_entries
@@ -102,7 +103,7 @@ def parts(running: RunningSite, notes: list[str]) -> Iterator[BackupPart]:
                 part_listing = list_part(running, site_store.name)
                 left_out = part_listing.left_out()
                 notes += left_out
-                if not part_listing.owners:
+                if not part_listing.owners and not part_listing.lacking:
                     continue
         node, *fallback_nodes = site_store.sources(running) or [""]
         store = site_store.store
@@ -224,6 +225,8 @@ class BackupRun:
     #: For each part that could not be saved, the reason.
     _failed: dict[str, str] = field(default_factory=dict)
     _paths_by_key: dict[str, dict[str, str]] = field(default_factory=dict)
+    #: For each part, a message for each persistent image that it lacks.
+    _lacking: dict[str, list[str]] = field(default_factory=dict)
     _contents: dict[str, ArchiveStats] = field(default_factory=dict)
     _emptied: dict[str, str] = field(default_factory=dict)
     #: For each outdated part, the time of its last good copy; empty if there is none.
@@ -262,7 +265,9 @@ class BackupRun:
                 problems.append(error.message)
             else:
                 self.notes += [f"{problem}; it is saved from {node}" for problem in problems]
-                return [] if part.name in ONED_LISTED_PARTS else self._check_not_emptied(part.name)
+                if part.name in ONED_LISTED_PARTS:
+                    return self._lacking[part.name]
+                return self._check_not_emptied(part.name)
         self._failed[part.name] = problems[0]
         self._inherit_age(part.name, self.previous)
         return problems
@@ -367,7 +372,9 @@ class BackupRun:
                 if not tries_left:
                     raise
         self.notes[:] = [note for note in self.notes if note not in part.left_out]
-        self.notes += [*archiver.notes, *archiver.missing]
+        self.notes += archiver.notes
+        self.notes += [line for line in archiver.missing if line not in archiver.lacking]
+        self._lacking[part.name] = archiver.lacking
         self.missing = [
             line for line in self.missing if line not in part.left_out
         ] + archiver.missing
@@ -499,7 +506,7 @@ class BackupRun:
             saved.MARKER_FILE, [text.encode()], saved.marker_tags(new_backup, all_snapshots)
         )
         self._is_marked = True
-        if gaps:
+        if gaps or any(self._lacking.values()):
             self.notes += [*gaps, f"the backup {self._name} was made nevertheless"]
         self._record_ages()
         return []
@@ -516,8 +523,9 @@ class BackupRun:
         }
         # A node that is down gets the record at the next backup.
         control_nodes = site.with_role(Role.CONTROL)
+        lacking = list(chain.from_iterable(self._lacking.values()))
         self.running.hosts.run_each(
-            dict.fromkeys(control_nodes, backup_note_command(site.backup, ages_s))
+            dict.fromkeys(control_nodes, backup_note_command(site.backup, ages_s, lacking))
         )
 
     def prune(self) -> list[str]:

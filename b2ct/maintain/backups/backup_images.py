@@ -8,9 +8,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import PurePosixPath
 from typing import Final
+from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.archive import END_OF_ARCHIVE, TarError, members
+from b2ct.maintain.backups.backup_attached import read_attached
 from b2ct.maintain.backups.backup_listing import (
     PartListing,
     is_still_stored,
@@ -21,6 +23,7 @@ from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.saved import MARKER_FILE, StoredBackup
 from b2ct.maintain.backups.stores import IMAGES
 from b2ct.maintain.site import RunningSite
+from b2ct.node.user_text import number_of
 
 _TAR_EXIT_MESSAGE: Final = "Exiting with failure status"
 _REASON_USED: Final = "a VM used it during the backup"
@@ -53,8 +56,8 @@ class _WriteGuard:
 def _write_guards(running: RunningSite, part_listing: PartListing) -> Iterator[_WriteGuard]:
     """Yield a guard for each group of paths that a VM could write to during the backup.
 
-    These are the disks that a stopped or undeployed VM would use in place when it resumes, and then
-    the logical volume of each idle image.
+    These are the disks that a VM would use in place when it resumes, and then each idle image that
+    a VM would use in place.
     """
     for vm in dict.fromkeys(part_listing.writers.values()):
         paths = [path for path, writer in part_listing.writers.items() if writer is vm]
@@ -78,10 +81,14 @@ class ImageArchiver:
     #: The paths in the archive, each with a date if it was copied from an earlier backup.
     held: dict[str, str] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
+    #: Those of ``missing`` that are about persistent images, and so make the backup fail.
+    lacking: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     #: None of the files existed, as happens when the datastores are not mounted.
     all_missing: bool = False
     _changed_paths: dict[str, str] = field(default_factory=dict)
+    #: For each VM whose copies broke off in an earlier attempt, the reason.
+    _failed_vms: dict[int, str] = field(default_factory=dict)
 
     def archive(self, part_listing: PartListing) -> Iterator[bytes]:
         """Stream the archive of a listing, and record which items could not be saved.
@@ -95,9 +102,10 @@ class ImageArchiver:
         readable_paths = [path for path in part_listing.owners if path not in unreadable]
         for guard in _write_guards(self.running, part_listing):
             yield from self._read_guarded(guard, unreadable)
-        guarded_paths = {*part_listing.writers, *part_listing.idle_images}
+        guarded_paths = {*part_listing.writers, *part_listing.idle_images, *part_listing.attached}
         if unguarded_paths := [path for path in readable_paths if path not in guarded_paths]:
             yield from self._read_from_node(unguarded_paths, unreadable)
+        yield from self._read_from_hosts(part_listing, unreadable)
         unsaved = {
             path: owner for path, owner in part_listing.owners.items() if path not in self.held
         }
@@ -105,22 +113,54 @@ class ImageArchiver:
             still_listed = list_part(self.running, self.part).owners if unsaved else {}
         except B2ctError:
             still_listed = unsaved
-        gone_owners = [owner for path, owner in unsaved.items() if path not in still_listed]
-        unsaved = {path: owner for path, owner in unsaved.items() if path in still_listed}
-        self.notes = [
-            f"{owner} is not saved: it was deleted or started meanwhile" for owner in gone_owners
-        ]
+        self.notes = []
+        for path in [path for path in unsaved if path not in still_listed]:
+            if path in part_listing.persistent_copies:
+                unreadable[path] = "it has a persistent disk, and was started or ended meanwhile"
+            else:
+                owner = unsaved.pop(path)
+                self.notes.append(f"{owner} is not saved: it was deleted or started meanwhile")
         self.all_missing = not self.held and any(path not in unreadable for path in unsaved)
         yield from self._copy_from_previous(unsaved)
         yield END_OF_ARCHIVE
         messages = []
+        self.lacking = list(part_listing.lacking)
         for path, owner in unsaved.items():
             reason = unreadable.get(path, f"/{path} is missing")
             message = f"{owner} is not saved: {reason}"
             if path in self.held:
                 message += f"; the backup has the copy of {self.held[path]}"
             messages.append(message)
-        self.missing = messages + part_listing.unsaved_notes
+            if path in part_listing.persistent_images | part_listing.persistent_copies:
+                self.lacking.append(message)
+        self.missing = messages + part_listing.lacking + part_listing.unsaved_notes
+
+    def _read_from_hosts(self, listing: PartListing, unreadable: dict[str, str]) -> Iterator[bytes]:
+        """Stream the persistent images that deployed VMs use, also VMs that have just started."""
+        images_by_vm: dict[int, dict[str, Element]] = {}
+        for path, image in listing.attached.items():
+            if path not in listing.writers or unreadable.get(path) == _REASON_STARTED:
+                images_by_vm.setdefault(number_of(image, "VMS/ID"), {})[path] = image
+        for vm_id, images in images_by_vm.items():
+            if vm_id not in self._failed_vms:
+                yield from self._read_from_host(vm_id, images)
+            if vm_id in self._failed_vms:
+                unreadable |= dict.fromkeys(images, self._failed_vms[vm_id])
+
+    def _read_from_host(self, vm_id: int, images: dict[str, Element]) -> Iterator[bytes]:
+        """Stream one VM's images. If they break off, raise FileChangedError to retry without."""
+        try:
+            archives = read_attached(self.running, vm_id, images)
+            for name, kind, data in members(archives, concatenated=True):
+                # A hypervisor must not be able to put other files into a restored front-end.
+                if name not in images or name in self.held or kind not in (b"0", b"S"):
+                    raise B2ctError(f"the host of VM {vm_id} has sent another file")
+                self.held[name] = ""
+                yield from data
+        except B2ctError as error:
+            self._failed_vms[vm_id] = error.message
+            if not self.held.keys().isdisjoint(images):
+                raise FileChangedError(error.message) from None
 
     def _read_guarded(self, guard: _WriteGuard, unreadable: dict[str, str]) -> Iterator[bytes]:
         """Stream a guard's paths, checking with oned before and after that no VM uses them.

@@ -80,18 +80,19 @@ def restore_gfs2(restore_site):
 
 
 def test_undeployed_vm_is_saved_with_backing_and_persistent_images(backup_site, gfs2):
-    """A running VM's persistent image is listed as missing; ``images: false`` skips the SAN."""
+    """A persistent image that its host cannot copy is missing; ``images: false`` skips the SAN."""
     vm_id = gfs2.add_vm(gfs2.add_image("base"), gfs2.add_image("data", "PERSISTENT=YES"))
     busy_image = gfs2.add_image("busy", "PERSISTENT=YES")
     gfs2.add_vm(busy_image, state="running")
-    backup_site.backup()
+    backup_site.backup(code=1)
     assert backup_site.saved_files("san") == {
         f"0/{vm_id}/disk.0": f"disk of {vm_id}",
         "1/base": "data of base",
         "1/data": "data of data",
     }
     (saved,) = backup_site.complete_backups()
-    assert saved.about.missing == (f"the image {busy_image} is not saved: a VM writes to it",)
+    (message,) = saved.about.missing
+    assert message.startswith(f"the image {busy_image} (busy) is not saved: node1: cannot read")
     backup_site.configure(images=False)
     backup_site.backup()
     assert "san" not in backup_site.complete_backups()[-1].snapshots

@@ -317,6 +317,7 @@ def _complete_disk(world: World, user: Any, disk: dict[str, str], disk_id: int) 
         "SIZE": disk.get("SIZE") or size,
         "TYPE": "CDROM" if image["kind"] == 1 else "FILE",
         "CLONE": "NO" if image["persistent"] or image["kind"] == 1 else "YES",
+        "SAVE": "YES" if image["persistent"] else "NO",
         "TM_MAD": attrs.get(datastore["template"], "TM_MAD"),
         "DEV_PREFIX": disk.get("DEV_PREFIX") or attrs.get(image["template"], "DEV_PREFIX") or "sd",
     }
