@@ -15,14 +15,17 @@ import yaml
 from b2ct.node.client import Client, RefusedError
 from b2ct.node.vms import RUNNING, read_vm
 from tests.support.opennebula.deployed import deploy, password_of, role_variables_of
-from tests.support.opennebula.fixtures import cloud
+from tests.support.opennebula.either_cloud import cloud
+from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import DOCS
 from tests.support.project.page_sites import merge_yaml_nodes, site_yaml_blocks
 from tests.support.sites.new_command import REQUIRED_OPTIONS, blank_workstation, run_new
 from tests.support.sites.site_texts import SSH_KEY
 from tests.support.waiting import until
 
-__all__ = ["blank_workstation", "cloud"]  # for pytest
+__all__ = ["blank_workstation", "cloud", "make_oned"]  # for pytest
+
+pytestmark = pytest.mark.integration
 
 SMALL_VM = "CPU=0.01\nMEMORY=32"
 WORKERS = """
