@@ -312,7 +312,7 @@ def add_image(bench, name, persistent="YES"):
 def test_thin_disks_and_images_are_saved_unless_a_vm_uses_them(
     backup_site, bench, thin_group, monkeypatch
 ):
-    """The last image is attached to a running VM just after the backup has read it."""
+    """A running VM gets the last image just after it was read, and its host cannot copy it."""
     use_lvm_datastore(bench)
     base = add_image(bench, "base", "NO")
     attached, unused, used_later = (add_image(bench, name) for name in "abc")
@@ -338,7 +338,7 @@ def test_thin_disks_and_images_are_saved_unless_a_vm_uses_them(
         backup.backup(running_site, backup_site.restic, lambda *_: None, create=False).perform()
     assert set(backup_site.saved_files("volumes")) == {f"dev/{GROUP}/{name}" for name in names[:-1]}
     missing = "\n".join(backup_site.complete_backups()[-1].about.missing)
-    assert f"the image {used_later} (c) is not saved: a VM used it" in missing
+    assert f"the image {used_later} (c) is not saved: node1: cannot read" in missing
     assert "disk 1" not in missing
 
 
