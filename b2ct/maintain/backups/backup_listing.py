@@ -220,16 +220,19 @@ def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: V
     folder = f"{text_of(datastore, 'BASE_PATH')}/{vm.vm_id}"
     # A VM keeps its driver when that of its datastore changes.
     driver = system_driver(vm) or text_of(datastore, "TM_MAD")
+    copies = list(filter(is_copied, vm.element.findall("TEMPLATE/DISK[SAVE='YES']")))
+    volume_copies = [disk for disk in copies if text_of(disk, "TM_MAD") in LVM_DRIVERS]
     if driver in SHARED_FS_DRIVERS:
         part = (
             SAN if _has_san_bridge(site, datastore) or _ran_on_san(site, datastore, vm) else IMAGES
         )
-        parts[part].add(folder, f"machine {vm.vm_id}", writer=vm)
+        path = parts[part].add(folder, f"machine {vm.vm_id}", writer=vm)
+        if copies:
+            parts[part].persistent_copies.add(path)
         return
     # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
     path = parts[IMAGES].add(folder, f"machine {vm.vm_id}")
-    persistent_disks = vm.element.findall("TEMPLATE/DISK[SAVE='YES']")
-    if driver not in LVM_DRIVERS and any(map(is_copied, persistent_disks)):
+    if copies != volume_copies:
         parts[IMAGES].persistent_copies.add(path)
     if (
         driver in LVM_DRIVERS
@@ -237,6 +240,10 @@ def _add_vm(parts: dict[str, PartListing], site: Site, datastore: Element, vm: V
         and (driver == "lvm" or _volume_group(datastore) == _san_volume_group(site))
     ):
         _add_volumes(parts[VOLUMES], _san_volume_group(site), vm)
+    elif volume_copies:
+        parts[IMAGES].lacking.append(
+            f"the persistent disks of machine {vm.vm_id} are not saved: they are not on the SAN"
+        )
     elif not {driver, text_of(datastore, "TM_MAD")} <= _FILE_DRIVERS:
         parts[IMAGES].unsaved_notes.append(
             f"of the machines in the datastore {text_of(datastore, 'NAME')}, only the folders are"

@@ -220,3 +220,13 @@ def test_persistent_image_on_ceph_fails_the_backup_unless_it_is_omitted(backup_s
     backup_site.configure(omit_datastores=["default"])
     backup_site.backup()
     assert not status_problem(backup_site)
+
+
+@pytest.mark.parametrize("driver", ["local", "fs_lvm_ssh"])
+def test_undeployed_vms_image_does_not_count_without_its_newer_copy(backup_site, bench, driver):
+    """The VM's folder is missing, and so is a SAN for its volume."""
+    attrs.put(bench.oned.world.get("datastore", 1)["template"], "TM_MAD", driver)
+    add_vm(backup_site, "undeployed", "raw")
+    bench.oned.world.get("vm", 0)["history"][-1]["TM_MAD"] = driver
+    backup_site.backup(code=1)
+    assert "machine 0" in status_problem(backup_site)
