@@ -274,6 +274,10 @@ real-terminate-test: setup-test ## Terminate VMs with persistent disks, with the
 real-filter-test: setup-test ## Send generated calls through the API filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
 
+.PHONY: real-source-test
+real-source-test: setup-test ## Compare the allow list with what OpenNebula's source reads
+	$(PYTEST) tests/opennebula/real_source.py
+
 .PHONY: real-user-test
 real-user-test: setup-test ## Compare an ordinary user's work with the real oned, as packaged and with b2ct; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_user

@@ -47,6 +47,7 @@ from b2ct.check.nodes import (
     volumes,
 )
 from b2ct.check.opennebula import (
+    allow_list,
     attributes,
     cloud,
     datastores,
@@ -188,6 +189,8 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     starts.check_start_limits,
     starts.check_image_cache,
     frontend.check_server_accounts,
+    allow_list.check_entries,
+    allow_list.check_templates_of_users,
     frontend.check_onegate_endpoint,
     frontend.check_directory_server,
     frontend.check_auth_drivers,

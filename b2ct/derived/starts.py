@@ -9,6 +9,7 @@ from b2ct.derived.datastores import datastores
 from b2ct.derived.once import cache_per_site
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
+from b2ct.node.oned_settings import extended
 from b2ct.node.vms import MAX_PENDING
 
 #: oned's limits for one scheduler round. When either is reached, the round pauses for up to 15 s.
@@ -67,6 +68,13 @@ def with_scheduler_settings(site: Site, settings: Mapping[str, Any]) -> dict[str
     if isinstance(sched_mad, dict):
         sched_mad = _SCHEDULER_THREADS | sched_mad
     return {**limits, **settings, "SCHED_MAD": sched_mad}
+
+
+def with_cache_attribute(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return oned.conf's settings; with an image cache, disks also inherit its attribute."""
+    if not cache_percent(site):
+        return dict(settings)
+    return {**settings, **extended(settings, "INHERIT_DATASTORE_ATTR", list(CACHE_ATTRIBUTE))}
 
 
 def scheduler_limits(site: Site) -> dict[str, int]:

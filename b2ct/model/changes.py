@@ -77,7 +77,7 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
                    "test_template groups.* users.* acls.* hooks.* backup_jobs.* names"),
         *_paths_in("opennebula", "repository repository_login gpg_key gpg_fingerprint settings.*"),
         *_paths_in("opennebula", "starts_per_host image_cache_percent fence_failed_hosts"),
-        *_paths_in("opennebula", "image_sources upload_limit_gib"),
+        *_paths_in("opennebula", "image_sources upload_limit_gib allow_list"),
         *_paths_in("opennebula", "default_quota.* server_accounts"),
         *_paths_in(_DATASTORE, "attributes.* owner group mode clusters"),
         *_paths_in(_NETWORK, "attributes.* owner group mode clusters security_groups"),

@@ -238,8 +238,9 @@ def merge_settings(
     :param replace: names of vector attributes that keep only the keys in the settings.
     :raises ConfError: the text does not have this syntax, or the entry to change is ambiguous.
     """
+    entries = parse(text)
     for name, value in _iter_settings(settings):
-        entry = _find_entry(parse(text), name, value)
+        entry = _find_entry(entries, name, value)
         if entry is None:
             line = (
                 _format_vector(name, value)
@@ -247,11 +248,14 @@ def merge_settings(
                 else f"{name} = {format_value(value)}"
             )
             text = text + ("" if not text or text.endswith("\n") else "\n") + line + "\n"
+            # A value of a list is never edited, so its position does not matter.
+            entries = entries + parse(line) if _LIST_ATTRIBUTE.fullmatch(name) else parse(text)
             continue
         for start, end, new_text in sorted(
             _text_edits(entry, value, name in replace), reverse=True
         ):
             text = text[:start] + new_text + text[end:]
+            entries = parse(text)
     entries = parse(text)
     for name, value in _iter_settings(settings):
         entry = _find_entry(entries, name, value)

@@ -57,15 +57,6 @@ def test_the_shipped_inventory_sets_only_declared_variables() -> None:
     assert {name.partition("_")[0] for name in names - DECLARED_VARIABLES} == {"cloud"}
 
 
-def test_the_shipped_inventory_restricts_the_same_attributes_as_a_site() -> None:
-    """inventories/plain must copy the ``*RESTRICTED*`` oned.conf settings that site.yml gives."""
-    site = inventory(load_site(ROOT / "extensions/molecule/plain/inventory"))
-    settings = site.host_variables["control1"]["opennebula_frontend_settings"]
-    restricted = {name: value for name, value in settings.items() if "RESTRICTED" in name}
-    shipped = plain_variables(ROOT / "inventories/plain", "control1")
-    assert shipped["opennebula_frontend_settings"] == restricted
-
-
 @pytest.mark.parametrize(("name", "host"), [("ha2", "control2"), ("san3", "node1")])
 def test_the_plain_inventories_of_the_lab_match_their_sites(name: str, host: str) -> None:
     """A hand-written hosts.ini inventory has the HA and SAN variables that site.yml generates."""

@@ -64,7 +64,7 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OcciCloud]:
 @pytest.fixture(scope="module")
 def guard_endpoint(cloud: OcciCloud) -> Iterator[str]:
     """Run the guard's filter in front of oned, and yield its endpoint."""
-    with running_filter(cloud.endpoint) as port:
+    with running_filter(cloud.endpoint, oneadmin_login=cloud.login) as port:
         yield f"http://127.0.0.1:{port}/RPC2"
 
 

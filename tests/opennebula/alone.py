@@ -22,7 +22,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template imp
 )
 
 from b2ct.derived import starts
-from b2ct.inventory.restricted import with_restrictions
 from b2ct.model import Site
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Vm
@@ -86,7 +85,7 @@ def isolate() -> None:
 def vm_start_settings(site: Site) -> dict[str, Mapping[str, object]]:
     """Return the settings that b2ct applies to VM starts, by configuration file."""
     return {
-        "oned.conf": with_restrictions(site, starts.with_scheduler_settings(site, {})),
+        "oned.conf": starts.with_cache_attribute(site, starts.with_scheduler_settings(site, {})),
         site.opennebula.line.scheduler_file: starts.scheduler_limits(site),
     }
 

@@ -5,8 +5,10 @@ Set ``B2CT_TEST_SEED`` to generate different calls.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import random
+import re
 import subprocess
 import sys
 from xml.etree import ElementTree
@@ -17,7 +19,9 @@ from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
+from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud, isolate
+from tests.support.node.allow_list import TABLE
 from tests.support.node.filter_calls import (
     ORDINARY_VALUES,
     in_any_syntax,
@@ -28,6 +32,7 @@ from tests.support.node.filter_calls import (
     template_as_text,
     template_as_xml,
 )
+from tests.support.node.odd_attributes import MARKER, odd_attribute
 from tests.support.waiting import until
 
 SEED = int(os.environ.get("B2CT_TEST_SEED", "75"))
@@ -35,11 +40,16 @@ PASSWORD = "a-long-password"
 SMALL_VM = {"CPU": "0.01", "MEMORY": "1"}
 HOLD = True
 APPEND = 1
+#: A driver for which oned writes libvirt's domain XML, but that starts nothing.
+XML_ONLY = {
+    "NAME": "xml_only", "EXECUTABLE": "one_vmm_dummy", "TYPE": "kvm",
+    "DEFAULT": "vmm_exec/vmm_exec_kvm.conf",
+}  # fmt: skip
 
 
 @pytest.fixture(scope="module")
 def cloud(tmp_path_factory):
-    settings = {"oned.conf": {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}}}
+    settings = {"oned.conf": {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}, "VM_MAD": XML_ONLY}}
     with RealCloud(tmp_path_factory.mktemp("cloud"), settings) as cloud:
         cloud.start(1, mariadb=False)
         yield cloud
@@ -48,7 +58,7 @@ def cloud(tmp_path_factory):
 @pytest.fixture(scope="module")
 def filter_endpoint(cloud):
     """Start the API filter in front of oned, and yield its URL."""
-    with running_filter(DEFAULT_ENDPOINT) as port:
+    with running_filter(DEFAULT_ENDPOINT, oneadmin_login=f"oneadmin:{PASSWORD}") as port:
         yield f"http://127.0.0.1:{port}/RPC2"
 
 
@@ -255,9 +265,101 @@ def test_filter_allows_odd_passwords_and_admin_only_calls(cloud, filter_endpoint
         user.call("one.vm.exec", 0, "id", "")
 
 
+@pytest.fixture(scope="module")
+def kvm_host(cloud):
+    """Return the ID of a host for whose VMs oned writes libvirt's domain XML; add network 0."""
+    network = "NAME=public VN_MAD=dummy BRIDGE=br0 AR=[TYPE=IP4,IP=10.7.0.1,SIZE=5000]"
+    cloud.oned.call("one.vn.allocate", network, -1)
+    host_id = cloud.oned.call("one.host.allocate", "node2", "dummy", XML_ONLY["NAME"], -1)
+    until("it is monitored", lambda: "<STATE>2<" in cloud.oned.call("one.host.info", host_id))
+    return host_id
+
+
+def marked_domains(cloud, user, host_id, case_count):
+    """Create VMs with odd attributes; yield the path of each whose marker is in its domain XML.
+
+    Each attribute is sent for a new VM, in a template, or as an update of a VM's configuration.
+    """
+    rng = random.Random(SEED)
+    for case in range(case_count):
+        path, attributes = odd_attribute(rng, TABLE, "vm")
+        text = in_any_syntax(rng, SMALL_VM | {"NAME": f"case-{case}"} | attributes)
+        try:
+            if case % 3 == 0:
+                vm_id = user.call("one.vm.allocate", text, HOLD)
+            elif case % 3 == 1:
+                template_id = user.call("one.template.allocate", text)
+                vm_id = user.call("one.template.instantiate", template_id, "", HOLD, "", False)
+            else:
+                vm_id = user.call("one.vm.allocate", template_as_xml(SMALL_VM), HOLD)
+                user.call("one.vm.updateconf", vm_id, text, APPEND)
+            cloud.oned.call("one.vm.deploy", vm_id, host_id, False, 0, "")
+        except RefusedError:
+            continue
+        log = cloud.one_location / f"var/vms/{vm_id}/vm.log"
+        until("it boots", lambda log=log: re.search("is (RUNNING|\\w+FAILURE)", log.read_text()))
+        domain = log.with_name("deployment.0")
+        if domain.exists() and MARKER in domain.read_text():
+            yield path
+
+
+def test_no_unknown_key_or_odd_value_reaches_the_domain_xml(cloud, ada, kvm_host):
+    assert list(marked_domains(cloud, ada, kvm_host, 1500)) == []
+
+
+def foreign_references(cloud, user, host_id):
+    """Name another user's private image and reservation; return how many calls oned accepted."""
+    owner = cloud.user(f"neighbour-of-{user.user}")
+    image = owner.call("one.image.allocate", "NAME=private TYPE=DATABLOCK SIZE=1", 1, False)
+    network = owner.call("one.vn.reserve", 0, "NAME=private SIZE=2")
+    until("it is ready", lambda: "<STATE>1<" in owner.call("one.image.info", image))
+    vm_id = user.call("one.vm.allocate", template_as_xml(SMALL_VM), HOLD)
+    cloud.oned.call("one.vm.deploy", vm_id, host_id, False, 0, "")
+    until("it runs", lambda: vm_id in cloud.running())
+    stored = user.call(
+        "one.template.allocate", f"NAME=by-id CPU=1 MEMORY=1 DISK=[IMAGE_ID={image}]"
+    )
+    accepted_count = 0
+    for call in (
+        ("one.vm.allocate", f"CPU=1 MEMORY=1 DISK=[IMAGE=none,IMAGE_ID={image}]", HOLD),
+        ("one.template.instantiate", stored, "", HOLD, "", False),
+        ("one.vm.attachnic", vm_id, f"NIC=[NETWORK_MODE=auto,NETWORK_ID={network}]"),
+    ):
+        with contextlib.suppress(RefusedError):
+            user.call(*call)
+            accepted_count += 1
+    return accepted_count
+
+
+def test_a_user_cannot_name_another_users_image_or_network(cloud, ada, kvm_host):
+    """As a control, oned accepts all three calls without the filter."""
+    assert foreign_references(cloud, ada, kvm_host) == 0
+    assert foreign_references(cloud, cloud.user("direct"), kvm_host) == 3
+
+
+@pytest.mark.parametrize("is_preloaded", [True, False])
+def test_text_in_a_vms_xml_cannot_end_the_drivers_here_document(tmp_path, is_preloaded):
+    """OpenNebula's own stream sends the text to a local shell; without b2ct's file, it is cut."""
+    (tmp_path / "ssh").write_text("#!/bin/sh\nexec bash -s\n")
+    (tmp_path / "ssh").chmod(0o755)
+    (tmp_path / "one_vmm_exec.rb").write_text(
+        "require 'CommandManager'; require 'ssh_stream'\n"
+        "stream = SshStreamCommand.new('node1', '/none', proc {})\n"
+        """print stream.run("cat << 'EOT' | cat", "a\\nEOT\\n# marker\\nEOT\\n").stdout\n"""
+    )
+    preload = [f"-r{ROOT}/roles/opennebula_frontend/files/user_input.rb"] if is_preloaded else []
+    environment = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "RUBYLIB": f"{os.environ['ONE_LOCATION']}/lib/ruby",
+    }
+    argv = ["ruby", *preload, tmp_path / "one_vmm_exec.rb"]
+    output = subprocess.check_output(argv, env=os.environ | environment, text=True)
+    assert output == ("a\nEOT\n# marker\n" if is_preloaded else "a\n")
+
+
 def test_tampering_scan_reports_nothing_after_filtered_calls(cloud):
     """The scan for objects with injected XML finds none among those of the earlier tests."""
-    assert TamperingScan(cloud.oned).suspects() == []
+    assert TamperingScan(cloud.oned, TABLE).suspects() == []
 
 
 @pytest.mark.parametrize("probe", CASES_PER_PROBE)
@@ -269,8 +371,16 @@ def test_unfiltered_calls_can_corrupt_the_stored_structure(cloud, probe):
 
 def test_tampering_scan_finds_objects_from_unfiltered_calls(cloud):
     """The scan for injected XML reports VMs and users that the previous test has corrupted."""
-    suspects = TamperingScan(cloud.oned).suspects()
+    suspects = TamperingScan(cloud.oned, TABLE).suspects()
     assert {line.split()[0] for line in suspects} == {"VM", "user"}, suspects
+
+
+def test_unfiltered_odd_values_do_reach_the_domain_xml(cloud, kvm_host):
+    """As a control, the same generator finds what oned passes on unchecked; the scan lists them."""
+    known_suspects = set(TamperingScan(cloud.oned, TABLE).suspects())
+    paths = list(marked_domains(cloud, cloud.user("odd"), kvm_host, 300))
+    assert len(set(paths)) > 4
+    assert len(set(TamperingScan(cloud.oned, TABLE).suspects()) - known_suspects) >= len(paths)
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard.relay import Relay
 from b2ct.node.vms import DONE, FAILURES, RUNNING, UNDEPLOYED, read_vm
 from tests.opennebula.alone import RealCloud, isolate, sh
+from tests.support.node.allow_list import TABLE
 from tests.support.node.node_programs import install_program
 from tests.support.waiting import until
 
@@ -51,7 +52,7 @@ def test_failed_vm_is_refused_by_the_guard_and_otherwise_keeps_its_disk(cloud) -
     sh(f"ip route delete unreachable {NODE1}")
     listener = cloud.enter_context(socket.create_server(("127.0.0.1", 0)))
     cloud.callback(listener.shutdown, socket.SHUT_RDWR)
-    Relay(listener, DEFAULT_ENDPOINT, None).start()
+    Relay(listener, DEFAULT_ENDPOINT, TABLE).start()
     guarded = Client(f"http://127.0.0.1:{listener.getsockname()[1]}/RPC2", str(cloud.login))
     with pytest.raises(RefusedError, match="would lose the changes"):
         guarded.call("one.vm.action", "terminate", 0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -15,11 +16,9 @@ import pytest
 import yaml
 
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
-from b2ct.node.programs.guard.devices import INHERITED
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.uploads import TMPDIR_LINK
-from plugins.module_utils.oned_conf import parse
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import (
@@ -29,10 +28,13 @@ from tests.opennebula.user_cloud import (
     ON_DISK_DS,
     UserCloud,
 )
-from tests.opennebula.user_work import WORKFLOWS, new_image, start_vm
+from tests.opennebula.user_forms import FORM_WORKFLOWS, due_policy, service_body, start_service
+from tests.opennebula.user_work import RUNNING, WORKFLOWS, new_image, start_vm, wait_for_state
+from tests.support.node.allow_list import TABLE
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.frontend_role import run_frontend_tasks
 from tests.support.sites.site_texts import BASE
+from tests.support.waiting import until
 
 #: The table rows of docs/reference/api-filter.md, each with the actions that b2ct refuses and the
 #: alternatives that work.
@@ -64,6 +66,16 @@ DIFFERENCES = {
     ("Setting `LOGIN_TOKEN`", "`oneuser token-create`"): (
         {"own LOGIN_TOKEN"}, {"cli:oneuser token-create"},
     ),
+    ("A kernel's path on the host", "`KERNEL_DS`"): (
+        {"a kernel by its path"}, {"kernels and context files"},
+    ),
+    ("A file's name with spaces", "letters, digits and `_.-`"): (
+        {"a file whose name has a space"}, {"file:rename"},
+    ),
+    ("Backup jobs", "a scheduled action of the VM"): ({"a backup job"}, {"vm:sched-add"}),
+    ("A token for over 31 days", "a shorter one"): (
+        {"a token that never ends"}, {"cli:oneuser token-create"},
+    ),
     ("`onevm exec`", "ask an admin"): ({"cli:onevm exec"}, {"an admin's onevm exec"}),
 }  # fmt: skip
 #: The views offer these, but the packaged ACL rules and restrictions leave them to admins.
@@ -80,7 +92,7 @@ def cloud_after_workflows(folder: Path, *, hardened: bool) -> Iterator[UserCloud
     """Start a cloud, run all of the user's workflows, and yield the cloud."""
     with UserCloud(folder, hardened=hardened) as cloud:
         cloud.open()
-        for workflow in WORKFLOWS:
+        for workflow in (*WORKFLOWS, *FORM_WORKFLOWS):
             workflow(cloud)
         yield cloud
 
@@ -218,23 +230,6 @@ def test_vm_from_saved_template_inherits_nic_and_ceph_attributes(hardened_cloud)
     }
 
 
-def test_guard_lists_every_inherited_and_restricted_attribute(hardened_cloud):
-    """The API filter's ``INHERITED`` has all that oned.conf both inherits and restricts.
-
-    A NIC or disk gets these attributes from its network or datastore, but users may not set them.
-    Saving a VM as a template must therefore leave them out.
-    """
-    entries = parse((hardened_cloud.one_location / "etc/oned.conf").read_text())
-
-    def listed(name: str, prefix: str = "") -> set[str]:
-        return {
-            prefix + entry.single.value for entry in entries if entry.name == name and entry.single
-        }
-
-    inherited = listed("INHERIT_VNET_ATTR", "NIC/") | listed("INHERIT_DATASTORE_ATTR", "DISK/")
-    assert inherited & listed("VM_RESTRICTED_ATTR") <= INHERITED
-
-
 @pytest.mark.parametrize(
     "attribute",
     ["FS=ext4$x", "FORMAT=raw$x", "SIZE=1$x", "DISK_TYPE=RBD", "POOL_NAME=a", "SOURCE=a"],
@@ -286,6 +281,23 @@ def test_filter_refuses_import_of_appliance_without_use_right(hardened_cloud):
     )
 
 
+def test_oneflow_does_not_terminate_a_foreign_vm_that_a_service_names(hardened_cloud):
+    """A service's owner writes its list of VMs, and OneFlow scales it down by itself."""
+    cloud = hardened_cloud
+    foreign_vm = cloud.user("bob").call("one.vm.allocate", "CPU=0.1 MEMORY=1", False)
+    wait_for_state(cloud, foreign_vm, RUNNING)
+    service = start_service(cloud, min_vms=0, max_vms=2)
+    body = service_body(cloud, service)
+    (role,) = body["roles"]
+    role["nodes"][0]["deploy_id"] = foreign_vm
+    role["scheduled_policies"] = [due_policy(0)]
+    cloud.call("document.update", service, {"BODY": json.dumps(body)}, 1)
+    log = cloud.one_location / "var/oned.log"
+    refusal = f"Not authorized to perform MANAGE VM [{foreign_vm}]"
+    until("oned refuses OneFlow's call", lambda: refusal in log.read_text(errors="replace"), 120)
+    assert cloud.info("vm", foreign_vm).findtext("LCM_STATE") == RUNNING[1]
+
+
 def test_admin_in_browser_may_set_restricted_disk_attributes(hardened_cloud):
     admin = Client(hardened_cloud.service_endpoint, login=hardened_cloud.token_of("oneadmin"))
     template_id = admin.call("one.template.allocate", "NAME=rbd DISK=[DISK_TYPE=RBD,FS=btrfs]")
@@ -294,7 +306,7 @@ def test_admin_in_browser_may_set_restricted_disk_attributes(hardened_cloud):
 
 def test_tampering_scan_reports_nothing_after_ordinary_workflows(hardened_cloud):
     """The scan for objects with injected XML raises no false alarm on a user's normal work."""
-    assert TamperingScan(hardened_cloud.oned).suspects() == []
+    assert TamperingScan(hardened_cloud.oned, TABLE).suspects() == []
 
 
 def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_cloud, deployed_etc):
@@ -332,7 +344,7 @@ def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_clou
     subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
     new_image(hardened_cloud, ON_DISK_DS, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / disk))
     new_image(
-        hardened_cloud, FILES_DS, NAME="uploaded file", TYPE="CONTEXT", PATH=str(tmpdir / script)
+        hardened_cloud, FILES_DS, NAME="uploaded-file", TYPE="CONTEXT", PATH=str(tmpdir / script)
     )
     other_users_image = Path(hardened_cloud.info("image", 0).findtext("SOURCE", ""))
     assert import_fails(tmpdir / ".." / other_users_image.relative_to(hardened_cloud.datastores))

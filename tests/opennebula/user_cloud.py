@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import secrets
 import shutil
 import socket
@@ -18,8 +19,6 @@ from xml.etree.ElementTree import Element
 
 import requests
 
-from b2ct.inventory.restricted import with_restrictions
-from b2ct.load import load_site
 from b2ct.node import serveradmin
 from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.node.programs.guard.relay import SECRET_FILE, Relay
@@ -27,8 +26,8 @@ from b2ct.node.programs.guard.token_exchange import TokenExchange
 from b2ct.node.programs.guard.tokens import Tokens
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud
+from tests.support.node.allow_list import TABLE
 from tests.support.node.filter_calls import template_as_xml
-from tests.support.sites.site_texts import BASE
 from tests.support.waiting import until
 
 PASSWORD = "a-long-password"
@@ -38,8 +37,6 @@ ON_DISK_DS = 1
 FILES_DS = 2
 IMAGES_DS = 100
 BACKUPS_DS = 101
-#: A site with Ceph has the longest lists of restricted attributes.
-SITE_YAML = BASE + "opennebula: {datastores: {system: {tm_mad: ceph}}}\n"
 CEPH_ATTRIBUTES = {
     "POOL_NAME": "one",
     "CEPH_HOST": "mon1 mon2",
@@ -52,6 +49,7 @@ B2CT_NETWORK_ATTRIBUTES = {
 }  # fmt: skip
 _FAST_CONF = {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}, "SCHED_MAX_WND_TIME": 1}
 _GUARD_CONF = {"AUTH_MAD": {"AUTHN": serveradmin.DRIVER}, "SESSION_EXPIRATION_TIME": 0}
+_ROLE_FILES = ROOT / "roles/opennebula_frontend/files"
 _ONEFLOW_URL = "http://127.0.0.1:2474"
 _MARKET_URL = "http://127.0.0.1:8080"
 
@@ -63,8 +61,7 @@ class UserCloud(RealCloud):
         """Configure oned as packaged or, if ``hardened``, with b2ct's restrictions and guard."""
         settings: Mapping[str, object] = _FAST_CONF
         if hardened:
-            (folder / "site.yml").write_text(SITE_YAML)
-            settings = with_restrictions(load_site(folder), _FAST_CONF | _GUARD_CONF)
+            settings = _FAST_CONF | _GUARD_CONF | TABLE.restricted_attributes()
         super().__init__(folder, {"oned.conf": settings})
         self.hardened = hardened
         self.service_endpoint = serveradmin.GUARD_ENDPOINT if hardened else DEFAULT_ENDPOINT
@@ -102,25 +99,31 @@ class UserCloud(RealCloud):
         Path(SECRET_FILE).write_text(f"{secret}\n")
         driver = self.one_location / f"var/remotes/auth/{serveradmin.DRIVER}/authenticate"
         driver.parent.mkdir()
-        shutil.copy(ROOT / "roles/opennebula_frontend/files/authenticate.sh", driver)
+        shutil.copy(_ROLE_FILES / "authenticate.sh", driver)
         driver.chmod(0o755)
         serveradmin.put_behind_guard(Client(auth_file=str(self.service_login)))
         guard_exchange = TokenExchange(DEFAULT_ENDPOINT, Tokens(str(self.service_login)), secret)
         for endpoint, token_exchange in (
             (serveradmin.GUARD_ENDPOINT, guard_exchange),
+            (serveradmin.RESTORE_ENDPOINT, guard_exchange),
             (serveradmin.FILTER_ENDPOINT, None),
         ):
             listener = socket.create_server(("127.0.0.1", urlsplit(endpoint).port or 0))
             self.enter_context(listener)
             self.callback(listener.shutdown, socket.SHUT_RDWR)
-            Relay(listener, DEFAULT_ENDPOINT, token_exchange).start()
+            Relay(
+                listener, DEFAULT_ENDPOINT, TABLE, token_exchange,
+                oneadmin_login=f"oneadmin:{PASSWORD}",
+                is_for_restores=endpoint == serveradmin.RESTORE_ENDPOINT,
+            ).start()  # fmt: skip
 
     def _start_oneflow(self) -> None:
         file = self.one_location / "etc/oneflow-server.conf"
-        file.write_text(
-            file.read_text().replace("http://localhost:2633/RPC2", self.service_endpoint)
-        )
-        self.spawn("oneflow", "ruby", self.one_location / "lib/oneflow/oneflow-server.rb")
+        endpoint = serveradmin.RELAYED_ENDPOINT if self.hardened else DEFAULT_ENDPOINT
+        text = file.read_text().replace("http://localhost:2633/RPC2", endpoint)
+        file.write_text(re.sub("(?m)^:autoscaler_interval:.*", ":autoscaler_interval: 3", text))
+        preload = [f"-r{_ROLE_FILES}/oneflow_owner.rb"] if self.hardened else []
+        self.spawn("oneflow", "ruby", *preload, self.one_location / "lib/oneflow/oneflow-server.rb")
 
     def _create_storage(self) -> None:
         """Create the datastores and an HTTP marketplace."""

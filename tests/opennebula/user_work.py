@@ -115,7 +115,8 @@ def use_info_tab(cloud: UserCloud, tab: str, kind: str, object_id: int) -> None:
 
     Like FireEdge's attributes panel, each edit sends all attributes back.
     """
-    press_button(cloud, f"{tab}:rename", f"{kind}.rename", object_id, f"{tab} of Ada, città")
+    name = "init-2.sh" if tab == "file" else f"{tab} of Ada, città"
+    press_button(cloud, f"{tab}:rename", f"{kind}.rename", object_id, name)
     press_button(cloud, f"{tab}:chmod", f"{kind}.chmod", object_id, *[-1] * 3, 1, *[-1] * 5)
     press_button(cloud, f"{tab}:chown", f"{kind}.chown", object_id, 0, -1)
     press_button(cloud, f"{tab}:chgrp", f"{kind}.chown", object_id, -1, USERS_GID)

@@ -267,7 +267,7 @@ def check_api_filter(report: Report) -> None:
         for subpath, text in _nested_strings((), attributes):
             name = "/".join(key.upper() for key in subpath if isinstance(key, str))
             try:
-                check_attribute(name, text, names_object=False)
+                check_attribute(name, text)
             except RejectionError as rejection:
                 reason, _, remedy = str(rejection).rpartition("; ")
                 message = f"users' clients send it back, and the API filter refuses it: {reason}"

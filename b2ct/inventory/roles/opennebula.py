@@ -18,7 +18,6 @@ from b2ct.derived.once import cache_per_site
 from b2ct.derived.pair import front_end_pair, front_end_url
 from b2ct.derived.sources import no_proxy_entries, opennebula_source
 from b2ct.derived.vlans import with_reserved_ids
-from b2ct.inventory.restricted import with_restrictions
 from b2ct.inventory.shared import shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
 from b2ct.model.clusters.san import SanDriver
@@ -173,7 +172,7 @@ def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
-        "opennebula_frontend_settings": with_secrets(with_restrictions(site, settings)),
+        "opennebula_frontend_settings": with_secrets(starts.with_cache_attribute(site, settings)),
         "opennebula_frontend_scheduler_settings": starts.scheduler_limits(site),
         "opennebula_frontend_dummy_drivers": any(
             host.drivers == "dummy" for host in opennebula.hosts.values()
@@ -190,6 +189,8 @@ def _frontend_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_lvm_hosts": host_failure.lvm_hosts(site),
     }
     variables |= {name: hosts for name, hosts in failure_handling.items() if hosts}
+    if opennebula.allow_list:
+        variables["opennebula_frontend_allow_list"] = dict(opennebula.allow_list)
     if opennebula.server_accounts:
         variables["opennebula_frontend_server_accounts"] = dict(opennebula.server_accounts)
     if secret_keys(opennebula.settings):

@@ -102,6 +102,11 @@ class OpenNebula(CloudObjects):
         description="Whether the front-end fences failed hypervisors and relaunches their VMs that"
         " have B2CT_RELAUNCH; if absent, only a cloud that is first deployed with a SAN does",
     )
+    allow_list: dict[str, str] = Field(
+        default_factory=dict,
+        description="More that ordinary users may send: attributes with the form of their value,"
+        " such as `vm/NIC/MTU: int`, and methods, such as `one.host.update: user`",
+    )
     server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
         default_factory=dict,
         description="Accounts that bypass the guard to act for any user, such as a portal's, each"

@@ -18,7 +18,7 @@ from b2ct.model import Role, ports
 from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import DRIVER, GUARD_ENDPOINT
+from b2ct.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
@@ -50,6 +50,8 @@ INTERNAL_PORTS = {
 CLASSIC_INTERNAL_PORTS = {ports.SUNSTONE_PORT: "Sunstone"}
 #: OpenNebula's sockets that any local account may reach. oned's port redirects to the API filter.
 USER_REACHABLE_PORTS = {("opennebula", ports.ONED_PORT), ("opennebula-flow", ports.ONEFLOW_PORT)}
+#: These pass on a guest's values, so the guard must never take their calls for an admin's.
+RELAYING_UNITS = ("opennebula-flow", "opennebula-gate")
 #: The packages start these units together with the main units of a release line.
 HELPER_UNITS = (HOOK_UNIT, "opennebula-guacd", "opennebula-ssh-agent", "opennebula-novnc")
 #: The other services that b2ct sets up, except nginx, which is open to everybody.
@@ -294,7 +296,8 @@ def test_local_routes_are_filtered(host: Host, variables: Mapping[str, Any], act
             problems.append(f"{name}: {printable(fault, 200)}")
     for service in line_of(str(variables["opennebula_frontend_version"])).services:
         lines = host.run("grep -E '^:?one_xmlrpc *:' %s", f"/etc/one/{service.file}").stdout
-        if GUARD_ENDPOINT not in lines.strip().rpartition("\n")[2]:
+        expected = RELAYED_ENDPOINT if service.unit in RELAYING_UNITS else GUARD_ENDPOINT
+        if expected not in lines.strip().rpartition("\n")[2]:
             problems.append(f"{service.unit}: its one_xmlrpc is not the guard")
     assert not problems, f"{'; '.join(problems)}; run the stage opennebula"
 
@@ -333,7 +336,7 @@ def test_local_ports(
 
 
 def test_objects_are_untampered(host: Host, active: None, warn: Callable[[str], None]) -> None:
-    """No object looks as if a user had bypassed the restricted attributes"""
+    """No user's object has what the filter would refuse"""
     result = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} scan")
     assert result.rc == 0, f"{printable(result.stderr.strip())}; run the stage opennebula"
     if suspects := result.stdout.splitlines():

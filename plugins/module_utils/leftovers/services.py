@@ -212,6 +212,8 @@ SERVICES = {
         files=("/usr/local/sbin/b2ct-guard", "/var/lib/one/remotes/auth/server_b2ct",
                "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft", "/etc/b2ct/local-ports.nft",
                "/etc/b2ct/downloads.json",
+               "/etc/b2ct/allow-list.txt", "/usr/libexec/b2ct/oneflow_owner.rb",
+               "/usr/libexec/b2ct/user_input.rb",
                "/etc/systemd/system/opennebula.service.d/b2ct-storage.conf",
                "/usr/local/sbin/b2ct-uploads", f"{_UNITS}/opennebula-*.service.d/b2ct-uploads.conf",
                *(f"/usr/libexec/b2ct/{name}" for name in (

@@ -22,7 +22,7 @@ FORMAT = 1
 _RANGED_POOLS = {
     "vn": "network", "image": "image", "template": "template", "secgroup": "security group",
     "backupjob": "backup job", "hook": "hook", "vm": "machine", "vmgroup": "VM group",
-    "marketapp": "appliance",
+    "marketapp": "appliance", "vntemplate": "network template", "vrouter": "virtual router",
 }  # fmt: skip
 _KEPT_ATTRIBUTES = re.compile(
     "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"

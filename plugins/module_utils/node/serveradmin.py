@@ -22,6 +22,10 @@ ID = 1
 DRIVER = "server_b2ct"
 #: Only root can listen on this port, so nobody can take the guard's place while it is down.
 GUARD_ENDPOINT = "http://127.0.0.1:263/RPC2"
+#: The same socket for OneGate and OneFlow, whose calls never count as an admin's.
+RELAYED_ENDPOINT = f"{GUARD_ENDPOINT}/relayed"
+#: The guard's endpoint for the driver behind ``oneimage restore``; only root and oneadmin reach it.
+RESTORE_ENDPOINT = "http://127.0.0.1:265/RPC2"
 #: The guard's endpoint for all other clients. It only filters, and accepts no token.
 FILTER_ENDPOINT = "http://127.0.0.1:262/RPC2"
 _PREFIX = NAME.encode() + b":"

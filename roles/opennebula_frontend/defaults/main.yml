@@ -42,6 +42,7 @@ opennebula_frontend_closed_networks: []
 opennebula_frontend_upload_limit_gib: 50
 opennebula_frontend_settings: {}
 opennebula_frontend_scheduler_settings: {}
+opennebula_frontend_allow_list: {}
 opennebula_frontend_server_accounts: {}
 opennebula_frontend_trusted_accounts: []
 opennebula_frontend_secret_settings: false

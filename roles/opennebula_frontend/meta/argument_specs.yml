@@ -18,7 +18,6 @@ argument_specs:
         hosts: control
         become: true
         vars:
-          # Also copy the restricted attributes (opennebula_frontend_settings) from inventories/plain.
           opennebula_frontend_version: "7.4"
           opennebula_frontend_repository: https://downloads.opennebula.io/repo/7.4/Debian/13
           opennebula_frontend_names: [cloud.example.org]
@@ -152,6 +151,11 @@ argument_specs:
       opennebula_frontend_db_name:
         type: str
         description: Name of the database.
+      opennebula_frontend_allow_list:
+        type: dict
+        description: >-
+          More attributes and methods that ordinary users may send. Each attribute, such as C(vm/NIC/MTU), maps to the form of its
+          value, such as C(int). Each method, such as C(one.host.update), maps to C(user).
       opennebula_frontend_server_accounts:
         type: dict
         description: >-

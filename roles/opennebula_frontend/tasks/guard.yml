@@ -13,8 +13,17 @@
     group: root
     mode: "0755"
   loop: >-
-    {{ ['/etc/b2ct', '/var/lib/one/remotes/auth/server_b2ct']
+    {{ ['/etc/b2ct', '/usr/libexec/b2ct', '/var/lib/one/remotes/auth/server_b2ct']
        + __opennebula_frontend_listening | map(attribute='unit') | map('regex_replace', '^(.*)$', '/etc/systemd/system/\1.service.d') | list }}
+
+- name: Write the allow list
+  ansible.builtin.copy:
+    content: "{{ __opennebula_frontend_allow_list.text }}"
+    dest: /etc/b2ct/allow-list.txt
+    owner: root
+    group: root
+    mode: "0644"
+  notify: Restart the guard
 
 - name: Install the guard
   b2ct.cloud.node_program:
@@ -29,6 +38,15 @@
     owner: root
     group: root
     mode: "0755"
+
+- name: Make OneFlow act with the rights of each service's owner
+  ansible.builtin.copy:
+    src: oneflow_owner.rb
+    dest: /usr/libexec/b2ct/oneflow_owner.rb
+    owner: root
+    group: root
+    mode: "0644"
+  notify: Restart opennebula-flow
 
 # OpenNebula's programs fall back to oneadmin's credentials unless ONE_AUTH names a regular file. These credentials never match,
 # because no account name contains a space.
@@ -69,7 +87,7 @@
   ansible.builtin.lineinfile:
     path: /etc/one/{{ item.file }}
     regexp: ^{{ key }}\s*:(\s|$)
-    line: "{{ key }}: {{ __opennebula_frontend_guard }}"
+    line: "{{ key }}: {{ __opennebula_frontend_guard }}{{ (item.unit in __opennebula_frontend_relaying) | ternary('/relayed', '') }}"
     owner: root
     group: oneadmin
     mode: "0640"
@@ -81,6 +99,9 @@
     label: "{{ item.file }}"
   notify: Restart {{ item.unit }}
 
+- name: Close OpenNebula's ports to the other accounts of this node
+  ansible.builtin.import_tasks: local_ports.yml
+
 - name: Open the guard's sockets
   ansible.builtin.systemd_service:
     name: b2ct-guard.socket
@@ -89,22 +110,19 @@
     state: started
   when: not (ansible_check_mode and __opennebula_frontend_guard_units is changed)
 
-- name: Check whether the filter's socket is open
+- name: Check whether the guard's newest socket is open
   ansible.builtin.command:
-    argv: [ss, --no-header, --listening, --tcp, --numeric, src, "{{ __opennebula_frontend_filter | urlsplit('netloc') }}"]
-  register: __opennebula_frontend_filter_socket
+    argv: [ss, --no-header, --listening, --tcp, --numeric, src, "{{ __opennebula_frontend_restores | urlsplit('netloc') }}"]
+  register: __opennebula_frontend_newest_socket
   changed_when: false
   check_mode: false
 
-# Earlier releases had only one socket. Restarting the socket unit also restarts the guard.
-- name: Open the filter's socket
+# Earlier releases had fewer sockets. Restarting the socket unit also restarts the guard.
+- name: Open the guard's newest socket
   ansible.builtin.systemd_service:
     name: b2ct-guard.socket
     daemon_reload: true
     state: restarted
   when:
-    - __opennebula_frontend_filter_socket.stdout | length == 0
+    - __opennebula_frontend_newest_socket.stdout | length == 0
     - not ansible_check_mode
-
-- name: Close OpenNebula's ports to the other accounts of this node
-  ansible.builtin.import_tasks: local_ports.yml

@@ -1,5 +1,5 @@
 ---
-# These rules redirect to the guard's second socket, which must already be open.
+# These rules must be loaded before the guard's socket for restores opens.
 - name: Write the rules for this node's accounts and OpenNebula's ports
   ansible.builtin.template:
     src: etc/b2ct/local-ports.nft.j2

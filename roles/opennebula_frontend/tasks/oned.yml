@@ -28,7 +28,7 @@
     settings: >-
       {{ opennebula_frontend_dummy_drivers | ternary(__opennebula_frontend_dummy_of_line[__opennebula_frontend_line.name] | default({}), {})
          | combine((__opennebula_frontend_url | length > 0) | ternary(__opennebula_frontend_gate_settings, {}))
-         | combine(opennebula_frontend_settings, recursive=true)
+         | combine(opennebula_frontend_settings, __opennebula_frontend_allow_list.restricted, recursive=true)
          | combine(__opennebula_frontend_own_settings, __opennebula_frontend_guard_settings, recursive=true) }}
     exclusive: true
     owner: root

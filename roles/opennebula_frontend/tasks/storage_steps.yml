@@ -54,6 +54,7 @@
     mode: "0644"
   loop:
     - {src: route_steps.rb, dest: /usr/libexec/b2ct/route_steps.rb}
+    - {src: user_input.rb, dest: /usr/libexec/b2ct/user_input.rb}
     - {src: opennebula.service.d/b2ct-storage.conf, dest: /etc/systemd/system/opennebula.service.d/b2ct-storage.conf}
   loop_control:
     label: "{{ item.src }}"

@@ -30,6 +30,13 @@ __opennebula_frontend_web_interfaces: >-
 __opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
 __opennebula_frontend_guard: http://127.0.0.1:263/RPC2
 __opennebula_frontend_filter: http://127.0.0.1:262/RPC2
+# For the driver behind oneimage restore; user_input.rb has it too.
+__opennebula_frontend_restores: http://127.0.0.1:265/RPC2
+# These pass on a guest's values with its owner's rights, so the guard never takes their calls for an admin's.
+__opennebula_frontend_relaying: [opennebula-flow, opennebula-gate]
+__opennebula_frontend_allow_list: >-
+  {{ lookup('ansible.builtin.file', 'allow-list.txt')
+     | b2ct.cloud.allow_list(__opennebula_frontend_line.name, opennebula_frontend_allow_list, opennebula_frontend_settings) }}
 # Of the server_* auth drivers, which let an account act for other users, keep only the guard's and those that the site asks for.
 __opennebula_frontend_drivers: >-
   {{ (opennebula_frontend_settings.AUTH_MAD.AUTHN | default('ssh,x509,ldap,saml')).split(',') | map('trim') | reject('match', 'server') | list

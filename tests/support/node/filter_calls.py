@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from xml.sax.saxutils import escape
 
 from b2ct.node.programs.guard.relay import Relay
+from tests.support.node.allow_list import TABLE
+from tests.support.opennebula.client import LOGIN
 
 #: Values that real users write. Each must be stored, and reach the guest, unchanged.
 ORDINARY_VALUES = (
@@ -38,13 +40,15 @@ _INJECTIONS = ("]]><MARK/><![CDATA[", "@^_^@MARK=1")
 
 
 @contextlib.contextmanager
-def running_filter(oned_endpoint: str, tls: ssl.SSLContext | None = None) -> Iterator[int]:
+def running_filter(
+    oned_endpoint: str, tls: ssl.SSLContext | None = None, oneadmin_login: str = LOGIN
+) -> Iterator[int]:
     """Run the guard's XML-RPC filter for users' calls in front of an oned; yield its port."""
     listener = socket.create_server(("127.0.0.1", 0))
     if tls:
         listener = tls.wrap_socket(listener, server_side=True)
     with listener:
-        Relay(listener, oned_endpoint, None).start()
+        Relay(listener, oned_endpoint, TABLE, oneadmin_login=oneadmin_login).start()
         try:
             yield listener.getsockname()[1]
         finally:

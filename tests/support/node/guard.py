@@ -18,7 +18,9 @@ import pytest
 
 from b2ct.node import serveradmin
 from b2ct.node.client import Client as NodeClient
+from b2ct.node.programs.guard.table import INSTALLED_FILE
 from tests.support.doubles.oned import Oned, logins
+from tests.support.node.allow_list import site_text
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import PASSWORD
@@ -50,7 +52,9 @@ class GuardedFrontend:
         self.ada = self.admin("one.user.allocate", "ada", "ada-s-own", "core", [1, self.physics])
         self.admin("one.user.allocate", "bob", "bob-s-own", "core", [1])
         self.secret = folder / "secret"
+        (folder / "allow-list.txt").write_text(site_text())
         replacements = {
+            INSTALLED_FILE: str(folder / "allow-list.txt"),
             "/run/b2ct-guard/secret": str(self.secret),
             serveradmin.GUARD_ENDPOINT: self.guard,
         }

@@ -15,14 +15,14 @@ import pytest
 
 from b2ct.node.client import Client as NodeClient
 from b2ct.node.client import RefusedError
-from b2ct.node.programs.guard import methods, port_probe, templates
+from b2ct.node.programs.guard import port_probe, templates
 from b2ct.node.programs.guard.calls import Call, read_call, write_call
-from b2ct.node.programs.guard.filtering import filter_call
 from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
 from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.guard.values import RejectionError, check_text
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.doubles.oned.methods import METHODS
+from tests.support.node.allow_list import TABLE, StubOned, filtered_arguments
 from tests.support.node.filter_calls import (
     ORDINARY_VALUES,
     in_any_syntax,
@@ -51,11 +51,6 @@ def frontend(tmp_path_factory):
     with running_frontend(tmp_path_factory.mktemp("guard")) as guarded:
         guarded.deploy()
         yield guarded
-
-
-def filtered_arguments(method, *arguments, driver="core"):
-    """Run a call by the user ada through the filter, and return the arguments for oned."""
-    return filter_call(Call(f"one.{method}", ADA_LOGIN, arguments), lambda _: driver).arguments
 
 
 def is_safe(value):
@@ -136,12 +131,12 @@ def test_rewritten_template_parses_in_oned_to_the_original_attributes():
     for _ in range(2000):
         attributes = {
             "A": random_markup(rng),
-            "NIC": {"B": random_markup(rng), "C": rng.choice(ORDINARY_VALUES)},
+            "V": {"B": random_markup(rng), "C": rng.choice(ORDINARY_VALUES)},
         }
         try:
             (rewritten,) = filtered_arguments("template.allocate", in_any_syntax(rng, attributes))
         except RejectionError as rejection:
-            assert re.match("the attribute (A|NIC/B) ", str(rejection))
+            assert re.match("the attribute (A|V/B) ", str(rejection))
             continue
         accepted_count += 1
         assert dict(of_oned.parse(rewritten)) == attributes
@@ -181,21 +176,22 @@ def test_text_and_xml_templates_are_parsed_as_oned_parses_them(text, rewritten):
         ("vm.updateconf", [1, 'CONTEXT=[START_SCRIPT="]]$A"]'], "as in START_SCRIPT_BASE64"),
         ("vm.updateconf", [1, 'CONTEXT=[PASSWORD=" ]"]'], "as in PASSWORD_BASE64"),
         ("template.instantiate", [1, "", False, 'CONTEXT=[A="@^_^@"]'], "CONTEXT/A has oned's"),
-        ("vm.allocate", ['memory="1<"'], "MEMORY has < or &"),
-        ("vm.schedadd", [1, 'SCHED_ACTION=[ARGS="&lt;"]'], "SCHED_ACTION/ARGS has < or &"),
-        ("vm.schedadd", [1, 'SCHED_ACTION=[ARGS="1,]"]'], "SCHED_ACTION/ARGS begins with"),
-        ("backupjob.schedupdate", [1, 1, 'SCHED_ACTION=[DAYS="1<"]'], "DAYS has < or &"),
-        ("document.allocate", ['NAME="<a/>"', 100], "NAME has < or &"),
-        ("document.clone", [1, "<a/>"], "parameter 2 has < or &"),
-        ("user.login", ["ada", "<a/>", 60, -1], "parameter 2 has < or &"),
+        ("vm.allocate", ['memory="1<"'], "MEMORY must be a number"),
+        ("vm.schedadd", [1, 'SCHED_ACTION=[ARGS="&lt;"]'], "SCHED_ACTION/ARGS must be"),
+        ("vm.schedadd", [1, 'SCHED_ACTION=[ARGS="1,]"]'], "SCHED_ACTION/ARGS must be"),
+        ("vm.schedupdate", [1, 1, 'SCHED_ACTION=[DAYS="1<"]'], "DAYS must be"),
+        ("document.allocate", ['NAME="<a/>"', 100], "NAME must be"),
+        ("document.clone", [1, "<a/>"], "parameter 2 must be"),
+        ("user.login", ["ada", "<a/>", 60, -1], "parameter 2 must be"),
         ("vm.rename", [1, "a]]"], "parameter 2 has ]] at its end"),
         ("vm.snapshotcreate", [1, "]]>"], "parameter 2 has the end"),
         ("user.allocate", ["eve", "]]>", "x509", []], "stores it unhashed"),
         ("user.chauth", [1, "ssh", "]]>"], "stores it unhashed"),
         ("user.passwd", [1, "]]>"], "stores it unhashed"),
+        ("vm.allocate", ['A="a\nEOT\nb"'], "attribute A has a line with only EOT"),
         ("vm.exec", [1, "id", ""], "only admins"),
-        ("vm.later", [1, "A=1"], "parameter 2 is a text that the filter does not know"),
-        ("vm.allocate", [["A=1"]], "parameter 1 is a text that the filter does not know"),
+        ("vm.info", [1, "A=1"], "parameter 2 must be one word"),
+        ("vm.allocate", [["A=1"]], "parameter 1 must be one word"),
         ("vm.allocate", ["A=1\nB=[C=1 D=2]"], "line 2 of the template: expected a comma"),
         ("vm.allocate", ["<!DOCTYPE a><a/>"], "document type"),
         ("vm.allocate", ["<a><b></a>"], "not well-formed"),
@@ -209,7 +205,7 @@ def test_refusal_names_the_parameter_or_attribute_and_the_reason(
     method, arguments, message_pattern
 ):
     with pytest.raises(RejectionError, match=message_pattern):
-        filtered_arguments(method, *arguments, driver="x509")
+        filtered_arguments(method, *arguments, oned=StubOned(user_1="", vm_1=""))
 
 
 def test_filter_knows_every_string_parameter_of_the_oned_mock():
@@ -219,9 +215,8 @@ def test_filter_knows_every_string_parameter_of_the_oned_mock():
         string_positions = {
             position for position, type_code in enumerate(type_codes, 1) if type_code == "s"
         }
-        assert method in methods.ADMIN_ONLY or string_positions <= set(
-            methods.PARAMETERS.get(method, ())
-        )
+        listed = TABLE.methods[method]
+        assert listed.kind == "admin" or string_positions <= listed.parameters.keys(), method
 
 
 @pytest.mark.parametrize(
@@ -304,6 +299,23 @@ def test_admin_password_bypasses_the_filter_but_admin_token_only_partly(frontend
         assert "only admins" in frontend.post(body)
 
 
+def test_onegate_and_oneflow_never_have_an_admins_rights(frontend):
+    """They pass on a guest's values with its owner's token, and OneFlow has serveradmin's, too."""
+    token = f"serveradmin:oneadmin:{frontend.token('oneadmin')}"
+    text = "NAME=kernel CPU=1 MEMORY=1 OS=[KERNEL=/marker]"
+    browser = NodeClient(frontend.guard, login=token)
+    vm_id = browser.call("one.vm.allocate", text, True)
+    with pytest.raises(RefusedError, match="only admins may set TPM_STATE"):
+        browser.call("one.vm.update", vm_id, "TPM_STATE=bWFya2Vy", 1)
+    relayed = f"{frontend.guard}/relayed"
+    with pytest.raises(RefusedError, match="only admins may set OS/KERNEL"):
+        NodeClient(relayed, login=token).call("one.vm.allocate", text, True)
+    service = NodeClient(relayed, login=f"serveradmin:serveradmin:{frontend.token('serveradmin')}")
+    assert service.call("one.vm.info", vm_id)
+    with pytest.raises(RefusedError, match="only in a user's name"):
+        service.call("one.vm.action", "terminate", vm_id)
+
+
 def test_password_with_xml_markup_is_accepted_if_oned_hashes_it(frontend):
     """The ``core`` driver, also the default, stores only a hash, so markup is harmless."""
     user_id = frontend.admin("one.user.allocate", "cy", "first", "core", [1])
@@ -368,7 +380,7 @@ def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monk
 
         create_template("site", {"RAW": {"DATA": "<a/>"}, "NOTE": "a]]"}, owner=0)
         create_template("copy", {"RAW": {"DATA": "<a/>"}, "NOTE": ORDINARY_VALUES[0]})
-        assert TamperingScan(oned).suspects() == []
+        assert TamperingScan(oned, TABLE).suspects() == []
         raw_template = create_template("raw", {"RAW": {"DATA": "<b/>"}})
         fragment_template = create_template("piece", {"A": "]"})
         signature, real_pool_info = METHODS["one.userpool.info"]
@@ -381,8 +393,8 @@ def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monk
             return ElementTree.tostring(root, "unicode")
 
         monkeypatch.setitem(METHODS, "one.userpool.info", (signature, tampered_user_pool))
-        assert sorted(TamperingScan(oned).suspects()) == [
-            f"template {raw_template} has a RAW/DATA that no admin's template has",
+        assert sorted(TamperingScan(oned, TABLE).suspects()) == [
+            f"template {raw_template} has a value of RAW/DATA that the filter refuses",
             f"template {fragment_template} has a value of A that the filter refuses",
             f"user {guarded.ada} has TEMPLATE twice",
             f"user {guarded.ada + 1} has XML elements within a value",

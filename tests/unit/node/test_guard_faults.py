@@ -20,11 +20,11 @@ from b2ct.node.client import AUTHENTICATION, OneError, RefusedError
 from b2ct.node.client import Client as NodeClient
 from b2ct.node.programs.guard import templates
 from b2ct.node.programs.guard.calls import Call, write_call
-from b2ct.node.programs.guard.filtering import filter_call
 from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
 from plugins.module_utils.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned
+from tests.support.node.allow_list import filtered_arguments
 from tests.support.node.filter_calls import running_filter
 from tests.support.node.guard import ROOT, front, unguarded  # noqa: F401 - fixtures
 from tests.support.opennebula.client import LOGIN
@@ -215,8 +215,7 @@ def test_call_gets_502_if_oned_drops_the_connection():
 
 @pytest.mark.parametrize("secret", ["swordfish", "swordfish\\"])
 def test_first_20_template_characters_that_oned_logs_hold_no_secret(secret):
-    call = Call("one.user.update", ADA_LOGIN, (1, compose({"K": secret}), 1))
-    rewritten = filter_call(call, str).arguments[1]
+    rewritten = filtered_arguments("user.update", 1, compose({"K": secret}), 1)[1]
     assert "sw" not in rewritten[:20]
     assert dict(of_oned.parse(rewritten)) == {"K": secret}
 

@@ -16,12 +16,12 @@ import pytest
 from b2ct.node import upload_folder
 from b2ct.node.disk_headers import DamagedError
 from b2ct.node.programs.guard import importing
-from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.values import RejectionError
 from b2ct.node.programs.storage_step import download, download_rules, image_files
 from b2ct.node.programs.storage_step.download_rules import DownloadRules
 from b2ct.node.programs.storage_step.hosts import StepError
 from b2ct.node.programs.storage_step.image_sources import Transfer
+from tests.support.node.allow_list import filtered_arguments
 from tests.support.node.node_programs import install_program
 
 MIB = 1 << 20
@@ -167,14 +167,8 @@ def test_qemu_img_takes_a_recorded_raw_disk_for_raw(tmp_path):
     assert json.loads(info)["format"] == "raw"
 
 
-class OrdinaryUser:
-    def info(self, *_arguments):
-        return fromstring("<USER><GROUPS><ID>1</ID></GROUPS></USER>")
-
-
 def check_path(path):
-    call = Call("one.image.allocate", "ada:password", (f'NAME=a path="{path}"', 1))
-    importing.check_import(call, lambda _call: OrdinaryUser())
+    filtered_arguments("image.allocate", f'NAME=a path="{path}"', 1)
 
 
 @pytest.mark.parametrize("path", ["/var/tmp/disk", f"/var/lib/one/datastores/1/{'a' * 32}", "disk"])

@@ -20,14 +20,13 @@ from b2ct.load import load_site
 from b2ct.node import appliances
 from b2ct.node.client import Client, RefusedError
 from b2ct.node.programs import marketplace
-from b2ct.node.programs.guard.calls import Call
-from b2ct.node.programs.guard.publishing import check_appliance
 from b2ct.node.programs.guard.values import RejectionError
 from b2ct.node.programs.storage_step.market import _commit_disk
 from b2ct.opennebula.endorse import Endorsement, endorse
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.media.desktops import qemu_img
+from tests.support.node.allow_list import StubOned, filtered_arguments
 from tests.support.node.guard import running_frontend
 from tests.support.node.node_programs import install_program
 from tests.support.sites.site_texts import BASE, problems_of
@@ -141,25 +140,23 @@ def test_user_can_publish_only_an_own_image(frontend, monkeypatch):
             f"ORIGIN_ID={own_image}\nORIGIN_ID={foreign_image}",
             f"<T><origin_id>-1</origin_id><ORIGIN_ID>{foreign_image}</ORIGIN_ID></T>",
         ):
-            with pytest.raises(RefusedError, match="one image that you own"):
+            with pytest.raises(RefusedError, match="ORIGIN_ID must be"):
                 ada.call("one.marketapp.allocate", template, 100)
 
 
 @pytest.mark.parametrize(
     ("template", "image_xml", "message"),
     [
-        ("TYPE=OS", "<TYPE>0</TYPE>", "TYPE of an appliance"),
+        ("TYPE=OS", "<TYPE>0</TYPE>", "TYPE must be IMAGE or"),
         ("", "<TYPE>0</TYPE><LOCK/>", "is locked"),
         ("", "<TYPE>5</TYPE>", "must have the type"),
         ("TYPE=image", "<TYPE>0</TYPE><SNAPSHOTS><SNAPSHOT/></SNAPSHOTS>", "has snapshots"),
     ],
 )
 def test_publishing_is_refused_for_wrong_type_lock_or_snapshots(template, image_xml, message):
-    """One XML element answers both queries: the caller is user 2, who owns the image."""
-    user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image_xml}</BOTH>")
-    call = Call("one.marketapp.allocate", "ada:password", (f"ORIGIN_ID=2\n{template}", 100))
+    oned = StubOned(user_own="<ID>2</ID>", image_2=image_xml)
     with pytest.raises(RejectionError, match=message):
-        check_appliance(call, lambda _: SimpleNamespace(info=lambda *_: user_and_image))
+        filtered_arguments("marketapp.allocate", f"ORIGIN_ID=2\n{template}", 100, oned=oned)
 
 
 @pytest.fixture

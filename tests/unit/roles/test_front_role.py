@@ -68,9 +68,7 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
         return dict(yaml.safe_load((etc_one / f"{name}-server.conf").read_text()))
 
     site_text = BASE + 'opennebula:\n  version: "6.10"\n  settings:\n'
-    (tmp_path / "site.yml").write_text(
-        site_text + "    VM_RESTRICTED_ATTR: [CPU_MODEL, OS/KERNEL]\n"
-    )
+    (tmp_path / "site.yml").write_text(site_text + "    VM_RESTRICTED_ATTR: [CPU_MODEL, OS/ARCH]\n")
     run_frontend_tasks(tmp_path, "oned", "services")
     assert conf_values("ONEGATE_ENDPOINT") == ["https://10.20.0.11"]
     assert conf_values("MAX_HOST", "sched.conf") + conf_values("MAX_DISPATCH", "sched.conf") == [
@@ -78,8 +76,8 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
         "128",
     ]
     restricted = conf_values("VM_RESTRICTED_ATTR")
-    assert restricted[:4] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/KERNEL"]
-    assert "DISK/ISCSI_HOST" in restricted
+    assert restricted[:4] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/ARCH"]
+    assert {"DISK/ISCSI_HOST", "OS/KERNEL"} <= set(restricted)
     assert server_conf("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
     assert "attachdisk" in str(server_conf("onegate")[":restricted_actions"])
     assert not run_frontend_tasks(tmp_path, "oned", "services")
@@ -99,7 +97,27 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
         == ["8"]
     )
     assert server_conf("onegate")[":restricted_actions"] == ["hold"]
-    assert conf_values("VM_RESTRICTED_ATTR") == restricted[:2] + restricted[4:]
+    packaged_since_7_0 = "NIC/VLAN_TAGGED_ID"
+    assert set(restricted) - set(conf_values("VM_RESTRICTED_ATTR")) == {
+        *("CPU_MODEL", "OS/ARCH", packaged_since_7_0),
+    }
+
+
+@pytest.mark.slow
+def test_settings_in_group_vars_cannot_remove_the_restricted_attributes(tmp_path: Path) -> None:
+    (tmp_path / "site.yml").write_text(BASE + "opennebula: {allow_list: {vm/NIC/MTU: int}}\n")
+    (tmp_path / "group_vars").mkdir()
+    (tmp_path / "group_vars/control.yml").write_text(
+        "opennebula_frontend_settings: {VM_RESTRICTED_ATTR: CPU_MODEL}\n"
+    )
+    oned_conf = tmp_path / "one/oned.conf"
+    (oned_conf.parent / "schedulers").mkdir(parents=True)
+    for name in ("oned.conf", "monitord.conf", "schedulers/rank.conf"):
+        (oned_conf.parent / name).write_text("")
+    run_frontend_tasks(tmp_path, "oned")
+    values = {entry.single.value for entry in parse(oned_conf.read_text()) if entry.single}
+    assert {"CPU_MODEL", "OS/KERNEL", "NIC/SCRIPT", "LOGIN_TOKEN/EGID"} <= values
+    assert "NIC/MTU" not in values
 
 
 @pytest.mark.slow

@@ -16,7 +16,7 @@ import pytest
 from b2ct.inventory.roles.opennebula import ports
 from b2ct.load import load_site
 from b2ct.node.programs.guard.port_probe import is_reachable
-from b2ct.node.serveradmin import FILTER_ENDPOINT
+from b2ct.node.serveradmin import FILTER_ENDPOINT, RESTORE_ENDPOINT
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.ansible.templates import evaluate
 from tests.support.sites.cloud_sites import write_site
@@ -46,7 +46,7 @@ INTERNAL_SOCKETS = {
     "unix:/run/one/agent": "opennebula-ssh-agent (unix /run/one/agent)",
 }
 PROMETHEUS_SOCKET = "tcp:127.0.0.53:9094"
-PROBED_PORTS = (262, 2101, 2102, 2474, 2616, 2633, 2634, 4124, 4822, 5030, 9869, 29876)
+PROBED_PORTS = (262, 265, 2101, 2102, 2474, 2616, 2633, 2634, 4124, 4822, 5030, 9869, 29876)
 FAMILIES = (socket.AF_INET, socket.AF_UNIX)
 
 
@@ -139,6 +139,7 @@ def test_the_rules_let_each_account_reach_only_its_ports(tmp_path, account, expe
         "opennebula_frontend_trusted_accounts": [],
         "__opennebula_frontend_nginx_user": "www-data",
         "__opennebula_frontend_filter": FILTER_ENDPOINT,
+        "__opennebula_frontend_restores": RESTORE_ENDPOINT,
     }
     rules = evaluate((role / "templates/etc/b2ct/local-ports.nft.j2").read_text(), variables)
     # The kernel accepts only UIDs that the user namespace maps, and this one maps only root.

@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from b2ct.inventory import inventory
-from b2ct.inventory.restricted import with_restrictions
 from b2ct.load import load_site
 from b2ct.verify.checks import test_lvs
+from tests.support.node.allow_list import TABLE
 from tests.support.pages import section
 from tests.support.sites.site_texts import notes_of
 
@@ -134,7 +134,7 @@ def test_example_request_in_docs_sends_ssh_key_with_its_mixin():
 
 def test_docs_on_marketplace_import_match_restricted_image_attributes():
     """The page must say that ordinary users cannot import exactly if FORMAT is restricted."""
-    settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
+    settings = TABLE.restricted_attributes()
     page = section("optional/share-images-and-volumes.md", "Share signed VM images between sites")
     restricted = "FORMAT" in settings.get("IMAGE_RESTRICTED_ATTR", ())
     assert restricted == ("Ordinary users cannot" in " ".join(page.split()))

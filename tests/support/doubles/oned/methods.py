@@ -431,6 +431,8 @@ METHODS: dict[str, Method] = {
     "one.vm.updateconf": ("isi", vms.vm_updateconf),
     "one.vm.rename": ("is", vms.vm_rename),
     "one.vm.unlock": ("i", vms.vm_unlock),
+    "one.vntemplatepool.info": ("iii", lambda *_: "<VNTEMPLATE_POOL/>"),
+    "one.vrouterpool.info": ("iii", lambda *_: "<VROUTER_POOL/>"),
     "one.zonepool.info": ("", _zone_pool),
     "one.zone.update": ("is?i", _zone_update),
     "one.zone.enable": ("ib", _zone_enable),

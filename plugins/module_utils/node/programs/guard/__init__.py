@@ -2,7 +2,7 @@
 
 serve: relay the calls that arrive at the sockets of systemd.
 check: try whether tokens are checked, and print a report in JSON.
-scan: print the objects that look tampered with, one a line.
+scan: print the objects that the filter would refuse or that look tampered with, one a line.
 route ENDPOINT: print why calls of this account to an endpoint are not filtered, if they are not.
 knock SOCKET...: print those of the sockets that this account can reach, such as tcp:127.0.0.1:2101.
 """
@@ -15,6 +15,7 @@ from ...client import Client, OneError
 from .port_probe import is_reachable, why_unfiltered
 from .proof import report
 from .relay import serve
+from .table import installed_table
 from .tampering import TamperingScan
 
 
@@ -40,7 +41,7 @@ def _run(command: str, targets: "list[str]") -> "list[str]":
     if command == "check":
         return [json.dumps(report(Client()))]
     if command == "scan":
-        return TamperingScan(Client(timeout=600)).suspects()
+        return TamperingScan(Client(timeout=600), installed_table()).suspects()
     if command == "route":
         faults = (why_unfiltered(Client(endpoint, login="none")) for endpoint in targets)
         return [fault for fault in faults if fault]

@@ -1,80 +1,281 @@
-"""The API filter: passes only calls whose values oned stores exactly as the caller sent them."""
+"""The API filter: passes only the methods and values that the allow list has."""
 
-import re
+from collections import Counter
 from collections.abc import Callable
 
-from . import methods, templates
+from ...client import Client
+from ...user_text import number_of, text_of
+from . import importing, logins, networks, publishing, references, templates
+from .attributes import Violation, single_values, violations, without
 from .calls import Call
-from .values import CDATA_END, RejectionError, check_attribute, check_name, check_text
+from .forms import form_of
+from .questions import Caller
+from .restoring import is_from_backup
+from .stored import AdminValues, foreign_values, is_droppable
+from .table import ADMIN, INHERITED, ONED, PASSWORD, USER, Table
+from .values import RejectionError, check_attribute, check_text
 
-#: The default auth driver; oned stores only a hash of its passwords.
-HASHING_DRIVER = "core"
-#: A string that is safe as any kind of parameter. Clients send such extra strings, which oned
-#: ignores.
-_HARMLESS_TEXT = re.compile(r"(?!_)[\w.-]*", re.ASCII)
+#: The object that a call changes or copies: its kind, the index of its ID among the arguments, and
+#: the element with its attributes. For other updates, the method's name says it.
+_BASE_OBJECTS = {
+    "one.vm.update": ("vm", 0, "USER_TEMPLATE"),
+    "one.vm.updateconf": ("vm", 0, "TEMPLATE"),
+    "one.vm.updatenic": ("vm", 0, "TEMPLATE"),
+    "one.vn.update_ar": ("vn", 0, "AR_POOL"),
+    "one.vrouter.instantiate": ("template", 2, "TEMPLATE"),
+}
+#: The position of the template that overrides a stored one, and their place in the allow list.
+_INSTANTIATING = {
+    "one.template.instantiate": (4, "vm"),
+    "one.vrouter.instantiate": (6, "vm"),
+    "one.vntemplate.instantiate": (3, "network"),
+}
+_ATTACHING = (
+    *("one.vm.attach", "one.vm.attachnic", "one.vrouter.allocate", "one.vrouter.attachnic"),
+)
+_APPEND = 1
+#: Clients send extra strings, which oned ignores. A word is safe wherever oned stores it.
+_UNLISTED_PARAMETER = "word"
 
 
-def filter_call(call: Call, driver_of: "Callable[[object], str]") -> Call:
-    """Validate each string parameter by its kind; return the call with rewritten templates.
+class CallFilter:
+    """Checks one call of a non-admin against the allow list.
 
-    The kinds, from ``methods.PARAMETERS``, are template, name, text and password. A password may
-    contain ``]]>`` only if oned stores just its hash.
-
-    :param driver_of: asks oned for the authentication driver of an account.
-    :raises RejectionError: only an admin may make this call.
+    :param as_oneadmin: returns a client that can read the admins' templates.
+    :param is_restore: whether the call comes from the driver behind ``oneimage restore``.
     """
-    if call.method in methods.ADMIN_ONLY:
-        raise RejectionError("on this site, only admins may call this method")
-    kinds = methods.PARAMETERS.get(call.method, {})
-    arguments = list(call.arguments)
-    for position, argument in enumerate(call.arguments, 1):
-        label = f"parameter {position}"
-        kind = kinds.get(position)
-        if kind is None or not isinstance(argument, str):
-            _check_unknown(label, argument)
-        elif kind == methods.TEMPLATE:
-            arguments[position - 1] = _sanitized_template(call.method, argument)
-        elif kind == methods.NAME:
-            check_name(label, argument)
-        elif kind == methods.TEXT:
-            check_text(label, argument)
-        elif CDATA_END in argument and _password_driver(call, driver_of) != HASHING_DRIVER:
-            raise RejectionError(
-                "the password has the end of a CDATA section, and the driver of this account"
-                " stores it unhashed; choose another one"
-            )
-    return call._replace(arguments=tuple(arguments))
+
+    def __init__(
+        self,
+        table: Table,
+        call: Call,
+        caller: Caller,
+        as_oneadmin: "Callable[[], Client]",
+        *,
+        is_restore: bool = False,
+    ) -> None:
+        self._table = table
+        self._call = call
+        self._caller = caller
+        self._admins = AdminValues(table, as_oneadmin)
+        self._is_restore = is_restore
+
+    def filtered(self) -> Call:
+        """Return the call as oned should get it.
+
+        Its templates are written anew, so that oned cannot parse them differently.
+
+        :raises RejectionError: only an admin may make this call.
+        :raises OneError: oned cannot be queried.
+        """
+        name = self._call.method
+        method = self._table.methods.get(name)
+        if method is None:
+            raise RejectionError(f"the method {name} is not on this site's allow list")
+        if method.kind != USER:
+            raise RejectionError(f"on this site, only admins may call {name}")
+        if name in _INSTANTIATING:
+            self._call = self._with_explicit_arguments()
+        arguments = [
+            self._checked(position, argument, method.parameters.get(position, _UNLISTED_PARAMETER))
+            for position, argument in enumerate(self._call.arguments, 1)
+        ]
+        call = self._call._replace(arguments=tuple(arguments))
+        if name == "one.user.login":
+            return logins.with_limited_lifetime(call, self._caller)
+        if name == "one.image.rename" and call.arguments[1:]:
+            references.check_renamed_image(arguments[0], str(arguments[1]), self._caller)
+        return call
+
+    def _with_explicit_arguments(self) -> Call:
+        """Return an instantiating call with a template's ID and overrides, which are optional."""
+        position, _place = _INSTANTIATING[self._call.method]
+        arguments = list(self._call.arguments)
+        if self._call.method == "one.template.instantiate" and len(arguments) == 2:
+            arguments.append(False)  # not on hold
+        if len(arguments) == position - 1:
+            arguments.append("")
+        if len(arguments) < position or not isinstance(arguments[position - 1], str):
+            raise RejectionError(f"parameter {position} must be a template")
+        if self._call.method == "one.vrouter.instantiate" and arguments[2] == -1:
+            router = self._caller.read("vrouter", arguments[0])
+            arguments[2] = number_of(router, "TEMPLATE/TEMPLATE_ID")
+        return self._call._replace(arguments=tuple(arguments))
+
+    def _checked(self, position: int, argument: object, rule: str) -> object:
+        """Validate a parameter by its form or place, and return what oned should get."""
+        if isinstance(argument, list):
+            return [self._checked(position, item, _UNLISTED_PARAMETER) for item in argument]
+        if not isinstance(argument, str):
+            return argument
+        if rule in self._table.places:
+            template = self._checked_template(rule, templates.read(argument))
+            return templates.write(template, as_xml=argument.startswith("<"))
+        if rule == PASSWORD:
+            logins.check_new_password(self._call, argument, self._caller)
+            return argument
+        form = form_of(rule)
+        if argument and not form.pattern.fullmatch(argument):
+            raise RejectionError(f"parameter {position} must be {form.description}")
+        check_text(f"parameter {position}", argument)
+        return argument
+
+    def _checked_template(self, place: str, template: templates.Template) -> templates.Template:
+        """Validate a template, and return it without the values that oned fills in again."""
+        for path, value in templates.values(template):
+            check_attribute(path, value)
+        template = templates.with_upper_case_keys(
+            template, lambda section: self._table.is_section(place, section)
+        )
+        new_violations = self._not_stored(place, violations(self._table, place, template))
+        if self._is_restore:
+            new_violations = [item for item in new_violations if not self._is_restored(item)]
+        for violation in new_violations:
+            if not self._may_drop(violation, template):
+                raise RejectionError(violation.message)
+        if new_violations and not self._is_restore and self._caller.is_admin():
+            return template
+        template = _with_console_password(without(template, new_violations))
+        return self._checked_for_method(place, template)
+
+    def _base_object(self) -> "tuple[str, object, str] | None":
+        """Return the kind, ID and attributes' element of the object that the call changes."""
+        _, kind, action = self._call.method.split(".")
+        default = (kind, 0, "TEMPLATE") if action in ("update", "instantiate") else None
+        base = _BASE_OBJECTS.get(self._call.method, default)
+        return (base[0], self._call.arguments[base[1]], base[2]) if base else None
+
+    def _not_stored(self, place: str, found: "list[Violation]") -> "list[Violation]":
+        """Return the violations that the changed object does not have yet; forms send all back."""
+        base = self._base_object() if found else None
+        if base is None:
+            return found
+        kind, object_id, tag = base
+        stored = templates.of_element(self._caller.read(kind, object_id).find(tag))
+        unused = Counter(violation.identity for violation in violations(self._table, place, stored))
+        new_violations = []
+        for violation in found:
+            unused[violation.identity] -= 1
+            if unused[violation.identity] < 0:
+                new_violations.append(violation)
+        return new_violations
+
+    def _is_restored(self, violation: Violation) -> bool:
+        """Return whether a restore keeps a value. An admin's may be that of a user's VM."""
+        if is_from_backup(violation):
+            return True
+        return self._caller.is_admin() and self._admins.has("vm", violation)
+
+    def _may_drop(self, violation: Violation, template: templates.Template) -> bool:
+        """Return whether a value came from oned rather than from the user, and can be left out.
+
+        ``onevm save`` and ``oneimage restore`` copy a VM's attributes into a template. FireEdge's
+        forms send back what a disk gets from its image and datastore.
+        """
+        if self._is_restore and self._call.method == "one.template.allocate":
+            return violation.kind != USER or violation.path.endswith("_DS")
+        appends = self._call.method == "one.template.update" and self._call.arguments[2:3] == (
+            _APPEND,
+        )
+        if appends and single_values(template, "SAVED_TEMPLATE_ID"):
+            return violation.kind in (ADMIN, INHERITED, ONED)
+        is_of_image_disk = violation.path.startswith("DISK/") and not violation.is_in_volatile_disk
+        return violation.kind == ONED and is_of_image_disk
+
+    def _checked_for_method(self, place: str, template: templates.Template) -> templates.Template:
+        """Apply the checks that depend on what the call does with its template."""
+        method = self._call.method
+        caller = self._caller
+        if method in _INSTANTIATING:
+            return self._checked_overrides(place, template)
+        if method == "one.vm.allocate" or method in _ATTACHING:
+            references.check_images(references.image_ids(template), caller)
+            references.check_nics(template, caller, is_scheduled=method == "one.vm.allocate")
+        if method in ("one.vm.allocate", "one.vm.updateconf"):
+            references.check_context_files(template, caller)
+        elif method == "one.image.allocate":
+            references.check_new_image(template, caller)
+            importing.check_import(template)
+        elif method == "one.marketapp.allocate":
+            publishing.check_origin(template, caller)
+            types = single_values(template, "TYPE")
+            publishing.check_packed_templates(self._table, template, types)
+        elif method == "one.marketapp.update":
+            stored_type = text_of(caller.read("marketapp", self._call.arguments[0]), "TYPE")
+            publishing.check_packed_templates(self._table, template, [stored_type])
+        elif method == "one.vn.update" and not caller.is_admin():
+            network = caller.read("vn", self._call.arguments[0])
+            template = networks.with_parent_groups(template, network, caller)
+            return networks.with_stored_wiring(self._table, template, network)
+        elif method == "one.vn.update_ar" and not caller.is_admin():
+            network = caller.read("vn", self._call.arguments[0])
+            return networks.with_stored_range(self._table, template, network)
+        return template
+
+    def _checked_overrides(self, place: str, overrides: templates.Template) -> templates.Template:
+        """Check a stored template with the overrides of a call, and return the overrides.
+
+        They also replace each stored section that has values which oned fills in again.
+        """
+        kind, template_id, _tag = self._base_object() or ("", None, "")
+        element = self._caller.read(kind, template_id)
+        stored = templates.of_element(element.find("TEMPLATE"))
+        foreign = foreign_values(self._table, place, element, self._admins)
+        for violation in foreign:
+            if not is_droppable(violation):
+                raise RejectionError(f"in the template {template_id}, {violation.message}")
+        overridden = {name.upper() for name, _ in overrides}
+        cleaned = {violation.path.partition("/")[0] for violation in foreign} - overridden
+        usable = without(stored, foreign)
+        # Even an empty section replaces the stored ones.
+        replacements = [(name, content) for name, content in usable if name in cleaned]
+        replacements += [(name, {}) for name in sorted(cleaned - dict(replacements).keys())]
+        if place == "vm":
+            kept = [(name, content) for name, content in usable if name not in overridden]
+            self._check_references(overrides, kept, number_of(element, "UID"), stored)
+        return overrides + replacements
+
+    def _check_references(
+        self,
+        overrides: templates.Template,
+        kept: templates.Template,
+        owner_id: int,
+        stored: templates.Template,
+    ) -> None:
+        """Check what a new VM's attributes name, except for the choices of an admin's template."""
+        # An empty override only removes the stored attributes.
+        chosen = [attribute for attribute in overrides if attribute[1]]
+        ids = references.image_ids(chosen + kept)
+        if self._admins.is_admin(owner_id):
+            ids -= references.image_ids(stored)
+            chosen = [attribute for attribute in chosen if attribute not in stored]
+        else:
+            chosen += kept
+        references.check_images(ids, self._caller)
+        references.check_nics(chosen, self._caller, is_scheduled=True)
+        references.check_context_files(chosen, self._caller)
 
 
-def _check_unknown(label: str, argument: object) -> None:
-    """Refuse a parameter of unknown kind unless all of its strings are harmless.
-
-    A harmless string is a plain word, which is safe wherever oned stores it.
-    """
-    for value in argument if isinstance(argument, list) else [argument]:
-        if isinstance(value, str) and not _HARMLESS_TEXT.fullmatch(value):
-            raise RejectionError(f"{label} is a text that the filter does not know for this method")
-
-
-def _sanitized_template(method: str, text: str) -> str:
-    """Validate every value in a template, and return the template in unambiguous form.
-
-    The text is written anew, so that oned cannot parse it differently than the filter did.
-    """
-    template = templates.read(text)
-    for path, value in templates.values(template):
-        check_attribute(path, value, names_object=not method.endswith(".update"))
-    return templates.write(template, as_xml=text.startswith("<"))
+def _with_console_password(template: templates.Template) -> templates.Template:
+    """Return a template that does not decline a random password; its console would be unusable."""
+    checked: templates.Template = []
+    for name, content in template:
+        if name == "GRAPHICS" and not isinstance(content, str) and "RANDOM_PASSWD" in content:
+            checked.append((name, {**content, "RANDOM_PASSWD": "YES"}))
+        else:
+            checked.append((name, content))
+    return checked
 
 
-def _password_driver(call: Call, driver_of: "Callable[[object], str]") -> object:
-    """Return the auth driver under which oned would store the call's password.
-
-    For one.user.passwd that is the account's current driver, and for one.user.chauth the new one.
-    one.user.allocate names it in its third argument, or else gets the default driver.
-    """
-    if call.method == "one.user.passwd":
-        return driver_of(call.arguments[0])
-    if call.method == "one.user.chauth":
-        return call.arguments[1]
-    return "".join(map(str, call.arguments[2:3])) or HASHING_DRIVER
+def check_storable(table: Table, call: Call) -> None:
+    """Refuse only what oned cannot store safely, which is all that an admin's browser must keep."""
+    method = table.methods.get(call.method)
+    for position, rule in method.parameters.items() if method else ():
+        argument = call.arguments[position - 1] if position <= len(call.arguments) else None
+        if not isinstance(argument, str) or rule == PASSWORD:
+            continue
+        if rule in table.places:
+            for path, value in templates.values(templates.read(argument)):
+                check_attribute(path, value)
+        else:
+            check_text(f"parameter {position}", argument)

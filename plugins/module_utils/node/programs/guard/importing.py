@@ -7,16 +7,12 @@ call, and does not say who has sent it.
 import os
 import re
 import shutil
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from ...bans import is_admin
-from ...client import Client, OneError
 from ...upload_folder import UPLOAD_NAME, is_upload, web_tmpdir
 from . import templates
-from .calls import Call
-from .questions import raise_unless_refusal
+from .attributes import single_values
 from .values import RejectionError
 
 #: nginx asks this before an upload: the site's limit and the request's length, in bytes.
@@ -27,29 +23,15 @@ _ROUTING = re.compile(rb"(^|\0)RUBYOPT=[^\0]*-r/usr/libexec/b2ct/route_steps\.rb
 _KEEP_FREE = 0.02
 
 
-def check_import(call: Call, as_caller: "Callable[[Call], Client]") -> None:
+def check_import(template: templates.Template) -> None:
     """Refuse a user's new image if it names a file that is no upload, or would not be checked."""
-    if call.method != "one.image.allocate" or not call.arguments:
-        return
-    for name, value in templates.values(templates.read(str(call.arguments[0]))):
-        if name not in ("PATH", "FROM_APP") or not value:
-            continue
-        problem = ""
-        if name == "PATH" and not (is_upload(value) or re.match("[a-z+]+://", value)):
-            problem = "PATH must be an HTTP or HTTPS address, or a file that you upload"
-        elif _has_unrouted_driver():
-            problem = "oned runs without b2ct's check of images. Ask an admin to deploy again"
-        if problem and not _is_from_admin(call, as_caller):
-            raise RejectionError(problem)
-
-
-def _is_from_admin(call: Call, as_caller: "Callable[[Call], Client]") -> bool:
-    # With empty credentials, ``Client`` would fall back to oneadmin's auth file.
-    try:
-        return bool(call.login) and is_admin(as_caller(call).info("one.user.info", -1))
-    except OneError as error:
-        raise_unless_refusal(error)
-        return False
+    paths = single_values(template, "PATH")
+    if any(path.startswith("/") and not is_upload(path) for path in paths):
+        raise RejectionError("PATH must be an HTTP or HTTPS address, or a file that you upload")
+    if (paths or single_values(template, "FROM_APP")) and _has_unrouted_driver():
+        raise RejectionError(
+            "oned runs without b2ct's check of images. Ask an admin to deploy again"
+        )
 
 
 def _has_unrouted_driver() -> bool:

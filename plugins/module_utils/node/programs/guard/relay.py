@@ -15,17 +15,15 @@ from typing import IO
 from urllib.parse import urlsplit
 from xml.sax.saxutils import escape
 
+from ... import serveradmin
 from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client, OneError
-from ...serveradmin import GUARD_ENDPOINT
-from ...user_text import printable, text_of
+from ...user_text import printable
 from . import large
 from .calls import Call, read_call, read_login, write_call
-from .devices import with_safe_devices
-from .filtering import filter_call
-from .importing import ROOM_QUESTION, check_import, has_room
-from .methods import ADMIN_ONLY
-from .publishing import check_appliance
-from .questions import INTERNAL, raise_unless_refusal
+from .filtering import CallFilter, check_storable
+from .importing import ROOM_QUESTION, has_room
+from .questions import INTERNAL, Caller, raise_unless_refusal
+from .table import Table, installed_table
 from .terminating import check_termination
 from .token_exchange import TokenExchange, why_account_unsafe
 from .tokens import Tokens
@@ -39,8 +37,10 @@ SECRET_FILE = "/run/b2ct-guard/secret"  # noqa: S105 - its path
 MAX_CALL_BYTES = 4 << 20
 #: Every refusal by the filter contains this text.
 REFUSAL_MARKER = "Refused by b2ct-guard"
-#: oned's error code for a wrong parameter.
-_WRONG_PARAMETER = 0x1000
+_RELAYED_PATH = urlsplit(serveradmin.RELAYED_ENDPOINT).path
+#: How OneGate stores a guest's values. It counts as relayed at any URL.
+_CALL_OF_ONEGATE = "one.vm.update"
+_READ_ONLY_ACTIONS = ("info", "infoextended", "infoset", "monitoring", "version", "config")
 #: The XML of a user account is the only response that the guard reads completely.
 _MAX_ACCOUNT_BYTES = 1 << 22
 _MAX_HEADERS = 100
@@ -63,17 +63,30 @@ _LARGE_WORK = large.LargeWorkQueue()
 class Relay(ThreadPoolServer):
     """Serves one call per connection on a listening socket, and relays it to oned.
 
-    :param token_exchange: set only for the socket that the web services use.
+    :param endpoint: oned's URL.
+    :param token_exchange: set only for the sockets that take the services' tokens.
+    :param is_for_restores: whether this is the socket of the driver behind ``oneimage restore``.
+    :param oneadmin_login: in place of oneadmin's auth file.
     """
 
     def __init__(
-        self, listener: socket.socket, oned: str, token_exchange: "TokenExchange | None"
+        self,
+        listener: socket.socket,
+        endpoint: str,
+        table: Table,
+        token_exchange: "TokenExchange | None" = None,
+        *,
+        is_for_restores: bool = False,
+        oneadmin_login: str = "",
     ) -> None:
         super().__init__(listener, _CallHandler)
-        parts = urlsplit(oned)
-        self.endpoint = oned
-        self.token_exchange = token_exchange
+        self.endpoint = endpoint
+        parts = urlsplit(endpoint)
         self.oned = parts.hostname, parts.port or 0
+        self.token_exchange = token_exchange
+        self._as_oneadmin = partial(Client, endpoint, login=oneadmin_login)
+        self._table = table
+        self._is_for_restores = is_for_restores
 
     def exchange_token(self, body: bytes) -> "bytes | None":
         """Return the request with a valid service token replaced by the guard's secret, else None.
@@ -83,24 +96,33 @@ class Relay(ThreadPoolServer):
         """
         return self.token_exchange.exchange(body) if self.token_exchange else None
 
-    def validate(self, call: Call) -> Call:
+    def validate(self, call: Call, *, is_relayed: bool) -> Call:
         """Return the call as oned should get it, after all checks of the filter.
 
         An admin's call that fails a check is passed on unchanged.
 
+        :param is_relayed: whether it comes from OneGate or OneFlow. They pass on a guest's values
+            with the rights of its owner, so these calls never count as an admin's.
         :raises RejectionError: the call is refused.
         :raises OneError: oned cannot be queried.
         """
         check_termination(call, self._as_caller)
+        has_token = call.login.startswith(f"{serveradmin.NAME}:")
+        is_relayed = is_relayed or (has_token and call.method == _CALL_OF_ONEGATE)
+        if is_relayed and _claimed_user(call) == serveradmin.NAME:
+            _check_read_only(call)
+        caller = Caller(partial(self._as_caller, call), may_be_admin=not is_relayed)
+        call_filter = CallFilter(
+            self._table, call, caller, self._as_oneadmin, is_restore=self._is_for_restores
+        )
         try:
-            check_appliance(call, self._as_caller)
-            check_import(call, self._as_caller)
-            checked = with_safe_devices(call, self._as_caller)
-            return filter_call(checked, lambda account: self._driver_of(call, account))
+            return call_filter.filtered()
         except RejectionError:
-            if self._is_admin_call(call):
-                return call
-            raise
+            if self._is_for_restores or not caller.is_admin():
+                raise
+        if has_token:
+            check_storable(self._table, call)
+        return call
 
     def login_error(self, call: Call) -> str:
         """Return oned's error message if it refuses the call's credentials; else ``""``."""
@@ -113,35 +135,11 @@ class Relay(ThreadPoolServer):
 
     def _as_caller(self, call: Call) -> Client:
         """Return an oned client that is logged in as the sender of the call."""
+        # Without credentials, ``Client`` would fall back to oneadmin's auth file.
+        if not call.login:
+            raise RejectionError("the first parameter must be the credentials", AUTHENTICATION)
         exchanged = self.exchange_token(write_call(call._replace(arguments=())))
         return Client(self.endpoint, login=read_call(exchanged).login if exchanged else call.login)
-
-    def _driver_of(self, call: Call, user_id: object) -> str:
-        """Return a user's auth driver, queried as the caller; ``""`` if that is refused."""
-        if not call.login or not isinstance(user_id, int):
-            return ""
-        try:
-            return text_of(self._as_caller(call).info("one.user.info", user_id), "AUTH_DRIVER")
-        except OneError as error:
-            raise_unless_refusal(error)
-            return ""
-
-    def _is_admin_call(self, call: Call) -> bool:
-        """Return whether the call comes from an admin, who is exempt from the filter."""
-        # Without credentials, ``Client`` would fall back to oneadmin's auth file.
-        if ":" not in call.login:
-            return False
-        # OneGate forwards a guest's values under an admin's token, so a token must not exempt a
-        # value from the filter. It is not exchanged here, so oned refuses it.
-        caller = Client(self.endpoint, login=call.login)
-        if call.method in ADMIN_ONLY:
-            caller = self._as_caller(call)
-        try:
-            caller.call("one.acl.info")  # whoever may manage the ACL rules can grant any right
-        except OneError as error:
-            raise_unless_refusal(error)
-            return False
-        return True
 
 
 class _CallHandler(BaseHTTPRequestHandler):
@@ -166,7 +164,9 @@ class _CallHandler(BaseHTTPRequestHandler):
 
     def parse_request(self) -> bool:
         """Parse only the method and Content-Length; the base class's parser is too slow."""
-        self.command = self.raw_requestline.partition(b" ")[0][:20].decode("latin-1")
+        command, _, target = self.raw_requestline[:200].decode("latin-1").partition(" ")
+        self.command = command[:20]
+        self.path = target.partition(" ")[0]
         self.requestline = ""
         self.request_version = "HTTP/1.0"
         self._content_length = b""
@@ -219,7 +219,7 @@ class _CallHandler(BaseHTTPRequestHandler):
         try:
             yield
         except RejectionError as rejection:
-            self._refuse(f"{REFUSAL_MARKER}: {rejection}", _WRONG_PARAMETER)
+            self._refuse(f"{REFUSAL_MARKER}: {rejection}", rejection.code)
         except OneError as error:
             message = f"b2ct-guard cannot ask oned: {printable(error.reason, 300)}"
             print(message, file=sys.stderr)
@@ -258,11 +258,12 @@ class _CallHandler(BaseHTTPRequestHandler):
             if call.method in ("one.user.passwd", "one.user.chauth"):
                 self._resources.enter_context(_DRIVER_LOCK)
             try:
-                return self._send_to_oned(self.server.validate(call))
+                is_relayed = self.path == _RELAYED_PATH
+                return self._send_to_oned(self.server.validate(call, is_relayed=is_relayed))
             except RejectionError as rejection:
                 message = f"[{call.method}] {REFUSAL_MARKER}: {rejection}"
                 print(f"{_claimed_user(call)}: {printable(message)}", file=sys.stderr)
-                self._refuse(message, _WRONG_PARAMETER)
+                self._refuse(message, rejection.code)
         return None
 
     def _send_to_oned(self, call: Call) -> "Callable[[], None]":
@@ -359,6 +360,12 @@ class _CallHandler(BaseHTTPRequestHandler):
         """Log nothing: oned logs the calls."""
 
 
+def _check_read_only(call: Call) -> None:
+    """Refuse a change that OneFlow would make with serveradmin's rights, for a user's service."""
+    if call.method.rpartition(".")[2] not in _READ_ONLY_ACTIONS:
+        raise RejectionError("OneFlow and OneGate may change objects only in a user's name")
+
+
 def _account_rejection(file: "IO[bytes]", *, is_login: bool) -> str:
     """Return why a spooled one.user.info response must be withheld; ``""`` if it is safe."""
     if file.tell() == _MAX_ACCOUNT_BYTES:
@@ -385,6 +392,7 @@ def serve() -> None:
     # A short GIL switch interval: after each system call, a small call waits this long for a large
     # one.
     sys.setswitchinterval(0.0005)
+    table = installed_table()
     secret = secrets.token_hex(32)
     token_exchange = TokenExchange(DEFAULT_ENDPOINT, Tokens(DEFAULT_AUTH_FILE), secret)
     with os.fdopen(os.open(SECRET_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
@@ -393,6 +401,9 @@ def serve() -> None:
         _FIRST_LISTEN_FD, _FIRST_LISTEN_FD + int(os.environ.get("LISTEN_FDS", "1"))
     ):
         listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM, fileno=descriptor)
-        is_for_services = listener.getsockname()[1] == urlsplit(GUARD_ENDPOINT).port
-        Relay(listener, DEFAULT_ENDPOINT, token_exchange if is_for_services else None).start()
+        port = listener.getsockname()[1]
+        is_for_restores = port == urlsplit(serveradmin.RESTORE_ENDPOINT).port
+        takes_tokens = is_for_restores or port == urlsplit(serveradmin.GUARD_ENDPOINT).port
+        exchange = token_exchange if takes_tokens else None
+        Relay(listener, DEFAULT_ENDPOINT, table, exchange, is_for_restores=is_for_restores).start()
     threading.Event().wait()

@@ -1,7 +1,7 @@
 """Parses a template in oned's text or XML syntax, and writes it back in an unambiguous form."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Dict, List, Tuple, Union
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
@@ -10,7 +10,8 @@ from xml.sax.saxutils import escape
 from ...user_text import UnreadableError, hardened_parser
 from .values import RejectionError
 
-Template = List[Tuple[str, Union[str, Dict[str, str]]]]
+Attribute = Tuple[str, Union[str, Dict[str, str]]]
+Template = List[Attribute]
 #: Each value in a vector counts as an attribute.
 MAX_ATTRIBUTES = 20000
 _TOO_MANY = f"the template has more than {MAX_ATTRIBUTES} attributes"
@@ -36,7 +37,7 @@ def read(text: str) -> Template:
 
     The content is a string, or a dict for a vector attribute such as ``NIC=[...]``.
     """
-    return _read_xml(text) if text.startswith("<") else _TextReader(text).template()
+    return of_element(_parse_xml(text)) if text.startswith("<") else _TextReader(text).template()
 
 
 def values(template: Template) -> "Iterator[tuple[str, str]]":
@@ -158,13 +159,31 @@ class _TextReader:
         return RejectionError(f"syntax error in line {line} of the template: expected {expected}")
 
 
-def _read_xml(text: str) -> Template:
-    """Parse a template in XML syntax, and keep only what oned would keep.
+def with_upper_case_keys(template: Template, is_known: "Callable[[str], bool]") -> Template:
+    """Return a template whose known sections have their keys in upper case.
+
+    In XML, oned reads only those, while some drivers read any spelling. Of duplicates, the first
+    wins, as in the text syntax. CONTEXT keeps its spelling, because it has the guest's variables.
+    """
+    normalized: Template = []
+    for name, content in template:
+        if isinstance(content, str) or name.upper() == "CONTEXT" or not is_known(name.upper()):
+            normalized.append((name, content))
+            continue
+        section: dict[str, str] = {}  # novermin
+        for key, value in content.items():
+            section.setdefault(key.upper(), value)
+        normalized.append((name.upper(), section))
+    return normalized
+
+
+def of_element(root: "Element | None") -> Template:
+    """Return the attributes below an XML element, and keep only what oned would keep.
 
     That is two levels of elements, and no empty ones (Template::rebuild_attributes).
     """
     template: Template = []
-    for element in _parse_xml(text):
+    for element in () if root is None else root:
         if len(element):
             vector = {key.tag: key.text for key in element if key.text is not None}
             template.append((element.tag, vector))

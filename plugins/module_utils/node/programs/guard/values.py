@@ -13,11 +13,15 @@ also hold for whatever oned joins from values that keep them.
 import re
 
 CDATA_END = "]]>"
+#: oned's error code for a wrong parameter.
+WRONG_PARAMETER = 0x1000
 #: oned drops a trailing backslash.
 _END_OF_PIECE = r"(?:\$|\\?\Z)"
 _UNSAFE_PATTERNS = (
     (re.compile(r"\]\]>"), "has the end of a CDATA section"),
     (re.compile(r"\A\]"), "begins with ]"),
+    # The VM driver's here-document ends there, unless it has loaded user_input.rb.
+    (re.compile(r"\nEOT\r?\n"), "has a line with only EOT"),
     (re.compile(r"\]\]" + _END_OF_PIECE), "has ]] at its end or before a $"),
     (
         re.compile(rf"\A_(?:\^|{_END_OF_PIECE})|\^_{_END_OF_PIECE}"),
@@ -27,12 +31,6 @@ _UNSAFE_PATTERNS = (
         re.compile(rf"\^(?<! \^)_\^(?:@|{_END_OF_PIECE})"),
         "has oned's separator @^_^@, or a part of it at its end or before a $",
     ),
-)
-#: Attributes that oned writes even without CDATA: Document.cc, VirtualMachine.cc (to_xml_short),
-#: ScheduledAction.cc and ImageManagerActions.cc.
-_WITHOUT_CDATA = frozenset(
-    {"NAME", "CPU", "VCPU", "MEMORY", "DEPLOY_ID", "BACKUP_JOB_ID"}
-    | {"SCHED_ACTION/ARGS", "SCHED_ACTION/DAYS"}
 )
 _BASE64_ALTERNATIVES = {
     "START_SCRIPT": "START_SCRIPT_BASE64",
@@ -44,7 +42,14 @@ _BASE64_ALTERNATIVES = {
 
 
 class RejectionError(Exception):
-    """The filter rejects a call. The message is for the caller, and never quotes a value."""
+    """The filter rejects a call. The message is for the caller, and never quotes a value.
+
+    ``code`` is one of oned's error codes.
+    """
+
+    def __init__(self, message: str, code: int = WRONG_PARAMETER) -> None:
+        super().__init__(message)
+        self.code = code
 
 
 def check_text(label: str, text: str, remedy: str = "change it") -> None:
@@ -55,36 +60,14 @@ def check_text(label: str, text: str, remedy: str = "change it") -> None:
             raise RejectionError(f"{label} {fault}, which OpenNebula cannot store safely; {remedy}")
 
 
-def check_name(label: str, text: str) -> None:
-    """Raise ``RejectionError`` if a string is not safe in XML without CDATA."""
-    if "<" in text or "&" in text:
-        raise RejectionError(
-            f"{label} has < or &, which OpenNebula cannot store safely there; leave them out"
-        )
-    check_text(label, text)
+def check_attribute(path: str, value: str) -> None:
+    """Raise ``RejectionError`` if oned cannot safely store a value, such as ``CONTEXT/USER_DATA``.
 
-
-def check_attribute(path: str, value: str, *, names_object: bool) -> None:
-    """Raise ``RejectionError`` if oned cannot safely store a value at an attribute's path.
-
-    A path looks like ``CONTEXT/START_SCRIPT``. The few attributes that oned writes without CDATA
-    get the stricter check.
-
-    :param names_object: whether oned takes the object's name from the attribute NAME.
+    The attributes that oned writes even without CDATA have narrow forms in the allow list.
     """
-    label = f"the attribute {path[:100]}"
-    if path not in _WITHOUT_CDATA or (path == "NAME" and not names_object):
-        # Suggest Base64 only for attributes that a guest's context packages decode.
-        alternative = _BASE64_ALTERNATIVES.get(path.rpartition("/")[2])
-        remedy = (
-            f"change it, or encode it in Base64, as in {alternative}"
-            if alternative
-            else "change it"
-        )
-        check_text(label, value, remedy)
-        return
-    check_name(label, value)
-    if path == "SCHED_ACTION/ARGS":
-        # One of these arguments becomes the name of a snapshot.
-        for argument in value.split(",")[:3]:
-            check_text(label, argument)
+    # Suggest Base64 only for attributes that a guest's context packages decode.
+    alternative = _BASE64_ALTERNATIVES.get(path.rpartition("/")[2])
+    remedy = (
+        f"change it, or encode it in Base64, as in {alternative}" if alternative else "change it"
+    )
+    check_text(f"the attribute {path[:100]}", value, remedy)
