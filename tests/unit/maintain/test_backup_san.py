@@ -182,6 +182,20 @@ def test_restore_only_san_requires_a_member_with_the_mount(restore_site, restore
     assert restore_gfs2.files() == files and link.is_symlink()
 
 
+def test_copy_from_a_vms_host_is_restored_as_its_persistent_image(
+    restore_site, restore_gfs2, take_backup
+):
+    """The VM writes to a sparse copy of the image."""
+    vm_id = restore_gfs2.add_vm(restore_gfs2.add_image("own", "PERSISTENT=YES"), state="off")
+    attrs.get(restore_site.oned.world.get("vm", vm_id)["machine"], "DISK")["TM_MAD_SYSTEM"] = "ssh"
+    content = b"new".ljust(1 << 20, b"\0")
+    (restore_gfs2.folder / f"0/{vm_id}/disk.0").write_bytes(content)
+    take_backup()
+    (restore_gfs2.folder / "1/own").unlink()
+    run_restore(restore_site, "--only", "san")
+    assert (restore_gfs2.folder / "1/own").read_bytes() == content
+
+
 def test_old_checkpoint_is_not_restored_beside_newer_disks(restore_site, restore_gfs2, take_backup):
     """A checkpoint is a stopped VM's saved memory, which fits only the disks of that time."""
     resumed_vm = restore_gfs2.add_vm()

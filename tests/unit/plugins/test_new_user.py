@@ -197,7 +197,7 @@ def test_default_quota_cuts_off_no_existing_user_or_service_account(cloud) -> No
     hold_vm(users["service"], large_vm)
     for name, limit in (("limited", 2), ("unused", 20)):
         with pytest.raises(RefusedError, match=f"limit of {limit} reached for CPU"):
-            hold_vm(users[name], large_vm)
+            hold_vm(users[name], "CPU=100\nMEMORY=32")
     # A later network is limited for everybody.
     later_nic = add_network(cloud, "later")
     cloud.run_ok("default_quota")
