@@ -25,7 +25,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node import appliances, serveradmin
+from b2ct.node import appliances
 from b2ct.node.client import OneError
 from b2ct.node.programs.recorded_format import PROGRAM
 from b2ct.node.programs.storage_step.download_rules import SETTINGS_FILE
@@ -78,8 +78,7 @@ def install_storage_guard(folder):
     }
     install_program("storage_step", folder / "libexec/storage_step", replacements)
     sh(f"mount -t tmpfs none /usr/local/bin; ln -s {qemu_img} /usr/local/bin/qemu-img")
-    os.environ["RUBYOPT"] = f"-r{folder}/libexec/route_steps.rb"
-    os.environ["ONE_XMLRPC"] = serveradmin.GUARD_ENDPOINT
+    os.environ["RUBYOPT"] = f"-r{folder}/libexec/route_steps.rb -r{folder}/libexec/user_input.rb"
 
 
 def use_real_vm_driver(cloud):
@@ -346,7 +345,8 @@ def test_user_restores_a_backup_with_the_bytes_of_the_raw_disk(cloud, stopped_vm
     vm = cloud.info("vm", vm_id)
     backup = vm.findtext("BACKUPS/BACKUP_IDS/ID")
     assert backup, vm.findtext("USER_TEMPLATE/ERROR")
-    cloud.cli("oneimage", "restore", backup, "--datastore", str(ON_DISK_DS), "--name", "restored")
+    options = ("--datastore", str(ON_DISK_DS), "--name", "restored", "--no_ip")
+    cloud.cli("oneimage", "restore", backup, *options)
 
     def restored():
         images = cloud.oned.info("one.imagepool.info", -2, -1, -1)
