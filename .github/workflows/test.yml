@@ -43,6 +43,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
         with:
           persist-credentials: false
+      - name: Unload the runner's AppArmor profile of chronyd
+        run: .github/unload-apparmor-profile
       - run: make ${{ matrix.target }} PYTHON=python${{ matrix.python }}
 
   workflows:
@@ -112,6 +114,8 @@ jobs:
           persist-credentials: false
           # The scenario released takes the code of earlier releases from the history.
           fetch-depth: ${{ matrix.scenario == 'released' && '0' || '1' }}
+      - name: Unload the runner's AppArmor profile of chronyd
+        run: .github/unload-apparmor-profile
       - run: make molecule SCENARIO=${{ matrix.scenario }}
 
   # With the official images, so on real Enterprise Linux.
@@ -132,6 +136,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
         with:
           persist-credentials: false
+      - name: Unload the runner's AppArmor profile of chronyd
+        run: sudo .github/unload-apparmor-profile
       - name: Load the bridge filter, which a container cannot do
         if: matrix.scenario == 'base'
         run: sudo modprobe br_netfilter

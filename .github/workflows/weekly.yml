@@ -33,6 +33,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
         with:
           persist-credentials: false
+      - name: Unload the runner's AppArmor profile of chronyd
+        run: .github/unload-apparmor-profile
       - run: make ${{ matrix.target }}
 
   enterprise-linux:
@@ -108,6 +110,8 @@ jobs:
           curl --fail --silent --show-error --location --retry 3 \
             --output "$B2CT_TEST_OPENNEBULA_IMAGE" "${IMAGE_URL:-$MARKETPLACE_URL}"
           [ -n "$IMAGE_URL" ] || sha256sum --check <<<"$MARKETPLACE_SHA256  $B2CT_TEST_OPENNEBULA_IMAGE"
+      - name: Unload the runner's AppArmor profile of chronyd
+        run: .github/unload-apparmor-profile
       - run: mkdir -p build/molecule && make ${{ matrix.target }} 2>&1 | tee build/molecule/make.log
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a  # v7.0.1
         if: always()

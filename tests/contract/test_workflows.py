@@ -31,6 +31,15 @@ def test_workflow_has_read_only_permissions_and_pinned_actions(name: str) -> Non
                 assert step["with"]["persist-credentials"] is False
 
 
+@pytest.mark.parametrize(
+    ("name", "jobs"),
+    [("test.yml", ["check", "molecule", "plain-molecule"]), ("weekly.yml", ["long", "real"])],
+)
+def test_jobs_with_containers_unload_the_profile_of_chronyd(name: str, jobs: list[str]) -> None:
+    for job in jobs:
+        assert ".github/unload-apparmor-profile" in str(workflow_jobs(name)[job]["steps"]), job
+
+
 def test_every_scenario_and_the_lab_have_a_job() -> None:
     """The scenarios that need the real OpenNebula, and the lab, run only in the weekly workflow."""
     matrix = workflow_jobs("test.yml")["molecule"]["strategy"]["matrix"]["scenario"]
