@@ -18,6 +18,7 @@ from b2ct.system.workstation import is_debian
 from b2ct.vendor.route import route
 from iso_builder.progress import Progress
 
+_APPARMOR_RESTRICTION: Final = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
 _KEYRING: Final = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 #: Keep the English manual pages; leave translations and documentation off the servers.
 _DPKG_PATH_FILTERS: Final = (
@@ -232,6 +233,21 @@ def require_programs(programs: Mapping[str, str]) -> None:
             f"to build an image, b2ct needs {', '.join(missing)}",
             f"install what is missing: apt install {' '.join(missing.values())}",
         )
+    if os.geteuid():
+        _require_user_namespaces()
+
+
+def _require_user_namespaces() -> None:
+    """Raise an error if this user cannot be root in a user namespace, as on Ubuntu 24.04."""
+    argv = ["unshare", "--map-root-user", "--mount", "true"]
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    if result.returncode == 0:
+        return
+    hint = "run b2ct as root, or allow unprivileged user namespaces"
+    if _APPARMOR_RESTRICTION.exists():
+        hint += f" until the next boot: sudo sysctl kernel.{_APPARMOR_RESTRICTION.name}=0"
+    reason = result.stderr.strip()
+    raise B2ctError(f"to build an image, b2ct needs a user namespace ({reason})", hint)
 
 
 def require_free_space(

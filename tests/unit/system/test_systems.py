@@ -123,6 +123,20 @@ def test_missing_program_hint_does_not_mention_apt_outside_debian(monkeypatch) -
     assert "apt" not in refusal.value.hint
 
 
+def test_ubuntus_restriction_of_user_namespaces_is_named(tmp_path: Path, monkeypatch) -> None:
+    refusal_text = "unshare: write failed /proc/self/uid_map: Operation not permitted"
+    for name in ("unshare", "mmdebstrap", "newuidmap", "apparmor_restrict_unprivileged_userns"):
+        (tmp_path / name).write_text(f"#!/bin/sh\necho {refusal_text} >&2; exit 1\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    monkeypatch.setattr(bootstrap, "_KEYRING", tmp_path / "unshare")
+    monkeypatch.setattr(bootstrap, "_APPARMOR_RESTRICTION", tmp_path / name)
+    with pytest.raises(B2ctError, match=refusal_text) as refusal:
+        bootstrap.require_programs({})
+    assert "sysctl kernel.apparmor_restrict_unprivileged_userns=0" in refusal.value.hint
+
+
 def test_setpriv_without_pdeathsig_is_reported(tmp_path: Path, monkeypatch) -> None:
     """``tied`` needs that option, so that a child process dies with its parent."""
     (tmp_path / "setpriv").write_text("#!/bin/sh\necho ' --reuid <uid>'\n")
