@@ -32,6 +32,7 @@ class ActionModule(package.ActionModule):
             {
                 "name": {"type": "list", "elements": "str", "required": True},
                 "state": {"choices": ["present"]},
+                "nobest": {"type": "bool"},
             }
         )
         names = options["name"]
@@ -40,6 +41,8 @@ class ActionModule(package.ActionModule):
             query_result = self._low_level_execute_command(query.format(" ".join(names)))
             if query_result["rc"] == 0:
                 return {"changed": False}
+        if task_vars["ansible_facts"].get("pkg_mgr") != "dnf":
+            self._task.args.pop("nobest", None)
         if query == _QUERIES["apt"] and not self._task.check_mode:
             self._low_level_execute_command(_FINISH_DPKG)
         result: dict[str, Any] = super().run(tmp, task_vars)

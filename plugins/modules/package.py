@@ -22,6 +22,10 @@ options:
     description: Packages are only installed.
     type: str
     choices: [present]
+  nobest:
+    description: With dnf, take an older version if the newest one cannot be installed.
+    type: bool
+    version_added: "0.7.0"
 """
 
 EXAMPLES = r"""

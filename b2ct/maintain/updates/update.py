@@ -353,6 +353,12 @@ class _NodeUpdate:
             f"begun=$(date +%s); {run_as_unit} flock /run/b2ct-updates {install} || {on_failure}"
         )
         self.running.run(self.node.name, "install the updates", script, _PACKAGES_TIMEOUT_S)
+        left_out_query = role_script_command("base", "updates.sh", "left-out")
+        if left_out := self.running.run(self.node.name, "be asked", left_out_query).split():
+            self.work.notes.append(
+                f"{self.node.name} keeps its version of {short_list(left_out)}, because no"
+                " repository has what the new one needs"
+            )
         kernel_query = role_script_command("base", "updates.sh", "skipped-kernel")
         if skip_reasons := self.running.run(self.node.name, "be asked", kernel_query):
             self.work.notes.append(

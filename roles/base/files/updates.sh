@@ -1,6 +1,6 @@
 #!/bin/sh
 # Update the operating system. OpenNebula's packages are excluded, because they need a database migration.
-# Usage: updates.sh refresh | list | install | restart-needed | missing-modules | skipped-kernel
+# Usage: updates.sh refresh | list | install | left-out | restart-needed | missing-modules | skipped-kernel
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 cache_file=/var/cache/b2ct-updates
@@ -125,10 +125,12 @@ install)
         dpkg --configure --pending --force-confdef --force-confold || :
         apt_upgrade
     else
-        without_holds dnf upgrade --assumeyes --exclude='opennebula*'
+        # ELRepo's newest module may need a kernel that the distribution does not have yet. "left-out" names such packages.
+        without_holds dnf upgrade --assumeyes --nobest --exclude='opennebula*'
     fi
     choose_kernel
     ;;
+left-out) [ -e /etc/debian_version ] || pending ;;
 restart-needed)
     newest=$(kernels | sed -n 1p)
     if [ -e "$skipped_file" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi

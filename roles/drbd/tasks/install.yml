@@ -3,6 +3,8 @@
   b2ct.cloud.package:
     name: "{{ __drbd_packages }}"
     state: present
+    # ELRepo builds for a new minor release of RHEL before the rebuilds have its kernel.
+    nobest: true
 
 - name: Allow Pacemaker and the kernel in SELinux to run DRBD's programs
   b2ct.cloud.selinux:

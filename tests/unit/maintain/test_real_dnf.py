@@ -173,6 +173,9 @@ def template_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DnfNode]
     build_rpms(
         srv / "7.2.0", "7.2.0", headers | {"opennebula-fireedge": "Requires: nodejs >= 20"}, {}
     )
+    for version, kernel_version in (("1", "1"), ("2", "3")):
+        module = {"kmod-drbd9x": f"Requires: kernel >= {kernel_version}"}
+        build_rpms(srv / "elrepo", version, module, {})
     build_rpms(srv / "2", "2", {"glibc": ""}, {})
     for version in "12":
         kernel = {"kernel": "Provides: installonlypkg(kernel)", "openssl": ""}
@@ -348,6 +351,17 @@ def test_updates_leave_opennebula_out_and_take_a_new_kernel(node):
     assert not node.run(f"{fake_reboot} && {updates_sh('restart-needed')}")
     node.use("gone", "system")
     assert "system" in node.run(updates_sh("refresh"), code=1)
+
+
+def test_module_for_a_kernel_that_is_not_out_yet_blocks_no_other_update(node):
+    node.use("elrepo", "elrepo")
+    assert "nothing provides kernel >= 3" in node.run("dnf install -y kmod-drbd9x", code=1)
+    node.run("dnf install -y --nobest kmod-drbd9x")
+    node.use("2", "system")
+    node.run(updates_sh("refresh"))
+    node.run(updates_sh("install"))
+    assert node.installed_packages("openssl") == ["openssl-2"]
+    assert node.run(updates_sh("left-out")) == "kmod-drbd9x"
 
 
 @pytest.mark.parametrize("url_type", ["metalink", "mirrorlist"])
