@@ -150,9 +150,6 @@ def test_role_packages_exist_in_an_enabled_el_repository(major: int) -> None:
     for role in ROLES:
         repository_ids = role_variables(role, major).get(f"__{role}_repositories", [])
         enabled = {REPOSITORY_NAMES.get(name.replace("-", "")) for name in repository_ids}
-        # The san role runs only on cluster nodes, where the cluster role has enabled this
-        # repository.
-        enabled |= {"ResilientStorage"} if role == "san" else set()
         enabled |= OWN_REPOSITORIES.get(role, set()) | {"BaseOS", "AppStream", "extras"}
         for package in sorted(installed_packages(role, major)):
             if package not in el_facts("package"):

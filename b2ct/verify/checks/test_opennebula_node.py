@@ -118,9 +118,14 @@ def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:
         pytest.skip("SELinux is off")
     for folder in variables["opennebula_node_datastore_folders"]:
         label = host.check_output("stat --dereference --format=%%C %s", folder)
-        assert re.search(":(virt_image_t|nfs_t):", label), (
+        assert re.search(":(s?virt_image_t|nfs_t):", label), (
             f"{folder} has the label {label}, not virt_image_t: run the stage opennebula again"
         )
+    gfs2_options = host.run("findmnt --noheadings --output OPTIONS --types gfs2").stdout
+    assert all("context=" in line for line in gfs2_options.splitlines()), (
+        "GFS2 is mounted without one SELinux context, so a VM loses its disks in a live migration:"
+        " see docs/guides/repair-the-san.md, Change GFS2's options or dlm's protocol"
+    )
     if variables["opennebula_node_nfs"] or host.run("findmnt --list --types nfs,nfs4").rc == 0:
         assert host.check_output("getsebool virt_use_nfs").endswith(" on"), (
             "virt_use_nfs is off, and the node uses NFS: run the stage opennebula again"

@@ -1,4 +1,5 @@
 hosts: together
+includes: [dnf_repositories]
 reads: [groups]
 packages:
   __san_packages: true

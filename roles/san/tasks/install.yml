@@ -1,4 +1,12 @@
 ---
+# With SBD, this runs before the role cluster.
+- name: Enable the repository of GFS2
+  ansible.builtin.include_role:
+    name: b2ct.cloud.dnf_repositories
+  vars:
+    dnf_repositories_enabled: "{{ __san_repositories }}"
+  when: san_driver == 'gfs2' and __san_repositories | length > 0
+
 - name: Install multipath, iSCSI and GFS2 where needed
   b2ct.cloud.package:
     name: >-

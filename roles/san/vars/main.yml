@@ -42,8 +42,8 @@ __san_resources:
           fstype: gfs2
           # With other options Pacemaker would mount it again, and end the VMs on it.
           options: >-
-            {{ 'noatime' if '"shared-files"' in __san_configured.stdout | default('') and 'nosuid' not in __san_configured.stdout
-               else 'noatime,nosuid,nodev' }}
+            {{ __san_configured.stdout | default('') | regex_findall('(?s)id="shared-files".*?value="(noatime[^"]*)"')
+               | first | default(__san_mount_options) }}
           run_fsck: "no"
         operations:
           start: {timeout: 180s}

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import jinja2
 import pytest
-import yaml
+
+from tests.support.ansible.templates import evaluate, load
 
 ROLES = Path(__file__).parents[3] / "roles"
 
@@ -36,23 +37,25 @@ def test_worker_mounts_home_directories_nosuid_nodev() -> None:
     assert ",nosuid,nodev " in line
 
 
+ONE_CONTEXT = "noatime,nosuid,nodev,context=system_u:object_r:svirt_image_t:s0"
+
+
 @pytest.mark.parametrize(
-    ("cib_resources", "expected"),
+    ("family", "configured", "expected"),
     [
-        ("<resources/>", "noatime,nosuid,nodev"),
-        ('<primitive id="shared-files"><nvpair value="noatime,nosuid,nodev"/>', None),
-        ('<primitive id="shared-files"><nvpair value="noatime"/>', "noatime"),
+        ("Debian", None, "noatime,nosuid,nodev"),
+        ("RedHat", None, ONE_CONTEXT),
+        ("RedHat", ONE_CONTEXT, ONE_CONTEXT),
+        ("RedHat", "noatime,nosuid,nodev", "noatime,nosuid,nodev"),
+        ("Debian", "noatime", "noatime"),
     ],
 )
-def test_gfs2_is_nosuid_nodev_unless_that_would_force_a_remount(
-    cib_resources: str, expected: str | None
+def test_gfs2_gets_its_options_unless_that_would_force_a_remount(
+    family: str, configured: str | None, expected: str
 ) -> None:
-    """Pacemaker would remount the file system if an existing resource's options changed.
-
-    ``cib_resources`` is the current configuration. ``expected`` None stands for
-    noatime,nosuid,nodev.
-    """
-    (resource_group,) = yaml.safe_load((ROLES / "san/vars/main.yml").read_text())["__san_resources"]
-    options_template = jinja2.Template(resource_group["members"][1]["parameters"]["options"])
-    options = options_template.render({"__san_configured": {"stdout": cib_resources}})
-    assert options == (expected or "noatime,nosuid,nodev")
+    """Pacemaker would remount the file system if an existing resource's options changed."""
+    variables = load(ROLES / "san/vars/main.yml") | load(ROLES / f"san/vars/{family}.yml")
+    cib = f'<primitive id="shared-files">\n<nvpair value="{configured}"/>' if configured else "<a/>"
+    variables["__san_configured"] = {"stdout": cib}
+    (resource_group,) = variables["__san_resources"]
+    assert evaluate(resource_group["members"][1]["parameters"]["options"], variables) == expected
