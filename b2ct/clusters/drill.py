@@ -18,6 +18,7 @@ from b2ct.clusters.recorder import FOLDER, Recorder
 from b2ct.clusters.switch import SWITCH_TIMEOUT_S, hand_over, refuse_unless_ready, wait_active
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
+from b2ct.remote.liveness import FENCE_PROGRAM
 from iso_builder.progress import Progress
 
 #: Number of records that are written before the disruption, and after the services are back.
@@ -144,7 +145,7 @@ def disruption_of(kind: DrillKind) -> Disruption:
 
 def _cut_power(nodes: PairNodes, active: str, standby: str) -> None:
     """Power the active node off, by running its fence agents on the standby."""
-    result = nodes.run(standby, f"b2ct-fence {active} off", timeout_s=120)
+    result = nodes.run(standby, f"{FENCE_PROGRAM} {active} off", timeout_s=120)
     if result.code != 0:
         raise B2ctError(
             f"{standby} cannot switch {active} off: {result.reason}",

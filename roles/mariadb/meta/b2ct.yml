@@ -11,7 +11,8 @@ backup:
     group: database
     alike: true
     when: {mariadb_member: server}
-    files: dump=$(b2ct-database-backup restic) && printf '%s\n' "$dump" "$dump.sha256"
+    # On Enterprise Linux, sudo's PATH lacks /usr/local/sbin.
+    files: dump=$(PATH=$PATH:/usr/local/sbin b2ct-database-backup restic) && printf '%s\n' "$dump" "$dump.sha256"
     found: mariadb --skip-column-names --execute "SELECT 1 FROM information_schema.TABLES WHERE TABLE_NAME = 'pool_control'" | grep -q 1
-    load: b2ct-database-restore --replace-database ${DISCARD:+--discard-current} "$1"
+    load: PATH=$PATH:/usr/local/sbin b2ct-database-restore --replace-database ${DISCARD:+--discard-current} "$1"
     room: /var/backups/b2ct/database
