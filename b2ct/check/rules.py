@@ -142,6 +142,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     volumes.check_kept_volumes,
     volumes.check_drbd_volumes,
     fencing.check_devices,
+    fencing.check_agents_are_packaged,
     fencing.check_bmc_addresses,
     outlets.check_outlets_not_shared,
     outlets.check_repeated_outlets,

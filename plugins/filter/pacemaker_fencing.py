@@ -33,7 +33,7 @@ options:
     type: int
     required: true
   passwords:
-    description: Passwords by member, for fence devices with the option C(username).
+    description: Passwords by member, for fence devices with the option C(username) or C(login).
     type: dict
     required: true
   sbd_options:
@@ -102,7 +102,7 @@ def pacemaker_fencing(
                     "operations": _OPERATIONS,
                 }
             )
-            if "username" in device["options"] and member in passwords:
+            if {"username", "login"} & set(device["options"]) and member in passwords:
                 secrets[name] = {"password": passwords[member]}
             locations.append({"resource": name, "node": member, "score": "-INFINITY"})
         for level in sorted({device["level"] for device in devices}):

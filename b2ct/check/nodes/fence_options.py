@@ -11,11 +11,13 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib import resources
+from ipaddress import ip_address
 from typing import Final
 
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import FENCE_AGENTS, FenceDevice
+from b2ct.model.nodes.fencing import NODE_PLACEHOLDER
 from b2ct.text.suggest import nearest
 
 #: The options without which an agent cannot log in to its device.
@@ -28,6 +30,11 @@ _OPTION_SYNONYMS: Final = {
 }
 #: Matches a slash, or a port after the only colon (an IPv6 address has several colons).
 _MORE_THAN_HOST: Final = re.compile(r"/|^[^:]*:\d+$")
+#: The last label is not a number, or a mistyped address would pass.
+_HOST_NAME: Final = re.compile(r"([\w-]+\.)*(?!\d+\.?$)[\w-]+\.?", re.ASCII)
+_NUMBER_OPTION: Final = re.compile(
+    r"(?!disable_)\w*timeout|\w*retries|delay|power_wait|retry_on|stonith_status_sleep|cipher"
+)
 #: Pacemaker reads these options itself, like those that begin with pcmk_.
 _PACEMAKER_OPTIONS: Final = ("priority", "provides")
 #: The agent that `b2ct lab` substitutes for a site's own agents.
@@ -77,9 +84,9 @@ def check_options(report: Report, path: YamlPath, device: FenceDevice) -> None:
         name for name in _LOGIN_OPTIONS if name in agent.options and name not in set_options
     ]
     for name, value in device.options.items():
-        if agent.options.get(name) == "ip" and _MORE_THAN_HOST.search(str(value)):
-            message = f"{device.agent} takes a host name or an address, not a URL, port or prefix"
-            report.fault((*path, name), message, "write only the host; a port belongs in ipport")
+        fault = _value_fault(device.agent, agent.options.get(name, ""), str(value))
+        if fault and str(value).isprintable():  # another rule refuses control characters
+            report.fault((*path, name), *fault)
         if name in agent.options or name in _PACEMAKER_OPTIONS or name.startswith("pcmk_"):
             continue
         message = f"{device.agent} has no such option"
@@ -95,6 +102,32 @@ def check_options(report: Report, path: YamlPath, device: FenceDevice) -> None:
             report.fault(
                 path, f"{device.agent} needs {_LOGIN_OPTIONS[name]}", f"add the option {name}"
             )
+
+
+def _value_fault(agent: str, option: str, text: str) -> tuple[str, str] | None:
+    """Return the message and hint for a value that the agent cannot use; None for a good one."""
+    filled = text.replace(NODE_PLACEHOLDER, "node")
+    if option == "ip" and _MORE_THAN_HOST.search(text):
+        message = f"{agent} takes a host name or an address, not a URL, port or prefix"
+        return message, "write only the host; a port belongs in ipport"
+    if option in {"ip", "plug", "username"} and re.search("[{}]", filled):
+        return f"{text!r} has an unknown placeholder", f"only {NODE_PLACEHOLDER} is replaced"
+    if option == "ip" and not _is_host(filled):
+        return f"{text!r} is neither an address nor a host name", "write that of the device"
+    if option == "ipport" and not (text.isdecimal() and 0 < int(text) < 65536):
+        return f"{text!r} is not a port", "write 1 to 65535"
+    if _NUMBER_OPTION.fullmatch(option) and not re.fullmatch(r"\d+(\.\d+)?", text):
+        return f"{text!r} is not a number", "write it without a unit; times are in seconds"
+    return None
+
+
+def _is_host(text: str) -> bool:
+    """Return whether a text is an IP address or a host name."""
+    try:
+        ip_address(text.strip("[]"))
+    except ValueError:
+        return bool(_HOST_NAME.fullmatch(text))
+    return True
 
 
 def _intended_option(name: str, agent: AgentMetadata) -> str | None:

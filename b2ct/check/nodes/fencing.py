@@ -6,12 +6,17 @@ import re
 from ipaddress import ip_address
 
 from b2ct.check.nodes.fence_options import check_options, known_agents
-from b2ct.check.report import Report
+from b2ct.check.nodes.fence_packages import lacks_agent
+from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import BMC_AGENTS, FENCE_AGENTS, FenceDevice, Site
+from b2ct.model import BMC_AGENTS, FENCE_AGENTS, FenceDevice, Role, Site
 from b2ct.text.suggest import nearest
 
 _SECRET_OPTION = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
+#: Secrets that agents take besides the password; vault_fence_passwords has no place for them.
+_SECOND_SECRETS = frozenset(
+    {"api_token", "apikey", "hexadecimal_kg", "secret_key", "snmp_priv_passwd"}
+)
 #: Options that b2ct sets for the agent and for Pacemaker.
 _RESERVED_OPTIONS = frozenset(
     {"action", "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "nodename"}
@@ -47,6 +52,14 @@ def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
                 "a secret does not belong in site.yml",
                 "put it into vault.yml as vault_fence_passwords: {NODE: …} and remove it here",
             )
+        elif name in _SECOND_SECRETS:
+            report.problem(
+                option_path,
+                "a secret does not belong in site.yml",
+                "set fence_nodes or cluster_fencing, with this option, in encrypted group_vars",
+            )
+        elif not str(device.options[name]).isprintable():
+            report.problem(option_path, "has a line break or a control character", "remove it")
         elif name in _RESERVED_OPTIONS:
             report.problem(option_path, f"b2ct itself sets {name}", "remove it")
     if agent in BMC_AGENTS and "ip" not in device.options:
@@ -59,6 +72,25 @@ def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
             "this is the first entry, with none before it",
             "remove it",
         )
+
+
+def check_agents_are_packaged(report: Report) -> None:
+    """Check that each known fence agent has a package on the nodes that run it."""
+    site = report.site
+    for name, node in site.resolved.items():
+        runners = [*site.with_role(Role.CONTROL)]
+        if name in site.cluster_nodes:
+            runners += site.cluster_nodes
+        for position, device in enumerate(node.fence):
+            releases = (site.resolved[other].release for other in runners if other in site.resolved)
+            lacking = next((one for one in releases if lacks_agent(one, device.agent)), None)
+            if lacking:
+                report.fault(
+                    (*fence_device_path(site, name, position), "agent"),
+                    f"{lacking.title} has no package with {device.agent}",
+                    "choose another agent, or install it yourself under another name",
+                    depends_on=RELEASE_PATHS,
+                )
 
 
 def check_bmc_addresses(report: Report) -> None:

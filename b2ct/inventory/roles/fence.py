@@ -32,7 +32,7 @@ def fence_passwords(nodes: Iterable[ResolvedNode]) -> Secret:
         for node in nodes
         for device in node.fence
         if device.agent in BMC_AGENTS
-        and {"username", "login"} & set(device.options)
+        and "username" in device.options
         and not {"identity_file", "password_script"} & set(device.options)
     ]
     return Secret(

@@ -100,7 +100,8 @@ def resolved_fence_devices(
     """Return a node's fence devices with names, levels, and ``{node}`` expanded.
 
     Each device starts a new fencing level, unless it has ``with_previous``. The option ``plug`` or
-    ``port`` moves from the options to the field ``plug``.
+    ``port`` moves from the options to the field ``plug``. A BMC's ``login`` gets its current name,
+    ``username``.
     """
     resolved: list[ResolvedFenceDevice] = []
     for position, device in enumerate(devices):
@@ -111,6 +112,8 @@ def resolved_fence_devices(
             name: _option_text(value).replace(NODE_PLACEHOLDER, node)
             for name, value in device.options.items()
         }
+        if device.agent in BMC_AGENTS and "login" in options:
+            options.setdefault("username", options.pop("login"))
         plugs = [options.pop(name) for name in PLUG_OPTIONS if name in options]
         resolved.append(
             ResolvedFenceDevice(

@@ -1,12 +1,13 @@
 """Switch a node off or on with its fence agents, or print its power status.
 
-Usage: b2ct-fence NODE off|on|reboot|status
+Usage: b2ct-fence NODE off|on|reboot|status|check
 
 The devices of a node are in /etc/b2ct/fence/NODE.json. Levels are tried in order; all devices of
 a level must succeed. If the node is already off, off and reboot succeed. reboot returns as soon as
-the node is off, and switches it on again ten seconds later, in the background.
+the node is off, and switches it on again ten seconds later, in the background. check is like
+status, but fails unless all devices of a level answer, as they must to switch the node off.
 
-Exit codes: 0 success, or the node is on (status); 1 failure; 2 the node is off (status); 64 usage.
+Exit codes: 0 success, or the node is on; 1 failure; 2 the node is off (status, check); 64 usage.
 """
 
 import json
@@ -19,7 +20,7 @@ from typing import Any, Dict
 Device = Dict[str, Any]
 
 FOLDER = Path("/etc/b2ct/fence")
-ACTIONS = ("off", "on", "reboot", "status")
+ACTIONS = ("off", "on", "reboot", "status", "check")
 #: Timeout for one agent in seconds; BMCs are slow.
 AGENT_TIMEOUT_S = 90
 #: Seconds for which the node stays off. After a shorter pause its power supply may still be
@@ -49,6 +50,8 @@ def run_agent(device: Device, action: str) -> "tuple[int, str]":
     The options are passed on standard input, because other users could see a command line.
     """
     lines = [f"{name}={value}" for name, value in device["options"].items()]
+    if any(len(f"{line}.".splitlines()) > 1 for line in lines):
+        return FAILED, "an option or the password has a line break"
     text = "\n".join([*lines, f"action={action}", ""])
     try:
         result = subprocess.run(
@@ -79,11 +82,12 @@ def run_level(node: str, level: "list[Device]", action: str) -> bool:
     return True
 
 
-def print_power_status(node: str, levels: "list[list[Device]]") -> int:
+def print_power_status(node: str, levels: "list[list[Device]]", *, needs_all: bool) -> int:
     """Print whether the node has power, and return the exit code ON, OFF or FAILED.
 
     The fencing levels are tried in order. The node is on if any device of a level says so, and off
-    only if all devices of that level say so.
+    only if all devices of that level say so. With ``needs_all``, a level counts only if all its
+    devices answer.
     """
     for level in levels:
         codes = []
@@ -92,6 +96,8 @@ def print_power_status(node: str, levels: "list[list[Device]]") -> int:
             if exit_code not in (ON, OFF):
                 log(f"{node}: status with {device['agent']} failed: {message}", syslog.LOG_ERR)
             codes.append(exit_code)
+        if needs_all and not set(codes) <= {ON, OFF}:
+            continue
         if ON in codes:
             print("on")
             return ON
@@ -144,8 +150,6 @@ def main() -> int:
     except (OSError, ValueError, KeyError) as error:
         log(f"cannot read the fence devices of {node}: {error}", syslog.LOG_ERR)
         return FAILED
-    return (
-        print_power_status(node, levels)
-        if action == "status"
-        else switch_power(node, levels, action)
-    )
+    if action in ("status", "check"):
+        return print_power_status(node, levels, needs_all=action == "check")
+    return switch_power(node, levels, action)

@@ -11,6 +11,8 @@ from b2ct.cli import main
 from b2ct.errors import Fault
 from b2ct.inventory.roles.fence import fence_passwords
 from b2ct.load import load_site, read_site
+from b2ct.model.nodes.bmc import resolved_bmc
+from tests.support.clusters import fencing
 from tests.support.sites.san_cluster import FENCE_AGENT, VALID_SAN_SITE
 from tests.support.sites.site_texts import alter_site_text
 
@@ -124,6 +126,11 @@ IP_OPTION = "ip: 'bmc-{node}'"
         ("ipmilan", "ip: 'https://bmc-{node}'", "problem", "not a URL"),
         ("ipmilan", "ip: 'bmc-{node}:623'", "problem", "a port belongs in ipport"),
         ("ipmilan", "ip: 'bmc-{node}/24'", "problem", "write only the host"),
+        ("ipmilan", "ip: ''", "problem", "neither an address nor a host name"),
+        ("ipmilan", "ip: '{node}.0.300'", "problem", "neither an address nor a host name"),
+        ("ipmilan", "ip: '{node}-{nod}'", "problem", "only {node} is replaced"),
+        ("ipmilan", f"{IP_OPTION}, ipport: 70000", "problem", "is not a port"),
+        ("ipmilan", f"{IP_OPTION}, power_timeout: soon", "problem", "is not a number"),
         ("ipmilan", f"{IP_OPTION}, lanplu: true", "note", "did you mean 'lanplus'?"),
         ("ipmilan", f"{IP_OPTION}, username: a, user: b", "note", "no such option"),
         ("ipmilan", f"{IP_OPTION}, of_next_year: 1", "note", "see fence_ipmilan -o metadata"),
@@ -137,6 +144,23 @@ def test_wrong_fence_agent_or_option_is_reported_with_a_hint(
     ((actual_kind, text),) = findings(tmp_path, site_with_fence(agent, options), "fence[0]")
     assert actual_kind == kind
     assert expected in text
+
+
+@pytest.mark.parametrize(
+    ("agent", "options", "expected"),
+    [
+        ("ipmilan", f"{IP_OPTION}, hexadecimal_kg: 0a1b", "a secret does not belong"),
+        ("apc_snmp", "ip: pdu, snmp_priv_passwd: word", "a secret does not belong"),
+        ("of_our_own", r'username: "a\nb"', "a line break"),
+        ("drac", f"{IP_OPTION}, username: a", "has no package with fence_drac"),
+    ],
+)
+def test_secret_line_break_and_unpackaged_agent_are_refused(tmp_path, agent, options, expected):
+    text = site_with_fence(agent, options).replace("[hypervisor]", "[control, hypervisor]", 1)
+    (tmp_path / "site.yml").write_text(text)
+    result = CliRunner().invoke(main, ["check", str(tmp_path)])
+    assert result.exit_code != 0
+    assert expected in result.stderr
 
 
 def test_unknown_section_does_not_hide_wrong_fence_option(tmp_path):
@@ -153,7 +177,7 @@ def test_unknown_section_does_not_hide_wrong_fence_option(tmp_path):
     [
         ("apc", "ipaddr: pdu, login: b2ct, port: '{node}', secure: true"),
         ("ipmilan", f"{IP_OPTION}, inet4_only: true, ipmitool_timeout: 5, pcmk_delay_max: 9"),
-        ("drac", f"{IP_OPTION}, username: b2ct"),
+        ("rsa", f"{IP_OPTION}, username: b2ct"),
     ],
     ids=["old names", "options of old and new releases and of Pacemaker", "a rare agent"],
 )
@@ -164,4 +188,8 @@ def test_valid_fence_options_are_not_reported(tmp_path, agent, options):
 def test_fence_option_login_requires_a_password_like_username(tmp_path):
     """``login`` is the old name of ``username``, so the vault must have a fence password."""
     (tmp_path / "site.yml").write_text(site_with_fence("ipmilan", f"{IP_OPTION}, login: b2ct"))
-    assert "node1" in fence_passwords(load_site(tmp_path).resolved.values()).keys
+    nodes = load_site(tmp_path).resolved
+    assert "node1" in fence_passwords(nodes.values()).keys
+    assert resolved_bmc("node1", None, nodes["node1"].fence).user == "b2ct"
+    devices = {"a": [fencing.device("a", 1, "fence_apc", login="b2ct")]}
+    assert fencing.fencing(devices, passwords={"a": "x"})["secrets"] != {}
