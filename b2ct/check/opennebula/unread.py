@@ -58,6 +58,12 @@ _VALUE_FORMS: Final = {
     "#,#": (r"\d+( *, *\d+)*,?", "write IDs, not names, with commas between them"),
     "boot": (r"((disk|nic)\d+,?)+", "write devices such as disk0,nic0"),
 }
+#: The programs that OpenNebula's ``install.sh`` puts into /usr/lib/one/mads.
+_DRIVER_PROGRAMS: Final = (
+    *("one_auth_mad", "one_datastore", "one_hm", "one_im_exec", "one_im_sh", "one_im_ssh"),
+    *("one_ipam", "one_market", "one_sched", "one_tm", "one_vmm_dummy", "one_vmm_exec"),
+    *("one_vmm_sh", "one_vmm_ssh", "onemonitord"),
+)
 #: Keys that oned refuses in NIC_DEFAULT (its ``VirtualMachineParser.cc``).
 _BANNED_IN_NIC_DEFAULT: Final = ("NETWORK", "NETWORK_ID", "NETWORK_UID", "NETWORK_UNAME")
 #: By vector: a pattern of keys that take effect only together with another key, and that key.
@@ -228,7 +234,12 @@ class _AttributeChecker:
 
     def check_value(self, path: YamlPath, spec: AttributeSpec, value: object) -> None:
         """Report a value that does not have the form that OpenNebula expects."""
-        if not spec.form or vault_variable(value) or isinstance(value, list | tuple):
+        if vault_variable(value) or isinstance(value, list | tuple):
+            return
+        is_setting = path[:2] == (_OPENNEBULA_SECTION, "settings")
+        if is_setting and path[-1] == "EXECUTABLE":
+            self._check_executable(path, str(value))
+        if not spec.form:
             return
         # oned replaces invalid values of these attributes with its default, so a deployment fails.
         # An empty value of any other attribute has no effect.
@@ -238,10 +249,23 @@ class _AttributeChecker:
             text = "YES" if value else "NO"
         choices_hint = f"choose from: {spec.form.replace('|', ', ')}"
         pattern, hint = _VALUE_FORMS.get(spec.form, (spec.form, choices_hint))
-        if (text or is_fault) and not re.fullmatch(pattern, text, re.IGNORECASE):
-            self._add_finding(
-                path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault
-            )
+        if re.fullmatch(pattern, text, re.IGNORECASE):
+            return
+        message = f"OpenNebula does not understand {text!r} here"
+        # oned ends or hangs with these, so no command may apply them.
+        if is_setting and (spec.form == "#" or path[2:] == ("LOG", "SYSTEM")):
+            self._report.problem(path, message, hint)
+        elif text or is_fault:
+            self._add_finding(path, message, hint, fault=is_fault or is_setting)
+
+    def _check_executable(self, path: YamlPath, name: str) -> None:
+        """Refuse the name of a driver that OpenNebula does not install."""
+        if name.startswith("/") or name in _DRIVER_PROGRAMS:
+            return
+        hint = "write a driver of your own with its full path"
+        if suggestion := nearest(name, _DRIVER_PROGRAMS):
+            hint = f"did you mean {suggestion!r}? Otherwise {hint}"
+        self._report.problem(path, f"oned does not start: it has no driver {name!r}", hint)
 
     def _report_ineffective_key(
         self, path: YamlPath, context: str, vector: Mapping[str, object]

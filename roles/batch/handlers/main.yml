@@ -1,9 +1,10 @@
 ---
 - name: Restart the controller
-  ansible.builtin.systemd_service:
-    name: slurmctld
-    daemon_reload: true
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", slurmctld]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: not ansible_check_mode
 
 - name: Send the configuration to the workers

@@ -2,6 +2,9 @@
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
+- name: Keep the working configuration
+  ansible.builtin.import_tasks: keep_config.yml
+
 - name: Install the packages
   ansible.builtin.import_tasks: install.yml
 

@@ -18,11 +18,14 @@
 
 # One server of a cluster at a time; the next one waits until this one is synchronized.
 - name: Restart MariaDB
-  ansible.builtin.systemd_service:
-    name: "{{ __mariadb_service }}"
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", "{{ __mariadb_service }}"]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   throttle: 1
   when:
+    - not ansible_check_mode
     - not mariadb_failover
     - not mariadb_galera or (__mariadb_was_primary | default(false))
     - __mariadb_transfers | default({}) is not failed
@@ -33,6 +36,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", --attempts=3, "{{ __mariadb_service }}", opennebula]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __mariadb_restarted
   changed_when: true
   tags: [risk_restart]
   listen: Restart MariaDB

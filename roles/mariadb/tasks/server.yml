@@ -4,6 +4,14 @@
     path: "{{ __mariadb_program }}"
   register: __mariadb_installed
 
+# The handlers put it back if MariaDB does not start with the new one.
+- name: Keep the configuration that MariaDB runs with
+  ansible.builtin.command:
+    argv: "{{ ['python3', '-I', '-'] + (['--pair'] if mariadb_failover else []) + ['keep', __mariadb_service ~ '=' ~ __mariadb_configuration] }}"
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'kept_config') }}"
+  changed_when: false  # the copy lasts only until the restart
+  when: __mariadb_installed.stat.exists and not ansible_check_mode
+
 - name: Keep MariaDB from starting in an HA pair
   ansible.builtin.include_tasks: hold_back.yml
   when: mariadb_failover
@@ -13,14 +21,13 @@
     name: "{{ __mariadb_packages + (__mariadb_galera_packages if mariadb_galera else []) }}"
     state: present
 
-# The package scripts stop the server without telling the HA manager, and Debian's do not restart a disabled unit.
+# The package scripts stop the server without waiting for oned's transfers, and without telling the HA manager.
 - name: Leave the updates of MariaDB to b2ct update
   ansible.builtin.include_role:
     name: b2ct.cloud.package_hold
   vars:
     package_hold_name: mariadb
     package_hold_sources: [mariadb, "mariadb[0-9]*"]
-  when: mariadb_failover
 
 # Also after a run that was killed during the installation.
 - name: Unmask the service
@@ -29,6 +36,11 @@
     state: absent
   when: mariadb_failover
   changed_when: false  # see above
+
+- name: Install the program that restarts oned between its transfers
+  b2ct.cloud.node_program:
+    name: follow_database
+    dest: /usr/local/sbin/b2ct-follow-database
 
 - name: Let a running oned restart whenever MariaDB starts
   ansible.builtin.copy:

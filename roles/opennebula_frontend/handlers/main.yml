@@ -29,6 +29,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", --attempts=4, opennebula]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_restarted
   changed_when: true
   tags: [risk_restart]
   when:

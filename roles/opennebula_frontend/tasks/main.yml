@@ -17,6 +17,9 @@
 - name: Refuse changes that would lose data
   ansible.builtin.import_tasks: protect.yml
 
+- name: Keep the working configuration
+  ansible.builtin.import_tasks: keep_config.yml
+
 - name: Protect the ports and consoles of VMs
   ansible.builtin.import_tasks: vm_access.yml
 

@@ -60,21 +60,29 @@
   when: not opennebula_frontend_active and 'opennebula' in __opennebula_frontend_running
 
 # oned starts first: the other services need the files that it writes at its first start, and the opennebula_objects role needs its API.
-- name: Start oned, or keep it stopped
+# On a busy node, oned can fail to start with "Driver initialization time out".
+- name: Start oned
+  ansible.builtin.command:
+    argv: "{{ ['python3', '-I', '-', '--attempts=4', '--action=start'] + __opennebula_frontend_core }}"
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_start
+  changed_when: __opennebula_frontend_start.stdout | length > 0
+  when: opennebula_frontend_active and not ansible_check_mode
+
+- name: Enable oned, or keep it stopped
   ansible.builtin.systemd_service:
     name: "{{ item }}"
     enabled: "{{ opennebula_frontend_active and opennebula_frontend_failover_address | length == 0 }}"
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
   loop: "{{ __opennebula_frontend_core }}"
-  # On a busy node, oned can fail to start with "Driver initialization time out". Its unit allows three starts a minute.
-  register: __opennebula_frontend_start
-  until: __opennebula_frontend_start is succeeded
-  retries: 3
-  delay: 30
   when: __opennebula_frontend_installed.stat.exists
 
 - name: Restart oned now if its configuration changed
   ansible.builtin.meta: flush_handlers
+
+- name: Finish the change of the configuration
+  ansible.builtin.import_tasks: settle_config.yml
+  when: not ansible_check_mode
 
 - name: Wait until oned answers
   ansible.builtin.wait_for:

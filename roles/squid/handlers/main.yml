@@ -4,14 +4,17 @@
     daemon_reload: true
 
 - name: Restart squid
-  ansible.builtin.systemd_service:
-    name: "{{ __squid_chosen.service }}"
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", "{{ __squid_chosen.service }}"]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   register: __squid_restarted
-  when: __squid_installed
+  when: not ansible_check_mode
 
 - name: Reload squid
-  ansible.builtin.systemd_service:
-    name: "{{ __squid_chosen.service }}"
-    state: reloaded
-  when: not (__squid_restarted.changed | default(false))
+  ansible.builtin.command:
+    argv: [python3, -I, "-", --action=reload, "{{ __squid_chosen.service }}"]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  when: not (ansible_check_mode or __squid_restarted.changed | default(false))

@@ -199,7 +199,8 @@ def test_planned_failover_is_refused_while_oned_is_busy(busy_site, monkeypatch, 
 FAKE_SYSTEMCTL = """#!/bin/sh
 case $1 in
 is-active) shift; for unit; do echo active; done ;;
-show) printf 'LoadState=loaded\\nActiveState=active\\n' ;;
+show) case $2 in --property=*) echo active; exit ;; esac
+    printf 'LoadState=loaded\\nActiveState=active\\n' ;;
 restart | stop) echo "$*" >>$B2CT_NODE_ROOT/log ;;
 esac
 """

@@ -11,6 +11,8 @@ import yaml
 
 from b2ct.model.opennebula.lines import LINES
 from b2ct.node import packing
+from b2ct.node.client import OneError
+from b2ct.node.programs import follow_database, kept_config, restart, transfers
 
 ROLES = Path(__file__).parents[3] / "roles"
 FAKE_COMMAND = """#!/bin/sh
@@ -69,11 +71,130 @@ def test_only_running_units_restart_and_pacemaker_is_paused_meanwhile(
     assert (result.returncode, log.read_text().split()) == (exit_code, expected_calls)
 
 
-def test_no_handler_restarts_an_ha_service_directly_with_systemd():
-    """Pacemaker would take such a restart for a failure.
+#: A unit that runs if its file says "good", fails at once with "bad", and soon after with "late".
+FAKE_SYSTEMD = """#!/bin/sh
+case "${0##*/} $1 $2" in
+"systemctl is-active "* | *ActiveState) cat state ;;
+*InvocationID) cat starts ;;
+*=Type) echo "$TYPE" ;;
+"systemctl restart "* | "systemctl start "* | "systemctl reload "*)
+    echo "$1 $(cat unit.conf)" >>starts
+    if grep -q good unit.conf; then echo active; else echo failed; fi >state
+    ! grep -q bad unit.conf ;;
+journalctl*) printf 'unknown value: %s\\033\\n' "$(cat unit.conf)" ;;
+esac
+"""
 
-    A handler that runs only without MariaDB failover is exempt.
-    """
+
+@pytest.fixture
+def unit(tmp_path, monkeypatch):
+    """Simulate the running unit "unit", keep its files, and return its main file."""
+    for name in ("systemctl", "journalctl"):
+        (tmp_path / name).write_text(FAKE_SYSTEMD)
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    monkeypatch.setenv("TYPE", "simple")
+    monkeypatch.setattr(kept_config, "FOLDER", tmp_path / "kept")
+    monkeypatch.setattr(restart, "SETTLE_S", 0)
+    Path("state").write_text("active")
+    Path("starts").touch()
+    file = tmp_path / "unit.conf"
+    file.write_text("good")
+    file.chmod(0o640)
+    kept_config.keep("unit", [str(file), str(tmp_path / "added.conf")])
+    return file
+
+
+@pytest.mark.parametrize("action", ["restart", "reload"])
+@pytest.mark.parametrize("text", ["bad", "late"])
+def test_rejected_configuration_is_undone_and_the_units_error_is_shown(unit, capsys, action, text):
+    unit.write_text(text)
+    Path("added.conf").touch()
+    assert restart.apply(action, ["unit"]) == restart.RESTORED
+    assert Path("starts").read_text().splitlines() == [f"{action} {text}", "restart good"]
+    assert (unit.read_text(), unit.stat().st_mode & 0o777) == ("good", 0o640)
+    assert not Path("added.conf").exists()
+    error = capsys.readouterr().err
+    assert f"unknown value: {text}?" in error
+    assert "unit runs again" in error
+
+
+def test_accepted_configuration_stays_and_no_copy_is_left(unit):
+    unit.write_text("good, too")
+    assert restart.apply("restart", ["unit"]) == 0
+    assert unit.read_text() == "good, too"
+    assert list(kept_config.FOLDER.iterdir()) == []
+
+
+@pytest.mark.parametrize(("state", "action"), [("active", "restart"), ("failed", "start")])
+def test_file_of_an_interrupted_run_does_not_count_as_working(unit, state, action):
+    unit.write_text("bad")
+    Path("state").write_text(state)
+    kept_config.keep("unit", [str(unit)])
+    assert restart.apply(action, ["unit"]) == restart.RESTORED
+    assert unit.read_text() == "good"
+
+
+def test_copy_from_before_the_units_last_start_is_replaced(unit):
+    unit.write_text("good, by hand")
+    Path("starts").write_text("restart by hand\n")
+    kept_config.keep("unit", [str(unit)])
+    unit.write_text("bad")
+    assert restart.apply("restart", ["unit"]) == restart.RESTORED
+    assert unit.read_text() == "good, by hand"
+
+
+def test_oned_that_starts_but_does_not_answer_gets_its_former_file_back(unit, monkeypatch):
+    def silent_client():
+        raise OneError("timed out")
+
+    monkeypatch.setattr(restart, "ONED", "unit")
+    monkeypatch.setattr(restart, "Client", silent_client)
+    monkeypatch.setattr(restart, "_ANSWER_TIMEOUT_S", -1)
+    unit.write_text("good, but hangs")
+    assert restart.apply("restart", ["unit"]) == restart.RESTORED
+    assert unit.read_text() == "good"
+
+
+def test_oneds_new_errors_are_shown_from_its_log_file(unit, capsys, monkeypatch, tmp_path):
+    log = tmp_path / "oned.log"
+    log.write_text("Mon [Z0][ONE][E]: old\n")
+    monkeypatch.setattr(restart, "_LOG_FILES", {"unit": log})
+    fake = FAKE_SYSTEMD.replace("    ! grep", "    echo 'Tue [Z0][ONE][E]: new' >>oned.log; ! grep")
+    (tmp_path / "systemctl").write_text(fake)
+    unit.write_text("bad")
+    restart.apply("restart", ["unit"])
+    error = capsys.readouterr().err
+    assert "[E]: new" in error and "[E]: old" not in error
+
+
+@pytest.mark.parametrize("restarted_meanwhile", [False, True])
+def test_after_mariadbs_start_oned_restarts_only_when_its_transfers_have_ended(
+    unit, monkeypatch, tmp_path, restarted_meanwhile
+):
+    (tmp_path / "systemd-run").write_text('#!/bin/sh\necho "$@" >later\n')
+    (tmp_path / "systemd-run").chmod(0o755)
+    answers = [{"VM 7": "a"}, {"VM 7": "a"}, {}]
+
+    def find(*_):
+        assert "restart good" not in Path("starts").read_text()
+        if restarted_meanwhile and len(answers) == 2:
+            Path("starts").write_text("by hand\n")
+        return answers.pop(0)
+
+    monkeypatch.setattr(transfers, "find", find)
+    monkeypatch.setattr(transfers, "PAUSE_S", 0)
+    monkeypatch.setattr(sys, "argv", ["follow"])
+    assert follow_database.main() == 0
+    assert Path("later").read_text().endswith(" follow --wait\n")
+    monkeypatch.setattr(sys, "argv", ["follow", "--wait"])
+    assert follow_database.main() == 0
+    assert Path("starts").read_text() == ("by hand\n" if restarted_meanwhile else "restart good\n")
+
+
+def test_no_handler_restarts_an_ha_service_directly_with_systemd():
+    """Pacemaker would take such a restart for a failure."""
     ha_units = {unit for line in LINES.values() for unit in line.units}
     ha_units |= {"b2ct-vm-gateway", "{{ __mariadb_service }}"}
     offending_handlers = []
@@ -86,6 +207,6 @@ def test_no_handler_restarts_an_ha_service_directly_with_systemd():
             restarted_ha_units = ha_units & {
                 name.removesuffix(".service") for name in restarted_names
             }
-            if restarted_ha_units and "not mariadb_failover" not in handler.get("when", ()):
+            if restarted_ha_units and "list-jobs" not in argv:
                 offending_handlers.append(handler["name"])
     assert offending_handlers == []

@@ -11,6 +11,7 @@ from testinfra.host import Host
 
 from tests.containers import secrets
 from tests.containers.places import ROOT, SCENARIOS
+from tests.support.waiting import until
 
 SCENARIO = SCENARIOS / "mariadb"
 PASSWORD = "correct-horse-battery"
@@ -203,3 +204,41 @@ def test_database_restore_playbook_stops_without_consent() -> None:
     result = run_playbook(ROOT / "playbooks" / "database_restore.yml")
     assert result.returncode != 0
     assert "consent with: -e mariadb_restore_consent=true" in " ".join(result.stdout.split())
+
+
+def test_rejected_setting_is_undone_and_the_servers_error_is_shown() -> None:
+    """MariaDB's own check accepts an address that the node lacks, but the server cannot bind it."""
+    result = run_playbook(SCENARIO / "converge.yml", "-e", "mariadb_bind_address=192.0.2.77")
+    assert result.returncode != 0
+    assert result.stdout.count("Cannot assign requested address") >= len(NODES), result.stdout
+    assert result.stdout.count("is back, and mariadb runs again") >= len(NODES)
+    for name in NODES:
+        node = testinfra.get_host(f"podman://{name}")
+        assert succeeds_as_oneadmin(node, "SELECT 1", server="127.0.0.1")
+        assert node.run("grep -rsF 192.0.2.77 /etc/mysql /etc/my.cnf.d").stdout == ""
+        node.check_output("rm -f /run/b2ct-restart-mariadb")
+
+
+def test_only_b2ct_update_replaces_the_server(host: Host) -> None:
+    assert "b2ct-hold-mariadb" in host.run("ls /etc/apt/preferences.d /etc/dnf/plugins").stdout
+
+
+def test_start_of_mariadb_restarts_oned_only_after_its_transfer() -> None:
+    """The unit stands in for an oned that has lost its database while a driver copies a disk."""
+    node = testinfra.get_host("podman://control1")
+    script = "sh -c 'while [ -e /run/copying ]; do sleep 1; done' /remotes/tm/ssh/clone & sleep 999"
+    node.check_output("touch /run/copying; printf %%s %s >/run/oned.sh", script)
+    node.check_output("systemd-run --unit=opennebula sh /run/oned.sh")
+    invocation = "systemctl show --property=InvocationID --value opennebula"
+    try:
+        before = node.check_output(invocation)
+        node.check_output("systemctl restart mariadb")
+        assert node.service("b2ct-follow-database").is_running
+        assert node.check_output(invocation) == before
+        node.check_output("rm /run/copying")
+        until("oned restarts", lambda: node.check_output(invocation) != before)
+        before = node.check_output(invocation)
+        node.check_output("systemctl restart mariadb")
+        until("an idle oned restarts", lambda: node.check_output(invocation) != before)
+    finally:
+        node.run("systemctl stop opennebula; rm -f /run/copying /run/oned.sh")

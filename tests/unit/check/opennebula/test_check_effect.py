@@ -42,6 +42,8 @@ def backup_job(text: str) -> str:
 #: Maps settings of the ``opennebula`` section to a part of the only problem that they cause. Other
 #: commands still accept such a site.
 FAULTS = {
+    "settings: {DEFAULT_IMAGE_TYPE: DATA}": "choose from: OS, CDROM, DATABLOCK",
+    "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
     template("NIC_DEFAULT: {NETWORK: private}"): "refuses every VM with this default",
     quota("vm: {VCPU: 80}"):
         "VCPU: limits nothing: OpenNebula 7.4 has no such quota; choose from: VMS",
@@ -69,6 +71,10 @@ FAULTS = {
         "oned drops it beside VLAN_ID",
 }  # fmt: skip
 PROBLEMS = {
+    "settings: {LOG: {SYSTEM: fiel}}": "does not understand 'fiel' here; choose from: FILE",
+    "settings: {MAX_CONN: many}": "write a number",
+    "settings: {TM_MAD: {EXECUTABLE: one_tmm}}": "no driver 'one_tmm'; did you mean 'one_tm'?",
+    "settings: {VM_MAD: [{NAME: own, EXECUTABLE: ours}]}": "your own with its full path",
     quota("vm: {CLUSTER_IDS: '0,100', VMS: 2}"):
         "CLUSTER_IDS is not a limit; write the limits of each cluster",
     quota("clusters: {gpu: {VMS: 2}}"): "unknown cluster 'gpu'",
@@ -82,9 +88,7 @@ NOTES = {
     "users: {ada: {auth_driver: oidc}}":
         "no driver 'oidc', so nobody can log in with it; OpenID Connect is not supported",
     "settings: {DEFAULT_AUTH: ldp}": "did you mean 'ldap'?",
-    "settings: {DEFAULT_IMAGE_TYPE: DATA}": "choose from: OS, CDROM, DATABLOCK",
     "settings: {LOG: {DEBUG: 3}}": "LOG.DEBUG: OpenNebula 7.4 does not read it here",
-    "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
     quota("datastores: {system: {SIZE: 1}}"): "OpenNebula counts only images",
     template("GUEST_AGENT: true"): "it counts in FEATURES of templates",
     template("FEATURES: {GUESTAGENT: true}"): "did you mean 'GUEST_AGENT'?",
@@ -162,6 +166,7 @@ def test_probably_ineffective_setting_gets_one_note(settings: str, tmp_path: Pat
 @pytest.mark.parametrize(
     "settings",
     [
+        "settings: {LOG: {SYSTEM: syslog}, VM_MAD: {NAME: own, EXECUTABLE: /opt/ours}}",
         quota("vm: {VCPU: 8, RUNNING_VCPU: 4}") + " + settings: {QUOTA_VM_ATTRIBUTE: VCPU}",
         quota("clusters: {gpu: {VMS: 2}, default: {PCI_DEV: 0}}") + " + clusters: {gpu: {}}",
         "users: {ada: {auth_driver: own}} + settings: {AUTH_MAD: {AUTHN: 'own,ssh'}}",

@@ -1,0 +1,20 @@
+---
+# A standby node must not keep a configuration that the active one has rejected, or a failover would fail. See the exit codes of "restart".
+- name: Check whether another node has restored its former configuration
+  ansible.builtin.set_fact:
+    __opennebula_frontend_rejected: >-
+      {{ 3 in ansible_play_hosts_all | map('extract', hostvars) | selectattr('__opennebula_frontend_restarted.rc', 'defined')
+           | map(attribute='__opennebula_frontend_restarted.rc') | list
+         or 3 in ansible_play_hosts_all | map('extract', hostvars) | selectattr('__opennebula_frontend_start.rc', 'defined')
+           | map(attribute='__opennebula_frontend_start.rc') | list }}
+
+- name: Restore the former configuration then, or else drop its copy
+  ansible.builtin.command:
+    argv: "{{ ['python3', '-I', '-', __opennebula_frontend_rejected | ternary('restore', 'forget')] + __opennebula_frontend_managed }}"
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'kept_config') }}"
+  changed_when: __opennebula_frontend_rejected
+
+- name: Refuse a configuration that another node has rejected
+  ansible.builtin.fail:
+    msg: oned does not start with the new configuration on the active node, so this node has its former one back, too.
+  when: __opennebula_frontend_rejected
