@@ -207,16 +207,24 @@ def test_database_restore_playbook_stops_without_consent() -> None:
 
 
 def test_rejected_setting_is_undone_and_the_servers_error_is_shown() -> None:
-    """MariaDB's own check accepts an address that the node lacks, but the server cannot bind it."""
-    result = run_playbook(SCENARIO / "converge.yml", "-e", "mariadb_bind_address=192.0.2.77")
+    """MariaDB's own check accepts a port that is in use, but the server cannot bind it."""
+    nodes = [testinfra.get_host(f"podman://{name}") for name in NODES]
+    for node in nodes:
+        node.check_output(
+            "systemd-run --unit=busy --socket-property=ListenStream=127.0.0.1:3307 true"
+        )
+    try:
+        result = run_playbook(SCENARIO / "converge.yml", "-e", '{"mariadb_port": 3307}')
+    finally:
+        for node in nodes:
+            node.run("systemctl stop busy.socket; rm -f /run/b2ct-restart-mariadb")
     assert result.returncode != 0
-    assert result.stdout.count("Cannot assign requested address") >= len(NODES), result.stdout
-    assert result.stdout.count("is back, and mariadb runs again") >= len(NODES)
-    for name in NODES:
-        node = testinfra.get_host(f"podman://{name}")
+    output = " ".join(result.stdout.split())
+    assert "Bind on TCP/IP port" in output, result.stdout
+    assert output.count("is back, and mariadb runs again") >= len(NODES), result.stdout
+    for node in nodes:
         assert succeeds_as_oneadmin(node, "SELECT 1", server="127.0.0.1")
-        assert node.run("grep -rsF 192.0.2.77 /etc/mysql /etc/my.cnf.d").stdout == ""
-        node.check_output("rm -f /run/b2ct-restart-mariadb")
+        assert node.run("grep -rs 'port = 3307' /etc/mysql /etc/my.cnf.d").stdout == ""
 
 
 def test_only_b2ct_update_replaces_the_server(host: Host) -> None:

@@ -31,9 +31,10 @@ RESTORED = 3
 RETRY_PAUSE_S = 5
 SETTLE_S = 3
 _ANSWER_TIMEOUT_S = 150
-_LOG_FILES = {ONED: Path("/var/log/one/oned.log")}
+#: MariaDB has this file on Enterprise Linux.
+_LOG_FILES = {ONED: Path("/var/log/one/oned.log"), "mariadb": Path("/var/log/mariadb/mariadb.log")}
 _LOG_TAIL_BYTES = 100_000
-_SHOWN_LINES = 12
+_SHOWN_LINES = 15
 _MAINTENANCE_ARGV = ("crm_attribute", "--name", "maintenance", "--lifetime", "reboot")
 
 
@@ -126,7 +127,7 @@ def _log_lines(unit: str) -> "list[str]":
     with _LOG_FILES[unit].open("rb") as log:
         log.seek(max(0, _LOG_FILES[unit].stat().st_size - _LOG_TAIL_BYTES))
         lines = log.read().decode(errors="replace").splitlines()
-    return [line for line in lines if "[E]" in line]
+    return [line for line in lines if "[E]" in line or "[ERROR]" in line]
 
 
 def _own_error(unit: str, since: float, old_log_lines: "list[str]") -> str:
