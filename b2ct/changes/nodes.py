@@ -152,6 +152,8 @@ def _program_options(site: Site, target: Target) -> dict[str, Any]:
     for (group, option), keys in _MAPPING_OPTIONS.items():
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
             options[option] = {key: variables.get(name) for key, name in keys.items()}
+    if "hypervisor" in target.groups and variables.get("opennebula_node_isolate_vms") == "auto":
+        options["isolation"] = [*site.subnets, "other private addresses"]
     if site.san is None:
         options.setdefault("san", {"driver": "none"})
     options["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups

@@ -102,6 +102,7 @@ CHANGE_POLICIES: Final[dict[OnChange, list[str]]] = {
     _disruptive("Disks of the SAN and of SBD"): ["san.luns.*", "cluster.sbd.disks.*"],
     _fixed("Disks of the SAN and of SBD"): _paths_in("cluster.sbd", "watchdog_timeout msgwait"),
     _fixed("The front-end and the CA"): ["nodes.NAME.roles", "node_defaults.roles"],
+    _fixed("Isolate VMs", "network"): ["opennebula.isolate_vms"],
     _fixed("Rename a node"): ["nodes.NAME"],
     _fixed("The database"): ["opennebula.database", "mariadb.mode", "mariadb.nodes"],
     _fixed("Releases"): ["opennebula.version", "install.release", "nodes.NAME.release"],

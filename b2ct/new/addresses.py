@@ -15,11 +15,6 @@ from b2ct.new.field import answer_values
 
 #: The answer for a site without a VM range.
 NO_RANGE: Final = "none"
-#: The size of the suggested address range for VMs.
-_SUGGESTED_VM_ADDRESSES: Final = 50
-#: The suggestion skips this many addresses at the end of a subnet, which network equipment often
-#: has.
-_RESERVED_AT_END: Final = 5
 #: Candidates for a private VM network, used if the admin has no address range for VMs.
 _PRIVATE_SUBNETS: Final = tuple(
     map(IPv4Network, ("10.213.0.0/22", "172.28.0.0/22", "192.168.212.0/22"))
@@ -137,30 +132,6 @@ def plan_nodes(
             for role, number, offset in node_specs
         ),
     )
-
-
-def suggest_vm_range(answers: Mapping[str, str]) -> str:
-    """Suggest a VM range: the subnet's last free addresses, or ``none`` if none are free.
-
-    The range is contiguous, and leaves out the very last addresses, which network equipment often
-    has. A site without hypervisors gets none.
-    """
-    subnet = IPv4Network(answers["subnet"])
-    used = _used_addresses(answers)
-    plan = _plan_from_answers(answers, None)
-    if plan is None or not int(answers["hypervisors"]):
-        return NO_RANGE
-    taken = {*used, plan.service_address, *(node.address for node in plan.nodes)}
-    reserved_count = min(_RESERVED_AT_END, subnet.num_addresses // 16)
-    free_addresses: list[IPv4Address] = []
-    for offset in range(subnet.num_addresses - 2 - reserved_count, 0, -1):
-        if subnet[offset] not in taken:
-            free_addresses.append(subnet[offset])
-        elif free_addresses:
-            break
-        if len(free_addresses) == _SUGGESTED_VM_ADDRESSES:
-            break
-    return str(VmRange(free_addresses[-1], free_addresses[0])) if free_addresses else NO_RANGE
 
 
 @dataclass(frozen=True)

@@ -27,7 +27,6 @@ from b2ct.new.addresses import (
     parse_range,
     private_network,
     require_address_plan,
-    suggest_vm_range,
     vm_range_problem,
 )
 from b2ct.new.defaults import WorkstationDefaults, read_text
@@ -380,10 +379,10 @@ FIELDS: Final[tuple[Field, ...]] = (
         "Address range for VMs, which no host or DHCP server uses;"
         f" or '{NO_RANGE}' for a private network with NAT",
         "Address range for VMs on the service network, such as 10.20.0.200-10.20.0.249."
-        " Nothing else may use it, including DHCP servers. With"
-        f" '{NO_RANGE}', VMs get a private network behind a control node.",
+        " Nothing else may use it, including DHCP servers. Default:"
+        f" {NO_RANGE}, which gives VMs a private network behind a control node.",
         _check_vm_range,
-        lambda workstation, answers: suggest_vm_range(answers),
+        lambda workstation, answers: NO_RANGE,
         vm_range_problem,
     ),
     Field(

@@ -292,9 +292,9 @@ SAN_FIELDS: Final = (
     Field(
         "chap_user",
         f"CHAP user, or '{NONE}'",
-        "For iSCSI: CHAP user. Default: none.",
+        f"For iSCSI: CHAP user, or '{NONE}' for an array without CHAP. Default: b2ct.",
         or_none(check_user_name),
-        lambda defaults, answers: NONE,
+        lambda defaults, answers: "b2ct",
         only=_HAS_ISCSI,
     ),
     Field(

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from ipaddress import ip_network
-from typing import Final
+from typing import Any, Final
 
 from b2ct.derived.equipment import SSH_PORT
 from b2ct.derived.reach import underlying_network
 from b2ct.derived.wiring import wirings
-from b2ct.inventory.roles import all_open_ports, vm_network
+from b2ct.inventory.roles import all_open_ports, ports_open_behind_nat, ports_open_to_vms
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports
 from b2ct.verify.model import HostResult, Opening, Reach
@@ -20,10 +20,10 @@ _SSH: Final = Ports("ssh", (SSH_PORT,), ())
 _SUMMARIES: Final = {
     "nat": "Behind NAT. Its VMs reach the internet. Of the site and of private addresses they"
     " reach only what is listed.",
-    "service": "NOT SEPARATED: its VMs are on the service network, beside the nodes, and the"
-    " nodes' firewalls take them for nodes. They reach all other devices on this network, such as"
-    " BMCs and storage, and whatever its router lets through. Give it only to people"
-    " whom you trust.",
+    "isolated": "Its VMs reach each other, and the internet if it has a router. Of the site and of"
+    " private addresses they reach only what is listed.",
+    "service": "NOT SEPARATED: its VMs are on the service network, and isolate_vms is off. They"
+    " reach all devices there, such as BMCs and storage, and whatever its router lets through.",
     "routed": "Your router decides what its VMs reach; b2ct does not filter there. If it lets"
     " them through, the nodes accept what is listed.",
     "bridged": "It has no router in site.yml. Its VMs reach all devices on this network. Of"
@@ -43,7 +43,9 @@ def reaches(site: Site, hosts: Iterable[HostResult]) -> tuple[Reach, ...]:
         kind = _network_kind(site, site_network)
         openings: Iterable[Opening] = ()
         if kind == "nat":
-            openings = _nat_openings(site, node_ports)
+            openings = _openings(site, ports_open_behind_nat(site))
+        elif kind == "isolated":
+            openings = _openings(site, ports_open_to_vms(site))
         elif site_network is not None:
             openings = _node_openings(site, site_network, node_ports, routed=kind != "bridged")
         tried = trials if kind == "nat" else ()
@@ -52,22 +54,24 @@ def reaches(site: Site, hosts: Iterable[HostResult]) -> tuple[Reach, ...]:
 
 
 def _network_kind(site: Site, site_network: str | None) -> str:
-    """Classify a site network as nat, service, routed or bridged; None gives unknown."""
+    """Classify a site network as nat, isolated, service, routed or bridged; None gives unknown."""
     if site_network is None:
         return "unknown"
     network = site.networks[site_network]
     if network.nat:
         return "nat"
+    if site.opennebula.isolate_vms is not False:
+        return "isolated"
     if site_network in site.service_networks:
         return "service"
     # IPv6 needs no configured gateway: a router can advertise itself.
     return "routed" if network.ipv6 or (network.ipv4 and network.ipv4.gateway) else "bridged"
 
 
-def _nat_openings(site: Site, node_ports: list[tuple[ResolvedNode, Ports]]) -> Iterable[Opening]:
-    """Yield the hosts and ports that the gateway opens to VMs behind NAT."""
+def _openings(site: Site, exceptions: list[dict[str, Any]]) -> Iterable[Opening]:
+    """Yield the hosts and ports of the gateway's or the port filter's exceptions."""
     node_by_address = {node.address: name for name, node in site.resolved.items()}
-    for rule in vm_network.nat_exceptions(site, node_ports):
+    for rule in exceptions:
         host = node_by_address.get(rule["address"], rule["address"])
         yield Opening(rule["name"], (host,), rule["protocol"], tuple(rule["ports"]))
 

@@ -47,7 +47,7 @@ opennebula:
         DISK: [{IMAGE: debian-13, SIZE: 10240}]
         NIC: [{NETWORK: service}]
         GRAPHICS: {TYPE: VNC, LISTEN: 0.0.0.0, RANDOM_PASSWD: true}
-        CONTEXT: {NETWORK: true, SSH_PUBLIC_KEY: "$USER[SSH_PUBLIC_KEY]", TOKEN: true, REPORT_READY: true}
+        CONTEXT: {NETWORK: true, SSH_PUBLIC_KEY: "$USER[SSH_PUBLIC_KEY]"}
   test_template: debian-13
   users:
     oneadmin:

@@ -16,6 +16,10 @@ options:
   hostname: {description: The host name., type: str}
   groups: {description: The host's groups in a site's inventory., type: list, elements: str}
   nat: {description: Whether the host is in the NAT network of VMs., type: bool}
+  isolation:
+    description: Subnets that VMs would lose by default, if the admin has not chosen.
+    type: list
+    elements: str
   pair_engine: {description: C(heartbeat) or C(pacemaker)., type: str}
   pair_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
   pair_volumes: {description: As C(pair_heartbeat_volumes)., type: list, elements: dict}
@@ -75,6 +79,7 @@ _OPTIONS: dict[str, Any] = {
     "hostname": {"type": "str"},
     "groups": {"type": "list", "elements": "str"},
     "nat": {"type": "bool"},
+    "isolation": {"type": "list", "elements": "str"},
     "pair_engine": {"type": "str"},
     "pair_links": {"type": "list", "elements": "dict"},
     "pair_volumes": {"type": "list", "elements": "dict"},

@@ -124,6 +124,8 @@ STEP_VARIABLE_READERS = {
     "base_updates_groups": {"updates.yml", "update_turn.yml"},
     "opennebula_frontend_peers": {"peers.yml", "empty_cloud.yml"},  # the latter only checks
     "opennebula_node_addresses": {"port_settings.yml", "port-filter.json.j2"},
+    "opennebula_node_equipment": {"port-filter.json.j2"},
+    "opennebula_node_open_ports": {"port-filter.json.j2"},
     "opennebula_node_peers": {"peers.yml", "port_settings.yml"},
     "vm_network_peers": {"vm-network.j2"},
 }

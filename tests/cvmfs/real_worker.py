@@ -73,6 +73,7 @@ def site_with_image(folder: Path, mirror: str) -> Path:
         subprocess.run(argv, check=True)
 
     answers = f"--yes --release debian-13 --domain cloud.example.org --dns {NAME_SERVER}"
+    answers += " --vm-range 10.20.0.200-10.20.0.249"
     run_b2ct("new", str(site), *answers.split(), "--admin", "ada", "--ssh-key", SSH_KEY)
     extra_settings = {
         "nodes": {"cache1": {"roles": ["cache"], "addresses": {"service": CACHE_ADDRESS}}},

@@ -113,7 +113,9 @@ def create_site(vm_range: str, hypervisors: int = 1, name: str = "torino") -> No
         f" '{which.fingerprint()}'\n"
     )
     file = SITE.with_name(name) / "site.yml"
-    file.write_text(file.read_text().replace("\nopennebula:\n", repository))
+    text = file.read_text().replace("\nopennebula:\n", repository)
+    # The scenarios' guests report through OneGate that they are ready.
+    file.write_text(text.replace("CONTEXT: {", "CONTEXT: {TOKEN: true, REPORT_READY: true, "))
 
 
 def add_image(image: Path | None = None) -> None:

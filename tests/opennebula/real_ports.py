@@ -76,7 +76,7 @@ def prepare_hosts(cloud: RealCloud) -> None:
         )
     sbin = Path("/usr/local/sbin")
     install_program("port_filter", sbin / "b2ct-port-filter", {"/etc/b2ct/{}": "/run/{}"})
-    Path("/run/port-filter.json").write_text(json.dumps({"nodes": ["10.9.0.1"], "reach": []}))
+    Path("/run/port-filter.json").write_text(json.dumps({"nodes": ["10.9.0.1"], "isolate": False}))
     write_scripts(sbin, PROGRAMS)
     write_scripts(cloud.one_location / "var/remotes/vmm/kvm", KVM_SCRIPTS)
     shutil.copy(ROUTE, sbin)

@@ -112,8 +112,13 @@ def _check_fixed_addresses(report: Report, path: YamlPath, network: str) -> None
 
 
 def _suggest_second_link(report: Report) -> None:
-    """Suggest another network as a second link, if all members have a fixed address on it."""
+    """Suggest another network as a second link, if all members have a fixed address on it.
+
+    Not with a SAN: a second link makes dlm use SCTP, which Red Hat does not support.
+    """
     site = report.site
+    if site.san:
+        return
     names = _valid_members(site)
     for network in site.networks:
         if network not in site.cluster_links and all(

@@ -50,8 +50,8 @@ _SECTIONS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("node
 def check_vm_access(report: Report) -> None:
     """Note VMs that are on the network over which the nodes reach their storage.
 
-    On a virtual network without spoofing filters, VMs can take the address of a node or of the
-    server. With filters, they are a risk only to storage that needs no secret (Kerberos or CHAP).
+    On a virtual network without spoofing filters, VMs can take the address of the server. With
+    filters, they are a risk only if ``isolate_vms`` is off, and the storage needs no secret.
     """
     site = report.site
     for path, servers, risk, has_secret in _storage_servers(site):
@@ -65,9 +65,9 @@ def check_vm_access(report: Report) -> None:
         ]
         unfiltered = [wiring for wiring in adjacent_wirings if not is_filtered(site, wiring)]
         if unfiltered:
-            harm = "they can take the address of a node or of the server"
+            harm = "they can take the address of the server"
             remedy = "give their virtual network the driver fw and ranges with addresses"
-        elif adjacent_wirings and not has_secret:
+        elif adjacent_wirings and not has_secret and site.opennebula.isolate_vms is False:
             harm = risk.harm
             remedy = risk.remedy
         else:

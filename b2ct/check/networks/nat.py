@@ -12,10 +12,7 @@ from b2ct.model.networks.network import Allowed
 
 
 def check_networks(report: Report) -> None:
-    """Check that at most one network has NAT, and that its settings are valid.
-
-    Only that network may have ``allow`` rules, because b2ct is the router of no other.
-    """
+    """Check that at most one network has NAT, its settings, and all ``allow`` rules."""
     nat_networks = {name: net for name, net in report.site.networks.items() if net.nat}
     for name, network in nat_networks.items():
         path: YamlPath = ("networks", name)
@@ -29,25 +26,24 @@ def check_networks(report: Report) -> None:
             )
         _check_nat_settings(report, path, network)
     for name, network in report.site.networks.items():
-        if network.allow and not network.nat:
-            report.problem(
-                ("networks", name, "allow"),
-                "b2ct is not the router of a network without nat, so it cannot filter there",
-                "remove it, and use security groups or your router's rules",
-            )
-        if network.nat:
-            for position, allowed in enumerate(network.allow):
-                _check_allow_entry(report, ("networks", name, "allow", position), allowed)
+        for position, allowed in enumerate(network.allow):
+            path = ("networks", name, "allow", position)
+            if allowed.to.version in network.ip_settings:
+                _check_allow_entry(report, path, allowed)
+            else:
+                report.problem(
+                    (*path, "to"),
+                    f"this network has no IPv{allowed.to.version}",
+                    "write an address that its VMs can use",
+                )
 
 
 def _check_allow_entry(report: Report, path: YamlPath, allowed: Allowed) -> None:
-    """Check an ``allow`` entry, which lets the NAT network's VMs reach a subnet.
+    """Check an ``allow`` entry, which lets a network's VMs reach a subnet.
 
     An entry without ports gets a note if it exposes the site's own equipment to the VMs.
     """
-    if allowed.to.version == 6:
-        report.problem((*path, "to"), "a network with NAT has no IPv6", "write an IPv4 address")
-    elif allowed.ports is None and "protocol" in allowed.model_fields_set:
+    if allowed.ports is None and "protocol" in allowed.model_fields_set:
         report.problem(
             (*path, "protocol"),
             "without ports, all protocols would be open",
@@ -62,8 +58,7 @@ def _check_allow_entry(report: Report, path: YamlPath, allowed: Allowed) -> None
         if titles := list(dict.fromkeys(device.title for device in exposed_devices)):
             report.note(
                 path,
-                f"every VM reaches all ports of {short_list(titles)}, with the control"
-                " node's address as source",
+                f"each of its VMs reaches all ports of {short_list(titles)}",
                 "name the ports, or a smaller subnet",
             )
 
@@ -114,6 +109,8 @@ def check_nodes(report: Report) -> None:
                     f"remove {network} from attach and addresses, or remove its nat",
                     depends_on=[("hardware",)],
                 )
+        if node.hardware and node.hardware not in site.hardware:
+            continue  # another rule reports that
         link = site.resolved[name].service_link
         has_fixed_ipv4 = link is not None and isinstance(link.ipv4, IPv4Interface)
         if not has_fixed_ipv4 and {Role.CONTROL, Role.HYPERVISOR} & set(node.roles):
@@ -122,5 +119,5 @@ def check_nodes(report: Report) -> None:
                 f"{name} has no fixed IPv4 address on the service network:"
                 f" {nat_networks[0]!r} needs it",
                 "write it under addresses",
-                depends_on=[("hardware",), ("networks",)],
+                depends_on=[("hardware",), ("networks",), ("node_defaults",)],
             )

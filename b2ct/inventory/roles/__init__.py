@@ -17,7 +17,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, old_names
+from b2ct.derived.lvs_resolved import balanced_services
+from b2ct.derived.once import cache_per_site
 from b2ct.derived.vpn import site_vpn_nodes
+from b2ct.inventory import vm_reach
 from b2ct.inventory.roles import (
     ban_list,
     base,
@@ -53,7 +56,7 @@ from b2ct.inventory.roles import (
 )
 from b2ct.inventory.secrets import secrets_needed_by
 from b2ct.inventory.shared import shared_list
-from b2ct.model import ResolvedNode, Site
+from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.service import Ports
 
 
@@ -136,7 +139,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """
     variables = _merged(role_source.host_variables(site, node) for role_source in ROLE_SOURCES)
     if "vm_network_gateway" in variables:
-        variables["vm_network_open_ports"] = vm_network.nat_exceptions(site, all_open_ports(site))
+        variables["vm_network_open_ports"] = ports_open_behind_nat(site)
+    if Role.HYPERVISOR in node.roles:
+        variables |= vm_reach.isolation_variables(site)
+        variables["opennebula_node_open_ports"] = ports_open_to_vms(site)
     # Old variable names, for playbooks that still read them.
     old_variables = {}
     for alias in old_names(Kind.VARIABLE):
@@ -156,6 +162,20 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             entry["lines"] = True
         needed_secrets.append(entry)
     return variables | {"base_firewall_rules": firewall_rules, "precheck_secrets": needed_secrets}
+
+
+def ports_open_behind_nat(site: Site) -> list[dict[str, Any]]:
+    """Return the exceptions of the NAT gateway."""
+    lvs_clients = {
+        service.name: lvs.client_networks(site, service) for service in balanced_services(site)
+    }
+    return vm_reach.nat_exceptions(site, all_open_ports(site), lvs_clients)
+
+
+@cache_per_site
+def ports_open_to_vms(site: Site) -> list[dict[str, Any]]:
+    """Return the exceptions of the hypervisors' port filters."""
+    return vm_reach.port_exceptions(site, all_open_ports(site))
 
 
 def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:

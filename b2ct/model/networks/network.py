@@ -108,9 +108,9 @@ _Ports = Annotated[str, BeforeValidator(_validate_ports, json_schema_input_type=
 
 
 class Allowed(Model):
-    """A firewall exception for VMs behind NAT."""
+    """A firewall exception for the VMs of a network."""
 
-    to: AnySubnet = Field(description="IPv4 address or subnet")
+    to: AnySubnet = Field(description="Address or subnet")
     ports: Annotated[tuple[_Ports, ...], Field(min_length=1)] | None = Field(
         None,
         description="Such as [443, 8000-8080]; default: all ports",
@@ -154,8 +154,8 @@ class Network(Model):
     )
     allow: tuple[Allowed, ...] = Field(
         (),
-        description="With nat: site or private addresses that its VMs may reach, besides those"
-        " that b2ct opens",
+        description="Site or private addresses that its VMs may reach, besides those that b2ct"
+        " opens",
     )
     mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN, BYTES] = Field(
         1500, description="MTU in bytes: at most 9216 on Ethernet; 2044 by default on InfiniBand"

@@ -97,6 +97,11 @@ class OpenNebula(CloudObjects):
     upload_limit_gib: Annotated[int, Field(ge=0, le=1 << 20), NOT_A_BOOLEAN] = Field(
         50, description="GiB that browser uploads may take together until they are imported"
     )
+    isolate_vms: bool | None = Field(
+        None,
+        description="Whether hypervisors keep VMs from the nodes, the site's equipment and private"
+        " addresses; if absent, they do, but a deployment stops before it cuts off running VMs",
+    )
     fence_failed_hosts: bool | None = Field(
         None,
         description="Whether the front-end fences failed hypervisors and relaunches their VMs that"

@@ -42,7 +42,7 @@ class Port(NamedTuple):
     """The tap device of a NIC.
 
     ``ip_filter`` is YES, ``LEASES_ONLY`` or empty. ``rules`` is None if all traffic is allowed.
-    ``is_arriving`` means that the VM is being migrated to this host.
+    ``is_arriving`` means that the VM is being migrated to this host. An overlay has only VMs.
     """
 
     name: str
@@ -53,6 +53,7 @@ class Port(NamedTuple):
     ipv6: "list[IPv6Address]"
     rules: "list[Rule] | None"
     is_arriving: bool
+    is_on_overlay: bool
 
 
 def network_part(vm: Element) -> Element:
@@ -92,6 +93,7 @@ def ports_of(vm: Element) -> "Iterator[Port]":
             ipv6=[IPv6Address(address) for address in _leases(vm, nic, _IPV6_KEYS)],
             rules=_rules(vm, nic) if is_filtered else None,
             is_arriving=vm.get("arriving") is not None,
+            is_on_overlay=text_of(nic, "VN_MAD") == "vxlan",
         )
 
 

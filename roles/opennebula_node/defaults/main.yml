@@ -9,6 +9,13 @@ opennebula_node_frontends: []
 opennebula_node_peers: []
 opennebula_node_networks: []
 opennebula_node_addresses: []
+opennebula_node_isolate_vms: auto
+opennebula_node_equipment: []
+opennebula_node_closed_subnets: []
+opennebula_node_vm_subnets: []
+opennebula_node_open_ports:
+  - {name: 'DNS, OneGate and Squid', address: nodes, protocol: tcp, ports: [53, 80, 443, 3128]}
+  - {name: DNS and NTP, address: nodes, protocol: udp, ports: [53, 123]}
 
 opennebula_node_datastore_folders: [/var/lib/one/datastores]
 opennebula_node_datastore_volume: ""

@@ -55,6 +55,30 @@ argument_specs:
         description: >-
           IP addresses of the site's nodes, which no VM may use as its own. If empty, those to which the names of
           O(opennebula_node_peers) resolve.
+      opennebula_node_isolate_vms:
+        type: str
+        choices: [auto, always, never]
+        description: >-
+          Whether to keep VMs from the nodes, O(opennebula_node_equipment) and O(opennebula_node_closed_subnets). V(auto)
+          does so, but fails instead of cutting off VMs that already run.
+      opennebula_node_equipment:
+        type: list
+        elements: str
+        description: Addresses of BMCs, storage and other servers that VMs must not reach, besides the nodes.
+      opennebula_node_closed_subnets:
+        type: list
+        elements: str
+        description: Subnets in which VMs reach only each other.
+      opennebula_node_vm_subnets:
+        type: list
+        elements: str
+        description: The VMs' own parts of the closed subnets.
+      opennebula_node_open_ports:
+        type: list
+        elements: dict
+        description: >-
+          What VMs may reach nevertheless. Each entry has an C(address) (or subnet, or V(nodes)), a C(protocol) (or
+          V(all)), C(ports), and optionally the VMs' subnets as C(sources).
       opennebula_node_secure_logging:
         type: bool
         description: Whether to hide the tasks that handle passwords from the log.

@@ -1,8 +1,6 @@
 ---
-- name: Gather the needed facts
-  ansible.builtin.setup:
-    gather_subset: [min]
-  when: ansible_facts['os_family'] is not defined
+- name: Read the facts
+  ansible.builtin.import_tasks: facts.yml
 
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml

@@ -9,6 +9,11 @@
   failed_when: __opennebula_node_lookup.rc not in [0, 2]
   when: opennebula_node_addresses | length == 0
 
+- name: Refuse to cut off running VMs without being asked
+  b2ct.cloud.deployed:
+    isolation: "{{ opennebula_node_closed_subnets or __opennebula_node_addresses }}"
+  when: opennebula_node_isolate_vms == 'auto'
+
 - name: Tell the port filter the site's addresses
   ansible.builtin.template:
     src: etc/b2ct/port-filter.json.j2

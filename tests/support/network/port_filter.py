@@ -110,8 +110,11 @@ class Hypervisor:
             )
         until("the ports forward", lambda: self.run("bridge link").count("forwarding") == 3)
 
-    def configure(self, reach: Sequence[Attributes] = ()) -> None:
-        settings = {"nodes": [IPV4[HOST], IPV6[HOST], "192.0.2.3"], "reach": reach}
+    def configure(self, **settings: Any) -> None:
+        """Write the filter's settings; by default it does not isolate VMs."""
+        lists = {key: [] for key in ("equipment", "closed", "vms", "open")}
+        nodes = [IPV4[HOST], IPV6[HOST], "192.0.2.3"]
+        settings = {"nodes": nodes, "isolate": False, **lists, **settings}
         (self.folder / "port-filter.json").write_text(json.dumps(settings))
 
     def run(self, script: str) -> str:

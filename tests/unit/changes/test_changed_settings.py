@@ -708,6 +708,7 @@ def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deplo
     bridges = [{"name": name, "type": "bridge"} for name in ("br-service", "br-removed")]
     for file in network_files(bridges, backend, "node1", [], []):
         node.write(file["path"], file["content"])
+    node.write("etc/b2ct/port-filter.json", '{"isolate": true}')
     for port in ("br-service/brif/one-7-0", "onebr3/brif/one-7-1", "br-removed/brif/eno2"):
         node.write(f"sys/class/net/{port}")
     assert not deploy_refusal(deployed_small)
@@ -715,6 +716,19 @@ def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deplo
     output = deploy_refusal(deployed_small)
     assert "node1.attach changes from the bridge br-removed to none" in output
     assert "in use by VM 8 on node1" in output
+
+
+@pytest.mark.parametrize("choice", [True, False])
+def test_first_isolation_of_running_vms_needs_a_choice(deployed_small, deploy_refusal, choice):
+    node = deployed_small.node("node1")
+    node.write("sys/class/net/br-vms/brif/one-6-0")
+    assert not deploy_refusal(deployed_small)
+    node.write("sys/class/net/br-service/brif/one-7-0")
+    output = deploy_refusal(deployed_small)
+    assert "running VMs would no longer reach the nodes, the site's equipment and " in output
+    assert "set opennebula.isolate_vms to true to accept this, or to false" in output
+    deployed_small.edit("opennebula.isolate_vms", choice)
+    assert not deploy_refusal(deployed_small)
 
 
 def test_disabling_nat_is_refused_while_vms_have_leases(deployed_small, cloud, deploy_refusal):

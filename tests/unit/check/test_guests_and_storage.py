@@ -6,6 +6,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 import pytest
+import yaml
 
 from b2ct.derived.equipment import infrastructure_endpoints
 from b2ct.derived.reach import blocked_subnets
@@ -35,6 +36,7 @@ def exposure_notes(
 ) -> list[str]:
     """Write a valid site, and return its notes about storage that VMs can reach.
 
+    There are such notes only with ``isolate_vms: false``, which this function adds.
     With ``vms_on_service``, the service network is bridged and has a VM range.
     """
     network_sections = (
@@ -43,6 +45,10 @@ def exposure_notes(
         else {"hardware": FENCED_HARDWARE}
     )
     file = write_site(folder, settings, **network_sections, **sections)
+    assert not [note for note in read_site(file).notes if "VMs of" in note.message]
+    site = yaml.safe_load(file.read_text())
+    site.setdefault("opennebula", {})["isolate_vms"] = False
+    file.write_text(yaml.safe_dump(site, sort_keys=False))
     assert check_site(file)[0] == []
     return [note.message for note in read_site(file).notes if "VMs of" in note.message]
 

@@ -86,25 +86,12 @@ def test_new_site_gets_the_newest_opennebula_for_its_os_release(
 
 
 def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
-    """The VM range is unused, the hypervisors have a bridge, and VMs get the admin's key.
-
-    The 190 hypervisors take the addresses up to 10.20.0.210, so the VM range starts after them.
-    """
-    assert (
-        run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", "--hypervisors", "190").exit_code
-        == 0
-    )
+    """VMs get a network of their own, the admin's key, and no token."""
+    assert run_new("torino", *REQUIRED_OPTIONS, "--controls", "2").exit_code == 0
     site = load_site(Path("inventories/torino"))
     (vm_network,) = virtual_networks(site)
-    assert vm_network == "service"
-    assert bridge_of(site, vm_network) == "br-service"
-    assert site.resolved["control1"].links[0].bridge is None
-    ipv4 = site.networks["service"].ipv4
-    assert ipv4 is not None
-    assert [str(ipv4.vm_ranges[0].first), str(ipv4.vm_ranges[0].last)] == [
-        "10.20.0.211",
-        "10.20.0.249",
-    ]
+    assert site.networks[vm_network].nat
+    assert not site.networks["service"].ipv4.vm_ranges
     cloud = site.opennebula
     assert cloud.test_template == "debian-13"
     template = cloud.templates["debian-13"].attributes
@@ -114,8 +101,6 @@ def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
     assert template["CONTEXT"] == {
         "NETWORK": True,
         "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]",
-        "TOKEN": True,
-        "REPORT_READY": True,
     }
     assert template["GRAPHICS"]["RANDOM_PASSWD"] is True
     assert cloud.users["oneadmin"].attributes["SSH_PUBLIC_KEY"] == SSH_KEY
@@ -529,7 +514,7 @@ def test_added_node_needs_only_name_address_and_mac() -> None:
     file = site_with_minimal_node()
     loaded = read_site(file)
     node = loaded.site.resolved["node4"]
-    assert (node.roles, node.links[0].bridge) == (("hypervisor",), "br-service")
+    assert (node.roles, node.links[0].interface) == (("hypervisor",), "eno1")
     assert (hints_except_macs(loaded), schema_errors(file)) == ([], [])
     Path("more.csv").write_text("node,eno1\nnode5,52:54:00:20:01:51\n")
     result = CliRunner().invoke(

@@ -112,10 +112,16 @@ def test_hypervisors_get_an_unused_address_in_each_iscsi_portal_subnet() -> None
 
 
 def test_iscsi_portals_on_the_service_network_add_no_storage_network() -> None:
-    """The portals take .21 and .249, so node1 and the end of the VM range move by one."""
-    site = create_checked_site(f"{ISCSI_OPTIONS} --portals 10.20.0.21,10.20.0.249")
-    assert (list(site.networks), site.resolved["node1"].address) == (["service"], "10.20.0.22")
-    assert str(site.networks["service"].ipv4.vm_ranges[0].last) == "10.20.0.248"
+    """The portal takes .21, so node1 moves by one."""
+    site = create_checked_site(f"{ISCSI_OPTIONS} --portals 10.20.0.21")
+    assert list(site.networks) == ["service", "machines"]
+    assert site.resolved["node1"].address == "10.20.0.22"
+
+
+def test_iscsi_has_chap_and_its_cluster_one_link_by_default() -> None:
+    site = create_checked_site(f"{ISCSI_OPTIONS} --portals 10.40.0.1")
+    assert site.san.iscsi.chap_user == "b2ct"
+    assert tuple(site.cluster_links) == ("service",)
 
 
 def test_san_uses_the_lvm_driver_on_a_release_without_gfs2() -> None:

@@ -273,7 +273,7 @@ def test_arriving_vm_keeps_connections_that_its_new_host_has_not_seen(host: Hype
 )
 def test_flush_opens_nothing_and_the_rules_come_back(host: Hypervisor, flush: str) -> None:
     """The service is paused during the flush, to show the state before it reacts."""
-    host.configure([{"to": [IPV4[HOST]]}])
+    host.configure(isolate=True)
     host.tell("pre", vm_xml(VM1, SSH_ONLY))
     with host.service() as service:
         until(

@@ -262,7 +262,7 @@ def test_guest_filter_does_not_block_nat_traffic(
 @pytest.mark.parametrize(
     ("entry", "message"),
     [
-        ("{to: '2001:db8::1'}", "to: a network with NAT has no IPv6; write an IPv4 address"),
+        ("{to: '2001:db8::1'}", "to: this network has no IPv6"),
         ("{to: 10.5.0.1, protocol: udp}", "protocol: without ports, all protocols would be open"),
         ("{to: 10.5.0.1, ports: []}", "ports: "),
         ("{to: 10.5.0.1, ports: [70000]}", "'70000' is not a port; write one like 443"),
@@ -278,9 +278,7 @@ def test_invalid_allow_entry_is_refused(entry: str, message: str, tmp_path: Path
     assert message in problem
 
 
-def test_allow_needs_nat_and_entry_covering_a_bmc_gets_a_note(tmp_path: Path) -> None:
-    (problem,) = problems_of(tmp_path, SITE.replace("    vlan: 30\n", f"    vlan: 30\n{ALLOW}"))
-    assert "networks.private.allow: b2ct is not the router" in problem
+def test_allow_entry_covering_a_bmc_gets_a_note(tmp_path: Path) -> None:
     assert not [note for note in notes_of(tmp_path, FULL_SITE) if ".allow" in note]
     wide_allow_site = FULL_SITE.replace("172.16.9.0/24", "203.0.113.0/24")
     (note,) = [note for note in notes_of(tmp_path, wide_allow_site) if ".allow" in note]
@@ -395,6 +393,10 @@ def test_reach_report_lists_node_services_open_to_vms_on_shared_network(tmp_path
     ranges = "      vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]\n"
     text = BASE.replace("      gateway: 10.20.0.1\n", f"      gateway: 10.20.0.1\n{ranges}")
     text = text.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
+    service, _ = reaches(load_site_text(tmp_path, text), ())
+    assert service.kind == "isolated"
+    assert {"ssh", "consoles", "certificates"}.isdisjoint(entry.service for entry in service.open)
+    text += "opennebula: {isolate_vms: false}\n"
     service, private = reaches(load_site_text(tmp_path, text), ())
     assert service.summary.startswith("NOT SEPARATED: its VMs are on the service network")
     assert service.evidence.startswith("Not tried")

@@ -11,6 +11,7 @@ hardware:
 cluster: {name: torino, arbitrator: control1, token: 30000}
 
 opennebula:
+  isolate_vms: true
   fence_failed_hosts: true
   clusters:
     spare: {}

@@ -112,6 +112,7 @@ def configure_site(site: dict) -> None:
     cloud.pop("test_template")  # the small guest cannot run the test VM's measurements
     site["backup"] = {"repository": str(FOLDER / "backups")}
     site["jail"] |= {"mirrors": ["https://packages.scenario.example.org"]}
+    site["jail"]["networks"] = ["service"]
     site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
 
 

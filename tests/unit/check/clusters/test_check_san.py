@@ -351,7 +351,9 @@ def test_unused_second_network_is_suggested_as_cluster_link(tmp_path: Path) -> N
     text = VALID_SAN_SITE.replace(
         "{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}"
     ).replace("{service: 10.20.0.22}", "{service: 10.20.0.22, private: 10.30.0.22}")
-    (note,) = notes_of(tmp_path, text)
+    assert notes_of(tmp_path, text) == [], "with GFS2, a second link would select SCTP"
+    without_san = text[: text.index("san:\n")] + text[text.index("hardware:\n") :]
+    (note,) = [note for note in notes_of(tmp_path, without_san) if "linked" in note]
     assert note.partition(" note: ")[2] == (
         "cluster: the members are linked over one network only, and all of them also have an"
         " address on 'private'; write links: [service, private]"

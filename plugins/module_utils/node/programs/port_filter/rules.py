@@ -8,7 +8,7 @@ shows each packet to a table of the inet family, which marks those of known conn
 """
 
 from collections.abc import Iterable, Iterator
-from ipaddress import IPv6Address
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses
 from typing import Any
 
 from ...network_drivers import LEASES_ONLY
@@ -29,6 +29,11 @@ _IS_NOT_IP = "ether type != { ip, ip6 }"
 #: Frames for these addresses skip a bridge's prerouting hook, and go straight to the host.
 _IS_LINK_LOCAL = "ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00"
 _DROP_LINK_LOCAL = f"iifname {_ANY_PORT} {_IS_LINK_LOCAL} drop"
+_OPENS_NO_CONNECTION = "tcp flags & (syn | ack) == ack"
+#: The default of MAC_PREFIX in oned.conf.
+_VM_MAC_PREFIX = "02:00"
+#: Link-local addresses, such as that of OneGate's proxy, multicast and broadcast.
+_ON_LINK_SUBNETS = ("169.254.0.0/16", "224.0.0.0/3")
 _DHCP_REQUEST = "ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp sport 68 udp dport 67"
 #: The target address of a neighbour solicitation or advertisement, in bits from the ICMPv6 header.
 _ND_TARGET = "@th,64,128"
@@ -46,7 +51,7 @@ def filter_tables(ports: "list[Port]", inherited: "list[str]", site: "dict[str, 
     chains = {
         "sources": _source_stage(ports, known, site),
         "outbound": _outbound_stage(grouped),
-        "reach": _reach_stage(site),
+        "reach": _reach_stage(ports, site),
         "inbound": _inbound_stage(grouped, known),
         "from_host": [_hook("output", 0), *_drop_unknown("oifname", known), _set_mark(_INBOUND)],
         "to_host": [_hook("input", -200), _DROP_LINK_LOCAL],
@@ -243,9 +248,8 @@ def _inbound_stage(ports: "list[Port]", known: "list[str]") -> "list[str]":
 def _group_rules(port: Port, *, is_inbound: bool) -> "Iterator[str]":
     """Yield the rules that accept what a port's security groups allow in one direction."""
     if port.is_arriving:
-        # This host does not know the VM's connections yet. It learns them from these segments,
-        # which cannot open a new one.
-        yield "tcp flags & (syn | ack) == ack accept"
+        # This host does not know the VM's connections yet. It learns them from these segments.
+        yield f"{_OPENS_NO_CONNECTION} accept"
     if port.ip_filter == "YES" and not is_inbound:
         yield f"{_DHCP_REQUEST} accept"
     for rule in port.rules or ():
@@ -281,22 +285,59 @@ def _merged_ranges(ranges: "list[tuple[int, int]]") -> "list[str]":
     return [f"{first}-{last}" if first != last else str(first) for first, last in merged]
 
 
-def _reach_stage(site: "dict[str, Any]") -> "list[str]":
+def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     """Return the stage that keeps VMs from opening connections to the site's equipment."""
-    rules = [
-        _hook("prerouting", 110),
-        _set_mark(_REACH),
-        f"iifname != {_ANY_PORT} accept",
-        f"{_IS_ESTABLISHED} accept",
+    rules = [_hook("prerouting", 110), _set_mark(_REACH)]
+    if not site["isolate"]:
+        return rules
+    rules += [f"iifname != {_ANY_PORT} accept", f"{_IS_ESTABLISHED} accept"]
+    overlay_ports = [f'"{port.name}"' for port in ports if port.is_on_overlay]
+    if overlay_ports:
+        rules.append(f"iifname {_set_of(overlay_ports)} accept")
+    rules += [
+        # After a migration, this host has not seen the connections that nodes opened to the VM.
+        f"{_OPENS_NO_CONNECTION} accept",
+        "icmpv6 type 133-137 accept",
+        "udp dport { 67, 547 } accept",  # DHCP
+        # IPMI and OpenNebula's monitoring would also accept a broadcast.
+        "ether daddr & 01:00:00:00:00:00 != 00:00:00:00:00:00 udp dport { 623, 4124 } drop",
     ]
-    for entry in site["reach"]:
-        family = "ip6" if ":" in entry["to"][0] else "ip"
-        match = f"{family} daddr {_set_of(entry['to'])}"
-        if entry.get("from"):
-            match += f" {family} saddr {_set_of(entry['from'])}"
-        if entry.get("protocol"):
-            match += f" meta l4proto {entry['protocol']}"
-        if entry.get("ports"):
-            match += f" th dport {_set_of(entry['ports'])}"
-        rules.append(f"{match} {'accept' if entry.get('allow') else 'drop'}")
+    # A node with DHCP has its ports opened in a whole subnet, which must not expose the equipment.
+    wide = [entry for entry in site["open"] if "/" in entry["address"] and "sources" not in entry]
+    for entry in site["open"]:
+        rules += () if entry in wide else _exception_rules(entry, site["nodes"])
+    rules += _target_rules([*site["nodes"], *site["equipment"]], "drop")
+    for entry in wide:
+        rules += _exception_rules(entry, site["nodes"])
+    # Such a frame is for a VM, perhaps of a network outside site.yml, or for the NAT gateway.
+    rules.append(f"ether daddr & ff:ff:00:00:00:00 == {_VM_MAC_PREFIX}:00:00:00:00 accept")
+    rules += _target_rules([*site["vms"], *_ON_LINK_SUBNETS], "accept")
+    return rules + _target_rules(site["closed"], "drop")
+
+
+def _exception_rules(entry: "dict[str, Any]", nodes: "list[str]") -> "Iterator[str]":
+    """Yield the rules for an entry of ``opennebula_node_open_ports``."""
+    traffic = "" if entry["protocol"] == "all" else f"meta l4proto {entry['protocol']} "
+    if entry.get("ports"):
+        bounds = [str(port).split("-") for port in entry["ports"]]
+        ranges = _merged_ranges([(int(ports[0]), int(ports[-1])) for ports in bounds])
+        traffic += f"th dport {_set_of(ranges)} "
+    targets = nodes if entry["address"] == "nodes" else [entry["address"]]
+    if "sources" not in entry:
+        yield from _target_rules(targets, f"{traffic}accept")
+    for source in entry.get("sources", ()):
+        same_version = [target for target in targets if (":" in target) == (":" in source)]
+        sender = f"{'ip6' if ':' in source else 'ip'} saddr {source}"
+        yield from _target_rules(same_version, f"{sender} {traffic}accept")
+
+
+def _target_rules(subnets: "list[str]", rest: str) -> "list[str]":
+    """Return a rule for packets to the IPv4 subnets, and one for those of IPv6."""
+    ipv4 = [IPv4Network(subnet, strict=False) for subnet in subnets if ":" not in subnet]
+    ipv6 = [IPv6Network(subnet, strict=False) for subnet in subnets if ":" in subnet]
+    rules = []
+    if ipv4:
+        rules.append(f"ip daddr {_set_of(collapse_addresses(ipv4))} {rest}")
+    if ipv6:
+        rules.append(f"ip6 daddr {_set_of(collapse_addresses(ipv6))} {rest}")
     return rules

@@ -1,0 +1,143 @@
+"""What the port filter lets bridged VMs reach, from site.yml to the real kernel."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import jinja2
+import pytest
+import yaml
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from tests.support.network.port_filter import (
+    HOST,
+    IPV4,
+    LAN,
+    MAC,
+    VM1,
+    VM2,
+    Hypervisor,
+    ip_packet,
+    udp,
+    vm_xml,
+)
+from tests.support.network.vm_network import ROLE
+from tests.support.sites.site_texts import BASE
+
+pytestmark = pytest.mark.integration
+
+NODE_ROLE = ROLE.parent / "opennebula_node"
+#: The VMs share the nodes' subnet. The cache's BMC has a public address.
+SITE = BASE.replace(
+    "      gateway: 10.20.0.1\n",
+    "      gateway: 10.20.0.1\n      vm_ranges: [10.20.0.100-10.20.0.199]\n"
+    "    allow: [{to: 10.50.0.7, ports: [2049]}]\n",
+).replace("{device: eno1}", "{device: eno1, bridge: br-service}") + (
+    "  cache1:\n    roles: [cache]\n    hardware: box\n    serial: SN0004\n"
+    "    nics: [eno1, ens1f0, ens1f1]\n"
+    "    addresses: {service: 10.20.0.31}\n    board: {url: 'https://203.0.113.9', user: a}\n"
+    "nfs: {soft: {source: '10.20.0.9:/soft', mount: /srv/soft}}\n"
+)
+VM_ADDRESS = "10.20.0.101"
+OPEN = {
+    "the internet": ("198.51.100.1", 443),
+    "a VM": ("10.20.0.150", 22),
+    "a VM of another network": ("10.30.1.5", 22),
+    "OneGate": ("10.20.0.11", 443),
+    "Squid": ("10.20.0.31", 3128),
+    "an allowed server": ("10.50.0.7", 2049),
+}
+CLOSED = {
+    "ssh": ("10.20.0.11", 22),
+    "monitoring": ("10.20.0.11", 4124),
+    "migration": ("10.20.0.21", 49152),
+    "a console": ("10.20.0.21", 5900),
+    "NFS": ("10.20.0.9", 2049),
+    "a BMC": ("203.0.113.9", 443),
+    "an unlisted device": ("10.20.0.250", 443),
+    "the router": ("10.20.0.1", 443),
+    "an unlisted network": ("172.16.0.9", 3260),
+    "another port of an allowed server": ("10.50.0.7", 22),
+}
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hypervisor]:
+    hypervisor = Hypervisor(tmp_path_factory.mktemp("hypervisor"))
+    try:
+        hypervisor.connect()
+        yield hypervisor
+    finally:
+        hypervisor.namespaces.close()
+
+
+def configure(host: Hypervisor, variables: dict) -> None:
+    """Write the filter's settings as the role does."""
+    defaults = yaml.safe_load((NODE_ROLE / "defaults/main.yml").read_text())
+    environment = jinja2.Environment(undefined=jinja2.StrictUndefined)
+    environment.filters["to_nice_json"] = json.dumps
+    template = (NODE_ROLE / "templates/etc/b2ct/port-filter.json.j2").read_text()
+    private = {"__opennebula_node_addresses": variables["opennebula_node_addresses"]}
+    text = environment.from_string(template).render(
+        defaults | variables | private, ansible_managed=""
+    )
+    host.configure(**json.loads(text))
+
+
+def variables_of(folder: Path, text: str) -> dict:
+    (folder / "site.yml").write_text(text)
+    return inventory(load_site(folder / "site.yml")).host_variables["node1"]
+
+
+def reached(host: Hypervisor, targets: dict[str, tuple[str, int]], mac: str = MAC[LAN]) -> set[str]:
+    """Return the targets for which a VM's first TCP segment leaves the host."""
+    names = set()
+    for name, (address, port) in targets.items():
+        segment = bytes.fromhex(f"9c40 {port:04x} 00000001 00000000 5002") + bytes(6)
+        frame = bytes.fromhex(mac.replace(":", "")) + ip_packet(VM_ADDRESS, address, 6, segment)[6:]
+        if host.passes(frame):
+            names.add(name)
+    return names
+
+
+@pytest.mark.parametrize("driver", ["fw", "bridge"])
+def test_vm_on_the_nodes_subnet_reaches_only_what_it_needs(host, driver, tmp_path) -> None:
+    variables = variables_of(tmp_path, SITE)
+    configure(host, variables)
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS, VN_MAD=driver))
+    assert reached(host, OPEN | CLOSED) == set(OPEN)
+    dns_server = str(load_site(tmp_path / "site.yml").site.dns.servers[0])
+    assert host.passes(udp(VM_ADDRESS, dns_server, (9, 53)))
+    assert host.passes(udp(VM_ADDRESS, "10.20.0.255"))
+    assert not host.passes(udp(VM_ADDRESS, "10.20.0.255", (9, 623)))
+    # A frame for a VM's MAC address passes, but never with the address of equipment.
+    assert reached(host, CLOSED, "02:00:00:00:09:09") >= {"an unlisted network"}
+    assert reached(host, CLOSED, "02:00:00:00:09:09").isdisjoint({"ssh", "NFS", "a BMC"})
+
+
+def test_each_port_that_is_meant_for_nodes_is_closed(tmp_path) -> None:
+    variables = variables_of(tmp_path, SITE + "monitoring: {}\n")
+    services = {entry["name"] for entry in variables["opennebula_node_open_ports"]}
+    assert services - {"wpad", "time server"} == {
+        *("OpenNebula", "squid", "name server", "gateway", "allow")
+    }
+
+
+def test_isolation_can_be_switched_off(host, tmp_path) -> None:
+    configure(host, variables_of(tmp_path, SITE + "opennebula: {isolate_vms: false}\n"))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert reached(host, CLOSED) == set(CLOSED)
+
+
+def test_role_defaults_close_the_nodes_but_let_them_connect_to_vms(host) -> None:
+    configure(host, {"opennebula_node_addresses": [IPV4[HOST], IPV4[LAN]]})
+    for vm in (VM1, VM2):
+        host.tell("pre", vm_xml(vm))
+    for node in (HOST, LAN):
+        assert not host.connects(VM1, node, 22)
+        assert host.connects(VM1, node, 3128)
+        assert host.connects(node, VM1, 22)
+    assert host.connects(VM1, VM2, 22)
