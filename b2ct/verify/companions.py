@@ -36,10 +36,10 @@ def assert_drivers_guarded(host: Host) -> None:
     """Assert that oned's storage drivers run their scripts through b2ct's storage_step.
 
     That wrapper refuses steps that would lose data. It is active if oned's environment names
-    route_steps.rb.
+    the files that the role preloads, of which user_input.rb is the last.
     """
     pid = host.check_output("systemctl show --value --property=MainPID opennebula")
-    grep_command = f"grep -qzF /route_steps.rb /proc/{int(pid)}/environ"
+    grep_command = f"grep -qzF /user_input.rb /proc/{int(pid)}/environ"
     # In a container without CAP_SYS_PTRACE, only the owner of a process can read that file.
     loaded = host.run(f"{grep_command} || runuser -u oneadmin -- {grep_command}")
     assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"

@@ -120,6 +120,8 @@ def use_groups_and_routers(cloud: UserCloud) -> None:
         cloud.call("vrouter.update", router, attributes | {"DESCRIPTION": "a gate"}, REPLACE)
         vm = cloud.info("vm", int(cloud.info("vrouter", router).findtext("VMS/ID", "")))
         assert vm.findtext("TEMPLATE/NIC/VROUTER_IP")
+    with cloud.recording("a service with a router"):
+        start_service(cloud, type="vr", template_id=template, template_contents={"NIC": [nic]})
     with cloud.recording("edit a reservation"):
         network = cloud.call("vn.reserve", 0, {"NAME": "edited", "SIZE": "2"})
         cloud.wait("vn", network, "STATE", READY)

@@ -41,7 +41,9 @@ def owning(stored, owner=2, **objects):
 
 
 def instantiate(overrides="", **options):
-    return sent_template("template.instantiate", 1, "web", False, overrides, False, **options)
+    """Return the overrides that oned would get, without the empty ones."""
+    sent = sent_template("template.instantiate", 1, "web", False, overrides, False, **options)
+    return [attribute for attribute in sent if attribute[1]]
 
 
 @pytest.mark.parametrize("line", LINES)
@@ -143,6 +145,9 @@ def test_a_new_vm_is_refused_with_the_attribute_and_the_reason(text, message):
         ("image.rename", [3, "a b"], "the name of a file must be a file name"),
         ("vm.allocate", ['CONTEXT=[FILES_DS="$FILE[IMAGE_ID=3]"]'], "context file 3 must be a"),
         ("image.restore", [1, 1, 'NAME="a\\"b"'], "NAME must be at most 128"),
+        ("vm.schedadd", [1, "SCHED_ACTION=[ACTION=backup,ARGS=7]"], "authorized for datastore 7"),
+        ("vm.schedupdate", [1, 0, "SCHED_ACTION=[ARGS=7]"], "ARGS needs its ACTION"),
+        ("secgroup.allocate", ["RULE=[PROTOCOL=TCP]" * 251], "at most 250 rules"),
         ("secgroup.allocate", ["RULE=[PROTOCOL=TCP,MAC=a]"], "RULE/MAC is not on"),
     ],
 )
@@ -209,6 +214,43 @@ def test_a_virtual_router_starts_from_the_template_that_was_checked():
 def test_a_template_saved_earlier_starts_without_the_addresses_that_oned_derives():
     oned = owning({"NIC": {"NETWORK": "a", "IP6_LINK": "fe80::1"}})
     assert instantiate("CPU=1", oned=oned) == [("CPU", "1"), ("NIC", {"NETWORK": "a"})]
+    assert instantiate("NIC=[NETWORK=a,IP6_LINK=fe80::1]", oned=oned) == [("NIC", {"NETWORK": "a"})]
+
+
+def test_a_user_cannot_swap_the_sections_of_a_template_after_its_check():
+    """oned reads the template again, so the call repeats each section that names an object."""
+    oned = owning({"DISK": {"IMAGE_ID": "1"}})
+    sent = sent_template("template.instantiate", 1, "", oned=oned)
+    absent = ("CONTEXT", "NIC", "NIC_ALIAS", "PCI", "SCHED_ACTION")
+    assert sent == [("DISK", {"IMAGE_ID": "1"}), *((name, {}) for name in absent)]
+
+
+def test_a_user_who_may_edit_an_admins_template_cannot_add_a_foreign_image():
+    assert filtered_arguments("template.update", 1, "DISK=[IMAGE_ID=2]", oned=owning({}))
+    with pytest.raises(RejectionError, match="Not authorized for image 2"):
+        filtered_arguments("template.update", 1, "DISK=[IMAGE_ID=2]", oned=owning({}, owner=0))
+
+
+def test_an_admins_value_for_one_network_cannot_be_moved_to_another():
+    nic = {"NETWORK": "a", "NETWORK_UNAME": "oneadmin", "NETWORK_ID": "0"}
+    oned = owning({"NIC": nic | {"FILTER_IP_SPOOFING": "NO"}}, owner=0)
+    for same in ("NETWORK_ID=0", "NETWORK=a,NETWORK_UNAME=oneadmin"):
+        assert instantiate(f"NIC=[{same},FILTER_IP_SPOOFING=NO]", oned=oned)
+    for other in ("NETWORK_ID=1,NETWORK=a,NETWORK_UNAME=oneadmin", "NETWORK=a"):
+        with pytest.raises(RejectionError, match="only admins may set NIC/FILTER_IP_SPOOFING"):
+            instantiate(f"NIC=[{other},FILTER_IP_SPOOFING=NO]", oned=oned)
+
+
+def test_a_router_stored_earlier_gives_its_vms_only_its_leases():
+    def start(overrides="", **nic):
+        oned = owning({}, vrouter_9=template_as_xml({"NIC": {"NETWORK_ID": "0", **nic}}))
+        return sent_template("vrouter.instantiate", 9, 1, 1, "", False, overrides, oned=oned)
+
+    floating = {"FLOATING_IP": "yes", "MAC": "02:00:00:00:00:01", "AR_ID": "0"}
+    assert ("NIC", {"NETWORK_ID": "0"}) in start("NIC=[NETWORK_ID=0,FLOATING_IP=yes]", **floating)
+    for nic in ({"MODEL": "a<b"}, {"IP6_LINK": "fe80::1"}, floating | {"VROUTER_IP": "10.0.0.1"}):
+        with pytest.raises(RejectionError, match="in the virtual router, "):
+            start(**nic)
 
 
 def test_a_stored_template_names_another_users_image_only_if_it_is_an_admins():
@@ -348,6 +390,12 @@ def test_a_token_ends_and_cannot_create_a_longer_one_or_a_password():
             filtered_arguments("user.login", "ada", "", lifetime_s, -1, oned=oned)
     with pytest.raises(RejectionError, match="a login token cannot set your password"):
         filtered_arguments("user.passwd", 2, "another one", **with_token)
+
+
+def test_a_sites_choices_extend_the_shipped_ones():
+    table = Table(site_text("7.4", {"vm/OS/FIRMWARE": "/site/own.fd"}))
+    for firmware in ("/site/own.fd", "/usr/share/OVMF/OVMF_CODE.fd"):
+        assert filtered_arguments("vm.allocate", f"OS=[FIRMWARE={firmware}]", table=table)
 
 
 def test_a_sites_own_entries_extend_the_list_and_leave_oneds_restrictions():

@@ -13,6 +13,7 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
+from b2ct.data import role_program
 from b2ct.node import upload_folder
 from b2ct.node.disk_headers import DamagedError
 from b2ct.node.programs.guard import importing
@@ -183,7 +184,9 @@ def test_filter_refuses_imports_while_the_driver_is_not_routed(tmp_path, monkeyp
     driver = tmp_path / "one_datastore.rb"
     driver.write_text("echo; read -r end")
     monkeypatch.setattr(importing, "_DATASTORE_DRIVER", bytes(driver))
-    environment = {"RUBYOPT": "-r/usr/libexec/b2ct/route_steps.rb"} if is_routed else {}
+    drop_in = role_program("opennebula_frontend", "opennebula.service.d/b2ct-storage.conf")
+    options = drop_in.partition("RUBYOPT=")[2].partition('"')[0]
+    environment = {"RUBYOPT": options if is_routed else options.split()[0]}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(["/bin/sh", driver], env=environment, **pipes) as process:
         process.stdout.readline()

@@ -1,7 +1,7 @@
 """Compares the attributes of a template with the allow list."""
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, Tuple
 
 from ...user_text import printable
 from . import templates
@@ -11,6 +11,7 @@ from .table import ONED, Table
 UNKNOWN = "unknown"
 #: A volatile disk keeps these as they are sent. With them, a driver would use another disk.
 _OF_IMAGES = ("DISK/IMAGE", "DISK/IMAGE_ID")
+_ADMINS_ONLY = "only admins may set {}; leave it out, or use an admin's template"
 _VOLATILE_TYPES = ("FS", "SWAP")
 
 
@@ -18,7 +19,7 @@ class Violation(NamedTuple):
     """A value that a non-admin may not send.
 
     ``kind`` is that of its entry in the allow list. ``position`` is the index of its attribute in
-    the template.
+    the template. ``networks`` are the ways in which its NIC names a network; oned uses the first.
     """
 
     path: str
@@ -28,11 +29,16 @@ class Violation(NamedTuple):
     kind: str
     is_packaged: bool
     message: str
+    networks: Tuple[str, ...]
 
     @property
     def identity(self) -> "tuple[str, str, bool]":
         """What an object must already have for this value to count as unchanged."""
         return self.path, self.value.strip(), self.is_in_volatile_disk
+
+    def repeats(self, stored: "Violation") -> bool:
+        """Return whether this is a stored value again. One for a network does not fit another."""
+        return self.identity == stored.identity and self.networks[0] in stored.networks
 
 
 def violations(table: Table, place: str, template: templates.Template) -> "list[Violation]":
@@ -52,23 +58,32 @@ def _violations_of(
     is_volatile = any(
         path == "DISK/TYPE" and value.strip().upper() in _VOLATILE_TYPES for path, value in values
     )
+    networks = _networks_of(dict(values), attribute[0].upper())
     for path, value in values:
         entry = table.entry(place, path)
-        if entry and entry.form and entry.form.pattern.fullmatch(value):
-            if is_volatile and path in _OF_IMAGES:
-                message = f"a volatile disk cannot have {path}"
-                yield Violation(path, value, is_volatile, position, ONED, False, message)
+        is_valid = entry and entry.form and entry.form.pattern.fullmatch(value)
+        if is_valid and not (is_volatile and path in _OF_IMAGES):
             continue
         label = printable(path, 100)
         if entry is None:
-            message = _unknown_message(table, place, label)
-            yield Violation(path, value, is_volatile, position, UNKNOWN, False, message)
-            continue
-        if entry.form:
-            message = f"the attribute {label} must be {entry.form.description}"
+            kind, message = UNKNOWN, _unknown_message(table, place, label)
+        elif is_valid:
+            kind, message = ONED, f"a volatile disk cannot have {label}"
+        elif entry.form:
+            kind, message = entry.kind, f"the attribute {label} must be {entry.form.description}"
         else:
-            message = f"only admins may set {label}; leave it out, or use an admin's template"
-        yield Violation(path, value, is_volatile, position, entry.kind, entry.is_packaged, message)
+            kind, message = entry.kind, _ADMINS_ONLY.format(label)
+        is_packaged = bool(entry and entry.is_packaged)
+        yield Violation(path, value, is_volatile, position, kind, is_packaged, message, networks)
+
+
+def _networks_of(values: "Mapping[str, str]", name: str) -> "tuple[str, ...]":
+    """Return a NIC's network by ID, if it has one, and by name and owner."""
+    by_name = repr([values.get(f"{name}/NETWORK{key}") for key in ("", "_UNAME", "_UID")])
+    network_id = values.get(f"{name}/NETWORK_ID")
+    if not network_id:
+        return (by_name,)
+    return (network_id, by_name) if f"{name}/NETWORK" in values else (network_id,)
 
 
 def _unknown_message(table: Table, place: str, path: str) -> str:

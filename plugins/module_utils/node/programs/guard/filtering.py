@@ -1,17 +1,17 @@
 """The API filter: passes only the methods and values that the allow list has."""
 
-from collections import Counter
 from collections.abc import Callable
+from xml.etree.ElementTree import Element
 
 from ...client import Client
 from ...user_text import number_of, text_of
 from . import importing, logins, networks, publishing, references, templates
-from .attributes import Violation, single_values, violations, without
+from .attributes import Violation, sections, single_values, violations, without
 from .calls import Call
 from .forms import form_of
 from .questions import Caller
 from .restoring import is_from_backup
-from .stored import AdminValues, foreign_values, is_droppable
+from .stored import AdminValues, check_router, foreign_values, is_droppable
 from .table import ADMIN, INHERITED, ONED, PASSWORD, USER, Table
 from .values import RejectionError, check_attribute, check_text
 
@@ -34,6 +34,8 @@ _ATTACHING = (
     *("one.vm.attach", "one.vm.attachnic", "one.vrouter.allocate", "one.vrouter.attachnic"),
 )
 _APPEND = 1
+#: A hypervisor loads the rules for each NIC, while its other VMs wait.
+_MAX_RULES = 250
 #: Clients send extra strings, which oned ignores. A word is safe wherever oned stores it.
 _UNLISTED_PARAMETER = "word"
 
@@ -97,9 +99,12 @@ class CallFilter:
             arguments.append("")
         if len(arguments) < position or not isinstance(arguments[position - 1], str):
             raise RejectionError(f"parameter {position} must be a template")
-        if self._call.method == "one.vrouter.instantiate" and arguments[2] == -1:
+        if self._call.method == "one.vrouter.instantiate":
             router = self._caller.read("vrouter", arguments[0])
-            arguments[2] = number_of(router, "TEMPLATE/TEMPLATE_ID")
+            if not self._admins.is_admin(number_of(router, "UID")):
+                check_router(self._table, router)
+            if arguments[2] == -1:
+                arguments[2] = number_of(router, "TEMPLATE/TEMPLATE_ID")
         return self._call._replace(arguments=tuple(arguments))
 
     def _checked(self, position: int, argument: object, rule: str) -> object:
@@ -152,11 +157,16 @@ class CallFilter:
             return found
         kind, object_id, tag = base
         stored = templates.of_element(self._caller.read(kind, object_id).find(tag))
-        unused = Counter(violation.identity for violation in violations(self._table, place, stored))
+        unused: dict[object, list[Violation]] = {}  # novermin
+        for violation in violations(self._table, place, stored):
+            unused.setdefault(violation.identity, []).append(violation)
         new_violations = []
         for violation in found:
-            unused[violation.identity] -= 1
-            if unused[violation.identity] < 0:
+            candidates = unused.get(violation.identity, [])
+            repeated = next(filter(violation.repeats, candidates), None)
+            if repeated:
+                candidates.remove(repeated)
+            else:
                 new_violations.append(violation)
         return new_violations
 
@@ -170,8 +180,10 @@ class CallFilter:
         """Return whether a value came from oned rather than from the user, and can be left out.
 
         ``onevm save`` and ``oneimage restore`` copy a VM's attributes into a template. FireEdge's
-        forms send back what a disk gets from its image and datastore.
+        forms send back what a disk gets from its image and datastore, and OneFlow a router's NICs.
         """
+        if self._call.method == "one.vrouter.instantiate" and "/FLOATING_" in violation.path:
+            return True
         if self._is_restore and self._call.method == "one.template.allocate":
             return violation.kind != USER or violation.path.endswith("_DS")
         appends = self._call.method == "one.template.update" and self._call.arguments[2:3] == (
@@ -188,11 +200,19 @@ class CallFilter:
         caller = self._caller
         if method in _INSTANTIATING:
             return self._checked_overrides(place, template)
-        if method == "one.vm.allocate" or method in _ATTACHING:
+        if method == "one.vm.allocate":
+            references.check_new_vm(template, references.image_ids(template), caller)
+        elif method in _ATTACHING:
             references.check_images(references.image_ids(template), caller)
-            references.check_nics(template, caller, is_scheduled=method == "one.vm.allocate")
-        if method in ("one.vm.allocate", "one.vm.updateconf"):
+            references.check_nics(template, caller, is_scheduled=False)
+        elif method == "one.vm.updateconf":
             references.check_context_files(template, caller)
+        elif method in ("one.vm.schedadd", "one.vm.schedupdate"):
+            references.check_scheduled_backups(template, caller)
+        elif method == "one.template.update":
+            self._check_update_of_admins_template(template)
+        elif place == "secgroup" and len(list(sections(template, "RULE"))) > _MAX_RULES:
+            raise RejectionError(f"a security group may have at most {_MAX_RULES} rules")
         elif method == "one.image.allocate":
             references.check_new_image(template, caller)
             importing.check_import(template)
@@ -215,45 +235,55 @@ class CallFilter:
     def _checked_overrides(self, place: str, overrides: templates.Template) -> templates.Template:
         """Check a stored template with the overrides of a call, and return the overrides.
 
-        They also replace each stored section that has values which oned fills in again.
+        For a user's template, they also repeat the checked sections, without the values that oned
+        fills in again. Its owner could otherwise change it before oned reads it.
         """
         kind, template_id, _tag = self._base_object() or ("", None, "")
         element = self._caller.read(kind, template_id)
+        if self._admins.is_admin(number_of(element, "UID")):
+            self._check_changes_to_admins_template(overrides, element)
+            return overrides
         stored = templates.of_element(element.find("TEMPLATE"))
-        foreign = foreign_values(self._table, place, element, self._admins)
+        for path, value in templates.values(stored):
+            check_attribute(path, value)
+        foreign = foreign_values(self._table, place, stored, self._admins)
         for violation in foreign:
             if not is_droppable(violation):
                 raise RejectionError(f"in the template {template_id}, {violation.message}")
-        overridden = {name.upper() for name, _ in overrides}
-        cleaned = {violation.path.partition("/")[0] for violation in foreign} - overridden
-        usable = without(stored, foreign)
-        # Even an empty section replaces the stored ones.
-        replacements = [(name, content) for name, content in usable if name in cleaned]
-        replacements += [(name, {}) for name in sorted(cleaned - dict(replacements).keys())]
+        identities = {violation.identity for violation in foreign}
+        sent = violations(self._table, place, overrides)
+        overrides = without(overrides, [item for item in sent if item.identity in identities])
+        repeated = {violation.path.partition("/")[0] for violation in foreign}
+        repeated.update(references.SECTIONS if place == "vm" else ())
+        repeated -= {name.upper() for name, _ in overrides}
+        kept = [attribute for attribute in without(stored, foreign) if attribute[0] in repeated]
         if place == "vm":
-            kept = [(name, content) for name, content in usable if name not in overridden]
-            self._check_references(overrides, kept, number_of(element, "UID"), stored)
-        return overrides + replacements
+            chosen = _not_empty(overrides) + kept
+            references.check_new_vm(chosen, references.image_ids(chosen), self._caller)
+        return overrides + kept + [(name, {}) for name in sorted(repeated - dict(kept).keys())]
 
-    def _check_references(
-        self,
-        overrides: templates.Template,
-        kept: templates.Template,
-        owner_id: int,
-        stored: templates.Template,
+    def _check_changes_to_admins_template(
+        self, changes: templates.Template, element: Element
     ) -> None:
-        """Check what a new VM's attributes name, except for the choices of an admin's template."""
-        # An empty override only removes the stored attributes.
-        chosen = [attribute for attribute in overrides if attribute[1]]
-        ids = references.image_ids(chosen + kept)
-        if self._admins.is_admin(owner_id):
-            ids -= references.image_ids(stored)
-            chosen = [attribute for attribute in chosen if attribute not in stored]
-        else:
-            chosen += kept
-        references.check_images(ids, self._caller)
-        references.check_nics(chosen, self._caller, is_scheduled=True)
-        references.check_context_files(chosen, self._caller)
+        """Check what a user's attributes name, except for what the admin has chosen."""
+        stored = templates.of_element(element.find("TEMPLATE"))
+        chosen = [attribute for attribute in _not_empty(changes) if attribute not in stored]
+        ids = references.image_ids(chosen) - references.image_ids(stored)
+        references.check_new_vm(chosen, ids, self._caller)
+
+    def _check_update_of_admins_template(self, changes: templates.Template) -> None:
+        """Check a user's changes to an admin's template, which is trusted when it is started."""
+        try:
+            references.check_new_vm(changes, references.image_ids(changes), self._caller)
+        except RejectionError:
+            element = self._caller.read("template", self._call.arguments[0])
+            if self._admins.is_admin(number_of(element, "UID")):
+                self._check_changes_to_admins_template(changes, element)
+
+
+def _not_empty(template: templates.Template) -> templates.Template:
+    """Return the attributes that have content; an empty override only removes the stored ones."""
+    return [attribute for attribute in template if attribute[1]]
 
 
 def _with_console_password(template: templates.Template) -> templates.Template:

@@ -6,7 +6,7 @@ of such a value.
 """
 
 import re
-from typing import NamedTuple, Pattern
+from typing import NamedTuple, Pattern, Tuple
 
 TEXT = "text"
 _WORD = r"\w[\w.+-]{0,63}"
@@ -30,6 +30,7 @@ class Form(NamedTuple):
 
     pattern: Pattern[str]
     description: str
+    choices: Tuple[str, ...] = ()
 
 
 def _form(pattern: str, description: str) -> Form:
@@ -74,7 +75,8 @@ def form_of(name: str) -> Form:
 
     :raises KeyError: there is no such form.
     """
-    if "|" not in name and not name.isupper():
+    if "|" not in name and not name.isupper() and not name.startswith("/"):
         return FORMS[name]
     choices = name.split("|")
-    return _form("|".join(map(re.escape, choices)), " or ".join(choices))
+    form = _form("|".join(map(re.escape, choices)), " or ".join(choices))
+    return form._replace(choices=tuple(choices))

@@ -18,7 +18,8 @@ from .values import RejectionError
 #: nginx asks this before an upload: the site's limit and the request's length, in bytes.
 ROOM_QUESTION = re.compile(rb"GET /upload-room/(\d{1,20})/(\d{0,20})\b")
 _DATASTORE_DRIVER = b"/usr/lib/one/mads/one_datastore.rb"
-_ROUTING = re.compile(rb"(^|\0)RUBYOPT=[^\0]*-r/usr/libexec/b2ct/route_steps\.rb")
+#: Release 0.6.0 loaded only the first file, and its version did not check images.
+_ROUTING = re.compile(rb"(^|\0)RUBYOPT=[^\0]*/route_steps\.rb [^\0]*/user_input\.rb")
 #: Uploads leave this share of their file system to oned and to running VMs.
 _KEEP_FREE = 0.02
 

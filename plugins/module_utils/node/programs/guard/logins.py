@@ -2,6 +2,7 @@
 
 import time
 
+from ...client import AUTHENTICATION
 from ...user_text import number_of, text_of
 from .calls import Call
 from .questions import Caller
@@ -45,6 +46,12 @@ def check_new_password(call: Call, password: str, caller: Caller) -> None:
             "the password has the end of a CDATA section, and the driver of this account"
             " stores it unhashed; choose another one"
         )
+
+
+def check_web_login(call: Call, caller: Caller) -> None:
+    """Refuse a login token in a web interface, whose session could set the account's password."""
+    if _expiry_of_own_token(call, caller) is not None:
+        raise RejectionError("log in with your password, not with a login token", AUTHENTICATION)
 
 
 def _expiry_of_own_token(call: Call, caller: Caller) -> "int | None":

@@ -3,6 +3,7 @@
 - For a disk, oned checks the rights on the image that ``IMAGE`` names, if there is one, but uses
   the one in ``IMAGE_ID`` (VirtualMachineDisk::authorize).
 - It checks no right for a NIC whose network the scheduler chooses (VirtualMachineNic::authorize).
+- It runs a scheduled backup as oneadmin, on any datastore (ScheduledActionManager.cc).
 - It imports any appliance for anybody, with its marketplace's credentials (ImageAPI.cc).
 """
 
@@ -16,6 +17,8 @@ from .forms import FORMS
 from .questions import Caller
 from .values import RejectionError
 
+#: The sections of a VM that name other objects.
+SECTIONS = ("DISK", "NIC", "NIC_ALIAS", "PCI", "CONTEXT", "SCHED_ACTION")
 _NIC_SECTIONS = ("NIC", "NIC_ALIAS", "PCI")
 #: The types of the images in a file datastore, by name and by number (include/Image.h).
 FILE_TYPES = ("KERNEL", "RAMDISK", "CONTEXT", "3", "4", "5")
@@ -69,6 +72,25 @@ def check_context_files(template: templates.Template, caller: Caller) -> None:
         for image_id in _FILE_ID.findall(context.get("FILES_DS", "")):
             image = caller.read("image", int(image_id))
             check_file_name(text_of(image, "NAME"), f"the name of the context file {image_id}")
+
+
+def check_scheduled_backups(template: templates.Template, caller: Caller) -> None:
+    """Refuse a scheduled backup to a datastore that the caller may not use."""
+    for action in sections(template, "SCHED_ACTION"):
+        # An update keeps whichever of the two it omits.
+        if action.get("ARGS") and not action.get("ACTION"):
+            raise RejectionError("SCHED_ACTION/ARGS needs its ACTION")
+        if action.get("ACTION") == "backup":
+            datastore_id = action.get("ARGS", "").partition(",")[0]
+            caller.read("datastore", _id_of("SCHED_ACTION/ARGS", datastore_id))
+
+
+def check_new_vm(template: templates.Template, ids: "set[str]", caller: Caller) -> None:
+    """Check all that the attributes of a new VM name, with the images that have these IDs."""
+    check_images(ids, caller)
+    check_nics(template, caller, is_scheduled=True)
+    check_context_files(template, caller)
+    check_scheduled_backups(template, caller)
 
 
 def check_file_name(name: str, label: str) -> None:

@@ -22,6 +22,7 @@ from . import large
 from .calls import Call, read_call, read_login, write_call
 from .filtering import CallFilter, check_storable
 from .importing import ROOM_QUESTION, has_room
+from .logins import check_web_login
 from .questions import INTERNAL, Caller, raise_unless_refusal
 from .table import Table, installed_table
 from .terminating import check_termination
@@ -112,6 +113,8 @@ class Relay(ThreadPoolServer):
         if is_relayed and _claimed_user(call) == serveradmin.NAME:
             _check_read_only(call)
         caller = Caller(partial(self._as_caller, call), may_be_admin=not is_relayed)
+        if self.token_exchange and call.method == "one.user.info" and not (has_token or is_relayed):
+            check_web_login(call, caller)
         call_filter = CallFilter(
             self._table, call, caller, self._as_oneadmin, is_restore=self._is_for_restores
         )

@@ -11,10 +11,12 @@ from ...client import Client
 from ...pools import read_pool
 from ...user_text import number_of
 from . import templates
-from .attributes import Violation, violations
+from .attributes import Violation, sections, violations
+from .forms import FORMS
 from .questions import READ_SLOTS
 from .restoring import is_saved_tpm_state
-from .table import ONED, Table
+from .table import INHERITED, ONED, Table
+from .values import RejectionError
 
 _POOLS = {"vm": "one.templatepool.info", "network": "one.vntemplatepool.info"}
 _ONEADMIN = 0
@@ -30,7 +32,7 @@ class AdminValues:
         self._table = table
         self._connect = connect
         self._admin_ids: set[int] = set()  # novermin
-        self._values: dict[str, set[tuple[str, str, bool]]] = {}  # novermin
+        self._values: dict[str, dict[tuple[str, str, bool], list[Violation]]] = {}  # novermin
 
     def is_admin(self, user_id: int) -> bool:
         """Return whether an account is in the group oneadmin."""
@@ -41,41 +43,57 @@ class AdminValues:
 
     def has(self, place: str, violation: Violation) -> bool:
         """Return whether an admin's template for this place, ``vm`` or ``network``, has a value."""
-        return self.has_value(place, *violation.identity)
+        return any(map(violation.repeats, self._of(place).get(violation.identity, ())))
 
     def has_value(self, place: str, path: str, value: str, is_volatile: bool = False) -> bool:
-        """Return whether an admin's template has a value at a path, such as ``NIC/BRIDGE``."""
-        if place not in self._values:
-            self._values[place] = self._read_values(place) if place in _POOLS else set()
-        return (path, value, is_volatile) in self._values[place]
+        """Return whether an admin's template has a value at a path, for whichever network."""
+        return (path, value, is_volatile) in self._of(place)
 
-    def _read_values(self, place: str) -> "set[tuple[str, str, bool]]":
-        identities = set()
+    def _of(self, place: str) -> "dict[tuple[str, str, bool], list[Violation]]":
+        """Return the admins' values for a place, by their identity."""
+        if place not in self._values:
+            self._values[place] = {}
+            for violation in self._read(place) if place in _POOLS else ():
+                self._values[place].setdefault(violation.identity, []).append(violation)
+        return self._values[place]
+
+    def _read(self, place: str) -> "list[Violation]":
+        found = []
         with READ_SLOTS:
             for element in read_pool(self._connect().info, _POOLS[place], lambda *_: None):
                 if self.is_admin(number_of(element, "UID")):
                     template = templates.of_element(element.find("TEMPLATE"))
-                    for violation in violations(self._table, place, template):
-                        identities.add(violation.identity)
-        return identities
+                    found += violations(self._table, place, template)
+        return found
 
 
 def foreign_values(
-    table: Table, place: str, stored: Element, admins: AdminValues
+    table: Table, place: str, stored: templates.Template, admins: AdminValues
 ) -> "list[Violation]":
-    """Return the values of a stored template that its owner may not have, and no admin wrote.
+    """Return the values of a user's template that a user may not send, and no admin wrote.
 
     oned has always kept users from setting what its own oned.conf restricts.
     """
-    template = templates.of_element(stored.find("TEMPLATE"))
-    suspects = [
+    return [
         violation
-        for violation in violations(table, place, template)
-        if not violation.is_packaged and not is_saved_tpm_state(violation)
+        for violation in violations(table, place, stored)
+        if not (violation.is_packaged or is_saved_tpm_state(violation))
+        and not admins.has(place, violation)
     ]
-    if not suspects or admins.is_admin(number_of(stored, "UID")):
-        return []
-    return [violation for violation in suspects if not admins.has(place, violation)]
+
+
+def check_router(table: Table, router: Element) -> None:
+    """Refuse a virtual router whose NICs, which its VMs get, have what a user may not send.
+
+    A NIC with a floating address also has the attributes of that lease.
+    """
+    template = templates.of_element(router.find("TEMPLATE"))
+    for nic in sections(template, "NIC"):
+        for violation in violations(table, "vrouter", [("NIC", dict(nic))]):
+            is_of_lease = violation.kind in (ONED, INHERITED) and "/VROUTER_" not in violation.path
+            is_plain = FORMS["plain"].pattern.fullmatch(violation.value)
+            if not (nic.get("FLOATING_IP", "").upper() == "YES" and is_of_lease and is_plain):
+                raise RejectionError(f"in the virtual router, {violation.message}")
 
 
 def is_droppable(violation: Violation) -> bool:

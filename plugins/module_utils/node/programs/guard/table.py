@@ -139,7 +139,7 @@ def for_site(text: str, line: str, own_entries: "Mapping[str, object]") -> str:
 
 
 def _own_entry(shipped: Table, name: str, rule: str) -> str:
-    """Validate one of a site's entries, and return its lines."""
+    """Validate one of a site's entries, and return its lines. Choices extend the shipped ones."""
     method = _OWN_METHOD.fullmatch(name)
     attribute = _OWN_ATTRIBUTE.fullmatch(name)
     if not _OWN_FORM.fullmatch(rule.strip()):
@@ -157,6 +157,10 @@ def _own_entry(shipped: Table, name: str, rule: str) -> str:
             " one.host.update"
         )
     _parse_entry(rule)
+    earlier = shipped.places.get(attribute.group(1), {}).get(attribute.group(3))
+    if earlier and earlier.form and earlier.form.choices and _parse_entry(rule).form:
+        own_choices = form_of(rule).choices
+        rule = "|".join((*earlier.form.choices, *own_choices)) if own_choices else rule
     return f"\n[{attribute.group(1)}] site.yml\n{attribute.group(3)} : {rule}\n"
 
 

@@ -12,7 +12,7 @@ from .attributes import UNKNOWN, Violation, violations
 from .forms import FORMS
 from .networks import stored_ranges
 from .restoring import is_saved_tpm_state
-from .stored import AdminValues, is_droppable
+from .stored import AdminValues, check_router, is_droppable
 from .table import ADMIN, INHERITED, ONED, Table
 from .values import RejectionError, check_attribute
 
@@ -118,7 +118,7 @@ class TamperingScan:
             is_filled_in = is_droppable(violation)
         else:
             is_filled_in = _is_filled_in(element, violation)
-        return is_filled_in or self._admins.has(place, violation)
+        return is_filled_in or self._admins.has_value(place, *violation.identity)
 
     def _wiring_signs(self, element: Element) -> "Iterator[str]":
         """Yield a phrase for each NIC or reservation that is not wired like its network."""
@@ -140,6 +140,8 @@ class TamperingScan:
         if any(time.text == _NEVER for time in element.findall("LOGIN_TOKEN/EXPIRATION_TIME")):
             yield "has a login token that never ends"
         try:
+            if element.tag == "VROUTER":
+                check_router(self._table, element)
             if element.tag == "IMAGE" and text_of(element, "TYPE") in references.FILE_TYPES:
                 references.check_file_name(text_of(element, "NAME"), "its name")
             if element.tag == "MARKETPLACEAPP":
