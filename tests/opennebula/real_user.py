@@ -15,10 +15,11 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
+from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError, RefusedError
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.uploads import TMPDIR_LINK
+from b2ct.node.serveradmin import RELAYED_ENDPOINT
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import (
@@ -296,6 +297,19 @@ def test_oneflow_does_not_terminate_a_foreign_vm_that_a_service_names(hardened_c
     refusal = f"Not authorized to perform MANAGE VM [{foreign_vm}]"
     until("oned refuses OneFlow's call", lambda: refusal in log.read_text(errors="replace"), 120)
     assert cloud.info("vm", foreign_vm).findtext("LCM_STATE") == RUNNING[1]
+
+
+def test_login_token_opens_the_api_and_oneflow_but_no_web_session(hardened_cloud):
+    """A web session could set the password, and so outlast the token."""
+    tim = hardened_cloud.user("tim")
+    token = tim.call("one.user.login", "tim", "", 600, -1)
+    web_endpoint = hardened_cloud.service_endpoint
+    for endpoint in (hardened_cloud.user_endpoint, RELAYED_ENDPOINT):
+        user = Client(endpoint, login=f"tim:{token}").info("one.user.info", -1)
+        assert user.findtext("NAME") == "tim"
+    with pytest.raises(OneError, match="not with a login token"):
+        Client(web_endpoint, login=f"tim:{token}").call("one.user.info", -1)
+    assert Client(web_endpoint, login="tim:a-long-password").call("one.user.info", -1)
 
 
 def test_admin_in_browser_may_set_restricted_disk_attributes(hardened_cloud):

@@ -176,6 +176,13 @@ def test_a_console_cannot_decline_its_password():
     assert sent == [("GRAPHICS", {"RANDOM_PASSWD": "YES"})]
 
 
+@pytest.mark.parametrize("owner", [0, 2])
+def test_a_stored_template_that_declines_a_console_password_gets_one(owner):
+    stored = {"GRAPHICS": {"TYPE": "VNC", "RANDOM_PASSWD": "NO"}}
+    sent = instantiate(oned=owning(stored, owner))
+    assert sent == [("GRAPHICS", {"TYPE": "VNC", "RANDOM_PASSWD": "YES"})]
+
+
 def test_what_oned_adds_to_a_disk_from_an_image_is_dropped_except_for_admins():
     text = "DISK=[IMAGE_ID=1,SOURCE=/marker,POOL_NAME=one,CACHE=none]"
     assert sent_template("vm.attach", 1, text) == [("DISK", {"IMAGE_ID": "1", "CACHE": "none"})]

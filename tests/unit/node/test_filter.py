@@ -316,13 +316,6 @@ def test_onegate_and_oneflow_never_have_an_admins_rights(frontend):
         service.call("one.vm.action", "terminate", vm_id)
 
 
-def test_a_login_token_opens_the_api_and_oneflow_but_no_web_session(frontend):
-    token = NodeClient(frontend.filter, login=ADA_LOGIN).call("one.user.login", "ada", "", 600, -1)
-    endpoints = (frontend.filter, f"{frontend.guard}/relayed", frontend.guard)
-    names = [frontend.authenticated_user(f"ada:{token}", endpoint) for endpoint in endpoints]
-    assert names == ["ada", "ada", None]
-
-
 def test_password_with_xml_markup_is_accepted_if_oned_hashes_it(frontend):
     """The ``core`` driver, also the default, stores only a hash, so markup is harmless."""
     user_id = frontend.admin("one.user.allocate", "cy", "first", "core", [1])

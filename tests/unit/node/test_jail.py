@@ -404,7 +404,8 @@ def sh(script):
 def hook(number, bridge, more=""):
     card = f"<NIC>{more}<NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE>"
     card += f"<TARGET>one-{number}-0</TARGET></NIC>"
-    text = f"<VM><ID>{number}</ID><TEMPLATE>{card}</TEMPLATE></VM>"
+    context = "<TEMPLATE><CONTEXT/></TEMPLATE>"  # as in one_vmm_exec.rb's add_element_to_path
+    text = f"<VM><ID>{number}</ID>{context}<TEMPLATE>{card}</TEMPLATE></VM>"
     gate.block_nics(base64.b64encode(text.encode()), ["br"])
 
 def paths():

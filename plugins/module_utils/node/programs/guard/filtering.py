@@ -240,10 +240,10 @@ class CallFilter:
         """
         kind, template_id, _tag = self._base_object() or ("", None, "")
         element = self._caller.read(kind, template_id)
+        stored = templates.of_element(element.find("TEMPLATE"))
         if self._admins.is_admin(number_of(element, "UID")):
             self._check_changes_to_admins_template(overrides, element)
-            return overrides
-        stored = templates.of_element(element.find("TEMPLATE"))
+            return overrides + _repaired_console(stored, overrides)
         for path, value in templates.values(stored):
             check_attribute(path, value)
         foreign = foreign_values(self._table, place, stored, self._admins)
@@ -257,6 +257,8 @@ class CallFilter:
         repeated.update(references.SECTIONS if place == "vm" else ())
         repeated -= {name.upper() for name, _ in overrides}
         kept = [attribute for attribute in without(stored, foreign) if attribute[0] in repeated]
+        kept = _with_console_password(kept)
+        kept += _repaired_console(without(stored, foreign), overrides + kept)
         if place == "vm":
             chosen = _not_empty(overrides) + kept
             references.check_new_vm(chosen, references.image_ids(chosen), self._caller)
@@ -295,6 +297,15 @@ def _with_console_password(template: templates.Template) -> templates.Template:
         else:
             checked.append((name, content))
     return checked
+
+
+def _repaired_console(
+    stored: templates.Template, overrides: templates.Template
+) -> templates.Template:
+    """Return the override for a stored GRAPHICS that declines a password, as FireEdge's do."""
+    if any(name.upper() == "GRAPHICS" for name, _ in overrides):
+        return []
+    return [attribute for attribute in _with_console_password(stored) if attribute not in stored]
 
 
 def check_storable(table: Table, call: Call) -> None:

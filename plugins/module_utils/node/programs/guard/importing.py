@@ -36,11 +36,13 @@ def check_import(template: templates.Template) -> None:
 
 
 def _has_unrouted_driver() -> bool:
-    """Return whether oned's datastore driver was started without route_steps.rb."""
+    """Return whether oned's datastore driver was started without b2ct's Ruby files."""
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # it has ended, or belongs to another account
             is_driver = _DATASTORE_DRIVER in (process / "cmdline").read_bytes().split(b"\0")[:2]
-            if is_driver and not _ROUTING.search((process / "environ").read_bytes()):
+            if not is_driver or not (process / "ns/pid").samefile("/proc/self/ns/pid"):
+                continue  # a container's driver serves another oned
+            if not _ROUTING.search((process / "environ").read_bytes()):
                 return True
     return False
 

@@ -17,7 +17,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from ...user_text import number_of, read_xml
+from ...user_text import number_of, read_unpruned, read_xml
 
 HOOK = "/var/tmp/one/vnm/{}/pre.d/b2ct-jail"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
 MAX_IFNAME_LENGTH = 15
@@ -94,7 +94,8 @@ def block_nics(vm_base64: bytes, bridges: "list[str]") -> None:
 
     :param vm_base64: the VM's XML in base64, as a network driver's hook receives it.
     """
-    vm = read_xml(base64.b64decode(vm_base64).decode("utf-8", "replace"))
+    # The driver gives each NIC a TEMPLATE element of its own. read_xml would keep only the first.
+    vm = read_unpruned(base64.b64decode(vm_base64).decode("utf-8", "replace"))
     quarantined_by_nic: dict[str, bool] = {}  # novermin
     attached = []
     for nic in vm.findall("TEMPLATE/NIC"):
