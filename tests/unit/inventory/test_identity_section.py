@@ -89,7 +89,7 @@ def test_wrong_certificates_are_refused(tmp_path):
 @pytest.mark.parametrize(
     ("cloud", "expected"),
     [
-        ("settings: {DEFAULT_AUTH: saml}", "identity.ldap sets it"),
+        ("settings: {DEFAULT_AUTH: x509}", "identity.ldap sets it"),
         ("users: {oneadmin: {subject: /CN=Ada}}", "programs log in as oneadmin"),
         ("users: {ada: {subject: /CN=Ada, auth_driver: x509}}", "remove auth_driver"),
         ("users: {ada: {subject: Ada King}}", "write one such as /O="),

@@ -34,9 +34,9 @@ ERROR_CASES = [
     InvalidCase(
         "setting_without_a_form",
         "install:\n",
-        "opennebula:\n  settings:\n    LOG: {SYSTEM: 'C:\\'} #!\ninstall:\n",
-        "opennebula.settings.LOG.SYSTEM: ends in a backslash, which oned.conf does not support;"
-        " leave the backslash out",
+        "opennebula:\n  settings:\n    LOG_CALL_FORMAT: 'C:\\' #!\ninstall:\n",
+        "opennebula.settings.LOG_CALL_FORMAT: ends in a backslash, which oned.conf does not"
+        " support; leave the backslash out",
     ),
     InvalidCase(
         "setting_that_is_decided",
