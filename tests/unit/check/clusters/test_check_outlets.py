@@ -40,7 +40,7 @@ def faults_of(tmp_path, site):
         ("apc ip: pdu, plug: '1,2'", "apc_snmp ip: pdu, ipport: 161, plug: '3,2'"),
         ("apc ip: pdu, plug: 1+2, plug_separator: +", "apc ip: pdu, plug: 2"),
         ("apc ip: pdu, switch: 1, plug: 1", "apc ip: pdu, plug: 1"),
-        ("raritan ip: '2001:db8::1', plug: 1", "raritan ip: '2001:db8:0::1', plug: 1"),
+        ("wti ip: '2001:db8::1', plug: 1", "wti ip: '2001:db8:0::1', plug: 1"),
         ("virsh ip: host", "virsh ip: host, plug: node1"),
         ("xvm port: guest", "xvm port: guest"),
         ("openstack uuid: a1", "openstack uuid: a1"),
