@@ -127,7 +127,10 @@ EDITS_BY_ROLE = {
         ("clients: [hypervisor]", "clients: [hypervisor]\n  quota: 9GiB"),
         {"cache/cvmfs_client": "node1 node2 node3"},
     ),
-    "lvs": (("front: {kind", "web: {kind"), {"lvs/lvs": HA_PAIR}),
+    "lvs": (
+        ("front: {kind", "web: {kind"),
+        {"lvs/lvs": HA_PAIR, "opennebula/opennebula_node": "node1 node2 node3"},  # open to VMs
+    ),
     "monitoring": (
         ("tls: {", "monitoring: {enabled: true}\ntls: {"),
         {"base/base": ALL_HOSTS, "monitoring/monitoring": ALL_HOSTS},
@@ -377,8 +380,8 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     receipts = Receipts(fake_nodes, with_node4, b"key")
     due = receipts.due(STAGES, nothing_fails)
     assert {str(role): step_files(due[role]["node3"]) for role in due if "node3" in due[role]} == {
-        "base/base": ["hosts.yml"],
-        "opennebula/opennebula_node": ["peers.yml"],
+        "base/base": ["hosts.yml", "ports.yml"],
+        "opennebula/opennebula_node": ["peers.yml", "port_settings.yml"],
     }
     # The HA pair must be able to fence the new node. The pair's database, volumes and resources are
     # left alone.
