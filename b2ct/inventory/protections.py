@@ -15,6 +15,10 @@ PROTECTIONS: Final = frozenset(
     {
         *("ban_list_subjects", "ban_list_users", "grid_banned", "jail_bridges", "jail_networks"),
         *("base_keep_volumes", "base_mount_options", "base_updates_groups", "monitoring_backups"),
+        *("base_firewall_guest_bridges", "base_firewall_guest_links", "base_firewall_guest_ports"),
+        *("base_firewall_guest_trunks", "vm_network_closed_subnets"),
+        *("opennebula_node_closed_subnets", "opennebula_node_dhcp_subnets"),
+        "opennebula_node_equipment",
         *("cluster_fencing", "fence_nodes", "opennebula_frontend_fenced_hosts"),
         *("opennebula_frontend_cluster_hosts", "opennebula_frontend_peers"),
         *("opennebula_objects_backup_jobs", "opennebula_objects_hooks"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
 from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
@@ -90,7 +90,12 @@ def anti_spoofing_attributes(section: CloudNetwork, ranges: Sequence[CloudRange]
         attributes["FILTER_IP_SPOOFING"] = "YES"
     elif range_types - {"ETHER"}:
         # Some addresses come from DHCP or a router, so the strict filter would drop their packets.
-        attributes["FILTER_IP_SPOOFING"] = LEASES_ONLY
+        words = [LEASES_ONLY]
+        for address_range in ranges:
+            for first in map(ip_address, filter(None, (address_range.ip, address_range.ip6))):
+                last = min(int(first) + address_range.size, 2**first.max_prefixlen) - 1
+                words.append(f"{first}-{type(first)(last)}")
+        attributes["FILTER_IP_SPOOFING"] = " ".join(words)
     return attributes
 
 

@@ -40,6 +40,8 @@ KVM_SCRIPTS = {
     "deploy": "cat > /run/domain.xml; ip -n guest link set dev one-0-0 netns node1\n"
     f"{_PLUG.format('node1')}; echo one-0",
     "migrate": f"ip link set dev one-0-0 netns node2; {_PLUG.format('node2')}",
+    "prereconfigure": "exit 1",
+    "detach_nic": "",
     "shutdown": "ip link set dev one-0-0 netns guest",
 }
 #: The inbound rule of a security group, and whether it opens the guest's port 80 to the front-end.
@@ -76,7 +78,9 @@ def prepare_hosts(cloud: RealCloud) -> None:
         )
     sbin = Path("/usr/local/sbin")
     install_program("port_filter", sbin / "b2ct-port-filter", {"/etc/b2ct/{}": "/run/{}"})
-    Path("/run/port-filter.json").write_text(json.dumps({"nodes": ["10.9.0.1"], "isolate": False}))
+    settings = {"nodes": ["10.9.0.1"], "dhcp": [], "vms": [], "migration": [49152, 49215]}
+    switches = {"isolate": False, "trunks": {}, "all_tags": False}
+    Path("/run/port-filter.json").write_text(json.dumps(settings | switches))
     write_scripts(sbin, PROGRAMS)
     write_scripts(cloud.one_location / "var/remotes/vmm/kvm", KVM_SCRIPTS)
     shutil.copy(ROUTE, sbin)
@@ -152,8 +156,13 @@ def follow_vm(cloud: RealCloud) -> None:
     assert "Failed" not in log.read_text()
     assert not is_open()
 
+    oned.call("one.vm.attachnic", 0, "NIC_ALIAS=[NETWORK_ID=0, PARENT=NIC0, IP=10.9.0.105]")
+    until("the alias is refused", lambda: log.read_text().count("LCM state is RUNNING") == 2, 90)
+    assert "Failed to execute virtualization driver operation: prereconfigure" in log.read_text()
+    assert "10.9.0.105" not in Path("/run/node1/0.xml").read_text()
+
     oned.call("one.vm.migrate", 0, 1, True, False, -1, 0)
-    until("the VM has moved", lambda: log.read_text().count("LCM state is RUNNING") == 2, 90)
+    until("the VM has moved", lambda: log.read_text().count("LCM state is RUNNING") == 3, 90)
     assert not is_open()
     for host in ("node1", "node2"):
         assert Path(f"/run/{host}/early").read_text() != "0\n", f"{host} had no rules in time"

@@ -333,6 +333,7 @@ _SCRIPT_HANDLERS = {
     r"list-units --failed|^df |/md/degraded|openssl x509|\.kept\.part|^read -r key|awk -v name=": (
         lambda _: ""
     ),
+    r"b2ct-port-filter check": lambda _: '{"problems": [], "notes": []}',
     r"b2ct-held-packages security": lambda _: "",
     r"^cat >\S+ && .*\.before-|restored\.txt\.part": lambda _: "",
 }

@@ -73,16 +73,23 @@ def _ssh_peers(site: Site) -> list[str]:
 
 
 @cache_per_site
+def _has_hypervisor_with_dhcp(site: Site) -> bool:
+    hypervisors = [site.resolved[name] for name in site.with_role(Role.HYPERVISOR)]
+    links = [link for node in hypervisors for link in node.links if link.is_service]
+    has_dhcp = any(link.ipv4 == "dhcp" for link in links)
+    return has_dhcp or not all(node.service_address for node in hypervisors)
+
+
+@cache_per_site
 def _hypervisor_addresses(site: Site) -> Sequence[str]:
     """Return the addresses that may send monitoring data and VMs, which nothing authenticates.
 
     If any hypervisor gets its address from DHCP, the whole service subnets are returned.
     """
+    if _has_hypervisor_with_dhcp(site):
+        return site.service_subnets
     hypervisors = [site.resolved[name] for name in site.with_role(Role.HYPERVISOR)]
     links = [link for node in hypervisors for link in node.links if link.is_service]
-    has_dhcp = any(link.ipv4 == "dhcp" for link in links)
-    if has_dhcp or not all(node.service_address for node in hypervisors):
-        return site.service_subnets
     return shared_list("hypervisors", [address for link in links for address in link.fixed])
 
 
@@ -130,6 +137,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "opennebula_node_addresses": _node_addresses(site),
             "opennebula_node_networks": list(site.service_subnets),
         }
+        if _has_hypervisor_with_dhcp(site):
+            variables["opennebula_node_dhcp_subnets"] = list(site.service_subnets)
         if (datastore_folders := datastore_dirs(site, node.name)) != [DATASTORES]:
             variables["opennebula_node_datastore_folders"] = datastore_folders
         if volume := linked_volume(site, node.name):

@@ -16,6 +16,11 @@ from b2ct.verify.plain import has_site
 GROUPS = ("hypervisor",)
 ROLES = ("opennebula_node",)
 UNITS = ("b2ct-port-filter",)
+#: Only a restart of the VMs gives their consoles a password.
+LATER = ("test_consoles_have_passwords",)
+NOT_NEEDED = ("test_consoles_have_passwords",)
+
+CONSOLES_SCRIPT = Path(__file__).with_name("open_consoles.sh").read_text("utf-8")
 
 #: Creates each kind of rule that the driver uses. It runs in a temporary network namespace.
 RULES_SCRIPT = Path(__file__).with_name("security_group_rules.sh").read_text("utf-8")
@@ -56,3 +61,13 @@ def test_ports_are_filtered(host: Host) -> None:
     """The port filter has loaded its rules, and knows every VM's port"""
     problems, _ = port_filter.read_report(host.check_output(port_filter.QUERY))
     assert not problems, "\n".join(problems)
+
+
+def test_consoles_have_passwords(host: Host) -> None:
+    """The console of each running VM has a password"""
+    names = host.check_output("sh -c %s", CONSOLES_SCRIPT).split()
+    vm_ids = [name.removeprefix("one-") for name in names if name.startswith("one-")]
+    assert not vm_ids, (
+        f"the consoles of the VMs {', '.join(vm_ids)} have no password: they are open, or locked"
+        " since a migration. Run onevm poweroff and onevm resume for each"
+    )

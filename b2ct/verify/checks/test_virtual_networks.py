@@ -184,4 +184,4 @@ def _leftover_problems(spec: Record, network: Record, nics: list[list[str]]) -> 
 
 
 def _is_on(value: object) -> bool:
-    return value is True or str(value).upper() in ("YES", LEASES_ONLY)
+    return value is True or str(value).upper().partition(" ")[0] in ("YES", LEASES_ONLY)

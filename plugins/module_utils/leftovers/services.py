@@ -299,7 +299,7 @@ SERVICES = {
     "port-filter": Service(
         "hypervisor", "/etc/b2ct/port-filter.json", by_prune=True,
         units=("b2ct-port-filter.service",), live_configs=("/etc/sudoers.d/b2ct_port_filter",),
-        files=("/usr/local/sbin/b2ct-port-filter",),
+        files=("/usr/local/sbin/b2ct-port-filter", "/etc/b2ct/keep-passwords.sh"),
         busy_checks=((_PROCESSES, "^qemu-(system|kvm)",
                       "a virtual machine runs here; move or end it"),)),
     **{name: Service("hypervisor", f"{_UNITS}/b2ct-{name}.service", by_prune=True,

@@ -9,5 +9,6 @@ NAT_BRIDGE = "br-vms"
 #: The drivers that apply security groups and spoofing filters on Linux bridges.
 FILTERING = ("fw", "802.1Q", "vxlan", "elastic", "nodeport", "ebtables")
 #: A value of FILTER_IP_SPOOFING for networks whose guests choose IPv6 addresses themselves. It
-#: keeps them off the addresses of others. OpenNebula's own filter reads it as NO.
+#: keeps them off the addresses of others. The network's IPv4 and static IPv6 ranges follow it, each
+#: as a space and FIRST-LAST. OpenNebula's own filter reads it as NO.
 LEASES_ONLY = "LEASES"

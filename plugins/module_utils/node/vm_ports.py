@@ -23,6 +23,8 @@ _IPV6_KEYS = (
 _PROTOCOLS = {"all": 0, "icmp": 1, "tcp": 6, "udp": 17, "ipsec": 50, "icmpv6": 58}
 _MAX_PORT = 65535
 _MAX_ICMP_TYPE = 255
+#: Limits the time for which one VM can occupy its host's filter.
+_MAX_FILTER_RULES = 4000
 
 
 class Rule(NamedTuple):
@@ -43,14 +45,18 @@ class Port(NamedTuple):
 
     ``ip_filter`` is YES, ``LEASES_ONLY`` or empty. ``rules`` is None if all traffic is allowed.
     ``is_arriving`` means that the VM is being migrated to this host. An overlay has only VMs.
+    ``leased`` holds the first and last address of each range that follows ``LEASES_ONLY``.
     """
 
+    vm_id: str
     name: str
+    bridge: str
     mac: str
     has_mac_filter: bool
     ip_filter: str
     ipv4: "list[IPv4Address]"
     ipv6: "list[IPv6Address]"
+    leased: "list[tuple[IPv4Address | IPv6Address, IPv4Address | IPv6Address]]"
     rules: "list[Rule] | None"
     is_arriving: bool
     is_on_overlay: bool
@@ -69,8 +75,10 @@ def network_part(vm: Element) -> Element:
 def ports_of(vm: Element) -> "Iterator[Port]":
     """Yield the ports of a VM.
 
-    :raises ValueError: a NIC has a malformed name or address.
+    :raises ValueError: a NIC has a malformed name or address, or the VM has too many rules.
     """
+    groups = _rules_by_group(vm)
+    rule_count = 0
     for nic in vm.findall("TEMPLATE/NIC"):
         if not text_of(nic, "VN_MAD"):
             continue
@@ -83,15 +91,27 @@ def ports_of(vm: Element) -> "Iterator[Port]":
         if not re.fullmatch(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", mac):
             raise ValueError(f"the NIC {own_name} has the malformed MAC address {mac!r}")
         is_filtered = text_of(nic, "VN_MAD") in FILTERING
-        ip_filter = text_of(nic, "FILTER_IP_SPOOFING").upper()
+        ip_filter, *ranges = text_of(nic, "FILTER_IP_SPOOFING").upper().split() or [""]
+        bounds = [text.partition("-") for text in ranges]
+        rules = _rules(groups, nic) if is_filtered else None
+        for rule in rules or ():
+            rule_count += max(len(rule.ports), 1) * max(len(rule.peers), 1)
+        if rule_count > _MAX_FILTER_RULES:
+            raise ValueError(
+                f"the security groups of the NICs up to {own_name} need {rule_count} filter rules,"
+                f" but a VM may have {_MAX_FILTER_RULES}: use fewer rules, or wider port ranges"
+            )
         yield Port(
+            vm_id=text_of(vm, "ID"),
             name=name,
+            bridge=text_of(nic, "BRIDGE"),
             mac=mac,
             has_mac_filter=is_filtered and text_of(nic, "FILTER_MAC_SPOOFING").upper() == "YES",
             ip_filter=ip_filter if is_filtered and ip_filter in ("YES", LEASES_ONLY) else "",
             ipv4=[IPv4Address(address) for address in _leases(vm, nic, _IPV4_KEYS)],
             ipv6=[IPv6Address(address) for address in _leases(vm, nic, _IPV6_KEYS)],
-            rules=_rules(vm, nic) if is_filtered else None,
+            leased=[(_address(first), _address(last)) for first, _, last in bounds],
+            rules=rules,
             is_arriving=vm.get("arriving") is not None,
             is_on_overlay=text_of(nic, "VN_MAD") == "vxlan",
         )
@@ -101,7 +121,9 @@ def _leases(vm: Element, nic: Element, keys: "tuple[str, ...]") -> "Iterator[str
     """Yield the addresses that a NIC and its aliases have in these attributes."""
     holders = [nic]
     for alias in vm.findall("TEMPLATE/NIC_ALIAS"):
-        if number_of(alias, "PARENT_ID") == number_of(nic, "NIC_ID"):
+        # On another bridge, the same address can be somebody else's.
+        is_on_bridge = text_of(alias, "BRIDGE") == text_of(nic, "BRIDGE")
+        if is_on_bridge and number_of(alias, "PARENT_ID") == number_of(nic, "NIC_ID"):
             holders.append(alias)
     for holder in holders:
         for key in keys:
@@ -113,19 +135,29 @@ def _leases(vm: Element, nic: Element, keys: "tuple[str, ...]") -> "Iterator[str
                 yield address
 
 
-def _rules(vm: Element, nic: Element) -> "list[Rule] | None":
+def _address(text: str) -> "IPv4Address | IPv6Address":
+    """Parse an address, and drop its zone."""
+    return ip_address(ip_address(text).packed)
+
+
+def _rules_by_group(vm: Element) -> "dict[str, list[Rule]]":
+    groups: dict[str, list[Rule]] = {}  # novermin
+    for element in vm.findall("TEMPLATE/SECURITY_GROUP_RULE"):
+        try:
+            rule = _parse_rule(element)
+        except (ValueError, KeyError):
+            continue  # A rule that cannot be understood allows nothing.
+        groups.setdefault(text_of(element, "SECURITY_GROUP_ID"), []).append(rule)
+    return groups
+
+
+def _rules(groups: "dict[str, list[Rule]]", nic: Element) -> "list[Rule] | None":
     """Return the rules of a NIC's security groups, or None if it has no group."""
     if not text_of(nic, "SECURITY_GROUPS"):
         return None
-    group_ids = text_of(nic, "SECURITY_GROUPS").split(",")
     rules = []
-    for element in vm.findall("TEMPLATE/SECURITY_GROUP_RULE"):
-        if text_of(element, "SECURITY_GROUP_ID") not in group_ids:
-            continue
-        try:
-            rules.append(_parse_rule(element))
-        except (ValueError, KeyError):
-            continue  # A rule that cannot be understood allows nothing.
+    for group_id in text_of(nic, "SECURITY_GROUPS").split(","):
+        rules += groups.get(group_id, [])
     return rules
 
 
@@ -149,7 +181,7 @@ def _parse_rule(rule: Element) -> Rule:
         size = int(text_of(rule, "SIZE"))
         for key in ("IP", "IP6", "IP6_GLOBAL", "IP6_ULA"):
             if text_of(rule, key):
-                start = ip_address(ip_address(text_of(rule, key)).packed)
+                start = _address(text_of(rule, key))
                 peers.append(
                     (start, start + min(size - 1, 2**start.max_prefixlen - 1 - int(start)))
                 )

@@ -9,6 +9,7 @@ opennebula_node_frontends: []
 opennebula_node_peers: []
 opennebula_node_networks: []
 opennebula_node_addresses: []
+opennebula_node_dhcp_subnets: []
 opennebula_node_isolate_vms: auto
 opennebula_node_equipment: []
 opennebula_node_closed_subnets: []

@@ -55,6 +55,10 @@ argument_specs:
         description: >-
           IP addresses of the site's nodes, which no VM may use as its own. If empty, those to which the names of
           O(opennebula_node_peers) resolve.
+      opennebula_node_dhcp_subnets:
+        description: Subnets of hypervisors without a fixed address. VMs cannot reach the ports for migration and monitoring there.
+        type: list
+        elements: str
       opennebula_node_isolate_vms:
         type: str
         choices: [auto, always, never]

@@ -1,4 +1,12 @@
 ---
+- name: Keep a console's password when its VM is resumed, moved or reverted
+  ansible.builtin.copy:
+    src: keep-passwords.sh
+    dest: /etc/b2ct/keep-passwords.sh
+    owner: root
+    group: root
+    mode: "0644"
+
 # libvirt gives these passwords to consoles that have none of their own. Nobody is told them, so such a console is locked.
 - name: Look for the passwords of consoles without their own
   ansible.builtin.command:

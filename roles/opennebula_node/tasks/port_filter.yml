@@ -1,4 +1,7 @@
 ---
+- name: Check the front-ends
+  ansible.builtin.import_tasks: frontend_ready.yml
+
 - name: Create the folder of the port filter's settings
   ansible.builtin.file:
     path: /etc/b2ct

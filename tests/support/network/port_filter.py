@@ -37,6 +37,11 @@ ALLOW_ALL = (
 #: The kernel hands a frame on while it is sent, so a frame that takes this long has been dropped.
 _WAIT_S = 0.1
 _ALL_PROTOCOLS = socket.htons(3)
+#: Logs each unit with the filter's tables at that time. Reloading nftables runs its file.
+_SYSTEMCTL = """for unit; do :; done
+echo $unit $(nft list tables | grep -o b2ct_ports) >> reloads
+[ $unit != nftables.service ] || nft --file nftables.conf
+"""
 Attributes = dict[str, Any]
 
 
@@ -87,10 +92,13 @@ class Hypervisor:
                 "/run/b2ct-port-filter": f"{folder}/state",
                 "/etc/b2ct/guests.nft": f"{folder}/guests.nft",
                 "/etc/b2ct/{}.json": f"{folder}/{{}}.json",
+                "/etc/nftables.conf": f"{folder}/nftables.conf",
                 # The test's machine has a systemd of its own.
-                '"systemctl", "--no-block"': '"echo"',
+                '"systemctl"': f'"{folder}/systemctl"',
             },
         )
+        (folder / "systemctl").write_text(f"#!/bin/sh\ncd {folder}\n{_SYSTEMCTL}")
+        (folder / "systemctl").chmod(0o755)
         self.configure()
 
     def connect(self) -> None:
@@ -112,9 +120,10 @@ class Hypervisor:
 
     def configure(self, **settings: Any) -> None:
         """Write the filter's settings; by default it does not isolate VMs."""
-        lists = {key: [] for key in ("equipment", "closed", "vms", "open")}
+        lists = {key: [] for key in ("equipment", "closed", "vms", "open", "dhcp")}
         nodes = [IPV4[HOST], IPV6[HOST], "192.0.2.3"]
-        settings = {"nodes": nodes, "isolate": False, **lists, **settings}
+        defaults = {"isolate": False, "trunks": {}, "all_tags": False, "migration": [49152, 49215]}
+        settings = {"nodes": nodes, **defaults, **lists, **settings}
         (self.folder / "port-filter.json").write_text(json.dumps(settings))
 
     def run(self, script: str) -> str:
@@ -163,13 +172,13 @@ class Hypervisor:
         with ThreadPoolExecutor(1) as thread:
             return thread.submit(create).result()
 
-    def passes(self, frame: bytes, source: str = VM1, target: str = LAN) -> bool:
-        """Send an Ethernet frame, and return whether it arrives."""
+    def passes(self, frame: bytes, source: str = VM1, target: str = LAN, seen: bytes = b"") -> bool:
+        """Send an Ethernet frame, and return whether it arrives, as it is or as ``seen``."""
         kind = (socket.AF_PACKET, socket.SOCK_RAW, _ALL_PROTOCOLS)
         with self.socket_in(source, *kind) as sender, self.socket_in(target, *kind) as receiver:
             sender.send(frame)
             try:
-                while receiver.recv(2000) != frame:
+                while receiver.recv(2000) not in (frame, seen):
                     pass
             except TimeoutError:
                 return False

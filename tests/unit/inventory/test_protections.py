@@ -21,6 +21,7 @@ DROPPING = [
     ("group_vars/control.yml", "opennebula_frontend_fenced_hosts: [node1]", "node2, node3"),
     ("host_vars/control1.yml", "base_keep_volumes: {root: true}", "var, swap"),
     ("group_vars/all.yml", "opennebula_objects_security_groups: '{{ own }}'", "ssh"),
+    ("host_vars/node1.yml", "base_firewall_guest_ports: [vnet*]", "one-*"),
 ]
 
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-import re
+import fcntl
+import os
 import shutil
 import signal
 import socket
 import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from b2ct.derived.lvs_resolved import FIRST_MARK
+from b2ct.inventory.virtual_networks import anti_spoofing_attributes
+from b2ct.model.opennebula.cloud import CloudNetwork, CloudRange
 from b2ct.node.programs.port_filter.rules import MARK_BITS
 from tests.support.network.port_filter import (
     HOST,
@@ -26,9 +30,11 @@ from tests.support.network.port_filter import (
     discovery,
     ethernet,
     ip_packet,
+    nic,
     udp,
     vm_xml,
 )
+from tests.support.network.vm_network import ROLE
 from tests.support.network.vm_network_guard import load_guest_firewall
 from tests.support.waiting import until
 
@@ -39,6 +45,8 @@ SSH_ONLY = (
     {"PROTOCOL": "ALL", "RULE_TYPE": "outbound"},
 )
 LINK_LOCAL = "fe80::ff:fe00:101"
+#: Without the last octet of the MAC address in its option.
+ROUTER_SOLICITATION = bytes.fromhex("85000000 00000000 0101 0200000001")
 OWN_FRAMES = {
     "IPv4": udp(IPV4[VM1], IPV4[LAN]),
     "IPv6": udp(IPV6[VM1], IPV6[LAN]),
@@ -49,6 +57,8 @@ OWN_FRAMES = {
     "solicitation": discovery(135, LINK_LOCAL, IPV6[LAN]),
     "duplicate detection": discovery(135, "::", IPV6[VM1], None),
     "advertisement": discovery(136, IPV6[VM1], IPV6[VM1]),
+    "router solicitation": ip_packet(LINK_LOCAL, "ff02::2", 58, ROUTER_SOLICITATION + b"\1"),
+    "first router solicitation": ip_packet("::", "ff02::2", 58, ROUTER_SOLICITATION[:8]),
 }
 FOREIGN_MAC_FRAMES = {
     "MAC of IPv4": udp(IPV4[VM1], IPV4[LAN], mac=MAC[VM2]),
@@ -56,6 +66,7 @@ FOREIGN_MAC_FRAMES = {
     "MAC of another protocol": ethernet(0x88B5, bytes(46), MAC[VM2]),
     "MAC in ARP": arp(IPV4[VM1], inner_mac=MAC[VM2]),
     "MAC in solicitation": discovery(135, IPV6[VM1], IPV6[LAN], MAC[VM2]),
+    "MAC for routers": ip_packet(LINK_LOCAL, "ff02::2", 58, ROUTER_SOLICITATION + b"\2"),
     "MAC in advertisement": discovery(136, IPV6[VM1], IPV6[VM1], MAC[VM2]),
 }
 FOREIGN_IP_FRAMES = {
@@ -97,7 +108,8 @@ def host(connected: Hypervisor) -> Hypervisor:
     shutil.rmtree(state, ignore_errors=True)
     state.mkdir()
     (state / "inherited").touch()
-    (connected.folder / "guests.nft").unlink(missing_ok=True)
+    for name in ("guests.nft", "nftables.conf", "reloads"):
+        (connected.folder / name).unlink(missing_ok=True)
     connected.configure()
     connected.run(f"nft flush ruleset; {connected.program} load")
     return connected
@@ -115,6 +127,15 @@ def is_closed(host: Hypervisor) -> bool:
         or host.passes(FROM_LAN, LAN, VM1)
         or host.passes(arp(IPV4[HOST], mac=MAC[HOST]), HOST, VM1)
     )
+
+
+def pause(host: Hypervisor, service: subprocess.Popen[bytes]) -> None:
+    """Stop the service at a moment when it does not hold the lock."""
+    with (host.folder / "state/lock").open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        service.send_signal(signal.SIGSTOP)
+        status = Path(f"/proc/{service.pid}/status")
+        until("the service has stopped", lambda: "(stopped)" in status.read_text())
 
 
 @pytest.mark.main_path
@@ -183,7 +204,7 @@ def test_guest_that_chooses_ipv6_addresses_cannot_take_a_lease(host: Hypervisor)
 
 
 def test_aliases_and_floating_addresses_pass_until_they_are_detached(host: Hypervisor) -> None:
-    alias = {"NIC_ID": 1, "PARENT_ID": 0, "IP": "192.0.2.110"}
+    alias = {"NIC_ID": 1, "PARENT_ID": 0, "BRIDGE": "br0", "IP": "192.0.2.110"}
     floating = {"VROUTER_IP": "192.0.2.111", "VROUTER_IP6": "2001:db8::111"}
     host.tell("post", vm_xml(VM1, others=[("NIC_ALIAS", alias)], **floating))
     assert host.passes(arp("192.0.2.110"))
@@ -276,11 +297,7 @@ def test_flush_opens_nothing_and_the_rules_come_back(host: Hypervisor, flush: st
     host.configure(isolate=True)
     host.tell("pre", vm_xml(VM1, SSH_ONLY))
     with host.service() as service:
-        until(
-            "the service waits",
-            lambda: re.search("poll|select", host.run(f"cat /proc/{service.pid}/wchan")),
-        )
-        service.send_signal(signal.SIGSTOP)
+        pause(host, service)
         host.run(flush)
         assert not host.passes(FROM_LAN, LAN, VM1)
         assert not host.passes(FOREIGN_IP_FRAMES["ARP"])
@@ -320,6 +337,134 @@ def test_vms_that_are_older_than_the_filter_keep_their_traffic(host: Hypervisor)
         assert host.check() == {"problems": [], "notes": [], "unrecorded": []}
         assert host.connects(VM2, VM1, 22)
         assert not host.connects(VM2, VM1, 80)
+
+
+def test_alias_of_another_bridge_grants_no_address(host: Hypervisor) -> None:
+    alias = {"NIC_ID": 1, "PARENT_ID": 0, "BRIDGE": "br9", "IP": IPV4[VM2], "IP6": IPV6[VM2]}
+    host.tell("pre", vm_xml(VM1, others=[("NIC_ALIAS", alias)]))
+    assert passing(host, FOREIGN_IP_FRAMES) == set()
+
+
+def test_nic_without_a_lease_cannot_use_its_networks_ranges(host: Hypervisor) -> None:
+    static = "2001:db8::1:0:0:10"
+    ranges = [
+        CloudRange(type="IP4", ip=IPV4[VM1], size=9),
+        CloudRange(type="IP6_STATIC", ip6="2001:db8::1:0:0:f", size=300, prefix_length=64),
+        CloudRange(type="IP6", size=9),
+    ]
+    attributes = anti_spoofing_attributes(CloudNetwork(), ranges)
+    host.tell("pre", vm_xml(VM1, IP=None, **attributes))
+    assert passing(host, FOREIGN_IP_FRAMES) == set()
+    assert not host.passes(udp(static, IPV6[LAN]))
+    assert not host.passes(discovery(136, IPV6[VM1], static))
+    for free in ("2001:db8::1:0:0:e", "2001:db8::1:0:1:10"):
+        assert host.passes(discovery(136, free, free))
+    assert host.passes(arp("192.0.2.110"))
+    host.tell("pre", vm_xml(VM1, IP6=static, **attributes))
+    assert host.passes(discovery(136, static, static))
+    assert host.passes(arp(IPV4[VM1]))
+
+
+@pytest.mark.parametrize(
+    ("settings", "open_tags"),
+    [
+        ({}, set()),
+        ({"trunks": {"br9": ["30"]}}, set()),
+        ({"trunks": {"br*": ["0-30", "30"]}}, {"8100001e"}),
+        ({"all_tags": True}, {"8100001e", "81000028", "88a8001e"}),
+    ],
+    ids=str,
+)
+def test_only_allowed_vlan_tags_pass(host: Hypervisor, settings: dict, open_tags: set) -> None:
+    host.configure(**settings)
+    host.tell("pre", vm_xml(VM1))
+    tags = ("81000000", "8100e000", "88a80000", "8100001e", "81000028", "88a8001e")
+    for source, target in ((VM1, LAN), (LAN, VM1)):
+        frame = ethernet(0x88B5, bytes(46), MAC[source])
+        passed = set()
+        for tag in tags:
+            # The receiver's kernel removes the tag.
+            if host.passes(frame[:12] + bytes.fromhex(tag) + frame[12:], source, target, frame):
+                passed.add(tag)
+        assert passed == open_tags
+
+
+def many_rules(count: int) -> list[dict]:
+    rule = {"PROTOCOL": "TCP", "RULE_TYPE": "inbound"}
+    return [rule | {"RANGE": f"{port},{port + 30000}"} for port in range(1, count + 1)]
+
+
+def test_step_leaves_the_rules_of_other_vms_alone(host: Hypervisor) -> None:
+    """A rule's handle changes when it is loaded again, and a set in a rule is slow to load."""
+    host.tell("pre", vm_xml(VM1, many_rules(3)))
+    listing = "nft --handle list chain bridge b2ct_ports inbound_one-1-0"
+    before = host.run(listing)
+    assert "dport {" not in before
+    for action in ("pre", "clean", "pre"):
+        host.tell(action, vm_xml(VM2))
+        assert host.run(listing) == before
+        assert "are lost" not in str(host.check())
+    assert host.connects(VM2, VM1, 30002)
+
+
+def test_vm_with_too_many_rules_is_refused(host: Hypervisor) -> None:
+    nics = [("NIC", nic(VM1, NIC_ID=index, TARGET=f"one-1-{index}")) for index in range(1, 8)]
+    result = host.step("pre", vm_xml(VM1, many_rules(300), nics))
+    assert b"need 4200 filter rules" in result.stderr
+    assert result.returncode == 1
+    assert is_closed(host)
+
+
+def test_context_variable_cannot_keep_a_record(host: Hypervisor) -> None:
+    for action in ("pre", "clean"):
+        host.tell(action, vm_xml(VM1, others=[("CONTEXT", {"ATTACH": "YES"})]))
+    assert is_closed(host)
+
+
+def test_record_without_a_port_expires(host: Hypervisor) -> None:
+    state = host.folder / "state"
+    host.tell("pre", vm_xml(VM1))
+    host.tell("pre", vm_xml(VM2, NIC_ID=7, TARGET="one-2-7"))
+    os.utime(state / "1.xml", (0, 0))
+    with host.service():
+        until("the port is missed", (state / "2.absent").exists, 20)
+        assert (state / "2.xml").exists()
+        os.utime(state / "2.absent", (0, 0))
+        host.run("nft add table inet event")
+        until("its rules are gone", lambda: "one-2-7" not in host.run("nft list ruleset"))
+    assert [file.name for file in state.glob("[12].*")] == ["1.xml"]
+
+
+@pytest.mark.parametrize("finder", ["step", "load", "service"])
+def test_firewalls_come_back_before_the_ports_open(host: Hypervisor, finder: str) -> None:
+    own_file = ROLE.parent / "base/templates/etc/nftables.conf.j2"
+    own_lines = own_file.read_text().splitlines()[3:6]
+    (host.folder / "nftables.conf").write_text("\n".join([*own_lines, "add table inet b2ct\n"]))
+    host.tell("pre", vm_xml(VM1))
+    with host.service() as service:
+        pause(host, service)
+        host.run("nft flush ruleset")
+        if finder == "step":
+            host.tell("pre", vm_xml(VM2))
+        elif finder == "load":
+            host.run(f"{host.program} load")
+        else:
+            service.send_signal(signal.SIGCONT)
+        until("the loss is reported", lambda: host.check()["notes"], 20)
+        assert host.connects(LAN, VM1)
+    assert "inet b2ct\n" in host.run("nft list tables")
+    reloads = (host.folder / "reloads").read_text().split()
+    assert reloads == ["nftables.service", "firewalld.service", "b2ct-vm-gateway.service"]
+
+
+def test_foreign_firewall_that_flushes_is_not_reloaded(host: Hypervisor) -> None:
+    (host.folder / "nftables.conf").write_text("flush ruleset\n")
+    reloads = host.folder / "reloads"
+    reloads.touch()
+    with host.service():
+        host.run("nft flush ruleset")
+        until("the firewalls are back", lambda: "gateway" in reloads.read_text())
+    assert "nftables" not in reloads.read_text()
 
 
 def test_marks_leave_those_of_lvs_alone() -> None:

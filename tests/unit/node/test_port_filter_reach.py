@@ -80,9 +80,10 @@ def configure(host: Hypervisor, variables: dict) -> None:
     environment = jinja2.Environment(undefined=jinja2.StrictUndefined)
     environment.filters["to_nice_json"] = json.dumps
     template = (NODE_ROLE / "templates/etc/b2ct/port-filter.json.j2").read_text()
+    own_variables = {"inventory_hostname": "node1", "hostvars": {"node1": variables}}
     private = {"__opennebula_node_addresses": variables["opennebula_node_addresses"]}
     text = environment.from_string(template).render(
-        defaults | variables | private, ansible_managed=""
+        defaults | variables | private, ansible_managed="", **own_variables
     )
     host.configure(**json.loads(text))
 
@@ -129,7 +130,35 @@ def test_each_port_that_is_meant_for_nodes_is_closed(tmp_path) -> None:
 def test_isolation_can_be_switched_off(host, tmp_path) -> None:
     configure(host, variables_of(tmp_path, SITE + "opennebula: {isolate_vms: false}\n"))
     host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
-    assert reached(host, CLOSED) == set(CLOSED)
+    assert reached(host, CLOSED) == set(CLOSED) - {"monitoring", "migration"}
+
+
+def test_hypervisor_with_dhcp_gets_no_migration_or_monitoring_from_vms(host, tmp_path) -> None:
+    """Its address is unknown, so the nodes' firewalls admit the whole subnet."""
+    text = SITE + "opennebula: {isolate_vms: false}\n"
+    targets = {"node": ("10.20.0.222", 49215), "VM": ("10.20.0.150", 49215)}
+    configure(host, variables_of(tmp_path, text))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert reached(host, targets) == set(targets)
+    configure(host, variables_of(tmp_path, text.replace("service: 10.20.0.21", "service: dhcp")))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert reached(host, targets) == {"VM"}
+    assert reached(host, targets, "02:00:00:00:09:09") == set(targets)
+    for address in ("10.20.0.222", "10.20.0.255", "255.255.255.255"):
+        assert not host.passes(udp(VM_ADDRESS, address, (9, 4124)))
+
+
+@pytest.mark.parametrize(
+    ("variables", "all_tags"),
+    [({}, False), ({"base_firewall_guest_ports": []}, True)],
+)
+def test_only_an_explicit_setting_allows_all_vlan_tags(host, variables, all_tags) -> None:
+    trunks = {"br0": ["7"]}
+    configure(
+        host, variables | {"opennebula_node_addresses": [], "base_firewall_guest_trunks": trunks}
+    )
+    settings = json.loads((host.folder / "port-filter.json").read_text())
+    assert (settings["all_tags"], settings["trunks"]) == (all_tags, trunks)
 
 
 def test_role_defaults_close_the_nodes_but_let_them_connect_to_vms(host) -> None:

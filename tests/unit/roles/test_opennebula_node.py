@@ -96,6 +96,7 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(node_folder: Path
 
 def test_consoles_without_a_password_are_locked_once(node_folder: Path) -> None:
     file = node_folder / "etc/libvirt/qemu.conf"
+    (node_folder / "etc/b2ct").mkdir()
     file.write_text('#vnc_password = "XYZ12345"\nspice_password = "marker"\n')
     assert run_node_tasks(node_folder, "consoles", "Debian") == ["start libvirtd"]
     _, own_line, new_line = file.read_text().splitlines()

@@ -34,7 +34,7 @@ def _follow_driver(action: str, message: Element, *, is_migration: bool) -> None
         state.store([vm])
         return
     # Only this NIC, alias or PCI device leaves.
-    if message.find("TEMPLATE/*[ATTACH='YES']") is not None:
+    if any(message.findall(f"TEMPLATE/{tag}[ATTACH='YES']") for tag in ("NIC", "NIC_ALIAS", "PCI")):
         for nic in vm.findall("TEMPLATE/*[ATTACH='YES']"):
             vm.findall("TEMPLATE")[0].remove(nic)
         state.store([vm])
@@ -71,8 +71,8 @@ def _check() -> "dict[str, list[str]]":
         if not setting.exists() or setting.read_text(encoding="ascii").strip() != "1":
             problems.append(f"VMs get no replies: load br_netfilter, and set {setting.name} to 1")
     notes = []
-    if watch.LOSS_FILE.exists():
-        lost_at = int(watch.LOSS_FILE.read_text(encoding="ascii"))
+    if state.LOSS_FILE.exists():
+        lost_at = int(state.LOSS_FILE.read_text(encoding="ascii"))
         if time.time() - lost_at < _LOSS_REPORTED_S:
             when = time.strftime("%Y-%m-%d %H:%M", time.localtime(lost_at))
             notes.append(f"the rules of the VMs' ports were lost at {when}, and have been restored")

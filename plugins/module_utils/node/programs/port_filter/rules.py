@@ -8,6 +8,7 @@ shows each packet to a table of the inet family, which marks those of known conn
 """
 
 from collections.abc import Iterable, Iterator
+from fnmatch import fnmatchcase
 from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses
 from typing import Any
 
@@ -16,8 +17,6 @@ from ...vm_ports import PORT_PREFIX, Port, Rule
 
 TABLE = "b2ct_ports"
 LATCH_TABLE = "b2ct_latch"
-#: Only rules have this indentation, both here and in nft's listings.
-RULE_INDENT = "\t\t"
 
 #: The marks of the role lvs have none of these bits.
 _SOURCE, _OUTBOUND, _REACH, _INBOUND, _ESTABLISHED = (1 << bit for bit in (23, 26, 28, 29, 30))
@@ -29,9 +28,13 @@ _IS_NOT_IP = "ether type != { ip, ip6 }"
 #: Frames for these addresses skip a bridge's prerouting hook, and go straight to the host.
 _IS_LINK_LOCAL = "ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00"
 _DROP_LINK_LOCAL = f"iifname {_ANY_PORT} {_IS_LINK_LOCAL} drop"
+_IS_TAGGED = "ether type { 0x8100, 0x88a8 }"
 _OPENS_NO_CONNECTION = "tcp flags & (syn | ack) == ack"
 #: The default of MAC_PREFIX in oned.conf.
-_VM_MAC_PREFIX = "02:00"
+_VM_MAC_PREFIX = "02:00:00:00:00:00"
+_TARGET_MAC_PREFIX = "ether daddr & ff:ff:00:00:00:00"
+_IS_BROADCAST = "ether daddr & 01:00:00:00:00:00 != 00:00:00:00:00:00"
+_MONITOR_PORT = 4124
 #: Link-local addresses, such as that of OneGate's proxy, multicast and broadcast.
 _ON_LINK_SUBNETS = ("169.254.0.0/16", "224.0.0.0/3")
 _DHCP_REQUEST = "ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp sport 68 udp dport 67"
@@ -39,8 +42,10 @@ _DHCP_REQUEST = "ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp sport 68 udp dpor
 _ND_TARGET = "@th,64,128"
 
 
-def filter_tables(ports: "list[Port]", inherited: "list[str]", site: "dict[str, Any]") -> str:
-    """Return the commands that replace the filter's tables.
+def filter_tables(
+    ports: "list[Port]", inherited: "list[str]", site: "dict[str, Any]"
+) -> "dict[str, dict[str, list[str]]]":
+    """Return the filter's rules, by table and chain.
 
     :param inherited: ports without a record, whose VMs ran before the filter did. Only OpenNebula's
         own rules and those of ``site`` apply to them.
@@ -56,6 +61,9 @@ def filter_tables(ports: "list[Port]", inherited: "list[str]", site: "dict[str, 
         "from_host": [_hook("output", 0), *_drop_unknown("oifname", known), _set_mark(_INBOUND)],
         "to_host": [_hook("input", -200), _DROP_LINK_LOCAL],
     }
+    for stage, side in (("sources", "iifname"), ("inbound", "oifname")):
+        # After the stage's hook and mark.
+        chains[stage][2:2] = _tag_rules(side, ports, inherited, site)
     for port in ports:
         chains[_chain("sources", port)] = list(_source_rules(port))
     for port in grouped:
@@ -67,9 +75,7 @@ def filter_tables(ports: "list[Port]", inherited: "list[str]", site: "dict[str, 
         f"iifname {_ANY_PORT} meta pkttype multicast drop",
         f"meta mark & {_SOURCE:#x} != 0 ct state established,related {_set_mark(_ESTABLISHED)}",
     ]
-    return _replace_table(f"inet {TABLE}", {"tracking": tracking}) + _replace_table(
-        f"bridge {TABLE}", chains
-    )
+    return {f"inet {TABLE}": {"tracking": tracking}, f"bridge {TABLE}": chains}
 
 
 def latch_table(*, is_owned: bool) -> str:
@@ -84,14 +90,29 @@ def latch_table(*, is_owned: bool) -> str:
         "inbound": [_hook("postrouting", -300), _require("oifname", _INBOUND), clear_marks],
         "to_host": [_hook("input", -190), _DROP_LINK_LOCAL, clear_marks],
     }
-    return _replace_table(f"bridge {LATCH_TABLE}", chains, "\tflags owner\n" if is_owned else "")
+    return replace_table(f"bridge {LATCH_TABLE}", chains, "\tflags owner\n" if is_owned else "")
 
 
-def _replace_table(name: str, chains: "dict[str, list[str]]", flags: str = "") -> str:
-    text = f"add table {name}\ndelete table {name}\ntable {name} {{\n{flags}"
+def replace_table(name: str, chains: "dict[str, list[str]]", flags: str = "") -> str:
+    """Return the commands that replace a table, or create it."""
+    return f"add table {name}\ndelete table {name}\n{_definition(name, chains, flags)}"
+
+
+def change_table(name: str, old: "dict[str, list[str]]", new: "dict[str, list[str]]") -> str:
+    """Return the commands that turn a table's old chains into the new ones, and touch no other."""
+    changed = {chain: rules for chain, rules in new.items() if rules != old.get(chain)}
+    text = "".join(f"flush chain {name} {chain}\n" for chain in changed if chain in old)
+    text += _definition(name, changed)
+    for chain in sorted(old.keys() - new.keys()):
+        text += f"flush chain {name} {chain}\ndelete chain {name} {chain}\n"
+    return text
+
+
+def _definition(name: str, chains: "dict[str, list[str]]", flags: str = "") -> str:
+    text = f"table {name} {{\n{flags}"
     for chain, rules in chains.items():
         text += f"\tchain {chain} {{\n"
-        text += "".join(f"{RULE_INDENT}{rule}\n" for rule in rules)
+        text += "".join(f"\t\t{rule}\n" for rule in rules)
         text += "\t}\n"
     return text + "}\n"
 
@@ -133,6 +154,27 @@ def _dispatch(side: str, stage: str, ports: "list[Port]") -> "list[str]":
     return [f"{side} vmap {jumps}", f"{side} {names} drop"]
 
 
+def _tag_rules(
+    side: str, ports: "list[Port]", inherited: "list[str]", site: "dict[str, Any]"
+) -> "Iterator[str]":
+    """Yield the rules that drop frames with a VLAN tag, which no other rule can look into."""
+    # Hosts and guests read a frame of VLAN 0 as if it had no tag.
+    yield f"{side} {_ANY_PORT} {_IS_TAGGED} @ll,112,16 & 0xfff == 0 drop"
+    if site["all_tags"]:
+        return
+    exempt = list(inherited)
+    for port in ports:
+        vlans: list[int | str] = []  # novermin
+        for bridge, entries in site["trunks"].items():
+            vlans += entries if fnmatchcase(port.bridge, bridge) else []
+        if vlans:
+            exempt.append(port.name)
+            yield f'{side} "{port.name}" ether type 0x88a8 drop'
+            yield f'{side} "{port.name}" vlan id != {_set_of_ranges(vlans)} drop'
+    for rule in _drop_unknown(side, exempt):
+        yield f"{_IS_TAGGED} {rule}"
+
+
 def _source_stage(ports: "list[Port]", known: "list[str]", site: "dict[str, Any]") -> "list[str]":
     """Return the first stage, which runs before the bridge learns a sender's MAC address."""
     rules = [
@@ -160,7 +202,7 @@ def _source_rules(port: Port) -> "Iterator[str]":
     if port.has_mac_filter:
         yield f"ether saddr != {port.mac} drop"
         yield f"{_IS_LINK_LOCAL} drop"
-    # QEMU announces a migrated VM with RARP. The table b2ct_guests decides about VLAN tags.
+    # QEMU announces a migrated VM with RARP. The stage has dropped the forbidden VLAN tags.
     yield "ether type { 0x8035, 0x8100, 0x88a8 } accept"
     if port.has_mac_filter or port.ip_filter:
         # The kernel reads the addresses at the offsets that these lengths give.
@@ -172,11 +214,18 @@ def _source_rules(port: Port) -> "Iterator[str]":
         yield f"arp saddr ether != {port.mac} drop"
         # These messages have at most one option: the sender's MAC address, or a nonce (type 14).
         yield "icmpv6 type { 135, 136 } ip6 length != { 24, 32 } drop"
-        yield "icmpv6 type { 135, 136 } ip6 nexthdr != 58 drop"
+        yield "icmpv6 type { 133, 135, 136 } ip6 nexthdr != 58 drop"
         own_mac = "0x" + port.mac.replace(":", "")
         yield f"icmpv6 type {{ 135, 136 }} @th,192,8 != 14 @th,208,48 != {own_mac} drop"
+        yield "icmpv6 type 133 ip6 length != { 8, 16 } drop"
+        yield f"icmpv6 type 133 ip6 length 16 @th,80,48 != {own_mac} drop"
     if port.ip_filter == "YES" or (port.ip_filter and port.ipv4):
         yield from _ipv4_source_rules(port)
+    for first, last in port.leased if port.ip_filter and not port.ipv4 else ():
+        if not isinstance(first, IPv6Address):
+            yield f"ip saddr {_range(first, last)} drop"
+            yield f"arp saddr ip {_range(first, last)} drop"
+            yield f"arp saddr ip 0.0.0.0 arp daddr ip {_range(first, last)} drop"
     if port.ip_filter:
         yield from _ipv6_source_rules(port)
     if port.ip_filter != "YES":
@@ -205,6 +254,11 @@ def _ipv6_source_rules(port: Port) -> "Iterator[str]":
         yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} @th,128,32 0 drop"
         yield f"ip6 saddr != {_set_of(own)} @nh,152,16 0xfffe drop"
         yield f"ip6 saddr != {_set_of([*own, '::'])} @nh,128,32 0 drop"
+        for first, last in port.leased:
+            if isinstance(first, IPv6Address):
+                is_leased = f"{_ND_TARGET} >= {int(first):#x} {_ND_TARGET} <= {int(last):#x}"
+                yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} {is_leased} drop"
+                yield f"ip6 saddr != {_set_of(own)} ip6 saddr {_range(first, last)} drop"
         return
     yield f"icmpv6 type 136 {_ND_TARGET} != {own_targets} drop"
     if port.ipv6:
@@ -255,23 +309,24 @@ def _group_rules(port: Port, *, is_inbound: bool) -> "Iterator[str]":
     for rule in port.rules or ():
         if rule.is_inbound != is_inbound:
             continue
-        traffic = _traffic_match(rule)
-        if not rule.peers:
-            yield f"{traffic}accept"
-        for first, last in rule.peers:
-            family = "ip6" if isinstance(first, IPv6Address) else "ip"
-            peers = f"{first}-{last}" if first != last else first
-            yield f"{family} {'saddr' if is_inbound else 'daddr'} {peers} {traffic}accept"
+        for traffic in _traffic_matches(rule):
+            if not rule.peers:
+                yield f"{traffic}accept"
+            for first, last in rule.peers:
+                family = "ip6" if isinstance(first, IPv6Address) else "ip"
+                peer = "saddr" if is_inbound else "daddr"
+                yield f"{family} {peer} {_range(first, last)} {traffic}accept"
 
 
-def _traffic_match(rule: Rule) -> str:
-    """Return the match for a rule's protocol, ports and ICMP type, with a trailing space."""
+def _traffic_matches(rule: Rule) -> "list[str]":
+    """Return a match with a trailing space for each port range of a rule.
+
+    They use no set, because the kernel takes longer for each set the more there are.
+    """
     match = f"meta l4proto {rule.protocol} " if rule.protocol else ""
     if rule.icmp_type is not None:
         match += f"@th,0,8 {rule.icmp_type} "
-    if rule.ports:
-        match += f"th dport {_set_of(_merged_ranges(rule.ports))} "
-    return match
+    return [f"{match}th dport {ports} " for ports in _merged_ranges(rule.ports)] or [match]
 
 
 def _merged_ranges(ranges: "list[tuple[int, int]]") -> "list[str]":
@@ -282,14 +337,22 @@ def _merged_ranges(ranges: "list[tuple[int, int]]") -> "list[str]":
             merged[-1][1] = max(merged[-1][1], last)
         else:
             merged.append([first, last])
-    return [f"{first}-{last}" if first != last else str(first) for first, last in merged]
+    return [_range(first, last) for first, last in merged]
+
+
+def _range(first: object, last: object) -> str:
+    return f"{first}-{last}" if first != last else str(first)
+
+
+def _set_of_ranges(entries: "list[int | str]") -> str:
+    """Return the set of some numbers, and of ranges such as 40-49."""
+    bounds = [str(entry).split("-") for entry in entries]
+    return _set_of(_merged_ranges([(int(ends[0]), int(ends[-1])) for ends in bounds]))
 
 
 def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     """Return the stage that keeps VMs from opening connections to the site's equipment."""
     rules = [_hook("prerouting", 110), _set_mark(_REACH)]
-    if not site["isolate"]:
-        return rules
     rules += [f"iifname != {_ANY_PORT} accept", f"{_IS_ESTABLISHED} accept"]
     overlay_ports = [f'"{port.name}"' for port in ports if port.is_on_overlay]
     if overlay_ports:
@@ -297,10 +360,14 @@ def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     rules += [
         # After a migration, this host has not seen the connections that nodes opened to the VM.
         f"{_OPENS_NO_CONNECTION} accept",
+        *_control_port_rules(site),
+    ]
+    if not site["isolate"]:
+        return rules
+    rules += [
         "icmpv6 type 133-137 accept",
         "udp dport { 67, 547 } accept",  # DHCP
-        # IPMI and OpenNebula's monitoring would also accept a broadcast.
-        "ether daddr & 01:00:00:00:00:00 != 00:00:00:00:00:00 udp dport { 623, 4124 } drop",
+        f"{_IS_BROADCAST} udp dport 623 drop",  # IPMI
     ]
     # A node with DHCP has its ports opened in a whole subnet, which must not expose the equipment.
     wide = [entry for entry in site["open"] if "/" in entry["address"] and "sources" not in entry]
@@ -310,18 +377,32 @@ def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     for entry in wide:
         rules += _exception_rules(entry, site["nodes"])
     # Such a frame is for a VM, perhaps of a network outside site.yml, or for the NAT gateway.
-    rules.append(f"ether daddr & ff:ff:00:00:00:00 == {_VM_MAC_PREFIX}:00:00:00:00 accept")
+    rules.append(f"{_TARGET_MAC_PREFIX} == {_VM_MAC_PREFIX} accept")
     rules += _target_rules([*site["vms"], *_ON_LINK_SUBNETS], "accept")
     return rules + _target_rules(site["closed"], "drop")
+
+
+def _control_port_rules(site: "dict[str, Any]") -> "Iterator[str]":
+    """Yield the rules that close migration and monitoring, which nothing authenticates.
+
+    If a hypervisor has DHCP, the nodes' firewalls admit its whole subnet, and so the VMs in it.
+    """
+    yield f"{_IS_BROADCAST} udp dport {_MONITOR_PORT} drop"
+    tcp_ports = _set_of(_merged_ranges([(_MONITOR_PORT, _MONITOR_PORT), tuple(site["migration"])]))
+    for traffic in (f"tcp dport {tcp_ports}", f"udp dport {_MONITOR_PORT}"):
+        yield from _target_rules(site["nodes"], f"{traffic} drop")
+        for subnet in site["dhcp"]:
+            vms = [other for other in site["vms"] if (":" in other) == (":" in subnet)]
+            is_for_no_vm = f"{_TARGET_MAC_PREFIX} != {_VM_MAC_PREFIX} "
+            is_for_no_vm += "".join(_target_rules(vms, "", operator="!= "))
+            yield from _target_rules([subnet], f"{is_for_no_vm}{traffic} drop")
 
 
 def _exception_rules(entry: "dict[str, Any]", nodes: "list[str]") -> "Iterator[str]":
     """Yield the rules for an entry of ``opennebula_node_open_ports``."""
     traffic = "" if entry["protocol"] == "all" else f"meta l4proto {entry['protocol']} "
     if entry.get("ports"):
-        bounds = [str(port).split("-") for port in entry["ports"]]
-        ranges = _merged_ranges([(int(ports[0]), int(ports[-1])) for ports in bounds])
-        traffic += f"th dport {_set_of(ranges)} "
+        traffic += f"th dport {_set_of_ranges(entry['ports'])} "
     targets = nodes if entry["address"] == "nodes" else [entry["address"]]
     if "sources" not in entry:
         yield from _target_rules(targets, f"{traffic}accept")
@@ -331,13 +412,13 @@ def _exception_rules(entry: "dict[str, Any]", nodes: "list[str]") -> "Iterator[s
         yield from _target_rules(same_version, f"{sender} {traffic}accept")
 
 
-def _target_rules(subnets: "list[str]", rest: str) -> "list[str]":
+def _target_rules(subnets: "list[str]", rest: str, operator: str = "") -> "list[str]":
     """Return a rule for packets to the IPv4 subnets, and one for those of IPv6."""
     ipv4 = [IPv4Network(subnet, strict=False) for subnet in subnets if ":" not in subnet]
     ipv6 = [IPv6Network(subnet, strict=False) for subnet in subnets if ":" in subnet]
     rules = []
     if ipv4:
-        rules.append(f"ip daddr {_set_of(collapse_addresses(ipv4))} {rest}")
+        rules.append(f"ip daddr {operator}{_set_of(collapse_addresses(ipv4))} {rest}")
     if ipv6:
-        rules.append(f"ip6 daddr {_set_of(collapse_addresses(ipv6))} {rest}")
+        rules.append(f"ip6 daddr {operator}{_set_of(collapse_addresses(ipv6))} {rest}")
     return rules

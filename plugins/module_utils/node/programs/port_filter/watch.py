@@ -3,21 +3,16 @@
 import ctypes
 import select
 import socket
-import subprocess
 import time
 from typing import NoReturn
 
-from ...atomic import replace_file
 from . import rules, state
 
-#: Its text is the time at which the rules were last found lost.
-LOSS_FILE = state.FOLDER / "lost"
 _NETLINK_NETFILTER = 12
 _NFTABLES_EVENTS = 1 << 6  # NFNLGRP_NFTABLES
 _LINK_EVENTS = 1  # RTMGRP_LINK
 _PAUSE_S = 0.5
-#: What flushes the filter's rules usually flushes theirs, too.
-_FIREWALL_UNITS = ("nftables.service", "firewalld.service", "b2ct-vm-gateway.service")
+_LONGEST_WAIT_S = 3600
 
 
 def _own_latch() -> bool:
@@ -48,26 +43,26 @@ def run() -> NoReturn:
     if not _own_latch():
         print("this system cannot protect the latch from a flush", flush=True)
     while True:
+        # Listing all rules takes long, so the drivers wait only for a second look.
+        seems_loaded = state.is_loaded()
         with state.locked():
-            if not state.is_loaded():
+            if not seems_loaded and not state.is_loaded():
                 _restore()
-            state.expose_link_local_frames(state.read_records())
+            records = state.read_records()
+            ports = list(state.ports(records).values())
+            state.expose_link_local_frames(records, ports)
+            state.expire(records, ports)
         if not has_latch():
             state.nft("--file", "-", commands=rules.latch_table(is_owned=False))
         time.sleep(_PAUSE_S)
-        for listener in select.select(listeners, [], [])[0]:
+        for listener in select.select(listeners, [], [], _LONGEST_WAIT_S)[0]:
             _discard_events(listener)
 
 
 def _restore() -> None:
     print("the rules of the VMs' ports were lost; loading them again", flush=True)
-    was_flushed = f"inet {rules.TABLE}\n" not in state.nft("list", "tables")
     state.load(state.read_records())
-    replace_file(LOSS_FILE, str(int(time.time())), 0o600)
-    for unit in _FIREWALL_UNITS if was_flushed else ():
-        # Only an active unit can be reloaded, so a firewall that an admin has stopped stays so.
-        command = ["systemctl", "--no-block", "reload", unit]
-        subprocess.run(command, stderr=subprocess.DEVNULL, check=False)
+    state.note_loss()
 
 
 def _listen(protocol: int, groups: int) -> socket.socket:
