@@ -354,6 +354,8 @@ def test_a_reservation_keeps_its_wiring_and_its_parents_security_groups():
     kept = [("SECURITY_GROUPS", "0,100"), ("VLAN_ID", "7")]
     assert update("NOTE=a") == [("NOTE", "a"), *kept]
     assert update('VLAN_ID="" SECURITY_GROUPS=""') == kept
+    appended = sent_template("vn.update", 1, 'VLAN_ID=""', APPEND, oned=StubOned(**RESERVATION))
+    assert appended == kept[:1]
     assert update("SECURITY_GROUPS=100")[0] == ("SECURITY_GROUPS", "100")
     assert update('AR=[AR_ID=0,DNS="::1"]', "vn.update_ar") == [
         ("AR", {"AR_ID": "0", "VLAN_ID": "8", "DNS": "::1"})

@@ -143,6 +143,11 @@ class CallFilter:
         template = _with_console_password(without(template, new_violations))
         return self._checked_for_method(place, template)
 
+    @property
+    def _appends(self) -> bool:
+        """Whether an update is merged into the stored attributes, instead of replacing them."""
+        return self._call.arguments[2:3] == (_APPEND,)
+
     def _base_object(self) -> "tuple[str, object, str] | None":
         """Return the kind, ID and attributes' element of the object that the call changes."""
         _, kind, action = self._call.method.split(".")
@@ -186,10 +191,8 @@ class CallFilter:
             return True
         if self._is_restore and self._call.method == "one.template.allocate":
             return violation.kind != USER or violation.path.endswith("_DS")
-        appends = self._call.method == "one.template.update" and self._call.arguments[2:3] == (
-            _APPEND,
-        )
-        if appends and single_values(template, "SAVED_TEMPLATE_ID"):
+        extends_template = self._call.method == "one.template.update" and self._appends
+        if extends_template and single_values(template, "SAVED_TEMPLATE_ID"):
             return violation.kind in (ADMIN, INHERITED, ONED)
         is_of_image_disk = violation.path.startswith("DISK/") and not violation.is_in_volatile_disk
         return violation.kind == ONED and is_of_image_disk
@@ -226,7 +229,9 @@ class CallFilter:
         elif method == "one.vn.update" and not caller.is_admin():
             network = caller.read("vn", self._call.arguments[0])
             template = networks.with_parent_groups(template, network, caller)
-            return networks.with_stored_wiring(self._table, template, network)
+            return networks.with_stored_wiring(
+                self._table, template, network, appends=self._appends
+            )
         elif method == "one.vn.update_ar" and not caller.is_admin():
             network = caller.read("vn", self._call.arguments[0])
             return networks.with_stored_range(self._table, template, network)

@@ -18,16 +18,21 @@ _COMPUTED = ("LEASES", "USED_LEASES")
 
 
 def with_stored_wiring(
-    table: Table, template: templates.Template, network: Element
+    table: Table, template: templates.Template, network: Element, *, appends: bool
 ) -> templates.Template:
-    """Return the update of a network, with the stored value of all that a user may not set."""
+    """Return the update of a network, which keeps the stored value of all that a user may not set.
+
+    :param appends: whether oned keeps what the update omits. From 7.4, it refuses an update with a
+        VLAN that no rule grants to the user's group, even the stored one (SharedAPI.cc).
+    """
     stored = templates.of_element(network.find("TEMPLATE"))
     wiring: templates.Template = [
         (violation.path, violation.value)
         for violation in violations(table, "network", stored)
         if violation.kind != USER and "/" not in violation.path
     ]
-    return _replacing(template, wiring)
+    replaced = _replacing(template, wiring)
+    return [attribute for attribute in replaced if not (appends and attribute in wiring)]
 
 
 def with_parent_groups(
