@@ -121,7 +121,7 @@ def role_declaration(role: str) -> Declaration | None:
             [tasks_file],
             [task_file.name for task_file in file.parents[1].glob("tasks/*")],
         )
-        _refuse_unknown(file, "variable", names, arguments_by_role()[role])
+        _refuse_unknown(file, "variable", names, [*arguments_by_role()[role], *declared.reads])
     if declared.feature:
         _refuse_unknown(file, "variable", declared.feature.switches, arguments_by_role()[role])
     return declared

@@ -119,6 +119,8 @@ def test_role_declaration_matches_its_reads_includes_and_hosts(
 #: For each variable that belongs to a step, all files that read it. The step must run each of these
 #: files.
 STEP_VARIABLE_READERS = {
+    "opennebula_frontend_image_sources": {"downloads.json.j2"},
+    "opennebula_objects_images": {"downloads.json.j2"},
     "base_hosts": {"hosts.yml", "hosts.j2"},
     "base_firewall_rules": {"nftables.conf.j2", "b2ct.xml.j2"},
     "base_updates_groups": {"updates.yml", "update_turn.yml"},

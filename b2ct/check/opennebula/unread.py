@@ -249,6 +249,8 @@ class _AttributeChecker:
             text = "YES" if value else "NO"
         choices_hint = f"choose from: {spec.form.replace('|', ', ')}"
         pattern, hint = _VALUE_FORMS.get(spec.form, (spec.form, choices_hint))
+        if is_setting and spec.form == "?":  # false is written as 0, which oned reads as NO
+            pattern, hint = "YES|NO|0", "write YES or NO"
         if re.fullmatch(pattern, text, re.IGNORECASE):
             return
         message = f"OpenNebula does not understand {text!r} here"

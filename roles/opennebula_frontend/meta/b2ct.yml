@@ -1,7 +1,9 @@
 hosts: together
 includes: [known_hosts, opennebula_repository]
 reads: [ansible_host, fence_nodes, opennebula_objects_images, opennebula_repository_check_line]
-steps: {peers.yml: [opennebula_frontend_peers]}
+steps:
+  downloads.yml: [opennebula_frontend_image_sources, opennebula_objects_images]
+  peers.yml: [opennebula_frontend_peers]
 packages: {nftables: true, nginx: true, python3-cryptography: true}
 backup:
   opennebula:

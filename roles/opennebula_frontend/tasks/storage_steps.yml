@@ -32,13 +32,8 @@
     owner: root
     group: root
 
-- name: Write the addresses from which images may be downloaded
-  ansible.builtin.template:
-    src: etc/b2ct/downloads.json.j2
-    dest: /etc/b2ct/downloads.json
-    owner: root
-    group: oneadmin
-    mode: "0640"
+- name: Limit the downloads of images
+  ansible.builtin.import_tasks: downloads.yml
 
 - name: Install the program that guards the storage drivers
   b2ct.cloud.node_program:

@@ -557,7 +557,8 @@ def test_workstation_cache_differences_do_not_rerun_roles(
     )
     image_edit = ("debian-12-cloud", "debian-13-cloud")
     assert due(site_on_workstation("joe", "a", "1", image_edit)) == {
-        "opennebula/opennebula_objects"
+        "opennebula/opennebula_frontend",  # only its list of allowed downloads
+        "opennebula/opennebula_objects",
     }
 
 

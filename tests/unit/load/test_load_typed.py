@@ -177,8 +177,10 @@ def test_oned_settings_keep_their_text_and_true_is_flagged(tmp_path: Path) -> No
         "MAX_CONN": 1000,
         "LOG": {"USE_VMS_LOCATION": 1},
     }
-    (problem,) = check_report(tmp_path, text)["problems"]
-    assert problem.endswith("as 1, which oned reads as NO; write YES")
+    problems = check_report(tmp_path, text)["problems"]
+    assert problems[-1].endswith("as 1, which oned reads as NO; write YES")
+    assert all("write YES" in problem for problem in problems)
+    assert not check_report(tmp_path, text.replace("LOCATION: true", "LOCATION: false"))["problems"]
 
 
 def test_leading_zero_once_read_as_octal_gets_a_note(tmp_path: Path) -> None:
