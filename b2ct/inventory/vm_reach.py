@@ -30,6 +30,8 @@ _GUEST_SERVICES: Final = (
 )
 #: Unique local and link-local addresses.
 _PRIVATE_IPV6: Final = ("fc00::/7", "fe80::/10")
+#: The port filter's name for the nodes' addresses, which its role looks up if none is fixed.
+_LOOKED_UP_NODES: Final = "nodes"
 
 
 def nat_exceptions(
@@ -72,8 +74,7 @@ def port_exceptions(site: Site, node_ports: NodePorts) -> list[dict[str, Any]]:
     destinations: list[Destination] = []
     for node, port_set in node_ports:
         if port_set.ports and _is_for_vms(site, port_set):
-            addresses = [address for link in node.links for address in link.fixed]
-            for address in (*(addresses or site.service_subnets), *vips, *_nat_gateway(site)):
+            for address in (*_possible_addresses(site, node), *vips, *_nat_gateway(site)):
                 destinations.append((port_set.name, address, port_set.protocol, port_set.ports))
     for service in balanced_services(site):
         destinations.append((f"LVS {service.name}", str(service.address), "tcp", (service.port,)))
@@ -83,11 +84,32 @@ def port_exceptions(site: Site, node_ports: NodePorts) -> list[dict[str, Any]]:
             if settings.gateway:
                 protocol = "icmp" if version == 4 else "icmpv6"
                 destinations.append(("gateway", str(settings.gateway), protocol, ()))
-    entries = [_entry(target) for target in dict.fromkeys(destinations) if _subnet_of(target[1])]
+    entries = [
+        _entry(target)
+        for target in dict.fromkeys(destinations)
+        if target[1] == _LOOKED_UP_NODES or _subnet_of(target[1])
+    ]
     for network in site.networks.values():
         sources = [str(settings.subnet) for settings in network.ip_settings.values()]
         entries += [entry | {"sources": sources} for entry in _allow_entries(network)]
     return shared_list("open_to_vms", entries)
+
+
+def _possible_addresses(site: Site, node: ResolvedNode) -> list[str]:
+    """Return a node's fixed addresses; with DHCP, also the subnets in which VMs may find it."""
+    addresses = [address for link in node.links for address in link.fixed]
+    has_dhcp = node.service_link is not None and node.service_link.ipv4 == "dhcp"
+    if has_dhcp or not node.service_address:
+        addresses += site.service_subnets
+    # The filter closes the nodes before it opens a whole subnet.
+    if not _has_fixed_address(site):
+        addresses.append(_LOOKED_UP_NODES)
+    return addresses
+
+
+@cache_per_site
+def _has_fixed_address(site: Site) -> bool:
+    return any(link.fixed for node in site.resolved.values() for link in node.links)
 
 
 @cache_per_site

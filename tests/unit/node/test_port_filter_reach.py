@@ -41,6 +41,10 @@ SITE = BASE.replace(
     "    addresses: {service: 10.20.0.31}\n    board: {url: 'https://203.0.113.9', user: a}\n"
     "nfs: {soft: {source: '10.20.0.9:/soft', mount: /srv/soft}}\n"
 )
+CACHE_MACS = (
+    '    macs: {eno1: "52:54:00:20:02:11", ens1f0: "52:54:00:20:02:12",'
+    ' ens1f1: "52:54:00:20:02:13"}\n'
+)
 VM_ADDRESS = "10.20.0.101"
 OPEN = {
     "the internet": ("198.51.100.1", 443),
@@ -146,6 +150,29 @@ def test_hypervisor_with_dhcp_gets_no_migration_or_monitoring_from_vms(host, tmp
     assert reached(host, targets, "02:00:00:00:09:09") == set(targets)
     for address in ("10.20.0.222", "10.20.0.255", "255.255.255.255"):
         assert not host.passes(udp(VM_ADDRESS, address, (9, 4124)))
+
+
+def test_node_with_dhcp_serves_vms_although_it_has_a_fixed_address_elsewhere(
+    host, tmp_path
+) -> None:
+    text = SITE.replace("service: 10.20.0.11", "service: dhcp, private: 10.30.0.11")
+    configure(host, variables_of(tmp_path, text))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    targets = {"OneGate": ("10.20.0.222", 443), "ssh": ("10.20.0.222", 22)}
+    assert reached(host, targets) == {"OneGate"}
+
+
+def test_nodes_that_all_have_dhcp_serve_vms(host, tmp_path) -> None:
+    """The role then looks up the nodes' addresses."""
+    text = SITE.replace("    nics: [eno1, ens1f0, ens1f1]\n", CACHE_MACS)
+    for address in ("10.20.0.11", "10.20.0.21", "10.20.0.31"):
+        text = text.replace(f"service: {address}", "service: dhcp")
+    variables = variables_of(tmp_path, text)
+    assert not variables["opennebula_node_addresses"]
+    configure(host, variables | {"opennebula_node_addresses": ["10.20.0.11", "10.20.0.21"]})
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert reached(host, OPEN) == set(OPEN)
+    assert reached(host, CLOSED).isdisjoint({"ssh", "monitoring", "migration", "NFS", "a BMC"})
 
 
 @pytest.mark.parametrize(
