@@ -14,8 +14,8 @@ from b2ct.commands._editor import run_editor, secret_copy
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions
-from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted
-from b2ct.load.vault_passwords import editor_setting
+from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted, variable_files
+from b2ct.load.vault_passwords import VaultKey, editor_setting
 from b2ct.new.vault import initial_vault_text
 from b2ct.text.console import say
 from b2ct.text.suggest import quoted
@@ -136,6 +136,8 @@ def encrypt(site: Path, vault: VaultOptions) -> None:
 def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     """Re-encrypt vault.yml with a new vault password.
 
+    The site's group_vars and host_vars that have the same password get the new one, too.
+
     \b
     Example:
       b2ct vault rekey torino
@@ -146,6 +148,27 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     plaintext = opened.plaintext(tags=True)
     source = str(Path(new).absolute()) if new else "prompt"
     new_key = Vault(VaultOptions(), file, is_new=True, sources=[("", source)]).first_key()
+    content = opened.encrypted(plaintext, new_key)
+    # vault.yml comes last, so that the old password can repeat an interrupted run.
+    if file.name == VAULT_FILE:
+        for other_file in variable_files(file.parent):
+            if not other_file.samefile(file):
+                _rekey_variables(other_file, opened.key(), new_key)
+    write_if_unchanged(file, raw, content)
+    say(f"encrypted {file} with the new password")
+
+
+def _rekey_variables(file: Path, old_key: VaultKey, new_key: VaultKey) -> None:
+    """Give a file of variables the new password, if the old one opens all that it has encrypted."""
+    raw = _read(file)
+    if not is_encrypted(raw):
+        return
+    opened = VaultFile(file, raw, Vault.of(old_key, file))
+    try:
+        plaintext = opened.plaintext(tags=True)
+    except ProblemsError:
+        say(f"left {file} as it is, because the old password does not open it")
+        return
     write_if_unchanged(file, raw, opened.encrypted(plaintext, new_key))
     say(f"encrypted {file} with the new password")
 

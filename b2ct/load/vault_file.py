@@ -62,6 +62,15 @@ class VaultFile:
         self._vault = vault
         self.is_whole = raw.lstrip().startswith(VAULT_HEADER)
 
+    def key(self) -> VaultKey:
+        """Return the password that opens the file, or its first encrypted value."""
+        if self.is_whole:
+            return self._vault.key_of(self._raw.strip())
+        for value in _values(self._raw, self._file):
+            if value.is_tagged:
+                return self._vault.key_of(value.node.value.strip().encode())
+        raise B2ctError(f"{self._file} has no encrypted value")
+
     def plaintext(self, *, tags: bool = False) -> bytes:
         """Return the decrypted file. With ``tags``, each decrypted value keeps its ``!vault``."""
         if self.is_whole:
@@ -81,7 +90,7 @@ class VaultFile:
         A value that has not changed keeps its ciphertext, so that a diff shows the changed ones.
         """
         if self.is_whole:
-            return (new_key or self._vault.key_of(self._raw.strip())).encrypt(plaintext)
+            return (new_key or self.key()).encrypt(plaintext)
         old_values = {v.path: v for v in _values(self._raw, self._file) if v.is_tagged}
         if not old_values:
             raise B2ctError(f"{self._file} has no encrypted value")
@@ -148,6 +157,14 @@ class VaultFile:
             )
 
 
+def variable_files(folder: Path) -> Iterator[Path]:
+    """Yield the files in a site's group_vars and host_vars, apart from hidden ones."""
+    for subfolder in sorted(_VARIABLE_FOLDERS):
+        for parent, _, names in os.walk(folder / subfolder, followlinks=True):
+            files = (Path(parent, name) for name in sorted(names) if not name.startswith("."))
+            yield from filter(Path.is_file, files)
+
+
 def site_secrets(folder: Path, options: VaultOptions) -> list[str] | None:
     """Return the vault passwords, and all encrypted values of vault.yml, group_vars and host_vars.
 
@@ -158,11 +175,7 @@ def site_secrets(folder: Path, options: VaultOptions) -> list[str] | None:
     vault_file = folder / VAULT_FILE
     vault = Vault(options, vault_file)
     secrets = [secret.bytes.decode(errors="replace") for _, secret in vault.passwords]
-    files = [vault_file]
-    for subfolder in _VARIABLE_FOLDERS:
-        for parent, _, names in os.walk(folder / subfolder, followlinks=True):
-            files += [Path(parent, name) for name in names if not name.startswith(".")]
-    for file in filter(Path.is_file, files):
+    for file in filter(Path.is_file, [vault_file, *variable_files(folder)]):
         try:
             raw = file.read_bytes()
             if is_encrypted(raw) or file == vault_file:

@@ -106,6 +106,21 @@ def test_vault_survives_a_write_that_is_cut_short(vault: Path, action: str) -> N
     assert list(vault.parent.iterdir()) == [vault]
 
 
+def test_rekey_includes_the_variables_that_have_the_same_password(vault: Path) -> None:
+    folder = vault.parent / "group_vars"
+    folder.mkdir()
+    foreign = ansible_vault("other").encrypt(TEXT)
+    (folder / "own.yml").write_bytes(ansible_vault().encrypt(TEXT))
+    (folder / "foreign.yml").write_bytes(foreign)
+    (folder / "link.yml").symlink_to(vault)
+    result = run_vault("rekey", "torino", "--new-vault-password-file=new")
+    assert result.exit_code == 0
+    assert "foreign.yml as it is" in result.output
+    assert (folder / "foreign.yml").read_bytes() == foreign
+    for file in (folder / "own.yml", vault):
+        assert ansible_vault("new").decrypt(file.read_bytes()).decode() == TEXT
+
+
 def test_rekey_keeps_a_hard_linked_backup_a_symbolic_link_and_the_mode(vault: Path) -> None:
     real = vault.rename("real.yml")
     real.chmod(0o640)
