@@ -118,7 +118,8 @@ def _check_isolation(closed: "list[str]") -> "Iterator[Edit]":
         if vms:
             explanation = (
                 "running VMs would no longer reach the nodes, the site's equipment and"
-                f" {', '.join(closed)}; they keep each other, the internet, OneGate, Squid and DNS"
+                f" {', '.join(closed)}; they keep each other, OneGate, Squid, DNS, and the internet"
+                " unless they need a proxy that their network's allow does not list"
             )
             remedy = (
                 "set opennebula.isolate_vms to true to accept this, or to false to leave it open;"
