@@ -34,6 +34,7 @@ UNITS = [
     ("control1", "b2ct-uploads.timer"),
     ("control1", "nginx.service"),
     ("node1", "b2ct-guests.service"),
+    ("node1", "b2ct-port-filter.service"),
     ("node1", "chrony.service"),
     ("node1", "libvirtd.service libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket"),
     ("node1", "nftables.service"),
