@@ -30,7 +30,7 @@
   notify: Restart the port filter
 
 - name: Write the port filter's unit
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-port-filter.service.j2
     dest: /etc/systemd/system/b2ct-port-filter.service
     owner: root

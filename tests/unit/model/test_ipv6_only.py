@@ -36,7 +36,10 @@ def test_installers_and_roles_get_no_ipv4_address(tmp_path: Path) -> None:
         ]
         assert any("2001:db8:1::" in line for line in address_lines), name
         assert not [line for line in address_lines if IPV4.search(line)], name
-    assert not IPV4.findall(json.dumps(inventory(site).host_variables, default=str))
+    for variables in inventory(site).host_variables.values():
+        # VMs and image downloads are kept from the private IPv4 ranges on any site.
+        others = {name: value for name, value in variables.items() if "_closed_" not in name}
+        assert not IPV4.findall(json.dumps(others, default=str))
 
 
 def test_galera_cluster_is_refused_without_ipv4(tmp_path: Path) -> None:

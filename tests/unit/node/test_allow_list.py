@@ -169,6 +169,15 @@ def test_ordinary_templates_pass_unchanged_without_a_query():
     assert oned.queries == []
 
 
+@pytest.mark.parametrize(
+    "path", ["DISK/ISCSI_IQN", "DISK/RBD_FORMAT", "DISK/RECOVERY_SNAPSHOT_FREQ", "NIC/IP_LINK_CONF"]
+)
+def test_what_drivers_put_into_scripts_is_for_admins_only(path):
+    section, key = path.split("/")
+    with pytest.raises(RejectionError, match=f"only admins may set {path}"):
+        filtered_arguments("vm.allocate", f"{section}=[{key}=1]")
+
+
 def test_a_console_cannot_decline_its_password():
     sent = sent_template(
         "vm.allocate", "<T><graphics><random_passwd>NO</random_passwd></graphics></T>"

@@ -6,12 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.inventory import inventory
-from b2ct.load import load_site
 from b2ct.node.programs.trial_frontend import TrialVm
 from tests.support.opennebula.fixtures import ModuleCloud, cloud
 from tests.support.opennebula.recorded_site import RecordedSite
-from tests.support.sites.cloud_sites import write_site
 
 __all__ = ["cloud"]  # for pytest
 
@@ -95,38 +92,3 @@ def test_trial_vm_is_not_started_from_a_users_template(site: RecordedSite) -> No
     trial_vm = TrialVm(site.cloud.oned.endpoint, str(site.cloud.auth_file), "")
     with pytest.raises(Exception, match="is not the site's: it belongs to eve"):
         trial_vm.start("x", "", "key", 0, {})
-
-
-@pytest.mark.parametrize(
-    ("driver", "expected"),
-    [
-        ("shared", set()),
-        ("fs_lvm_ssh", set()),
-        ("ceph", {"DISK/RBD_FORMAT"}),
-    ],
-)
-def test_attributes_that_drivers_put_into_scripts_are_restricted(
-    tmp_path: Path, driver: str, expected: set[str]
-) -> None:
-    """Only admins may set these attributes, since a user could inject commands with them.
-
-    ``expected`` are the further attributes that this datastore driver needs restricted. ``RANK``
-    shows that the site's own entries are kept.
-    """
-    site_settings = "settings: {VM_RESTRICTED_ATTR: RANK}"
-    file = write_site(tmp_path, site_settings, f"datastores: {{system: {{tm_mad: {driver}}}}}")
-    settings = inventory(load_site(file)).host_variables["control1"]["opennebula_frontend_settings"]
-    restricted = set(settings["VM_RESTRICTED_ATTR"])
-    assert restricted > {"RANK", "DISK/ISCSI_IQN", "NIC/IP_LINK_CONF", *expected}
-    # Volatile disks need these attributes, so the filter validates them instead: see
-    # test_filter_devices.py.
-    assert restricted.isdisjoint({"DISK/SIZE", "DISK/FORMAT", "DISK/DISK_TYPE", "DISK/POOL_NAME"})
-    assert ("SERIAL/CEPH_CONF" in settings.get("IMAGE_RESTRICTED_ATTR", ())) == (driver == "ceph")
-    assert "LOGIN_TOKEN/EGID" in settings["USER_RESTRICTED_ATTR"], "a plain name misses a vector"
-
-
-def test_recovery_snapshot_freq_is_restricted_with_replica_host(tmp_path: Path) -> None:
-    """With REPLICA_HOST, the ssh driver puts this value into a script, so users may not set it."""
-    file = write_site(tmp_path, "datastores: {default: {attributes: {REPLICA_HOST: node1}}}")
-    settings = inventory(load_site(file)).host_variables["control1"]["opennebula_frontend_settings"]
-    assert "DISK/RECOVERY_SNAPSHOT_FREQ" in settings["VM_RESTRICTED_ATTR"]

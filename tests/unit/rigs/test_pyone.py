@@ -33,9 +33,11 @@ OPTIONAL_ELEMENTS = {
 }
 #: Elements in which every child is optional.
 ALL_CHILDREN_OPTIONAL = {"MONITORING", "BACKUP_CONFIG"}
-#: OpenNebula has no schema for the default quota.
+#: OpenNebula has no schema for the default quota, and the simulation has no network templates
+#: or virtual routers.
 INFO_METHODS = sorted(
-    {name for name in METHODS if name.endswith((".info", ".infoextended"))} - {"one.userquota.info"}
+    {name for name in METHODS if name.endswith((".info", ".infoextended"))}
+    - {"one.userquota.info", "one.vntemplatepool.info", "one.vrouterpool.info"}
 )
 
 

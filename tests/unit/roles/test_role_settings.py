@@ -117,3 +117,29 @@ def test_quarantine_hook_reads_its_bridges_from_role_settings(tmp_path, monkeypa
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(base64.b64encode(vm.encode()))))
     with pytest.raises(SystemExit, match="another TARGET"):
         jail.main()
+
+
+def test_downloads_allow_the_sites_images_without_their_passwords():
+    images = [{"path": "https://ada:secret@images.example.org/a"}, {"path": "/srv/b"}, {}]
+    rendered = role_settings.settings(
+        "downloads",
+        opennebula_frontend_image_sources=["10.0.0.7"],
+        opennebula_frontend_node_networks=["10.0.0.0/24"],
+        opennebula_objects_images=images,
+    )
+    assert rendered["sources"] == ["10.0.0.7", "https://images.example.org/a"]
+    assert "10.0.0.0/24" in rendered["networks"]
+
+
+@pytest.mark.parametrize(("mode", "isolates"), [("auto", True), ("always", True), ("never", False)])
+def test_port_filter_isolates_vms_unless_the_site_declines(mode, isolates):
+    rendered = role_settings.settings(
+        "port-filter",
+        ansible_managed="",
+        inventory_hostname="node1",
+        hostvars={"node1": {}},
+        opennebula_node_addresses=["10.0.0.21"],
+        opennebula_node_isolate_vms=mode,
+    )
+    assert (rendered["isolate"], rendered["all_tags"]) == (isolates, False)
+    assert (rendered["nodes"], rendered["migration"]) == (["10.0.0.21"], [49152, 49215])
