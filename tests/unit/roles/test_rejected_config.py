@@ -12,13 +12,16 @@ from tests.support.ansible.inventory import ansible
 
 pytestmark = pytest.mark.integration
 
+#: It reads its program, or Ansible could find the pipe closed.
+FAKE_PYTHON = "#!/bin/sh\n/bin/cat >/dev/null\n"
+
 
 @pytest.mark.parametrize(("role", "code", "action"), [
     ("opennebula_frontend", 3, "restore"), ("mariadb", 3, "restore"), ("mariadb", 0, "forget")
 ])  # fmt: skip
 def test_standby_follows_the_active_node(role: str, code: int, action: str, tmp_path: Path) -> None:
     """``code`` is the exit code of the restart on the active node; the fake python3 only logs."""
-    (tmp_path / "python3").write_text(f'#!/bin/sh\necho "$NODE $3 $4" >>{tmp_path}/log\n')
+    (tmp_path / "python3").write_text(f'{FAKE_PYTHON}echo "$NODE $3 $4" >>{tmp_path}/log\n')
     (tmp_path / "python3").chmod(0o755)
     restart = {
         "shell": f"exit {code}",
@@ -45,7 +48,7 @@ def test_standby_follows_the_active_node(role: str, code: int, action: str, tmp_
 def test_frontend_keeps_the_files_of_each_service(
     version: str, address: str, tmp_path: Path
 ) -> None:
-    (tmp_path / "python3").write_text(f'#!/bin/sh\nprintf "%s\\n" "$@" >{tmp_path}/log\n')
+    (tmp_path / "python3").write_text(f'{FAKE_PYTHON}printf "%s\\n" "$@" >{tmp_path}/log\n')
     (tmp_path / "python3").chmod(0o755)
     keep = {"name": "b2ct.cloud.opennebula_frontend", "tasks_from": "keep_config.yml"}
     variables = {
