@@ -38,9 +38,10 @@ install:
 opennebula:
   version: "7.4"
   images:
-    debian-13: {cloud_image: debian-13-cloud}
+    debian-13: {cloud_image: debian-13-cloud, mode: "644"}
   templates:
     debian-13:
+      mode: "644"
       attributes:
         CPU: 1
         MEMORY: 1024
