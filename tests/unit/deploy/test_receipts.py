@@ -307,7 +307,7 @@ def test_replaced_server_reruns_roles_on_peers_that_depend_on_it(
 ) -> None:
     """A replaced server has no receipts of earlier runs, and a new identity (its host keys).
 
-    For node3, the front-ends rerun only the task file peers.yml. node1 is on the SAN, so replacing
+    For node3, the front-ends rerun only their single steps. node1 is on the SAN, so replacing
     it also reruns the san role on both members.
     """
     (fake_nodes.sockets / "node3").unlink()
@@ -320,7 +320,7 @@ def test_replaced_server_reruns_roles_on_peers_that_depend_on_it(
     (frontend_reasons,) = (
         hosts for role, hosts in due_roles().items() if role.name == "opennebula_frontend"
     )
-    assert step_files(frontend_reasons["control1"]) == ["peers.yml"]
+    assert step_files(frontend_reasons["control1"]) == ["downloads.yml", "peers.yml"]
     fake_nodes.changed["node1"] = {"identity": ["another", "keys"]}
     assert hosts_by_role(due_roles())["storage/san"] == "node1 node2"
 

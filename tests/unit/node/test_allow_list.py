@@ -262,9 +262,9 @@ def test_a_router_stored_earlier_gives_its_vms_only_its_leases():
         oned = owning({}, vrouter_9=template_as_xml({"NIC": {"NETWORK_ID": "0", **nic}}))
         return sent_template("vrouter.instantiate", 9, 1, 1, "", False, overrides, oned=oned)
 
-    floating = {"FLOATING_IP": "yes", "MAC": "02:00:00:00:00:01", "AR_ID": "0"}
+    floating = {"FLOATING_IP": "yes", "VROUTER_IP": "10.0.0.1", "AR_ID": "0"}
     assert ("NIC", {"NETWORK_ID": "0"}) in start("NIC=[NETWORK_ID=0,FLOATING_IP=yes]", **floating)
-    for nic in ({"MODEL": "a<b"}, {"IP6_LINK": "fe80::1"}, floating | {"VROUTER_IP": "10.0.0.1"}):
+    for nic in ({"MODEL": "a<b"}, {"VROUTER_IP": "10.0.0.1"}, floating | {"VROUTER_IP": "a<b"}):
         with pytest.raises(RejectionError, match="in the virtual router, "):
             start(**nic)
 

@@ -85,12 +85,12 @@ def foreign_values(
 def check_router(table: Table, router: Element) -> None:
     """Refuse a virtual router whose NICs, which its VMs get, have what a user may not send.
 
-    A NIC with a floating address also has the attributes of that lease.
+    A NIC with a floating address also has the attributes of that lease, such as ``VROUTER_IP``.
     """
     template = templates.of_element(router.find("TEMPLATE"))
     for nic in sections(template, "NIC"):
         for violation in violations(table, "vrouter", [("NIC", dict(nic))]):
-            is_of_lease = violation.kind in (ONED, INHERITED) and "/VROUTER_" not in violation.path
+            is_of_lease = violation.kind in (ONED, INHERITED)
             is_plain = FORMS["plain"].pattern.fullmatch(violation.value)
             if not (nic.get("FLOATING_IP", "").upper() == "YES" and is_of_lease and is_plain):
                 raise RejectionError(f"in the virtual router, {violation.message}")
