@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError, RefusedError
+from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.uploads import TMPDIR_LINK
@@ -307,8 +307,9 @@ def test_login_token_opens_the_api_and_oneflow_but_no_web_session(hardened_cloud
     for endpoint in (hardened_cloud.user_endpoint, RELAYED_ENDPOINT):
         user = Client(endpoint, login=f"tim:{token}").info("one.user.info", -1)
         assert user.findtext("NAME") == "tim"
-    with pytest.raises(OneError, match="not with a login token"):
+    with pytest.raises(RefusedError) as refusal:
         Client(web_endpoint, login=f"tim:{token}").call("one.user.info", -1)
+    assert "not with a login token" in refusal.value.reason
     assert Client(web_endpoint, login="tim:a-long-password").call("one.user.info", -1)
 
 
