@@ -373,7 +373,6 @@ def test_nic_without_a_lease_cannot_use_its_networks_ranges(host: Hypervisor) ->
         ({"trunks": {"br*": ["0-30", "30"]}}, {"8100001e"}),
         ({"all_tags": True}, {"8100001e", "81000028", "88a8001e"}),
     ],
-    ids=str,
 )
 def test_only_allowed_vlan_tags_pass(host: Hypervisor, settings: dict, open_tags: set) -> None:
     host.configure(**settings)
