@@ -83,7 +83,9 @@ def check_agents_are_packaged(report: Report) -> None:
             runners += site.cluster_nodes
         for position, device in enumerate(node.fence):
             releases = (site.resolved[other].release for other in runners if other in site.resolved)
-            lacking = next((one for one in releases if lacks_agent(one, device.agent)), None)
+            lacking = next(
+                (release for release in releases if lacks_agent(release, device.agent)), None
+            )
             if lacking:
                 report.fault(
                     (*fence_device_path(site, name, position), "agent"),
