@@ -1,7 +1,6 @@
 """The API filter: passes only the methods and values that the allow list has."""
 
 from collections.abc import Callable
-from xml.etree.ElementTree import Element
 
 from ...client import Client
 from ...user_text import number_of, text_of
@@ -22,17 +21,17 @@ _BASE_OBJECTS = {
     "one.vm.updateconf": ("vm", 0, "TEMPLATE"),
     "one.vm.updatenic": ("vm", 0, "TEMPLATE"),
     "one.vn.update_ar": ("vn", 0, "AR_POOL"),
+    "one.template.instantiate": ("template", 0, "TEMPLATE"),
     "one.vrouter.instantiate": ("template", 2, "TEMPLATE"),
+    "one.vntemplate.instantiate": ("vntemplate", 0, "TEMPLATE"),
 }
-#: The position of the template that overrides a stored one, and their place in the allow list.
+#: The position of the template that overrides a stored one.
 _INSTANTIATING = {
-    "one.template.instantiate": (4, "vm"),
-    "one.vrouter.instantiate": (6, "vm"),
-    "one.vntemplate.instantiate": (3, "network"),
+    "one.template.instantiate": 4,
+    "one.vrouter.instantiate": 6,
+    "one.vntemplate.instantiate": 3,
 }
-_ATTACHING = (
-    *("one.vm.attach", "one.vm.attachnic", "one.vrouter.allocate", "one.vrouter.attachnic"),
-)
+_ATTACHING = ("one.vm.attach", "one.vm.attachnic", "one.vrouter.allocate", "one.vrouter.attachnic")
 _APPEND = 1
 #: A hypervisor loads the rules for each NIC, while its other VMs wait.
 _MAX_RULES = 250
@@ -91,7 +90,7 @@ class CallFilter:
 
     def _with_explicit_arguments(self) -> Call:
         """Return an instantiating call with a template's ID and overrides, which are optional."""
-        position, _place = _INSTANTIATING[self._call.method]
+        position = _INSTANTIATING[self._call.method]
         arguments = list(self._call.arguments)
         if self._call.method == "one.template.instantiate" and len(arguments) == 2:
             arguments.append(False)  # not on hold
@@ -151,7 +150,7 @@ class CallFilter:
     def _base_object(self) -> "tuple[str, object, str] | None":
         """Return the kind, ID and attributes' element of the object that the call changes."""
         _, kind, action = self._call.method.split(".")
-        default = (kind, 0, "TEMPLATE") if action in ("update", "instantiate") else None
+        default = (kind, 0, "TEMPLATE") if action == "update" else None
         base = _BASE_OBJECTS.get(self._call.method, default)
         return (base[0], self._call.arguments[base[1]], base[2]) if base else None
 
@@ -243,11 +242,12 @@ class CallFilter:
         For a user's template, they also repeat the checked sections, without the values that oned
         fills in again. Its owner could otherwise change it before oned reads it.
         """
-        kind, template_id, _tag = self._base_object() or ("", None, "")
+        kind, index, tag = _BASE_OBJECTS[self._call.method]
+        template_id = self._call.arguments[index]
         element = self._caller.read(kind, template_id)
-        stored = templates.of_element(element.find("TEMPLATE"))
+        stored = templates.of_element(element.find(tag))
         if self._admins.is_admin(number_of(element, "UID")):
-            self._check_changes_to_admins_template(overrides, element)
+            self._check_changes_to_admins_template(overrides, stored)
             return overrides + _repaired_console(stored, overrides)
         for path, value in templates.values(stored):
             check_attribute(path, value)
@@ -258,22 +258,21 @@ class CallFilter:
         identities = {violation.identity for violation in foreign}
         sent = violations(self._table, place, overrides)
         overrides = without(overrides, [item for item in sent if item.identity in identities])
+        usable = without(stored, foreign)
         repeated = {violation.path.partition("/")[0] for violation in foreign}
+        repeated.update(name for name, _ in _repaired_console(usable, overrides))
         repeated.update(references.SECTIONS if place == "vm" else ())
         repeated -= {name.upper() for name, _ in overrides}
-        kept = [attribute for attribute in without(stored, foreign) if attribute[0] in repeated]
-        kept = _with_console_password(kept)
-        kept += _repaired_console(without(stored, foreign), overrides + kept)
+        kept = [item for item in _with_console_password(usable) if item[0] in repeated]
         if place == "vm":
             chosen = _not_empty(overrides) + kept
             references.check_new_vm(chosen, references.image_ids(chosen), self._caller)
         return overrides + kept + [(name, {}) for name in sorted(repeated - dict(kept).keys())]
 
     def _check_changes_to_admins_template(
-        self, changes: templates.Template, element: Element
+        self, changes: templates.Template, stored: templates.Template
     ) -> None:
         """Check what a user's attributes name, except for what the admin has chosen."""
-        stored = templates.of_element(element.find("TEMPLATE"))
         chosen = [attribute for attribute in _not_empty(changes) if attribute not in stored]
         ids = references.image_ids(chosen) - references.image_ids(stored)
         references.check_new_vm(chosen, ids, self._caller)
@@ -285,7 +284,8 @@ class CallFilter:
         except RejectionError:
             element = self._caller.read("template", self._call.arguments[0])
             if self._admins.is_admin(number_of(element, "UID")):
-                self._check_changes_to_admins_template(changes, element)
+                stored = templates.of_element(element.find("TEMPLATE"))
+                self._check_changes_to_admins_template(changes, stored)
 
 
 def _not_empty(template: templates.Template) -> templates.Template:
