@@ -252,6 +252,10 @@ real-appliances-test: setup-test ## Publish, endorse and withdraw an appliance, 
 real-growth-test: setup-test ## Move the front-end and convert its database to Galera under a VM, with the same packages
 	$(MOLECULE) growth
 
+.PHONY: real-upgrade-test
+real-upgrade-test: setup-test ## Upgrade a site of b2ct's last release under a user's VM, with the same packages
+	$(MOLECULE) upgrade
+
 real-grid-test: setup-test ## Let a grid job start a worker VM through ARC and Slurm, with the same packages
 	$(MOLECULE) grid_cloud
 

@@ -86,6 +86,7 @@ jobs:
           - real-grid-test
           - real-growth-test
           - real-sites-test
+          - real-upgrade-test
     container:
       image: debian:12
       options: --privileged --init

@@ -10,6 +10,13 @@ from typing import NamedTuple
 
 from tests.containers.places import ROOT
 
+#: The commit of each release from which sites are upgraded.
+COMMITS = (
+    "d1c335213dcd9e26508bdd677601b0dc3c46c156",
+    "09e8e9a82ba29b2eb04080f3f4a27d5833b09ce1",
+    "ca2e8d9dbf9647feefd50c300abccccab33ee0fa",
+    "75d9ea8eafe3376a069ec821eebafb9665ee12ab",
+)
 #: All code that a deployment runs.
 CODE_FOLDERS = (
     "b2ct",

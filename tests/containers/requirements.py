@@ -28,6 +28,7 @@ REAL_SCENARIOS = {
     "grid_cloud": "real-grid-test",
     "growth": "real-growth-test",
     "two_sites": "real-sites-test",
+    "upgrade": "real-upgrade-test",
 }
 #: The scenarios that need the private namespaces of tools/molecule, each with the reason.
 RUNNER_ONLY = {

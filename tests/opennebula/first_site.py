@@ -8,6 +8,7 @@ import re
 import secrets
 import subprocess
 import uuid
+from collections.abc import Sequence
 from pathlib import Path
 
 import yaml
@@ -96,17 +97,25 @@ def add_to_vault(values: dict, name: str = "torino") -> None:
     run("ansible-vault", "encrypt", "--output", file, "-", stdin=text)
 
 
-def create_site(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
-    """Create the site with ``b2ct new``, and point it at the tests' package repository."""
+def create_site(
+    vm_range: str, hypervisors: int = 1, name: str = "torino", *, b2ct: Sequence[str] = ("b2ct",)
+) -> None:
+    """Create the site with ``b2ct new``, and point it at the tests' package repository.
+
+    :param vm_range: empty for the default network.
+    :param b2ct: the command, which may be that of an earlier release.
+    """
     if not FOLDER.exists():
         FOLDER.mkdir()
         (FOLDER / "vault-password").write_text(secrets.token_hex(16))
     options = (
         "--release debian-13 --controls 1 --disk only --card eth0 --yes"
         " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
-        f" --admin {ADMIN} --hypervisors {hypervisors} --vm-range {vm_range}"
+        f" --admin {ADMIN} --hypervisors {hypervisors}"
     )
-    run("b2ct", "new", name, *options.split(), "--ssh-key", admin_public_key())
+    if vm_range:
+        options += f" --vm-range {vm_range}"
+    run(*b2ct, "new", name, *options.split(), "--ssh-key", admin_public_key())
     repository = (
         f"\nopennebula:\n  repository: {which.repository_setting('address')}\n"
         f"  gpg_key: {which.repository_setting('key')}\n  gpg_fingerprint:"

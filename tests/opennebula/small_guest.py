@@ -29,6 +29,7 @@ depmod; modprobe -a {_MODULES}
 until mount -o ro -t iso9660 /dev/sr0 /context; do sleep 1; done
 . /context/context.sh
 ifconfig lo up; ifconfig eth0 "$ETH0_IP" netmask "$ETH0_MASK" up
+route add default gw "$ETH0_GATEWAY"
 echo root:x:0:0::/root:/bin/sh >/etc/passwd
 echo "$SSH_PUBLIC_KEY" >/root/.ssh/authorized_keys
 echo "$USERDATA" | base64 -d | sh

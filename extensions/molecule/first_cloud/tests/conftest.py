@@ -21,6 +21,7 @@ from tests.opennebula.tenant import (
     NAMED_URL,
     SERVED_FOLDER,
     SERVER,
+    UNTRUSTED_URL,
     Tenant,
 )
 
@@ -59,7 +60,7 @@ def add_tenants(site: dict) -> None:
     for name in USERS:
         key = {"SSH_PUBLIC_KEY": admin_public_key()}
         cloud["users"][name] = {"groups": ["users"], "attributes": key}
-    # OLD cloud["image_sources"] = [NAMED_URL, UNTRUSTED_URL]
+    cloud["image_sources"] = [NAMED_URL, UNTRUSTED_URL]
     cloud["images"]["small"] = {"path": f"{NAMED_URL}/small.qcow2", "mode": "644"}
     attributes = cloud["templates"]["debian-13"]["attributes"] | {
         "CPU": 0.1,

@@ -33,8 +33,8 @@ from tests.support.ordinary import SUDO_PASSWORD
 from tests.support.sites.vaults import vault_texts
 from tests.support.waiting import until
 
-#: The value "none" tests the private network behind the control node.
-VM_RANGE = os.environ.get("B2CT_TEST_VM_RANGE") or "10.89.0.200-10.89.0.249"
+#: A range bridges the VMs into the nodes' network, instead of the default network with NAT.
+VM_RANGE = os.environ.get("B2CT_TEST_VM_RANGE", "")
 #: Exits with 0 if the port accepts the connection, 1 if it refuses, and 2 on a timeout.
 PROBE_PORT_SCRIPT = """
 import socket, sys

@@ -13,6 +13,7 @@ import pytest
 
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FRONTEND_IP, run, run_on
+from tests.opennebula.node_ports import PORTS_FOR_VMS, reached_ports
 from tests.opennebula.tenant import Tenant, unique
 from tests.support.waiting import until
 
@@ -96,15 +97,7 @@ def test_vm_reaches_no_port_for_migration_consoles_or_monitoring(
 
 
 def test_vm_reaches_only_the_web_server_of_all_that_listens_on_the_nodes(carls_vm: Guest) -> None:
-    reached = set()
-    for node, address in {"control1": FRONTEND_IP, **HYPERVISORS}.items():
-        sockets = run_on(node, "ss --no-header --listening --tcp --numeric").splitlines()
-        ports = {line.split()[3].rpartition(":")[2] for line in sockets}
-        assert "22" in ports
-        knock = f"timeout 20 nc {address} $port -e true && echo $port"
-        script = f"for port in {' '.join(ports)}; do ({knock}) & done; wait"
-        reached |= {(node, port) for port in in_guest(carls_vm, script).split()}
-    assert reached == {("control1", "80"), ("control1", "443")}
+    assert reached_ports(carls_vm) == PORTS_FOR_VMS
 
 
 def test_console_has_a_password_although_nobody_asked_for_one(

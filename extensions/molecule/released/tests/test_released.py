@@ -11,14 +11,6 @@ from tests.containers import kills, released
 from tests.containers.places import SCENARIOS
 from tests.support.waiting import until
 
-#: The commit of each release from which sites are upgraded.
-RELEASES = (
-    "d1c335213dcd9e26508bdd677601b0dc3c46c156",
-    "09e8e9a82ba29b2eb04080f3f4a27d5833b09ce1",
-    "ca2e8d9dbf9647feefd50c300abccccab33ee0fa",
-    "75d9ea8eafe3376a069ec821eebafb9665ee12ab",
-)
-
 SITE = SCENARIOS / "released" / "inventory"
 HOSTS = ("control1", "node1")
 NODE_ARCHIVE = "/usr/lib/b2ct/b2ct_node.zip"
@@ -143,7 +135,7 @@ def fresh_state():
     return snapshot_files(), runtime_state()
 
 
-@pytest.fixture(scope="module", params=RELEASES, ids=lambda commit: commit[:8])
+@pytest.fixture(scope="module", params=released.COMMITS, ids=lambda commit: commit[:8])
 def release_files(request, tmp_path_factory, fresh_state):
     """Deploy new containers with an earlier release, and return their file snapshot."""
     folder = tmp_path_factory.mktemp("release")
