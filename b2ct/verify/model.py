@@ -55,7 +55,9 @@ class Opening:
     @property
     def ports_text(self) -> str:
         """The protocol and the ports as text, such as ``tcp 80, 443``."""
-        return f"{self.protocol} {', '.join(self.ports)}" if self.ports else "all ports"
+        if self.protocol == "all":
+            return "all ports"
+        return f"{self.protocol} {', '.join(self.ports)}".rstrip()
 
 
 @dataclass(frozen=True)

@@ -396,6 +396,7 @@ def test_reach_report_lists_node_services_open_to_vms_on_shared_network(tmp_path
     service, _ = reaches(load_site_text(tmp_path, text), ())
     assert service.kind == "isolated"
     assert {"ssh", "consoles", "certificates"}.isdisjoint(entry.service for entry in service.open)
+    assert [entry.ports_text for entry in service.open if entry.service == "gateway"] == ["icmp"]
     text += "opennebula: {isolate_vms: false}\n"
     service, private = reaches(load_site_text(tmp_path, text), ())
     assert service.summary.startswith("NOT SEPARATED: its VMs are on the service network")
