@@ -307,6 +307,18 @@ def test_no_unknown_key_or_odd_value_reaches_the_domain_xml(cloud, ada, kvm_host
     assert list(marked_domains(cloud, ada, kvm_host, 1500)) == []
 
 
+def test_a_stored_label_stays_a_label_when_its_template_is_instantiated(ada):
+    def context_of_vm(name, key):
+        text = template_as_xml(SMALL_VM | {"NAME": name, "CONTEXT": {key: MARKER}})
+        template_id = ada.call("one.template.allocate", text)
+        vm_id = ada.call("one.template.instantiate", template_id, "", HOLD, "", False)
+        return attributes_of(ada.info("one.vm.info", vm_id).find("TEMPLATE/CONTEXT"))
+
+    with contextlib.suppress(RefusedError):
+        assert MARKER not in context_of_vm("like a known name", "TARGET-")["TARGET"]
+    assert MARKER in context_of_vm("with a hyphen", "COST-CENTRE").values()
+
+
 def foreign_references(cloud, user, host_id):
     """Name another user's private image and reservation; return how many calls oned accepted."""
     owner = cloud.user(f"neighbour-of-{user.user}")

@@ -457,3 +457,59 @@ def test_the_comparison_with_upstreams_source_finds_what_a_new_release_starts_to
     assert unclassified(tmp_path, TABLE).keys() == {
         *("vm/NEW_OPTIONS", "vm/DISK/NEW_KEY", "vm/NEW_STATE", "vm/CONTEXT/NEW"),
     }
+
+
+@pytest.mark.parametrize(
+    "attributes",
+    [{"CONTEXT": {"TARGET-": MARKER}}, {"CONTEXT": {"éTARGET": MARKER}}, {"OS.": {"KERNEL": "/a"}}],
+    ids=["end", "beginning", "section"],
+)
+def test_a_label_cannot_become_a_known_name_when_it_is_written_as_text(attributes):
+    """oned's text syntax skips the characters that only XML allows in a name."""
+    with pytest.raises(RejectionError):
+        filtered_arguments("template.allocate", template_as_xml(attributes))
+    with pytest.raises(RejectionError, match="in the template 1, "):
+        instantiate(oned=owning(attributes))
+
+
+@pytest.mark.parametrize(
+    "stored",
+    [
+        {"CONTEXT": {"cost-centre": "7", "città": "Torino"}},
+        {"DISK": {"IMAGE": "a", "image_id": "2"}},
+    ],
+    ids=["labels", "ignored key"],
+)
+def test_the_repeated_sections_of_a_template_keep_their_spelling(stored):
+    assert instantiate("CPU=1", oned=owning(stored)) == [("CPU", "1"), *stored.items()]
+
+
+def test_an_admins_value_for_one_network_is_not_for_a_network_that_the_scheduler_chooses():
+    def nic(rest):
+        return f"NIC=[NETWORK_ID=0,FILTER_IP_SPOOFING=NO,{rest}]"
+
+    oned = owning({"NIC": {"NETWORK_ID": "0", "FILTER_IP_SPOOFING": "NO"}}, owner=0, vn_0="")
+    assert instantiate(nic("NETWORK_MODE=network"), oned=oned)
+    with pytest.raises(RejectionError, match="only admins may set NIC/FILTER_IP_SPOOFING"):
+        instantiate(nic("NETWORK_MODE=Auto"), oned=oned)
+    automatic = {"NETWORK_MODE": "auto", "SCHED_REQUIREMENTS": "ID=0", "FILTER_IP_SPOOFING": "NO"}
+    oned = owning({"NIC": automatic}, owner=0, vn_0="")
+    assert instantiate(nic('NETWORK_MODE=auto,SCHED_REQUIREMENTS="ID=0"'), oned=oned)
+    with pytest.raises(RejectionError, match="only admins may set NIC/FILTER_IP_SPOOFING"):
+        instantiate(nic('NETWORK_MODE=auto,SCHED_REQUIREMENTS="ID=1"'), oned=oned)
+
+
+def test_a_network_template_stored_earlier_is_refused_with_a_ranges_own_vlan():
+    """oned adds the ranges of a call to the stored ones, so a call cannot replace them."""
+    stored = template_as_xml({"AR": {"TYPE": "IP4", "SIZE": "1", "VLAN_ID": "7"}})
+    with pytest.raises(RejectionError, match="in the template 1, only admins may set AR/VLAN_ID"):
+        filtered_arguments("vntemplate.instantiate", 1, "", "", oned=StubOned(vntemplate_1=stored))
+
+
+def test_each_term_of_a_search_has_a_name_or_a_value():
+    """oned reads the first part of each term without counting the parts."""
+    for search in ("", "web", "VM.NAME=my web& VM.TEMPLATE.CPU=1", "VM.NAME="):
+        assert filtered_arguments("vmpool.info", -2, -1, -1, -1, search)
+    for search in ("=", "a& =="):
+        with pytest.raises(RejectionError, match="parameter 5 must be a search"):
+            filtered_arguments("vmpool.infoextended", -2, -1, -1, -1, search)

@@ -33,9 +33,11 @@ from tests.support.doubles.oned import Fault, VmBehaviour
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.node.ec2_gateway import PASSWORD, SECRETS, SINGLE_INSTANCE, Ec2Site
 from tests.support.node.ec2_images import image_owners, make_image
+from tests.support.node.filter_calls import running_filter
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.sites.site_texts import BASE, SSH_KEY
+from tests.support.waiting import until
 
 __all__ = ["make_oned"]  # for pytest
 
@@ -523,3 +525,28 @@ def test_fuzzed_request_gets_a_valid_ec2_response_and_never_a_500(
     status, response = site.server.gateway.answer("POST", "/", headers, body)
     code = ElementTree.fromstring(response).findtext("Errors/Error/Code")
     assert status != 500 and (status == 200) == (code is None), code
+
+
+def test_an_instance_is_launched_and_changed_through_the_api_filter(make_oned):
+    """The other tests reach the fake oned directly, but a site's gateway has the filter between."""
+    with make_oned() as oned, running_filter(oned.endpoint) as port:
+        site = Ec2Site(oned)
+        site.settings["endpoint"] = f"http://127.0.0.1:{port}/RPC2"
+        with site.serving():
+            ec2 = site.boto()
+            ec2.import_key_pair(KeyName="ada's <key>", PublicKeyMaterial=SSH_KEY.encode())
+            answer = ec2.run_instances(**SINGLE_INSTANCE, KeyName="ada's <key>", UserData="[[a]]")
+            instance = answer["Instances"][0]["InstanceId"]
+            ec2.create_tags(Resources=[instance], Tags=[{"Key": "a]]", "Value": "]]>"}])
+
+            def has_state(name):
+                (reservation,) = ec2.describe_instances()["Reservations"]
+                return reservation["Instances"][0]["State"]["Name"] == name
+
+            until("it runs", lambda: has_state("running"))
+            ec2.stop_instances(InstanceIds=[instance])
+            until("it is off", lambda: has_state("stopped"))
+            ec2.modify_instance_attribute(InstanceId=instance, UserData={"Value": b""})
+            ec2.modify_instance_attribute(InstanceId=instance, InstanceType={"Value": "small"})
+            ec2.terminate_instances(InstanceIds=[instance])
+            until("it has ended", lambda: has_state("terminated"))

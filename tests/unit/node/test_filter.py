@@ -7,9 +7,13 @@ import http.client
 import random
 import re
 import socket
+import socketserver
+import threading
 import xmlrpc.client
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 from xml.etree import ElementTree
+from xmlrpc.server import SimpleXMLRPCServer
 
 import pytest
 
@@ -28,6 +32,7 @@ from tests.support.node.filter_calls import (
     in_any_syntax,
     random_markup,
     random_split_injection,
+    running_filter,
     template_as_text,
     template_as_xml,
 )
@@ -399,3 +404,34 @@ def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monk
             f"user {guarded.ada} has TEMPLATE twice",
             f"user {guarded.ada + 1} has XML elements within a value",
         ]
+
+
+class ConcurrentOned(socketserver.ThreadingMixIn, SimpleXMLRPCServer):
+    """Notes whether a template is updated while a VM is being created."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), logRequests=False)
+        self.instantiating = threading.Event()
+        self.updated = threading.Event()
+
+    def _dispatch(self, method, _arguments):
+        if method == "one.template.info":
+            return [True, "<VMTEMPLATE><UID>0</UID></VMTEMPLATE>", 0]
+        if method == "one.template.update":
+            self.updated.set()
+            return [True, 1, 0]
+        self.instantiating.set()
+        return [True, "overtaken" if self.updated.wait(1) else "undisturbed", 0]
+
+
+def test_no_template_changes_while_a_persistent_vm_starts_from_its_copy():
+    """oned reads the user's new copy again, and would not check the images that it names."""
+    with ConcurrentOned() as oned, ThreadPoolExecutor() as pool:
+        threading.Thread(target=oned.serve_forever, args=(0.02,), daemon=True).start()
+        with running_filter(f"http://127.0.0.1:{oned.server_address[1]}/RPC2") as port:
+            ada = NodeClient(f"http://127.0.0.1:{port}/RPC2", login="ada:her-own")
+            result = pool.submit(ada.call, "one.template.instantiate", 0, "web", False, "", True)
+            assert oned.instantiating.wait(60)
+            ada.call("one.template.update", 1, "NOTE=changed", 1)
+            assert result.result() == "undisturbed"
+        oned.shutdown()

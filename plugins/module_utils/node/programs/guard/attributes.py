@@ -1,5 +1,6 @@
 """Compares the attributes of a template with the allow list."""
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, Tuple
 
@@ -13,6 +14,7 @@ UNKNOWN = "unknown"
 _OF_IMAGES = ("DISK/IMAGE", "DISK/IMAGE_ID")
 _ADMINS_ONLY = "only admins may set {}; leave it out, or use an admin's template"
 _VOLATILE_TYPES = ("FS", "SWAP")
+_SKIPPED_IN_TEXT = re.compile(r"[^\w/]", re.ASCII)
 
 
 class Violation(NamedTuple):
@@ -59,8 +61,9 @@ def _violations_of(
         path == "DISK/TYPE" and value.strip().upper() in _VOLATILE_TYPES for path, value in values
     )
     networks = _networks_of(dict(values), attribute[0].upper())
+    disguised_paths = _disguised_paths(table, place, attribute)
     for path, value in values:
-        entry = table.entry(place, path)
+        entry = None if path in disguised_paths else table.entry(place, path)
         is_valid = entry and entry.form and entry.form.pattern.fullmatch(value)
         if is_valid and not (is_volatile and path in _OF_IMAGES):
             continue
@@ -77,8 +80,28 @@ def _violations_of(
         yield Violation(path, value, is_volatile, position, kind, is_packaged, message, networks)
 
 
+def _disguised_paths(table: Table, place: str, attribute: templates.Attribute) -> "set[str]":
+    """Return the paths that are labels in XML, but known names in oned's text syntax.
+
+    That skips some characters, and an admin's ``onetemplate update`` sends all attributes as text.
+    """
+    name, content = attribute
+    paths = [name] if isinstance(content, str) else [f"{name}/{key}" for key in content]
+    disguised = set()
+    for path in filter(_SKIPPED_IN_TEXT.search, paths):
+        as_text = _SKIPPED_IN_TEXT.sub("", path)
+        if table.entry(place, as_text.upper()) != table.entry(place, path.upper()):
+            disguised.add(path.upper())
+    return disguised
+
+
 def _networks_of(values: "Mapping[str, str]", name: str) -> "tuple[str, ...]":
-    """Return a NIC's network by ID, if it has one, and by name and owner."""
+    """Return a NIC's network by ID, if it has one, and by name and owner.
+
+    If the scheduler chooses the network, only its requirements count.
+    """
+    if values.get(f"{name}/NETWORK_MODE", "").lower() == "auto":
+        return (f"auto {values.get(f'{name}/SCHED_REQUIREMENTS')}",)
     by_name = repr([values.get(f"{name}/NETWORK{key}") for key in ("", "_UNAME", "_UID")])
     network_id = values.get(f"{name}/NETWORK_ID")
     if not network_id:

@@ -22,6 +22,8 @@ _FILE = (
 _URL = r"https?://(?:[\w.-]+|\[[0-9a-f:]+\])(?::[0-9]{1,5})?(?:[/?][\w.~%:/?=&+,@-]{0,2000})?"
 _PATH = r"(?:/[\w-][\w.-]{0,254}|/\.b2ct-uploads){1,20}"
 _PORTS = "[0-9]{1,5}(?::[0-9]{1,5})?"
+#: oned reads a term's first part without counting the parts (VirtualMachinePoolAPI.cc).
+_TERM = r"\s*[^=&\s][^&]*"
 _HEX = "[0-9a-f]"
 
 
@@ -52,6 +54,7 @@ FORMS = {
     "name": _form(_NAME, "at most 128 characters, none of them &|:\\\";/'#{}$<>`"),
     "file-name": _form(_FILE_NAME, "a file name of letters, digits and _.-"),
     "arguments": _form(r"""[^\x00-\x1f\x7f`&|;\\"'$<>\]]{1,400}""", "names and IDs, with commas"),
+    "search": _form(rf"{_TERM}(?:&{_TERM}){{0,99}}", "a search, such as VM.NAME=web&VM.UID=7"),
     "device": _form("(?:hd|sd|vd|xvd)[a-z]{1,3}", "a device, such as vdb"),
     "ip": _form("[0-9a-f:.]{2,45}", "an IP address"),
     "mac": _form(f"{_HEX}{{2}}(?::{_HEX}{{2}}){{5}}", "a MAC address"),

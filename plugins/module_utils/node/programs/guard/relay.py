@@ -58,6 +58,8 @@ _REFUSAL_XML = (
 )
 #: An account's auth driver must not change between the filter's query and the password change.
 _DRIVER_LOCK = threading.Lock()
+#: A persistent VM starts from a new copy of its template, which must not change meanwhile.
+_TEMPLATE_LOCK = threading.Lock()
 _LARGE_WORK = large.LargeWorkQueue()
 
 
@@ -154,7 +156,7 @@ class _CallHandler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
     #: Whether the caller may still be sending.
     _has_unread_input = False
-    #: Holds the driver lock and the connection to oned, until the call is answered.
+    #: Holds the locks and the connection to oned, until the call is answered.
     _resources: contextlib.ExitStack
 
     def handle(self) -> None:
@@ -260,6 +262,8 @@ class _CallHandler(BaseHTTPRequestHandler):
             call = read_call(body)
             if call.method in ("one.user.passwd", "one.user.chauth"):
                 self._resources.enter_context(_DRIVER_LOCK)
+            if call.method == "one.template.update" or _starts_persistent_vm(call):
+                self._resources.enter_context(_TEMPLATE_LOCK)
             try:
                 is_relayed = self.path == _RELAYED_PATH
                 return self._send_to_oned(self.server.validate(call, is_relayed=is_relayed))
@@ -361,6 +365,10 @@ class _CallHandler(BaseHTTPRequestHandler):
 
     def log_message(self, *_: object) -> None:
         """Log nothing: oned logs the calls."""
+
+
+def _starts_persistent_vm(call: Call) -> bool:
+    return call.method == "one.template.instantiate" and any(call.arguments[4:5])
 
 
 def _check_read_only(call: Call) -> None:

@@ -97,5 +97,9 @@ def check_router(table: Table, router: Element) -> None:
 
 
 def is_droppable(violation: Violation) -> bool:
-    """Return whether a stored template works without a value, which oned fills in again."""
-    return violation.kind == ONED and "/" in violation.path
+    """Return whether a stored template works without a value, which oned fills in again.
+
+    An address range cannot be overridden: from 7.4, oned adds those of a call to the stored ones.
+    """
+    section, _, key = violation.path.partition("/")
+    return violation.kind == ONED and bool(key) and section != "AR"

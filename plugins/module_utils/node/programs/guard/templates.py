@@ -22,6 +22,7 @@ _LOG_PADDING = " " * 20
 # The repetition is bounded, because Python's re uses memory for each repetition of a group.
 _SKIPPED = re.compile(r"(?:#[^\n]*|[^\w=,\]#]+){1,1000}", re.ASCII)
 _NAME = re.compile(r"\w+", re.ASCII)
+_TEXT_KEY = re.compile("[A-Z0-9_]+")
 _EQUAL_EMPTY = re.compile(r"=[ \t]*(?:\n|\Z)")
 _EQUAL = re.compile(r"=(?![ \t]*\n)[=#,\] \t\n]*")
 _OPEN = re.compile(r"\[")
@@ -55,11 +56,23 @@ def write(template: Template, *, as_xml: bool) -> str:
     It starts with padding, because oned logs the first 20 characters of each argument.
     """
     padding = _LOG_PADDING if template else ""
-    # In the text syntax, a trailing backslash would escape the closing quote.
-    if as_xml or any(value.endswith("\\") for _, value in values(template)):
+    if as_xml or not _fits_text_syntax(template):
         elements = (_as_xml(*attribute) for attribute in template)
         return "".join(("<TEMPLATE>", padding, *elements, "</TEMPLATE>"))
     return "".join((padding, *(f"{_as_text(*attribute)}\n" for attribute in template)))
+
+
+def _fits_text_syntax(template: Template) -> bool:
+    """Return whether oned would read the same names and values from the text syntax.
+
+    It skips most characters in a name, puts keys in upper case, and takes a trailing backslash for
+    an escape of the closing quote.
+    """
+    for name, content in template:
+        keys = () if isinstance(content, str) else content
+        if not _NAME.fullmatch(name) or not all(map(_TEXT_KEY.fullmatch, keys)):
+            return False
+    return not any(value.endswith("\\") for _, value in values(template))
 
 
 def _as_text(name: str, content: "str | dict[str, str]") -> str:
