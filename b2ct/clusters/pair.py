@@ -12,14 +12,19 @@ from typing import Any, Final
 
 from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, parse_node_status, status_script
 from b2ct.compat.aliases import with_old_keys
+from b2ct.node.programs import fence
+from b2ct.remote.liveness import FENCE_PROGRAM
 
 #: DRBD's disk state for a replica that has all data.
 _UP_TO_DATE: Final = "UpToDate"
 _CONNECTED_STATES: Final = ("Connected", "Established")
 #: The states that Heartbeat and Corosync report for a working link.
 _LINK_UP_STATES: Final = ("up", "connected")
-#: Exit codes of ``b2ct-fence NODE status`` when the power is known: on, off.
-_POWER_KNOWN_CODES: Final = (0, 2)
+#: A node that an earlier release has deployed knows only ``status``.
+_FENCE_CHECK: Final = (
+    f"{FENCE_PROGRAM} {{0}} check; code=$?; [ $code = {fence.USAGE} ] || exit $code;"
+    f" {FENCE_PROGRAM} {{0}} status"
+)
 
 
 @dataclass(frozen=True)
@@ -104,12 +109,11 @@ def query_pair_status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
     results = nodes.run_each({name: status_script(nodes, name) for name in nodes.names})
     fencing_errors = dict.fromkeys(nodes.names, "")
     if fencing:
-        commands = {
-            name: f"/usr/local/sbin/b2ct-fence {nodes.other(name)} status"
-            for name in fencing_errors
-        }
+        commands = {name: _FENCE_CHECK.format(nodes.other(name)) for name in fencing_errors}
         for name, fence_result in nodes.run_each(commands).items():
-            if fence_result.code not in _POWER_KNOWN_CODES:
+            if fence_result.code == fence.OFF and results[nodes.other(name)].code == 0:
+                fencing_errors[name] = "a fence device reports that it is off, although it runs"
+            elif fence_result.code not in (fence.ON, fence.OFF):
                 fencing_errors[name] = fence_result.reason or "no reason is given"
     first, second = (
         parse_node_status(nodes, name, results[name], fencing_errors[name]) for name in nodes.names

@@ -73,6 +73,12 @@ options:
     type: list
     elements: str
     default: []
+  optional:
+    description: Resources that are not waited for.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.7.0"
   wait:
     description: Seconds to wait until all resources run; 0 to not wait.
     type: int
@@ -248,8 +254,8 @@ def wait_for_resources(
     """
     deadline = time.monotonic() + module.params["wait"]
     requested = primitive_names(desired)
-    for name in stopped_primitives(desired):
-        del requested[name]
+    for name in (*stopped_primitives(desired), *module.params["optional"]):
+        requested.pop(name, None)
     online = None
     missing = ["the cluster does not answer"]
     failures: list[str] = []
@@ -291,6 +297,7 @@ def main() -> None:
             "secrets": {"type": "dict", "default": {}, "no_log": True},
             "absent": {"type": "list", "elements": "str", "default": []},
             "members": {"type": "list", "elements": "str", "default": []},
+            "optional": {"type": "list", "elements": "str", "default": []},
             "wait": {"type": "int", "default": 600},
         },
         supports_check_mode=True,

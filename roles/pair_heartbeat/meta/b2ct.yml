@@ -1,3 +1,3 @@
 hosts: together
-includes: [package_hold]
+includes: [fence, package_hold]
 packages: {__pair_heartbeat_packages: true}

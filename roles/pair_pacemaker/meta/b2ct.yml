@@ -1,2 +1,3 @@
 hosts: together
+includes: [fence]
 reads: [drbd_deadtime, opennebula_frontend_ignored_transfers, opennebula_frontend_transfer_timeout]

@@ -8,6 +8,10 @@
 - name: Compare the settings with what is deployed
   ansible.builtin.include_tasks: protect.yml
 
+- name: Check that each node can fence the other
+  ansible.builtin.include_tasks: fencing.yml
+  when: not ansible_check_mode
+
 - name: Install the program that starts one node alone
   ansible.builtin.import_tasks: programs.yml
 

@@ -1,5 +1,6 @@
 ---
 __pair_pacemaker_first: "{{ pair_pacemaker_nodes[0].host | default('') }}"
+__pair_pacemaker_peer: "{{ pair_pacemaker_nodes | map(attribute='host') | reject('eq', inventory_hostname) | first }}"
 __pair_pacemaker_group: b2ct-services
 __pair_pacemaker_masked: >-
   {{ __pair_pacemaker_known.stdout_lines | default([]) | select('search', ' masked') | map('split') | map('first') | list }}

@@ -43,7 +43,10 @@ def source(name: str) -> tuple[str, dict[str, Any]]:
     variables = {}
     for file in sorted((ROLES / role).glob("[dv]*s/main.yml")):
         variables |= load(file)
+    tasks = []
     for task in load(ROLES / role / f"tasks/{task_file}.yml"):
+        tasks += task.get("block", [task])
+    for task in tasks:
         task_variables = variables | task.get("vars", {})
         if task_variables.get("companion_name") == name:
             return (

@@ -470,3 +470,20 @@ def test_power_drill_needs_consent(tmp_path: Path) -> None:
     result: Any = CliRunner().invoke(main, ["ha", "drill", str(tmp_path), "--kind", "power"])
     assert result.exit_code == 2
     assert "add --consent" in result.output
+
+
+def test_fence_device_that_reports_a_running_peer_as_off_is_a_problem(make_pair):
+    status = pair.query_pair_status(make_pair(power=CommandResult(2, "off")), fencing=True)
+    assert status.problems[0].endswith("reports that it is off, although it runs")
+
+
+def test_power_drill_names_the_fence_program_with_its_path(make_pair, monkeypatch):
+    """On Enterprise Linux, sudo's PATH lacks /usr/local/sbin."""
+    commands = []
+    monkeypatch.setattr(
+        ScriptedNodes,
+        "run",
+        lambda _self, _name, command, **_: commands.append(command) or POWER_ON,
+    )
+    drill._cut_power(make_pair(), "control1", "control2")
+    assert commands[0] == "/usr/local/sbin/b2ct-fence control1 off"

@@ -1,8 +1,10 @@
-"""b2ct-fence and the Heartbeat role's check of it, with the real fence_ipmilan and ipmi_sim."""
+"""b2ct-fence and the roles' checks with it, with the real fence_ipmilan and ipmi_sim."""
 
 from __future__ import annotations
 
 import json
+import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -62,11 +64,25 @@ def with_password(device: dict, password: str) -> dict:
     return device | {"options": device["options"] | {"password": password}}
 
 
+def agent_that_exits(tmp_path: Path, code: int) -> dict:
+    agent = tmp_path / f"fence_{code}"
+    agent.write_text(f"#!/bin/sh\nexit {code}\n")
+    agent.chmod(0o755)
+    return {"agent": str(agent), "options": {}}
+
+
 def test_check_needs_all_devices_of_one_level(bmc: dict) -> None:
     wrong = with_password(bmc, "wrong")
-    assert fence.print_power_status("a", [[bmc, wrong]], needs_all=False) == fence.ON
-    assert fence.print_power_status("a", [[bmc, wrong]], needs_all=True) == fence.FAILED
-    assert fence.print_power_status("a", [[wrong], [bmc]], needs_all=True) == fence.ON
+    assert fence.power_status("a", [[bmc, wrong]]) == fence.ON
+    assert fence.check("a", [[bmc, wrong]]) == fence.FAILED
+    assert fence.check("a", [[wrong], [bmc]]) == fence.ON
+
+
+def test_check_finds_a_device_that_says_off_at_any_level(tmp_path: Path) -> None:
+    on, off = agent_that_exits(tmp_path, fence.ON), agent_that_exits(tmp_path, fence.OFF)
+    assert fence.power_status("a", [[on, off]]) == fence.ON
+    assert fence.check("a", [[on, off]]) == fence.OFF
+    assert fence.check("a", [[on], [off]]) == fence.OFF
 
 
 def test_value_with_a_line_break_never_reaches_the_agent() -> None:
@@ -74,29 +90,63 @@ def test_value_with_a_line_break_never_reaches_the_agent() -> None:
     assert fence.run_agent(device, "off") == (1, "an option or the password has a line break")
 
 
-@pytest.mark.parametrize(
-    ("password", "power", "error"),
-    [("right", 1, ""), ("wrong", 1, "fence_ipmilan failed"), ("right", 0, "off, although it runs")],
-)
-def test_heartbeat_is_set_up_on_neither_node_unless_both_can_fence(
-    bmc: dict, tmp_path: Path, password: str, power: int, error: str
-) -> None:
-    (tmp_path / "power").write_text(f"power:{power}\n")
-    for name, device in (("a", bmc), ("b", with_password(bmc, password))):
-        (tmp_path / f"{name}.json").write_text(json.dumps({"levels": [[device]]}))
+def play_with_roles(tmp_path: Path, hosts: str, role: str, file: str, **variables: object):
+    """Run a task file of a role, with the nodes' paths in ``tmp_path``; return Ansible's result."""
+    for name in {"fence", role}:
+        shutil.copytree(ROOT / "roles" / name, tmp_path / "roles" / name, dirs_exist_ok=True)
+    for task_file in tmp_path.glob("roles/*/tasks/*.yml"):
+        text = task_file.read_text().replace("name: b2ct.cloud.fence", "name: fence")
+        text = re.sub("/usr/local/sbin|/etc/b2ct/fence|/etc/ha.d", str(tmp_path), text)
+        task_file.write_text(re.sub(" *(owner|group): root\n", "", text))
     program = tmp_path / "b2ct-fence"
     script = packing.script("fence").replace("/etc/b2ct/fence", str(tmp_path))
     program.write_text(f"#!{sys.executable}\n{script}")
     program.chmod(0o755)
-    text = (ROOT / "roles/pair_heartbeat/tasks/fencing.yml").read_text()
-    tasks = yaml.safe_load(text.replace("/usr/local/sbin", str(tmp_path)))
-    variables = {
-        "__pair_heartbeat_peer": {"host": "{{ 'b' if inventory_hostname == 'a' else 'a' }}"},
-        "ansible_python_interpreter": sys.executable,
-    }
-    tasks.append({"debug": {"msg": "goes on"}})
+    tasks = [{"include_role": {"name": role, "tasks_from": file}}, {"debug": {"msg": "goes on"}}]
+    variables["ansible_python_interpreter"] = sys.executable
     play = {"hosts": "all", "gather_facts": False, "vars": variables, "tasks": tasks}
+    play["environment"] = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
     (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
-    result = ansible("ansible-playbook", "-i", "a,b", "-c", "local", "play.yml", cwd=tmp_path)
-    assert (result.returncode == 0, "goes on" in result.stdout) == (not error, not error)
-    assert error in result.stdout
+    return ansible("ansible-playbook", "-i", hosts, "-c", "local", "play.yml", cwd=tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("engine", "exists", "password", "power", "goes_on", "message"),
+    [
+        ("heartbeat", False, "right", 1, True, ""),
+        ("heartbeat", False, "wrong", 1, False, "fence_ipmilan failed"),
+        ("heartbeat", True, "wrong", 1, True, "a cannot fence b"),
+        ("heartbeat", True, "right", 0, False, "off, although it runs"),
+        ("pacemaker", False, "right", 0, False, "off, although it runs"),
+        ("pacemaker", True, "wrong", 1, True, "a cannot fence b"),
+    ],
+)
+def test_new_pair_must_be_able_to_fence_and_an_existing_one_can_be_repaired(
+    bmc, tmp_path, engine, exists, password, power, goes_on, message
+):
+    (tmp_path / "power").write_text(f"power:{power}\n")
+    for name, device in (("a", bmc), ("b", with_password(bmc, password))):
+        (tmp_path / f"{name}.json").write_text(json.dumps({"levels": [[device]]}))
+    if exists:
+        (tmp_path / "haresources").touch()
+    (tmp_path / "cibadmin").symlink_to("/bin/true" if exists else "/bin/false")
+    nodes = {f"pair_{engine}_nodes": [{"host": "a"}, {"host": "b"}]}
+    result = play_with_roles(tmp_path, "a,b", f"pair_{engine}", "fencing.yml", **nodes)
+    assert (result.returncode == 0, "goes on" in result.stdout) == (goes_on, goes_on)
+    assert message in result.stdout
+    assert ("cannot fence" in result.stdout) == bool(message)
+
+
+@pytest.mark.parametrize(("old", "new", "kept"), [(0, 1, 0), (1, 0, 0), (1, 3, 3)])
+def test_working_devices_are_not_replaced_by_failing_ones(tmp_path, old, new, kept):
+    """The numbers are the exit codes of the agents."""
+    file = tmp_path / "b.json"
+    file.write_text(json.dumps({"levels": [[agent_that_exits(tmp_path, old)]]}))
+    devices = {"b": [agent_that_exits(tmp_path, new) | {"level": 1}]}
+    tasks = yaml.safe_load((ROOT / "roles/fence/tasks/devices.yml").read_text())[-1:]
+    (tmp_path / "roles/fence/tasks").mkdir(parents=True)
+    (tmp_path / "roles/fence/tasks/write.yml").write_text(yaml.safe_dump(tasks, width=999))
+    result = play_with_roles(tmp_path, "a,", "fence", "write.yml", fence_nodes=devices)
+    assert f"fence_{kept}" in file.read_text()
+    assert (result.returncode == 0) == (kept == new), result.stdout
+    assert ("devices of b were not replaced" in result.stdout) == (kept != new)

@@ -217,7 +217,7 @@ class FakeModule:
     def __init__(self) -> None:
         self.params: dict[str, int] = {}
 
-    def fail_json(self, msg: str) -> None:
+    def fail_json(self, msg: str, **_: object) -> None:
         raise ModuleFailedError(msg)
 
 
@@ -300,7 +300,7 @@ def test_cib_brought_by_a_joining_member_is_overwritten_only_if_it_is_new(
         return 0, current["state" if argv[0] == "crm_mon" else "configuration"], ""
 
     cluster = FakeCluster()
-    cluster.module.params = {"wait": 600, "members": ["node1", "node2"]}
+    cluster.module.params = {"wait": 600, "members": ["node1", "node2"], "optional": []}
     monkeypatch.setattr(cluster, "run", fake_run)
     monkeypatch.setattr(
         time, "sleep", lambda _: pending_joins and current.update(pending_joins.pop())
@@ -336,3 +336,17 @@ def test_stopped_group_member_also_stops_the_members_after_it() -> None:
     oned = {"name": "oned", "meta": {"target-role": "Stopped"}}
     group = {"name": "services", "members": [{"name": "mariadb"}, oned, {"name": "flow"}]}
     assert stopped_primitives({"resources": [group, {"name": "fence"}]}) == {"oned", "flow"}
+
+
+def test_optional_resource_that_does_not_run_is_not_waited_for(monkeypatch) -> None:
+    state = CRM_MON_XML.replace(' pending="Starting"', "").replace('"Starting"', '"Started"')
+    cluster = FakeCluster()
+    monkeypatch.setattr(
+        cluster, "run", lambda *argv, **_: (0, state if argv[0] == "crm_mon" else CIB, "")
+    )
+    desired = {"resources": [{"name": "fence-silent"}]}
+    cluster.module.params = {"wait": -1, "members": [], "optional": ["fence-silent"]}
+    assert wait_for_resources(cluster.module, cluster, desired) == []
+    cluster.module.params["optional"] = []
+    with pytest.raises(ModuleFailedError, match="fence-silent does not run"):
+        wait_for_resources(cluster.module, cluster, desired)

@@ -1,11 +1,15 @@
 """Switch a node off or on with its fence agents, or print its power status.
 
 Usage: b2ct-fence NODE off|on|reboot|status|check
+       b2ct-fence NODE compare FILE
 
 The devices of a node are in /etc/b2ct/fence/NODE.json. Levels are tried in order; all devices of
 a level must succeed. If the node is already off, off and reboot succeed. reboot returns as soon as
-the node is off, and switches it on again ten seconds later, in the background. check is like
-status, but fails unless all devices of a level answer, as they must to switch the node off.
+the node is off, and switches it on again ten seconds later, in the background.
+
+check asks every device. It says off if any device does, and on only if all devices of a level
+answer, as they must to switch the node off. compare fails if the node's devices pass that check,
+and those in FILE do not.
 
 Exit codes: 0 success, or the node is on; 1 failure; 2 the node is off (status, check); 64 usage.
 """
@@ -82,29 +86,57 @@ def run_level(node: str, level: "list[Device]", action: str) -> bool:
     return True
 
 
-def print_power_status(node: str, levels: "list[list[Device]]", *, needs_all: bool) -> int:
-    """Print whether the node has power, and return the exit code ON, OFF or FAILED.
+def _ask_level(node: str, level: "list[Device]") -> "set[int]":
+    """Return the exit codes with which a level's devices answer the action status."""
+    codes = set()
+    for device in level:
+        exit_code, message = run_agent(device, "status")
+        if exit_code not in (ON, OFF):
+            log(f"{node}: status with {device['agent']} failed: {message}", syslog.LOG_ERR)
+        codes.add(exit_code)
+    return codes
+
+
+def power_status(node: str, levels: "list[list[Device]]") -> int:
+    """Return whether the node has power, as ON, OFF or FAILED.
 
     The fencing levels are tried in order. The node is on if any device of a level says so, and off
-    only if all devices of that level say so. With ``needs_all``, a level counts only if all its
-    devices answer.
+    only if all devices of that level say so.
     """
     for level in levels:
-        codes = []
-        for device in level:
-            exit_code, message = run_agent(device, "status")
-            if exit_code not in (ON, OFF):
-                log(f"{node}: status with {device['agent']} failed: {message}", syslog.LOG_ERR)
-            codes.append(exit_code)
-        if needs_all and not set(codes) <= {ON, OFF}:
-            continue
+        codes = _ask_level(node, level)
         if ON in codes:
-            print("on")
             return ON
-        if set(codes) == {OFF}:
-            print("off")
+        if codes == {OFF}:
             return OFF
     return FAILED
+
+
+def check(node: str, levels: "list[list[Device]]") -> int:
+    """Return ON if the devices can fence a running node, OFF if any says off, or else FAILED.
+
+    A device that says off for a running node is not that node's. Fencing with it would succeed,
+    also at a later level, and leave the node running.
+    """
+    answers = [_ask_level(node, level) for level in levels]
+    if any(OFF in codes for codes in answers):
+        return OFF
+    return ON if {ON} in answers else FAILED
+
+
+def _read_levels(file: Path) -> "list[list[Device]]":
+    levels: list[list[Device]] = json.loads(file.read_text(encoding="utf-8"))["levels"]  # novermin
+    return levels
+
+
+def compare(node: str, new_file: Path) -> int:
+    """Return FAILED if the devices in a new file would replace better ones, or else 0."""
+    try:
+        levels = _read_levels(FOLDER / f"{node}.json")
+    except (OSError, ValueError, KeyError):
+        return 0
+    is_worse = check(node, _read_levels(new_file)) != ON and check(node, levels) == ON
+    return FAILED if is_worse else 0
 
 
 def switch_power(node: str, levels: "list[list[Device]]", action: str) -> int:
@@ -140,16 +172,21 @@ def switch_power(node: str, levels: "list[list[Device]]", action: str) -> int:
 def main() -> int:
     """Read the node's fence devices, run the action, and return the exit code."""
     arguments = sys.argv[1:]
+    syslog.openlog("b2ct-fence", syslog.LOG_PID, syslog.LOG_DAEMON)
+    if len(arguments) == 3 and arguments[1] == "compare":
+        return compare(arguments[0], Path(arguments[2]))
     if len(arguments) != 2 or arguments[1] not in ACTIONS or "/" in arguments[0]:
         print(__doc__, file=sys.stderr)
         return USAGE
     node, action = arguments
-    syslog.openlog("b2ct-fence", syslog.LOG_PID, syslog.LOG_DAEMON)
     try:
-        levels = json.loads((FOLDER / f"{node}.json").read_text(encoding="utf-8"))["levels"]
+        levels = _read_levels(FOLDER / f"{node}.json")
     except (OSError, ValueError, KeyError) as error:
         log(f"cannot read the fence devices of {node}: {error}", syslog.LOG_ERR)
         return FAILED
-    if action in ("status", "check"):
-        return print_power_status(node, levels, needs_all=action == "check")
-    return switch_power(node, levels, action)
+    if action not in ("status", "check"):
+        return switch_power(node, levels, action)
+    power = check(node, levels) if action == "check" else power_status(node, levels)
+    if power != FAILED:
+        print("on" if power == ON else "off")
+    return power
