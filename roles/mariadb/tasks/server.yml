@@ -4,12 +4,8 @@
     path: "{{ __mariadb_program }}"
   register: __mariadb_installed
 
-# The handlers put it back if MariaDB does not start with the new one.
-- name: Keep the configuration that MariaDB runs with
-  ansible.builtin.command:
-    argv: "{{ ['python3', '-I', '-'] + (['--pair'] if mariadb_failover else []) + ['keep', __mariadb_service ~ '=' ~ __mariadb_configuration] }}"
-    stdin: "{{ lookup('b2ct.cloud.node_script', 'kept_config') }}"
-  changed_when: false  # the copy lasts only until the restart
+- name: Keep the working configuration
+  ansible.builtin.import_tasks: keep_config.yml
   when: __mariadb_installed.stat.exists and not ansible_check_mode
 
 - name: Keep MariaDB from starting in an HA pair

@@ -11,6 +11,8 @@
     argv: "{{ ['python3', '-I', '-', __mariadb_rejected | ternary('restore', 'forget')] + [__mariadb_service] }}"
     stdin: "{{ lookup('b2ct.cloud.node_script', 'kept_config') }}"
   changed_when: __mariadb_rejected
+  # A node that has failed may not have tried the new configuration.
+  when: __mariadb_rejected or ansible_play_hosts | length == ansible_play_hosts_all | length
 
 - name: Refuse a configuration that another node has rejected
   ansible.builtin.fail:

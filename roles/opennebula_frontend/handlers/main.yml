@@ -40,6 +40,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", opennebula-scheduler]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_scheduler_restarted
   changed_when: true
   tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-scheduler' in __opennebula_frontend_running
@@ -55,6 +56,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", opennebula-flow]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_flow_restarted
   changed_when: true
   tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-flow' in __opennebula_frontend_running
@@ -63,6 +65,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", opennebula-gate]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_gate_restarted
   changed_when: true
   tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-gate' in __opennebula_frontend_running
@@ -71,6 +74,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", opennebula-fireedge]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_fireedge_restarted
   changed_when: true
   tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-fireedge' in __opennebula_frontend_running
@@ -85,6 +89,7 @@
   ansible.builtin.command:
     argv: [python3, -I, "-", opennebula-sunstone]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  register: __opennebula_frontend_sunstone_restarted
   changed_when: true
   tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-sunstone' in __opennebula_frontend_running

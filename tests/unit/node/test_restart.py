@@ -145,6 +145,33 @@ def test_copy_from_before_the_units_last_start_is_replaced(unit):
     assert unit.read_text() == "good, by hand"
 
 
+@pytest.mark.parametrize(("text", "expected"), [("good, too", "good, too"), ("bad", "good")])
+def test_standbys_copy_is_renewed_only_if_the_active_node_has_accepted_the_change(
+    unit, monkeypatch, tmp_path, text, expected
+):
+    """A run changes both nodes' files, and is killed before it has settled the standby's copy."""
+    files = [str(unit), str(tmp_path / "added.conf")]
+    standby_file = tmp_path / "standby.conf"
+    standby_file.write_text("good")
+
+    def on_standby(function, *arguments):
+        Path("state").write_text("inactive")
+        with monkeypatch.context() as patch:
+            patch.setattr(kept_config, "FOLDER", tmp_path / "standby")
+            function("unit", *arguments)
+        Path("state").write_text("active")
+
+    for new_text in (text, "bad again"):
+        on_standby(
+            kept_config.keep_on_standby, [str(standby_file)], kept_config.keep("unit", files)
+        )
+        unit.write_text(new_text)
+        standby_file.write_text(new_text)
+        restart.apply("restart", ["unit"])
+    on_standby(kept_config.restore)
+    assert (unit.read_text(), standby_file.read_text()) == (expected, expected)
+
+
 def test_oned_that_starts_but_does_not_answer_gets_its_former_file_back(unit, monkeypatch):
     def silent_client():
         raise OneError("timed out")

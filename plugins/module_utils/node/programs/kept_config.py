@@ -1,10 +1,13 @@
 """Keep the configuration with which a service runs, so that it can get it back.
 
-Usage: kept_config [--pair] keep UNIT=FILE,FILE... ...
+Usage: kept_config [--active TOKENS] keep UNIT=FILE,FILE... ...
        kept_config restore|forget UNIT...
 
 A role keeps the files before it changes them. The program "restart" restores them if the service
 does not start with the new ones. The copies are in memory only, because they may hold passwords.
+
+keep prints JSON with a token for each running unit, which changes when the unit has accepted other
+files. With --active and that JSON, the standby node of an HA pair renews its copies just then.
 """
 
 import argparse
@@ -12,7 +15,9 @@ import filecmp
 import json
 import shutil
 import subprocess
+import uuid
 from pathlib import Path
+from typing import Any
 
 FOLDER = Path("/run/b2ct-kept-config")
 #: Written last, so a copy without it is incomplete.
@@ -30,41 +35,57 @@ def _copy(source: Path, target: Path) -> None:
     subprocess.check_call(["cp", "--archive", "--no-target-directory", str(source), str(target)])
 
 
-def keep(unit: str, files: "list[str]", *, pair: bool = False) -> None:
-    """Copy the files of a running unit, unless its current process already has a copy.
-
-    An interrupted run may have changed the files since. In an HA ``pair``, the unit need not run
-    here, but its role must have configured it before.
-    """
-    if pair:
-        is_proven = not Path(f"/var/lib/b2ct/unconfigured-{unit}").exists()
-    else:
-        is_proven = unit_property(unit, "ActiveState") == "active"
-    if not is_proven:
-        return
-    invocation = "" if pair else unit_property(unit, "InvocationID")
+def _read_record(unit: str) -> "dict[str, Any]":
     record = FOLDER / unit / _RECORD
-    if record.exists() and json.loads(record.read_text())["invocation"] == invocation:
-        return
+    return dict(json.loads(record.read_text())) if record.exists() else {}
+
+
+def _write_record(unit: str, **fields: object) -> None:
+    draft = FOLDER / unit / f"{_RECORD}.new"
+    draft.write_text(json.dumps(fields))
+    draft.rename(draft.with_name(_RECORD))
+
+
+def _copy_files(unit: str, files: "list[str]") -> None:
     forget(unit)
     FOLDER.mkdir(mode=0o700, exist_ok=True)
-    record.parent.mkdir()
+    (FOLDER / unit).mkdir()
     for number, file in enumerate(files):
         if Path(file).exists():
-            _copy(Path(file), record.with_name(str(number)))
-    draft = record.with_suffix(".new")
-    draft.write_text(json.dumps({"invocation": invocation, "files": files}))
-    draft.rename(record)
+            _copy(Path(file), FOLDER / unit / str(number))
+
+
+def keep(unit: str, files: "list[str]") -> str:
+    """Keep the files that a unit runs with; return their token, or "" if it does not run.
+
+    An interrupted run may have changed the files, so they count only if the unit has started since.
+    """
+    if unit_property(unit, "ActiveState") != "active":
+        return ""
+    invocation = unit_property(unit, "InvocationID")
+    record = _read_record(unit)
+    if record.get("invocation") != invocation:
+        if record.get("files") != files or changed_files(unit):
+            _copy_files(unit, files)
+            record["token"] = uuid.uuid4().hex
+        _write_record(unit, invocation=invocation, files=files, token=record["token"])
+    return str(record["token"])
+
+
+def keep_on_standby(unit: str, files: "list[str]", token: str) -> None:
+    """Keep the files of a unit that runs on the other node of an HA pair, with this token."""
+    is_new = Path(f"/var/lib/b2ct/unconfigured-{unit.partition('-')[0]}").exists()
+    runs_here = unit_property(unit, "ActiveState") == "active"
+    if not (is_new or runs_here or _read_record(unit).get("token") == token):
+        _copy_files(unit, files)
+        _write_record(unit, files=files, token=token)
 
 
 def changed_files(unit: str) -> "dict[Path, Path]":
     """Return each file that has changed since it was kept, with the path of its copy."""
-    record = FOLDER / unit / _RECORD
-    if not record.exists():
-        return {}
     changed = {}
-    for number, file in enumerate(map(Path, json.loads(record.read_text())["files"])):
-        copy = record.with_name(str(number))
+    for number, file in enumerate(map(Path, _read_record(unit).get("files", ()))):
+        copy = FOLDER / unit / str(number)
         if file.exists() and copy.exists():
             is_same = filecmp.cmp(str(file), str(copy), shallow=False)
         else:
@@ -84,7 +105,6 @@ def restore(unit: str) -> None:
         else:
             file.unlink()
     subprocess.call(["systemctl", "daemon-reload"])
-    forget(unit)
 
 
 def forget(unit: str) -> None:
@@ -95,15 +115,19 @@ def forget(unit: str) -> None:
 def main() -> None:
     """Keep, restore or forget the files of units."""
     parser = argparse.ArgumentParser(prog="kept_config")
-    parser.add_argument("--pair", action="store_true")
+    parser.add_argument("--active", type=json.loads)
     parser.add_argument("action", choices=["keep", "restore", "forget"])
     parser.add_argument("units", nargs="+")
     options = parser.parse_args()
+    tokens = {}
     for argument in options.units:
         unit, _, files = argument.partition("=")
-        if options.action == "keep":
-            keep(unit, files.split(","), pair=options.pair)
-        elif options.action == "restore":
+        if options.action == "restore":
             restore(unit)
-        else:
+        elif options.action == "forget":
             forget(unit)
+        elif options.active is None:
+            tokens[unit] = keep(unit, files.split(","))
+        elif unit in options.active:
+            keep_on_standby(unit, files.split(","), options.active[unit])
+    print(json.dumps({unit: token for unit, token in tokens.items() if token}))
