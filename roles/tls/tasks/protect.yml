@@ -14,3 +14,14 @@
   vars:
     __tls_holders: "{{ __tls_keys.results | selectattr('exists') | map(attribute='item') | list }}"
   when: __tls_holders | length > 0
+
+# An admin who replaces the CA on purpose deletes its files, but not its folder.
+- name: Look for the CA's folder
+  ansible.builtin.stat:
+    path: "{{ __tls_key_file | dirname }}"
+  register: __tls_folder
+  when: inventory_hostname == tls_authority
+
+- name: Check that no node belongs to a CA that is lost
+  ansible.builtin.include_tasks: lost_authority.yml
+  when: __tls_folder.stat is defined and not __tls_folder.stat.exists

@@ -284,7 +284,8 @@ def test_reordering_ha_pair_is_refused_until_new_first_node_has_ca(site, deploy_
 
 def test_deploy_is_allowed_after_ca_was_deleted(deployed_small, deploy_refusal):
     """An admin replaces a stolen CA by deleting it and deploying again."""
-    shutil.rmtree(deployed_small.node("control1").root / "etc/b2ct/ca")
+    for file in (deployed_small.node("control1").root / "etc/b2ct/ca").glob("*.pem"):
+        file.unlink()
     assert not deploy_refusal(deployed_small)
 
 
