@@ -65,6 +65,9 @@ def _disk(vm: Vm, path: str, image: Element) -> Disk:
     disk = vm.element.find(f"TEMPLATE/DISK[IMAGE_ID='{number_of(image, 'ID')}']")
     if disk is None:
         raise B2ctError(f"it was detached from {vm} during the backup")
+    # QEMU would serve the decrypted data, from which the VM could not start again.
+    if vm.lcm == RUNNING and text_of(disk, "LUKS_SECRET"):
+        raise B2ctError(f"it is encrypted with LUKS_SECRET, and {vm} is not powered off")
     # In the part ``volumes``, the group names the thin pool (datastore_mad/remotes/lvm.rb).
     is_volume = path.startswith("dev/")
     return Disk(
