@@ -6,6 +6,7 @@ the user (UserPool::authenticate_server), as the web interfaces and OneGate do.
 
 from __future__ import annotations
 
+import json
 import re
 import secrets
 from collections.abc import Callable, Collection, Sequence
@@ -16,11 +17,14 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.access.rotate_serveradmin import serveradmin_password
 from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.node import vms as vm_model
-from b2ct.node.bans import BanManager
+from b2ct.node.bans import LISTED, BanManager, Bans
+from b2ct.node.lists import short_list
 from b2ct.node.pools import RECORD_TYPE, read_pools
-from b2ct.node.user_text import number_of, printable
+from b2ct.node.programs.survey import BANS_FILE
+from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.accounts import Account, read_account, read_accounts
 from b2ct.opennebula.objects import compare
 from b2ct.opennebula.oned import BadAnswerError, Oned, RefusedError
@@ -32,6 +36,7 @@ from b2ct.text.suggest import did_you_mean
 _STATE_INIT = 0
 _STATE_CLONING = 10
 _POWEROFF_ACTION = "poweroff-hard"
+_COPY_TITLE = "Copy the list of bans to the nodes"
 _GRID_BAN_HINT = (
     "to refuse grid jobs, add the token's subject to grid.banned in site.yml, and deploy"
 )
@@ -101,6 +106,7 @@ def ban(
     if stop_within_s is not None:
         stop_vms = partial(_stop_vms, running, accounts, stop_within_s)
         work.steps.append(Step("Switch their VMs off", stop_vms, vm_lines))
+    work.steps.append(Step(_COPY_TITLE, partial(_copy_bans, running, work.notes)))
     if dry_run:
         describe_vms()
     work.notes += [
@@ -148,8 +154,29 @@ def unban(running: RunningSite, names: Collection[str]) -> Work:
         else:
             work.steps.append(Step(f"Let {name} in again", partial(_lift_ban, running, name)))
     if work.steps:
+        # First, so that a rerun still finds the ban if this is interrupted.
+        work.steps.insert(0, Step(_COPY_TITLE, partial(_copy_bans, running, work.notes, names)))
         work.notes.append("stopped VMs stay off until their owners start them")
     return work
+
+
+def _copy_bans(running: RunningSite, notes: list[str], lifted: Collection[str] = ()) -> None:
+    """Store the manual bans, except ``lifted``, on the nodes, where a restore finds them."""
+    with running.oned() as oned:
+        documents = Bans.read(oned.info).all
+    bans = {}
+    for document in documents:
+        name = text_of(document, "TEMPLATE/USER")
+        if name not in lifted and document.find(f"TEMPLATE/{LISTED}") is None:
+            bans[name] = text_of(document, "TEMPLATE/NOTE")
+    script = (
+        f"mkdir -p {BANS_FILE.parent} && draft=$(mktemp {BANS_FILE}.XXXXXX)"
+        f' && cat >"$draft" && mv "$draft" {BANS_FILE}'
+    )
+    nodes = running.site.with_role(Role.CONTROL, Role.HYPERVISOR)
+    results = running.hosts.run_each(dict.fromkeys(nodes, script), feed=json.dumps(bans))
+    if missed := [name for name, result in results.items() if result.code]:
+        notes.append(f"the copy of the bans on {short_list(missed)} is not up to date")
 
 
 def _unknown_user_error(

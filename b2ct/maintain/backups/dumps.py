@@ -23,7 +23,7 @@ _READ_TIMEOUT_S: Final = 3600.0
 #: Warns of what restoring an old database reverts, apart from the VMs.
 OLD_DATABASE_WARNING: Final = (
     "users, their passwords, tokens and rights, and serveradmin's password are those of the old"
-    " database; repeat each ban since then with b2ct user ban, and b2ct rotate SITE serveradmin"
+    " database; bans are kept. Run b2ct rotate SITE serveradmin"
 )
 
 

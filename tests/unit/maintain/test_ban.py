@@ -10,6 +10,7 @@ import pytest
 from b2ct.deploy import lock, state
 from b2ct.errors import B2ctError
 from b2ct.maintain.access import ban
+from b2ct.maintain.backups.restore_database import survey_nodes
 from b2ct.node.pools import BAN_TYPE
 from b2ct.opennebula.accounts import read_accounts
 from b2ct.opennebula.oned import Oned as Relay
@@ -92,6 +93,16 @@ def test_ban_works_on_locked_site_and_survives_deployments(bench, deployment):
     bench.b2ct("user unban", "ada")
     assert deployment.can_log_in("ada")
     assert "banned" not in bench.b2ct("user list").stdout
+
+
+def test_restore_finds_the_current_bans_on_the_hypervisors(bench, running_site):
+    for name in ("virsh", "lvs"):
+        bench.program(bench.nodes / "bin" / name, "#!/bin/sh\n")
+    perform_successfully(ban.ban(running_site, ["ada", "bob"], reason="spam"))
+    perform_successfully(ban.unban(running_site, ["bob"]))
+    surveys, problems = survey_nodes(running_site, ())
+    assert (problems, list(surveys["node1"]["bans"])) == ([], ["ada"])
+    assert surveys["node1"]["bans"]["ada"].endswith("UTC spam")
 
 
 def test_a_ban_names_the_secrets_to_revoke(bench, deployment):

@@ -11,6 +11,8 @@ import subprocess
 
 import pytest
 
+from b2ct.node.bans import Bans, is_enabled
+from b2ct.node.pools import GATE_PREFIX
 from b2ct.node.programs import reconcile, survey
 from b2ct.node.user_text import read_xml
 from tests.support.waiting import until
@@ -54,9 +56,10 @@ def network_xml(odd=""):
 def run_reconcile(monkeypatch, capsys):
     """Return a function that reconciles a database against one node, on which VM 99 runs."""
 
-    def reconcile_database(database_name, *macs):
+    def reconcile_database(database_name, *macs, bans=()):
         node = {key: [] for key in ("former", "files", "datastores", "volumes")}
         node |= {"guests": {"99": {"macs": [MAC, *macs], "disks": []}}, "folders": {}}
+        node["bans"] = dict(bans)
         stream = io.BytesIO(json.dumps({"node1": node}).encode())
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(stream))
         monkeypatch.setattr("sys.argv", ["-c", str(database_name)])
@@ -122,6 +125,32 @@ def test_owners_lock_is_replaced_by_oneadmins(tmp_path, run_reconcile):
         run_reconcile(tmp_path / "one.db")
         for body in database.execute("SELECT body, short_body FROM vm_pool").fetchone():
             assert [owner.text for owner in read_xml(body).iterfind("LOCK/OWNER")] == ["0"]
+
+
+def test_bans_made_after_the_dump_hold_before_oned_starts(tmp_path, run_reconcile):
+    """The user "later" is newer than the dump, and a deployment could create the account again."""
+    bans = {"ada": "ticket 'é' <&>", "later": "spam", "oneadmin": "never", "bob": "]]>"}
+    with create_database(tmp_path / "one.db", [], network_xml()) as database:
+        database.executescript(
+            "CREATE TABLE user_pool (oid INTEGER, name TEXT, body TEXT); CREATE TABLE document_pool"
+            " (oid INTEGER PRIMARY KEY, name, body, type, uid, gid, owner_u, group_u, other_u)"
+        )
+        for user_id, name in enumerate(("oneadmin", "ada", "bob")):
+            body = (
+                f"<USER><NAME>{name}</NAME><ENABLED>1</ENABLED><LOGIN_TOKEN><TOKEN>t</TOKEN>"
+                "</LOGIN_TOKEN><TEMPLATE><TOKEN_PASSWORD><![CDATA[key]]></TOKEN_PASSWORD>"
+                "</TEMPLATE></USER>"
+            )
+            database.execute("INSERT INTO user_pool VALUES (?, ?, ?)", (user_id, name, body))
+        database.commit()
+        assert "ada was banned after the dump" in run_reconcile(tmp_path / "one.db", bans=bans)
+        assert "banned" not in run_reconcile(tmp_path / "one.db", bans=bans)
+        users = [read_xml(body) for (body,) in database.execute("SELECT body FROM user_pool")]
+        found = Bans(read_xml(row[0]) for row in database.execute("SELECT body FROM document_pool"))
+    assert [is_enabled(user) for user in users] == [True, False, True]
+    assert (found.names(), found.note(users[1])) == ({"ada", "later"}, bans["ada"])
+    assert users[1].find("LOGIN_TOKEN") is None
+    assert GATE_PREFIX.subn("", users[1].findtext("TEMPLATE/TOKEN_PASSWORD")) == ("key", 1)
 
 
 @pytest.mark.slow

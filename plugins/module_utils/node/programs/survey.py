@@ -21,6 +21,8 @@ from ..user_text import UnreadableError, printable, read_xml
 
 DATASTORES = Path("/var/lib/one/datastores")
 VM_FOLDERS = Path("/var/lib/one/vms")
+#: b2ct user ban copies the bans here, so that they outlive the database.
+BANS_FILE = Path("/var/lib/b2ct/bans.json")
 VIRSH = ("virsh", "--connect", "qemu:///system")
 MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 MAX_PATH_LENGTH = 4096
@@ -96,6 +98,9 @@ def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict
             volumes += tool_output(
                 "rbd", "--conf", "/etc/ceph/b2ct.conf", "--id", ceph_user, "ls", pool
             )
+    bans = {}
+    with contextlib.suppress(FileNotFoundError, ValueError):  # the other nodes have it, too
+        bans = json.loads(BANS_FILE.read_text(encoding="utf-8"))
     # Continue as oneadmin, because a file server may refuse root.
     with contextlib.suppress(KeyError):
         oneadmin = pwd.getpwnam("oneadmin")
@@ -130,6 +135,7 @@ def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict
         "location": str(folder),
         # oneadmin cannot read the SAN file system's mount point while nothing is mounted.
         "is_unmounted": folder.exists() and not os.access(folder, os.R_OK | os.X_OK),
+        "bans": bans,
         "guests": guests,
         "folders": folders,
         "files": image_files,

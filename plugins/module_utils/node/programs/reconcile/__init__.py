@@ -4,8 +4,8 @@ Usage: reconcile DATABASE    (its name in MariaDB, or SQLite's file from /)
 
 Standard input has the output of the program survey by node, and null for a node that was not
 queried. In one transaction the program raises the ID counters, holds the addresses of VMs that are
-not in the dump, and locks what must not be started or removed. It prints a line for each thing that
-the admin must know.
+not in the dump, locks what must not be started or removed, and repeats newer bans. It prints a line
+for each thing that the admin must know.
 
 It writes directly to the tables, because oned's scheduler, scheduled actions and users act as soon
 as oned starts. A lock blocks all of them, and oneadmin, too (AclManager.cc).
@@ -14,6 +14,7 @@ as oned starts. A lock blocks all of them, and oneadmin, too (AclManager.cc).
 import json
 import sys
 
+from .bans import repeat_bans
 from .compare import Reconciler
 from .database import Database
 
@@ -31,6 +32,7 @@ def main() -> None:
         *reconciler.hold_addresses(),
         *reconciler.lock_changed_vms(),
         *reconciler.report_unknown_vms(),
+        *repeat_bans(database, reconciler.nodes),
     ]
     lines += reconciler.check_images()
     lines += reconciler.left_out

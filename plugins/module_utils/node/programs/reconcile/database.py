@@ -85,6 +85,11 @@ class Database:
         """Return the SQL expression that casts a column to bytes."""
         return f"CAST({column} AS {'BLOB' if self._is_sqlite else 'BINARY'})"
 
+    def literal(self, text: str) -> str:
+        """Return the SQL expression for a text."""
+        value = f"X'{text.encode().hex()}'"
+        return f"CAST({value} AS TEXT)" if self._is_sqlite else value
+
     def texts(self, table: str, where: str = "1 = 1", column: str = "body") -> "dict[int, bytes]":
         """Return the raw XML of a table's objects by ID.
 
