@@ -12,11 +12,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.documents.leaves import leaves
-from b2ct.inventory.guessing import is_guessable
 from b2ct.inventory.shared import SharedValue
 from b2ct.model.networks.vpn import WIREGUARD_KEY_PATTERN
 from b2ct.model.service import Secret
-from b2ct.text.console import human_count
+from b2ct.node import passwords
 from b2ct.text.suggest import quoted
 
 ROOT_PASSWORD: Final = "vault_root_password"  # noqa: S105 - its name in the vault
@@ -45,8 +44,8 @@ class SecretRule:
 
 
 SECRET_RULES: Final[Mapping[str, SecretRule]] = {
-    ROOT_PASSWORD: SecretRule("root, for logins on the console", 8),
-    ADMIN_PASSWORDS: SecretRule("the admins, for the console and sudo", 8),
+    ROOT_PASSWORD: SecretRule("root, for logins on the console", passwords.MIN_LENGTH),
+    ADMIN_PASSWORDS: SecretRule("the admins, for the console and sudo", passwords.MIN_LENGTH),
     BOOTLOADER_PASSWORD: SecretRule(
         "the boot menu, before an entry can be edited",
         8,
@@ -65,7 +64,13 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "holds a quote, a backslash or a letter beyond ASCII",
         "use letters, digits and other signs",
     ),
-    "vault_opennebula_user_passwords": SecretRule("users of OpenNebula", 8),
+    "vault_opennebula_user_passwords": SecretRule(
+        "users of OpenNebula",
+        passwords.MIN_LENGTH,
+        r"[\x00- ]",
+        "holds a blank or a control character, which OpenNebula refuses",
+        "give a password on one line, with dashes between its words",
+    ),
     "vault_ec2_secrets": SecretRule(
         "users of the EC2 interface",
         20,
@@ -112,12 +117,6 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         )
     },
 }
-#: Words that make up placeholders, such as ``change-me`` and ``<your password here>``.
-_PLACEHOLDER: Final = re.compile(
-    r"(?:change|replace|insert|enter|put|set|me|it|this|a|an|my|your|the|new|secret|pass|word|wd"
-    r"|here|please|todo|fixme|placeholder|example|default|x|[\W_])+",
-    re.IGNORECASE,
-)
 
 
 @dataclass(frozen=True)
@@ -243,16 +242,6 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
         )
     elif re.search(rule.forbidden, value):
         yield SecretProblem(path, f"{name} {rule.message}", rule.hint)
-    elif len(value) < rule.min_length:
-        length_text = human_count(len(value), "character")
-        length_hint = f"give one of {rule.min_length} or more"
-        message = f"{name} is too short: it has {length_text}"
-        yield SecretProblem(path, message, f"{length_hint} {edit_hint}", weak=True)
-    elif rule.min_length > 1 and _PLACEHOLDER.fullmatch(value):
-        yield SecretProblem(
-            path, f"{name} is a placeholder", f"give a real one {edit_hint}", weak=True
-        )
-    elif rule.min_length > 1 and is_guessable(value):
-        message = f"{name} is easy to guess: it is little more than a word, a number or a pattern"
-        hint = f"give several words, or what 'openssl rand -hex 16' prints, {edit_hint}"
-        yield SecretProblem(path, message, hint, weak=True)
+    elif rule.min_length > 1 and (weakness := passwords.weakness(value, rule.min_length)):
+        reason, remedy = weakness
+        yield SecretProblem(path, f"{name} {reason}", f"{remedy} {edit_hint}", weak=True)

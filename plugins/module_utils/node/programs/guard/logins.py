@@ -1,7 +1,8 @@
-"""Keeps a login token from lasting for ever, and from being turned into something that does."""
+"""Keeps users from setting weak passwords, and login tokens from lasting for ever."""
 
 import time
 
+from ... import passwords
 from ...client import AUTHENTICATION
 from ...user_text import number_of, text_of
 from .calls import Call
@@ -11,6 +12,8 @@ from .values import CDATA_END, RejectionError
 
 #: The default auth driver; oned stores only a hash of its passwords.
 _HASHING_DRIVER = "core"
+#: These drivers store a public key, a subject or nothing in place of a password.
+_DRIVERS_WITHOUT_SECRET = ("ssh", "x509", "ldap", "saml")
 _OWN_ACCOUNT = -1
 _NEVER = -1
 #: The index of the lifetime among the arguments of one.user.login. 0 revokes tokens.
@@ -36,7 +39,7 @@ def with_limited_lifetime(call: Call, caller: Caller) -> Call:
 
 
 def check_new_password(call: Call, password: str, caller: Caller) -> None:
-    """Refuse a password that is set with a login token, or that oned cannot store safely."""
+    """Refuse a password that is weak, set with a login token, or unsafe for oned to store."""
     if call.method == "one.user.passwd" and _expiry_of_own_token(call, caller) is not None:
         own_id = number_of(caller.read("user", _OWN_ACCOUNT), "ID")
         if call.arguments[0] in (own_id, _OWN_ACCOUNT):
@@ -46,6 +49,13 @@ def check_new_password(call: Call, password: str, caller: Caller) -> None:
             "the password has the end of a CDATA section, and the driver of this account"
             " stores it unhashed; choose another one"
         )
+    # oned refuses an empty password, except that one.user.chauth then keeps the old one.
+    if password and _password_driver(call, caller) not in _DRIVERS_WITHOUT_SECRET:
+        caller.read("user", _OWN_ACCOUNT)  # the estimate takes too long to offer it to strangers
+        weakness = passwords.weakness(password)
+        if weakness:
+            reason, remedy = weakness
+            raise RejectionError(f"the password {reason}; {remedy}")
 
 
 def check_web_login(call: Call, caller: Caller) -> None:
