@@ -14,6 +14,7 @@ description:
     VMs, each image or file datastore, and each virtual network.
   - A limit that the task does not list is left alone, unless it is unlimited. It then gets the
     built-in value. Users who already work without that limit get C(unlimited) as their own.
+  - A user who is unlimited on all networks, or in all datastores, stays so on a new one.
   - A limit is a number, C(unlimited), or C(default) for the built-in value.
 author:
   - The b2ct maintainers
@@ -115,6 +116,14 @@ class Limit(NamedTuple):
         limits = quotas.current_limits(quota, self.section).get(self.object_id, {})
         return limits.get(self.metric, unset)
 
+    def is_lifted_in_all(self, others: list[Limit], quota: Element) -> bool:
+        """Return whether a user's quota lifts this metric on all other datastores or networks."""
+        values = set()
+        for other in others:
+            if (other.section, other.metric) == (self.section, self.metric):
+                values.add(other.value_in(quota, _DEFAULT))
+        return values == {_UNLIMITED}
+
     def is_in_use(self, quota: Element) -> bool:
         """Return whether a user's quota shows any use of the limited datastore or network."""
         path = f"{self.section}_QUOTA/{self.section}[ID='{self.object_id}']/{self.metric}_USED"
@@ -141,8 +150,11 @@ class DefaultQuota(Kind):
         changed = {}
         finite = []
         introduced = []
+        established = []
         for limit, value, is_chosen in self._wanted_limits():
             current = limit.value_in(element, _UNLIMITED)
+            if current != _UNLIMITED:
+                established.append(limit)
             if not is_chosen and current not in (_UNLIMITED, value):
                 continue  # the admin has set it by hand
             if value != _UNLIMITED:
@@ -155,7 +167,7 @@ class DefaultQuota(Kind):
             if not is_chosen:
                 introduced.append(limit)
         for user in self.lookup.all_of("user"):
-            plan.steps += self._exemption(user, finite, introduced)
+            plan.steps += self._exemption(user, finite, introduced, established)
         if changed:
             summary = ", ".join(f"{limit} to {value}" for limit, value in plan.after.items())
             arguments = (_quota_template(element, changed),)
@@ -210,11 +222,14 @@ class DefaultQuota(Kind):
                     listed |= {(user, Limit(section, object_id, key.upper())) for key in metrics}
         return listed
 
-    def _exemption(self, user: Element, finite: list[Limit], introduced: list[Limit]) -> list[Step]:
+    def _exemption(
+        self, user: Element, finite: list[Limit], introduced: list[Limit], established: list[Limit]
+    ) -> list[Step]:
         """Return the step that frees a service account or an existing user from limits.
 
         ``introduced`` are those of the ``finite`` limits that the admin has not asked for, and that
         this run sets first. With a VM limit among them, the cloud had no default quota.
+        ``established`` are the limits that were finite before this run.
         """
         user_id = number_of(user, "ID")
         name = text_of(user, "NAME")
@@ -227,9 +242,11 @@ class DefaultQuota(Kind):
             candidates = introduced
         else:
             candidates = [limit for limit in introduced if limit.is_in_use(quota)]
+        new_limits = [limit for limit in finite if limit not in established]
+        inherited = [limit for limit in new_limits if limit.is_lifted_in_all(established, quota)]
         exempt = {
             limit: _UNLIMITED
-            for limit in candidates
+            for limit in candidates + inherited
             if limit.value_in(quota, _DEFAULT) == _DEFAULT
             and (name, limit) not in self._listed_limits
         }

@@ -198,11 +198,46 @@ def test_default_quota_cuts_off_no_existing_user_or_service_account(cloud) -> No
     for name, limit in (("limited", 2), ("unused", 20)):
         with pytest.raises(RefusedError, match=f"limit of {limit} reached for CPU"):
             hold_vm(users[name], "CPU=100\nMEMORY=32")
-    # A later network is limited for everybody.
-    later_nic = add_network(cloud, "later")
-    cloud.run_ok("default_quota")
-    with pytest.raises(RefusedError, match="reached for LEASES"):
-        hold_vm(users["idle"], SMALL_VM + later_nic * 21)
+
+
+@pytest.mark.parametrize("limit", ["default", 1])
+def test_exempt_users_stay_exempt_on_later_networks_and_datastores(cloud, limit) -> None:
+    def deploy_quotas() -> bool:
+        limits = {"each_network": {"LEASES": limit}, "each_datastore": {"IMAGES": limit}}
+        return cloud.run_ok("default_quota", exempt_users=["service"], quotas=quotas, **limits)[
+            "changed"
+        ]
+
+    users = {name: add_user(cloud, name) for name in ("service", "free", "partly", "ordinary")}
+    add_network(cloud, "lab")
+    add_network(cloud, "public")
+    leases = {"LEASES": "unlimited"}
+    images = {"IMAGES": "unlimited"}
+    quotas = [
+        {
+            "user": "free",
+            "networks": {"lab": leases, "public": leases},
+            "datastores": {"default": images, "files": images},
+        },
+        {"user": "partly", "networks": {"lab": leases}, "datastores": {"default": images}},
+    ]
+    cloud.run_ok("quota", entries=quotas)
+    deploy_quotas()
+    large_vm = SMALL_VM + add_network(cloud, "later") * 21
+    store_id = cloud.run_ok(
+        "datastore", name="later", type="image", ds_mad="dummy", tm_mad="dummy"
+    )["id"]
+    assert deploy_quotas()
+    assert not deploy_quotas()
+    for name, user in users.items():
+        path = f"DATASTORE_QUOTA/DATASTORE[ID='{store_id}']/IMAGES"
+        is_unlimited = user.info("one.user.info", -1).findtext(path) == "-2"
+        assert is_unlimited == (name in ("service", "free")), name
+        if is_unlimited:
+            hold_vm(user, large_vm)
+        else:
+            with pytest.raises(RefusedError, match="reached for LEASES"):
+                hold_vm(user, large_vm)
 
 
 def test_default_quota_keeps_the_admins_own_limits(cloud) -> None:
