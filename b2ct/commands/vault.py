@@ -151,9 +151,10 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     content = opened.encrypted(plaintext, new_key)
     # vault.yml comes last, so that the old password can repeat an interrupted run.
     if file.name == VAULT_FILE:
+        old_key = opened.key()
         for other_file in variable_files(file.parent):
             if not other_file.samefile(file):
-                _rekey_variables(other_file, opened.key(), new_key)
+                _rekey_variables(other_file, old_key, new_key)
     write_if_unchanged(file, raw, content)
     say(f"encrypted {file} with the new password")
 

@@ -207,7 +207,7 @@ def _split_vault_id(id_and_source: str) -> tuple[str, str]:
     return (vault_id, source) if separator else ("", id_and_source)
 
 
-def _make_vault_secret(vault_id: str, source: str, loader: Any, *, is_new: bool) -> Any:  # noqa: ANN401
+def _make_vault_secret(vault_id: str, source: str, loader: Any, *, is_new: bool) -> Any:  # noqa: ANN401 - Ansible is untyped
     """Return Ansible's secret object for a prompt or a password file; it is not loaded yet."""
     from ansible.parsing.vault import PromptVaultSecret, get_file_vault_secret
 
