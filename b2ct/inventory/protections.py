@@ -18,13 +18,18 @@ PROTECTIONS: Final = frozenset(
         *("base_firewall_guest_bridges", "base_firewall_guest_links", "base_firewall_guest_ports"),
         *("base_firewall_guest_trunks", "vm_network_closed_subnets"),
         *("opennebula_node_closed_subnets", "opennebula_node_dhcp_subnets"),
-        "opennebula_node_equipment",
+        *("opennebula_node_equipment", "opennebula_node_addresses", "base_firewall_node_subnets"),
+        *("opennebula_frontend_closed_networks", "opennebula_frontend_node_networks"),
+        *("opennebula_frontend_allow_list", "opennebula_frontend_settings"),
+        *("cluster_sbd_disks", "opennebula_objects_default_quota"),
         *("cluster_fencing", "fence_nodes", "opennebula_frontend_fenced_hosts"),
         *("opennebula_frontend_cluster_hosts", "opennebula_frontend_peers"),
         *("opennebula_objects_backup_jobs", "opennebula_objects_hooks"),
         *("opennebula_objects_quotas", "opennebula_objects_security_groups"),
     }
 )
+#: b2ct adds these to oned's settings only to start VMs faster, so an override may omit them.
+_TUNING_PREFIXES: Final = ("MAX_ACTIONS_PER_", "SCHED_")
 HINT: Final = (
     "a variable is replaced as a whole: make the change in site.yml, or repeat those entries"
     " (an empty value turns the protection off)"
@@ -56,4 +61,6 @@ def dropped_protection(
     for host in hosts:
         value = site_inventory.host_variables.get(host, {}).get(name, site_value)
         dropped |= dict.fromkeys(label for label in _labels(value) if label not in kept)
+    if name == "opennebula_frontend_settings":
+        dropped = dict.fromkeys(key for key in dropped if not key.startswith(_TUNING_PREFIXES))
     return f"{name} drops what site.yml gives: {', '.join(dropped)}" if dropped else ""

@@ -80,12 +80,13 @@ nodes:
 """
 
 import functools
+import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from ansible import constants
+from ansible import constants, context
 from ansible.errors import AnsibleError, AnsibleParserError
 from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.release import __version__
@@ -123,6 +124,20 @@ _Overrides = Callable[[Any], dict[str, Any]]
 _PARSES_RESULTS = [int(part) for part in __version__.split(".")[:2]] < [2, 19]
 #: The line that marks a file as an inventory of this plugin.
 _PLUGIN_LINE = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
+
+
+def _other_variable_folders(site_file: str) -> set[Path]:
+    """Return the folders besides the site's in which this run finds group_vars and host_vars."""
+    names = [*(context.CLIARGS.get("inventory") or ()), context.CLIARGS.get("basedir")]
+    arguments = context.CLIARGS.get("args")
+    if isinstance(arguments, list | tuple):  # playbooks; other programs take a host pattern
+        names += arguments
+    folders = set()
+    for name in filter(None, names):
+        if os.path.exists(name):  # noqa: PTH110 - Path.exists raises for a long list of hosts
+            path = Path(name).absolute()
+            folders.add(path if path.is_dir() else path.parent)
+    return folders - {Path(site_file).absolute().parent}
 
 
 def _secret_expression(secret: Secret) -> str:
@@ -209,6 +224,9 @@ class InventoryModule(BaseInventoryPlugin):
         self._add_groups(site_inventory)
         overrides = functools.cache(functools.partial(self._overrides, path))
         self._refuse_dropped_protections(full_inventory, overrides)
+        for folder in sorted(_other_variable_folders(path)):
+            other_overrides = functools.partial(self._overrides, str(folder))
+            self._refuse_dropped_protections(full_inventory, other_overrides, f"{folder}/")
         self._set_variables(site_inventory, overrides)
         if loaded.hazards:  # for the precheck, because other commands must still work
             hazards = [
@@ -234,7 +252,9 @@ class InventoryModule(BaseInventoryPlugin):
             for child in group.children:
                 self.inventory.add_child(group.name, child)
 
-    def _refuse_dropped_protections(self, site_inventory: Inventory, overrides: _Overrides) -> None:
+    def _refuse_dropped_protections(
+        self, site_inventory: Inventory, overrides: _Overrides, folder: str = ""
+    ) -> None:
         """Raise an error if group_vars or host_vars replace a protective list with another one."""
         owners = [(f"group_vars/{name}", group) for name, group in self.inventory.groups.items()]
         members = site_inventory.members()
@@ -244,7 +264,7 @@ class InventoryModule(BaseInventoryPlugin):
             hosts = members.get(owner.name, ()) if file.startswith("group_vars") else [owner.name]
             for name, value in overrides(owner).items():
                 if message := protections.dropped_protection(site_inventory, hosts, name, value):
-                    raise AnsibleParserError(f"{file}: {message}; {protections.HINT}")
+                    raise AnsibleParserError(f"{folder}{file}: {message}; {protections.HINT}")
 
     def _set_variables(self, site_inventory: Inventory, overrides: _Overrides) -> None:
         """Set the site's variables, except those that the admin overrides in group_vars.

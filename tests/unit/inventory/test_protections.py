@@ -13,6 +13,7 @@ from b2ct.inventory.protections import PROTECTIONS
 from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
 from tests.support.ansible.inventory import EXAMPLE, ROOT, ansible
+from tests.support.sites.site_texts import BASE
 
 pytestmark = pytest.mark.integration
 
@@ -22,6 +23,8 @@ DROPPING = [
     ("host_vars/control1.yml", "base_keep_volumes: {root: true}", "var, swap"),
     ("group_vars/all.yml", "opennebula_objects_security_groups: '{{ own }}'", "ssh"),
     ("host_vars/node1.yml", "base_firewall_guest_ports: [vnet*]", "one-*"),
+    ("group_vars/control.yml", "opennebula_frontend_closed_networks: [192.0.2.1]", "10."),
+    ("group_vars/hypervisor.yml", "opennebula_node_addresses: [192.0.2.1]", "10."),
 ]
 
 
@@ -53,6 +56,36 @@ def test_ansible_refuses_it_too(file: str, text: str, dropped: str, tmp_path: Pa
     result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=tmp_path)
     assert result.returncode != 0
     assert f"drops what site.yml gives: {dropped}" in result.stderr
+
+
+@pytest.mark.parametrize("second_source", [[], ["-i", "own/hosts.ini"]])
+def test_variables_beside_a_playbook_or_another_inventory_are_refused_too(
+    second_source: list[str], tmp_path: Path
+) -> None:
+    for name in ("own", "torino", "plays"):
+        (tmp_path / name).mkdir()
+    write_site(tmp_path / "own", *DROPPING[0][:2])
+    (tmp_path / "own/site.yml").rename(tmp_path / "torino/site.yml")
+    (tmp_path / "own/hosts.ini").write_text("web1\n")
+    playbook = "plays/play.yml" if second_source else "own/play.yml"
+    (tmp_path / playbook).write_text("- hosts: control\n")
+    arguments = ("-i", "torino/site.yml", *second_source, "--list-hosts", playbook)
+    result = ansible("ansible-playbook", *arguments, cwd=tmp_path)
+    assert result.returncode != 0
+    assert "own/group_vars/all: opennebula_objects_quotas drops" in " ".join(result.stderr.split())
+
+
+def test_own_oned_settings_may_replace_b2cts_tuning_but_not_those_of_the_site(
+    tmp_path: Path,
+) -> None:
+    write_site(tmp_path, "group_vars/control.yml", "opennebula_frontend_settings: {MAX_CONN: 9}")
+    without_vlan = BASE.replace("    vlan: 30\n", "")
+    (tmp_path / "site.yml").write_text(without_vlan)
+    variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
+    (tmp_path / "site.yml").write_text(BASE + "opennebula: {settings: {DEFAULT_UMASK: '177'}}\n")
+    with pytest.raises(ProblemsError) as raised:
+        variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
+    assert raised.value.problems[0].message.endswith("site.yml gives: DEFAULT_UMASK, VLAN_IDS")
 
 
 def test_a_longer_list_and_an_empty_one_are_accepted(tmp_path: Path) -> None:

@@ -108,7 +108,7 @@ def test_settings_in_group_vars_cannot_remove_the_restricted_attributes(tmp_path
     (tmp_path / "site.yml").write_text(BASE + "opennebula: {allow_list: {vm/NIC/MTU: int}}\n")
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars/control.yml").write_text(
-        "opennebula_frontend_settings: {VM_RESTRICTED_ATTR: CPU_MODEL}\n"
+        "opennebula_frontend_settings: {VM_RESTRICTED_ATTR: CPU_MODEL, VLAN_IDS: {RESERVED: 30}}\n"
     )
     oned_conf = tmp_path / "one/oned.conf"
     (oned_conf.parent / "schedulers").mkdir(parents=True)
