@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import locale
 import os
 import signal
 from collections.abc import Callable, Iterator
@@ -73,6 +74,14 @@ def compare_golden(request: pytest.FixtureRequest) -> Callable[..., None]:
         assert text == golden.read_text()
 
     return compare
+
+
+@pytest.fixture(autouse=True)
+def _restore_locale() -> Iterator[None]:
+    """Restore the process's locale, which an Ansible module sets from its test's environment."""
+    former_locale = locale.setlocale(locale.LC_ALL)
+    yield
+    locale.setlocale(locale.LC_ALL, former_locale)
 
 
 @pytest.fixture(autouse=True)
