@@ -54,12 +54,16 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "use ASCII characters only",
     ),
     "vault_oneadmin_password": SecretRule(
-        "oneadmin, the administrator of OpenNebula", 12, r"\s", "holds a blank", "remove the blank"
+        "oneadmin, the administrator of OpenNebula",
+        passwords.MIN_SERVICE_LENGTH,
+        r"\s",
+        "holds a blank",
+        "remove the blank",
     ),
     # Roles write it into SQL statements and into oned.conf.
     "vault_opennebula_db_password": SecretRule(
         "the database of OpenNebula",
-        12,
+        passwords.MIN_SERVICE_LENGTH,
         r"[^ !#-&(-\[\]-_a-~]",
         "holds a quote, a backslash or a letter beyond ASCII",
         "use letters, digits and other signs",

@@ -11,6 +11,7 @@ from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 from ansible.release import __version__
+from ansible_collections.b2ct.cloud.plugins.module_utils.node import passwords
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.ssh_errors import diagnose
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
     ansible_version_problems,
@@ -22,6 +23,12 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
 MAX_OPEN_CONNECTIONS = 60
 _CLOCK_SAMPLES = 3
 _PYTHONS = ("python3", "/usr/bin/python3", "/usr/libexec/platform-python")
+#: The role variables with passwords that b2ct sets, and their minimum lengths.
+_PASSWORD_VARIABLES = {
+    "opennebula_frontend_password": passwords.MIN_SERVICE_LENGTH,
+    "mariadb_password": passwords.MIN_SERVICE_LENGTH,
+    "opennebula_objects_user_passwords": passwords.MIN_LENGTH,
+}
 
 
 class ActionModule(ActionBase):
@@ -128,12 +135,14 @@ def _secret_problems(
     If vault.yml exists but no ``vault_*`` variable is loaded, the only problem reported is the
     missing vault password.
     """
+    variables = task_vars["hostvars"][task_vars["inventory_hostname"]]
     if not secrets:
+        if "b2ct_site" not in variables:
+            yield from _weak_password_problems(variables)
         return
     # b2ct is importable here: the inventory plugin that names the secrets is part of it.
     from b2ct.inventory.secrets import check_required_secret
 
-    variables = task_vars["hostvars"][task_vars["inventory_hostname"]]
     vault = Path(str(task_vars.get("inventory_dir") or ".")) / "vault.yml"
     if vault.is_file() and not any(str(name).startswith("vault_") for name in variables):
         yield problem(
@@ -149,6 +158,21 @@ def _secret_problems(
             is_multiline = bool(secret.get("lines"))
             for fault in check_required_secret(name, value, str(vault), keys, lines=is_multiline):
                 yield problem(fault.message, fault.hint)
+
+
+def _weak_password_problems(variables: Mapping[str, Any]) -> Iterator[dict[str, str]]:
+    """Yield a problem for each weak password of a plain inventory."""
+    for variable, min_length in _PASSWORD_VARIABLES.items():
+        value = _expanded_variable(variables, variable)
+        by_name = {variable: value}
+        if isinstance(value, Mapping):
+            by_name = {f"{variable}.{user}": password for user, password in value.items()}
+        for name, password in by_name.items():
+            if not password or "/CN=" in password:
+                continue  # unset, or the subject DN of a certificate
+            if weakness := passwords.weakness(password, min_length):
+                reason, remedy = weakness
+                yield problem(f"{name} {reason}", remedy)
 
 
 def _expanded_variable(variables: Mapping[str, Any], name: str) -> Any:  # noqa: ANN401

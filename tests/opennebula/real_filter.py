@@ -254,6 +254,8 @@ def test_filter_allows_odd_passwords_and_admin_only_calls(cloud, filter_endpoint
     cloud.user("cy")
     password = "]]><a/>&@^_^@]]"
     with_old_password = Client(filter_endpoint, login=f"cy:{PASSWORD}")
+    with pytest.raises(RefusedError, match="the password is easy to guess"):
+        with_old_password.call("one.user.passwd", user_id_of(with_old_password), "Summer2026!")
     with_old_password.call("one.user.passwd", user_id_of(with_old_password), password)
     user = Client(filter_endpoint, login=f"cy:{password}")
     admin = Client(filter_endpoint, str(cloud.login))

@@ -9,6 +9,8 @@ import re
 
 #: For the accounts of people.
 MIN_LENGTH = 8
+#: For oneadmin and the database.
+MIN_SERVICE_LENGTH = 12
 #: The API answers 1.7 million logins a day, which is about 2**29 in a year.
 _MIN_BITS = 30
 _WORD_BITS = 13

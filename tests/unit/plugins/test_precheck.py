@@ -197,6 +197,24 @@ def test_play_continues_if_all_hosts_pass_the_precheck(tmp_path: Path) -> None:
     assert re.search(r"h_one +: ok=\d+ +changed=1 ", result.stdout)
 
 
+def test_weak_passwords_of_a_plain_inventory_stop_the_play(tmp_path: Path) -> None:
+    variables = {
+        "ansible_connection": "local",
+        "ansible_python_interpreter": sys.executable,
+        "flag": str(tmp_path / "flag"),
+        "opennebula_frontend_password": "{{ '123456' * 2 }}",
+        "mariadb_password": "{{ vault_that_this_host_lacks }}",
+        "opennebula_objects_user_passwords": {"ada": 12345678, "bob": "xK9#mQ2p", "cy": "/CN=Cy"},
+    }
+    output = run_precheck(tmp_path, {"h_one": variables}).stdout
+    assert re.findall(r"(?m)^vault.yml: (\S+) is easy to guess", output) == [
+        *("opennebula_frontend_password", "opennebula_objects_user_passwords.ada"),
+    ]
+    assert "2 problems" in output
+    assert "123456" not in output
+    assert not (tmp_path / "flag").exists()
+
+
 def test_missing_or_short_vault_secrets_stop_the_play_before_any_change(tmp_path: Path) -> None:
     """Several nodes need the same secrets. Each problem is reported once, without the value.
 
