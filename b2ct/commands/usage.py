@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands._output_path import OutputPath
-from b2ct.commands._site import print_report, site_options
+from b2ct.commands._site import EXIT_PROBLEMS, print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.model.services.usage import MONTH
@@ -72,6 +72,7 @@ def command(
     This shows wall time, CPU time, memory and efficiency by month (UTC), organisation and user. An
     organisation is an OpenNebula group. site.yml must have a usage section. The table and the JSON
     also include the VMs and hours in other clouds. With usage.prices, every format has the costs.
+    If the report lacks some usage, it is still written, and the exit code is 1.
 
     \b
     Example:
@@ -96,6 +97,7 @@ def command(
             "add the line usage: {} and deploy;"
             " see docs/optional/track-usage-and-idle-vms.md, Report usage",
         )
+    gaps = []
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = fetch_usage(hosts, frontend.name)
         if workers_vpn_node(loaded.site):
@@ -103,9 +105,10 @@ def command(
                 report = replace(report, abroad=remote_usage_by_month(hosts))
             # the batch queue's node does not fail over, so it may be down
             except B2ctError as error:
-                say(f"warning: other clouds are left out: {error}")
-    if time.time() - report.counted.timestamp() > STALE_S:
-        say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
+                gaps.append(f"other clouds are left out: {error}")
+    has_stopped = time.time() - report.counted.timestamp() > STALE_S
+    if has_stopped and last >= f"{report.counted:%Y-%m}":
+        gaps.append(f"the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
     report = report.select(tuple(dict.fromkeys(by)) or KEYS, first, last, organisation)
     if loaded.site.usage.prices:
         report = report.priced(loaded.site.usage.prices)
@@ -119,3 +122,6 @@ def command(
         say(f"wrote {page}")
     if as_json or not (sheet or page):
         print_report(report, as_json=as_json)
+    if gaps:
+        say("\n".join(f"the report is incomplete: {gap}" for gap in gaps))
+        click.get_current_context().exit(EXIT_PROBLEMS)

@@ -31,7 +31,14 @@ def test_time_without_samples_does_not_lower_the_efficiency(run_usage):
         "2025-03 2.0 4.0 2.0 8.0 50% 100%",
         "total 4.0 8.0 3.0 16.0 50% 75%",
     ]
-    assert "the counting has stopped" in result.stderr
+
+
+def test_report_fails_if_the_counting_stopped_before_the_periods_end(run_usage):
+    result = run_usage("--to", "2025-03", "--csv", "u.csv")
+    assert (result.exit_code, "the counting has stopped" in result.stderr) == (1, True)
+    assert "2025-03" in Path("u.csv").read_text()
+    complete = run_usage("--to", "2025-02")
+    assert (complete.exit_code, complete.stderr) == (0, "")
 
 
 def test_json_report_sums_only_the_requested_period(run_usage):
@@ -46,7 +53,7 @@ def test_json_report_sums_only_the_requested_period(run_usage):
 def test_user_names_are_escaped_for_spreadsheets_and_html(run_usage, store, cell):
     """A leading apostrophe keeps a spreadsheet from reading a formula, number or date."""
     store.db.execute("UPDATE span SET user = :it, organisation = :it", {"it": cell.lstrip("'")})
-    assert run_usage("--csv", "u.csv", "--html", "u.html").exit_code == 0
+    assert run_usage("--csv", "u.csv", "--html", "u.html").exit_code == 1  # counting has stopped
     row = next(csv.DictReader(Path("u.csv").read_text("utf-8-sig").splitlines()))
     assert (row["month"], row["user"], row["cpu_hours"]) == ("2025-01", cell, "")
     assert "<b>" not in Path("u.html").read_text()
@@ -124,6 +131,6 @@ def test_local_usage_is_reported_if_the_batch_controller_is_unreachable(run_usag
 
     monkeypatch.setattr("b2ct.opennebula.workers.bursting.remote_usage_by_month", raise_unreachable)
     Path("site.yml").write_text(remote_clouds.SITE + "usage: {}\n")
-    result = run_usage()
-    assert result.exit_code == 0 and "belle" in result.stdout
+    result = run_usage("--to", "2025-02")
+    assert result.exit_code == 1 and "belle" in result.stdout
     assert "other clouds are left out: control1 does not answer" in result.stderr
