@@ -325,6 +325,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cloud_users.check_ec2_users,
     cloud_users.check_vm_secrets,
     marketplace.check_publisher_groups,
+    marketplace.check_publicity,
     marketplace.check_storage,
     jail.check_networks,
     jail.check_script,

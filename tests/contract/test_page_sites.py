@@ -123,9 +123,6 @@ PAGE_CONTEXTS = {
     "optional/run-workers-and-batch-jobs.md, Accept grid jobs with an ARC-CE": PageContext(
         NAT_OPTION, BATCH_QUEUE
     ),
-    "optional/run-workers-and-batch-jobs.md, Run a Slurm batch queue": PageContext(
-        notes={"the users' home directories are in": "a note until you give them a volume"}
-    ),
     "optional/share-images-and-volumes.md, Share signed VM images between sites": PageContext(
         extra_yaml=CACHE_NODE
     ),

@@ -34,6 +34,7 @@ def add_queue(site: dict) -> None:
     site["workers"] = {
         "jobs": queue["workers"]["jobs"] | SMALL_WORKER | {"number": 1, "network": "service"}
     }
+    site["site"].setdefault("accepted_risks", []).append("batch_homes_on_system_disk")
     site["batch"] = {
         "users": [{"name": "phys", "ssh_keys": [first_site.admin_public_key()]}],
         "idle_minutes": 1,

@@ -76,7 +76,8 @@ def check_controller(report: Report) -> None:
         volume.mount == BATCH_HOMES for volume in site.resolved[name].volumes.values()
     ):
         files_text = "the users' home directories" if site.batch.users else "the files of grid jobs"
-        report.note(
+        report.risk(
+            Risk.BATCH_HOMES_ON_SYSTEM_DISK,
             (_BATCH_SECTION, "users") if site.batch.users else ("grid",),
             f"{files_text} are in {BATCH_HOMES} on {name}, which has no volume for them:"
             " they could fill the system disk",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from b2ct.check.report import Report
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import HaService, Role
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import BUILTIN_GROUPS
 from b2ct.node.appliances import FOLDER
 from b2ct.text.suggest import did_you_mean
@@ -38,6 +39,17 @@ def check_publisher_groups(report: Report) -> None:
                 f"marketplace.groups already sets the rights of {rule.users} to all appliances",
                 "remove this rule, or limit it with which",
             )
+
+
+def check_publicity(report: Report) -> None:
+    """Check that the site accepts that OpenNebula's marketplaces have no login."""
+    if report.site.marketplace is not None:
+        report.risk(
+            Risk.PUBLIC_APPLIANCES,
+            ("marketplace",),
+            "anyone who reaches the front-end can download the users' appliances, without a login",
+            "remove the section, and share images by their permissions",
+        )
 
 
 def check_storage(report: Report) -> None:

@@ -1,5 +1,7 @@
 ---
 # What grid.py adds to the site. The lab's guests have Debian 12, so the CE gets a third control node.
+site:
+  accepted_risks: [batch_homes_on_system_disk, public_appliances]
 ha:
   nodes: [control1, control2]
 nodes:

@@ -27,6 +27,7 @@ CHOICES: dict[str, dict[str, Any]] = {
         "install": {"repositories": [REPOSITORY | {"url": "https://a:b@example.org"}]}
     },
     "encryption_key_in_site": {"opennebula": {"settings": {"ONE_KEY": "key"}}},
+    "public_appliances": {"marketplace": {"groups": ["users"]}},
     "saml_login": {"opennebula": {"settings": {"DEFAULT_AUTH": "saml"}}},
     "literal_braces": {"opennebula": {"images": {"a": {"path": "/{{ vault_a }}"}}}},
     "group_admins_as_oneadmin": {

@@ -2,6 +2,7 @@
 # All optional features; tests/contract/test_all_features.py lists the exceptions.
 # The container "organisation" (10.89.0.6, iam.scenario.example.org) plays the outside parties.
 site:
+  accepted_risks: [batch_homes_on_system_disk, public_appliances]
   trust: [$organisation_certificate]
 nodes:
   control1: {roles: [control, cache]}

@@ -102,6 +102,7 @@ def endorse_command() -> str:
 def configure_site(site: dict) -> None:
     """Add the documented marketplace and volume settings, two users and backups to the site."""
     cloud = site["opennebula"]
+    site["site"]["accepted_risks"] = ["public_appliances"]
     site["marketplace"] = yaml.safe_load(code_block(MARKETPLACE_DOCS, "yaml"))["marketplace"] | {
         "size": "100MiB"
     }

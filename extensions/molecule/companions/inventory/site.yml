@@ -4,6 +4,7 @@ plugin: b2ct.cloud.site
 site:
   name: scenario
   domain: scenario.example.org
+  accepted_risks: [public_appliances]
   admins:
     - name: ada
       ssh_keys:

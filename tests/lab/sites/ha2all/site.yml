@@ -5,6 +5,7 @@ plugin: b2ct.cloud.site
 site:
   name: ha2all
   domain: lab.example.org
+  accepted_risks: [public_appliances]
   admins:
     - name: ada
       ssh_keys:

@@ -58,9 +58,8 @@ def test_acl_rule_given_by_name_and_by_id_is_a_duplicate(tmp_path, key, by_name,
 
 def test_acl_rule_that_repeats_the_marketplace_rule_is_refused(tmp_path):
     rule = "{users: '@1', resources: [MARKETPLACEAPP], rights: [USE]}"
-    (problem,), _ = check_site(
-        write_site(tmp_path, f"acls: [{rule}]", marketplace="{groups: [users]}")
-    )
+    sections = {"marketplace": "{groups: [users]}", "site": "accepted_risks: [public_appliances]"}
+    (problem,), _ = check_site(write_site(tmp_path, f"acls: [{rule}]", **sections))
     assert "marketplace.groups already sets the rights" in problem
 
 

@@ -160,7 +160,7 @@ def test_published_image_is_accepted_for_slurm_workers(tmp_path: Path) -> None:
     notes_of(tmp_path, text)
 
 
-def test_missing_home_volume_and_unused_batch_section_get_notes(tmp_path: Path) -> None:
+def test_missing_home_volume_is_a_risk_and_unused_batch_section_a_note(tmp_path: Path) -> None:
     text, _ = alter_site_text(
         INSERTION_POINT,
         batch_users("phys") + workers(f"{STARTED_BY_SLURM}\nown_network: true"),
@@ -168,6 +168,7 @@ def test_missing_home_volume_and_unused_batch_section_get_notes(tmp_path: Path) 
     )
     (note,) = (entry for entry in notes_of(tmp_path, text) if "batch" in entry)
     assert "which has no volume for them: they could fill the system disk" in note
+    assert "add batch_homes_on_system_disk to site.accepted_risks" in note
     text, _ = alter_site_text(INSERTION_POINT, f"{batch_users('phys')}{workers()}", DEBIAN_SITE)
     (note,) = (entry for entry in notes_of(tmp_path, text) if "batch" in entry)
     assert "Slurm starts no workers, so this section is not used" in note
