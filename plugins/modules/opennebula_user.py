@@ -50,6 +50,12 @@ options:
       - Whether the user may log in. Not changed when omitted.
       - A user whom C(b2ct user ban) has shut out is always disabled, even a new one.
     type: bool
+  service:
+    description:
+      - The account is for a service. If an existing one has neither this password nor the primary
+        group among its groups, it is somebody else's, and the task fails.
+    type: bool
+    version_added: "0.7.0"
 """
 
 EXAMPLES = r"""
@@ -253,8 +259,17 @@ class User(BulkKind):
         return arguments
 
     def validate_change(self, element: Element) -> None:
-        """Refuse to change the password or auth driver of the module's own login user."""
+        """Refuse to give a person's account to a service, or to change the module's own login."""
         requested = self.requested_settings()
+        if self.params["service"] and "groups" in requested:
+            current = self.settings(element)
+            group = requested["groups"][0]
+            if current["password"] == _CREDENTIAL_DIFFERS and group not in current["groups"]:
+                raise OneError(
+                    f"{self.label} exists with another password and group, so it is not taken over",
+                    f"choose another name, or give it up: oneuser addgroup {element.findtext('ID')}"
+                    f" {group}",
+                )
         if self.params["name"] != self.client.user:
             return
         for key in ("password", "auth_driver"):
@@ -325,6 +340,7 @@ def main() -> None:
             "auth_driver": {"type": "str"},
             "groups": {"type": "list", "elements": "str"},
             "enabled": {"type": "bool"},
+            "service": {"type": "bool"},
         },
     )
 

@@ -13,7 +13,8 @@
   b2ct.cloud.opennebula_user:
     entries: >-
       {{ opennebula_objects_users
-         | b2ct.cloud.opennebula_entries(['name', 'groups', 'auth_driver', 'enabled', 'attributes', 'secret_attributes'],
+         | b2ct.cloud.opennebula_entries(['name', 'groups', 'auth_driver', 'enabled', 'service', 'attributes',
+                                          'secret_attributes'],
                                          passwords=opennebula_objects_user_passwords) }}
   when: opennebula_objects_users | length > 0
   register: __opennebula_objects_users_result

@@ -68,7 +68,7 @@ def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[t
                 task["im_mad"] = task["vm_mad"] = task.pop("drivers")
             if kind == "user":
                 task["password"] = passwords.get(entry["name"])
-                if task.pop("service", False):
+                if task.get("service"):
                     service_users.append(entry["name"])
             if "admins" in task:
                 admin_tasks.append((kind, dict(task)))

@@ -122,6 +122,18 @@ def test_worker_user_keeps_its_number_and_gains_no_rights(cloud, tmp_path) -> No
     assert deploy_new_site(cloud, tmp_path) == []
 
 
+def test_workers_do_not_take_over_a_persons_account(cloud) -> None:
+    ada = add_user(cloud, "ada")
+    for group in ("grid", "other"):
+        cloud.run_ok("group", name=group)
+    worker = {"name": "ada", "password": "of-the-workers", "groups": ["grid"], "service": True}
+    assert "it is not taken over" in cloud.run_failing("user", **worker)
+    hold_vm(ada)
+    cloud.run_ok("user", name="ada", groups=["users", "grid"])
+    assert cloud.run_ok("user", **worker)["changed"]
+    assert cloud.run_ok("user", **worker | {"groups": ["other"]})["changed"]
+
+
 def test_group_may_create_what_onegroup_create_allows_unless_told_otherwise(cloud) -> None:
     group_id = cloud.run_ok("group", name="physics")["id"]
     rules = [rule.findtext("STRING") for rule in admin_of(cloud).info("one.acl.info")]
