@@ -85,6 +85,13 @@ def test_new_site_gets_the_newest_opennebula_for_its_os_release(
     )
 
 
+def test_new_sites_template_gives_its_guests_no_onegate_token() -> None:
+    run_new("torino", *REQUIRED_OPTIONS, "--release", "debian-13")
+    site = yaml.safe_load(Path("inventories/torino/site.yml").read_text())
+    (template,) = site["opennebula"]["templates"].values()
+    assert "TOKEN" not in template["attributes"]["CONTEXT"]
+
+
 def test_new_site_has_network_image_and_template_for_a_first_vm() -> None:
     """VMs get a network of their own, the admin's key, and no token."""
     assert run_new("torino", *REQUIRED_OPTIONS, "--controls", "2").exit_code == 0
