@@ -152,8 +152,8 @@ def _program_options(site: Site, target: Target) -> dict[str, Any]:
     for (group, option), keys in _MAPPING_OPTIONS.items():
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
             options[option] = {key: variables.get(name) for key, name in keys.items()}
-    if "hypervisor" in target.groups and variables.get("opennebula_node_isolate_vms") == "auto":
-        options["isolation"] = [*site.subnets, "other private addresses"]
+    if "hypervisor" in target.groups:
+        options |= _port_filter_options(site, target)
     if site.san is None:
         options.setdefault("san", {"driver": "none"})
     options["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
@@ -169,4 +169,24 @@ def _program_options(site: Site, target: Target) -> dict[str, Any]:
         {**mount, "name": mount_names.get(mount["path"], "NAME")}
         for mount in variables.get("nfs_client_mounts", ())
     ]
+    return options
+
+
+def _port_filter_options(site: Site, target: Target) -> dict[str, Any]:
+    """Return the options that protect.yml of the role opennebula_node passes."""
+    variables = target.variables
+    options: dict[str, Any] = {}
+    if variables.get("opennebula_node_isolate_vms") == "auto":
+        options["isolation"] = [*site.subnets, "other private addresses"]
+    if variables.get("opennebula_node_may_drop_vlan_tags") is False:
+        options["drops_vlan_tags"] = bool(variables.get("base_firewall_guest_ports"))
+    if "opennebula_node_unfiltered_nics" not in target.unknown:
+        options["unfiltered_nics"] = {
+            "accepted": variables.get("opennebula_node_unfiltered_nics", []),
+            "virtual_functions": variables.get("opennebula_node_virtual_functions", []),
+            "passthrough": [
+                *variables.get("hardware_passthrough", ()),
+                *variables.get("hardware_offered_devices", ()),
+            ],
+        }
     return options

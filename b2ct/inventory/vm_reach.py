@@ -14,6 +14,7 @@ from b2ct.derived.reach import blocked_subnets, leased_subnets, underlying_netwo
 from b2ct.derived.wiring import wirings
 from b2ct.inventory.shared import shared_list
 from b2ct.model import Network, ResolvedNode, Site
+from b2ct.model.nodes.risks import Risk
 from b2ct.model.service import Ports
 
 #: A name, an address or subnet, a protocol, and ports.
@@ -32,6 +33,7 @@ _GUEST_SERVICES: Final = (
 _PRIVATE_IPV6: Final = ("fc00::/7", "fe80::/10")
 #: The port filter's name for the nodes' addresses, which its role looks up if none is fixed.
 _LOOKED_UP_NODES: Final = "nodes"
+_UNFILTERED_NICS: Final = (Risk.OPEN_VSWITCH, Risk.PCI_NICS)
 
 
 def nat_exceptions(
@@ -73,7 +75,7 @@ def port_exceptions(site: Site, node_ports: NodePorts) -> list[dict[str, Any]]:
     vips = _virtual_ips(site)
     destinations: list[Destination] = []
     for node, port_set in node_ports:
-        if port_set.ports and _is_for_vms(site, port_set):
+        if port_set.ports and is_for_vms(site, port_set):
             for address in (*_possible_addresses(site, node), *vips, *_nat_gateway(site)):
                 destinations.append((port_set.name, address, port_set.protocol, port_set.ports))
     for service in balanced_services(site):
@@ -96,15 +98,20 @@ def port_exceptions(site: Site, node_ports: NodePorts) -> list[dict[str, Any]]:
 
 
 def _possible_addresses(site: Site, node: ResolvedNode) -> list[str]:
-    """Return a node's fixed addresses; with DHCP, also the subnets in which VMs may find it."""
+    """Return a node's fixed addresses; with DHCP, its subnets too, if the site accepts that."""
     addresses = [address for link in node.links for address in link.fixed]
-    has_dhcp = node.service_link is not None and node.service_link.ipv4 == "dhcp"
-    if has_dhcp or not node.service_address:
+    if has_dynamic_address(node) and Risk.DHCP_SERVICE_PORTS in site.site.accepted_risks:
         addresses += site.service_subnets
     # The filter closes the nodes before it opens a whole subnet.
     if not _has_fixed_address(site):
         addresses.append(_LOOKED_UP_NODES)
     return addresses
+
+
+def has_dynamic_address(node: ResolvedNode) -> bool:
+    """Return whether site.yml lacks the address at which a node serves the service network."""
+    has_dhcp = node.service_link is not None and node.service_link.ipv4 == "dhcp"
+    return has_dhcp or not node.service_address
 
 
 @cache_per_site
@@ -130,6 +137,9 @@ def isolation_variables(site: Site) -> dict[str, Any]:
     modes = {None: "auto", True: "always", False: "never"}
     return {
         "opennebula_node_isolate_vms": modes[site.opennebula.isolate_vms],
+        "opennebula_node_unfiltered_nics": [
+            risk.value for risk in _UNFILTERED_NICS if risk in site.site.accepted_risks
+        ],
         "opennebula_node_equipment": shared_list("equipment", equipment),
         "opennebula_node_closed_subnets": shared_list("closed_subnets", closed),
         "opennebula_node_vm_subnets": shared_list(
@@ -160,7 +170,7 @@ def _ipv6_leases(site: Site) -> Iterator[IPv6Network]:
                 yield from summarize_address_range(first, IPv6Address(last))
 
 
-def _is_for_vms(site: Site, ports: Ports) -> bool:
+def is_for_vms(site: Site, ports: Ports) -> bool:
     """Return whether a node's service is public, is meant for VMs, or admits some explicitly."""
     if not ports.sources or ports.name in _GUEST_SERVICES:
         return True

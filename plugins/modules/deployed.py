@@ -20,6 +20,10 @@ options:
     description: Subnets that VMs would lose by default, if the admin has not chosen.
     type: list
     elements: str
+  drops_vlan_tags: {description: Whether VMs would lose their VLAN tags unasked., type: bool}
+  unfiltered_nics:
+    description: The C(accepted) risks, the PCI IDs in C(passthrough), and C(virtual_functions).
+    type: dict
   pair_engine: {description: C(heartbeat) or C(pacemaker)., type: str}
   pair_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
   pair_volumes: {description: As C(pair_heartbeat_volumes)., type: list, elements: dict}
@@ -80,6 +84,8 @@ _OPTIONS: dict[str, Any] = {
     "groups": {"type": "list", "elements": "str"},
     "nat": {"type": "bool"},
     "isolation": {"type": "list", "elements": "str"},
+    "drops_vlan_tags": {"type": "bool"},
+    "unfiltered_nics": {"type": "dict"},
     "pair_engine": {"type": "str"},
     "pair_links": {"type": "list", "elements": "dict"},
     "pair_volumes": {"type": "list", "elements": "dict"},

@@ -79,7 +79,7 @@ def prepare_hosts(cloud: RealCloud) -> None:
     sbin = Path("/usr/local/sbin")
     install_program("port_filter", sbin / "b2ct-port-filter", {"/etc/b2ct/{}": "/run/{}"})
     settings = {"nodes": ["10.9.0.1"], "dhcp": [], "vms": [], "migration": [49152, 49215]}
-    switches = {"isolate": False, "trunks": {}, "all_tags": False}
+    switches = {"isolate": False, "trunks": {}, "all_tags": False, "unfiltered": []}
     Path("/run/port-filter.json").write_text(json.dumps(settings | switches))
     write_scripts(sbin, PROGRAMS)
     write_scripts(cloud.one_location / "var/remotes/vmm/kvm", KVM_SCRIPTS)

@@ -6,7 +6,8 @@ from b2ct.check.networks.virtual_networks import virtual_network_path
 from b2ct.check.report import Report, short_list
 from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
 from b2ct.derived.wiring import wirings
-from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, VXLAN
+from b2ct.model.nodes.risks import Risk
+from b2ct.model.opennebula.cloud import VXLAN
 from b2ct.node.network_drivers import NAT_BRIDGE
 
 
@@ -47,19 +48,19 @@ def check_sriov_networks(report: Report) -> None:
     site = report.site
     for template, name in dict.fromkeys(pci_nics(site)):
         wiring = wirings(site).get(name)
-        if wiring is None:
-            continue
         section = ("workers",) if template in site.workers else ("opennebula", "templates")
         path = (*section, template, "attributes", "PCI")
-        if wiring.driver == VXLAN or wiring.bridge == NAT_BRIDGE:
+        if wiring and (wiring.driver == VXLAN or wiring.bridge == NAT_BRIDGE):
             report.problem(
                 path,
                 f"a PCI NIC cannot join the overlay {name!r}: it would be on the native VLAN",
                 "use a network with a VLAN, or an ordinary NIC",
             )
-        elif wiring.driver in FILTERING_DRIVERS:
-            report.note(
+        else:
+            report.risk(
+                Risk.PCI_NICS,
                 path,
-                f"the security groups and spoofing filters of {name!r} do not apply to a PCI NIC",
-                "filter on the switch or in the guest (see docs/reference/virtual-networks.md)",
+                "security groups, spoofing filters and isolation do not apply to a PCI NIC,"
+                " and any user can ask for one",
+                "use an ordinary NIC",
             )

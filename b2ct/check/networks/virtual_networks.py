@@ -114,7 +114,7 @@ class _VirtualNetworkRules:
         if wiring.driver == "dummy" and not wiring.bridge:
             return self._add_finding("vn_mad", "the driver dummy needs a bridge", "add bridge:")
         if wiring.driver.startswith("ovswitch"):
-            hint = "install it on the hypervisors yourself, or use fw, 802.1Q or vxlan"
+            hint = "install it on the hypervisors yourself"
             self._add_finding("vn_mad", "b2ct does not set up Open vSwitch", hint, fatal=False)
         return False
 

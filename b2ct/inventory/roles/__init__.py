@@ -150,7 +150,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             value = variables[alias.new]
             old_variables[alias.old] = alias.from_today(value) if alias.from_today else value
     variables |= old_variables
-    firewall_rules = [open_port.as_rule() for open_port in _open_ports(site, node)]
+    firewall_rules = [open_port.as_rule() for open_port in open_ports(site, node)]
     needed_secrets = []
     for secret in secrets_needed_by([variables, opennebula_objects.secrets(site, node)]):
         entry: dict[str, Any] = {
@@ -180,10 +180,10 @@ def ports_open_to_vms(site: Site) -> list[dict[str, Any]]:
 
 def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:
     """Return a (node, ports) pair for each set of open ports in the site."""
-    return [(node, ports) for node in site.resolved.values() for ports in _open_ports(site, node)]
+    return [(node, ports) for node in site.resolved.values() for ports in open_ports(site, node)]
 
 
-def _open_ports(site: Site, node: ResolvedNode) -> list[Ports]:
+def open_ports(site: Site, node: ResolvedNode) -> list[Ports]:
     """Return the ports on which the services of a node listen."""
     return [ports for role_source in ROLE_SOURCES for ports in role_source.ports(site, node)]
 

@@ -11,10 +11,13 @@ class Risk(StrEnum):
     BATCH_HOMES_FAIL_OVER = "batch_homes_fail_over"
     BATCH_HOMES_ON_SYSTEM_DISK = "batch_homes_on_system_disk"
     DEBIAN_SOURCES_REPLACED = "debian_sources_replaced"
+    DHCP_SERVICE_PORTS = "dhcp_service_ports"
     ENCRYPTION_KEY_IN_SITE = "encryption_key_in_site"
     GROUP_ADMINS_AS_ONEADMIN = "group_admins_as_oneadmin"
     LITERAL_BRACES = "literal_braces"
     NFS_SOFT_MOUNT = "nfs_soft_mount"
+    OPEN_VSWITCH = "open_vswitch"
     PASSWORD_IN_URL = "password_in_url"  # noqa: S105 - the name of a risk
+    PCI_NICS = "pci_nics"
     PUBLIC_APPLIANCES = "public_appliances"
     SAML_LOGIN = "saml_login"

@@ -100,7 +100,7 @@ class OpenNebula(CloudObjects):
     isolate_vms: bool | None = Field(
         None,
         description="Whether hypervisors keep VMs from the nodes, the site's equipment and private"
-        " addresses; if absent, they do, but a deployment stops before it cuts off running VMs",
+        " addresses; if absent, they do, but a deployment stops before it cuts off existing VMs",
     )
     fence_failed_hosts: bool | None = Field(
         None,

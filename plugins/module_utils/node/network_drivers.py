@@ -12,3 +12,13 @@ FILTERING = ("fw", "802.1Q", "vxlan", "elastic", "nodeport", "ebtables")
 #: keeps them off the addresses of others. The network's IPv4 and static IPv6 ranges follow it, each
 #: as a space and FIRST-LAST. OpenNebula's own filter reads it as NO.
 LEASES_ONLY = "LEASES"
+#: The kinds of NIC that the port filter cannot see, by their names in ``site.accepted_risks``.
+OPEN_VSWITCH, PCI_NICS = "open_vswitch", "pci_nics"
+
+
+def bypass_remedy(risk: str) -> str:
+    """Return how an admin accepts a kind of NIC that bypasses the port filter."""
+    return (
+        f"to accept this, add {risk} to site.accepted_risks;"
+        " in plain Ansible, to opennebula_node_unfiltered_nics"
+    )

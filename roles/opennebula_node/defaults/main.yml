@@ -11,6 +11,8 @@ opennebula_node_networks: []
 opennebula_node_addresses: []
 opennebula_node_dhcp_subnets: []
 opennebula_node_isolate_vms: auto
+opennebula_node_may_drop_vlan_tags: false
+opennebula_node_unfiltered_nics: []
 opennebula_node_equipment: []
 opennebula_node_closed_subnets: []
 opennebula_node_vm_subnets: []

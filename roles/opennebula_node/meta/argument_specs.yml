@@ -64,7 +64,15 @@ argument_specs:
         choices: [auto, always, never]
         description: >-
           Whether to keep VMs from the nodes, O(opennebula_node_equipment) and O(opennebula_node_closed_subnets). V(auto)
-          does so, but fails instead of cutting off VMs that already run.
+          does so, but fails instead of cutting off VMs that already exist.
+      opennebula_node_may_drop_vlan_tags:
+        type: bool
+        description: Consent to drop the VLAN tags of existing VMs on a host that has let them pass.
+      opennebula_node_unfiltered_nics:
+        type: list
+        elements: str
+        choices: [open_vswitch, pci_nics]
+        description: Kinds of NIC that VMs may have although they bypass the port filter.
       opennebula_node_equipment:
         type: list
         elements: str

@@ -2,6 +2,9 @@
 - name: Read the facts
   ansible.builtin.import_tasks: facts.yml
 
+- name: Refuse to cut off VMs, or to let them bypass the port filter
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 

@@ -9,10 +9,14 @@
   failed_when: __opennebula_node_lookup.rc not in [0, 2]
   when: opennebula_node_addresses | length == 0
 
-- name: Refuse to cut off running VMs without being asked
-  b2ct.cloud.deployed:
-    isolation: "{{ opennebula_node_closed_subnets or __opennebula_node_addresses }}"
-  when: opennebula_node_isolate_vms == 'auto'
+# A host's own name often stands for a loopback address.
+- name: List this node's own addresses
+  ansible.builtin.command:
+    argv: [hostname, --all-ip-addresses]
+  register: __opennebula_node_own
+  changed_when: false
+  check_mode: false
+  when: opennebula_node_addresses | length == 0
 
 - name: Tell the port filter the site's addresses
   ansible.builtin.template:

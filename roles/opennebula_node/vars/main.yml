@@ -20,6 +20,12 @@ __opennebula_node_qemu:
   migration_port_max: "{{ opennebula_node_migration_ports.last }}"
 __opennebula_node_peers: "{{ opennebula_node_peers or query('b2ct.cloud.nodes', 'control', 'hypervisor') }}"
 __opennebula_node_frontends: "{{ opennebula_node_frontends or query('b2ct.cloud.nodes', 'control') }}"
+__opennebula_node_resolved: >-
+  {{ __opennebula_node_lookup.stdout_lines | default([]) | map('split') | map('first') | reject('match', '127[.]|::1$|fe80:') | list }}
+__opennebula_node_own_addresses: "{{ __opennebula_node_own.stdout | default('') | split }}"
 __opennebula_node_addresses: >-
   {{ opennebula_node_addresses
-     or __opennebula_node_lookup.stdout_lines | default([]) | map('split') | map('first') | reject('match', '127[.]|::1$|fe80:') | unique | sort }}
+     or (__opennebula_node_resolved
+         + ([] if __opennebula_node_own_addresses | intersect(__opennebula_node_resolved) else __opennebula_node_own_addresses)) | unique | sort }}
+__opennebula_node_drops_vlan_tags: >-
+  {{ not opennebula_node_may_drop_vlan_tags | bool and hostvars[inventory_hostname]['base_firewall_guest_ports'] | default(none) != [] }}

@@ -120,7 +120,7 @@ class Hypervisor:
 
     def configure(self, **settings: Any) -> None:
         """Write the filter's settings; by default it does not isolate VMs."""
-        lists = {key: [] for key in ("equipment", "closed", "vms", "open", "dhcp")}
+        lists = {key: [] for key in ("equipment", "closed", "vms", "open", "dhcp", "unfiltered")}
         nodes = [IPV4[HOST], IPV6[HOST], "192.0.2.3"]
         defaults = {"isolate": False, "trunks": {}, "all_tags": False, "migration": [49152, 49215]}
         settings = {"nodes": nodes, **defaults, **lists, **settings}

@@ -719,16 +719,68 @@ def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deplo
     assert "in use by VM 8 on node1" in output
 
 
+TAG_VARIABLES = {"base_firewall_guest_ports": ["one-*"], "base_firewall_guest_trunks": {}}
+#: The role base has rules against VLAN tags since release 0.5.0, unless base_firewall is false.
+BASE_TAG_RULES = render("base", "etc/b2ct/guests.nft", TAG_VARIABLES)
+
+
 @pytest.mark.parametrize("choice", [True, False])
 def test_first_isolation_of_running_vms_needs_a_choice(deployed_small, deploy_refusal, choice):
     node = deployed_small.node("node1")
+    node.write("etc/b2ct/guests.nft", BASE_TAG_RULES)
     node.write("sys/class/net/br-vms/brif/one-6-0")
     assert not deploy_refusal(deployed_small)
     node.write("sys/class/net/br-service/brif/one-7-0")
     output = deploy_refusal(deployed_small)
-    assert "running VMs would no longer reach the nodes, the site's equipment and " in output
+    assert "existing VMs would no longer reach the nodes, the site's equipment, " in output
     assert "set opennebula.isolate_vms to true to accept this, or to false" in output
     deployed_small.edit("opennebula.isolate_vms", choice)
+    assert not deploy_refusal(deployed_small)
+
+
+def test_first_isolation_needs_a_choice_although_all_vms_are_off(deployed_small, deploy_refusal):
+    node = deployed_small.node("node1")
+    node.write("etc/b2ct/guests.nft", BASE_TAG_RULES)
+    node.write("var/lib/one/datastores/0/6/deployment.0", "\t<source bridge='br-vms'/>\n")
+    node.write("var/lib/one/datastores/0/7/deployment.2", "\t<source bridge='br-service'/>\n")
+    assert not deploy_refusal(deployed_small)  # a new host, which shares the datastore
+    node.write("var/tmp/one/VERSION")
+    assert "existing VMs would no longer reach" in deploy_refusal(deployed_small)
+    node.write("etc/b2ct/port-filter.json", '{"isolate": true}')
+    assert not deploy_refusal(deployed_small)
+
+
+@pytest.mark.parametrize(
+    ("variable", "value"),
+    [("opennebula_node_may_drop_vlan_tags", True), ("base_firewall_guest_ports", [])],
+)
+def test_first_drop_of_vlan_tags_needs_a_choice(deployed_small, deploy_refusal, variable, value):
+    deployed_small.variables["base_firewall"] = False
+    deployed_small.edit("opennebula.isolate_vms", False)
+    deployed_small.node("node1").write("sys/class/net/br-vms/brif/one-6-0")
+    output = deploy_refusal(deployed_small)
+    assert "existing VMs could no longer use VLAN tags" in output
+    assert variable in output
+    deployed_small.variables[variable] = value
+    assert not deploy_refusal(deployed_small)
+
+
+def test_nics_that_bypass_the_port_filter_need_an_accepted_risk(deployed_small, deploy_refusal):
+    node = deployed_small.node("node1")
+    for address, product, kind in (("1", "0x20b5", "0x030200"), ("2", "0x1018", "0x020000")):
+        for name, text in (("vendor", "0x15b3"), ("device", product), ("class", kind)):
+            node.write(f"sys/bus/pci/devices/0000:0{address}:00.0/{name}", f"{text}\n")
+    deployed_small.edit("nodes.node1.passthrough", ["15b3:20b5"])
+    assert not deploy_refusal(deployed_small)
+    deployed_small.edit("nodes.node1.passthrough", ["15b3:1018"])
+    assert "add pci_nics to site.accepted_risks" in deploy_refusal(deployed_small)
+    deployed_small.edit("nodes.node1.passthrough", None)
+    deployed_small.variables["opennebula_node_virtual_functions"] = [{"device": "e1", "count": 8}]
+    assert "add pci_nics to site.accepted_risks" in deploy_refusal(deployed_small)
+    deployed_small.edit("site.accepted_risks", ["pci_nics"])
+    node.write("sys/class/net/one-7-0/upper_ovs-system")
+    assert "add open_vswitch to site.accepted_risks" in deploy_refusal(deployed_small)
+    deployed_small.edit("site.accepted_risks", ["pci_nics", "open_vswitch"])
     assert not deploy_refusal(deployed_small)
 
 

@@ -21,6 +21,7 @@ REPOSITORY = {
     "url": "https://example.org/debian",
     "gpg_key": "https://example.org/key",
 }
+PCI_NIC = {"TYPE": "NIC", "NETWORK_ID": 0, "VENDOR": "15b3"}
 CHOICES: dict[str, dict[str, Any]] = {
     "debian_sources_replaced": {"install": {"repositories": [REPOSITORY | {"name": "debian"}]}},
     "password_in_url": {
@@ -36,6 +37,12 @@ CHOICES: dict[str, dict[str, Any]] = {
             "groups": {"belle": {"admins": ["bob"]}},
             "users": {"bob": {"groups": ["belle"]}},
         }
+    },
+    "open_vswitch": {
+        "opennebula": {"virtual_networks": {"t": {"vn_mad": "ovswitch", "bridge": "br9"}}}
+    },
+    "pci_nics": {
+        "opennebula": {"templates": {"t": {"attributes": {"CPU": 1, "MEMORY": 64, "PCI": PCI_NIC}}}}
     },
     "nfs_soft_mount": {
         "nfs": {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import struct
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import pytest
 import yaml
 
 from b2ct.inventory import inventory
-from b2ct.load import load_site
+from b2ct.load import load_site, read_site
 from tests.support.network.port_filter import (
     HOST,
     IPV4,
@@ -20,12 +21,15 @@ from tests.support.network.port_filter import (
     VM1,
     VM2,
     Hypervisor,
+    arp,
     ip_packet,
+    nic,
     udp,
     vm_xml,
 )
 from tests.support.network.vm_network import ROLE
 from tests.support.sites.site_texts import BASE
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 
@@ -97,6 +101,10 @@ def variables_of(folder: Path, text: str) -> dict:
     return inventory(load_site(folder / "site.yml")).host_variables["node1"]
 
 
+def accepting(text: str, risk: str) -> str:
+    return text.replace("\nsite:\n", f"\nsite:\n  accepted_risks: [{risk}]\n")
+
+
 def reached(host: Hypervisor, targets: dict[str, tuple[str, int]], mac: str = MAC[LAN]) -> set[str]:
     """Return the targets for which a VM's first TCP segment leaves the host."""
     names = set()
@@ -156,9 +164,14 @@ def test_node_with_dhcp_serves_vms_although_it_has_a_fixed_address_elsewhere(
     host, tmp_path
 ) -> None:
     text = SITE.replace("service: 10.20.0.11", "service: dhcp, private: 10.30.0.11")
+    targets = {"OneGate": ("10.20.0.222", 443), "ssh": ("10.20.0.222", 22)}
     configure(host, variables_of(tmp_path, text))
     host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
-    targets = {"OneGate": ("10.20.0.222", 443), "ssh": ("10.20.0.222", 22)}
+    assert reached(host, targets) == set()
+    (hazard,) = read_site(tmp_path / "site.yml").hazards
+    assert "add dhcp_service_ports to site.accepted_risks" in hazard.hint
+    configure(host, variables_of(tmp_path, accepting(text, "dhcp_service_ports")))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
     assert reached(host, targets) == {"OneGate"}
 
 
@@ -167,7 +180,7 @@ def test_nodes_that_all_have_dhcp_serve_vms(host, tmp_path) -> None:
     text = SITE.replace("    nics: [eno1, ens1f0, ens1f1]\n", CACHE_MACS)
     for address in ("10.20.0.11", "10.20.0.21", "10.20.0.31"):
         text = text.replace(f"service: {address}", "service: dhcp")
-    variables = variables_of(tmp_path, text)
+    variables = variables_of(tmp_path, accepting(text, "dhcp_service_ports"))
     assert not variables["opennebula_node_addresses"]
     configure(host, variables | {"opennebula_node_addresses": ["10.20.0.11", "10.20.0.21"]})
     host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
@@ -197,3 +210,79 @@ def test_role_defaults_close_the_nodes_but_let_them_connect_to_vms(host) -> None
         assert host.connects(VM1, node, 3128)
         assert host.connects(node, VM1, 22)
     assert host.connects(VM1, VM2, 22)
+
+
+def test_role_defaults_close_link_local_addresses_of_the_host(host) -> None:
+    configure(host, {"opennebula_node_addresses": [IPV4[HOST]]})
+    host.tell("pre", vm_xml(VM1, FILTER_IP_SPOOFING="LEASES"))
+    to_host = bytes.fromhex(MAC[HOST].replace(":", ""))
+    for source, target in ((IPV4[VM1], "169.254.1.2"), ("fe80::ff:fe00:101", "fe80::1:2")):
+        frame = udp(source, target)[6:]
+        assert not host.passes(to_host + frame, target=HOST)
+        assert host.passes(bytes.fromhex("020000000909") + frame)
+
+
+def dhcp_answer(client_mac: str, target: str, port: int) -> bytes:
+    message = bytes([2, 1, 6]) + bytes(25) + bytes.fromhex(client_mac.replace(":", "")) + bytes(10)
+    header = struct.pack("!HHHH", 67, port, 8 + len(message), 0)
+    return ip_packet(VM_ADDRESS, target, 17, header + message)
+
+
+@pytest.mark.parametrize(("target", "port"), [("255.255.255.255", 68), ("10.20.0.1", 67)])
+def test_vm_is_a_dhcp_server_only_for_vms(host, tmp_path, target: str, port: int) -> None:
+    configure(host, variables_of(tmp_path, SITE))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert host.passes(dhcp_answer(MAC[VM2], target, port))
+    assert not host.passes(dhcp_answer(MAC[LAN], target, port))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS, FILTER_IP_SPOOFING="NO"))
+    assert host.passes(dhcp_answer(MAC[LAN], target, port))
+
+
+def test_nic_without_a_lease_cannot_pass_for_the_gateway_or_equipment(host, tmp_path) -> None:
+    configure(host, variables_of(tmp_path, SITE))
+    host.tell("pre", vm_xml(VM1, IP=None, FILTER_IP_SPOOFING="LEASES 10.20.0.100-10.20.0.199"))
+    addresses = ("10.20.0.1", "10.20.0.9", "10.20.0.222")
+    assert [address for address in addresses if host.passes(arp(address))] == ["10.20.0.222"]
+
+
+def test_broadcasts_do_not_reach_the_ports_that_admit_nodes(host, tmp_path) -> None:
+    configure(host, variables_of(tmp_path, SITE))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS, FILTER_IP_SPOOFING="NO"))
+    assert host.passes(udp(VM_ADDRESS, "239.0.0.9", (9, 8472)))
+    assert not host.passes(udp("10.20.0.21", "239.0.0.9", (9, 8472)))
+    # With DHCP, the VXLAN port admits the whole subnet.
+    configure(host, variables_of(tmp_path, SITE.replace("service: 10.20.0.21", "service: dhcp")))
+    host.tell("pre", vm_xml(VM1, IP=VM_ADDRESS))
+    assert not host.passes(udp(VM_ADDRESS, "239.0.0.9", (9, 8472)))
+
+
+def test_port_with_a_name_of_the_admins_choice_is_isolated(host) -> None:
+    configure(host, {"opennebula_node_addresses": [IPV4[LAN]]})
+    host.run("ip link set one-2-0 down; ip link set one-2-0 name uplink7 up")
+    try:
+        until("the port forwards", lambda: host.run("bridge link").count("forwarding") == 3)
+        host.tell("pre", vm_xml(VM2, TARGET="uplink7"))
+        assert host.connects(VM2, LAN, 3128)
+        assert not host.connects(VM2, LAN, 22)
+    finally:
+        host.run("ip link set uplink7 down; ip link set uplink7 name one-2-0 up")
+        until("the port forwards", lambda: host.run("bridge link").count("forwarding") == 3)
+
+
+@pytest.mark.parametrize(
+    ("risk", "xml"),
+    [
+        ("open_vswitch", vm_xml(VM1, VN_MAD="ovswitch", BRIDGE_TYPE="openvswitch")),
+        ("open_vswitch", vm_xml(VM1, VN_MAD="own", BRIDGE_TYPE="openvswitch_dpdk")),
+        ("pci_nics", vm_xml(VM1, others=[("PCI", nic(VM1, TYPE="NIC", NIC_ID=1))])),
+    ],
+    ids=["ovswitch", "dpdk", "pci"],
+)
+def test_nic_that_bypasses_the_filter_needs_an_accepted_risk(host, tmp_path, risk, xml) -> None:
+    (other,) = {"open_vswitch", "pci_nics"} - {risk}
+    configure(host, variables_of(tmp_path, accepting(SITE, other)))
+    result = host.step("pre", xml)
+    assert result.returncode
+    assert f"add {risk} to site.accepted_risks" in result.stderr.decode()
+    configure(host, variables_of(tmp_path, accepting(SITE, risk)))
+    host.tell("pre", xml)

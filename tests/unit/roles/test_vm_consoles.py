@@ -70,6 +70,12 @@ def test_verify_finds_consoles_without_a_password(tmp_path: Path) -> None:
     assert shell(CONSOLES_SCRIPT, tmp_path) == "one-2\n"
 
 
+def test_verify_does_not_take_an_unreadable_vm_for_a_safe_one(tmp_path: Path) -> None:
+    write_script(tmp_path / "virsh", "case $* in *list*) echo one-1 ;; *) exit 1 ;; esac")
+    with pytest.raises(subprocess.CalledProcessError):
+        shell(CONSOLES_SCRIPT, tmp_path)
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize(("rubyopt", "code"), [("", 3), (f"-r{ROUTE}", 0)], ids=["old", "new"])
 def test_running_driver_must_call_the_port_filter(tmp_path: Path, rubyopt: str, code: int) -> None:

@@ -323,6 +323,7 @@ def test_invalid_virtual_network_is_refused_with_one_problem(
     assert message in problem
 
 
+ACCEPT_OVS: Edit = ("\nsite:\n", "\nsite:\n  accepted_risks: [open_vswitch]\n")
 NOTES: list[tuple[str, Edit, str]] = [
     (vlan("PHYDEV: bond2, VLAN_ID: 9"), NO_EDIT, "no hypervisor has a device 'bond2'"),
     ("service: {attributes: {VLAN_TAGGED_ID: '5:9'}}", NO_EDIT, "is not a list of VLAN IDs"),
@@ -330,7 +331,7 @@ NOTES: list[tuple[str, Edit, str]] = [
     ("t: {bridge: br0, attributes: {CVLANS: 5}}", NO_EDIT, "VMs on service share its bridge"),
     (vxlan("VXLAN_MODE: evpn"), NO_EDIT, "b2ct does not set up EVPN"),
     ("t: {vn_mad: dummy, bridge: b, security_groups: [ssh]}", NO_EDIT, "dummy filters nothing"),
-    ("t: {vn_mad: ovswitch}", NO_EDIT, "b2ct does not set up Open vSwitch"),
+    ("t: {vn_mad: ovswitch}", ACCEPT_OVS, "b2ct does not set up Open vSwitch"),
     ("service: {attributes: {VN_MAD: bridge}}", NO_EDIT, "VN_MAD: is replaced by 'fw'"),
     ("service: {bridge: br9}", NO_EDIT, "the hypervisors have no bridge 'br9'"),
     ("service: {security_groups: [default, ssh]}", NO_EDIT, "the other groups close nothing"),

@@ -114,7 +114,7 @@ def test_bridged_network_gets_no_vlan_id_without_passthrough(tmp_path: Path) -> 
 
 
 def test_pci_nic_on_filtered_or_overlay_network_is_reported(tmp_path: Path) -> None:
-    """A passed-through NIC gets a note if filters would not apply, and an error on VXLAN."""
+    """A passed-through NIC is an unsafe choice, and an error on VXLAN."""
 
     def with_nic(network: str) -> str:
         attributes = f"CPU: 1, MEMORY: 64, PCI: {{TYPE: NIC, NETWORK: {network}, VENDOR: 15b3}}"

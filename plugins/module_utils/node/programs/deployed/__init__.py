@@ -7,7 +7,7 @@ import json
 import sys
 from typing import Any
 
-from . import numbers, rules, state, storage
+from . import isolation, numbers, rules, state, storage
 
 
 def compare(options: "dict[str, Any]") -> "dict[str, Any]":
@@ -18,7 +18,7 @@ def compare(options: "dict[str, Any]") -> "dict[str, Any]":
     """
     edits = [
         edit._asdict()
-        for option, rule in {**rules.BY_OPTION, **storage.BY_OPTION}.items()
+        for option, rule in {**rules.BY_OPTION, **storage.BY_OPTION, **isolation.BY_OPTION}.items()
         if options.get(option) is not None
         for edit in rule(options[option])
     ]

@@ -105,29 +105,6 @@ def _check_nat(is_enabled: bool) -> "Iterator[Edit]":
         yield Edit(("networks", "NAME", "nat"), "true", "false", vms)
 
 
-def _check_isolation(closed: "list[str]") -> "Iterator[Edit]":
-    """Refuse to isolate running VMs for the first time; the admin has not chosen either way.
-
-    ``closed`` are the subnets and addresses that they would lose. NAT has always closed them.
-    """
-    if '"isolate": true' in state.read_files("/etc/b2ct/port-filter.json"):
-        return
-    bridges = [path.parent.name for path in state.node_path("/sys/class/net").glob("*/brif")]
-    for bridge in sorted(set(bridges) - {NAT_BRIDGE}):
-        vms = state.bridged_vms(bridge)
-        if vms:
-            explanation = (
-                "running VMs would no longer reach the nodes, the site's equipment and"
-                f" {', '.join(closed)}; they keep each other, OneGate, Squid, DNS, and the internet"
-                " unless they need a proxy that their network's allow does not list"
-            )
-            remedy = (
-                "set opennebula.isolate_vms to true to accept this, or to false to leave it open;"
-                " in plain Ansible, set opennebula_node_isolate_vms to always or never"
-            )
-            yield Edit(("opennebula", "isolate_vms"), "false", "true", vms, explanation, remedy)
-
-
 def _check_bridges(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
     """Refuse to drop a bridge that has running VMs: the role network would delete it."""
     names = {interface["name"] for interface in interfaces}
@@ -380,7 +357,6 @@ BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "hostname": _check_hostname,
     "groups": _check_groups,
     "nat": _check_nat,
-    "isolation": _check_isolation,
     "interfaces": _check_bridges,
     "pair_engine": _check_pair_engine,
     "pair_links": _check_heartbeat_links,

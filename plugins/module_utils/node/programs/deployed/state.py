@@ -111,6 +111,27 @@ def bridged_vms(bridge: str) -> str:
     return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
 
 
+def vms_on_bridges(without: str = "") -> str:
+    """Name the VMs with a NIC on any bridge but ``without``; if none runs, those that are off."""
+    ports = node_path("/sys/class/net").glob("*/brif/one-*")
+    names = " ".join(port.name for port in ports if port.parents[1].name != without)
+    ids = re.findall(r"one-(\d+)-\d+", names)
+    # A new host sees the other hosts' VMs on a shared datastore, but lacks OpenNebula's scripts.
+    if not ids and node_path("/var/tmp/one").exists():  # noqa: S108 - SCRIPTS_REMOTE_DIR
+        files = ("-mindepth", "3", "-maxdepth", "3", "-name", "deployment.*")
+        _, lines = _find(DATASTORES, *files, "-exec", "grep", "-H", "<source bridge=", "{}", "+")
+        nics = re.findall(r"/(\d+)/deployment\.\d+:.*bridge=['\"]([^'\"]+)", lines)
+        ids = [vm_id for vm_id, bridge in nics if bridge != without]
+    return numbered("VM", ids)
+
+
+def open_vswitch_vms() -> str:
+    """Name the running VMs that have a port on Open vSwitch."""
+    links = node_path("/sys/class/net").glob("one-*/upper_ovs-system")
+    ports = " ".join(link.parent.name for link in links)
+    return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
+
+
 def bridges() -> "list[str]":
     """Return the bridges in b2ct's network configuration."""
     netdevs = read_files("/etc/systemd/network/[23]0-b2ct-*.netdev")

@@ -17,6 +17,8 @@ import time
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from ... import rounds
+from ...network_drivers import OPEN_VSWITCH, PCI_NICS, bypass_remedy
 from ...user_text import read_unpruned, text_of
 from ...vm_ports import network_part, ports_of
 from . import state, watch
@@ -25,9 +27,25 @@ _DRIVER_ACTIONS = ("pre", "post", "update_sg", "clean")
 _LOSS_REPORTED_S = 24 * 3600
 
 
+def _refuse_bypass(message: Element) -> None:
+    """Refuse a VM with a NIC that the filter would not see, unless the site has accepted that."""
+    found = {}
+    for nic in message.findall("TEMPLATE/NIC"):
+        if text_of(nic, "BRIDGE_TYPE").lower().startswith("openvswitch"):
+            found[OPEN_VSWITCH] = "an Open vSwitch port"
+    # The drivers get only those PCI devices that are on a network.
+    if message.findall("TEMPLATE/PCI"):
+        found[PCI_NICS] = "a PCI NIC"
+    for risk, kind in found.items():
+        if risk not in rounds.settings_of("port-filter")["unfiltered"]:
+            raise ValueError(f"{kind} would bypass the port filter ({bypass_remedy(risk)})")
+
+
 def _follow_driver(action: str, message: Element, *, is_migration: bool) -> None:
     """Bring a VM's record up to date before its network drivers run an action."""
     vm = network_part(message)
+    if action == "pre":
+        _refuse_bypass(message)
     if action == "pre" and is_migration:
         vm.set("arriving", "")
     if action != "clean":

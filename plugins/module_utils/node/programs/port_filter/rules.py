@@ -35,8 +35,13 @@ _VM_MAC_PREFIX = "02:00:00:00:00:00"
 _TARGET_MAC_PREFIX = "ether daddr & ff:ff:00:00:00:00"
 _IS_BROADCAST = "ether daddr & 01:00:00:00:00:00 != 00:00:00:00:00:00"
 _MONITOR_PORT = 4124
-#: Link-local addresses, such as that of OneGate's proxy, multicast and broadcast.
-_ON_LINK_SUBNETS = ("169.254.0.0/16", "224.0.0.0/3")
+_VXLAN_PORTS = "{ 4789, 8472 }"
+#: OneGate's proxy, multicast and broadcast.
+_ON_LINK_SUBNETS = ("169.254.16.9", "224.0.0.0/3")
+#: Nodes and devices have such addresses without being told.
+_LINK_LOCAL_SUBNETS = ("169.254.0.0/16", "fe80::/10")
+#: The operation BOOTREPLY, and the start of the client's MAC address (RFC 2131, section 2).
+_DHCP_ANSWER_TO_NO_VM = "udp dport { 67, 68 } @th,64,8 2 @th,288,16 != 0x0200"
 _DHCP_REQUEST = "ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp sport 68 udp dport 67"
 #: The target address of a neighbour solicitation or advertisement, in bits from the ICMPv6 header.
 _ND_TARGET = "@th,64,128"
@@ -134,6 +139,10 @@ def _set_of(values: "Iterable[object]") -> str:
     return "{ " + ", ".join(dict.fromkeys(map(str, values))) + " }"
 
 
+def _names_of(ports: "list[Port]") -> str:
+    return _set_of(f'"{port.name}"' for port in ports)
+
+
 def _chain(stage: str, port: Port) -> str:
     return f"{stage}_{port.name}"
 
@@ -150,8 +159,7 @@ def _dispatch(side: str, stage: str, ports: "list[Port]") -> "list[str]":
     if not ports:
         return []
     jumps = _set_of(f'"{port.name}" : jump {_chain(stage, port)}' for port in ports)
-    names = _set_of(f'"{port.name}"' for port in ports)
-    return [f"{side} vmap {jumps}", f"{side} {names} drop"]
+    return [f"{side} vmap {jumps}", f"{side} {_names_of(ports)} drop"]
 
 
 def _tag_rules(
@@ -189,10 +197,12 @@ def _source_stage(ports: "list[Port]", known: "list[str]", site: "dict[str, Any]
     if ipv4:
         claims.append(f"arp saddr ip {_set_of(ipv4)}")
         claims.append(f"ip saddr {_set_of(ipv4)} ip daddr {_set_of(ipv4)}")
+        claims.append(f"ip saddr {_set_of(ipv4)} {_IS_BROADCAST}")
     if ipv6:
         claims.append(f"icmpv6 type 136 {_ND_TARGET} {_set_of(map(hex, map(int, ipv6)))}")
         claims.append(f"ip6 saddr {_set_of(ipv6)} icmpv6 type 133-137")
         claims.append(f"ip6 saddr {_set_of(ipv6)} ip6 daddr {_set_of(ipv6)}")
+        claims.append(f"ip6 saddr {_set_of(ipv6)} {_IS_BROADCAST}")
     rules += [f"iifname {_ANY_PORT} {claim} drop" for claim in claims]
     return rules + _dispatch("iifname", "sources", ports)
 
@@ -353,10 +363,10 @@ def _set_of_ranges(entries: "list[int | str]") -> str:
 def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     """Return the stage that keeps VMs from opening connections to the site's equipment."""
     rules = [_hook("prerouting", 110), _set_mark(_REACH)]
-    rules += [f"iifname != {_ANY_PORT} accept", f"{_IS_ESTABLISHED} accept"]
-    overlay_ports = [f'"{port.name}"' for port in ports if port.is_on_overlay]
-    if overlay_ports:
-        rules.append(f"iifname {_set_of(overlay_ports)} accept")
+    renamed = [port for port in ports if not port.name.startswith(PORT_PREFIX)]
+    is_not_renamed = f"iifname != {_names_of(renamed)} " if renamed else ""
+    rules += [f"iifname != {_ANY_PORT} {is_not_renamed}accept", f"{_IS_ESTABLISHED} accept"]
+    rules += _from_ports([port for port in ports if port.is_on_overlay], "accept")
     rules += [
         # After a migration, this host has not seen the connections that nodes opened to the VM.
         f"{_OPENS_NO_CONNECTION} accept",
@@ -365,6 +375,7 @@ def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     if not site["isolate"]:
         return rules
     rules += [
+        *_impostor_rules(ports, site),
         "icmpv6 type 133-137 accept",
         "udp dport { 67, 547 } accept",  # DHCP
         f"{_IS_BROADCAST} udp dport 623 drop",  # IPMI
@@ -379,7 +390,24 @@ def _reach_stage(ports: "list[Port]", site: "dict[str, Any]") -> "list[str]":
     # Such a frame is for a VM, perhaps of a network outside site.yml, or for the NAT gateway.
     rules.append(f"{_TARGET_MAC_PREFIX} == {_VM_MAC_PREFIX} accept")
     rules += _target_rules([*site["vms"], *_ON_LINK_SUBNETS], "accept")
-    return rules + _target_rules(site["closed"], "drop")
+    return rules + _target_rules([*site["closed"], *_LINK_LOCAL_SUBNETS], "drop")
+
+
+def _impostor_rules(ports: "list[Port]", site: "dict[str, Any]") -> "Iterator[str]":
+    """Yield the rules that keep a VM with a spoofing filter from drawing the site's traffic."""
+    filtered = [port for port in ports if port.ip_filter]
+    yield from _from_ports(filtered, f"{_DHCP_ANSWER_TO_NO_VM} drop")
+    gateways = [entry["address"] for entry in site["open"] if entry.get("name") == "gateway"]
+    addresses = [address for address in (*gateways, *site["equipment"]) if ":" not in address]
+    if addresses:
+        subnets = collapse_addresses(IPv4Network(address, strict=False) for address in addresses)
+        without_lease = [port for port in filtered if not port.ipv4]
+        yield from _from_ports(without_lease, f"arp saddr ip {_set_of(subnets)} drop")
+
+
+def _from_ports(ports: "list[Port]", rest: str) -> "list[str]":
+    """Return a rule for the frames from these ports, if there are any."""
+    return [f"iifname {_names_of(ports)} {rest}"] if ports else []
 
 
 def _control_port_rules(site: "dict[str, Any]") -> "Iterator[str]":
@@ -388,6 +416,8 @@ def _control_port_rules(site: "dict[str, Any]") -> "Iterator[str]":
     If a hypervisor has DHCP, the nodes' firewalls admit its whole subnet, and so the VMs in it.
     """
     yield f"{_IS_BROADCAST} udp dport {_MONITOR_PORT} drop"
+    if site["dhcp"]:
+        yield f"{_IS_BROADCAST} udp dport {_VXLAN_PORTS} drop"
     tcp_ports = _set_of(_merged_ranges([(_MONITOR_PORT, _MONITOR_PORT), tuple(site["migration"])]))
     for traffic in (f"tcp dport {tcp_ports}", f"udp dport {_MONITOR_PORT}"):
         yield from _target_rules(site["nodes"], f"{traffic} drop")
