@@ -69,7 +69,7 @@ def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take
         restore_site, "var/backups/b2ct/restore-*/replaced/etc/one/oned.conf"
     ) == ["january."]
     assert len(list(restore_site.control.glob("var/lib/one/one.db.before-restore-*Z"))) == 2
-    assert "b2ct user ban" in output
+    assert "b2ct rotate SITE serveradmin" in output
 
 
 def test_replace_is_not_remembered_and_give_up_works_only_early(
