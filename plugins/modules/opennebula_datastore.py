@@ -12,7 +12,6 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes datastores. Attributes are merged into the existing ones, so that
     C(RESTRICTED_DIRS), C(SAFE_DIRS) and those that oned derives from the drivers are kept.
-  - Your C(SAFE_DIRS) keeps the front-end's folder of uploads, if the datastore has it.
   - With C(NFS_AUTO_ENABLE), a datastore without images gets C(NFS_AUTO_OPTS) with C(nosuid,nodev),
     unless it has that attribute.
   - Refuses to change a driver, the type, or an attribute that says where the data is, such as
@@ -107,7 +106,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     IMAGES_AS_FILES,
     LVM_DRIVERS,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.upload_folder import is_upload_folder
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import read_vms
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
@@ -176,10 +174,7 @@ class Datastore(Clustered):
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
-        """Return the requested attributes, adjusted to what an existing datastore can take.
-
-        ``SAFE_DIRS`` keeps the web interface's upload folder, which b2ct-uploads has added there.
-        """
+        """Return the requested attributes, adjusted to what an existing datastore can take."""
         requested = self.requested_template()
         # A backup datastore has no transfer driver, whatever the task requests.
         if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
@@ -197,14 +192,6 @@ class Datastore(Clustered):
         ) is not None or "NFS_AUTO_OPTS" in self.template(element)
         if keeps_nfs_options and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
-        if "SAFE_DIRS" in requested:
-            declared = requested["SAFE_DIRS"].split()
-            upload_folders = filter(
-                is_upload_folder, text_of(element, "TEMPLATE/SAFE_DIRS").split()
-            )
-            added = [folder for folder in upload_folders if folder not in declared]
-            if added:
-                requested["SAFE_DIRS"] = " ".join([*declared, *added])
         return {**self._compatible_sys_ds(element), **requested}
 
     def _compatible_sys_ds(self, element: Element) -> dict[str, str]:

@@ -357,6 +357,12 @@ def test_user_restores_a_backup_with_the_bytes_of_the_raw_disk(cloud, stopped_vm
     assert (image.findtext("UNAME"), image.findtext("TEMPLATE/ERROR")) == ("ada", None)
     assert content_of(cloud, image) == disk_on_host(cloud, vm_id)
     cloud.cli("onetemplate", "instantiate", "restored", "--hold")
+    subprocess.run(["ssh", "node1", "rm -r /run/lock/one/b2ct-formats"], check=True)
+    cloud.oned.call("one.vm.restore", vm_id, int(backup), -1, -1)
+    cloud.wait("vm", vm_id, "STATE", "8")
+    assert cloud.info("vm", vm_id).findtext("USER_TEMPLATE/ERROR") is None
+    record = f"/run/lock/one/b2ct-formats/{vm_id}.disk.0"
+    assert subprocess.check_output(["ssh", "node1", "readlink", record]) == b"raw\n"
 
 
 if __name__ == "__main__":

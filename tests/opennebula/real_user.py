@@ -25,7 +25,7 @@ from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import (
     B2CT_NETWORK_ATTRIBUTES,
     CEPH_ATTRIBUTES,
-    FILES_DS,
+    IMAGES_DS,
     ON_DISK_DS,
     UserCloud,
 )
@@ -324,47 +324,23 @@ def test_tampering_scan_reports_nothing_after_ordinary_workflows(hardened_cloud)
     assert TamperingScan(hardened_cloud.oned, TABLE).suspects() == []
 
 
-def test_uploads_import_from_datastore_volume_and_are_then_removed(hardened_cloud, deployed_etc):
-    """FireEdge's uploads can be imported once `b2ct-uploads tidy` has allowed their folder.
-
-    ``link`` points FireEdge's tmpdir to the datastore volume. A path with ``..`` out of that folder
-    stays forbidden. The second ``tidy`` removes the imported files, and keeps ``arriving``, which
-    is not imported yet.
-    """
+def test_uploads_go_to_the_datastore_volume_and_are_removed_once_imported(
+    hardened_cloud, deployed_etc
+):
+    """``arriving`` is not imported yet. real_images.py imports uploads with the real drivers."""
     settings = (deployed_etc / "fireedge/sunstone/sunstone-server.conf").read_text()
     tmpdir = Path(yaml.safe_load(settings)["tmpdir"])
     TMPDIR_LINK.parent.mkdir()
     replacements = oned_replacements(DEFAULT_ENDPOINT, hardened_cloud.login)
     program = install_program("uploads", hardened_cloud.folder / "b2ct-uploads", replacements)
     subprocess.run([program, "link", hardened_cloud.datastores], check=True)
-    disk, script, arriving = (letter * 32 for letter in "abc")
-    for name in (disk, script, arriving):
-        (tmpdir / name).write_bytes(bytes(1 << 20))
+    disk, arriving = (tmpdir / (letter * 32) for letter in "ab")
+    for file in (disk, arriving):
+        file.write_bytes(bytes(1 << 20))
     assert tmpdir.resolve().parent == hardened_cloud.datastores
-
-    def import_fails(path: Path) -> bool:
-        """Return whether the API filter or the driver's RESTRICTED_DIRS rejects this path."""
-        try:
-            image = hardened_cloud.call(
-                "image.allocate", {"NAME": "x", "PATH": str(path)}, ON_DISK_DS, False
-            )
-        except RefusedError:
-            return True
-        hardened_cloud.wait("image", image, "STATE", lambda state: state in ("1", "5"))
-        error = hardened_cloud.info("image", image).findtext("TEMPLATE/ERROR", "")
-        hardened_cloud.call("image.delete", image, True)
-        return "RESTRICTED_DIRS" in error
-
-    assert import_fails(tmpdir / disk)
+    new_image(hardened_cloud, IMAGES_DS, NAME="uploaded", TYPE="OS", PATH=str(disk))
     subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
-    new_image(hardened_cloud, ON_DISK_DS, NAME="uploaded", TYPE="OS", PATH=str(tmpdir / disk))
-    new_image(
-        hardened_cloud, FILES_DS, NAME="uploaded-file", TYPE="CONTEXT", PATH=str(tmpdir / script)
-    )
-    other_users_image = Path(hardened_cloud.info("image", 0).findtext("SOURCE", ""))
-    assert import_fails(tmpdir / ".." / other_users_image.relative_to(hardened_cloud.datastores))
-    subprocess.run([program, "tidy", hardened_cloud.datastores], check=True)
-    assert [file.name for file in tmpdir.iterdir()] == [arriving]
+    assert list(tmpdir.iterdir()) == [arriving]
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Checks of what is on shared storage: orphaned disks, missing images and wrong capacities."""
+"""Checks of what is in the datastores: orphaned disks, missing or unsafe images, and capacities."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from testinfra.host import Host
 
 from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 from b2ct.node.vms import Vm
-from b2ct.opennebula import storage_contents
+from b2ct.opennebula import dependent_images, storage_contents
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import SharedStorage
 from b2ct.opennebula.vms_at_risk import vms_at_risk
@@ -95,6 +95,26 @@ def test_disks_and_images(storages: list[SharedStorage], hosts: RemoteHosts, one
                 " them on the front-end's own disk, or restore them"
             )
     assert not problems, "\n".join(problems)
+
+
+def test_users_images_are_self_contained(
+    job: Job, oned: Oned, oned_datastores: list[dict[str, Any]], warn: Callable[[str], None]
+) -> None:
+    """No user's image refers to another file"""
+    image_ids = dependent_images.users_files(oned)
+    if not image_ids:
+        return
+    nodes = [job.target.name]
+    for datastore in oned_datastores:
+        nodes += [name for name in datastore["bridges"] if name in job.fleet.groups["all"]]
+    nodes = list(dict.fromkeys(nodes))
+    with job.open(RemoteHosts, nodes) as hosts:
+        dependent = dependent_images.find_dependent(hosts, nodes, image_ids)
+    for reason, ids in dependent.items():
+        warn(
+            f"images {' '.join(map(str, ids))}: {reason}"
+            " (see docs/reference/storage-guard.md, New images)"
+        )
 
 
 @pytest.mark.usefixtures("shared_storage")

@@ -7,6 +7,7 @@ are those that QEMU reads in block/vmdk.c, vdi.c, vhdx.c, vpc.c and qcow2.c.
 import os
 import re
 import struct
+from pathlib import Path
 from typing import IO, Any, NamedTuple
 from uuid import UUID
 
@@ -59,6 +60,25 @@ def read_header(file: "IO[bytes]", *, is_complete: bool = True) -> "Header | Non
     if b"createType" in head or head.startswith(b"COWD"):
         return Header("vmdk", 0, _SPLIT_REASON)
     return None
+
+
+def stored_dependency(source: Path) -> str:
+    """Return why an image in a datastore needs files that are not its own, or an empty string.
+
+    An image with snapshots is a chain of files. The drivers have created all but its base, which is
+    the only one that can be self-contained.
+    """
+    dependency = ""
+    for path in (*sorted(Path(f"{source}.snap").glob("*")), source):
+        if not path.is_file():
+            continue
+        with path.open("rb") as file:
+            header = read_header(file)
+        if header and not header.dependency:
+            return ""
+        if header:
+            dependency = dependency or header.dependency
+    return dependency
 
 
 def _unpack_at(file: "IO[bytes]", offset: int, layout: str) -> "tuple[Any, ...]":

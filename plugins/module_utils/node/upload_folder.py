@@ -12,11 +12,6 @@ _FIREEDGE_SETTINGS = Path("/etc/one/fireedge/sunstone/sunstone-server.conf")
 UPLOAD_NAME = re.compile("[0-9a-f]{32}")
 
 
-def is_upload_folder(entry: str) -> bool:
-    """Return whether a ``SAFE_DIRS`` entry is an upload folder that b2ct-uploads added."""
-    return entry.endswith(f"/{UPLOAD_FOLDER}/")
-
-
 def web_tmpdir() -> Path:
     """Return the folder in which FireEdge stores uploads; an admin may have chosen another."""
     with suppress(FileNotFoundError):

@@ -12,7 +12,7 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb one_market.rb].include?(File.ba
               | datastore/(fs|lvm)/(clone|mkfs|rm|monitor|snap_\w+)
               | datastore/ceph/mkfs
               | tm/(?!dummy/)\w+/prebackup(_live)?
-              | tm/(local|ssh|shared|qcow2)/(clone|ln|resize)
+              | tm/(local|ssh|shared|qcow2)/(clone|ln|resize|restore)
               | tm/\w+/(pre|fail)migrate
               | tm/(local|ssh|shared|qcow2)/(mv|delete|mvds|cpds|snap_revert)
               | tm/(lvm|fs_lvm|fs_lvm_ssh)/(mv|delete|mvds|cpds|clone|ln|mkimage|mkswap|resize)

@@ -4,7 +4,7 @@
     name: b2ct-uploads.timer
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
 
-- name: Let the datastores import uploads now
+- name: Send uploads to the datastores' volume now
   ansible.builtin.command:
     argv: [systemctl, start, b2ct-uploads.service]
   changed_when: false  # the timer does the same every few minutes

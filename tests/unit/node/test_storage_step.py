@@ -264,6 +264,7 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
         ("one_tm.rb", "tm/ceph/mvds", False),
         ("one_tm.rb", "tm/local/clone.b2ct", True),
         ("one_tm.rb", "tm/local/resize", True),
+        ("one_tm.rb", "tm/qcow2/restore", True),
         ("one_tm.rb", "tm/ceph/prebackup_live", True),
         ("one_tm.rb", "tm/dummy/prebackup", False),
         ("one_datastore.rb", "datastore/lvm/mkfs", True),
@@ -370,3 +371,11 @@ def test_host_that_would_guess_the_format_resizes_no_raw_disk(site, disk_format)
     result = site.run("tm/local/resize", f"node1:{folder}/disk.0", 2, 0, 0)
     assert ("deploy the host" in result.stderr) == (disk_format == "raw")
     assert bool(site.calls()) == (disk_format == "qcow2")
+
+
+def test_restore_in_place_tells_the_host_which_disks_are_raw(site):
+    """The driver asks qemu-img about all disks of the VM, also those that it has not restored."""
+    folder = site.create_vm("local", DISK_ID="0", DRIVER="raw")
+    assert site.run("tm/local/restore", f"node1:{folder}", 0, 7, -1, 1).returncode == 0
+    assert (site.folder / "lock/b2ct-formats/0.disk.0").readlink().name == "raw"
+    assert len(site.calls()) == 1

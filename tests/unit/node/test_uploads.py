@@ -1,4 +1,4 @@
-"""b2ct-uploads against the oned mock; tests/opennebula/real_user.py uses the real drivers."""
+"""b2ct-uploads against the oned mock; tests/opennebula/real_images.py uses the real drivers."""
 
 from __future__ import annotations
 
@@ -76,17 +76,6 @@ def test_link_creates_a_private_upload_folder_on_the_datastore_volume(
     assert frontend.uploads.stat().st_mode & 0o777 == 0o700
 
 
-def test_tidy_adds_the_upload_folder_once_to_safe_dirs_of_each_datastore(
-    frontend: UploadsFrontend,
-) -> None:
-    """Datastore 2 starts with an outdated upload folder, which the current one replaces."""
-    frontend("one.datastore.update", 2, 'SAFE_DIRS="/srv /former/.b2ct-uploads/"', 1)
-    assert frontend.run("tidy").stdout.count("accepts uploads") == 2
-    assert frontend.field("datastore", 1, "TEMPLATE/SAFE_DIRS") == f"/var/tmp {frontend.uploads}/"
-    assert frontend.field("datastore", 2, "TEMPLATE/SAFE_DIRS") == f"/srv {frontend.uploads}/"
-    assert frontend.run("tidy").stdout == ""
-
-
 def test_tidy_removes_only_imported_and_abandoned_uploads(frontend: UploadsFrontend) -> None:
     """``waiting`` is old, but oned is still importing it. ``arriving`` is a minute old.
 
@@ -130,15 +119,12 @@ def test_crafted_image_path_or_symlink_makes_tidy_remove_no_other_file(
     assert [file.name for file in frontend.uploads.iterdir()] == ["arriving"]
 
 
-def test_symlinked_upload_folder_is_neither_cleaned_nor_added_to_safe_dirs(
-    frontend: UploadsFrontend, tmp_path: Path
-) -> None:
+def test_symlinked_upload_folder_is_not_cleaned(frontend: UploadsFrontend, tmp_path: Path) -> None:
     """The link points to the folder of one_auth, which is old enough to look abandoned."""
     set_age(frontend.auth_file, 2 * ABANDONED_AFTER_S)
     frontend.uploads.symlink_to(tmp_path)
     assert "is a link" in frontend.run("tidy").stderr
     assert frontend.auth_file.exists()
-    assert frontend.field("datastore", 1, "TEMPLATE/SAFE_DIRS") == "/var/tmp"
 
 
 def test_uploads_fall_back_to_var_tmp_while_the_volume_is_missing(
@@ -201,4 +187,3 @@ def test_tidy_continues_after_an_upload_that_cannot_be_removed(frontend: Uploads
     result = run_with_read_only_folder(stuck, frontend, "tidy")
     assert result.returncode == 0 and "cannot remove stuck" in result.stdout
     assert list(frontend.uploads.iterdir()) == [stuck]
-    assert "accepts uploads" in result.stdout

@@ -284,13 +284,6 @@ def test_datastore_update_keeps_the_attributes_that_oned_added(cloud: ModuleClou
     assert attributes["DISK_TYPE"] == "FILE"
 
 
-def test_changing_safe_dirs_keeps_the_upload_folder(cloud: ModuleCloud) -> None:
-    uploads = "/volume/.b2ct-uploads/"
-    cloud.run_ok("datastore", name="default", template={"SAFE_DIRS": f"/old {uploads}"})
-    cloud.run_ok("datastore", name="default", template={"SAFE_DIRS": "/srv"})
-    assert cloud.attributes("datastore", "default")["SAFE_DIRS"] == f"/srv {uploads}"
-
-
 def test_network_ranges_are_added_or_purged_and_security_groups_are_kept(
     cloud: ModuleCloud,
 ) -> None:

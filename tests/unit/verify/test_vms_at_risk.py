@@ -1,4 +1,4 @@
-"""Tests of the check, named in the upgrade guide, for VMs that live migration would damage."""
+"""Tests of the checks, named in the upgrade guide, for VMs and images that are at risk."""
 
 from __future__ import annotations
 
@@ -30,3 +30,14 @@ def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Pat
         result, _ = verify_with_template(cloud, None, "storage_contents")
     text = " ".join(verify.text(result).split())
     assert "a disk with the driver local on a shared file system: 1 (see" in text, text
+
+
+def test_the_report_names_a_users_image_whose_file_it_cannot_check(tmp_path: Path) -> None:
+    """The fake oned stores no files; test_dependent_images.py reads real ones."""
+    with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as cloud:
+        ada = cloud.call("one.user.allocate", "ada", "her-own", "core", [1])
+        image = cloud.call("one.image.allocate", "NAME=own TYPE=DATABLOCK SIZE=1 FORMAT=qcow2", 1)
+        cloud.call("one.image.chown", image, ada, -1)
+        result, _ = verify_with_template(cloud, None, "storage_contents")
+    text = " ".join(verify.text(result).split())
+    assert f"images {image}: no node can read its file" in text, text

@@ -1,7 +1,7 @@
 """Keep the web interface's uploads on the volume of the datastores, and remove them afterwards.
 
 link DATASTORES: create the folder, and point the web interface's tmpdir to it.
-tidy DATASTORES: also let each datastore import from it, and remove the uploads that are done.
+tidy DATASTORES: also remove the uploads that are done.
 
 It prints what it changes. The exit code is 75 if oned does not answer.
 """
@@ -17,25 +17,22 @@ from pathlib import Path, PurePosixPath
 
 from ..client import AUTHENTICATION, Client, OneError, RefusedError
 from ..pools import read_pool
-from ..upload_folder import TMPDIR_LINK, UPLOAD_FOLDER, is_upload_folder
-from ..user_text import number_of, printable, text_of
+from ..upload_folder import TMPDIR_LINK, UPLOAD_FOLDER
+from ..user_text import printable, text_of
 
-#: The packages' tmpdir, which is in the default SAFE_DIRS.
+#: The packages' tmpdir.
 _FALLBACK_TMPDIR = Path("/var/tmp")  # noqa: S108
 #: An older upload is abandoned: the browser requests the import as soon as the upload ends.
 ABANDONED_AFTER_S = 3600
 #: ``STATE`` of an image whose file is being read: INIT and the three LOCKED (include/Image.h).
 _IMPORTING_STATES = ("0", "4", "9", "10")
-#: ``TYPE`` of the datastores of images and of files.
-_UPLOAD_DATASTORE_TYPES = ("0", "2")
-_APPEND = 1
 
 
 def create_upload_folder(datastores: Path) -> Path:
-    """Create the upload folder, and return the real path that ``SAFE_DIRS`` must list."""
+    """Create the upload folder, and return its real path."""
     folder = datastores.resolve() / UPLOAD_FOLDER
     if len(str(folder).split()) > 1:
-        raise OSError(f"{folder} has a space, which separates the entries of SAFE_DIRS")
+        raise OSError(f"{folder} has a space, which OpenNebula's drivers cannot handle")
     # On shared storage, a hypervisor could have put a link there.
     if folder.is_symlink():
         raise OSError(f"{folder} is a link; remove it")
@@ -52,25 +49,6 @@ def point_tmpdir_to(folder: Path) -> None:
     new_link = TMPDIR_LINK.with_name(f"new-{os.getpid()}")
     new_link.symlink_to(folder)
     new_link.replace(TMPDIR_LINK)
-
-
-def allow_imports(oned: Client, folder: Path) -> "Iterator[str]":
-    """Put the upload folder into the ``SAFE_DIRS`` of each image and file datastore.
-
-    It replaces any former upload folder there. Yield a line for each changed datastore.
-    """
-    for datastore in oned.info("one.datastorepool.info"):
-        safe_dirs = text_of(datastore, "TEMPLATE/SAFE_DIRS").split()
-        # The trailing slash matters: the drivers compare only path prefixes.
-        entry = f"{folder}/"
-        if text_of(datastore, "TYPE") not in _UPLOAD_DATASTORE_TYPES or entry in safe_dirs:
-            continue
-        other_dirs = [path for path in safe_dirs if not is_upload_folder(path)]
-        escaped = " ".join([*other_dirs, entry]).replace('"', '\\"')
-        oned.call(
-            "one.datastore.update", number_of(datastore, "ID"), f'SAFE_DIRS="{escaped}"', _APPEND
-        )
-        yield f"datastore {number_of(datastore, 'ID')} accepts uploads"
 
 
 def remove_finished(oned: Client, folder: Path) -> "Iterator[str]":
@@ -118,8 +96,7 @@ def _remove(upload: Path) -> None:
 def _run(command: str, datastores: Path) -> "Iterator[str]":
     """Point the web interface's tmpdir to the upload folder, or to /var/tmp on failure.
 
-    The command ``tidy`` also removes finished uploads and updates ``SAFE_DIRS``, and yields a line
-    for each change.
+    The command ``tidy`` also removes finished uploads, and yields a line for each.
     """
     try:
         folder = create_upload_folder(datastores)
@@ -129,9 +106,7 @@ def _run(command: str, datastores: Path) -> "Iterator[str]":
         return
     point_tmpdir_to(folder)
     if command == "tidy":
-        oned = Client(timeout=120)
-        yield from remove_finished(oned, folder)
-        yield from allow_imports(oned, folder)
+        yield from remove_finished(Client(timeout=120), folder)
 
 
 def main() -> int:

@@ -59,7 +59,7 @@ _IMAGE_ACTIONS = {"stat": intake.stat, "cp": intake.copy}
 def _needs_only_formats(step: Step) -> bool:
     """Return whether a script is routed here only because it would guess a disk's format."""
     if step.action not in ("clone", "ln", "resize"):
-        return step.action.startswith("prebackup")
+        return step.action.startswith(("prebackup", "restore"))
     is_shared_clone = step.driver in SHARED_FS_DRIVERS and step.action == "clone"
     return step.driver not in (*LVM_DRIVERS, "ceph") and not is_shared_clone
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ...bans import is_admin
-from ...disk_headers import read_header
+from ...disk_headers import stored_dependency
 from ...storage_drivers import LVM_DRIVERS
 from ...user_text import number_of, text_of
 from ..recorded_format import ASSUME, PROGRAM, RECORD
@@ -25,6 +25,7 @@ _PROBING_ACTIONS = {
     "premigrate": 0,
     "prebackup": 0,
     "prebackup_live": 0,
+    "restore": 0,
 }
 
 
@@ -51,20 +52,15 @@ def use_format_of_image(step: Step, image: Element, datastore: Element) -> None:
 
 
 def _refuse_dependent_image(source: str, disk_format: str, image_id: int) -> None:
-    """Refuse a user's image that refers to other files. It was stored before b2ct checked imports.
-
-    An image with snapshots is a link into its own chain of files.
-    """
-    path = Path(source)
-    if disk_format == "raw" or not path.is_absolute() or path.is_symlink() or not path.is_file():
+    """Refuse a user's image that refers to other files; it predates b2ct's check of imports."""
+    if disk_format == "raw" or not source.startswith("/"):
         return
-    with path.open("rb") as file:
-        header = read_header(file)
-    if header and header.dependency:
+    dependency = stored_dependency(Path(source))
+    if dependency:
         oned = oned_client()
         owner = number_of(oned.info("one.image.info", image_id), "UID")
         if not is_admin(oned.info("one.user.info", owner)):
-            raise StepError(f"image {image_id} refers to other files: {header.dependency}")
+            raise StepError(f"image {image_id} refers to other files: {dependency}")
 
 
 def may_guess(step: Step) -> bool:
@@ -83,12 +79,11 @@ def may_guess(step: Step) -> bool:
 def record_on_host(step: Step) -> None:
     """Tell the qemu-img of the step's host the formats of the VM's disks and of their images."""
     host, path = split_location(step.arguments[_PROBING_ACTIONS[step.action]])
-    vm_id = int(step.arguments[-2])
     formats = {}
     for disk in step.vm.element.findall("TEMPLATE/DISK"):
         disk_format = _known_or_raw(text_of(disk, "DRIVER"))
         name = f"disk.{text_of(disk, 'DISK_ID')}"
-        formats[f"{vm_id}.{name}"] = disk_format
+        formats[f"{step.vm.vm_id}.{name}"] = disk_format
         if text_of(disk, "SOURCE").startswith("/"):
             formats[Path(text_of(disk, "SOURCE")).name] = disk_format
         if name == path.name and step.action in ("clone", "ln"):

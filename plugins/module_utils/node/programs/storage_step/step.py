@@ -33,9 +33,10 @@ class Step:
 
     @property
     def vm(self) -> Vm:
-        """The VM of a transfer step. The last two arguments are the VM ID and datastore ID."""
+        """The VM of a transfer step. Except in a restore, its ID is the second-to-last argument."""
         if self._vm is None:
-            self._vm = read_vm(oned_client(), int(self.arguments[-2]))
+            vm_id = self.arguments[1 if self.action == "restore" else -2]
+            self._vm = read_vm(oned_client(), int(vm_id))
         return self._vm
 
     @property

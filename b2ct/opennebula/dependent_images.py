@@ -1,0 +1,58 @@
+"""Find users' stored images that refer to other files. They predate b2ct's check of imports."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from b2ct.node import packing
+from b2ct.node.user_text import number_of, text_of
+from b2ct.opennebula.oned import Oned
+from b2ct.remote.hosts import RemoteHosts
+
+#: ``TYPE`` of an image that becomes a disk: OS, CDROM and DATABLOCK.
+_DISK_TYPES: Final = ("0", "1", "2")
+_ADMIN_GROUP: Final = 0
+_UNREADABLE: Final = "no node can read its file"
+
+
+def users_files(oned: Oned) -> dict[str, int]:
+    """Return the IDs of non-admins' disk images by their paths. A raw image is only its bytes."""
+    members = oned.info("one.group.info", _ADMIN_GROUP).findall("USERS/ID")
+    admin_ids = {number_of(member, ".") for member in members}
+    datastores = oned.info("one.datastorepool.info").findall("DATASTORE[DS_MAD='fs']")
+    datastore_ids = {number_of(datastore, "ID") for datastore in datastores}
+    image_ids = {}
+    for image in oned.pool("one.imagepool.info"):
+        source = text_of(image, "SOURCE")
+        is_file = bool(source) and number_of(image, "DATASTORE_ID") in datastore_ids
+        has_header = text_of(image, "TYPE") in _DISK_TYPES and text_of(image, "FORMAT") != "raw"
+        if is_file and has_header and number_of(image, "UID") not in admin_ids:
+            image_ids[source] = number_of(image, "ID")
+    return image_ids
+
+
+def find_dependent(
+    hosts: RemoteHosts, nodes: Iterable[str], image_ids: Mapping[str, int]
+) -> dict[str, list[int]]:
+    """Return the IDs of the images that refer to other files, or cannot be read, by the reason.
+
+    Each file is read on the first of the nodes that has it.
+    """
+    script = packing.script("dependent_images")
+    command = shlex.join(["runuser", "-u", "oneadmin", "--", "python3", "-c", script])
+    reasons: dict[str, str] = {}
+    for node in nodes:
+        unread = image_ids.keys() - reasons.keys()
+        if not unread:
+            break
+        result = hosts.run_each({node: f"cd / && {command}"}, feed="\n".join(unread))[node]
+        if result.code == 0:
+            reasons.update(json.loads(result.text))
+    dependent: dict[str, list[int]] = {}
+    for source, image_id in image_ids.items():
+        if reason := reasons.get(source, _UNREADABLE):
+            dependent.setdefault(reason, []).append(image_id)
+    return dependent

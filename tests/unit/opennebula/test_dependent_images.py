@@ -1,0 +1,73 @@
+"""Finding users' stored images that refer to other files, in files from the real qemu-img."""
+
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from b2ct.node.client import Client
+from b2ct.node.pools import read_pool
+from b2ct.opennebula.dependent_images import find_dependent, users_files
+from b2ct.remote.hosts import CommandResult
+from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
+
+
+class PoolClient(Client):
+    def pool(self, method):
+        return list(read_pool(self.info, method, pytest.fail))
+
+
+class LocalHosts:
+    """The node ``dead`` does not answer, and every other one is this machine."""
+
+    def run_each(self, commands, feed):
+        ((node, command),) = commands.items()
+        if node == "dead":
+            return {node: CommandResult(-1, "", "no answer")}
+        command = command.replace("runuser -u oneadmin -- ", "", 1)
+        output = subprocess.check_output(command, shell=True, input=feed, text=True)
+        return {node: CommandResult(0, output)}
+
+
+def create(path: Path, options: str = "") -> Path:
+    path.parent.mkdir(exist_ok=True)
+    command = ["qemu-img", "create", "-q", "-f", "qcow2", *shlex.split(options), path, "1M"]
+    subprocess.run(command, check=True)
+    return path
+
+
+def with_snapshot(path: Path, options_of_base: str = "") -> Path:
+    """Create an image as the drivers leave it after a snapshot: a link to the end of a chain."""
+    create(Path(f"{path}.snap/0"), options_of_base)
+    path.symlink_to(create(Path(f"{path}.snap/1"), "-u -F qcow2 -b 0"))
+    return path
+
+
+def test_image_with_a_foreign_backing_or_data_file_is_listed_but_not_one_with_snapshots(tmp_path):
+    backing = f"-u -F raw -b {tmp_path}/marker"
+    files = [
+        create(tmp_path / "plain"),
+        with_snapshot(tmp_path / "with snapshot"),
+        create(tmp_path / "overlay", backing),
+        with_snapshot(tmp_path / "overlay with snapshot", backing),
+        create(tmp_path / "split", f"-o data_file={tmp_path}/marker"),
+        tmp_path / "elsewhere",
+    ]
+    image_ids = {str(file): image_id for image_id, file in enumerate(files)}
+    dependent = find_dependent(LocalHosts(), ["dead", "node1"], image_ids)
+    assert list(dependent.values()) == [[2, 3], [4], [5]]
+    assert dependent["no node can read its file"] == [5]
+
+
+def test_only_non_admins_disks_that_are_not_raw_are_read(cloud):  # noqa: F811
+    oned = PoolClient(cloud.oned.endpoint, str(cloud.auth_file))
+    ada = oned.call("one.user.allocate", "ada", "her-own", "core", [1])
+    admin = oned.call("one.user.allocate", "bea", "her-own", "core", [1, 0])
+    for index, (owner, disk_format) in enumerate([(ada, "qcow2"), (ada, "raw"), (admin, "qcow2")]):
+        cloud.run_ok(
+            "image", name=f"disk-{index}", datastore="default", type="datablock", size=1,
+            template={"FORMAT": disk_format},
+        )  # fmt: skip
+        oned.call("one.image.chown", index, owner, -1)
+    assert users_files(oned) == {oned.info("one.image.info", 0).findtext("SOURCE"): 0}
