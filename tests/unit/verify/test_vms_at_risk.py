@@ -11,7 +11,6 @@ from tests.support.doubles.oned.stage import OnedStage
 from tests.support.doubles.ssh_vms import find_or_unpack_sshd, small_cloud
 from tests.support.opennebula.client import Client
 from tests.support.verify.vm_report import verify_with_template
-from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -37,10 +36,9 @@ def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Pat
 def test_the_report_names_a_users_image_whose_file_it_cannot_check(tmp_path: Path) -> None:
     """The fake oned stores no files; test_dependent_images.py reads real ones."""
     with small_cloud(find_or_unpack_sshd(tmp_path), tmp_path) as cloud:
-        oned = Client(cloud.oned)
+        oned = Client(cloud.oned, cloud.auth_file.read_text().strip())
         ada = oned("one.user.allocate", "ada", "her-own", "core", [1])
         image = oned("one.image.allocate", "NAME=own TYPE=DATABLOCK SIZE=1 FORMAT=qcow2", 1)
-        until("it is ready", lambda: "<STATE>1<" in oned("one.image.info", image))
         oned("one.image.chown", image, ada, -1)
         result, _ = verify_with_template(cloud, None, "storage_contents")
     text = " ".join(verify.text(result).split())
