@@ -335,6 +335,15 @@ def test_raw_disk_is_enlarged_as_raw(cloud, stopped_vm):
     assert disk_on_host(cloud, vm_id) == content.ljust(3 * MIB, b"\0")
 
 
+def test_saved_raw_disk_is_a_raw_image_with_its_own_bytes(cloud, stopped_vm):
+    vm_id, _content = stopped_vm
+    image_id = cloud.call("vm.disksaveas", vm_id, 0, "saved", "", -1)
+    cloud.wait("vm", vm_id, "STATE", "8")
+    image = settled(cloud, image_id)
+    assert (image.findtext("STATE"), image.findtext("FORMAT")) == (READY, "raw")
+    assert content_of(cloud, image) == disk_on_host(cloud, vm_id)
+
+
 def test_user_restores_a_backup_with_the_bytes_of_the_raw_disk(cloud, stopped_vm):
     vm_id, _content = stopped_vm
     template = "NAME=rsync TYPE=BACKUP_DS DS_MAD=rsync TM_MAD=- RSYNC_HOST=front RSYNC_USER=root"
