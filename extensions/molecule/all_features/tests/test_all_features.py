@@ -189,7 +189,7 @@ def mark_guest() -> None:
     until("it is released", guest.is_released, pause_s=10)
     run_on("control1", f"rm -f /run/scanned-{guest.id}")
     guest.wait_for_ssh()
-    assert guest.ssh("touch /run/first-boot; ip route add default via 10.213.0.1").returncode == 0
+    assert guest.ssh("touch /run/first-boot").returncode == 0
 
 
 def workers_get_the_current_keys() -> None:
