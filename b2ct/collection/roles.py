@@ -114,6 +114,9 @@ def role_declaration(role: str) -> Declaration | None:
     _refuse_unknown(
         file, "variable", declared.reads, INVENTORY_VARIABLES.union(*arguments_by_role().values())
     )
+    inputs = list(declared.reads)
+    for name in (role, *declared.includes):
+        inputs += arguments_by_role().get(name, ())
     for tasks_file, names in declared.steps.items():
         _refuse_unknown(
             file,
@@ -121,7 +124,7 @@ def role_declaration(role: str) -> Declaration | None:
             [tasks_file],
             [task_file.name for task_file in file.parents[1].glob("tasks/*")],
         )
-        _refuse_unknown(file, "variable", names, [*arguments_by_role()[role], *declared.reads])
+        _refuse_unknown(file, "variable", names, inputs)
     if declared.feature:
         _refuse_unknown(file, "variable", declared.feature.switches, arguments_by_role()[role])
     return declared

@@ -124,6 +124,9 @@ STEP_VARIABLE_READERS = {
     "base_hosts": {"hosts.yml", "hosts.j2"},
     "base_firewall_rules": {"nftables.conf.j2", "b2ct.xml.j2"},
     "base_updates_groups": {"updates.yml", "update_turn.yml"},
+    # The pair's roles read these only through the role fence.
+    "fence_nodes": set(),
+    "fence_passwords": set(),
     "opennebula_frontend_peers": {"peers.yml", "empty_cloud.yml"},  # the latter only checks
     "opennebula_node_addresses": {"port_settings.yml", "port-filter.json.j2"},
     "opennebula_node_equipment": {"port-filter.json.j2"},

@@ -12,3 +12,4 @@
     __fence_peer: "{{ __pair_heartbeat_peer.host }}"
     __fence_peer_runs: "{{ __pair_heartbeat_peer.host in ansible_play_hosts }}"
     __fence_pair_exists: "{{ ansible_play_hosts | map('extract', hostvars, ['__pair_heartbeat_resources', 'stat', 'exists']) is any }}"
+  when: not ansible_check_mode

@@ -20,4 +20,4 @@
     __fence_peer: "{{ __pair_pacemaker_peer }}"
     __fence_peer_runs: "{{ __pair_pacemaker_peer in ansible_play_hosts }}"
     __fence_pair_exists: "{{ __pair_pacemaker_services.rc == 0 }}"
-  when: __pair_pacemaker_fence.stat.exists
+  when: __pair_pacemaker_fence.stat.exists and not ansible_check_mode

@@ -10,7 +10,6 @@
 
 - name: Check that each node can fence the other
   ansible.builtin.include_tasks: fencing.yml
-  when: not ansible_check_mode
 
 - name: Install the program that starts one node alone
   ansible.builtin.import_tasks: programs.yml

@@ -92,7 +92,8 @@ EDITS_BY_ROLE = {
         dict.fromkeys(
             ("ha/fence", "ha/cluster", "opennebula/fence", "opennebula/opennebula_frontend"),
             HA_PAIR,
-        ),
+        )
+        | {f"{stage}/pair_pacemaker": HA_PAIR for stage in ("ha", "database", "opennebula")},
     ),
     "drbd": (("volumes:\n", "verify_day: Mon\n  volumes:\n"), {"ha/drbd": HA_PAIR}),
     "pair_pacemaker": (
@@ -385,7 +386,9 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     }
     # The HA pair must be able to fence the new node. The pair's database, volumes and resources are
     # left alone.
-    assert {role.name for role in due if "control2" in due[role]} == {
+    reasons = {role.name: due[role]["control2"] for role in due if "control2" in due[role]}
+    assert step_files(reasons.pop("pair_pacemaker")) == ["fencing.yml"]
+    assert reasons.keys() == {
         *("precheck", "base", "fence", "cluster", "opennebula_frontend", "opennebula_objects")
     }
     checked_roles = {}
