@@ -209,5 +209,6 @@ def test_precheck_closes_connection_only_if_nodes_exceed_one_wave(
     action = precheck.ActionModule(Mock(args={}), connection, *[Mock()] * 4)
     monkeypatch.setattr(precheck.ActionBase, "run", lambda *_: {})
     monkeypatch.setattr(action, "_find_node_problems", lambda *_: ())
-    action.run(task_vars={"ansible_play_hosts_all": ["node"] * node_count})
+    host = {"inventory_hostname": "node", "hostvars": {"node": {}}}
+    action.run(task_vars=host | {"ansible_play_hosts_all": ["node"] * node_count})
     assert connection.reset.call_count == expected_resets

@@ -43,7 +43,7 @@ def backup_job(text: str) -> str:
 #: commands still accept such a site.
 FAULTS = {
     "settings: {DEFAULT_IMAGE_TYPE: DATA}": "choose from: OS, CDROM, DATABLOCK",
-    "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
+    "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write YES or NO",
     template("NIC_DEFAULT: {NETWORK: private}"): "refuses every VM with this default",
     quota("vm: {VCPU: 80}"):
         "VCPU: limits nothing: OpenNebula 7.4 has no such quota; choose from: VMS",
