@@ -26,10 +26,15 @@ table inet witness {{
 """
 
 
-def _nft(node: str, command: str) -> str:
-    """Run the workstation's nft in a container's network namespace."""
+def _namespace(node: str, kind: str) -> str:
     pid = run("podman", "inspect", "--format={{.State.Pid}}", node).strip()
-    return run("nsenter", "--net", f"--target={pid}", "nft", "--json", command)
+    return f"/proc/{pid}/ns/{kind}"
+
+
+def _nft(node: str, command: str) -> str:
+    """Run the front-end's nft in a container's network; an older one crashes on its rules."""
+    namespaces = (f"--mount={_namespace(NODES[0], 'mnt')}", f"--net={_namespace(node, 'net')}")
+    return run("nsenter", *namespaces, "nft", "--json", command)
 
 
 def _addresses(node: str) -> str:

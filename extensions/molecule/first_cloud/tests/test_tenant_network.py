@@ -11,6 +11,7 @@ from functools import partial
 
 import pytest
 
+from b2ct.node.vms import POWEROFF
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FRONTEND_IP, run, run_on
 from tests.opennebula.node_ports import PORTS_FOR_VMS, reached_ports
@@ -205,14 +206,15 @@ def test_port_stays_closed_while_its_vm_boots(bea: Tenant, shielded: Guest) -> N
     """OpenNebula adds a VM's rules in the step ``post``. That is held until the guest listens."""
     host = bea.host_of(shielded.id)
     step = f"/var/tmp/one/vnm/{shielded.xml_value('TEMPLATE/NIC/VN_MAD')}/post"
-    bea.power_off(shielded.id)
+    # A queued change of security groups then leaves an error on the VM, so only its state counts.
+    bea.call("one.vm.action", "poweroff-hard", shielded.id)
+    until("it is off", lambda: shielded.xml_value("STATE") == str(POWEROFF), pause_s=2)
     run_on(host, f"mv {step} {step}.held; install /dev/stdin {step}", stdin=HELD_STEP)
     try:
         with port_stays_closed(shielded):
             bea.call("one.vm.action", "resume", shielded.id)
     finally:
         run_on(host, f"mv {step}.held {step}")
-    # A late change of security groups may have left an error on the VM, so only its state counts.
     until("it runs", lambda: shielded.xml_value("LCM_STATE") == "3", pause_s=2)
 
 

@@ -37,6 +37,8 @@ def add_user(site: dict) -> None:
     cloud = site["opennebula"]
     key = {"SSH_PUBLIC_KEY": admin_public_key()}
     cloud["users"][USER] = {"groups": ["users"], "attributes": key}
+    for kind in ("images", "templates"):
+        cloud[kind]["debian-13"]["mode"] = "644"
     cloud["templates"]["debian-13"]["attributes"] |= {"CPU": 0.1, "MEMORY": 256}
 
 
