@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import socket
 import sys
 from pathlib import Path
@@ -14,24 +13,20 @@ from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.node.programs.guard.relay import Relay
 from b2ct.node.vms import DONE, FAILURES, RUNNING, UNDEPLOYED, read_vm
 from tests.opennebula.alone import RealCloud, isolate, sh
+from tests.opennebula.real_images import install_storage_guard
 from tests.support.node.allow_list import TABLE
-from tests.support.node.node_programs import install_program
 from tests.support.waiting import until
 
-FILES = Path(__file__).parents[2] / "roles/opennebula_frontend/files"
 NODE1 = "10.9.0.2"
 RETRY = 2
 
 
 @pytest.fixture
-def cloud(tmp_path, monkeypatch):
+def cloud(tmp_path):
     """A cloud whose VM 0 runs on node1, and has written to its copy of the persistent image 0."""
-    program = install_program("storage_step", tmp_path / "libexec/storage_step", {})
-    for name in ("route_steps.rb", "storage_files.sh"):
-        shutil.copy(FILES / name, program.parent)
     settings = {"oned.conf": {"DB": {"BACKEND": "sqlite", "TIMEOUT": 2500}}}
     with RealCloud(tmp_path, settings) as cloud:
-        monkeypatch.setenv("RUBYOPT", f"-r{program.with_name('route_steps.rb')}")
+        install_storage_guard(tmp_path)
         cloud.add_disks(1, 32)
         cloud.start(1, copies=True, mariadb=False)
         cloud.oned.call("one.image.persistent", cloud.add_image("data", 1), True)
