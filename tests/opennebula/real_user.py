@@ -58,6 +58,7 @@ DIFFERENCES = {
     ("A disk's or NIC's restricted attribute", "an admin's template"): (
         {"restricted DISK", "restricted NIC"}, {"an admin's template"},
     ),
+    ("A *Dummy* NIC", "choose a network"): ({"a NIC without a network"}, {"vm:nic-attach"}),
     ("A script that ends in `]]`", "`START_SCRIPT_BASE64`"): (
         {"script that ends in ]]"}, {"script in Base64"},
     ),

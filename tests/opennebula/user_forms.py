@@ -25,6 +25,7 @@ from tests.opennebula.user_work import (
     start_vm,
     wait_for_state,
 )
+from tests.support.node.filter_calls import template_as_xml
 from tests.support.waiting import until
 
 #: AttachNicForm, with each optional field filled in.
@@ -44,7 +45,7 @@ FULL_TEMPLATE = SMALL_VM | {
            "FIRMWARE": "UEFI", "FIRMWARE_SECURE": "YES"},
     "FEATURES": {"ACPI": "Yes", "HYPERV": "Yes", "GUEST_AGENT": "Yes", "IOTHREADS": "1",
                  "VIRTIO_SCSI_QUEUES": "auto", "VIRTIO_BLK_QUEUES": "2"},
-    "CPU_MODEL": {"MODEL": "host-passthrough", "FEATURES": "vmx,sse4.2"},
+    "CPU_MODEL": {"MODEL": "host-passthrough", "FEATURES": "vmx, sse4.2"},
     "TPM": {"MODEL": "tpm-crb"}, "RAW": {"TYPE": "kvm", "VALIDATE": "YES"},
     "GRAPHICS": {"TYPE": "VNC", "LISTEN": "0.0.0.0", "KEYMAP": "de-ch", "RANDOM_PASSWD": "YES"},
     "VIDEO": {"TYPE": "virtio", "VRAM": "2048", "RESOLUTION": "1920x1080"},
@@ -82,6 +83,29 @@ def send_whole_forms(cloud: UserCloud) -> None:
         rule = {"RULE_TYPE": "inbound", "PROTOCOL": "ICMPV6", "ICMPv6_TYPE": "128"}
         rule |= {"RANGE_TYPE": "All", "TARGET": "Manual Network", "IP": "2001:db8::", "SIZE": "9"}
         cloud.call("secgroup.allocate", {"NAME": "ping", "RULE": rule})
+
+
+def send_composed_values(cloud: UserCloud) -> None:
+    """Send the values that a form adds by itself, or copies from its object."""
+    with cloud.recording("a template without its last NIC and disk"):
+        changes = {"NIC": "![CDATA[]]", "DISK": "![CDATA[]]"}
+        vm = cloud.call("template.instantiate", 0, "", True, changes, False)
+        for path in ("TEMPLATE/NIC/NIC_ID", "TEMPLATE/DISK/DISK_ID"):
+            assert cloud.info("vm", vm).find(path) is None
+    with cloud.recording("a backup form that is saved again"):
+        vm = cloud.call("vm.allocate", SMALL_VM | {"BACKUP_CONFIG": {"MODE": "FULL"}}, True)
+        stored = attributes_of(cloud, "vm", vm, "BACKUPS")["BACKUP_CONFIG"][0]
+        cloud.call("vm.updateconf", vm, {"BACKUP_CONFIG": stored | {"KEEP_LAST": "3"}}, APPEND)
+        assert cloud.info("vm", vm).findtext("BACKUPS/BACKUP_CONFIG/KEEP_LAST") == "3"
+    with cloud.recording("a network with an automatic VLAN"):
+        wiring = {"VN_MAD": "802.1Q", "AUTOMATIC_VLAN_ID": "YES"}
+        text = template_as_xml(wiring | {"NAME": "tagged", "PHYDEV": "eth1"})
+        template = cloud.oned.call("one.vntemplate.allocate", text)
+        cloud.oned.call("one.vntemplate.chmod", template, *[-1] * 6, 1, 0, 0)
+        network = cloud.call("vntemplate.instantiate", template, "own 2", wiring | {"VLAN_ID": " "})
+        assert cloud.info("vn", network).findtext("VLAN_ID", "").isdigit()
+    dummy_nic = {"NIC": {"NETWORK_MODE": "dummy"}}
+    press_button(cloud, "a NIC without a network", "vm.allocate", SMALL_VM | dummy_nic, True)
 
 
 def use_files(cloud: UserCloud) -> None:
@@ -165,4 +189,10 @@ def let_oneflow_scale(cloud: UserCloud) -> None:
         cloud.wait("vm", nodes()[1]["deploy_id"], "UID", str(ADA_UID))
 
 
-FORM_WORKFLOWS = (send_whole_forms, use_files, use_groups_and_routers, let_oneflow_scale)
+FORM_WORKFLOWS = (
+    send_whole_forms,
+    send_composed_values,
+    use_files,
+    use_groups_and_routers,
+    let_oneflow_scale,
+)

@@ -245,7 +245,8 @@ def manage_vm_devices(cloud: UserCloud) -> None:
     change("disk-attach", "attach", {"DISK": VOLATILE_DISKS[0]})
     change("disk-resize", "diskresize", 0, "64")
     change("nic-attach", "attachnic", {"NIC": NIC | {"GUEST_MTU": "1400", "MODEL": "virtio"}})
-    change("nic-attach-alias", "attachnic", {"NIC_ALIAS": NIC | {"PARENT": "NIC0"}})
+    alias = NIC | {"PARENT": "NIC0", "EXTERNAL": "NO"}
+    change("nic-attach-alias", "attachnic", {"NIC_ALIAS": alias})
     change("nic-detach", "detachnic", 1)
     group = cloud.call("secgroup.clone", 0, "for the NIC")
     change("sg-attach", "attachsg", 0, group)

@@ -513,3 +513,34 @@ def test_each_term_of_a_search_has_a_name_or_a_value():
     for search in ("=", "a& =="):
         with pytest.raises(RejectionError, match="parameter 5 must be a search"):
             filtered_arguments("vmpool.infoextended", -2, -1, -1, -1, search)
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments"),
+    [
+        ("template.allocate", ['CPU_MODEL=[MODEL=host-passthrough,FEATURES="vmx, sse4.2"]']),
+        ("vm.attachnic", [1, "NIC_ALIAS=[NETWORK=a,PARENT=NIC0,EXTERNAL=NO]"]),
+    ],
+)
+def test_values_that_fireedge_composes_pass_unchanged(method, arguments):
+    assert sent_template(method, *arguments) == templates.read(arguments[-1])
+    assert "NIC_ALIAS/EXTERNAL" not in TABLE.restricted_attributes()["VM_RESTRICTED_ATTR"]
+
+
+def test_the_backup_form_may_send_back_what_oned_keeps_outside_the_template():
+    oned = StubOned(
+        vm_1="<BACKUPS><BACKUP_CONFIG><INTERACTIVE>NO</INTERACTIVE></BACKUP_CONFIG></BACKUPS>"
+    )
+    text = "BACKUP_CONFIG=[KEEP_LAST=3,LAST_INCREMENT_ID=-1,INTERACTIVE=NO]"
+    sent = sent_template("vm.updateconf", 1, text, APPEND, oned=oned)
+    assert sent == [("BACKUP_CONFIG", {"KEEP_LAST": "3"})]
+    with pytest.raises(RejectionError, match="only admins may set BACKUP_CONFIG/INTERACTIVE"):
+        filtered_arguments("vm.updateconf", 1, "BACKUP_CONFIG=[INTERACTIVE=YES]", oned=oned)
+
+
+def test_the_blank_vlan_of_a_form_does_not_replace_that_of_a_network_template():
+    oned = StubOned(vntemplate_1=f"<UID>0</UID>{template_as_xml({'VLAN_ID': '7'})}")
+    sent = sent_template("vntemplate.instantiate", 1, "a", 'VLAN_ID=" " DNS=::1', oned=oned)
+    assert sent == [("DNS", "::1")]
+    with pytest.raises(RejectionError, match="only admins may set VLAN_ID"):
+        filtered_arguments("vntemplate.instantiate", 1, "a", 'VLAN_ID=" 8"', oned=oned)

@@ -304,6 +304,19 @@ def test_admin_password_bypasses_the_filter_but_admin_token_only_partly(frontend
         assert "only admins" in frontend.post(body)
 
 
+@pytest.mark.parametrize("section", ["NIC", "DISK", "SCHED_ACTION"])
+def test_fireedge_may_remove_the_last_section_of_a_template(frontend, monkeypatch, section):
+    """The admin's call fails the filter, and so takes another way to oned than the user's."""
+    echo = ("isbsb", lambda *arguments: arguments[-2])
+    monkeypatch.setitem(METHODS, "one.template.instantiate", echo)
+    for user, other in (("ada", ""), ("oneadmin", "<OS><KERNEL>/marker</KERNEL></OS>")):
+        browser = NodeClient(frontend.guard, login=f"serveradmin:{user}:{frontend.token(user)}")
+        template_id = browser.call("one.template.allocate", f"NAME={section} CPU=1 MEMORY=1")
+        form = f"<ROOT>{other}<{section}>![CDATA[]]</{section}></ROOT>"
+        sent = browser.call("one.template.instantiate", template_id, "", True, form, False)
+        assert (section, {}) in templates.read(sent)
+
+
 def test_onegate_and_oneflow_never_have_an_admins_rights(frontend):
     """They pass on a guest's values with its owner's token, and OneFlow has serveradmin's, too."""
     token = f"serveradmin:oneadmin:{frontend.token('oneadmin')}"

@@ -188,6 +188,10 @@ class CallFilter:
         """
         if self._call.method == "one.vrouter.instantiate" and "/FLOATING_" in violation.path:
             return True
+        if self._call.method == "one.vntemplate.instantiate" and violation.path == "VLAN_ID":
+            return violation.value.isspace()  # FireEdge's value beside AUTOMATIC_VLAN_ID
+        if self._call.method == "one.vm.updateconf" and violation.path.startswith("BACKUP_CONFIG/"):
+            return self._is_backup_state(violation)
         if self._is_restore and self._call.method == "one.template.allocate":
             return violation.kind != USER or violation.path.endswith("_DS")
         extends_template = self._call.method == "one.template.update" and self._appends
@@ -195,6 +199,13 @@ class CallFilter:
             return violation.kind in (ADMIN, INHERITED, ONED)
         is_of_image_disk = violation.path.startswith("DISK/") and not violation.is_in_volatile_disk
         return violation.kind == ONED and is_of_image_disk
+
+    def _is_backup_state(self, violation: Violation) -> bool:
+        """Return whether a form sends back a value that oned keeps outside the VM's template."""
+        if violation.kind != ADMIN:
+            return violation.kind == ONED
+        vm = self._caller.read("vm", self._call.arguments[0])
+        return violation.value == text_of(vm, f"BACKUPS/{violation.path}")
 
     def _checked_for_method(self, place: str, template: templates.Template) -> templates.Template:
         """Apply the checks that depend on what the call does with its template."""
@@ -311,6 +322,19 @@ def _repaired_console(
     if any(name.upper() == "GRAPHICS" for name, _ in overrides):
         return []
     return [attribute for attribute in _with_console_password(stored) if attribute not in stored]
+
+
+def with_empty_sections(call: Call) -> Call:
+    """Return a call with an empty section wherever FireEdge marks one as removed.
+
+    Both replace the sections of the instantiated template, but the mark is not safe to store.
+    """
+    overrides = call.arguments[3] if call.arguments[3:] else None
+    if call.method != "one.template.instantiate" or not isinstance(overrides, str):
+        return call
+    for name in ("DISK", "NIC", "SCHED_ACTION"):
+        overrides = overrides.replace(f"<{name}>![CDATA[]]</{name}>", f"<{name}><EMPTY/></{name}>")
+    return call._replace(arguments=(*call.arguments[:3], overrides, *call.arguments[4:]))
 
 
 def check_storable(table: Table, call: Call) -> None:

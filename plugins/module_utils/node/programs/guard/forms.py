@@ -48,7 +48,7 @@ FORMS = {
     "ports": _form(f"{_PORTS}(?:,{_PORTS}){{0,99}}", "ports, such as 22,8000:8080"),
     "queues": _form(f"auto|{_ID}", "a number or auto"),
     "word": _form(_WORD, "one word of letters, digits and _.+-"),
-    "words": _form(f"{_WORD}(?:,{_WORD}){{0,500}}", "words with commas between them"),
+    "words": _form(f"{_WORD}(?:, ?{_WORD}){{0,500}}", "words with commas between them"),
     "plain": _form(r"[\w/:][\w .,:/@+=-]{0,4000}", "letters, digits, spaces and _.,:/@+=-"),
     "line": _form(r"[^\x00-\x1f\x7f]{1,4000}", "one line"),
     "name": _form(_NAME, "at most 128 characters, none of them &|:\\\";/'#{}$<>`"),

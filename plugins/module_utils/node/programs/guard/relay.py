@@ -20,7 +20,7 @@ from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Clien
 from ...user_text import printable
 from . import large
 from .calls import Call, read_call, read_login, write_call
-from .filtering import CallFilter, check_storable
+from .filtering import CallFilter, check_storable, with_empty_sections
 from .importing import ROOM_QUESTION, has_room
 from .logins import check_web_login
 from .questions import INTERNAL, Caller, raise_unless_refusal
@@ -110,6 +110,7 @@ class Relay(ThreadPoolServer):
         :raises OneError: oned cannot be queried.
         """
         check_termination(call, self._as_caller)
+        call = with_empty_sections(call)
         has_token = call.login.startswith(f"{serveradmin.NAME}:")
         is_relayed = is_relayed or (has_token and call.method == _CALL_OF_ONEGATE)
         if is_relayed and _claimed_user(call) == serveradmin.NAME:
