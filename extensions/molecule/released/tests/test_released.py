@@ -56,6 +56,8 @@ SECRET_PATHS = (
     r"/etc/b2ct/prometheus/(prometheus|alertmanager)(\.password|-web\.yml)",
     # libvirt gives its filters and its network random IDs.
     r"/etc/libvirt/(nwfilter|qemu/networks)/[^/]+\.xml",
+    # Contains the random passwords that lock consoles without their own.
+    "/etc/libvirt/qemu.conf",
     # Contains the munge key.
     "/etc/b2ct/batch/queue.cloud-config",
 )
@@ -63,6 +65,8 @@ SECRET_PATHS = (
 RENEWED_SECRET_PATHS = (
     # serveradmin gets a new password behind the guard, which invalidates all earlier tokens.
     r"/var/lib/one/\.one/(oneflow|onegate|sunstone)_auth",
+    # Consoles without a password get locked.
+    "/etc/libvirt/qemu.conf",
     # The workers get new settings. munge's own file shows that the key is the same.
     "/etc/b2ct/batch/queue.cloud-config",
 )
