@@ -61,7 +61,12 @@ def findings(
             )
     if wrong_clock:
         yield Finding(_CLOCK_CHECK, f"{wrong_clock}; see: chronyc tracking")
+    yield from _unit_findings(site, target, outputs)
     yield from _port_findings(outputs.get("ports"))
+
+
+def _unit_findings(site: Site, target: Target, outputs: Mapping[str, str]) -> Iterator[Finding]:
+    """Yield the units that are stopped or have failed."""
     stopped = running_units.stopped_units(site, target, outputs["units"])
     failed = outputs["failed"].split()
     if stopped is None or "?" in failed:
