@@ -105,17 +105,22 @@ def vms(folder: str = DATASTORES) -> str:
     return numbered("VM", ids)
 
 
+def _vm_ids_in(port_names: str) -> "list[str]":
+    """Return the VM's ID of each port in a text, such as 7 for ``one-7-0``."""
+    return re.findall(r"one-(\d+)-\d+", port_names)
+
+
 def bridged_vms(bridge: str) -> str:
     """Name the running VMs that have a NIC on a bridge, such as ``VMs 3 and 4``."""
     ports = " ".join(port.name for port in node_path(f"/sys/class/net/{bridge}/brif").glob("one-*"))
-    return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
+    return numbered("VM", _vm_ids_in(ports))
 
 
 def vms_on_bridges(without: str = "") -> str:
     """Name the VMs with a NIC on any bridge but ``without``; if none runs, those that are off."""
     ports = node_path("/sys/class/net").glob("*/brif/one-*")
     names = " ".join(port.name for port in ports if port.parents[1].name != without)
-    ids = re.findall(r"one-(\d+)-\d+", names)
+    ids = _vm_ids_in(names)
     # A new host sees the other hosts' VMs on a shared datastore, but lacks OpenNebula's scripts.
     if not ids and node_path("/var/tmp/one").exists():  # noqa: S108 - SCRIPTS_REMOTE_DIR
         files = ("-mindepth", "3", "-maxdepth", "3", "-name", "deployment.*")
@@ -129,7 +134,7 @@ def open_vswitch_vms() -> str:
     """Name the running VMs that have a port on Open vSwitch."""
     links = node_path("/sys/class/net").glob("one-*/upper_ovs-system")
     ports = " ".join(link.parent.name for link in links)
-    return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
+    return numbered("VM", _vm_ids_in(ports))
 
 
 def bridges() -> "list[str]":
