@@ -60,7 +60,7 @@ def test_image_with_a_foreign_backing_or_data_file_is_listed_but_not_one_with_sn
     assert dependent["no node can read its file"] == [5]
 
 
-def test_only_non_admins_disks_that_are_not_raw_are_read(cloud):  # noqa: F811
+def test_only_non_admins_disks_that_are_not_raw_are_read(cloud):  # noqa: F811 - a fixture
     oned = PoolClient(cloud.oned.endpoint, str(cloud.auth_file))
     ada = oned.call("one.user.allocate", "ada", "her-own", "core", [1])
     admin = oned.call("one.user.allocate", "bea", "her-own", "core", [1, 0])
