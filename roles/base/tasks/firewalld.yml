@@ -6,6 +6,7 @@
     owner: root
     group: root
     mode: "0644"
+    validate: "{{ '/etc/firewalld/zones/b2ct.xml' | b2ct.cloud.validation_for }}"
   register: __base_zone
   notify: Reload firewalld
 

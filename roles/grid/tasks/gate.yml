@@ -41,7 +41,7 @@
     mode: "0600"
   notify: Restart the gate
 
-- name: Configure nginx and the units between it and ARC
+- name: Write the units between nginx and ARC
   b2ct.cloud.config_file:
     src: etc/{{ item }}.j2
     dest: /etc/{{ item }}
@@ -53,5 +53,14 @@
     - systemd/system/b2ct-grid-gate.service
     - systemd/system/b2ct-grid-relay.service
     - systemd/system/b2ct-grid-relay.socket
-    - nginx/conf.d/b2ct-grid.conf
+  notify: [Restart the gate, Restart ARC]
+
+- name: Configure nginx for ARC
+  b2ct.cloud.config_file:
+    src: etc/nginx/conf.d/b2ct-grid.conf.j2
+    dest: /etc/nginx/conf.d/b2ct-grid.conf
+    owner: root
+    group: root
+    mode: "0644"
+    validate: "{{ '/etc/nginx/conf.d/b2ct-grid.conf' | b2ct.cloud.validation_for }}"
   notify: [Restart the gate, Restart ARC]

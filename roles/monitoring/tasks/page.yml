@@ -60,6 +60,7 @@
     owner: root
     group: root
     mode: "0644"
+    validate: "{{ __monitoring_snippet | b2ct.cloud.validation_for }}"
   when: __monitoring_nginx.stat.exists or not ansible_check_mode
   notify:
     - Check nginx's configuration

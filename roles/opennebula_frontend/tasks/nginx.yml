@@ -30,6 +30,7 @@
     owner: root
     group: root
     mode: "0644"
+    validate: "{{ '/etc/nginx/conf.d/b2ct-opennebula.conf' | b2ct.cloud.validation_for }}"
   when: __opennebula_frontend_nginx.stat.exists
   notify:
     - Check nginx's configuration

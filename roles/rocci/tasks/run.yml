@@ -94,6 +94,7 @@
     owner: root
     group: root
     mode: "0644"
+    validate: "{{ __rocci_snippet | b2ct.cloud.validation_for }}"
   when: not (ansible_check_mode and __rocci_unit.changed)
   notify:
     - Check nginx's configuration

@@ -32,6 +32,7 @@
     owner: root
     group: root
     mode: "0644"
+    validate: "{{ __wpad_snippet | b2ct.cloud.validation_for }}"
   when: __wpad_nginx.stat.exists or not ansible_check_mode
   notify:
     - Check nginx's configuration
