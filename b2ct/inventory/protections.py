@@ -10,7 +10,8 @@ from typing import Final
 
 from b2ct.inventory import Inventory
 
-#: A lost entry of one of these lets somebody in, or leaves data unprotected.
+#: A lost entry of one of these lets somebody in, leaves data unprotected, or cuts off nodes,
+#: devices or people.
 PROTECTIONS: Final = frozenset(
     {
         *("ban_list_subjects", "ban_list_users", "grid_banned", "jail_bridges", "jail_networks"),
@@ -26,10 +27,17 @@ PROTECTIONS: Final = frozenset(
         *("opennebula_frontend_cluster_hosts", "opennebula_frontend_peers"),
         *("opennebula_objects_backup_jobs", "opennebula_objects_hooks"),
         *("opennebula_objects_quotas", "opennebula_objects_security_groups"),
+        *("base_admins", "base_firewall_rules", "base_hosts", "batch_users", "nfs_client_mounts"),
     }
 )
+#: The first of these keys that an entry has identifies it.
+_LABEL_KEYS: Final = ("name", "user", "group", "address", "path")
 #: b2ct adds these to oned's settings only to start VMs faster, so an override may omit them.
 _TUNING_PREFIXES: Final = ("MAX_ACTIONS_PER_", "SCHED_")
+_EXTRAS: Final = {
+    "base_firewall_rules": "base_firewall_extra_rules",
+    "base_hosts": "base_hosts_extra",
+}
 HINT: Final = (
     "a variable is replaced as a whole: make the change in site.yml, or repeat those entries"
     " (an empty value turns the protection off)"
@@ -44,7 +52,7 @@ def _labels(value: object) -> list[str]:
     for entry in value:
         label = entry
         if isinstance(entry, Mapping):
-            label = entry.get("name") or entry.get("user") or entry.get("group") or sorted(entry)
+            label = next(filter(None, map(entry.get, _LABEL_KEYS)), sorted(entry))
         labels.append(str(label))
     return labels
 
@@ -63,4 +71,7 @@ def dropped_protection(
         dropped |= dict.fromkeys(label for label in _labels(value) if label not in kept)
     if name == "opennebula_frontend_settings":
         dropped = dict.fromkeys(key for key in dropped if not key.startswith(_TUNING_PREFIXES))
-    return f"{name} drops what site.yml gives: {', '.join(dropped)}" if dropped else ""
+    if not dropped:
+        return ""
+    message = f"{name} drops what site.yml gives: {', '.join(dropped)}"
+    return f"{message} (put your own in {_EXTRAS[name]})" if name in _EXTRAS else message

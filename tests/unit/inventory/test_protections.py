@@ -25,6 +25,9 @@ DROPPING = [
     ("host_vars/node1.yml", "base_firewall_guest_ports: [vnet*]", "one-*"),
     ("group_vars/control.yml", "opennebula_frontend_closed_networks: [192.0.2.1]", "10."),
     ("group_vars/hypervisor.yml", "opennebula_node_addresses: [192.0.2.1]", "10."),
+    ("group_vars/all.yml", "base_firewall_rules: [{name: web, ports: ['81']}]", "Corosync"),
+    ("group_vars/all.yml", "base_admins: [{name: eve, ssh_keys: []}]", "ada"),
+    ("group_vars/all.yml", "base_hosts: [{address: 192.0.2.1, names: [nas]}]", "10.20.0.11"),
 ]
 
 
@@ -86,6 +89,23 @@ def test_own_oned_settings_may_replace_b2cts_tuning_but_not_those_of_the_site(
     with pytest.raises(ProblemsError) as raised:
         variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
     assert raised.value.problems[0].message.endswith("site.yml gives: DEFAULT_UMASK, VLAN_IDS")
+
+
+def test_refusal_names_the_variable_for_own_firewall_rules(tmp_path: Path) -> None:
+    write_site(tmp_path, "group_vars/all.yml", "base_firewall_rules: [{name: web}]")
+    with pytest.raises(ProblemsError) as raised:
+        variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
+    assert raised.value.problems[0].message.endswith("(put your own in base_firewall_extra_rules)")
+
+
+def test_own_mounts_may_not_replace_those_of_the_site(tmp_path: Path) -> None:
+    mount = "{source: 'nas:/own', path: /own, datastore: false, options: []}"
+    write_site(tmp_path, "group_vars/all.yml", f"nfs_client_mounts: [{mount}]")
+    nfs = "nfs: {one: {source: 'nas:/one', mount: /srv/one}}\n"
+    (tmp_path / "site.yml").write_text(BASE + nfs)
+    with pytest.raises(ProblemsError) as raised:
+        variable_notes(tmp_path, load_site(tmp_path), VaultOptions())
+    assert raised.value.problems[0].message.endswith("site.yml gives: /srv/one")
 
 
 def test_a_longer_list_and_an_empty_one_are_accepted(tmp_path: Path) -> None:
