@@ -351,6 +351,18 @@ def test_a_user_cannot_name_another_users_image_or_network(cloud, ada, kvm_host)
     assert foreign_references(cloud, cloud.user("direct"), kvm_host) == 3
 
 
+def test_no_spelling_of_an_override_hides_a_stored_disk_from_the_check(cloud, ada):
+    image = cloud.oned.call("one.image.allocate", "NAME=hidden TYPE=DATABLOCK SIZE=1", 1, True)
+    until("it is ready", lambda: "<STATE>1<" in cloud.oned.call("one.image.info", image))
+    stored = ada.call(
+        "one.template.allocate", f"NAME=hiding CPU=1 MEMORY=1 DISK=[IMAGE_ID={image}]"
+    )
+    name = "D\N{LATIN SMALL LETTER DOTLESS I}SK"
+    overrides = f"<T><{name}><![CDATA[]]></{name}></T>"
+    vm_id = ada.call("one.template.instantiate", stored, "", HOLD, overrides, False)
+    assert ada.info("one.vm.info", vm_id).find("TEMPLATE/DISK/IMAGE_ID") is None
+
+
 @pytest.mark.parametrize("is_preloaded", [True, False])
 def test_text_in_a_vms_xml_cannot_end_the_drivers_here_document(tmp_path, is_preloaded):
     """OpenNebula's own stream sends the text to a local shell; without b2ct's file, it is cut."""

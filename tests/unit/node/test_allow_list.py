@@ -544,3 +544,13 @@ def test_the_blank_vlan_of_a_form_does_not_replace_that_of_a_network_template():
     assert sent == [("DNS", "::1")]
     with pytest.raises(RejectionError, match="only admins may set VLAN_ID"):
         filtered_arguments("vntemplate.instantiate", 1, "a", 'VLAN_ID=" 8"', oned=oned)
+
+
+@pytest.mark.parametrize("name", ["DISK", "NIC", "NIC_ALIAS", "PCI", "SCHED_ACTION"])
+def test_an_override_that_skips_the_check_of_a_stored_section_also_removes_it(name):
+    """Python turns a dotless i into I, and oned does not."""
+    spelling = name.replace("I", "\N{LATIN SMALL LETTER DOTLESS I}")
+    overrides = f"<T><{spelling}><![CDATA[]]></{spelling}></T>"
+    oned = owning({name: {"NAME": "unchecked"}})
+    sent = sent_template("template.instantiate", 1, "", False, overrides, oned=oned)
+    assert (name, "") in sent

@@ -173,15 +173,19 @@ class _TextReader:
 
 
 def with_upper_case_keys(template: Template, is_known: "Callable[[str], bool]") -> Template:
-    """Return a template whose known sections have their keys in upper case.
+    """Return a template whose known sections have their names and keys in upper case.
 
-    In XML, oned reads only those, while some drivers read any spelling. Of duplicates, the first
-    wins, as in the text syntax. CONTEXT keeps its spelling, because it has the guest's variables.
+    In XML, oned reads only such keys, while some drivers read any spelling. Of duplicates, the
+    first wins, as in the text syntax. CONTEXT keeps its keys, which are the guest's variables.
+    Unlike oned, ``str.upper`` turns some other letters into ASCII, so the names are sent that way.
     """
     normalized: Template = []
     for name, content in template:
-        if isinstance(content, str) or name.upper() == "CONTEXT" or not is_known(name.upper()):
+        if not is_known(name.upper()):
             normalized.append((name, content))
+            continue
+        if isinstance(content, str) or name.upper() == "CONTEXT":
+            normalized.append((name.upper(), content))
             continue
         section: dict[str, str] = {}  # novermin
         for key, value in content.items():
