@@ -17,10 +17,11 @@ from xmlrpc.server import SimpleXMLRPCServer
 
 import pytest
 
+from b2ct.node.client import AUTHENTICATION, AUTHORIZATION, RefusedError
 from b2ct.node.client import Client as NodeClient
-from b2ct.node.client import RefusedError
 from b2ct.node.programs.guard import port_probe, templates
 from b2ct.node.programs.guard.calls import Call, read_call, write_call
+from b2ct.node.programs.guard.filtering import PERSISTENT_STARTS
 from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
 from b2ct.node.programs.guard.tampering import TamperingScan
 from b2ct.node.programs.guard.values import RejectionError, check_text
@@ -38,12 +39,15 @@ from tests.support.node.filter_calls import (
 )
 from tests.support.node.guard import running_frontend
 from tests.support.opennebula.client import LOGIN
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.integration
 
 SEPARATOR = "@^_^@"
 ADA_LOGIN = "ada:ada-s-own"
 UNSAFE_TEMPLATE = template_as_xml({"NOTE": "a]]"})
+PERSISTENT_START = ("one.template.instantiate", 0, "web", False, "", True)
+FOREIGN_IMAGE_UPDATE = ("one.template.update", 1, "DISK=[IMAGE_ID=2]", 1)
 #: As in oned's vm_var_parser.l: an escape, or a variable and its terminating character.
 CONTEXT_VARIABLE = re.compile(
     r"\\.|\\\Z|(?:\$\n*\w*(?:\[\w+\])?\n*)+(?:[ \t]*[\]\[=,]|\w)?", re.S | re.A
@@ -419,32 +423,61 @@ def test_scan_reports_templates_and_users_that_look_tampered_with(tmp_path, monk
         ]
 
 
-class ConcurrentOned(socketserver.ThreadingMixIn, SimpleXMLRPCServer):
-    """Notes whether a template is updated while a VM is being created."""
+class SlowOned(socketserver.ThreadingMixIn, SimpleXMLRPCServer):
+    """Keeps one login waiting in one method, or in any. Only ada is known, and may use no image."""
 
-    def __init__(self):
+    def __init__(self, login, method):
         super().__init__(("127.0.0.1", 0), logRequests=False)
-        self.instantiating = threading.Event()
-        self.updated = threading.Event()
+        self.slow_call = login, method
+        self.is_waiting = threading.Event()
+        self.may_answer = threading.Event()
 
-    def _dispatch(self, method, _arguments):
-        if method == "one.template.info":
-            return [True, "<VMTEMPLATE><UID>0</UID></VMTEMPLATE>", 0]
-        if method == "one.template.update":
-            self.updated.set()
-            return [True, 1, 0]
-        self.instantiating.set()
-        return [True, "overtaken" if self.updated.wait(1) else "undisturbed", 0]
+    def _dispatch(self, method, arguments):
+        if self.slow_call in ((arguments[0], method), (arguments[0], "any")):
+            self.is_waiting.set()
+            self.may_answer.wait()
+        if arguments[0] != ADA_LOGIN:
+            return [False, "User couldn't be authenticated", AUTHENTICATION]
+        if method in ("one.image.info", "one.acl.info"):
+            return [False, "Not authorized", AUTHORIZATION]
+        if method.endswith(".info"):
+            return [True, "<OBJECT><UID>2</UID></OBJECT>", 0]
+        return [True, 1, 0]
 
 
-def test_no_template_changes_while_a_persistent_vm_starts_from_its_copy():
-    """oned reads the user's new copy again, and would not check the images that it names."""
-    with ConcurrentOned() as oned, ThreadPoolExecutor() as pool:
+@contextlib.contextmanager
+def during_slow_call(login, slow_method, *call):
+    """Yield ada's client while oned keeps a call waiting."""
+    with SlowOned(login, slow_method) as oned, ThreadPoolExecutor() as pool:
         threading.Thread(target=oned.serve_forever, args=(0.02,), daemon=True).start()
-        with running_filter(f"http://127.0.0.1:{oned.server_address[1]}/RPC2") as port:
-            ada = NodeClient(f"http://127.0.0.1:{port}/RPC2", login="ada:her-own")
-            result = pool.submit(ada.call, "one.template.instantiate", 0, "web", False, "", True)
-            assert oned.instantiating.wait(60)
-            ada.call("one.template.update", 1, "NOTE=changed", 1)
-            assert result.result() == "undisturbed"
-        oned.shutdown()
+        address = f"http://127.0.0.1:{oned.server_address[1]}/RPC2"
+        with running_filter(address, oneadmin_login=ADA_LOGIN) as port:
+            endpoint = f"http://127.0.0.1:{port}/RPC2"
+            slow_call = pool.submit(NodeClient(endpoint, login=login).call, *call)
+            try:
+                assert oned.is_waiting.wait(60)
+                yield NodeClient(endpoint, login=ADA_LOGIN, timeout=20)
+            finally:
+                oned.may_answer.set()
+                slow_call.exception()
+                oned.shutdown()
+
+
+@pytest.mark.parametrize(
+    "call",
+    [PERSISTENT_START, FOREIGN_IMAGE_UPDATE, ("one.user.chauth", 2, "x509", "/CN=Ada")],
+    ids=lambda call: call[0],
+)
+def test_a_stranger_whose_login_is_slow_keeps_no_user_waiting(call):
+    with during_slow_call("eve:wrong", "any", *call) as ada:
+        assert ada.call(*FOREIGN_IMAGE_UPDATE) == 1
+        assert ada.call(*call) == 1
+
+
+def test_no_template_gets_a_foreign_image_while_a_persistent_vm_starts_from_its_copy():
+    """oned reads the user's new copy again, and would not check the images that it names."""
+    with during_slow_call(ADA_LOGIN, "one.template.instantiate", *PERSISTENT_START) as ada:
+        assert ada.call("one.template.update", 1, "NOTE=changed", 1) == 1
+        with pytest.raises(RefusedError, match="Not authorized"):
+            ada.call(*FOREIGN_IMAGE_UPDATE)
+    until("the start has ended", lambda: not PERSISTENT_STARTS)

@@ -37,6 +37,8 @@ _APPEND = 1
 _MAX_RULES = 250
 #: Clients send extra strings, which oned ignores. A word is safe wherever oned stores it.
 _UNLISTED_PARAMETER = "word"
+#: The calls for which oned is now copying a template, to start a persistent VM from the copy.
+PERSISTENT_STARTS: "set[object]" = set()
 
 
 class CallFilter:
@@ -223,7 +225,7 @@ class CallFilter:
         elif method in ("one.vm.schedadd", "one.vm.schedupdate"):
             references.check_scheduled_backups(template, caller)
         elif method == "one.template.update":
-            self._check_update_of_admins_template(template)
+            self._check_update_of_template(template)
         elif place == "secgroup" and len(list(sections(template, "RULE"))) > _MAX_RULES:
             raise RejectionError(f"a security group may have at most {_MAX_RULES} rules")
         elif method == "one.image.allocate":
@@ -288,13 +290,17 @@ class CallFilter:
         ids = references.image_ids(chosen) - references.image_ids(stored)
         references.check_new_vm(chosen, ids, self._caller)
 
-    def _check_update_of_admins_template(self, changes: templates.Template) -> None:
-        """Check a user's changes to an admin's template, which is trusted when it is started."""
+    def _check_update_of_template(self, changes: templates.Template) -> None:
+        """Check a user's changes to a template that may be started without a further check.
+
+        That is an admin's, or the new copy for a persistent VM, which could be any template. It is
+        read first, because a copy exists only after its call has entered ``PERSISTENT_STARTS``.
+        """
         try:
             references.check_new_vm(changes, references.image_ids(changes), self._caller)
         except RejectionError:
             element = self._caller.read("template", self._call.arguments[0])
-            if self._admins.is_admin(number_of(element, "UID")):
+            if PERSISTENT_STARTS or self._admins.is_admin(number_of(element, "UID")):
                 stored = templates.of_element(element.find("TEMPLATE"))
                 self._check_changes_to_admins_template(changes, stored)
 

@@ -20,7 +20,7 @@ from ...client import AUTHENTICATION, DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Clien
 from ...user_text import printable
 from . import large
 from .calls import Call, read_call, read_login, write_call
-from .filtering import CallFilter, check_storable, with_empty_sections
+from .filtering import PERSISTENT_STARTS, CallFilter, check_storable, with_empty_sections
 from .importing import ROOM_QUESTION, has_room
 from .logins import check_web_login
 from .questions import INTERNAL, Caller, raise_unless_refusal
@@ -58,8 +58,6 @@ _REFUSAL_XML = (
 )
 #: An account's auth driver must not change between the filter's query and the password change.
 _DRIVER_LOCK = threading.Lock()
-#: A persistent VM starts from a new copy of its template, which must not change meanwhile.
-_TEMPLATE_LOCK = threading.Lock()
 _LARGE_WORK = large.LargeWorkQueue()
 
 
@@ -157,7 +155,7 @@ class _CallHandler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
     #: Whether the caller may still be sending.
     _has_unread_input = False
-    #: Holds the locks and the connection to oned, until the call is answered.
+    #: Holds the driver lock and the connection to oned, until the call is answered.
     _resources: contextlib.ExitStack
 
     def handle(self) -> None:
@@ -261,18 +259,26 @@ class _CallHandler(BaseHTTPRequestHandler):
         """
         with self._reporting_errors():
             call = read_call(body)
-            if call.method in ("one.user.passwd", "one.user.chauth"):
-                self._resources.enter_context(_DRIVER_LOCK)
-            if call.method == "one.template.update" or _starts_persistent_vm(call):
-                self._resources.enter_context(_TEMPLATE_LOCK)
             try:
-                is_relayed = self.path == _RELAYED_PATH
-                return self._send_to_oned(self.server.validate(call, is_relayed=is_relayed))
+                if call.method in ("one.user.passwd", "one.user.chauth"):
+                    self._lock_drivers(call)
+                checked = self.server.validate(call, is_relayed=self.path == _RELAYED_PATH)
+                if _starts_persistent_vm(call):
+                    PERSISTENT_STARTS.add(self)
+                    self._resources.callback(PERSISTENT_STARTS.remove, self)
+                return self._send_to_oned(checked)
             except RejectionError as rejection:
                 message = f"[{call.method}] {REFUSAL_MARKER}: {rejection}"
                 print(f"{_claimed_user(call)}: {printable(message)}", file=sys.stderr)
                 self._refuse(message, rejection.code)
         return None
+
+    def _lock_drivers(self, call: Call) -> None:
+        """Take the driver lock until the call is answered. A stranger must not hold it."""
+        refusal = self.server.login_error(call)
+        if refusal:
+            raise RejectionError(refusal, AUTHENTICATION)
+        self._resources.enter_context(_DRIVER_LOCK)
 
     def _send_to_oned(self, call: Call) -> "Callable[[], None]":
         """Send a filtered call to oned, and return a function that relays the response."""
