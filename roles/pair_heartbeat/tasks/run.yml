@@ -49,11 +49,16 @@
 # Later roles, such as that of the database, need to know which node is active.
 - name: Wait until one of the nodes runs the group
   ansible.builtin.command:
-    argv: [cl_status, rscstatus]
+    argv:
+      - bash
+      - -c
+      - "{{ lookup('ansible.builtin.file', 'group_runs.sh') }}"
+      - group_runs
+      - "{{ pair_heartbeat_address.split('/')[0] }}"
+      - "{{ pair_heartbeat_volumes[0].resource }}"
   register: __pair_heartbeat_group
-  until: __pair_heartbeat_group.stdout | trim in ['all', 'none', 'local', 'foreign']
-  retries: 60
+  until: __pair_heartbeat_group is succeeded
+  retries: 90
   delay: 2
   changed_when: false  # read-only
-  failed_when: __pair_heartbeat_group.stdout | trim not in ['all', 'none', 'local', 'foreign']
   when: __pair_heartbeat_started is changed and not ansible_check_mode

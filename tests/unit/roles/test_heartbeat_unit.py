@@ -1,4 +1,4 @@
-"""Tests of Heartbeat's resource script for a systemd unit that fails to start."""
+"""Tests of the Heartbeat role's scripts when the services fail to start."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ import subprocess
 import pytest
 
 from b2ct.render.role import role_file
+from tests.support.clusters.drbd import ROLE
 
+GROUP_RUNS = ROLE.parent / "pair_heartbeat/files/group_runs.sh"
 FAKE_SYSTEMCTL = """#!/bin/sh
 case $1 in
     show) echo loaded ;;
@@ -34,3 +36,28 @@ def test_unit_start_is_tried_up_to_three_times_while_activating(
         expected_starts,
         exit_code,
     )
+
+
+@pytest.mark.parametrize(
+    ("heartbeat", "address", "roles", "error"),
+    [
+        ("local", "inet 192.0.2.10/24", "Primary/Secondary", ""),
+        ("local", "", "Secondary/Primary", ""),
+        ("none", "", "Secondary/Unknown", ""),
+        ("transition", "inet 192.0.2.10/24", "Primary/Secondary", "has not settled"),
+        ("local", "", "Secondary/Secondary", "run on no node"),
+        ("all", "", "Primary/Secondary", "run on no node"),
+    ],
+)
+def test_settled_heartbeat_is_not_taken_for_running_services(
+    tmp_path, heartbeat, address, roles, error
+):
+    for program, output in {"cl_status": heartbeat, "ip": address, "drbdadm": roles}.items():
+        (tmp_path / program).write_text(f"#!/bin/sh\necho {output}\n")
+        (tmp_path / program).chmod(0o755)
+    argv = ["/bin/bash", GROUP_RUNS, "192.0.2.10", "database"]
+    result = subprocess.run(
+        argv, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == bool(error)
+    assert error in result.stderr
