@@ -87,15 +87,15 @@ def _web_service_package(
 ) -> Package:
     """Return a web service's package: its configuration, and a unit that runs its mock."""
     command = f"/usr/bin/python3 {_LIB_DIR}/service.py {title} /etc/one/{config_name}"
+    unit = _unit_file(f"{title} (a stand-in of the tests)", command, "simple", "opennebula.service")
+    # As in the upstream unit of FireEdge, which starts guacd.
+    for dependency in dependencies:
+        unit = unit.replace("[Unit]\n", f"[Unit]\nWants={dependency}.service\n")
     return Package(
         f"opennebula-{name}",
         files={
             f"/etc/one/{config_name}": File(configs[config_name], 0o640, "oneadmin"),
-            f"/usr/lib/systemd/system/opennebula-{name}.service": File(
-                _unit_file(
-                    f"{title} (a stand-in of the tests)", command, "simple", "opennebula.service"
-                )
-            ),
+            f"/usr/lib/systemd/system/opennebula-{name}.service": File(unit),
         },
         requires=("opennebula-common", *dependencies),
         units=(f"opennebula-{name}.service",),
