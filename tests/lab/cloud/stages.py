@@ -16,13 +16,13 @@ from tests.lab import real
 from tests.lab.cloud import interruptions, lost_volumes, occi, old_data, vm_networks
 from tests.lab.cloud import nodes as lab_nodes
 from tests.lab.cloud.cloud import LabCloud, until
-from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
+from tests.lab.cloud.variants import GATEWAY, HOSTS, NAT_NETWORK, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, BeaconListener, Vm
 from tests.lab.runs import b2ct
 from tests.occi.system import add_rocci
 
 WRITER_VM_NAME = "writer"
-SQUID_URL = "http://10.20.0.11:3128"
+SQUID_URLS = ("http://10.20.0.11:3128", "http://10.20.0.12:3128")
 STORAGE_GUARD = "/usr/libexec/b2ct/storage_step"
 
 test_isolation = vm_networks.isolation
@@ -112,8 +112,8 @@ def test_lost_rules(cloud: LabCloud, vm: Vm) -> None:
     assert f"{host}: the rules of the VMs' ports were lost at" in report
 
 
-def test_occi(cloud: LabCloud) -> None:
-    """A user creates a VM through OCCI, logs in to it, and fetches a file through squid.
+def fetch_through_cache(vm: Vm, cache_url: str) -> None:
+    """Assert that a VM can fetch a file through squid.
 
     The web server must not see the VM's own address, which shows that the proxy was used.
     """
@@ -127,16 +127,52 @@ def test_occi(cloud: LabCloud) -> None:
             self.end_headers()
             self.wfile.write(content.encode())
 
+    with HTTPServer((GATEWAY, 80), ContentHandler) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        assert vm.shell(f"http_proxy={cache_url} wget -qO- http://{GATEWAY}/{content}") == content
+    assert vm.address not in clients
+
+
+def test_occi(cloud: LabCloud) -> None:
+    """A user creates a VM through OCCI, logs in to it, and fetches a file through squid."""
     cloud.await_hosts()
     vm = Vm(cloud, occi.create_vm(cloud))
     assert vm.info_text("UNAME") == USER
     vm.await_login()
-    with HTTPServer((GATEWAY, 80), ContentHandler) as server:
-        threading.Thread(target=server.handle_request, daemon=True).start()
-        assert vm.shell(f"http_proxy={SQUID_URL} wget -qO- http://{GATEWAY}/{content}") == content
-    assert vm.address not in clients
+    fetch_through_cache(vm, SQUID_URLS[0])
     occi.request(cloud, "DELETE", f"/compute/{vm.id}")
     vm.await_state(DONE)
+
+
+def test_nat(cloud: LabCloud) -> None:
+    """A VM behind NAT keeps its reach, and no more, when it migrates and its gateway moves.
+
+    One of the two caches is not the gateway, so the way to it is routed.
+    """
+
+    def check_reach() -> None:
+        vm.await_login()
+        for cache_url in SQUID_URLS:
+            fetch_through_cache(vm, cache_url)
+        for target in ("10.20.0.11 3128", "10.20.0.11 22", "10.20.0.21 22", "10.213.0.1 22"):
+            answer = vm.shell(f"if nc -w 10 {target} </dev/null; then echo open; fi")
+            assert answer.endswith("open") == target.endswith(" 3128"), target
+
+    cloud.await_hosts()
+    # The template's beacon would give the gateway the test host's MAC address.
+    context = 'CONTEXT=[NETWORK=YES, SSH_PUBLIC_KEY="$USER[SSH_PUBLIC_KEY]"]'
+    vm = Vm.start(cloud, "private", f"NIC=[NETWORK={NAT_NETWORK}]\n{context}")
+    check_reach()
+    source = vm.host()
+    cloud.cli(f"onevm migrate --live {vm.id} {vm.other_host_id()}")
+    vm.await_state(RUNNING)
+    assert vm.host() != source, vm.info_text("USER_TEMPLATE/ERROR")
+    gateway = cloud.front_end()
+    cloud.b2ct("ha switch")
+    assert cloud.front_end() != gateway
+    cloud.await_hosts()
+    check_reach()
+    vm.act("terminate-hard", DONE)
 
 
 def migrate_while_writing(cloud: LabCloud, vm: Vm, *options: str) -> None:

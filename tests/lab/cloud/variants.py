@@ -24,6 +24,7 @@ USER = "grace"
 WWID = "350000b2c70000001"
 #: The name of the image, and of the template, that `b2ct new` writes.
 TEMPLATE = "debian-13"
+NAT_NETWORK = "machines"
 SiteData = dict[str, Any]
 
 
@@ -121,6 +122,13 @@ def _unchanged(_: SiteData) -> None:
     pass
 
 
+def _add_nat_network(site: SiteData) -> None:
+    """Add the network that `b2ct new` gives VMs."""
+    ipv4 = {"subnet": "10.213.0.0/22", "gateway": "10.213.0.1"}
+    ipv4_ranges = {"vm_ranges": [{"first": "10.213.0.10", "last": "10.213.3.254"}]}
+    site["networks"][NAT_NETWORK] = {"purpose": "private", "nat": True, "ipv4": ipv4 | ipv4_ranges}
+
+
 def _use_pacemaker(site: SiteData) -> None:
     site["ha"]["engine"] = "pacemaker"
 
@@ -182,8 +190,8 @@ VARIANTS = {
         images="san_images",
     ),
     "heartbeat": Variant(
-        _unchanged,
-        (*_FIRST_STAGES, "occi", "live_migration", "front_end_power_cut", *_LAST_STAGES),
+        _add_nat_network,
+        (*_FIRST_STAGES, "occi", "live_migration", "front_end_power_cut", "nat", *_LAST_STAGES),
         native_front_end=False,
     ),
     "pacemaker": Variant(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import socket
 import subprocess
 import threading
@@ -16,7 +17,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from tests.lab.cloud.cloud import TIMEOUT_S, LabCloud, until
-from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE
+from tests.lab.cloud.variants import GATEWAY, HOSTS, NAT_NETWORK, TEMPLATE
 from tests.lab.runs import log_progress
 
 #: STATE and LCM_STATE, as in OpenNebula's include/VirtualMachine.h.
@@ -65,6 +66,10 @@ class Vm:
     def address(self) -> str:
         return self.info_text("TEMPLATE/NIC/IP")
 
+    @cached_property
+    def is_behind_nat(self) -> bool:
+        return self.info_text("TEMPLATE/NIC/NETWORK") == NAT_NETWORK
+
     def state(self) -> tuple[str, str]:
         """Return the VM's STATE and LCM_STATE."""
         info = self.info()
@@ -110,7 +115,11 @@ class Vm:
     def _ssh(self, command: str) -> list[str]:
         options = [f"-o{option}" for option in _SSH_OPTIONS]
         key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-        return ["ssh", "-i", key, *options, f"root@{self.address}", command]
+        ssh = ["ssh", "-i", key, *options]
+        if self.is_behind_nat:
+            jump = [*ssh, "-W", "%h:%p", f"{self.cloud.lab.running.user}@{self.cloud.address}"]
+            ssh.append(f"-oProxyCommand={shlex.join(jump)}")
+        return [*ssh, f"root@{self.address}", command]
 
     def _run(self, command: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
