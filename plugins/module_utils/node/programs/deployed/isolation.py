@@ -1,5 +1,6 @@
 """Rules that keep the port filter from cutting off existing VMs unasked, or being bypassed."""
 
+import json
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -13,12 +14,21 @@ _FILTER_SETTINGS = "/etc/b2ct/port-filter.json"
 _NETWORK_CONTROLLER_CLASS = "0x02"
 
 
+def _deployed_setting(name: str) -> object:
+    """Return one of the port filter's settings; None if its file is missing or damaged."""
+    try:
+        settings = json.loads(state.read_files(_FILTER_SETTINGS))
+    except ValueError:
+        return None
+    return settings.get(name) if isinstance(settings, dict) else None
+
+
 def _check_isolation(closed: "list[str]") -> "Iterator[Edit]":
     """Refuse to isolate existing VMs for the first time; the admin has not chosen either way.
 
     ``closed`` are the subnets that they would lose. NAT has always closed them.
     """
-    if '"isolate": true' in state.read_files(_FILTER_SETTINGS):
+    if _deployed_setting("isolate") is True:
         return
     vms = state.vms_on_bridges(without=NAT_BRIDGE)
     if vms:
@@ -37,7 +47,7 @@ def _check_isolation(closed: "list[str]") -> "Iterator[Edit]":
 def _check_vlan_tags(would_drop: bool) -> "Iterator[Edit]":
     """Refuse to drop the VLAN tags of existing VMs on a host that has let them pass so far."""
     has_base_rules = "0x8100" in state.read_files("/etc/b2ct/guests.nft")
-    has_own_rules = '"all_tags": false' in state.read_files(_FILTER_SETTINGS)
+    has_own_rules = _deployed_setting("all_tags") is False
     if not would_drop or has_base_rules or has_own_rules:
         return
     vms = state.vms_on_bridges()
