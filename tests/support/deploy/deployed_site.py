@@ -18,6 +18,8 @@ from tests.support.deploy.folder_node import Node
 
 REFERENCE = yaml.safe_load((ROOT / "inventories/reference/site.yml").read_text())
 DATASTORES = "/var/lib/one/datastores"
+#: The role base has rules against VLAN tags since release 0.5.0, unless base_firewall is false.
+GUEST_RULES = "etc/b2ct/guests.nft"
 CEPH = {"monitors": ["10.20.0.90"], "fsid": "11111111-2222-3333-4444-555555555555"}
 
 
@@ -129,6 +131,9 @@ class DeployedSite:
                 "etc/hosts", render("base", "etc/hosts", {"__base_lines_of_hosts": hosts_lines})
             )
             node.write("etc/b2ct/tls/ca.pem", "the CA")
+            if "base_firewall_guest_ports" in variables:
+                guest_variables = {"base_firewall_guest_trunks": {}, **variables}
+                node.write(GUEST_RULES, render("base", GUEST_RULES, guest_variables))
             _write_clusters(node, {**variables, "__cluster_first": name})
         _write_front_end(self.node("control1"))
         self.node("node1").write(f"{DATASTORES}/0/7/disk.0")

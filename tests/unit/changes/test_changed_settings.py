@@ -18,6 +18,7 @@ from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.support.deploy.deployed_site import (
     CEPH,
     DATASTORES,
+    GUEST_RULES,
     DeployedSite,
     add_disk,
     add_old_ceph,
@@ -719,15 +720,9 @@ def test_removing_bridge_is_refused_while_vms_are_attached(deployed_small, deplo
     assert "in use by VM 8 on node1" in output
 
 
-TAG_VARIABLES = {"base_firewall_guest_ports": ["one-*"], "base_firewall_guest_trunks": {}}
-#: The role base has rules against VLAN tags since release 0.5.0, unless base_firewall is false.
-BASE_TAG_RULES = render("base", "etc/b2ct/guests.nft", TAG_VARIABLES)
-
-
 @pytest.mark.parametrize("choice", [True, False])
 def test_first_isolation_of_running_vms_needs_a_choice(deployed_small, deploy_refusal, choice):
     node = deployed_small.node("node1")
-    node.write("etc/b2ct/guests.nft", BASE_TAG_RULES)
     node.write("sys/class/net/br-vms/brif/one-6-0")
     assert not deploy_refusal(deployed_small)
     node.write("sys/class/net/br-service/brif/one-7-0")
@@ -740,7 +735,6 @@ def test_first_isolation_of_running_vms_needs_a_choice(deployed_small, deploy_re
 
 def test_first_isolation_needs_a_choice_although_all_vms_are_off(deployed_small, deploy_refusal):
     node = deployed_small.node("node1")
-    node.write("etc/b2ct/guests.nft", BASE_TAG_RULES)
     node.write("var/lib/one/datastores/0/6/deployment.0", "\t<source bridge='br-vms'/>\n")
     node.write("var/lib/one/datastores/0/7/deployment.2", "\t<source bridge='br-service'/>\n")
     assert not deploy_refusal(deployed_small)  # a new host, which shares the datastore
@@ -756,6 +750,7 @@ def test_first_isolation_needs_a_choice_although_all_vms_are_off(deployed_small,
 )
 def test_first_drop_of_vlan_tags_needs_a_choice(deployed_small, deploy_refusal, variable, value):
     deployed_small.variables["base_firewall"] = False
+    (deployed_small.node("node1").root / GUEST_RULES).unlink()
     deployed_small.edit("opennebula.isolate_vms", False)
     deployed_small.node("node1").write("sys/class/net/br-vms/brif/one-6-0")
     output = deploy_refusal(deployed_small)
