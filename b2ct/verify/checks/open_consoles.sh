@@ -6,7 +6,8 @@ for name in $names; do
         # Only a VM that has ended meanwhile may be passed over.
         running=$(virsh --connect qemu:///system list --name) || exit
         ! echo "$running" | grep -qwF -- "$name" || exit 1
-    elif echo "$definition" | grep -E "<graphics type='(vnc|spice)'" | grep -qv " passwd='"; then
+    elif printf '%s\n' "$definition" |
+        grep -E "<graphics type='(vnc|spice)'" | grep -qv " passwd='"; then
         echo "$name"
     fi
 done

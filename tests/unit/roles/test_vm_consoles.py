@@ -70,6 +70,14 @@ def test_verify_finds_consoles_without_a_password(tmp_path: Path) -> None:
     assert shell(CONSOLES_SCRIPT, tmp_path) == "one-2\n"
 
 
+def test_verify_reads_a_definition_past_a_backslash(tmp_path: Path) -> None:
+    """To the echo of dash, the two characters after "marker" mean the end of the output."""
+    (tmp_path / "domain").write_text("<title>marker\\c</title>\n<graphics type='vnc'>\n")
+    answers = f"case $* in *list*) echo one-1 ;; *) cat {tmp_path}/domain ;; esac"
+    write_script(tmp_path / "virsh", answers)
+    assert shell(CONSOLES_SCRIPT, tmp_path) == "one-1\n"
+
+
 def test_verify_does_not_take_an_unreadable_vm_for_a_safe_one(tmp_path: Path) -> None:
     write_script(tmp_path / "virsh", "case $* in *list*) echo one-1 ;; *) exit 1 ;; esac")
     with pytest.raises(subprocess.CalledProcessError):
