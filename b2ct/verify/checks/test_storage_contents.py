@@ -101,15 +101,15 @@ def test_users_images_are_self_contained(
     job: Job, oned: Oned, oned_datastores: list[dict[str, Any]], warn: Callable[[str], None]
 ) -> None:
     """No user's image refers to another file"""
-    image_ids = dependent_images.users_files(oned)
-    if not image_ids:
+    images = dependent_images.users_files(oned)
+    if not images:
         return
     nodes = [job.target.name]
     for datastore in oned_datastores:
         nodes += [name for name in datastore["bridges"] if name in job.fleet.groups["all"]]
     nodes = list(dict.fromkeys(nodes))
     with job.open(RemoteHosts, nodes) as hosts:
-        dependent = dependent_images.find_dependent(hosts, nodes, image_ids)
+        dependent = dependent_images.find_dependent(hosts, nodes, images)
     for reason, ids in dependent.items():
         warn(
             f"images {' '.join(map(str, ids))}: {reason}"

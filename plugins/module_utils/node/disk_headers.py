@@ -25,6 +25,9 @@ _VHDX_MAX_ENTRIES = 2047
 _QCOW2_OWN_FEATURES = 0b11011
 _SNAPSHOT_REASON = "it has only the changes to a parent disk, as snapshots and linked clones do"
 _SPLIT_REASON = "it is one file of a disk that consists of several"
+_UNCHECKED_REASON = "b2ct cannot rule out other files in its recorded format"
+#: QEMU opens no file as qcow2 without that header. The last stands for no recorded format.
+_QCOW2_OR_PLAIN_FORMATS = ("qcow2", "luks", "")
 
 
 class DamagedError(Exception):
@@ -62,12 +65,22 @@ def read_header(file: "IO[bytes]", *, is_complete: bool = True) -> "Header | Non
     return None
 
 
-def stored_dependency(source: Path) -> str:
-    """Return why an image in a datastore needs files that are not its own, or an empty string.
+def stored_dependency(source: Path, disk_format: str) -> str:
+    """Return why a stored image may need files that are not its own, or an empty string.
 
-    An image with snapshots is a chain of files. The drivers have created all but its base, which is
-    the only one that can be self-contained.
+    QEMU opens it in the recorded ``disk_format``, so a header of another format proves nothing.
     """
+    if disk_format in _QCOW2_OR_PLAIN_FORMATS:
+        return _dependency_of_chain(source)
+    if not source.is_file():
+        return ""
+    with source.open("rb") as file:
+        header = read_header(file)
+    return header.dependency if header and header.format == disk_format else _UNCHECKED_REASON
+
+
+def _dependency_of_chain(source: Path) -> str:
+    """Check a qcow2 image. The drivers have created all files of its snapshots but the base."""
     dependency = ""
     for path in (*sorted(Path(f"{source}.snap").glob("*")), source):
         if not path.is_file():

@@ -3,12 +3,17 @@
 import shlex
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
+from xml.etree.ElementTree import fromstring
 
 import pytest
 
 from b2ct.node.client import Client
 from b2ct.node.pools import read_pool
-from b2ct.opennebula.dependent_images import find_dependent, users_files
+from b2ct.node.programs.storage_step import formats
+from b2ct.node.programs.storage_step.hosts import StepError
+from b2ct.node.programs.storage_step.step import Step
+from b2ct.opennebula.dependent_images import StoredImage, find_dependent, users_files
 from b2ct.remote.hosts import CommandResult
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 
@@ -30,9 +35,9 @@ class LocalHosts:
         return {node: CommandResult(0, output)}
 
 
-def create(path: Path, options: str = "") -> Path:
+def create(path: Path, options: str = "", disk_format: str = "qcow2") -> Path:
     path.parent.mkdir(exist_ok=True)
-    command = ["qemu-img", "create", "-q", "-f", "qcow2", *shlex.split(options), path, "1M"]
+    command = ["qemu-img", "create", "-q", "-f", disk_format, *shlex.split(options), path, "1M"]
     subprocess.run(command, check=True)
     return path
 
@@ -54,10 +59,35 @@ def test_image_with_a_foreign_backing_or_data_file_is_listed_but_not_one_with_sn
         create(tmp_path / "split", f"-o data_file={tmp_path}/marker"),
         tmp_path / "elsewhere",
     ]
-    image_ids = {str(file): image_id for image_id, file in enumerate(files)}
-    dependent = find_dependent(LocalHosts(), ["dead", "node1"], image_ids)
-    assert list(dependent.values()) == [[2, 3], [4], [5]]
+    images = {str(file): StoredImage(number, "qcow2") for number, file in enumerate(files)}
+    images[str(create(tmp_path / "qed", backing, "qed"))] = StoredImage(6, "qed")
+    images[str(create(tmp_path / "vmdk", "", "vmdk"))] = StoredImage(7, "vmdk")
+    dependent = find_dependent(LocalHosts(), ["dead", "node1"], images)
+    assert list(dependent.values()) == [[2, 3], [4], [5], [6]]
     assert dependent["no node can read its file"] == [5]
+
+
+def test_users_image_is_cloned_only_with_a_header_of_its_recorded_format(tmp_path, monkeypatch):
+    """QEMU opens a file in the recorded format, whatever else it looks like."""
+    owner = fromstring("<ANY><ID>2</ID><UID>2</UID><GID>1</GID><GROUPS><ID>1</ID></GROUPS></ANY>")
+    monkeypatch.setattr(formats, "oned_client", lambda: SimpleNamespace(info=lambda *_: owner))
+    monkeypatch.setenv("QEMU_IMG", "qemu-img")
+
+    def clone(file: Path, disk_format: str) -> None:
+        fields = f"<PATH>{file}</PATH><FORMAT>{disk_format}</FORMAT><CLONING_ID>7</CLONING_ID>"
+        step = Step("remotes/datastore/fs/clone", [])
+        formats.use_format_of_image(step, fromstring(f"<IMAGE>{fields}</IMAGE>"), owner)
+
+    for disk_format in ("qcow2", "vmdk", "vdi", "vpc"):
+        clone(create(tmp_path / disk_format, "", disk_format), disk_format)
+    (tmp_path / "text").write_text("marker")
+    for file, disk_format in (
+        (create(tmp_path / "qed", f"-u -F raw -b {tmp_path}/marker", "qed"), "qed"),
+        (tmp_path / "text", "vmdk"),
+        (tmp_path / "vdi", "vmdk"),
+    ):
+        with pytest.raises(StepError, match=r"image 7 .*refers? to other files"):
+            clone(file, disk_format)
 
 
 def test_only_non_admins_disks_that_are_not_raw_are_read(cloud):  # noqa: F811 - a fixture
@@ -70,4 +100,5 @@ def test_only_non_admins_disks_that_are_not_raw_are_read(cloud):  # noqa: F811 -
             template={"FORMAT": disk_format},
         )  # fmt: skip
         oned.call("one.image.chown", index, owner, -1)
-    assert users_files(oned) == {oned.info("one.image.info", 0).findtext("SOURCE"): 0}
+    source = oned.info("one.image.info", 0).findtext("SOURCE")
+    assert users_files(oned) == {source: StoredImage(0, "qcow2")}

@@ -55,7 +55,7 @@ def _refuse_dependent_image(source: str, disk_format: str, image_id: int) -> Non
     """Refuse a user's image that refers to other files; it predates b2ct's check of imports."""
     if disk_format == "raw" or not source.startswith("/"):
         return
-    dependency = stored_dependency(Path(source))
+    dependency = stored_dependency(Path(source), disk_format)
     if dependency:
         oned = oned_client()
         owner = number_of(oned.info("one.image.info", image_id), "UID")
