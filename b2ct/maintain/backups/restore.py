@@ -34,7 +34,7 @@ from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.switching.power_vms import is_shut_down, reenable_zone
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine, Role
-from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
+from b2ct.model.paths import CA_FOLDER, ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
 from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.liveness import evidence_not_off
@@ -390,6 +390,11 @@ class _RestoreSteps(RestorePlan):
         )
         if has_replaced and site_store.store.restore == "first":
             self._record_part(site_store.name, "replaced")
+        if CA_FOLDER in excluded_paths:
+            # Without the folder, the role tls refuses to create a CA while nodes trust another one.
+            for name in site_store.current_nodes(self.running):
+                script = f"mkdir -p -m 700 {CA_FOLDER}"
+                run_with_input(self.running, name, "create the CA's folder", script, [])
 
     def _migrate_configuration(self) -> None:
         """Migrate the backup's configuration to the installed release on each control node."""

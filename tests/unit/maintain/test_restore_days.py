@@ -148,6 +148,26 @@ def test_restore_does_not_bring_back_a_rotated_key(restore_site, take_backup, co
     assert ("ssh key was replaced after the backup" in output) != is_restored[0]
 
 
+def test_lost_control_node_may_create_a_ca_if_the_backups_was_replaced(
+    restore_site, take_backup, monkeypatch
+):
+    """The role tls creates a CA beside nodes that trust another one only in an existing folder."""
+    restore_site.bench.put("control1", "etc/b2ct/ca/ca.pem", "AAAAstolen")
+    take_backup()
+    restore_site.bench.put("node1", "etc/b2ct/tls/ca.pem", "AAAAnew")
+    restore_site.lose_control_node()
+    folder = restore_site.control / "etc/b2ct/ca"
+
+    def deploy(*_, **__):
+        assert folder.is_dir(), "the role tls refuses to deploy"
+        return []
+
+    monkeypatch.setattr(RunningSite, "deploy", deploy)
+    assert "the control node makes a new one" in run_restore(restore_site)
+    assert list(folder.iterdir()) == []
+    assert folder.stat().st_mode & 0o777 == 0o700
+
+
 def test_start_opennebula_stores_the_password_that_oned_accepts(bench):
     """The restored one_auth is outdated, so each candidate login is tried in turn."""
     install_units(bench, "control1")
