@@ -22,6 +22,8 @@ _OWN_NAMES: Final = (
 )
 _HEAD_BYTES: Final = 1 << 16
 _SITE_PLUGIN: Final = re.compile(rb"^plugin: *\W?b2ct\.", re.MULTILINE)
+#: The first line of a PEM, OpenSSH or minisign key.
+_PRIVATE_KEY: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY|untrusted comment: .*secret key")
 _COMMENT: Final = re.compile(r"(?:^|\s)#.*")
 #: A value in YAML that may be the name of a file.
 _FILE_NAME: Final = re.compile(r"[\w.+/~-]+(?: [\w.+/-]+)*")
@@ -63,6 +65,8 @@ def _refusal(path: Path, parameters: dict[str, Any]) -> str | None:
         head = stream.read(_HEAD_BYTES)
         if b"\0" not in head and (is_encrypted(head) or _SITE_PLUGIN.search(head)):
             return "is a vault or a site file"
+        if _PRIVATE_KEY.match(head):
+            return "is a private key"
     for site_file in site_files:
         if target in _named_files(site_file):
             return f"is named in {site_file}"

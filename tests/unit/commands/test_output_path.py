@@ -13,6 +13,7 @@ from click.testing import CliRunner
 from b2ct.cli import COMMANDS, main
 from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
+from b2ct.system.ssh_keys import new_key
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 
@@ -25,6 +26,8 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     shutil.copy(EXAMPLE, "draft.yml")
     Path("link").symlink_to("torino/site.yml")
     Path("old.vault").write_text("$ANSIBLE_VAULT;1.1;AES256\n00\n")
+    Path("id_ed25519").write_text(new_key("ada").private)
+    Path("minisign.key").write_text("untrusted comment: minisign encrypted secret key\nRWRT\n")
     for name in ("password", "torino/group_vars/all.yml", "torino/post.sh", "steps.yml"):
         Path(name).write_text("mine\n")
 
@@ -34,7 +37,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [
         *("torino/site.yml", "torino/vault.yml", "torino/lab.yml", "torino/group_vars/all.yml"),
         *("torino/group_vars/../site.yml", "link", "draft.yml", "old.vault", "password"),
-        *("torino/post.sh", "steps.yml"),
+        *("torino/post.sh", "steps.yml", "id_ed25519", "minisign.key"),
     ],
 )
 def test_own_file_is_refused(name: str) -> None:
