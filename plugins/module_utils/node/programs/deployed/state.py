@@ -14,6 +14,9 @@ DATASTORES = "/var/lib/one/datastores"
 KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
 #: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
 _COROSYNC_MARKER = "no\n    timestamp: off\n}"
+#: find exits with 1 for a missing folder. Any other failure, such as a timeout, proves nothing.
+_FIND_ANSWERED = (0, 1)
+_UNLISTED_VMS = "possible VMs in a datastore that does not answer"
 
 
 def node_path(path: str) -> Path:
@@ -78,8 +81,8 @@ def hidden_by_mount(folder: str) -> str:
     """Return a file that a mount on the folder would hide; ``""`` if none, or if it is mounted."""
     if f" {folder} " in read_files("/proc/mounts"):
         return ""
-    _, file = _first_file(folder)
-    return printable(file.strip())
+    code, file = _first_file(folder)
+    return printable(file.strip()) if code in _FIND_ANSWERED else "those that cannot be listed"
 
 
 def is_empty(folder: str) -> bool:
@@ -100,7 +103,9 @@ def vms(folder: str = DATASTORES) -> str:
     names = "\n".join(file.name for file in node_path("/run/libvirt/qemu").glob("one-*.xml"))
     ids = re.findall(r"one-(\d+)\.xml", names)
     if not ids:
-        _, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
+        code, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
+        if code not in _FIND_ANSWERED:
+            return _UNLISTED_VMS
         ids = re.findall(r"/\d+/(\d+)/(?:disk|deployment)\.\d+$", files, re.MULTILINE)
     return numbered("VM", ids)
 
@@ -124,7 +129,9 @@ def vms_on_bridges(without: str = "") -> str:
     # A new host sees the other hosts' VMs on a shared datastore, but lacks OpenNebula's scripts.
     if not ids and node_path("/var/tmp/one").exists():  # noqa: S108 - SCRIPTS_REMOTE_DIR
         files = ("-mindepth", "3", "-maxdepth", "3", "-name", "deployment.*")
-        _, lines = _find(DATASTORES, *files, "-exec", "grep", "-H", "<source bridge=", "{}", "+")
+        code, lines = _find(DATASTORES, *files, "-exec", "grep", "-H", "<source bridge=", "{}", "+")
+        if code not in _FIND_ANSWERED:
+            return _UNLISTED_VMS
         nics = re.findall(r"/(\d+)/deployment\.\d+:.*bridge=['\"]([^'\"]+)", lines)
         ids = [vm_id for vm_id, bridge in nics if bridge != without]
     return numbered("VM", ids)
