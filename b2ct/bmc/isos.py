@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
 
+from b2ct.downloads.resolve import resolve_base
 from b2ct.media.base import choose_base
 from b2ct.media.image_key import choose_images, fetch_signing_keys
 from b2ct.media.make import FinishedMedium, make_iso, make_iso_from_image
@@ -18,7 +19,6 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import Family, ReleaseId, ResolvedNode, Site
 from b2ct.render import Hashes
 from b2ct.text.console import ProgressPrinter, say
-from b2ct.vendor.resolve import resolve_base
 
 
 @dataclass(frozen=True)

@@ -23,10 +23,10 @@ from urllib3.util.ssl_ import create_urllib3_context
 
 from b2ct.bmc import idrac
 from b2ct.bmc.serve import is_served_address
+from b2ct.downloads.logged_http import LoggedAdapter
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.nodes.bmc import ResolvedBmc
-from b2ct.vendor.logged_http import LoggedAdapter
 
 CONNECT_TIMEOUT_S: Final = 10.0
 #: Some BMCs respond to an insert request only after they have downloaded the whole ISO.

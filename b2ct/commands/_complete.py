@@ -70,7 +70,7 @@ workers = _completion(functools.partial(_section_names, "workers"))
 @_completion
 def stages(_ctx: click.Context) -> Iterable[str]:
     """Return the stages of a deployment."""
-    from b2ct.collection.stages import STAGES
+    from b2ct.declarations.stages import STAGES
 
     return STAGES
 
@@ -86,7 +86,7 @@ def check_areas(ctx: click.Context) -> Iterable[str]:
 @_completion
 def catalogue(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of all base media in the catalogue."""
-    from b2ct.vendor.catalogue import load_catalogue
+    from b2ct.downloads.catalogue import load_catalogue
 
     return (entry.id for entry in load_catalogue().entries)
 
@@ -94,7 +94,7 @@ def catalogue(_ctx: click.Context) -> Iterable[str]:
 @_completion
 def downloaded_media(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the base media that are downloaded."""
-    from b2ct.vendor.store import Store
+    from b2ct.downloads.store import Store
 
     return dict.fromkeys(record.id for record in Store().present() if record.id)
 
@@ -102,8 +102,8 @@ def downloaded_media(_ctx: click.Context) -> Iterable[str]:
 @_completion
 def installer_media(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the downloaded base media from which install media can be made."""
-    from b2ct.vendor.catalogue import BaseKind
-    from b2ct.vendor.store import Store
+    from b2ct.downloads.catalogue import BaseKind
+    from b2ct.downloads.store import Store
 
     records = (record for record in Store().present() if record.kind is not BaseKind.CLOUD_IMAGE)
     return dict.fromkeys(record.id for record in records if record.id)

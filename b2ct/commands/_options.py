@@ -13,10 +13,10 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
+from b2ct.downloads.route import downloads_for
 from b2ct.load import VaultOptions, load_site
 from b2ct.model.types import parse_size
 from b2ct.system.workstation import neutral_locale
-from b2ct.vendor.route import downloads_for
 from iso_builder.atomic import write_atomically
 
 Command = TypeVar("Command", bound=Callable[..., Any])

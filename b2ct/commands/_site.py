@@ -9,7 +9,6 @@ from typing import Any, Protocol
 
 import click
 
-from b2ct.collection.stages import STAGES
 from b2ct.commands._options import (
     Command,
     is_off_option,
@@ -19,6 +18,7 @@ from b2ct.commands._options import (
     vault_options,
 )
 from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable, needs_nodes
+from b2ct.declarations.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site

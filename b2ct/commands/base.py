@@ -11,9 +11,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import download_site_option, json_option
-from b2ct.errors import B2ctError
-from b2ct.text.console import ProgressPrinter, aligned, human_size
-from b2ct.vendor.catalogue import (
+from b2ct.downloads.catalogue import (
     Entry,
     FileEntry,
     NetbootEntry,
@@ -22,9 +20,11 @@ from b2ct.vendor.catalogue import (
     normalise_fingerprint,
     normalise_sha256,
 )
-from b2ct.vendor.manage import ListRow, State, find_records, listing, remove, verify_record
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.store import Record, Store
+from b2ct.downloads.manage import ListRow, State, find_records, listing, remove, verify_record
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.store import Record, Store
+from b2ct.errors import B2ctError
+from b2ct.text.console import ProgressPrinter, aligned, human_size
 
 _T = TypeVar("_T")
 _FILE = click.Path(path_type=Path, dir_okay=False)
@@ -156,7 +156,7 @@ def fetch_command(
         """Download and verify one base medium, and return its record in the store."""
         # Imported here, because `b2ct base list` needs neither the HTTP library nor apt.
         if isinstance(entry, NetbootEntry):
-            from b2ct.vendor.netboot import fetch_netboot
+            from b2ct.downloads.netboot import fetch_netboot
 
             if sha256 or fingerprint or key:
                 raise B2ctError(
@@ -171,8 +171,8 @@ def fetch_command(
                 progress=progress,
             )
         else:
-            from b2ct.vendor.download import Client
-            from b2ct.vendor.fetch import fetch_file
+            from b2ct.downloads.download import Client
+            from b2ct.downloads.fetch import fetch_file
 
             fetched = fetch_file(
                 entry, overrides, store, Client(), refresh=refresh, progress=progress
@@ -225,8 +225,8 @@ def add_command(
       b2ct base add AlmaLinux-9.6-x86_64-boot.iso --id almalinux-9 --checksums CHECKSUM
       b2ct base add centos-stream.iso --id centos-stream-9 --sha256 0123…
     """
-    from b2ct.vendor.add import add_file
-    from b2ct.vendor.download import Client
+    from b2ct.downloads.add import add_file
+    from b2ct.downloads.download import Client
 
     entry = load_catalogue().get_file(ident) if ident else None
     if signature and not checksums:

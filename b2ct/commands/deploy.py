@@ -13,7 +13,6 @@ from typing import Any
 
 import click
 
-from b2ct.collection.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.commands._options import (
     consent_option,
     dry_run_option,
@@ -29,6 +28,7 @@ from b2ct.commands._options import (
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern
 from b2ct.commands._unreachable import fail_stage_if_unreachable, needs_nodes
 from b2ct.commands.plan import show_plan
+from b2ct.declarations.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 from b2ct.text.console import human_count, human_time, say

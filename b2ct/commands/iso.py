@@ -75,10 +75,10 @@ def build_command(
       b2ct iso build torino hv1 -o hv1.iso
       b2ct iso build torino --all --base ~/AlmaLinux-9.6-x86_64-boot.iso -o torino.iso
     """
+    from b2ct.downloads.resolve import resolve_base
     from b2ct.media.base import choose_base
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_only_debian
     from b2ct.media.make import make_iso, make_iso_from_image
-    from b2ct.vendor.resolve import resolve_base
 
     loaded = load_site(site)
     is_debian = installs_only_debian(loaded, request)
@@ -162,7 +162,7 @@ def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     Example:
       b2ct iso verify hv1.iso --base almalinux-9
     """
-    from b2ct.vendor.resolve import resolve_base
+    from b2ct.downloads.resolve import resolve_base
 
     with ProgressPrinter(as_json=as_json) as progress:
         report = verify_against_base(iso, resolve_base(base, progress).path, progress=progress)

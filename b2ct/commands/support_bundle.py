@@ -68,8 +68,8 @@ def command(
       b2ct support-bundle torino control node1 -o report.tar.gz --max-size 2MB
     """
     from b2ct.maintain.site import open_site
-    from b2ct.support.archive import pack
-    from b2ct.support.gather import gather
+    from b2ct.support_bundle.archive import pack
+    from b2ct.support_bundle.gather import gather
 
     loaded = read_site(site)
     file = output or Path(

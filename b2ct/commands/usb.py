@@ -97,10 +97,10 @@ def image_command(
       b2ct usb image torino --all --from mirror -o torino.img
       b2ct usb image torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.img
     """
+    from b2ct.downloads.resolve import resolve_base
     from b2ct.media.base import choose_base
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_debian
     from b2ct.media.make import make_usb_from_image, make_usb_image
-    from b2ct.vendor.resolve import resolve_base
 
     model = load_site(site)
     uses_debian_image = installs_debian(model, request) and (

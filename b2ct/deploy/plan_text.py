@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from textwrap import indent
 
-from b2ct.collection.stages import PRECHECK
 from b2ct.compat.aliases import with_old_keys
+from b2ct.declarations.stages import PRECHECK
 from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.leftovers import report
 from b2ct.text.console import human_count

@@ -21,9 +21,9 @@ from typing import Any, Final
 from uuid import uuid4
 
 from b2ct import __version__
-from b2ct.collection.roles import Feature, role_declaration, role_inputs, role_variables
-from b2ct.collection.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.data import collection_folder
+from b2ct.declarations.roles import Feature, role_declaration, role_inputs, role_variables
+from b2ct.declarations.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.deploy import on_host
 from b2ct.deploy.playbook import MAX_FORKS
 from b2ct.documents.leaves import leaves

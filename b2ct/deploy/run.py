@@ -13,8 +13,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final
 
-from b2ct.collection import stages
-from b2ct.collection.stages import OWN_ROLE, PRECHECK
+from b2ct.declarations import stages
+from b2ct.declarations.stages import OWN_ROLE, PRECHECK
 from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted

@@ -17,7 +17,7 @@ from typing import IO
 
 from b2ct.changes.compare import find_unsafe_changes
 from b2ct.changes.report import ChangedSetting, refuse_unsafe_changes, setting_location
-from b2ct.collection.stages import PRECHECK, STAGES, select_stages
+from b2ct.declarations.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.own_playbooks import folder_digest

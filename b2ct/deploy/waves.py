@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import yaml
 
-from b2ct.collection import stages
-from b2ct.collection.roles import role_declaration
+from b2ct.declarations import stages
+from b2ct.declarations.roles import role_declaration
 from b2ct.model import Role
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import MAX_CONNECTIONS

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 
+from b2ct.downloads.catalogue import NetbootEntry, load_catalogue
+from b2ct.downloads.download import Client, NotFoundError
+from b2ct.downloads.netboot import archive_address
 from b2ct.errors import B2ctError
 from b2ct.model import Release
 from b2ct.render.debian.facts import COMPONENTS, KEYRING
-from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
-from b2ct.vendor.download import Client, NotFoundError
-from b2ct.vendor.netboot import archive_address
 
 _DEBIAN_SECURITY_URL = "http://deb.debian.org/debian-security"
 

@@ -11,11 +11,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.route import route
 from b2ct.errors import B2ctError
 from b2ct.image.archive import AptArchive
 from b2ct.system.process import contained, tied
 from b2ct.system.workstation import is_debian
-from b2ct.vendor.route import route
 from iso_builder.progress import Progress
 
 _APPARMOR_RESTRICTION: Final = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")

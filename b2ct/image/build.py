@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import ClassVar, Final, Protocol
 
 from b2ct import __version__
+from b2ct.downloads.checksums import sha256_of
 from b2ct.errors import B2ctError
 from b2ct.image.archive import AptArchive, read_archive
 from b2ct.image.bootstrap import bootstrap, build_directory, require_free_space, require_programs
@@ -24,7 +25,6 @@ from b2ct.image.store import (
 )
 from b2ct.image.vulnerabilities import write_report
 from b2ct.model import Release
-from b2ct.vendor.checksums import sha256_of
 from iso_builder.progress import Progress
 
 #: Disk space in bytes for the unpacked system during the build.

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from b2ct import __version__
+from b2ct.downloads.store import disk_errors, locked
 from b2ct.errors import B2ctError
 from b2ct.image.store import TARBALL_FILE, Image, Manifest, add_to_store, images_folder
 from b2ct.model import Family, Release, ResolvedNode, Site
@@ -25,7 +26,6 @@ from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.render import choose_nodes
 from b2ct.system.process import tied
 from b2ct.text import debug
-from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress
 
 #: For this service all file systems of the node are read-only, /home and /root are empty, and there

@@ -7,11 +7,11 @@ imported on use.
 
 from __future__ import annotations
 
+from b2ct.downloads.store import stored_image
 from b2ct.errors import B2ctError
 from b2ct.inventory import ROCCI_SYSTEM, LocalFile
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, is_published
-from b2ct.vendor.store import stored_image
 
 
 def local_files(site: Site) -> dict[str, LocalFile]:

@@ -15,6 +15,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.download import Client
+from b2ct.downloads.store import Store, disk_errors
 from b2ct.errors import B2ctError
 from b2ct.image.archive import AptArchive, mirror_address, read_suites
 from b2ct.image.bootstrap import (
@@ -25,9 +28,6 @@ from b2ct.image.bootstrap import (
     require_programs,
 )
 from b2ct.model import DEBIAN_RELEASES
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.download import Client
-from b2ct.vendor.store import Store, disk_errors
 from iso_builder.progress import Progress, silent
 
 #: The last Debian whose Ruby and Rails run rOCCI-server.

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from b2ct.collection.roles import declared_packages, role_variables
-from b2ct.collection.stages import STAGES, stage_roles
+from b2ct.declarations.roles import declared_packages, role_variables
+from b2ct.declarations.stages import STAGES, stage_roles
 from b2ct.inventory import inventory
 from b2ct.model import Release, Role, Site
 from b2ct.render.role import role_value

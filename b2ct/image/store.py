@@ -11,10 +11,10 @@ from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
 
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.store import Store, disk_errors, locked
 from b2ct.errors import B2ctError
 from b2ct.model import Release
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.store import Store, disk_errors, locked
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent
 

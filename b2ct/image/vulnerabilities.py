@@ -7,9 +7,9 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.route import route
 from b2ct.model import Release
 from b2ct.system.process import tied
-from b2ct.vendor.route import route
 
 #: The report in the folder of an image. It is published with the image.
 REPORT_FILE: Final = "vulnerabilities.txt"

@@ -16,13 +16,13 @@ import time
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.store import locked
 from b2ct.errors import B2ctError
 from b2ct.lab.image import GuestImage, MessageCallback, SavedVm
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import create_golden_lab
 from b2ct.lab.plan import Guest
 from b2ct.lab.qemu import QEMU_PROGRAM, kernel_line
-from b2ct.vendor.store import locked
 
 _SAVE_TIMEOUT_S: Final = 300.0
 GOLDEN_VM_NAME: Final = "golden"

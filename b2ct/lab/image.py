@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.store import locked
 from b2ct.image.archive import read_archive
 from b2ct.image.bootstrap import (
     as_root,
@@ -24,7 +25,6 @@ from b2ct.image.bootstrap import (
     require_programs,
 )
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.vendor.store import locked
 from iso_builder.progress import silent
 
 RELEASE: Final = RELEASES[ReleaseId.DEBIAN_12]

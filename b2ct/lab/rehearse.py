@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.deploy import lock
+from b2ct.downloads.download import Client, Retries
 from b2ct.errors import B2ctError
 from b2ct.lab.identity import POWER_FILE, link_file, power_settings
 from b2ct.lab.image import GUEST_FILES, MessageCallback
@@ -31,7 +32,6 @@ from b2ct.lab.site import FENCE_AGENT, lab_site
 from b2ct.load import LoadedSite, VaultOptions, load_secrets, read_site
 from b2ct.model import Role
 from b2ct.text.suggest import did_you_mean, quoted
-from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress
 
 #: What the installation prints on the console; see kickstart_templates/partials/image/.

@@ -13,8 +13,8 @@ from typing import Any, Final
 import yaml
 
 from b2ct.check.report import short_list
-from b2ct.collection.roles import arguments_by_role
 from b2ct.compat.old_names import Kind, old_names, plain_aliases
+from b2ct.declarations.roles import arguments_by_role
 from b2ct.errors import Fault, Note, Problem, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.inventory.protections import HINT, dropped_protection

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.store import Store
 from b2ct.media.plan import select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Site
 from b2ct.render import choose_nodes
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.store import Store
 
 
 def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:

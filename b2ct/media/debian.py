@@ -9,13 +9,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from b2ct.derived.sources import proxy_for, security_mirror
+from b2ct.downloads.resolve import NetbootFiles, VerifiedBase
 from b2ct.errors import B2ctError
 from b2ct.media.plan import KICKSTART_DIR, NodeSelection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, Site
 from b2ct.render import Rendered
 from b2ct.render.debian.facts import INSTALLER_ARGUMENTS, PRESEED_PATH, RESCUE_ARGUMENTS
-from b2ct.vendor.resolve import NetbootFiles, VerifiedBase
 from iso_builder.cpio import newc
 from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent

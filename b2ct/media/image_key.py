@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from b2ct.derived.sources import media_sources
+from b2ct.downloads.download import Client, Retries
 from b2ct.errors import B2ctError
 from b2ct.image.build import ensure_image
 from b2ct.image.recipe import RAID_PACKAGE, has_raid, system_recipe
@@ -26,7 +27,6 @@ from b2ct.render.debian.sources import key_urls
 from b2ct.render.debian.storage import min_volume_mib
 from b2ct.render.environment import raw
 from b2ct.render.quoting import shell_quote
-from b2ct.vendor.download import Client, Retries
 from iso_builder.bootconfig import MenuEntry
 from iso_builder.cpio import newc
 from iso_builder.hybrid import build_iso_from_files

@@ -7,6 +7,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.resolve import VerifiedBase
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image as SystemImage
 from b2ct.media.debian import archive_path, build_debian_usb_key, preseed_archive, select_debian
@@ -36,9 +39,6 @@ from b2ct.media.plan import (
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, ReleaseId, Site
 from b2ct.render import Hashes, Rendered
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.build import build_iso
 from iso_builder.image import Image
 from iso_builder.layouts import read_architecture, read_medium

@@ -7,6 +7,8 @@ import shlex
 from collections.abc import Callable
 from typing import Final
 
+from b2ct.downloads.catalogue import load_catalogue
+from b2ct.downloads.store import Store
 from b2ct.errors import B2ctError
 from b2ct.image.local import local_files
 from b2ct.load import LoadedSite, VaultOptions
@@ -15,8 +17,6 @@ from b2ct.model.opennebula.cloud import is_published
 from b2ct.node.packing import script
 from b2ct.opennebula.frontend import open_cloud
 from b2ct.remote.fleet import Login
-from b2ct.vendor.catalogue import load_catalogue
-from b2ct.vendor.store import Store
 from iso_builder.progress import Progress
 
 #: Prints the names of the site's images.
@@ -80,9 +80,9 @@ def fetch_image(site: Site, ident: str, progress: Progress) -> None:
         import_disks(site, [ident], progress=progress)
         return
     # Imported here, because most deployments download nothing.
-    from b2ct.vendor.download import Client
-    from b2ct.vendor.fetch import fetch_file
-    from b2ct.vendor.proof import Overrides
+    from b2ct.downloads.download import Client
+    from b2ct.downloads.fetch import fetch_file
+    from b2ct.downloads.proof import Overrides
 
     try:
         entry = load_catalogue().get_file(ident)

@@ -10,7 +10,7 @@ from typing import Any, Final, NoReturn, cast
 
 import pytest
 
-from b2ct.collection.roles import role_variables
+from b2ct.declarations.roles import role_variables
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import NODES_GROUP

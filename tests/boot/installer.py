@@ -21,16 +21,16 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from b2ct.downloads.catalogue import NetbootEntry, load_catalogue
+from b2ct.downloads.netboot import archive_address, fetch_netboot
+from b2ct.downloads.resolve import VerifiedBase, resolve_base
+from b2ct.downloads.store import Store
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.media.debian import build_debian_usb_key
 from b2ct.media.make import prepare_medium
 from b2ct.media.request import MediumRequest
 from b2ct.render import Hashes, Rendered
-from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
-from b2ct.vendor.netboot import archive_address, fetch_netboot
-from b2ct.vendor.resolve import VerifiedBase, resolve_base
-from b2ct.vendor.store import Store
 from iso_builder.cpio import newc
 from tests.boot.archive import GATEWAY, ProxyArchive
 from tests.boot.installer_parts import missing_components_archive

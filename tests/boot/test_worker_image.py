@@ -18,12 +18,12 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.downloads.signature import extract_key
 from b2ct.image.archive import ThirdPartyRepo
 from b2ct.image.workers import cvmfs
 from b2ct.image.workers.debian import worker_image
 from b2ct.load import load_site
 from b2ct.model import Release, Site
-from b2ct.vendor.signature import extract_key
 from tests.boot.qemu import Drive, Firmware, Network, QemuVm, VmSpec, free_port
 from tests.boot.ssh import Ssh
 from tests.containers.vendor import QuietFileHandler

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
-from b2ct.collection.stages import STAGES, stage_roles
+from b2ct.declarations.stages import STAGES, stage_roles
 from b2ct.inventory.groups import groups
 from b2ct.load import load_site
 from b2ct.verify.areas import BUILTIN_CHECKS, areas

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.collection.stages import read_plays
+from b2ct.declarations.stages import read_plays
 from b2ct.inventory.groups import GROUP_NAMES
 from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.model.opennebula.lines import LINES

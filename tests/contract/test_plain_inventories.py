@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
-from b2ct.collection.roles import arguments_by_role
+from b2ct.declarations.roles import arguments_by_role
 from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import Login, plain_fleet

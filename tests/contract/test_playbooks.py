@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection.stages import STAGES
+from b2ct.declarations.stages import STAGES
 
 ROOT = Path(__file__).resolve().parents[2]
 

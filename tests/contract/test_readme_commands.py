@@ -23,8 +23,8 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.downloads.checksums import sha256_of
 from b2ct.model import ReleaseId
-from b2ct.vendor.checksums import sha256_of
 from tests.support.ansible import plain
 from tests.support.media.bases import cached_base
 from tests.support.media.image_key import store, store_fake_image  # noqa: F401 - a fixture

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection import roles
-from b2ct.collection.stages import STAGES, playbook
 from b2ct.compat.old_names import Kind, old_names, plain_aliases
+from b2ct.declarations import roles
+from b2ct.declarations.stages import STAGES, playbook
 from b2ct.errors import B2ctError
 from b2ct.inventory import inventory
 from b2ct.load import load_site

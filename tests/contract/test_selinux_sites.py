@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from b2ct.collection.stages import stage_roles
+from b2ct.declarations.stages import stage_roles
 from b2ct.inventory import inventory
 from b2ct.load import read_site
 from tests.selinux.sites import FOLDER, SITES

@@ -17,6 +17,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import DeploymentRecord
 
 from b2ct.deploy import on_host
+from b2ct.downloads.store import Store
 from b2ct.image.revocations import revocations
 from b2ct.image.store import stored_images
 from b2ct.lab import running
@@ -27,7 +28,6 @@ from b2ct.node.programs.idle.notes import Note, NoteStore
 from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
 from b2ct.node.vms import Vm
-from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans
 

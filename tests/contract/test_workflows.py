@@ -10,7 +10,7 @@ import pytest
 import yaml
 from packaging.requirements import Requirement
 
-from b2ct.vendor.catalogue import load_catalogue
+from b2ct.downloads.catalogue import load_catalogue
 from tests.containers import runner
 from tests.support.pages import section
 from tests.support.project.workflows import ROOT, TEXTS

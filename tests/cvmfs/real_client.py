@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from b2ct.collection.roles import role_variables
+from b2ct.declarations.roles import role_variables
 from b2ct.derived.stratum_ones import SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY, server_urls
 from b2ct.inventory.roles.cache import site_variables, stratum_ones
 from b2ct.load import load_site

@@ -20,6 +20,7 @@ from pathlib import Path
 import click
 
 from b2ct.cli import exit_with_error
+from b2ct.downloads.resolve import VerifiedBase
 from b2ct.errors import B2ctError
 from b2ct.lab.accel import choose_accelerator
 from b2ct.lab.make import free_memory_mib, free_ports
@@ -27,7 +28,6 @@ from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.render.el.facts import FACTS
 from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, human_size
-from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.errors import MediaError
 from tests.boot.qemu import QemuVm, VmError
 from tests.boot.ssh import Ssh

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import click
 
+from b2ct.downloads.resolve import VerifiedBase
 from b2ct.media.make import make_iso, make_usb_image, make_worker_oemdrv
 from b2ct.media.request import MediumRequest
 from b2ct.model import Site
 from b2ct.render import Hashes
 from b2ct.render.el.static import render_static
 from b2ct.text.console import ProgressPrinter
-from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.keyinspect import inspect_key
 from iso_builder.oemdrv import build_oemdrv
 from iso_builder.programs import run_program

@@ -10,15 +10,15 @@ from pathlib import Path
 import certifi
 import requests
 
+from b2ct.downloads.add import add_file
+from b2ct.downloads.catalogue import load_catalogue, normalise_sha256
+from b2ct.downloads.download import Client, innermost_reason
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.resolve import VerifiedBase, resolve_base
+from b2ct.downloads.store import Store
 from b2ct.errors import B2ctError
 from b2ct.model import RELEASES, Release
 from b2ct.render.el.facts import FACTS
-from b2ct.vendor.add import add_file
-from b2ct.vendor.catalogue import load_catalogue, normalise_sha256
-from b2ct.vendor.download import Client, innermost_reason
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.resolve import VerifiedBase, resolve_base
-from b2ct.vendor.store import Store
 from iso_builder.image import Image
 from iso_builder.layouts import read_medium
 from iso_builder.progress import Progress

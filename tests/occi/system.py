@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 
+from b2ct.downloads.store import Store
 from b2ct.image.rocci import build_rocci, rocci_system
-from b2ct.vendor.store import Store
 
 
 def add_rocci() -> None:

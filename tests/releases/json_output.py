@@ -18,6 +18,9 @@ from typing import Any
 from unittest import mock
 
 import click
+from b2ct.support.archive import Bundle
+from b2ct.vendor.manage import ListRow
+from b2ct.vendor.store import Record
 from click.testing import CliRunner
 
 from b2ct.bmc import report as install_report
@@ -59,10 +62,7 @@ from b2ct.raid.replace import Replacement
 from b2ct.remote.record import Entry
 from b2ct.remote.unreachable import SiteUnreachable
 from b2ct.show import vpn
-from b2ct.support.archive import Bundle
 from b2ct.text.console import ProgressPrinter
-from b2ct.vendor.manage import ListRow
-from b2ct.vendor.store import Record
 from b2ct.verify import formats
 from b2ct.verify.model import Report
 from iso_builder.devices import BlockDevice

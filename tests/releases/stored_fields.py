@@ -20,9 +20,14 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
     DeploymentRecord as ObjectRecord,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import IscsiLogin
+from b2ct.collection.roles import Declaration
+from b2ct.support.gather import Gathered
+from b2ct.vendor.catalogue import FileEntry, NetbootEntry
+from b2ct.vendor.download import _ResumeInfo
+from b2ct.vendor.store import Documents
+from b2ct.vendor.store import Record as MediaRecord
 
 from b2ct.changes.nodes import NodeState
-from b2ct.collection.roles import Declaration
 from b2ct.deploy import on_host
 from b2ct.deploy.lock import Holder
 from b2ct.discover.record import ServerRecord
@@ -42,12 +47,7 @@ from b2ct.node.programs.ec2.gateway import ACTIONS
 from b2ct.node.programs.jail import record as quarantine
 from b2ct.node.programs.overflow import ledger
 from b2ct.remote.record import Entry
-from b2ct.support.gather import Gathered
 from b2ct.system.process import Process
-from b2ct.vendor.catalogue import FileEntry, NetbootEntry
-from b2ct.vendor.download import _ResumeInfo
-from b2ct.vendor.store import Documents
-from b2ct.vendor.store import Record as MediaRecord
 from tests.releases.examples import ANY_TEXT, example, pin_text
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from b2ct.collection.stages import STAGES
+from b2ct.declarations.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import INVENTORY_FOLDER, write_inventory
 from b2ct.lab.lab import Lab

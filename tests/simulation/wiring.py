@@ -20,9 +20,9 @@ import pytest
 
 import b2ct.maintain
 from b2ct import data, load, verify
-from b2ct.collection.stages import STAGES
 from b2ct.commands import _workstation
 from b2ct.commands import deploy as deploy_command
+from b2ct.declarations.stages import STAGES
 from b2ct.deploy import lock, session, site_lock
 from b2ct.errors import B2ctError
 from b2ct.load import without

@@ -150,7 +150,7 @@ def _check_cloud_image(report: Report, path: YamlPath, image_id: str) -> None:
             )
         return
     # Only sites with cloud images need the catalogue.
-    from b2ct.vendor.catalogue import BaseKind, load_catalogue
+    from b2ct.downloads.catalogue import BaseKind, load_catalogue
 
     try:
         catalogue = load_catalogue()

@@ -24,16 +24,16 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from b2ct.downloads.add import copy_verified
+from b2ct.downloads.catalogue import check_address
+from b2ct.downloads.checksums import parse_checksums
+from b2ct.downloads.download import Client, NotFoundError
+from b2ct.downloads.fetch import download_verified
+from b2ct.downloads.proof import read_small_file
+from b2ct.downloads.signature import SignatureError
 from b2ct.errors import B2ctError
 from b2ct.image.sharing.minisign import key_id, verify
 from b2ct.image.store import MANIFEST_ADAPTER, Kind, Manifest, main_file
-from b2ct.vendor.add import copy_verified
-from b2ct.vendor.catalogue import check_address
-from b2ct.vendor.checksums import parse_checksums
-from b2ct.vendor.download import Client, NotFoundError
-from b2ct.vendor.fetch import download_verified
-from b2ct.vendor.proof import read_small_file
-from b2ct.vendor.signature import SignatureError
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress
 

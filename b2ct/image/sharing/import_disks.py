@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
+from b2ct.downloads.download import Client, Retries
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.image.build import is_usable
 from b2ct.image.revocations import known_publishers, published_image, published_names
@@ -14,7 +15,6 @@ from b2ct.image.sharing.import_systems import fetch_files, import_lock, read_tru
 from b2ct.image.store import Image, Kind, Manifest, store_by_name
 from b2ct.model import Site
 from b2ct.text.console import human_count
-from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress, silent
 
 #: An unreachable publisher must not delay a verification.

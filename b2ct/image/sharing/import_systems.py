@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.proof import refuse_replay
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.image.build import find_stored_image, is_usable, recipe_digest
 from b2ct.image.recipe import Recipe, settings_differences, site_recipes
@@ -15,8 +17,6 @@ from b2ct.image.revocations import PublisherState, known_publishers, record_publ
 from b2ct.image.sharing.folder import ImageSource, read_manifests, read_signed_list
 from b2ct.image.store import Image, Manifest, add_to_store, images_folder, locked_images
 from b2ct.model import ReleaseId, Site
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.proof import refuse_replay
 from iso_builder.progress import Progress, silent
 
 #: The folder for incomplete downloads, which a later run resumes.

@@ -11,11 +11,11 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.proof import read_small_file
+from b2ct.downloads.signature import SignatureError
 from b2ct.errors import B2ctError
 from b2ct.model.types import MINISIGN_KEY
 from b2ct.system.process import tied
-from b2ct.vendor.proof import read_small_file
-from b2ct.vendor.signature import SignatureError
 
 #: The environment variable with the password of the secret key.
 _UNLOCK_VARIABLE: Final = "B2CT_MINISIGN_PASSWORD"

@@ -17,6 +17,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from b2ct.downloads.add import copy_verified
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.signature import SignatureError
+from b2ct.downloads.store import locked
 from b2ct.errors import B2ctError
 from b2ct.image.revocations import PublisherState, record_publisher, revocation_reason
 from b2ct.image.sharing.folder import (
@@ -32,10 +36,6 @@ from b2ct.image.sharing.marketplace import marketplace
 from b2ct.image.sharing.minisign import public_key, sign, verify
 from b2ct.image.store import DISK_FILE, Image, Manifest, manifest_text
 from b2ct.text.suggest import did_you_mean
-from b2ct.vendor.add import copy_verified
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.signature import SignatureError
-from b2ct.vendor.store import locked
 from iso_builder.atomic import remove_litter, write_atomically
 from iso_builder.progress import Progress, silent
 

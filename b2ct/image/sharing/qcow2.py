@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from b2ct import __version__
+from b2ct.downloads.checksums import sha256_of
 from b2ct.errors import B2ctError
 from b2ct.image.store import DISK_FILE, Image, Kind, Manifest
-from b2ct.vendor.checksums import sha256_of
 from iso_builder.progress import Progress, silent
 
 #: The beginning of a qcow2 file, big-endian: magic, version, place and length of the backing file's

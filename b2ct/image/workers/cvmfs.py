@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from b2ct.collection.roles import role_variables
+from b2ct.declarations.roles import role_variables
 from b2ct.derived.stratum_ones import CONFIG_REPOSITORY, domain_of, site_server_urls
+from b2ct.downloads.download import Client, NotFoundError, Retries
+from b2ct.downloads.signature import extract_key
 from b2ct.errors import B2ctError
 from b2ct.image.archive import ThirdPartyRepo
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
 from b2ct.render.parts import TargetFile
 from b2ct.render.role import role_file, role_value
-from b2ct.vendor.download import Client, NotFoundError, Retries
-from b2ct.vendor.signature import extract_key
 
 _ROLE: Final = "cvmfs_client"
 _SIGNING_KEYS_VARIABLE: Final = "__cvmfs_client_signing_keys"

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from b2ct.collection.roles import Store, arguments_by_role, role_declaration
+from b2ct.declarations.roles import Store, arguments_by_role, role_declaration
 from b2ct.derived.datastore_folders import datastore_location
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, role_script_command

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.collection.roles import role_variables
 from b2ct.data import role_program
+from b2ct.declarations.roles import role_variables
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
 from b2ct.node.causes import Cause
 from b2ct.node.packing import script

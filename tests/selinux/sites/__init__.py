@@ -8,7 +8,7 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.collection.stages import STAGES
+from b2ct.declarations.stages import STAGES
 from b2ct.lab import inventory
 from b2ct.lab.lab import Lab
 from tests.lab.runs import ROOT, b2ct, log_progress

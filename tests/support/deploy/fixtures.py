@@ -11,9 +11,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.collection import roles
-from b2ct.collection.stages import STAGES
 from b2ct.data import collection_folder
+from b2ct.declarations import roles
+from b2ct.declarations.stages import STAGES
 from b2ct.deploy import receipts
 from b2ct.image.workers import cvmfs  # noqa: F401 - it reads a real role, before stages hides them
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts

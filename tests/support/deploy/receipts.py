@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from b2ct.collection.stages import STAGES
+from b2ct.declarations.stages import STAGES
 from b2ct.deploy import on_host
 from b2ct.deploy.receipts import Receipts
 from b2ct.load import VaultOptions

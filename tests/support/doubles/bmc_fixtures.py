@@ -16,8 +16,8 @@ from click.testing import CliRunner, Result
 
 from b2ct.bmc import idrac, redfish, run
 from b2ct.cli import main
+from b2ct.downloads.checksums import sha256_of
 from b2ct.image.store import SQUASHFS_FILE, Image, Manifest
-from b2ct.vendor.checksums import sha256_of
 from iso_builder.image import Image as IsoFile
 from iso_builder.volume import read_volume
 from tests.support.doubles.fake_bmc import PASSWORD, USER, EmulatedBmcs, emulated_bmcs

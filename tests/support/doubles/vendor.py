@@ -6,7 +6,7 @@ import hashlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from b2ct.vendor.catalogue import Catalogue, load_catalogue
+from b2ct.downloads.catalogue import Catalogue, load_catalogue
 from tests.support.doubles.web_server import WebServer
 from tests.support.keys import Key, KeyMaker
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from b2ct.vendor.download import Client, Retries
-from b2ct.vendor.store import Store
+from b2ct.downloads.download import Client, Retries
+from b2ct.downloads.store import Store
 from tests.support.doubles.vendor import SIGNED_ENTRY, VendorSite
 from tests.support.doubles.web_server import WebServer, serve
 from tests.support.keys import Key, KeyMaker

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.checksums import sha256_of
 from b2ct.image.build import recipe_digest
 from b2ct.image.recipe import system_recipe
 from b2ct.image.store import SQUASHFS_FILE, Manifest, images_folder, write_manifest
 from b2ct.load import load_site
 from b2ct.media import image_key as image_module
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.vendor.checksums import sha256_of
 from tests.support.media.starters import BOOT_FILES
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"

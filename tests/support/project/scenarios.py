@@ -9,7 +9,7 @@ from pathlib import Path
 from ansible.inventory.manager import InventoryManager
 from ansible.parsing.dataloader import DataLoader
 
-from b2ct.collection.stages import read_plays
+from b2ct.declarations.stages import read_plays
 from b2ct.inventory import Inventory, inventory
 from b2ct.load import load_site
 from tests.containers.places import ROOT

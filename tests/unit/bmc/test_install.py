@@ -16,8 +16,8 @@ from werkzeug.wrappers import Response
 
 from b2ct.bmc import run
 from b2ct.cli import main
+from b2ct.downloads.checksums import sha256_of
 from b2ct.remote import record
-from b2ct.vendor.checksums import sha256_of
 from tests.support.doubles.bmc_fixtures import MACS, BmcSite
 from tests.support.doubles.bmc_install import assert_clean, edit_answers, resets, watch_insertions
 from tests.support.doubles.fake_bmc import PASSWORD, USER

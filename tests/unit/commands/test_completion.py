@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.collection.stages import STAGES
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.store import Store
+from b2ct.declarations.stages import STAGES
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.store import Store
 from iso_builder.devices import Host
 from tests.support.media.fakehost import FakeHost
 

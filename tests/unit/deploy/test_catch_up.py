@@ -12,7 +12,7 @@ from ansible.inventory.host import Host
 from ansible.playbook.task import Task
 from ansible.plugins.loader import callback_loader
 
-from b2ct.collection.stages import stage_roles
+from b2ct.declarations.stages import stage_roles
 from b2ct.deploy import receipts
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from tests.support.deploy.fixtures import EMPTY_PLAYBOOK, ROOT, Run

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.collection.stages import PRECHECK, STAGES, playbook
+from b2ct.declarations.stages import PRECHECK, STAGES, playbook
 from b2ct.errors import B2ctError
 from b2ct.system.process import process
 from tests.support.deploy.fixtures import PASSWORD, SECRET, Run
@@ -196,7 +196,7 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
     """Start a deploy with a very slow task in a subprocess; yield it once the task runs."""
     (stages / "base.yml").write_text(SLOW_STAGE)
     script = (
-        "import pathlib, signal, b2ct.collection.stages as stages\n"
+        "import pathlib, signal, b2ct.declarations.stages as stages\n"
         # A shell makes background commands ignore Ctrl-C, and pytest may be such a command.
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         f"stages.playbook = lambda stage: pathlib.Path({str(stages)!r}) / f'{{stage}}.yml'\n"

@@ -15,6 +15,8 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.deploy import on_host, receipts
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.store import Method, Record, Store
 from b2ct.errors import B2ctError
 from b2ct.image import revocations as publishers
 from b2ct.image.sharing import folder as published
@@ -25,8 +27,6 @@ from b2ct.node.packing import script
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.store import Method, Record, Store
 from iso_builder import keyinspect
 from iso_builder.errors import MediaError
 

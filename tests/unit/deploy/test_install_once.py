@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from b2ct.collection.stages import restricted_playbook
+from b2ct.declarations.stages import restricted_playbook
 from tests.support.deploy.fixtures import ROOT
 
 FAKE_PACKAGE_TASKS = """\

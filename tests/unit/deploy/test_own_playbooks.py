@@ -38,7 +38,7 @@ def set_playbooks(site: Path, entries: str) -> None:
 @pytest.fixture
 def custom_site(site: Path, stages: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a site with two custom playbooks; limit b2ct's stages to precheck and base."""
-    monkeypatch.setattr("b2ct.collection.stages.STAGES", {"precheck": "", "base": ""})
+    monkeypatch.setattr("b2ct.declarations.stages.STAGES", {"precheck": "", "base": ""})
     set_playbooks(site, "before: [first.yml], after: [own/last.yml]")
     write_files(
         site,

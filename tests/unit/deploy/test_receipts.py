@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.collection.stages import PRECHECK, STAGES
+from b2ct.declarations.stages import PRECHECK, STAGES
 from b2ct.deploy import on_host
 from b2ct.deploy.receipts import (
     CHANGED,

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection import stages
+from b2ct.declarations import stages
 from b2ct.deploy import mitogen
 from tests.support.deploy.deployed_site import (
     CEPH,

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 from ansible_collections.b2ct.cloud.plugins.action import precheck
 
-from b2ct.collection import stages as real_stages
+from b2ct.declarations import stages as real_stages
 from b2ct.deploy.events import PlayStarted, Result, Status, Task, TaskStarted
 from b2ct.deploy.playbook import forks_for
 from b2ct.deploy.run import _PlaybookRun

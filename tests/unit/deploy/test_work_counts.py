@@ -14,7 +14,7 @@ from unittest.mock import patch
 
 import pytest
 
-from b2ct.collection import stages
+from b2ct.declarations import stages
 from b2ct.deploy import playbook
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.events import Result, Status, Task

@@ -9,7 +9,7 @@ import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.collection.roles import role_variables
+from b2ct.declarations.roles import role_variables
 from b2ct.derived.stratum_ones import SERVERS_BY_DOMAIN, SERVERS_BY_REPOSITORY
 from b2ct.inventory import inventory
 from b2ct.load import load_site

@@ -20,13 +20,13 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.downloads import download
 from b2ct.image.build import find_stored_image, recipe_digest
 from b2ct.image.recipe import Recipe, site_recipes
 from b2ct.image.sharing.folder import LocalFolder, read_signed_list
 from b2ct.image.store import SQUASHFS_FILE, Image, Manifest, add_to_store, images_folder
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
-from b2ct.vendor import download
 from tests.support.doubles.web_server import WebServer
 from tests.support.media.published_images import b2ct_image, make_signing_key, read_public_key
 from tests.support.media.starters import BOOT_FILES

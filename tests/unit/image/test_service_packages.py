@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection import roles as declared
-from b2ct.collection.stages import STAGES, stage_roles
+from b2ct.declarations import roles as declared
+from b2ct.declarations.stages import STAGES, stage_roles
 from b2ct.errors import B2ctError
 from b2ct.image.service_packages import service_packages
 from b2ct.load import load_site

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection.stages import read_plays
+from b2ct.declarations.stages import read_plays
 from b2ct.inventory.groups import GROUP_NAMES
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Login, plain_fleet

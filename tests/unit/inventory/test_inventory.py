@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.collection.stages import read_plays
+from b2ct.declarations.stages import read_plays
 from b2ct.errors import ProblemsError
 from b2ct.inventory import Group, Secret, inventory
 from b2ct.inventory.facts import host_facts, site_facts

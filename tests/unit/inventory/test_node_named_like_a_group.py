@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.collection.stages import read_plays
+from b2ct.declarations.stages import read_plays
 from b2ct.errors import ProblemsError
 from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import VaultOptions, load_site

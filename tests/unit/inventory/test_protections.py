@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.collection.roles import arguments_by_role
+from b2ct.declarations.roles import arguments_by_role
 from b2ct.errors import ProblemsError
 from b2ct.inventory.protections import PROTECTIONS
 from b2ct.load import VaultOptions, load_site

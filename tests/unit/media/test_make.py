@@ -10,13 +10,13 @@ from types import ModuleType
 
 import pytest
 
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.store import Method, Record, Store, now, stamp
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.media.base import choose_base
 from b2ct.media.request import MediumRequest
 from b2ct.model import ReleaseId
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.store import Method, Record, Store, now, stamp
 from tests.support.media import fattools
 from tests.support.media.bases import cached_base
 from tests.support.media.make_media import SITE, base_iso, run_b2ct

@@ -32,13 +32,13 @@ from ansible_collections.b2ct.cloud.plugins.modules import package_source, prech
 from click.testing import CliRunner
 
 from b2ct.commands._options import site_argument
+from b2ct.downloads.download import Client
+from b2ct.downloads.route import downloads_for
 from b2ct.errors import B2ctError
 from b2ct.image.archive import AptArchive
 from b2ct.image.bootstrap import with_proxy_and_cas
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.vendor.download import Client
-from b2ct.vendor.route import downloads_for
 from b2ct.verify.checks import test_base as checks
 from tests.support.ansible.proxy_templates import run, template
 from tests.support.debs import unpack, unpack_with_dependencies

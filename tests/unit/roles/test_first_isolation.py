@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.collection.stages import is_guard
+from b2ct.declarations.stages import is_guard
 from tests.support.deploy.folder_node import Node
 from tests.support.opennebula.node_role import ROOT, node_folder, run_node_tasks
 

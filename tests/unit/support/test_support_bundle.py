@@ -18,9 +18,9 @@ from b2ct.deploy.state import state_folder
 from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load import Vault, VaultOptions
-from b2ct.support.archive import pack
-from b2ct.support.gather import Contents
-from b2ct.support.text_filter import TextFilter
+from b2ct.support_bundle.archive import pack
+from b2ct.support_bundle.gather import Contents
+from b2ct.support_bundle.text_filter import TextFilter
 
 pytestmark = pytest.mark.integration
 

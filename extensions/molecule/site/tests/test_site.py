@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from b2ct.collection.stages import STAGES
+from b2ct.declarations.stages import STAGES
 from tests.containers.ordinary_admin import b2ct, site_folder
 
 SITE = site_folder()

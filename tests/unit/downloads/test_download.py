@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.download import Client, NotFoundError, Retries, discard, partial_path
 from b2ct.errors import B2ctError
-from b2ct.vendor.download import Client, NotFoundError, Retries, discard, partial_path
 from tests.support.doubles.web_server import WebServer
 
 pytestmark = pytest.mark.integration
@@ -269,7 +269,7 @@ def test_get_small_file_refuses_oversized_file(web: WebServer, client: Client) -
 SIZE_LIMITED_DOWNLOAD = """
 import resource, sys
 from pathlib import Path
-from b2ct.vendor.download import Client
+from b2ct.downloads.download import Client
 from b2ct.errors import B2ctError
 resource.setrlimit(resource.RLIMIT_FSIZE, (3 << 20, 3 << 20))
 try:

@@ -23,7 +23,7 @@ from b2ct.maintain import status
 from b2ct.maintain.site import RunningSite
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import MAX_CONNECTIONS
-from b2ct.support.text_filter import TextFilter, secret_settings
+from b2ct.support_bundle.text_filter import TextFilter, secret_settings
 from b2ct.verify.denials import DENIALS_COMMAND
 from iso_builder.progress import Progress
 

@@ -19,9 +19,9 @@ from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
 
+from b2ct.downloads.catalogue import BaseKind
+from b2ct.downloads.checksums import sha256_of
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import BaseKind
-from b2ct.vendor.checksums import sha256_of
 from iso_builder.atomic import write_atomically
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent

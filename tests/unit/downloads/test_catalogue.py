@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.catalogue import FileEntry, NetbootEntry, load_catalogue, parse
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.model.nodes.releases import ReleaseId
-from b2ct.vendor.catalogue import FileEntry, NetbootEntry, load_catalogue, parse
 
 VALID_ENTRY = """\
 - id: mine

@@ -16,13 +16,13 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads import netboot
+from b2ct.downloads.catalogue import NetbootEntry, load_catalogue
+from b2ct.downloads.manage import verify_record
+from b2ct.downloads.netboot import archive_address, fetch_netboot
+from b2ct.downloads.resolve import resolve_base
+from b2ct.downloads.store import Store
 from b2ct.errors import B2ctError
-from b2ct.vendor import netboot
-from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
-from b2ct.vendor.manage import verify_record
-from b2ct.vendor.netboot import archive_address, fetch_netboot
-from b2ct.vendor.resolve import resolve_base
-from b2ct.vendor.store import Store
 from tests.support.doubles.web_server import WebServer
 from tests.support.keys import Key, KeyMaker
 

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.add import add_file
+from b2ct.downloads.download import Client
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.store import Method, Record, Store
 from b2ct.errors import B2ctError
-from b2ct.vendor.add import add_file
-from b2ct.vendor.download import Client
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.store import Method, Record, Store
 from tests.support.doubles.vendor import (
     ISO,
     ISO_NAME,

@@ -7,19 +7,19 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.add import add_file
+from b2ct.downloads.catalogue import BaseKind, FileEntry, load_catalogue
+from b2ct.downloads.download import Client
+from b2ct.downloads.fetch import fetch_file
+from b2ct.downloads.manage import verify_record
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.store import Method, Store, stored_image
 from b2ct.errors import B2ctError
 from b2ct.image.local import local_files
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.opennebula.images import fetch_image, missing_images
-from b2ct.vendor.add import add_file
-from b2ct.vendor.catalogue import BaseKind, FileEntry, load_catalogue
-from b2ct.vendor.download import Client
-from b2ct.vendor.fetch import fetch_file
-from b2ct.vendor.manage import verify_record
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.store import Method, Store, stored_image
 from iso_builder.progress import silent
 from tests.support.doubles.vendor import VendorSite as Vendor
 from tests.support.doubles.vendor import sha256_hex

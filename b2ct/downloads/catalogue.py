@@ -222,7 +222,7 @@ def load_catalogue() -> Catalogue:
 
 @cache
 def _builtin_entries() -> tuple[Entry, ...]:
-    builtin = resources.files("b2ct.vendor") / "catalogue.yml"
+    builtin = resources.files("b2ct.downloads") / "catalogue.yml"
     return parse(builtin.read_text("utf-8"), "catalogue.yml")
 
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.catalogue import Catalogue
+from b2ct.downloads.download import Client
+from b2ct.downloads.fetch import FetchResult, fetch_file
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.store import Method, Store
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import Catalogue
-from b2ct.vendor.download import Client
-from b2ct.vendor.fetch import FetchResult, fetch_file
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.store import Method, Store
 from tests.support.doubles.vendor import (
     ISO,
     ISO_NAME,

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from b2ct.downloads.catalogue import BaseKind, Catalogue, Entry, FileEntry, load_catalogue
+from b2ct.downloads.store import Record, Store
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import BaseKind, Catalogue, Entry, FileEntry, load_catalogue
-from b2ct.vendor.store import Record, Store
 from iso_builder.progress import Progress, silent
 
 

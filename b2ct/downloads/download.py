@@ -29,10 +29,10 @@ from pydantic import TypeAdapter, ValidationError
 from urllib3.exceptions import HTTPError
 
 from b2ct import __version__
+from b2ct.downloads.logged_http import LoggedAdapter
+from b2ct.downloads.route import route
+from b2ct.downloads.store import disk_errors
 from b2ct.errors import B2ctError
-from b2ct.vendor.logged_http import LoggedAdapter
-from b2ct.vendor.route import route
-from b2ct.vendor.store import disk_errors
 from iso_builder.progress import Progress, silent
 
 _BLOCK_BYTES = 1 << 20
@@ -107,7 +107,7 @@ class Client:
     """An HTTP client that retries and resumes downloads, and refuses redirects from https to http.
 
     It uses the system's CA certificates and the environment's proxy (``https_proxy``,
-    ``no_proxy``). For a site, it also uses the site's CAs and proxy (:mod:`b2ct.vendor.route`).
+    ``no_proxy``). For a site, it also uses the site's CAs and proxy (:mod:`b2ct.downloads.route`).
     """
 
     def __init__(self, retries: Retries | None = None, timeout_s: float = 30.0) -> None:

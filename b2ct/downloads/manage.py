@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from pathlib import Path
 
+from b2ct.downloads.catalogue import Catalogue, Entry, FileEntry
+from b2ct.downloads.checksums import comparable_digest
+from b2ct.downloads.download import discard
+from b2ct.downloads.proof import recheck
+from b2ct.downloads.store import Method, Record, Store, unchanged
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import Catalogue, Entry, FileEntry
-from b2ct.vendor.checksums import comparable_digest
-from b2ct.vendor.download import discard
-from b2ct.vendor.proof import recheck
-from b2ct.vendor.store import Method, Record, Store, unchanged
 from iso_builder.progress import Progress, silent
 
 

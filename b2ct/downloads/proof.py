@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from b2ct.downloads.catalogue import FileEntry, Fingerprint, SigningKey
+from b2ct.downloads.checksums import ListedFile, newest_match, parse_checksums
+from b2ct.downloads.download import Client, NotFoundError
+from b2ct.downloads.signature import SignedText, extract_key, verify
+from b2ct.downloads.store import Documents, Method, Store
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import FileEntry, Fingerprint, SigningKey
-from b2ct.vendor.checksums import ListedFile, newest_match, parse_checksums
-from b2ct.vendor.download import Client, NotFoundError
-from b2ct.vendor.signature import SignedText, extract_key, verify
-from b2ct.vendor.store import Documents, Method, Store
 
 _MAX_SMALL_FILE_BYTES = 8 << 20
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from b2ct.downloads.checksums import ListedFile, newest_match, parse_checksums
 from b2ct.errors import B2ctError
-from b2ct.vendor.checksums import ListedFile, newest_match, parse_checksums
 
 SHA_A = "a" * 64
 SHA_B = "b" * 64

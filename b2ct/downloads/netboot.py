@@ -15,13 +15,13 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from b2ct.downloads.catalogue import BaseKind, NetbootEntry
+from b2ct.downloads.checksums import sha256_of
+from b2ct.downloads.fetch import FetchResult
+from b2ct.downloads.resolve import netboot_files
+from b2ct.downloads.route import route
+from b2ct.downloads.store import Method, Record, Store, disk_errors, now, stamp, unchanged
 from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import BaseKind, NetbootEntry
-from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.fetch import FetchResult
-from b2ct.vendor.resolve import netboot_files
-from b2ct.vendor.route import route
-from b2ct.vendor.store import Method, Record, Store, disk_errors, now, stamp, unchanged
 from iso_builder.progress import Progress, silent
 
 #: From the package debian-archive-keyring; it has the keys of all supported Debian releases.

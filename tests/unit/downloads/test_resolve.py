@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.downloads.add import add_file
+from b2ct.downloads.catalogue import BaseKind, load_catalogue
+from b2ct.downloads.download import Client
+from b2ct.downloads.fetch import fetch_file
+from b2ct.downloads.manage import State, find_records, listing, remove, verify_record
+from b2ct.downloads.proof import Overrides
+from b2ct.downloads.resolve import resolve_base
+from b2ct.downloads.store import Record, Store
 from b2ct.errors import B2ctError
-from b2ct.vendor.add import add_file
-from b2ct.vendor.catalogue import BaseKind, load_catalogue
-from b2ct.vendor.download import Client
-from b2ct.vendor.fetch import fetch_file
-from b2ct.vendor.manage import State, find_records, listing, remove, verify_record
-from b2ct.vendor.proof import Overrides
-from b2ct.vendor.resolve import resolve_base
-from b2ct.vendor.store import Record, Store
 from tests.support.doubles.vendor import (
     ISO,
     ISO_NAME,
@@ -46,7 +46,7 @@ def added_iso(tmp_path: Path, store: Store, client: Client) -> Path:
 @pytest.fixture
 def hashed_paths(monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     """Provide a list that logs each file whose SHA256 the store computes."""
-    from b2ct.vendor import store as module
+    from b2ct.downloads import store as module
 
     paths: list[Path] = []
     original = module.sha256_of

@@ -7,12 +7,11 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import FileEntry
-from b2ct.vendor.checksums import algorithm_of, comparable_digest, sha256_of
-from b2ct.vendor.download import Client, NotFoundError
-from b2ct.vendor.fetch import save_verified
-from b2ct.vendor.proof import (
+from b2ct.downloads.catalogue import FileEntry
+from b2ct.downloads.checksums import algorithm_of, comparable_digest, sha256_of
+from b2ct.downloads.download import Client, NotFoundError
+from b2ct.downloads.fetch import save_verified
+from b2ct.downloads.proof import (
     ExpectedFile,
     Overrides,
     SignedChecksumList,
@@ -21,7 +20,8 @@ from b2ct.vendor.proof import (
     refuse_older,
     unverifiable_message,
 )
-from b2ct.vendor.store import Method, Record, Store
+from b2ct.downloads.store import Method, Record, Store
+from b2ct.errors import B2ctError
 from iso_builder.atomic import atomic_output
 from iso_builder.progress import Progress, silent
 

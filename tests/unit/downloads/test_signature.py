@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.vendor import signature
-from b2ct.vendor.signature import SignatureError, extract_key, verify
+from b2ct.downloads import signature
+from b2ct.downloads.signature import SignatureError, extract_key, verify
 from tests.support.keys import Key, KeyMaker
 
 CHECKSUM_LIST = b"SHA256 (a.iso) = " + b"0" * 64 + b"\n"

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.support.gather import OMITTED, Contents, last_lines
+from b2ct.support_bundle.gather import OMITTED, Contents, last_lines
 from b2ct.text.console import human_size
 
 _CONTENTS_FILE: Final = "CONTENTS.txt"

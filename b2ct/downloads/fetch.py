@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from b2ct.errors import B2ctError
-from b2ct.vendor.catalogue import BaseKind, FileEntry
-from b2ct.vendor.checksums import algorithm_of, comparable_digest
-from b2ct.vendor.download import Client, NotFoundError, discard
-from b2ct.vendor.proof import (
+from b2ct.downloads.catalogue import BaseKind, FileEntry
+from b2ct.downloads.checksums import algorithm_of, comparable_digest
+from b2ct.downloads.download import Client, NotFoundError, discard
+from b2ct.downloads.proof import (
     ExpectedFile,
     Overrides,
     candidate_folders,
     expected_file,
     refuse_older,
 )
-from b2ct.vendor.store import Method, Record, Store, disk_errors, now, stamp, unchanged
+from b2ct.downloads.store import Method, Record, Store, disk_errors, now, stamp, unchanged
+from b2ct.errors import B2ctError
 from iso_builder.progress import Progress, silent
 
 _DIGEST_SOURCES = {
